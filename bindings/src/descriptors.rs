@@ -175,7 +175,8 @@ impl Listing {
     /// Room for `limit` keys of at most `longest` bytes each.
     pub(crate) fn new(limit: usize, longest: usize) -> Result<Listing> {
         let number = u32::try_from(limit).map_err(|_| Der::INVAL.err("too many keys asked for"))?;
-        let room = vec![0u8; limit.saturating_mul(longest)];
+        // Not cleared: keys are mostly far shorter than they may be.
+        let room = Vec::with_capacity(limit.saturating_mul(longest));
         // SAFETY: plain data whose zero value is valid.
         let descriptors: Vec<sys::daos_key_desc_t> = vec![unsafe { std::mem::zeroed() }; limit];
         Ok(Listing { number, room, descriptors, iov: [iov(&[])], sgl: sgl(&mut []) })
@@ -183,13 +184,16 @@ impl Listing {
 
     /// What the call fills, valid while this stays where it is.
     pub(crate) fn places(&mut self) -> (*mut u32, *mut sys::daos_key_desc_t, *mut sys::d_sg_list_t) {
-        self.iov = [iov_mut(&mut self.room)];
+        self.iov =
+            [sys::d_iov_t { iov_buf: self.room.as_mut_ptr().cast(), iov_buf_len: self.room.capacity(), iov_len: 0 }];
         self.sgl = sgl(&mut self.iov);
         (&raw mut self.number, self.descriptors.as_mut_ptr(), &raw mut self.sgl)
     }
 
     /// The keys, after the call.
     pub(crate) fn keys(&mut self) -> Result<Keys> {
+        // SAFETY: the length is 0 unless the library has filled so many bytes.
+        unsafe { self.room.set_len(self.iov[0].iov_len.min(self.room.capacity())) };
         let lengths = self.descriptors.iter().take(self.number as usize).map(|descriptor| descriptor.kd_key_len);
         let keys = Keys::cut(std::mem::take(&mut self.room), lengths);
         keys.ok_or_else(|| Der::TRUNC.err("listed keys overrun their buffer"))

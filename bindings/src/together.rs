@@ -62,7 +62,7 @@ pub(crate) fn beside<T>(
     (done, check(call.end(), what))
 }
 
-/// Launches a call for each index below `count`, which gives its event to the library and returns what that answers; the
+/// Launches a call for each index below `count`, which gives its event, or NULL, to the library and returns what that answers; the
 /// result of each. None is under way any more when this returns, so what the calls use needs to live only as long.
 pub(crate) fn together(
     count: usize,
@@ -70,13 +70,15 @@ pub(crate) fn together(
     mut launch: impl FnMut(usize, *mut sys::daos_event_t) -> i32,
 ) -> Vec<Result<()>> {
     let mut results = Vec::with_capacity(count);
-    let mut events = vec![sys::daos_event_t::default(); count.min(UNDER_WAY_MAX)];
+    let mut events = vec![sys::daos_event_t::default(); count.min(UNDER_WAY_MAX).saturating_sub(1)];
     while results.len() < count {
         let first = results.len();
-        let batch = events.iter_mut().take(count - first).enumerate();
+        let batch = events.iter_mut().take(count - first - 1).enumerate();
         let calls = batch.map(|(at, event)| UnderWay::new(event, |event| launch(first + at, event)));
         let mut calls: Vec<UnderWay<'_>> = calls.collect();
-        results.extend(calls.iter_mut().map(|call| check(call.end(), what)));
+        // It blocks, which is cheaper, and drives the others.
+        let last = launch(first + calls.len(), std::ptr::null_mut());
+        results.extend(calls.iter_mut().map(UnderWay::end).chain([last]).map(|rc| check(rc, what)));
     }
     results
 }

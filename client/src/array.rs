@@ -190,10 +190,15 @@ impl Array {
     }
 
     async fn update(&self, context: &Rc<Context>, view: &View, parts: Vec<ChunkPart>, record_bytes: u64) -> Result<()> {
-        let updates = parts.into_iter().map(|part| async move {
+        let mut updates = parts.into_iter().map(|part| async move {
             let iod = self.iod(part.recxs, record_bytes);
             self.object.update(context, view, 0, dkey_of(part.dkey), smallvec![iod], &[part.memory]).await
         });
+        if updates.len() == 1
+            && let Some(only) = updates.next()
+        {
+            return only.await;
+        }
         finish_all(updates).await.map(drop)
     }
 
@@ -213,12 +218,15 @@ impl Array {
         self.check_lengths(ranges, memory)?;
         let parts = self.split(ranges, Some(memory))?;
         let wanted = ranges.iter().map(|range| range.cells).sum();
-        let fetches = parts.iter().map(|part| async move {
+        let mut fetches = parts.iter().map(|part| async move {
             let iod = self.iod(part.recxs.clone(), self.cell_bytes);
             let memory = std::slice::from_ref(&part.memory);
             self.object.fetch(context, view, 0, dkey_of(part.dkey), smallvec![iod], memory).await
         });
-        let mut found = finish_all_in_order(fetches).await?;
+        let mut found = match if parts.len() == 1 { fetches.next() } else { None } {
+            Some(only) => vec![only.await?],
+            None => finish_all_in_order(fetches).await?,
+        };
         if self.object.oid().type_byte() != TYPE_ARRAY_BYTE {
             return Ok(ReadCount { read: wanted, short: 0 });
         }

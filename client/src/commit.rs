@@ -23,7 +23,7 @@ use daos_common::wire::tx::{
 };
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags};
-use std::collections::HashMap;
+use rustc_hash::FxHashMap;
 use std::collections::hash_map::Entry;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub(crate) async fn commit(
     loop {
         let (map_version, parts) = match parts(container, work) {
             Err(error) if error.code() == Der::UNREACH => {
-                container.pool.look_for_map(context).await;
+                Box::pin(container.pool.look_for_map(context)).await;
                 retry.patiently(context, error).await.map_err(beyond_redundancy)?;
                 continue;
             }
@@ -79,13 +79,13 @@ pub(crate) async fn commit(
             Err(error) => error.at(format_args!("transaction {}", work.id)),
         };
         if error.code() == Der::STALE {
-            container.pool.refresh_map(context, map_version).await?;
+            Box::pin(container.pool.refresh_map(context, map_version)).await?;
             if container.pool.map_version() > map_version {
                 continue;
             }
         }
         if is_passing(error.code()) {
-            container.pool.look_for_map(context).await;
+            Box::pin(container.pool.look_for_map(context)).await;
         }
         retry.after(context, error).await?;
     }
@@ -135,7 +135,7 @@ impl Object {
 /// Layouts of objects by one version of the pool map.
 struct Places<'a> {
     container: &'a Container,
-    layouts: HashMap<ObjectId, Arc<Layout>>,
+    layouts: FxHashMap<ObjectId, Arc<Layout>>,
     version: u32,
 }
 
@@ -179,8 +179,8 @@ type Speaker = (TxPart, Vec<TxGroup>);
 #[derive(Default)]
 struct Parts {
     parts: Vec<Speaker>,
-    index_of: HashMap<TxTarget, usize>,
-    groups: HashMap<(ObjectId, u32), TxGroup>,
+    index_of: FxHashMap<TxTarget, usize>,
+    groups: FxHashMap<(ObjectId, u32), TxGroup>,
 }
 
 impl Parts {
@@ -202,7 +202,7 @@ impl Parts {
 
 /// The version of the pool map, and the parts by target: that of the first write first.
 fn parts(container: &Container, work: &Committing) -> Result<(u32, Vec<Speaker>)> {
-    let mut places = Places { container, layouts: HashMap::new(), version: u32::MAX };
+    let mut places = Places { container, layouts: FxHashMap::default(), version: u32::MAX };
     let mut parts = Parts::default();
     for write in &work.writes {
         let mut sums = None;

@@ -10,8 +10,8 @@ use crate::system::System;
 use crate::{fork, process};
 use daos_common::{Der, Rank, Result};
 use daos_fabric::{Endpoint, Peer, RemoteWaker, Runtime, Task};
+use rustc_hash::FxHashMap;
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::future::Future;
 use std::mem::ManuallyDrop;
 use std::rc::Rc;
@@ -30,13 +30,13 @@ pub struct Context {
     peers: RefCell<Peers>,
     slots: Slots,
     /// When ranks were last found silent.
-    silent: RefCell<HashMap<Rank, Instant>>,
+    silent: RefCell<FxHashMap<Rank, Instant>>,
 }
 
 /// Peers resolved so far, valid for one version of the system's addresses.
 struct Peers {
     version: u64,
-    resolved: HashMap<(Rank, u32), Peer>,
+    resolved: FxHashMap<(Rank, u32), Peer>,
 }
 
 impl Context {
@@ -52,7 +52,7 @@ impl Context {
     /// # Errors
     /// `NOMEM`, `IO`: no descriptors left.
     pub fn over(system: Arc<System>, endpoint: Endpoint) -> Result<Rc<Context>> {
-        let peers = Peers { version: system.addresses_version(), resolved: HashMap::new() };
+        let peers = Peers { version: system.addresses_version(), resolved: FxHashMap::default() };
         Ok(Rc::new(Context {
             runtime: Runtime::new(endpoint.clone())?,
             endpoint,
@@ -91,10 +91,11 @@ impl Context {
     /// Ranks that were silent a moment ago: others are better asked.
     pub(crate) fn silent_ranks(&self) -> Vec<Rank> {
         let mut silent = self.silent.borrow_mut();
-        if !silent.is_empty() {
-            let now = self.runtime.now();
-            silent.retain(|_, found| now.saturating_duration_since(*found) < SILENCE_COUNTS);
+        if silent.is_empty() {
+            return Vec::new();
         }
+        let now = self.runtime.now();
+        silent.retain(|_, found| now.saturating_duration_since(*found) < SILENCE_COUNTS);
         silent.keys().copied().collect()
     }
 
@@ -102,7 +103,7 @@ impl Context {
         let mut peers = self.peers.borrow_mut();
         let version = self.system.addresses_version();
         if peers.version != version {
-            *peers = Peers { version, resolved: HashMap::new() };
+            *peers = Peers { version, resolved: FxHashMap::default() };
         }
         peers.resolved.get(&(rank, context)).cloned()
     }
@@ -166,9 +167,10 @@ pub fn block_on<T, F: Future<Output = Result<T>>>(make: impl FnOnce(Rc<Context>)
 /// `UNINIT`; what opening an endpoint answers.
 pub fn spawn<T: 'static, F: Future<Output = T> + 'static>(make: impl FnOnce(Rc<Context>) -> F) -> Result<Task<T>> {
     with_thread_context(|context| {
-        let task = context.runtime.spawn(make(context.clone()));
+        // Small, since it is moved a few times more.
+        let task = context.runtime.spawn(Box::pin(make(context.clone())));
         // Its first message goes out with those of the call that this thread makes next.
-        context.runtime.start(true);
+        context.runtime.start();
         task
     })
 }
@@ -366,8 +368,8 @@ impl<S: 'static> SharedContext<S> {
         if done(state) {
             return Some(true);
         }
+        context.runtime.turn();
         loop {
-            context.runtime.turn();
             if done(state) {
                 return Some(true);
             }

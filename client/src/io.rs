@@ -299,7 +299,7 @@ impl Object {
         akeys: &Akeys,
     ) -> Result<(Vec<Fetched>, Epoch)> {
         let Akeys { iods, rooms, data } = akeys;
-        let route = self.route(dkey)?;
+        let route = if let Route::Dkey(_) = whom.route { whom.route } else { self.route(dkey)? };
         let inline = data.len() <= INLINE_MAX_BYTES as u64;
         // What comes in the message, or to a copy, has to be put in its places.
         let mut copy = Vec::new();
@@ -316,50 +316,55 @@ impl Object {
             false => view.begin_read(context, self, route, scopes).await?,
         };
         let question = Question { whom, flags, dkey, iods, rooms };
-        let (answer, reply) = loop {
-            let outcome = self.ask_sound(context, &question, &reading, target, inline).await;
-            let epoch = outcome.as_ref().map(|(answer, _)| answer.epoch);
-            match reading.settle(context, self, route, epoch).await? {
-                Some(again) => reading = again,
-                None => break reading.end(outcome)?,
-            }
-        };
-        let payload = if scattered { &copy } else { reply.message.payload() };
-        let mut offset = 0;
-        let mut fetched = Vec::with_capacity(iods.len());
-        for ((iod, room), found) in iods.iter().zip(rooms).zip(answer.iods) {
-            if (inline || scattered) && *room > 0 {
-                scatter(iod, &found, *room, offset, payload, data);
-            }
-            offset += room;
-            fetched.push(summarise(iod, found, *room));
-        }
-        Ok((fetched, answer.epoch))
-    }
-
-    /// As [`Object::ask_fetch`], until the data is what its checksums were made of. When it is not, the target is asked to verify
-    /// what it has stored: it tells when that is damaged, and else the way was, and the data is fetched anew.
-    async fn ask_sound(
-        &self,
-        context: &Rc<Context>,
-        question: &Question<'_>,
-        reading: &Reading,
-        data: &UserMemory,
-        inline: bool,
-    ) -> Result<(ObjFetchReply, Reply)> {
         let mut damaged = 0;
         loop {
-            let (answer, reply) = self.ask_fetch(context, question, reading, data, inline, damaged > 0).await?;
-            let Some(scheme) = self.container().scheme else { return Ok((answer, reply)) };
-            let payload = inline.then(|| reply.message.payload());
-            let Err(error) = question.verify(scheme.kind, &answer, payload, data) else { return Ok((answer, reply)) };
-            let error = error.at(format_args!("object {}", self.oid()));
-            if error.code() != Der::CSUM || damaged == DAMAGED_MAX {
-                return Err(error);
+            let reply = self.ask_fetch(context, &question, &reading, target, inline, damaged > 0).await;
+            let payload = reply.as_ref().ok().filter(|_| inline).map(Reply::payload);
+            let mut answer = match &reply {
+                Ok(reply) => self.sound_answer(&question, reply, payload, target),
+                Err(error) => Err(error.clone()),
+            };
+            // The target verifies what it has stored next time: it tells when that is damaged, and else the way was.
+            if let (Ok(_), Err(error)) = (&reply, &answer)
+                && error.code() == Der::CSUM
+                && damaged < DAMAGED_MAX
+            {
+                tracing::warn!("{error}; it is fetched again");
+                damaged += 1;
+                continue;
             }
-            tracing::warn!("{error}; it is fetched again");
-            damaged += 1;
+            let epoch = answer.as_ref().map(|answer| answer.epoch);
+            if let Some(again) = reading.settle(context, self, route, epoch).await? {
+                (reading, damaged) = (again, 0);
+                continue;
+            }
+            let answer = reading.end(answer.as_mut().map_err(|error| error.clone()))?;
+            let came = if scattered { Some(&copy[..]) } else { payload };
+            return Ok((hand_over(akeys, answer, came), answer.epoch));
         }
+    }
+
+    /// What a reply says, if its data is what its checksums were made of: `payload`, or else what came to `memory`.
+    ///
+    /// # Errors
+    /// `CSUM`: it is not; `PROTO`.
+    fn sound_answer(
+        &self,
+        question: &Question<'_>,
+        reply: &Reply,
+        payload: Option<&[u8]>,
+        memory: &UserMemory,
+    ) -> Result<ObjFetchReply> {
+        let answer: ObjFetchReply = decode(reply.body())?;
+        if answer.iods.len() != question.iods.len() {
+            let (got, wanted) = (answer.iods.len(), question.iods.len());
+            return Err(Der::PROTO.err(format!("a fetch of {wanted} akeys was answered with {got}")));
+        }
+        if let Some(scheme) = self.container().scheme {
+            let verified = question.verify(scheme.kind, &answer, payload, memory);
+            verified.map_err(|error| error.at(format_args!("object {}", self.oid())))?;
+        }
+        Ok(answer)
     }
 
     /// Sends a fetch and waits for its answer; data that does not come with it is in `data` then.
@@ -371,7 +376,7 @@ impl Object {
         data: &UserMemory,
         inline: bool,
         verify: bool,
-    ) -> Result<(ObjFetchReply, Reply)> {
+    ) -> Result<Reply> {
         // Opened anew for each target that is asked: one that was given up must not write to it.
         let exposed = RefCell::new(None);
         let open = || -> Result<DataPath> {
@@ -397,13 +402,7 @@ impl Object {
             // is closed before the caller gets it back.
             context.runtime().sleep(CLOSING_GRACE).await;
         }
-        let reply = reply?;
-        let answer: ObjFetchReply = decode(reply.message.body())?;
-        if answer.iods.len() != question.iods.len() {
-            let (got, wanted) = (answer.iods.len(), question.iods.len());
-            return Err(Der::PROTO.err(format!("a fetch of {wanted} akeys was answered with {got}")));
-        }
-        Ok((answer, reply))
+        reply
     }
 }
 
@@ -425,16 +424,24 @@ impl Question<'_> {
         let damaged = |iod: &Iod| Der::CSUM.err(format!("akey {}: its data came damaged", iod.akey.escape_ascii()));
         let mut room_start = 0;
         for (index, (iod, (found, room))) in self.iods.iter().zip(answer.iods.iter().zip(self.rooms)).enumerate() {
+            let start = room_start;
+            room_start += room;
+            if let (IodKind::Single, Some(payload)) = (iod.kind, payload)
+                && (1..=*room).contains(&found.size)
+                && found.covers[..] == [found.size]
+            {
+                let value = part_of(payload, start, found.size);
+                if value.len() as u64 != found.size || !kind.is_sum_of(&found.sums, value) {
+                    return Err(damaged(iod));
+                }
+                continue;
+            }
             let chunks =
                 found.covers.iter().map(|bytes| Covered { iod: index, recx: Recx { idx: 0, nr: 1 }, bytes: *bytes });
             let mut verifier = Verifier::new(kind, chunks, &found.sums);
-            let parts: Vec<(u64, u64)> = match iod.kind {
-                _ if *room == 0 => Vec::new(),
-                IodKind::Single => vec![(0, found.size)],
-                IodKind::Array => placed(iod, found).collect(),
-            };
-            for (at, bytes) in parts.into_iter().filter(|(at, _)| at < room) {
-                let (from, bytes) = (room_start + at, bytes.min(room - at));
+            let single = (iod.kind == IodKind::Single).then_some((0, found.size));
+            for (at, bytes) in single.into_iter().chain(placed(iod, found)).filter(|(at, _)| at < room) {
+                let (from, bytes) = (start + at, bytes.min(room - at));
                 let verified = match payload {
                     Some(payload) => verifier.add(self.iods, part_of(payload, from, bytes)),
                     None => memory
@@ -446,7 +453,6 @@ impl Question<'_> {
                 verified.map_err(|_| damaged(iod))?;
             }
             verifier.end().map_err(|_| damaged(iod))?;
-            room_start += room;
         }
         Ok(())
     }
@@ -482,6 +488,20 @@ fn room_of(iod: &Iod, given: u64) -> Result<u64> {
     Ok(wanted)
 }
 
+/// What an answer has found for each akey. Data that `came` elsewhere than to the caller's memory is put there.
+fn hand_over(akeys: &Akeys, answer: &mut ObjFetchReply, came: Option<&[u8]>) -> Vec<Fetched> {
+    let mut offset = 0;
+    let mut fetched = Vec::with_capacity(akeys.iods.len());
+    for ((iod, room), found) in akeys.iods.iter().zip(&akeys.rooms).zip(&mut answer.iods) {
+        if let Some(payload) = came.filter(|_| *room > 0) {
+            scatter(iod, found, *room, offset, payload, &akeys.data);
+        }
+        offset += room;
+        fetched.push(summarise(iod, found, *room));
+    }
+    fetched
+}
+
 /// Copies an akey's inline data, which starts at `offset` of the payload, to the same offset of the memory.
 fn scatter(iod: &Iod, found: &FetchedIod, room: u64, offset: u64, payload: &[u8], memory: &UserMemory) {
     let from = |at: u64, bytes: u64| part_of(payload, at, bytes);
@@ -515,12 +535,12 @@ fn placed<'a>(iod: &'a Iod, found: &'a FetchedIod) -> impl Iterator<Item = (u64,
     })
 }
 
-fn summarise(iod: &Iod, found: FetchedIod, room: u64) -> Fetched {
+fn summarise(iod: &Iod, found: &mut FetchedIod, room: u64) -> Fetched {
     let covered = match iod.kind {
         IodKind::Single => found.size,
-        IodKind::Array => placed(iod, &found).map(|(at, bytes)| at.saturating_add(bytes)).max().unwrap_or(0),
+        IodKind::Array => placed(iod, found).map(|(at, bytes)| at.saturating_add(bytes)).max().unwrap_or(0),
     };
-    Fetched { size: found.size, covered_bytes: covered.min(room), present: found.present }
+    Fetched { size: found.size, covered_bytes: covered.min(room), present: std::mem::take(&mut found.present) }
 }
 
 fn check_update_flags(flags: u64) -> Result<()> {
@@ -559,12 +579,12 @@ mod tests {
     fn inline_data_lands_between_holes() {
         let iod = array(2, &[(10, 3), (100, 4)]);
         let present = vec![Recx { idx: 11, nr: 1 }, Recx { idx: 100, nr: 1 }, Recx { idx: 102, nr: 1 }];
-        let found = FetchedIod { size: 2, data_bytes: 14, present, ..FetchedIod::default() };
+        let mut found = FetchedIod { size: 2, data_bytes: 14, present, ..FetchedIod::default() };
         let mut buffer = [7u8; 14];
         let memory = UserMemory::of_buffer(&mut buffer);
         let payload: Vec<u8> = (0..14).collect();
         scatter(&iod, &found, 14, 0, &payload, &memory);
-        assert_eq!(summarise(&iod, found, 14).covered_bytes, 12);
+        assert_eq!(summarise(&iod, &mut found, 14).covered_bytes, 12);
         assert_eq!(buffer, [7, 7, 2, 3, 7, 7, 6, 7, 7, 7, 10, 11, 7, 7]);
     }
 
@@ -575,9 +595,9 @@ mod tests {
         let present = vec![Recx { idx: 50, nr: 1 }, Recx { idx: 1, nr: u64::MAX }];
         let mut buffer = [7u8; 8];
         let memory = UserMemory::of_buffer(&mut buffer);
-        let found = FetchedIod { size: u64::MAX, present, ..FetchedIod::default() };
+        let mut found = FetchedIod { size: u64::MAX, present, ..FetchedIod::default() };
         scatter(&iod, &found, 8, 0, &[1, 2, 3], &memory);
-        summarise(&iod, found, 8);
+        summarise(&iod, &mut found, 8);
         let present = vec![Recx { idx: 0, nr: 9 }];
         let found = FetchedIod { size: 4, data_bytes: 8, present, ..FetchedIod::default() };
         scatter(&iod, &found, 8, 0, &[1, 2, 3], &memory);

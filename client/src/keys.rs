@@ -126,7 +126,7 @@ impl Object {
         if let Some(transaction) = view.of_change()? {
             transaction.check_change(self)?;
             if flags & flags::COND_PUNCH != 0 {
-                let found = self.dkey_exists(context, &view, &dkey).await;
+                let found = Box::pin(self.dkey_exists(context, &view, &dkey)).await;
                 Transaction::check_condition(found, true, "dkey")?;
             }
             return transaction.add_punch(self, route, vec![dkey], Vec::new());
@@ -143,12 +143,15 @@ impl Object {
         context: &Rc<Context>,
         view: impl Into<View>,
         flags: u64,
-        dkeys: Vec<Vec<u8>>,
+        mut dkeys: Vec<Vec<u8>>,
     ) -> Result<()> {
         if dkeys.is_empty() {
             return Err(Der::INVAL.err(format!("object {}: no dkey to punch", self.oid())));
         }
         let view = &view.into();
+        if let [dkey] = &mut dkeys[..] {
+            return self.punch_dkey(context, view, flags, std::mem::take(dkey)).await;
+        }
         // All keys are sound, or none is punched.
         dkeys.iter().try_for_each(|dkey| self.route(dkey).map(drop))?;
         let punches = dkeys.into_iter().map(|dkey| self.punch_dkey(context, view, flags, dkey));
@@ -205,7 +208,7 @@ impl Object {
         let reply = match self.call_shard(context, request, encode).await {
             Err(error) if error.code() == Der::AGAIN => {
                 let change = Change::Punch { dkeys: dkeys.to_vec(), akeys: akeys.to_vec(), flags };
-                return self.change_replicas(context, running, route, change).await;
+                return Box::pin(self.change_replicas(context, running, route, change)).await;
             }
             reply => reply?,
         };
@@ -441,6 +444,9 @@ impl Object {
             false => (0..self.groups()).map(Route::Group).collect(),
         };
         let ask = Ask { what, dkey: &dkey, akey: &akey, count };
+        if let [route] = routes[..] {
+            return self.query_group(context, view, route, ask).await;
+        }
         let queries = routes.into_iter().map(|route| self.query_group(context, view, route, ask));
         let mut replies = futures_util::stream::iter(queries).buffer_unordered(CONCURRENT_SHARDS);
         let mut best = ObjQueryKeyReply { dkey: None, akey: None, recx: None, max_epoch: 0, records: 0 };

@@ -83,6 +83,11 @@ impl UserMemory {
         other.parts.iter().for_each(|part| self.push(part.base, part.bytes));
     }
 
+    /// Appends the first `len` bytes of another memory.
+    pub(crate) fn extend_by(&mut self, other: &UserMemory, len: u64) {
+        other.each(0, len, |base, bytes| self.push(base, bytes));
+    }
+
     /// Whether its parts are so many or so small that moving them one by one by RMA costs more than moving a copy.
     pub(crate) fn is_scattered(&self) -> bool {
         let parts = self.parts.len();

@@ -19,6 +19,7 @@ use daos_common::wire::tx::TxTarget;
 use daos_common::{Der, Epoch, Error, ObjectId, Result, UnitOid};
 use daos_erasure::{Codec, Stripes};
 use daos_fabric::Reply;
+use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -37,6 +38,8 @@ pub struct Object {
     container: Arc<Container>,
     oid: ObjectId,
     mode: u32,
+    /// By the pool map of its opening: as long as that holds, no lock is taken.
+    first: Arc<Layout>,
     layout: Shared<Arc<Layout>>,
     /// If it is erasure-coded.
     codec: Option<Codec>,
@@ -84,7 +87,14 @@ impl Object {
     pub fn open(container: &Arc<Container>, oid: ObjectId, mode: u32) -> Result<Arc<Object>> {
         let layout = place(container, oid)?;
         let codec = container.stripes(oid).map(Codec::new);
-        Ok(Arc::new(Object { container: container.clone(), oid, mode, layout: Shared::new(layout), codec }))
+        Ok(Arc::new(Object {
+            container: container.clone(),
+            oid,
+            mode,
+            first: layout.clone(),
+            layout: Shared::new(layout),
+            codec,
+        }))
     }
 
     /// Its container.
@@ -122,6 +132,11 @@ impl Object {
     /// # Errors
     /// `INVAL`: the pool's map has become too small for its class; `NO_HDL`: its container's handle was closed.
     pub fn layout(&self) -> Result<Arc<Layout>> {
+        self.borrow_layout().map(Cow::into_owned)
+    }
+
+    /// As [`Object::layout`].
+    pub(crate) fn borrow_layout(&self) -> Result<Cow<'_, Arc<Layout>>> {
         self.container.check_open()?;
         let layout = self.current_layout();
         if layout.version >= self.container.pool.map_version() {
@@ -129,7 +144,7 @@ impl Object {
         }
         let fresh = place(&self.container, self.oid)?;
         *self.layout.write() = fresh.clone();
-        Ok(fresh)
+        Ok(Cow::Owned(fresh))
     }
 
     /// Checks that it may be written.
@@ -162,8 +177,10 @@ impl Object {
         let mut retry = Retry::new(context);
         // Shards whose ranks refuse connections or are silent.
         let mut silent = Vec::new();
+        let mut is_first = true;
         loop {
-            let layout = self.layout()?;
+            let timeout = if std::mem::take(&mut is_first) { retry.limit() } else { retry.remaining() };
+            let layout = self.borrow_layout()?;
             let is_change = matches!(request.opcode, Opcode::ObjUpdate | Opcode::ObjPunch);
             if is_change && layout.places(group_of(&layout, request.route).0).nth(1).is_some() {
                 return Err(Der::AGAIN.err(format!("object {}: several targets have it", self.oid)));
@@ -180,7 +197,7 @@ impl Object {
                 Err(error) if request.has_substitute => return Err(error),
                 Err(error) => {
                     Box::pin(self.container.pool.look_for_map(context)).await;
-                    retry.patiently(context, error).await.map_err(beyond_redundancy)?;
+                    Box::pin(retry.patiently(context, error)).await.map_err(beyond_redundancy)?;
                     continue;
                 }
             };
@@ -189,7 +206,7 @@ impl Object {
                 request.has_substitute
                     || pick_but(&layout, self.oid, request.route, &[&silent[..], &[place.shard]].concat()).is_ok()
             };
-            let (opcode, payload, timeout) = (request.opcode, request.payload, retry.remaining());
+            let (opcode, payload) = (request.opcode, request.payload);
             let to = TxTarget { rank: place.rank, target: place.index };
             let asked =
                 TargetRequest { to, others: &others, writes_back: request.writes_back, opcode, body, payload, timeout };
@@ -217,7 +234,7 @@ impl Object {
             if is_passing(error.code()) {
                 Box::pin(self.container.pool.look_for_map(context)).await;
             }
-            retry.after(context, error).await?;
+            Box::pin(retry.after(context, error)).await?;
         }
     }
 
@@ -233,8 +250,11 @@ impl Object {
         }
     }
 
-    fn current_layout(&self) -> Arc<Layout> {
-        self.layout.read().clone()
+    fn current_layout(&self) -> Cow<'_, Arc<Layout>> {
+        match self.first.version >= self.container.pool.map_version() {
+            true => Cow::Borrowed(&self.first),
+            false => Cow::Owned(self.layout.read().clone()),
+        }
     }
 }
 

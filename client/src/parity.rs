@@ -76,7 +76,7 @@ pub(crate) async fn complete(context: &Rc<Context>, container: &Arc<Container>, 
     let mut reads = Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new() };
     let mut parity = Vec::new();
     for array in arrays(container, &work.writes)? {
-        array.parity(context, &bytes, &mut reads, &mut parity).await?;
+        Box::pin(array.parity(context, &bytes, &mut reads, &mut parity)).await?;
     }
     drop(bytes);
     work.parity = parity;

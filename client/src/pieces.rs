@@ -75,7 +75,7 @@ impl Akeys {
             let given = memory.get(index).map_or(0, UserMemory::len);
             let room = room(iod, given).map_err(|error| error.at(format_args!("akey {index}")))?;
             if room > 0 {
-                data.extend(&memory[index].slice(0, room));
+                data.extend_by(&memory[index], room);
             }
             rooms.push(room);
         }
@@ -101,7 +101,7 @@ impl Limits {
     /// As [`Object::layout`].
     pub(crate) fn of_updates(object: &Object, route: Route, iods: &[Iod]) -> Result<Limits> {
         let has_singles = iods.iter().any(|iod| iod.kind == IodKind::Single);
-        let layout = object.layout()?;
+        let layout = object.borrow_layout()?;
         if layout.places(group_of(&layout, route).0).nth(1).is_none() {
             return Ok(REQUEST);
         }

@@ -21,7 +21,7 @@ use daos_common::wire::tx::TxTarget;
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Error, Rank, Result};
 use daos_fabric::{Peer, Reply, Request};
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, FutureExt, select};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::RefCell;
@@ -55,6 +55,9 @@ pub(crate) struct TargetRequest<'a> {
     pub(crate) timeout: Duration,
 }
 
+/// Rank and context that a request goes to, and what it asks for.
+type Addressee = (Rank, u32, Opcode);
+
 /// Whom a request waits for. Not looked up when it is needed: the addresses of ranks may have changed since.
 #[derive(Default)]
 struct Asked(RefCell<Option<Peer>>);
@@ -84,6 +87,11 @@ impl Retry {
     pub(crate) fn patient(context: &Context) -> Retry {
         let retry = Retry::new(context);
         Retry { unreachable_limit: retry.limit, ..retry }
+    }
+
+    /// Time that the operation has in all.
+    pub(crate) fn limit(&self) -> Duration {
+        self.limit
     }
 
     /// Time left for the operation.
@@ -201,19 +209,13 @@ impl Context {
         self.send_watched((rank, context, opcode), request, &Asked::default()).await
     }
 
-    async fn send_watched(&self, to: (Rank, u32, Opcode), request: Request<'_>, asked: &Asked) -> Result<Reply> {
-        let (rank, context, opcode) = to;
+    async fn send_watched(&self, to: Addressee, request: Request<'_>, asked: &Asked) -> Result<Reply> {
+        let (rank, context, _) = to;
         let peer = match self.known_peer(rank, context) {
             Some(peer) => peer,
             None => Box::pin(self.find_peer(rank, context, request.timeout, asked)).await?,
         };
-        let reply = self.ask(&peer, request, to, asked).await;
-        reply.map_err(|error| {
-            if error.code() == Der::UNREACH {
-                self.system().forget_rank(rank);
-            }
-            error.at(format_args!("{opcode:?} at rank {rank}"))
-        })
+        self.ask(peer, request, to, asked).await
     }
 
     /// As [`Context::send`], to a target of a pool. It isn't waited for any longer when it is silent and others can answer
@@ -225,7 +227,11 @@ impl Context {
         let TargetRequest { to, others, writes_back, opcode, body, payload, timeout } = request;
         let (request, asked) = (Request { opcode: opcode as u16, body, payload, timeout }, Asked::default());
         let silence = || asked.0.borrow().as_ref().map_or(Duration::ZERO, |peer| self.endpoint().silence(peer));
-        let mut sending = pin!(self.send_watched((to.rank, to.target + 1, opcode), request, &asked));
+        let addressee = (to.rank, to.target + 1, opcode);
+        let mut sending = pin!(match self.known_peer(to.rank, to.target + 1) {
+            Some(peer) => Either::Left(self.ask(peer, request, addressee, &asked)),
+            None => Either::Right(Box::pin(self.send_watched(addressee, request, &asked))),
+        });
         loop {
             // The endpoint has a call looked at now and then while it waits.
             let mut is_new = true;
@@ -257,18 +263,25 @@ impl Context {
     }
 
     /// Sends a request and waits for the answer. Both are logged: so one sees which messages a call costs.
-    async fn ask(
-        &self,
-        peer: &Peer,
+    fn ask<'a>(
+        &'a self,
+        peer: Peer,
         request: Request<'_>,
-        (rank, context, opcode): (Rank, u32, Opcode),
+        (rank, context, opcode): Addressee,
         asked: &Asked,
-    ) -> Result<Reply> {
-        asked.0.replace(Some(peer.clone()));
+    ) -> impl Future<Output = Result<Reply>> + use<'a> {
         tracing::debug!("{opcode:?} to rank {rank}, context {context}");
-        let reply = self.endpoint().call(peer, request).await;
-        tracing::debug!("answer to {opcode:?} from rank {rank}, context {context}");
-        reply
+        let call = self.endpoint().call(&peer, request);
+        asked.0.replace(Some(peer));
+        call.map(move |reply| {
+            tracing::debug!("answer to {opcode:?} from rank {rank}, context {context}");
+            reply.map_err(|error| {
+                if error.code() == Der::UNREACH {
+                    self.system().forget_rank(rank);
+                }
+                error.at(format_args!("{opcode:?} at rank {rank}"))
+            })
+        })
     }
 
     /// Resolves a context of a rank, asking the rank for its addresses unless they are known.
@@ -297,13 +310,7 @@ impl Context {
         };
         let body = encode(&RankInfoRequest { system: self.system().name().to_owned() })?;
         let request = Request { opcode: Opcode::RankInfo as u16, body, payload: &[], timeout };
-        let reply = self.ask(&peer, request, (rank, 0, Opcode::RankInfo), asked).await;
-        let reply = reply.map_err(|error| {
-            if error.code() == Der::UNREACH {
-                self.system().forget_rank(rank);
-            }
-            error.at(format_args!("RankInfo at rank {rank}"))
-        })?;
+        let reply = self.ask(peer, request, (rank, 0, Opcode::RankInfo), asked).await?;
         let info: RankInfoReply = decode(reply.message.body())?;
         if info.rank != rank {
             self.system().forget_rank(rank);

@@ -30,7 +30,7 @@ use crate::parity::{self, Parity};
 use daos_common::wire::tx::{ReadScope, TxEpochReply, TxEpochRequest};
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, Error, Iods, Key, ObjectId, Result, flags};
-use std::collections::HashSet;
+use rustc_hash::FxHashSet;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -92,7 +92,7 @@ struct State {
     read_version: u32,
     /// 0 until it is committed.
     commit_epoch: Epoch,
-    reads: HashSet<Read>,
+    reads: FxHashSet<Read>,
     writes: Vec<Write>,
     restarts: u32,
 }
@@ -224,7 +224,7 @@ impl Transaction {
             read_epoch: fixed.unwrap_or(0),
             read_version: 0,
             commit_epoch: 0,
-            reads: HashSet::new(),
+            reads: FxHashSet::default(),
             writes: Vec::new(),
             restarts: 0,
         };
@@ -523,7 +523,7 @@ impl State {
     }
 
     fn clear(&mut self) {
-        self.reads = HashSet::new();
+        self.reads = FxHashSet::default();
         self.writes = Vec::new();
     }
 

@@ -67,7 +67,7 @@ impl Kind {
     /// Appends the checksum of `data` to `sums`.
     pub fn sum(self, data: &[u8], sums: &mut impl Extend<u8>) {
         let number = match self.crc() {
-            _ if self == Kind::Crc32 && sums_words() => crc32c::crc32c(data).into(),
+            _ if self == Kind::Crc32 && sums_words() => return sums.extend(crc32c::crc32c(data).to_le_bytes()),
             Some(algorithm) => crc_fast::checksum(algorithm, data),
             None => {
                 let mut summer = Summer::new(self);
@@ -76,6 +76,13 @@ impl Kind {
             }
         };
         sums.extend(number.to_le_bytes().into_iter().take(self.bytes()));
+    }
+
+    /// Whether `sum` is the checksum of `data`.
+    pub fn is_sum_of(self, sum: &[u8], data: &[u8]) -> bool {
+        let mut made = SumBytes::new();
+        self.sum(data, &mut made);
+        *made == *sum
     }
 
     fn crc(self) -> Option<CrcAlgorithm> {
@@ -200,6 +207,11 @@ impl Scheme {
         })
     }
 
+    /// Whether `data` is all that `iods` describe, and has one checksum.
+    fn is_one_chunk(&self, iods: &[Iod], data: &[u8]) -> bool {
+        matches!(iods, [iod] if iod.data_bytes().is_ok_and(|bytes| bytes == data.len() as u64)) && self.count(iods) == 1
+    }
+
     /// How many checksums an update has.
     pub fn count(&self, iods: &[Iod]) -> u64 {
         let of_iod = |iod: &Iod| match iod.kind {
@@ -235,8 +247,8 @@ pub fn chunk_count(lo: u64, hi: u64, chunk: u64) -> u64 {
 pub struct Summing<I> {
     kind: Kind,
     chunks: I,
-    /// A chunk that has begun, and how many bytes it lacks.
-    open: Option<(Covered, u64, Summer)>,
+    /// A chunk that has begun, and how many bytes it lacks. Most come whole, and a summer is large.
+    open: Option<(Covered, u64, Box<Summer>)>,
     sum: SumBytes,
 }
 
@@ -266,7 +278,7 @@ impl<I: Iterator<Item = Covered>> Summing<I> {
                         done(&chunk, &self.sum)?;
                         continue;
                     }
-                    (chunk, chunk.bytes, Summer::new(self.kind))
+                    (chunk, chunk.bytes, Box::new(Summer::new(self.kind)))
                 }
             };
             let len = usize::try_from(left).unwrap_or(usize::MAX).min(data.len());
@@ -315,6 +327,12 @@ impl Sums {
     /// `INVAL`: it is shorter or longer than the descriptors say.
     pub fn of(scheme: Scheme, iods: &[Iod], data: &[&[u8]]) -> Result<Sums> {
         let mut bytes = SumBytes::new();
+        if let [data] = data
+            && scheme.is_one_chunk(iods, data)
+        {
+            scheme.kind.sum(data, &mut bytes);
+            return Ok(Sums { scheme, bytes });
+        }
         let mut summing = Summing::new(scheme.kind, scheme.covered(iods));
         for part in data {
             summing.add(part, |_, sum| {
@@ -344,6 +362,9 @@ impl Sums {
     /// # Errors
     /// `CSUM`: names the akey and the records; `INVAL`: another number of checksums, or another length than the descriptors say.
     pub fn verify(&self, iods: &[Iod], data: &[u8]) -> Result<()> {
+        if self.scheme.is_one_chunk(iods, data) && self.scheme.kind.is_sum_of(&self.bytes, data) {
+            return Ok(());
+        }
         self.check_count(iods)?;
         let mut verifier = Verifier::new(self.scheme.kind, self.scheme.covered(iods), &self.bytes);
         verifier.add(iods, data)?;

@@ -152,6 +152,7 @@ impl Der {
     }
 
     /// An error with this code and a message.
+    #[cold]
     pub fn err(self, message: impl Into<String>) -> Error {
         Error::new(self, message)
     }
@@ -210,44 +211,50 @@ pub fn shortened(text: &str) -> Cow<'_, str> {
 }
 
 /// A failure: its DER_ code and a message for people.
+///
+/// It is one pointer, so that results of the data path are returned in registers.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Error {
+pub struct Error(Box<Failure>);
+
+#[derive(Clone, PartialEq, Eq)]
+struct Failure {
     code: Der,
     message: String,
 }
 
 impl Error {
     /// An error with `code`; `message` names the thing, the place and the remedy.
+    #[cold]
     pub fn new(code: Der, message: impl Into<String>) -> Error {
-        let message = message.into();
-        match shortened(&message) {
-            Cow::Owned(message) => Error { code, message },
-            Cow::Borrowed(_) => Error { code, message },
+        let mut message = message.into();
+        if let Cow::Owned(short) = shortened(&message) {
+            message = short;
         }
+        Error(Box::new(Failure { code, message }))
     }
 
     /// The DER_ code.
     pub fn code(&self) -> Der {
-        self.code
+        self.0.code
     }
 
     /// The negative number for the C ABI and `status` fields.
     pub fn rc(&self) -> i32 {
-        self.code.rc()
+        self.0.code.rc()
     }
 
     /// The message without the code.
     pub fn message(&self) -> &str {
-        &self.message
+        &self.0.message
     }
 
     /// The error with "`place`: " in front of its message, unless that stands there already.
     pub fn at(self, place: impl fmt::Display) -> Error {
         let place = place.to_string();
-        match self.message.strip_prefix(&place) {
+        match self.0.message.strip_prefix(&place) {
             Some(rest) if rest.is_empty() || rest.starts_with(": ") => self,
-            _ if self.message.is_empty() => Error::new(self.code, place),
-            _ => Error::new(self.code, format!("{place}: {}", self.message)),
+            _ if self.0.message.is_empty() => Error::new(self.0.code, place),
+            _ => Error::new(self.0.code, format!("{place}: {}", self.0.message)),
         }
     }
 
@@ -262,7 +269,7 @@ impl Error {
 
 impl From<Der> for Error {
     fn from(code: Der) -> Error {
-        Error { code, message: String::new() }
+        Error::new(code, String::new())
     }
 }
 
@@ -287,16 +294,16 @@ impl From<std::io::Error> for Error {
 
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {}", self.code, self.message)
+        write!(f, "{:?}: {}", self.0.code, self.0.message)
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.message.is_empty() {
-            return self.code.fmt(f);
+        if self.0.message.is_empty() {
+            return self.0.code.fmt(f);
         }
-        write!(f, "{} [{}({})]", self.message, self.code.name(), self.rc())
+        write!(f, "{} [{}({})]", self.0.message, self.0.code.name(), self.rc())
     }
 }
 

@@ -11,8 +11,15 @@ const INLINE_BYTES: usize = 16;
 /// A dkey or an akey.
 ///
 /// It stands in messages as a `Vec<u8>` does.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Key(SmallVec<[u8; INLINE_BYTES]>);
+
+impl Clone for Key {
+    /// At once: a `SmallVec` clones byte by byte.
+    fn clone(&self) -> Key {
+        Key::from(&self[..])
+    }
+}
 
 impl Deref for Key {
     type Target = [u8];

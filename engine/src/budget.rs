@@ -80,7 +80,7 @@ impl Budget {
 impl Drop for Held {
     fn drop(&mut self) {
         self.budget.used.set(self.budget.used.get().saturating_sub(self.bytes));
-        self.budget.clone().admit();
+        self.budget.admit();
     }
 }
 

@@ -4,6 +4,7 @@
 //! "Bare" means messages and transfers posted to libfabric directly, without headers, calls or executor; both sides
 //! poll, and give the core away between polls as the runtime does.
 
+use crate::buffer::Buffer;
 use crate::ofi::OfiTransport;
 use crate::transport::{Event, Post, Route, Segment, Transport};
 use crate::{Access, Endpoint, FabricConfig, Request, Runtime};
@@ -48,31 +49,81 @@ pub fn bare_ping_pong(
     reply_bytes: usize,
     rounds: usize,
 ) -> Result<Latency> {
-    check_size(request_bytes.max(reply_bytes))?;
-    let other = Other::start(config, move |side| {
-        while let Some(message) = side.receive() {
-            // The first message tells the sender's address.
-            let to = match side.to {
-                Some(to) => to,
-                None => side.connect(&message)?,
-            };
-            side.send(to, reply_bytes.max(1))?;
-        }
-        Ok(())
-    })?;
-    let mut side = Side::open(config)?;
-    let to = side.introduce(&other.uri)?;
-    side.expect()?;
+    let echo = BareEcho::start(config, reply_bytes)?;
+    let mut asker = BareAsker::connect(config, echo.uri())?;
     let mut times = Vec::with_capacity(rounds);
     for round in 0..WARM_UP + rounds {
         let start = Instant::now();
-        side.send(to, request_bytes.max(1))?;
-        side.expect()?;
+        asker.ask(request_bytes)?;
         if round >= WARM_UP {
             times.push(start.elapsed());
         }
     }
     Ok(Latency::of(times))
+}
+
+/// A thread that answers the bare messages of [`BareAsker`]s, also in other processes, until this is dropped.
+pub struct BareEcho(Other);
+
+impl BareEcho {
+    /// Starts one whose answers have `reply_bytes`.
+    ///
+    /// # Errors
+    /// As [`bare_ping_pong`].
+    pub fn start(config: &FabricConfig, reply_bytes: usize) -> Result<BareEcho> {
+        check_size(reply_bytes)?;
+        let serve = move |side: &mut Side| {
+            let mut askers = Vec::new();
+            while let Some(message) = side.receive() {
+                // An asker's first message is its URI; the others begin with the number that it has got, which is below any letter.
+                match message.bytes().first().and_then(|number| askers.get(usize::from(*number))) {
+                    Some(to) => side.send(*to, 0, reply_bytes)?,
+                    None => {
+                        let to = side.connect(message.bytes())?;
+                        side.send(to, askers.len() as u8, 1)?;
+                        askers.push(to);
+                    }
+                }
+            }
+            Ok(())
+        };
+        Other::start(config, serve).map(BareEcho)
+    }
+
+    /// Where it is.
+    pub fn uri(&self) -> &str {
+        &self.0.uri
+    }
+}
+
+/// One of up to 64 that send bare messages to a [`BareEcho`].
+pub struct BareAsker {
+    side: Side,
+    to: Route,
+    number: u8,
+}
+
+impl BareAsker {
+    /// Connects to the one at `uri`.
+    ///
+    /// # Errors
+    /// As [`Endpoint::open`]; `TIMEDOUT`.
+    pub fn connect(config: &FabricConfig, uri: &str) -> Result<BareAsker> {
+        let mut side = Side::open(config)?;
+        let to = side.introduce(uri)?;
+        let number = side.expect()?.bytes().first().copied().unwrap_or_default();
+        Ok(BareAsker { side, to, number })
+    }
+
+    /// Sends a message of `bytes`, and waits for the answer.
+    ///
+    /// # Errors
+    /// `INVAL`: longer than a message buffer (36 KiB); `TIMEDOUT`.
+    pub fn ask(&mut self, bytes: usize) -> Result<()> {
+        check_size(bytes)?;
+        self.side.send(self.to, self.number, bytes)?;
+        self.side.expect().map(drop)
+    }
 }
 
 /// Bare messages of `bytes`, each answered, per second, with `depth` under way.
@@ -81,24 +132,13 @@ pub fn bare_ping_pong(
 /// As [`bare_ping_pong`].
 pub fn bare_message_rate(config: &FabricConfig, bytes: usize, depth: usize, messages: usize) -> Result<f64> {
     check_size(bytes)?;
-    let other = Other::start(config, move |side| {
-        while let Some(message) = side.receive() {
-            let to = match side.to {
-                Some(to) => to,
-                None => side.connect(&message)?,
-            };
-            side.send(to, 1)?;
-        }
-        Ok(())
-    })?;
-    let mut side = Side::open(config)?;
-    let to = side.introduce(&other.uri)?;
-    side.expect()?;
+    let echo = BareEcho::start(config, 1)?;
+    let BareAsker { mut side, to, number } = BareAsker::connect(config, echo.uri())?;
     let (mut sent, mut answered) = (0, 0);
     let start = Instant::now();
     while answered < messages {
         while sent < messages && sent - answered < depth {
-            side.send(to, bytes.max(1))?;
+            side.send(to, number, bytes)?;
             sent += 1;
         }
         side.expect()?;
@@ -137,7 +177,7 @@ pub fn bare_rma_bandwidth(
         // SAFETY: `memory` outlives the registration, and is not touched meanwhile.
         let (region, registration) = unsafe { side.transport.expose(memory.as_mut_ptr(), memory.len(), access) }?;
         let Some(message) = side.receive() else { return Ok(()) };
-        let to = side.connect(&message)?;
+        let to = side.connect(message.bytes())?;
         side.send_bytes(to, &daos_common::wire::encode(&region)?)?;
         while side.receive().is_some() {}
         drop(registration);
@@ -145,7 +185,7 @@ pub fn bare_rma_bandwidth(
     })?;
     let mut side = Side::open(config)?;
     let to = side.introduce(&other.uri)?;
-    let region: BulkDesc = daos_common::wire::decode(&side.expect()?)?;
+    let region: BulkDesc = daos_common::wire::decode(side.expect()?.bytes())?;
     let mut local = vec![2u8; bytes * count];
     let memory = side.transport.local(local.as_mut_ptr(), local.len())?;
     let (mut started, mut done) = (0, 0);
@@ -254,29 +294,19 @@ fn check_size(bytes: usize) -> Result<()> {
 /// One side of a bare measurement.
 struct Side {
     transport: OfiTransport,
-    to: Option<Route>,
-    arrived: std::collections::VecDeque<Vec<u8>>,
-    count: usize,
+    arrived: std::collections::VecDeque<Buffer>,
     events: Vec<Event>,
     stop: Option<Arc<AtomicBool>>,
 }
 
 impl Side {
     fn open(config: &FabricConfig) -> Result<Side> {
-        Ok(Side {
-            transport: OfiTransport::open(config)?,
-            to: None,
-            arrived: Default::default(),
-            count: 0,
-            events: Vec::new(),
-            stop: None,
-        })
+        Ok(Side { transport: OfiTransport::open(config)?, arrived: Default::default(), events: Vec::new(), stop: None })
     }
 
     /// Sends our URI to the other side; the route to it.
     fn introduce(&mut self, uri: &str) -> Result<Route> {
         let to = self.transport.route(&self.transport.parse_uri(uri)?)?;
-        self.to = Some(to);
         let own = self.transport.uri().to_owned();
         self.send_bytes(to, own.as_bytes())?;
         Ok(to)
@@ -285,14 +315,14 @@ impl Side {
     /// The route to the side that introduced itself with `message`.
     fn connect(&mut self, message: &[u8]) -> Result<Route> {
         let uri = String::from_utf8_lossy(message);
-        let to = self.transport.route(&self.transport.parse_uri(&uri)?)?;
-        self.to = Some(to);
-        Ok(to)
+        self.transport.route(&self.transport.parse_uri(&uri)?)
     }
 
-    fn send(&mut self, to: Route, bytes: usize) -> Result<()> {
+    /// Sends `bytes` bytes, of which only the `first` is written.
+    fn send(&mut self, to: Route, first: u8, bytes: usize) -> Result<()> {
         let mut buffer = self.transport.buffer();
-        buffer.set_len(bytes);
+        buffer.append(&[first]);
+        buffer.set_len(bytes.max(1));
         self.post(to, buffer)
     }
 
@@ -302,7 +332,7 @@ impl Side {
         self.post(to, buffer)
     }
 
-    fn post(&mut self, to: Route, mut buffer: crate::buffer::Buffer) -> Result<()> {
+    fn post(&mut self, to: Route, mut buffer: Buffer) -> Result<()> {
         loop {
             match self.transport.send(to, buffer, true) {
                 Post::Posted => return Ok(()),
@@ -319,17 +349,14 @@ impl Side {
         let ended = self.transport.poll(&mut self.events);
         for event in self.events.drain(..) {
             if let Event::Received(buffer) = event {
-                self.count += 1;
-                // Only an introduction's content matters; the data itself is not copied.
-                let bytes = if buffer.bytes().len() <= 128 { buffer.bytes().to_vec() } else { Vec::new() };
-                self.arrived.push_back(bytes);
+                self.arrived.push_back(buffer);
             }
         }
         ended > 0
     }
 
     /// The next message; `None` when told to stop.
-    fn receive(&mut self) -> Option<Vec<u8>> {
+    fn receive(&mut self) -> Option<Buffer> {
         loop {
             if let Some(message) = self.arrived.pop_front() {
                 return Some(message);
@@ -344,7 +371,7 @@ impl Side {
     }
 
     /// The next message, which has to come.
-    fn expect(&mut self) -> Result<Vec<u8>> {
+    fn expect(&mut self) -> Result<Buffer> {
         let start = Instant::now();
         loop {
             if let Some(message) = self.arrived.pop_front() {

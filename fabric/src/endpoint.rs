@@ -9,6 +9,7 @@ use crate::message::{Content, Message};
 use crate::ofi::OfiTransport;
 use crate::peer::{Peer, PeerEntry, Waiting};
 use crate::rma::{AtEnd, Direction, Pulled, Rma, RmaTable};
+use crate::timers::earlier;
 use crate::transport::{Event, Transport};
 use crate::wire::{self, HEADER_BYTES, Header, MAX_MESSAGE_BYTES, MessageKind, UNKNOWN_CALL};
 use daos_common::wire::object::BulkDesc;
@@ -75,7 +76,7 @@ pub(crate) struct Core {
     pub(crate) owed: RefCell<FxHashSet<(u64, u64)>>,
     instance: u64,
     pub(crate) next_tending: RefCell<Instant>,
-    /// When something was there at the last look at what has come.
+    /// When the last look at what has come ended: a turn reads the clock once.
     pub(crate) looked_at: Cell<Instant>,
     pub(crate) transport: Box<dyn Transport>,
 }
@@ -156,7 +157,7 @@ impl Endpoint {
     /// # Errors
     /// The status the peer answered with its message; `TIMEDOUT`; `UNREACH`: the peer is gone; `OVERFLOW`: the message
     /// is longer than 256 MiB.
-    pub fn call(&self, peer: &Peer, request: Request<'_>) -> impl Future<Output = Result<Reply>> + 'static {
+    pub fn call(&self, peer: &Peer, request: Request<'_>) -> impl Future<Output = Result<Reply>> + use<> {
         Call::new(self.core.clone(), self.core.start_call(&peer.entry, &request))
     }
 
@@ -173,6 +174,10 @@ impl Endpoint {
     /// # Safety
     /// The regions stay valid, and for `RemoteWrite` unaliased, until the `Exposed` is dropped.
     pub unsafe fn expose(&self, regions: &[(*mut u8, usize)], access: Access) -> Result<Exposed> {
+        if access == Access::RemoteRead && regions.iter().map(|(_, len)| len).sum::<usize>() >= WRITTEN_PER_TURN {
+            // The next request's checksums take longer to make than this one takes to go alone, and the peer can begin meanwhile.
+            self.core.gathers.set(false);
+        }
         let mut descriptors = Vec::with_capacity(regions.len());
         let mut registrations = Vec::with_capacity(regions.len());
         for &(memory, len) in regions {
@@ -266,6 +271,10 @@ impl Endpoint {
 
     pub(crate) fn now(&self) -> Instant {
         self.core.now()
+    }
+
+    pub(crate) fn looked_at(&self) -> Instant {
+        self.core.looked_at.get()
     }
 
     pub(crate) fn fds(&self) -> Vec<RawFd> {
@@ -493,25 +502,26 @@ impl Core {
     pub(crate) fn progress(self: &Rc<Core>) -> usize {
         self.flush();
         let mut events = self.events.take();
-        let mut happened = self.transport.poll(&mut events);
+        let ended = self.transport.poll(&mut events);
+        // That a message has gone out gives nobody anything to do.
+        let mut happened = events.len();
+        let now = self.now();
+        self.looked_at.set(now);
         if !events.is_empty() {
-            self.looked_at.set(self.now());
-        }
-        for event in events.drain(..) {
-            match event {
+            events.drain(..).for_each(|event| match event {
                 Event::Received(buffer) => self.received(buffer),
                 Event::SendFailed(buffer, error) => self.not_sent(&buffer, &error),
                 Event::RmaDone(token, result) => self.segment_done(token as usize, result),
-            }
+            });
         }
         self.events.replace(events);
         if self.written.replace(0) >= WRITTEN_PER_TURN && self.has_incoming() {
             self.wake_acceptors();
         }
         if !self.stuck.borrow().is_empty() {
-            happened += self.retry_stuck(happened > 0);
+            happened += self.retry_stuck(ended > 0);
         }
-        if self.next_deadline().is_some_and(|deadline| deadline <= self.now()) {
+        if self.next_deadline().is_some_and(|deadline| deadline <= now) {
             happened += self.tend();
         }
         happened
@@ -519,6 +529,9 @@ impl Core {
 
     /// All of them: one that is dropped while woken must not keep a request from the others.
     fn wake_acceptors(&self) {
+        if self.acceptors.borrow().is_empty() {
+            return;
+        }
         let mut acceptors = self.acceptors.take();
         acceptors.drain(..).for_each(Waker::wake);
         let mut current = self.acceptors.borrow_mut();
@@ -538,7 +551,7 @@ impl Core {
         let stuck = !self.stuck.borrow().is_empty();
         let busy = waiting > 0 || stuck || !self.offers.borrow().is_empty();
         let retry = stuck.then(|| self.now() + RETRY_EVERY);
-        [sweep, busy.then_some(tend), retry].into_iter().flatten().min()
+        earlier(earlier(sweep, busy.then_some(tend)), retry)
     }
 
     fn received(self: &Rc<Core>, buffer: Buffer) {

@@ -38,6 +38,7 @@ mod buffer;
 mod calls;
 mod endpoint;
 mod face;
+mod launched;
 mod memory;
 mod message;
 mod ofi;

@@ -4,7 +4,7 @@
 //! A turn runs ready tasks, polls the endpoint and the pollers, and fires timers. When a turn finds nothing to do, the
 //! runtime spins for a window, then sleeps in `epoll_wait`. Waking from sleep costs 20 to 35 us on a virtual machine, a
 //! fruitless spin costs its length. While it spins it offers the core to others with `sched_yield`, because a peer may share
-//! it: after each turn if somebody took it the last time, else seldom, because an offer takes as long as a look at the
+//! it: after each turn if somebody took it lately, else seldom, because an offer takes as long as a look at the
 //! endpoint. The window is measured ([`SpinWindow`]): it grows when a sleep turns out to have been short, shrinks when
 //! spinning finds nothing, so that a busy runtime spins and an idle one does not.
 //!
@@ -16,7 +16,8 @@
 
 use crate::endpoint::Endpoint;
 use crate::face::Poller;
-use crate::timers::Timers;
+use crate::launched::Launched;
+use crate::timers::{Timers, earlier};
 use crate::wake::{RemoteWaker, WakeTarget};
 use async_executor::LocalExecutor;
 use daos_common::Result;
@@ -32,9 +33,11 @@ use std::time::{Duration, Instant};
 /// Tasks run in one turn at most, before the endpoint is polled again.
 const TASKS_PER_TURN: usize = 64;
 /// Turns that bring nothing between two offers of the core that nobody wants.
-const TURNS_PER_YIELD: u32 = 8;
+const TURNS_PER_YIELD: u32 = 16;
 /// An offer of the core that takes longer has been accepted.
 const YIELD_ALONE: Duration = Duration::from_micros(5);
+/// Offers in a row that nobody takes before the core counts as ours: the scheduler passes some over.
+const OFFERS_REFUSED: u32 = 4;
 /// The first sleep while something without a descriptor must be polled; each that brings nothing doubles the next.
 const POLLED_SLEEP_FIRST: Duration = Duration::from_micros(20);
 /// The longest such sleep.
@@ -52,6 +55,7 @@ pub struct Runtime {
 struct Inner {
     /// Replaced when all tasks are cancelled.
     executor: RefCell<LocalExecutor<'static>>,
+    launched: Launched,
     pollers: RefCell<Vec<Rc<dyn Poller>>>,
     polled_only: Cell<bool>,
     polled_sleep: Cell<Duration>,
@@ -83,6 +87,7 @@ impl Runtime {
         }
         let inner = Inner {
             executor: RefCell::default(),
+            launched: Launched::new(wake.clone()),
             pollers: RefCell::default(),
             polled_only: Cell::new(endpoint.must_be_polled()),
             polled_sleep: Cell::new(POLLED_SLEEP_FIRST),
@@ -114,6 +119,7 @@ impl Runtime {
     ///
     /// Not to be called from within a task of this runtime.
     pub fn cancel_tasks(&self) {
+        self.inner.launched.cancel();
         // Dropped while the executor may be used again: the end of a task may spawn another.
         drop(self.inner.executor.take());
     }
@@ -149,14 +155,30 @@ impl Runtime {
         happened
     }
 
-    /// Runs what is ready, without a look at what has come. Its messages go out now or, if it `goes_on`, after the next start or
-    /// turn: together with what is sent until then.
-    pub fn start(&self, goes_on: bool) {
+    /// Runs what is ready, without a look at what has come. Its messages wait for those that follow, until the next turn or
+    /// [`Runtime::send_gathered`].
+    pub fn start(&self) {
         self.inner.endpoint.gather(true);
         self.inner.run_tasks();
-        if !goes_on {
-            self.inner.endpoint.gather(false);
+    }
+
+    /// Begins the `async` block that `work` gives, and leaves the rest of it to later turns: cheaper than a task that is detached.
+    /// Its messages wait as after [`Runtime::start`].
+    pub fn launch<F: Future<Output = ()> + 'static>(&self, work: impl FnOnce() -> F) {
+        if !self.inner.launched.has_room() {
+            // Small, since it is moved a few times more.
+            self.spawn(Box::pin(work())).detach();
+            return self.start();
         }
+        self.inner.endpoint.gather(true);
+        self.inner.launched.begin(work);
+        // It may only have paused, between the messages of its parts.
+        self.inner.launched.run(TASKS_PER_TURN);
+    }
+
+    /// Sends the messages that wait for others.
+    pub fn send_gathered(&self) {
+        self.inner.endpoint.gather(false);
     }
 
     /// Turns until `future` is ready, sleeping when idle.
@@ -195,7 +217,7 @@ impl Runtime {
                 inner.busy();
                 return true;
             }
-            if timeout.is_zero() || deadline.is_some_and(|at| inner.endpoint.now() >= at) {
+            if timeout.is_zero() || deadline.is_some_and(|at| inner.endpoint.looked_at() >= at) {
                 return false;
             }
             self.idle(deadline);
@@ -217,21 +239,21 @@ impl Runtime {
     /// When something is due without anything arriving.
     pub(crate) fn next_time(&self) -> Option<Instant> {
         let timer = self.inner.timers.borrow().next();
-        [timer, self.inner.endpoint.next_deadline()].into_iter().flatten().min()
+        earlier(timer, self.inner.endpoint.next_deadline())
     }
 
     /// Nothing happened in the last turn: spins a while, then sleeps, at most to `limit`.
     fn idle(&self, limit: Option<Instant>) {
         let inner = &*self.inner;
-        let next = [limit, self.next_time()].into_iter().flatten().min();
+        let next = earlier(limit, self.next_time());
         if inner.endpoint.pass_time(next) {
             return;
         }
-        let (mut spin, now) = (inner.spin.get(), Instant::now());
+        let (mut spin, now) = (inner.spin.get(), inner.endpoint.looked_at());
         let keep_spinning = spin.idle(now);
         if keep_spinning && spin.offers_core() {
             std::thread::yield_now();
-            spin.is_shared = now.elapsed() > YIELD_ALONE;
+            spin.offered(now.elapsed());
         }
         inner.spin.set(spin);
         if keep_spinning {
@@ -248,7 +270,7 @@ impl Inner {
         while ran < TASKS_PER_TURN && executor.try_tick() {
             ran += 1;
         }
-        ran
+        ran + self.launched.run(TASKS_PER_TURN)
     }
 
     fn poll_pollers(&self) -> usize {
@@ -257,10 +279,7 @@ impl Inner {
     }
 
     fn fire_timers(&self) -> usize {
-        if self.timers.borrow().next().is_none() {
-            return 0;
-        }
-        let now = self.endpoint.now();
+        let now = self.endpoint.looked_at();
         let mut fired = 0;
         loop {
             let Some(waker) = self.timers.borrow_mut().take_due(now) else { return fired };
@@ -287,7 +306,7 @@ impl Inner {
         if tick.as_mut().poll(&mut context).is_ready() || !self.endpoint.may_sleep() {
             return;
         }
-        if self.wake.fall_asleep() {
+        if self.wake.fall_asleep() && !self.launched.is_due() {
             let started = Instant::now();
             let mut timeout = until.map(|at| at.saturating_duration_since(started));
             if self.polled_only.get() {
@@ -349,12 +368,12 @@ fn watch(epoll: &OwnedFd, fd: RawFd) -> Result<()> {
 #[derive(Clone, Copy)]
 struct SpinWindow {
     window: Duration,
-    /// When the current idle time began.
-    since: Option<Instant>,
+    /// When the spin of the current idle time ends.
+    until: Option<Instant>,
     /// Turns since the core was offered to others.
     turns: u32,
-    /// Others wanted the core when it was offered.
-    is_shared: bool,
+    /// Offers in a row that nobody took.
+    refused: u32,
 }
 
 impl SpinWindow {
@@ -364,27 +383,31 @@ impl SpinWindow {
     const LONGEST: Duration = Duration::from_micros(200);
 
     fn new() -> SpinWindow {
-        SpinWindow { window: SpinWindow::LONGEST, since: None, turns: 0, is_shared: true }
+        SpinWindow { window: SpinWindow::LONGEST, until: None, turns: 0, refused: 0 }
     }
 
     fn busy(&mut self) {
-        self.since = None;
+        self.until = None;
     }
 
     /// A turn brought nothing; whether to spin on.
     fn idle(&mut self, now: Instant) -> bool {
-        let since = *self.since.get_or_insert(now);
-        now.saturating_duration_since(since) < self.window
+        now < *self.until.get_or_insert_with(|| now + self.window)
     }
 
     /// Whether it is time to offer the core to others.
     fn offers_core(&mut self) -> bool {
         self.turns += 1;
-        let is_time = self.is_shared || self.turns >= TURNS_PER_YIELD;
+        let is_time = self.refused < OFFERS_REFUSED || self.turns >= TURNS_PER_YIELD;
         if is_time {
             self.turns = 0;
         }
         is_time
+    }
+
+    /// An offer `took` so long.
+    fn offered(&mut self, took: Duration) {
+        self.refused = if took > YIELD_ALONE { 0 } else { self.refused.saturating_add(1) };
     }
 
     /// A sleep of `length` ended, because of `something` or its time limit.
@@ -395,7 +418,7 @@ impl SpinWindow {
             false => (self.window / 2).max(SpinWindow::SHORTEST),
         };
         // What woke us is worth a turn before the next sleep, not a spin.
-        self.since = None;
+        self.until = None;
     }
 }
 

@@ -33,12 +33,20 @@ impl Timers {
 
     /// When the next one is due.
     pub(crate) fn next(&self) -> Option<Instant> {
-        self.pending.keys().next().map(|(at, _)| *at)
+        self.pending.first_key_value().map(|((at, _), _)| *at)
     }
 
     /// One that is due, taken out.
     pub(crate) fn take_due(&mut self, now: Instant) -> Option<Waker> {
         let first = self.pending.first_entry()?;
         (first.key().0 <= now).then(|| first.remove())
+    }
+}
+
+/// The earlier of two times; `None` is never.
+pub(crate) fn earlier(one: Option<Instant>, other: Option<Instant>) -> Option<Instant> {
+    match (one, other) {
+        (Some(one), Some(other)) => Some(one.min(other)),
+        _ => one.or(other),
     }
 }

@@ -54,6 +54,11 @@ impl WakeTarget {
     /// Async-signal-safe: two atomics and a `write`.
     pub(crate) fn wake(&self) {
         self.woken.store(true, Ordering::SeqCst);
+        self.wake_sleeper();
+    }
+
+    /// Ends a sleep, for a reason that the runtime looks for itself after `fall_asleep`.
+    pub(crate) fn wake_sleeper(&self) {
         if self.sleeping.load(Ordering::SeqCst) {
             let one = 1u64;
             // SAFETY: an eventfd, 8 bytes. A full counter would mean it is readable already.

@@ -223,7 +223,7 @@ fn packs() {
     let peer = endpoint.peer("memory://server").unwrap();
     let sent = || network.sent().into_iter().map(|(_, sent)| sent.messages).collect::<Vec<_>>();
     let calls = |count: u8| {
-        runtime.start(true);
+        runtime.start();
         let mut calls: Vec<_> =
             (0..count).map(|number| endpoint.call(&peer, request(6, &[number; 4000], &[]))).collect();
         drop(calls.remove(1));

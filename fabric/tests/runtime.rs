@@ -118,8 +118,13 @@ fn cancelled_tasks_are_dropped() {
         drop(held);
     };
     runtime.spawn(endless).detach();
+    let launched = token.clone();
+    runtime.launch(|| async move {
+        std::future::pending::<()>().await;
+        drop(launched);
+    });
     runtime.turn();
-    assert_eq!(Rc::strong_count(&token), 2);
+    assert_eq!(Rc::strong_count(&token), 3);
     runtime.cancel_tasks();
     assert_eq!(Rc::strong_count(&token), 1);
     assert_eq!(runtime.block_on(runtime.spawn(async { 7 })), 7);
@@ -149,6 +154,62 @@ fn task_woken_from_another_thread() {
         runtime.block_on(task);
         assert!(start.elapsed() < Duration::from_secs(1));
         thread.join().unwrap();
+    }
+}
+
+/// Aim: what is launched begins at once and ends once, however much it is, also where one of another type was before.
+#[test]
+fn launched_futures_end_once() {
+    let (runtime, begun, ended) = (open(), Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
+    for all in [200, 400] {
+        while begun.get() < all {
+            let (number, counters) = (begun.get(), (begun.clone(), ended.clone()));
+            let pause = runtime.sleep(Duration::from_micros(number * 37 % 500));
+            let work = async move {
+                counters.0.set(number + 1);
+                pause.await;
+                counters.1.set(counters.1.get() + 1);
+            };
+            match number % 3 {
+                0 => runtime.launch(|| Box::pin(work)),
+                _ => runtime.launch(|| work),
+            }
+            assert_eq!(begun.get(), number + 1);
+        }
+        while ended.get() < all {
+            assert!(runtime.wait(Duration::from_secs(10)), "only {} of {all} have ended", ended.get());
+        }
+        assert_eq!((runtime.turn(), ended.get(), Rc::strong_count(&ended)), (0, all, 1));
+    }
+}
+
+/// Aim: another thread wakes what was launched, whether the runtime spins, falls asleep or sleeps; once it has ended, nothing.
+#[test]
+fn launched_future_woken_from_another_thread() {
+    let runtime = open();
+    for delay_us in (0..600).step_by(3) {
+        let (wakers, sent) = std::sync::mpsc::channel();
+        let mut is_first = true;
+        let twice = std::future::poll_fn(move |context| {
+            wakers.send(context.waker().clone()).unwrap();
+            if std::mem::take(&mut is_first) { std::task::Poll::Pending } else { std::task::Poll::Ready(()) }
+        });
+        runtime.launch(|| twice);
+        let (waker, start) = (sent.try_recv().unwrap(), Instant::now());
+        let thread = std::thread::spawn(move || {
+            std::thread::sleep(Duration::from_micros(delay_us));
+            waker.wake();
+        });
+        let late = loop {
+            runtime.wait(Duration::from_secs(30));
+            assert!(start.elapsed() < Duration::from_secs(30), "the wake was lost");
+            if let Ok(waker) = sent.try_recv() {
+                break waker;
+            }
+        };
+        thread.join().unwrap();
+        late.wake();
+        assert_eq!(runtime.turn(), 0);
     }
 }
 

@@ -19,13 +19,13 @@ fn iod(size: u64) -> Iod {
 
 /// # Safety
 /// The contract of [`crate::c`].
-unsafe fn key_text(key: *const c_char) -> Result<Vec<u8>> {
+unsafe fn key_text(key: *const c_char) -> Result<Key> {
     if key.is_null() {
         return Err(crate::c::null("key"));
     }
     // SAFETY: a C string by the contract; keys may be any bytes.
-    let key = unsafe { std::ffi::CStr::from_ptr(key) }.to_bytes().to_vec();
-    if key.is_empty() { Err(Der::INVAL.err("key is empty")) } else { Ok(key) }
+    let key = unsafe { std::ffi::CStr::from_ptr(key) }.to_bytes();
+    if key.is_empty() { Err(Der::INVAL.err("key is empty")) } else { Ok(key.into()) }
 }
 
 daos_export::export! { Der;
@@ -75,7 +75,7 @@ daos_export::export! { Der;
         // SAFETY: the contract of `c`.
         unsafe { Call::on(ev) }.run(|| {
             // SAFETY: the contract of `c`.
-            let key = Key::from(unsafe { key_text(key) }?);
+            let key = unsafe { key_text(key) }?;
             let (object, view) = (KEY_VALUES.get(oh.cookie)?, view(th)?);
             if buf.is_null() && size > 0 {
                 return Err(crate::c::null("buf"));
@@ -100,7 +100,7 @@ daos_export::export! { Der;
         // SAFETY: the contract of `c`.
         unsafe { Call::on(ev) }.run(|| {
             // SAFETY: the contract of `c`.
-            let (key, place) = unsafe { (Key::from(key_text(key)?), Out::required(size, "size")?) };
+            let (key, place) = unsafe { (key_text(key)?, Out::required(size, "size")?) };
             let (object, view) = (KEY_VALUES.get(oh.cookie)?, view(th)?);
             let room = place.get();
             // SAFETY: the contract of `c`.
@@ -136,7 +136,7 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let key = unsafe { key_text(key) }?;
             let (object, view) = (KEY_VALUES.get(oh.cookie)?, view(th)?);
-            Ok(move |context| async move { object.punch_dkey(&context, view, flags, key).await })
+            Ok(move |context| async move { object.punch_dkey(&context, view, flags, key.into()).await })
         })
     }
 

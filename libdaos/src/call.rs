@@ -28,7 +28,7 @@ impl Call {
     /// Runs work that talks to the system. `prepare` checks arguments and gives the work.
     pub(crate) fn run<M, F>(self, prepare: impl FnOnce() -> Result<M>) -> c_int
     where
-        M: FnOnce(Rc<Context>) -> F,
+        M: FnOnce(Rc<Context>) -> F + 'static,
         F: Future<Output = Result<()>> + 'static,
     {
         if self.0.is_null() {

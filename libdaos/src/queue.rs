@@ -153,31 +153,33 @@ impl Queue {
     /// operation answer goes to the event.
     pub(crate) fn launch<M, F>(&self, event: Event, prepare: impl FnOnce() -> Result<M>) -> Result<()>
     where
-        M: FnOnce(Rc<Context>) -> F,
+        M: FnOnce(Rc<Context>) -> F + 'static,
         F: Future<Output = Result<()>> + 'static,
     {
-        self.context.enter(|context, lists| {
+        let has_callbacks = self.context.enter(|context, lists| {
             if lists.closing.get() {
                 return Err(Der::NONEXIST.err("the event queue is being destroyed"));
             }
             event::launch(event, &mut lists.running.borrow_mut())?;
-            let work = match prepare() {
-                // Small from here on: it is moved a few times more.
-                Ok(make) => Box::pin(make(context.clone())),
+            let make = match prepare() {
+                Ok(make) => make,
                 Err(error) => {
                     lists.complete(event, Err(error));
-                    return Ok(());
+                    return Ok(lists.has_aside());
                 }
             };
             let refill = lists.refill.get().launched();
             lists.refill.set(refill);
-            let lists = lists.clone();
-            let task = async move { lists.complete(event, work.await) };
-            context.runtime().spawn(task).detach();
-            context.runtime().start(refill.goes_on());
-            Ok(())
+            let (own, on) = (lists.clone(), context.clone());
+            context.runtime().launch(|| async move { own.complete(event, make(on).await) });
+            if !refill.goes_on() {
+                context.runtime().send_gathered();
+            }
+            Ok(lists.has_aside())
         })??;
-        self.call_callbacks_unless_inside();
+        if has_callbacks {
+            self.call_callbacks_unless_inside();
+        }
         Ok(())
     }
 
@@ -227,7 +229,7 @@ impl Queue {
             let mut aside = false;
             let left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             let finished = self.context.drive(left, |lists| {
-                aside = !lists.aside.borrow().is_empty();
+                aside = lists.has_aside();
                 aside || done(lists)
             })?;
             if !aside {
@@ -326,6 +328,10 @@ impl Queue {
 }
 
 impl Lists {
+    fn has_aside(&self) -> bool {
+        !self.aside.borrow().is_empty()
+    }
+
     /// An operation has ended: its event completes, at once or, if there are callbacks, after them.
     fn complete(&self, event: Event, result: Result<()>) {
         if let Err(error) = &result {

@@ -13,6 +13,7 @@
 
 use crate::{Der, Error, Result};
 use postcard::de_flavors::{Flavor, Slice};
+use postcard::ser_flavors;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
@@ -50,17 +51,77 @@ pub type ShortBody = SmallVec<[u8; 32]>;
 /// # Errors
 /// As [`encode`].
 pub fn encode_short<T: Serialize>(body: &T) -> Result<ShortBody> {
-    encode_behind(ShortBody::new(), body)
+    encode_into(ShortBody::new(), body)
 }
 
 /// Encodes a value behind what `before` holds.
 ///
 /// # Errors
 /// As [`encode`].
-pub fn encode_behind<T: Serialize, B: Extend<u8>>(mut before: B, value: &T) -> Result<B> {
-    before.extend([VERSION as u8]);
-    postcard::to_extend(&(value, Grown::default()), before)
-        .map_err(|error| Error::new(Der::MISC, format!("message not encodable: {error}")))
+pub fn encode_behind<T: Serialize>(before: Vec<u8>, value: &T) -> Result<Vec<u8>> {
+    encode_into(before, value)
+}
+
+fn encode_into<T: Serialize, B: Bytes>(mut before: B, value: &T) -> Result<B> {
+    postcard::serialize_with_flavor(&(VERSION as u8, value, Grown::default()), Behind(&mut before))
+        .map_err(|error| Error::new(Der::MISC, format!("message not encodable: {error}")))?;
+    Ok(before)
+}
+
+/// What a body is encoded into. By `Extend` each byte would cost as much as a field does here.
+trait Bytes {
+    fn add_one(&mut self, byte: u8);
+    fn add(&mut self, bytes: &[u8]);
+}
+
+impl Bytes for Vec<u8> {
+    #[inline]
+    fn add_one(&mut self, byte: u8) {
+        self.push(byte);
+    }
+
+    #[inline]
+    fn add(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+}
+
+impl Bytes for ShortBody {
+    #[inline]
+    fn add_one(&mut self, byte: u8) {
+        self.push(byte);
+    }
+
+    #[inline]
+    fn add(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+}
+
+struct Behind<'a, B>(&'a mut B);
+
+impl<B: Bytes> ser_flavors::Flavor for Behind<'_, B> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.add_one(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match bytes {
+            // Most numbers.
+            [byte] => self.0.add_one(*byte),
+            _ => self.0.add(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
 }
 
 /// The pool that a request to a target is about: every one but a ping begins with it.
@@ -103,18 +164,19 @@ impl<'a> Flavor<'a> for Grows<'a> {
     type Remainder = &'a [u8];
     type Source = &'a [u8];
 
+    #[inline]
     fn pop(&mut self) -> postcard::Result<u8> {
-        if self.zeros > 0 && self.bytes.size_hint() == Some(0) {
-            self.zeros -= 1;
-            return Ok(0);
-        }
-        self.bytes.pop()
+        self.bytes.pop().or_else(|at_end| {
+            self.zeros = self.zeros.checked_sub(1).ok_or(at_end)?;
+            Ok(0)
+        })
     }
 
     fn size_hint(&self) -> Option<usize> {
         self.bytes.size_hint()
     }
 
+    #[inline]
     fn try_take_n(&mut self, count: usize) -> postcard::Result<&'a [u8]> {
         self.bytes.try_take_n(count)
     }

@@ -23,18 +23,17 @@ impl Keys {
     /// Cuts bytes into keys of these lengths; `None` if they are longer than the bytes.
     pub fn cut(mut bytes: Vec<u8>, lengths: impl Iterator<Item = u64>) -> Option<Keys> {
         let mut end = 0usize;
-        let ends: Option<Vec<usize>> = lengths
-            .map(|length| {
-                end = end.checked_add(usize::try_from(length).ok()?).filter(|end| *end <= bytes.len())?;
-                Some(end)
-            })
-            .collect();
-        let ends = ends?;
+        let mut ends = Vec::with_capacity(lengths.size_hint().0);
+        for length in lengths {
+            end = end.checked_add(usize::try_from(length).ok()?).filter(|end| *end <= bytes.len())?;
+            ends.push(end);
+        }
         bytes.truncate(end);
         Some(Keys { bytes, ends })
     }
 
     /// Adds a key.
+    #[inline]
     pub fn push(&mut self, key: &[u8]) {
         self.bytes.extend_from_slice(key);
         self.ends.push(self.bytes.len());
@@ -122,7 +121,8 @@ impl<'de> Deserialize<'de> for Keys {
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut keys: A) -> Result<Keys, A::Error> {
                 // What a peer says about the number is no reason to take much memory.
-                let mut all = Keys::with_capacity(keys.size_hint().unwrap_or(0).min(1024), 0);
+                let expected = keys.size_hint().unwrap_or(0).min(1024);
+                let mut all = Keys::with_capacity(expected, 8 * expected);
                 while let Some(key) = keys.next_element::<&Bytes>()? {
                     all.push(key);
                 }

@@ -81,6 +81,7 @@ pub struct ObjUpdateRequest {
 pub struct ObjUpdateOf<'a> {
     pub header: &'a ObjHeader,
     pub operation: OperationId,
+    #[serde(with = "serde_bytes")]
     pub dkey: &'a [u8],
     pub iods: &'a [Iod],
     pub data: &'a DataPath,
@@ -117,6 +118,7 @@ pub struct ObjFetchRequest {
 #[allow(missing_docs)]
 pub struct ObjFetchOf<'a> {
     pub header: &'a ObjHeader,
+    #[serde(with = "serde_bytes")]
     pub dkey: &'a [u8],
     pub iods: &'a [Iod],
     pub data: &'a DataPath,
@@ -191,8 +193,10 @@ pub struct ObjListRequest {
     /// What.
     pub what: ListKind,
     /// The dkey, where `what` needs one.
+    #[serde(with = "serde_bytes")]
     pub dkey: Vec<u8>,
     /// Where to go on: what the last reply gave; empty to begin. At most 96 bytes.
+    #[serde(with = "serde_bytes")]
     pub anchor: Vec<u8>,
     /// At most this many entries.
     pub limit: u32,
@@ -229,6 +233,7 @@ pub struct ObjListReply {
     /// The entries.
     pub entries: Listed,
     /// Where to go on; meaningless when `eof`.
+    #[serde(with = "serde_bytes")]
     pub anchor: Vec<u8>,
     /// Nothing follows.
     pub eof: bool,
@@ -246,8 +251,10 @@ pub struct ObjQueryKeyRequest {
     /// `DAOS_GET_*` bits: MAX 1, MIN 2, DKEY 4, AKEY 8, RECX 16.
     pub what: u64,
     /// The dkey, when it is not asked for; else the least (largest) that counts, or empty.
+    #[serde(with = "serde_bytes")]
     pub dkey: Vec<u8>,
     /// The akey, when it is not asked for.
+    #[serde(with = "serde_bytes")]
     pub akey: Vec<u8>,
     /// Also count the records that the array `akey` holds, over all dkeys.
     pub count: bool,
@@ -274,6 +281,7 @@ pub struct ObjKeyAnchorRequest {
     /// Object, handle.
     pub header: ObjHeader,
     /// The dkey; not empty.
+    #[serde(with = "serde_bytes")]
     pub dkey: Vec<u8>,
     /// The akey.
     pub akey: Option<Vec<u8>>,
@@ -292,6 +300,7 @@ pub struct ObjVerifyRequest {
     /// Object, handle, epoch. Epoch 0 is answered with the one that was read.
     pub header: ObjHeader,
     /// The dkey; not empty.
+    #[serde(with = "serde_bytes")]
     pub dkey: Vec<u8>,
     /// Where to go on: [`ObjVerifyReply::next`]; empty and 0 to begin. At most 96 bytes.
     pub akeys_anchor: Vec<u8>,

@@ -58,12 +58,14 @@ pub enum ReadScope {
     /// Anything of the shard: listed or queried dkeys.
     Object,
     /// Anything under a dkey: whether it exists, its listed or queried akeys.
-    Dkey(Vec<u8>),
+    Dkey(#[serde(with = "serde_bytes")] Vec<u8>),
     /// A value, or extents of an array (none: all of the akey).
     Akey {
         /// The dkey.
+        #[serde(with = "serde_bytes")]
         dkey: Vec<u8>,
         /// The akey.
+        #[serde(with = "serde_bytes")]
         akey: Vec<u8>,
         /// The extents.
         recxs: Vec<Recx>,
@@ -175,7 +177,8 @@ pub struct TxParty {
 /// # Errors
 /// As [`super::encode`].
 pub fn encode_parts(parts: Vec<(TxPart, Vec<TxGroup>)>) -> Result<(Vec<TxPartPlace>, Vec<u8>)> {
-    let mut payload = Vec::new();
+    // Room for a change of names in a directory.
+    let mut payload = Vec::with_capacity(512);
     let mut places = Vec::with_capacity(parts.len());
     for (part, groups) in parts {
         let before = payload.len();

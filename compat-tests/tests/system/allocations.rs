@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 /// Most allocations of the client's thread for an update and for a fetch.
-const OF_CLIENT: [u64; 2] = [1, 3];
+const OF_CLIENT: [u64; 2] = [1, 2];
 
 /// Aim: updates and fetches of 4 KiB, one at a time, allocate nothing in the engine, but for what it does now and then, and
 /// little in the client.

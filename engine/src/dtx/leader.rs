@@ -87,7 +87,7 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
                 [] => alone(target, &session, header, (&own, &mut far))?,
                 _ => {
                     let parts = Others { parts: others, places: &request.parts };
-                    together(target, &session, header, (&own, &mut far), &parts, running).await?
+                    Box::pin(together(target, &session, header, (&own, &mut far), &parts, running)).await?
                 }
             }
         }
@@ -101,7 +101,7 @@ async fn check_targets(target: &Target, parts: &[TxPartPlace]) -> Result<()> {
         target.check_addressee(own.target).await?;
     }
     let mut seen = HashSet::new();
-    match parts.iter().all(|part| seen.insert(part.target)) {
+    match parts.len() == 1 || parts.iter().all(|part| seen.insert(part.target)) {
         true => Ok(()),
         false => Err(Der::INVAL.err("a transaction with two parts for one target")),
     }

@@ -37,9 +37,9 @@ use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Error, OperationId, Result};
 use daos_fabric::Incoming;
 use locks::Locks;
+use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use uuid::Uuid;
@@ -58,9 +58,9 @@ pub struct Transactions {
     /// Newest epoch at which a prepared one was committed here since the start.
     pub newest: Cell<Epoch>,
     /// Those that are prepared here, for other leaders.
-    prepared: RefCell<HashMap<Uuid, Rc<Prepared>>>,
+    prepared: RefCell<FxHashMap<Uuid, Rc<Prepared>>>,
     /// Those that this target leads and has not decided, or has yet to tell of their abort.
-    led: RefCell<HashMap<Uuid, leader::Led>>,
+    led: RefCell<FxHashMap<Uuid, leader::Led>>,
     /// Those that are committed, and not all know.
     after: after::After,
 }

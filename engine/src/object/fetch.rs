@@ -16,7 +16,7 @@ use daos_common::wire::object::{BulkDesc, DataPath, FetchedIod, ObjFetchReply, O
 use daos_common::wire::{self, INLINE_MAX_BYTES};
 use daos_common::{Der, IodKind, Result, flags};
 use daos_fabric::Incoming;
-use daos_vos::{Checks, Fetch, Fetched, Place, VosPool};
+use daos_vos::{Checks, Chunk, Fetch, Fetched, Place, VosPool};
 use futures_util::FutureExt;
 use smallvec::SmallVec;
 use std::cell::RefCell;
@@ -30,20 +30,31 @@ static ZEROS: [u8; INLINE_MAX_BYTES] = [0; INLINE_MAX_BYTES];
 
 /// Carries out a fetch and answers it.
 pub async fn fetch(target: &Rc<Target>, incoming: Incoming) {
-    // It is large, and stays where it is.
-    let outcome = find(target, &incoming).await;
-    let may_be_told = match &outcome {
-        Ok(found) => found.may_be_told().await,
-        Err(_) => target.settled(&incoming).await,
+    // Each of these is large, and stays where it is.
+    let request = decode(target, &incoming);
+    let session = match &request {
+        Ok(request) => open(target, request).await,
+        Err(error) => Err(error.clone()),
     };
-    let found = match (&outcome, may_be_told) {
-        (Ok(found), Ok(())) => found,
-        (_, Err(error)) => return fail(target, incoming, &error),
-        (Err(error), _) => return fail(target, incoming, error),
+    let mut found = match (&request, &session) {
+        (Ok(request), Ok(session)) => find(target, request, session).await,
+        (Err(error), _) | (_, Err(error)) => Err(error.clone()),
+    };
+    let described = match &mut found {
+        Ok(found) => found.describe(target).await.map(|()| &*found),
+        Err(error) => Err(error.clone()),
+    };
+    let told = match described {
+        Ok(found) => found.may_be_told().await.map(|()| found),
+        Err(error) => target.settled(&incoming).await.and(Err(error)),
+    };
+    let found = match told {
+        Ok(found) => found,
+        Err(error) => return fail(target, incoming, &error),
     };
     match &found.request.data {
         DataPath::Bulk(regions) => {
-            let outcome = push(target, &incoming, found, regions).await;
+            let outcome = Box::pin(push(target, &incoming, found, regions)).await;
             reply(target, incoming, outcome.and_then(|()| wire::encode(&*found.reply.borrow())));
         }
         DataPath::Inline => match inline(target, found).await {
@@ -54,9 +65,9 @@ pub async fn fetch(target: &Rc<Target>, incoming: Incoming) {
 }
 
 /// An answered fetch, before its data moves.
-struct Found {
-    request: ObjFetchRequest,
-    session: Session,
+struct Found<'a> {
+    request: &'a ObjFetchRequest,
+    session: &'a Session,
     fetch: Fetch,
     /// The checksums of parts of chunks on the data tier come when their data is read.
     reply: RefCell<ObjFetchReply>,
@@ -78,12 +89,16 @@ struct Piece {
     part_of: Option<(usize, usize)>,
 }
 
-async fn find(target: &Rc<Target>, incoming: &Incoming) -> Result<Found> {
-    let request: ObjFetchRequest = decode(target, incoming)?;
+/// Checks a request, and opens what it is about.
+async fn open(target: &Rc<Target>, request: &ObjFetchRequest) -> Result<Session> {
     check_key("dkey", &request.dkey)?;
     check_iods(&request.iods)?;
-    check_rooms(&request)?;
-    let session = Session::open(target, &request.header).await?;
+    check_rooms(request)?;
+    Session::open(target, &request.header).await
+}
+
+/// Finds and pins the data, which is [yet to be described](Found::describe).
+async fn find<'a>(target: &Rc<Target>, request: &'a ObjFetchRequest, session: &'a Session) -> Result<Found<'a>> {
     session.grant.check_read()?;
     let (epoch, reported) = session.read_epoch(target, &request.header, Scope::Dkey(&request.dkey)).await?;
     let flags = request.header.flags & (flags::COND_MASK | flags::HERE);
@@ -92,35 +107,13 @@ async fn find(target: &Rc<Target>, incoming: &Incoming) -> Result<Found> {
     if fetch.iods.len() != request.iods.len() {
         return Err(Der::MISC.err("the store answered another number of akeys than asked"));
     }
-    let (mut pieces, mut iods) = (SmallVec::new(), SmallVec::with_capacity(fetch.iods.len()));
-    let (mut start, mut bytes) = (0, 0);
-    for (index, fetched) in fetch.iods.iter().enumerate() {
-        let room = request.rooms.get(index).copied().unwrap_or(0);
-        let single = request.iods[index].kind == IodKind::Single;
-        let data_bytes = lay_out(fetched, index, single, start, room, &mut pieces)?;
-        let mut answer =
-            FetchedIod { size: fetched.size, data_bytes, present: fetched.present.clone(), ..FetchedIod::default() };
-        if room > 0 {
-            let source = session.source(target, &request.dkey, &request.iods[index].akey);
-            if request.verify {
-                source.each_run(&fetch, index, |_| {}).await?;
-            }
-            answer.covers = fetched.checks.chunks.iter().map(|chunk| chunk.len).collect();
-            answer.sums = part_sums(&source, &fetch, &fetched.checks).await?;
-        }
-        iods.push(answer);
-        bytes += data_bytes;
-        start += room;
-    }
-    let reply = RefCell::new(ObjFetchReply { iods, epoch: reported });
-    Ok(Found { request, session, fetch, reply, pieces, bytes, needs })
+    let reply = RefCell::new(ObjFetchReply { iods: SmallVec::new(), epoch: reported });
+    Ok(Found { request, session, fetch, reply, pieces: SmallVec::new(), bytes: 0, needs })
 }
 
-/// The checksums for the caller: those that are stored, but for parts of chunks in the arena new ones. A part's chunk is
-/// verified whole.
-async fn part_sums(source: &Source<'_>, fetch: &Fetch, checks: &Checks) -> Result<SumBytes> {
-    let mut sums = SumBytes::from_slice(&checks.sums);
-    let Some(kind) = checks.kind else { return Ok(sums) };
+/// Replaces the stored checksums in `sums` for parts of chunks in the arena by new ones. A part's chunk is verified whole.
+async fn sum_parts(source: &Source<'_>, fetch: &Fetch, checks: &Checks, sums: &mut [u8]) -> Result<()> {
+    let Some(kind) = checks.kind else { return Ok(()) };
     let vos = &source.share.store()?.vos;
     let (mut verified, mut since_turn) = (None, 0);
     for (index, chunk) in checks.chunks.iter().enumerate().filter(|(_, chunk)| !chunk.is_whole()) {
@@ -130,18 +123,18 @@ async fn part_sums(source: &Source<'_>, fetch: &Fetch, checks: &Checks) -> Resul
             verified = Some(chunk.stored);
             since_turn += len;
         }
-        put_sum(&mut sums, kind, index, vos.bytes(fetch, chunk.wanted()));
+        put_sum(sums, kind, index, vos.bytes(fetch, chunk.wanted()));
         if since_turn >= TURN_BYTES {
             yield_now().await;
             since_turn = 0;
         }
     }
-    Ok(sums)
+    Ok(())
 }
 
 /// Puts the checksum of `data` in the place of number `index`.
 fn put_sum(sums: &mut [u8], kind: Kind, index: usize, data: &[u8]) {
-    let mut sum = Vec::with_capacity(kind.bytes());
+    let mut sum = SumBytes::new();
     kind.sum(data, &mut sum);
     if let Some(place) = sums.get_mut(index * sum.len()..(index + 1) * sum.len()) {
         place.copy_from_slice(&sum);
@@ -183,6 +176,11 @@ fn lay_out(
         return Err(Der::REC2BIG.err(format!("{needed} bytes of data for a room of {room}")));
     }
     let (mut at, mut chunks) = (start, fetched.checks.chunks.iter().enumerate());
+    let mut add = |piece: Piece| {
+        if !piece.place.is_empty() {
+            pieces.push(piece);
+        }
+    };
     for place in &fetched.places {
         let (far, hole) = (matches!(place, Place::Blob { .. }), matches!(place, Place::Hole { .. }));
         // Parts of chunks on the data tier go by themselves, all between them together.
@@ -192,21 +190,20 @@ fn lay_out(
             && let Some((index, chunk)) = chunks.next()
         {
             if far && !chunk.is_whole() {
-                pieces.push(Piece { at: at + plain, place: place.part(plain, done - plain), part_of: None });
-                pieces.push(Piece { at: at + done, place: chunk.wanted(), part_of: Some((iod, index)) });
+                add(Piece { at: at + plain, place: place.part(plain, done - plain), part_of: None });
+                add(Piece { at: at + done, place: chunk.wanted(), part_of: Some((iod, index)) });
                 plain = done + chunk.len;
             }
             done += chunk.len;
         }
-        pieces.push(Piece { at: at + plain, place: place.part(plain, place.len() - plain), part_of: None });
+        add(Piece { at: at + plain, place: place.part(plain, place.len() - plain), part_of: None });
         at += place.len();
     }
-    pieces.retain(|piece| !piece.place.is_empty());
     Ok(total)
 }
 
 /// Writes the data into the peer's memory.
-async fn push(target: &Target, incoming: &Incoming, found: &Found, regions: &[BulkDesc]) -> Result<()> {
+async fn push(target: &Target, incoming: &Incoming, found: &Found<'_>, regions: &[BulkDesc]) -> Result<()> {
     let held = target.budget.take(found.bytes).await;
     let store = found.session.share.store()?;
     let remote = Remote { endpoint: target.runtime.endpoint(), peer: incoming.peer(), regions };
@@ -250,7 +247,7 @@ async fn push(target: &Target, incoming: &Incoming, found: &Found, regions: &[Bu
 }
 
 /// Reads the pieces of an inline answer that are on the data tier, in their order.
-async fn inline(target: &Target, found: &Found) -> Result<Vec<(Buffer, Range<usize>)>> {
+async fn inline(target: &Target, found: &Found<'_>) -> Result<Vec<(Buffer, Range<usize>)>> {
     let store: &Store = found.session.share.store()?;
     let mut buffers = Vec::new();
     for piece in &found.pieces {
@@ -266,7 +263,35 @@ async fn inline(target: &Target, found: &Found) -> Result<Vec<(Buffer, Range<usi
     Ok(buffers)
 }
 
-impl Found {
+impl Found<'_> {
+    /// Makes the reply, and the list of the pieces that go with it.
+    async fn describe(&mut self, target: &Target) -> Result<()> {
+        let (request, mut start) = (self.request, 0);
+        for (index, (fetched, iod)) in self.fetch.iods.iter().zip(&request.iods).enumerate() {
+            let room = request.rooms.get(index).copied().unwrap_or(0);
+            let data_bytes = lay_out(fetched, index, iod.kind == IodKind::Single, start, room, &mut self.pieces)?;
+            self.bytes += data_bytes;
+            start += room;
+            let answers = &mut self.reply.get_mut().iods;
+            let present = fetched.present.clone();
+            answers.push(FetchedIod { size: fetched.size, data_bytes, present, ..FetchedIod::default() });
+            if room == 0 {
+                continue;
+            }
+            let (answer, checks) = (&mut answers[index], &fetched.checks);
+            checks.chunks.iter().for_each(|chunk| answer.covers.push(chunk.len));
+            answer.sums = SumBytes::from_slice(&checks.sums);
+            let source = || self.session.source(target, &request.dkey, &iod.akey);
+            if request.verify {
+                Box::pin(source().each_run(&self.fetch, index, |_| {})).await?;
+            }
+            if !checks.chunks.iter().all(Chunk::is_whole) {
+                sum_parts(&source(), &self.fetch, checks, &mut answer.sums).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until nobody can lose again what it says.
     async fn may_be_told(&self) -> Result<()> {
         self.session.share.store()?.wait(self.needs).await
@@ -298,10 +323,10 @@ impl Found {
         match (self.gathered(vos, buffers), wire::encode_short(&*self.reply.borrow())) {
             (Ok(mut payload), Ok(body)) => {
                 self.count(target);
-                if let Some(first) = payload.first().copied()
+                if let Some([_, rest @ ..]) = payload.first().copied()
                     && faults::strikes(faults::CSUM_CORRUPT_FETCH)
                 {
-                    payload[0] = &first[1..];
+                    payload[0] = rest;
                     payload.insert(0, b"?");
                 }
                 incoming.reply(&body, &payload);
@@ -317,7 +342,9 @@ impl Found {
         let mut at = 0;
         for piece in &self.pieces {
             // Room that an earlier descriptor left unused.
-            payload.push(zeros(piece.at.saturating_sub(at))?);
+            if piece.at > at {
+                payload.push(zeros(piece.at - at)?);
+            }
             payload.push(match piece.place {
                 Place::Arena { .. } => vos.bytes(&self.fetch, piece.place),
                 Place::Hole { len } => zeros(len)?,
@@ -328,7 +355,6 @@ impl Found {
             });
             at = piece.at + piece.place.len();
         }
-        payload.retain(|bytes| !bytes.is_empty());
         Ok(payload)
     }
 

@@ -71,14 +71,17 @@ async fn write(
     if faults::strikes(faults::UPDATE_NOSPACE) {
         return Err(Der::NOSPACE.err("an injected fault"));
     }
-    let mut outcome = write_once(target, incoming, session, request).await;
-    let deadline = Instant::now() + aggregation::RELIEF_PATIENCE;
-    while outcome.as_ref().is_err_and(|error| error.code() == Der::NOSPACE)
-        && Box::pin(aggregation::relieve(target, &session.share, bytes, deadline)).await
-    {
-        outcome = write_once(target, incoming, session, request).await;
-    }
-    let epoch = outcome?;
+    let mut deadline = None;
+    let epoch = loop {
+        let full = match write_once(target, incoming, session, request).await {
+            Err(error) if error.code() == Der::NOSPACE => error,
+            outcome => break outcome?,
+        };
+        let deadline = *deadline.get_or_insert_with(|| Instant::now() + aggregation::RELIEF_PATIENCE);
+        if !Box::pin(aggregation::relieve(target, &session.share, bytes, deadline)).await {
+            return Err(full);
+        }
+    };
     drop(held);
     target.counters.updates.add(1);
     target.counters.bytes_written.add(bytes);
@@ -106,7 +109,7 @@ async fn write_once(
     let _room = store.admit(in_arena.sum()).await?;
     let arrival = Arrival { target, store, iods, sums: sums.filter(|_| session.grant.verify_updates) };
     let arrived = match regions(&request.data) {
-        Some(regions) => arrival.pull(incoming, &mut reserved, regions).await,
+        Some(regions) => Box::pin(arrival.pull(incoming, &mut reserved, regions)).await,
         None => arrival.copy(incoming.message.payload(), &mut reserved).await,
     };
     if let Err(error) = arrived {
@@ -210,13 +213,16 @@ impl Arrival<'_> {
             moves.push(self.pull_verified(remote, at, place, verifier).boxed_local());
         }
         transfer::run(moves.into_iter()).await?;
+        let mut since_turn = 0;
         for (place, verifier) in places.iter().zip(verifiers) {
             let Some(mut verifier) = verifier else { continue };
             for part in update.bytes_mut(*place).chunks(TURN_BYTES) {
-                verifier.add(self.iods, part)?;
-                if part.len() == TURN_BYTES {
+                if since_turn >= TURN_BYTES {
                     yield_now().await;
+                    since_turn = 0;
                 }
+                verifier.add(self.iods, part)?;
+                since_turn += part.len();
             }
         }
         Ok(())

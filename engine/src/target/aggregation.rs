@@ -19,6 +19,8 @@ use uuid::Uuid;
 
 /// Between looks at a share.
 const TICK: Duration = Duration::from_secs(1);
+/// Passes over a container while a version comes of age.
+const PASSES_PER_GAP: u64 = 4;
 /// Work before the thread turns to requests again.
 const SLICE: Duration = Duration::from_micros(50);
 /// Between slices while requests come.
@@ -46,6 +48,8 @@ pub async fn run(target: Weak<Target>, gap: Duration) {
             let tight = is_tight(&space);
             let age = if tight { gap.min(TIGHT_GAP) } else { gap };
             let wanted = strong.clock.now().saturating_sub(age);
+            // A pass looks at all keys of the objects that were written to since the last one.
+            let wanted = wanted - wanted % (age / PASSES_PER_GAP).max(1);
             merge_share(&strong, Rc::downgrade(&share), wanted, tight, &|| false).await;
         }
     }

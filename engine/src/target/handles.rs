@@ -7,8 +7,8 @@ use daos_common::checksum::{Scheme, Sums};
 use daos_common::wire::pool::HandleCheckReply;
 use daos_common::{Der, Result, flags};
 use futures_channel::oneshot;
+use rustc_hash::FxHashMap;
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::future::Future;
 use uuid::Uuid;
 
@@ -66,10 +66,18 @@ enum Entry {
 /// The handles of one pool.
 #[derive(Default)]
 pub struct Handles {
-    entries: RefCell<HashMap<Uuid, Entry>>,
+    entries: RefCell<FxHashMap<Uuid, Entry>>,
 }
 
 impl Handles {
+    /// What `handle` allows, if nobody has to be asked.
+    pub fn known(&self, handle: Uuid) -> Option<Grant> {
+        match self.entries.borrow().get(&handle)? {
+            Entry::Known(grant) => Some(*grant),
+            Entry::Asked { .. } => None,
+        }
+    }
+
     /// What `handle` allows: known, or what `check` finds out. Several that ask at once share one check.
     ///
     /// # Errors

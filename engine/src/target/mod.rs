@@ -41,9 +41,9 @@ use futures_channel::oneshot;
 use futures_util::poll;
 use handles::Grant;
 use operations::Operations;
+use rustc_hash::FxHashMap;
 use share::Share;
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::HashMap;
 use std::future::Future;
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
@@ -141,7 +141,7 @@ pub struct Target {
     contact: Arc<Contact>,
     service: OnceCell<Remote<Service>>,
     rank: Cell<Rank>,
-    shares: RefCell<HashMap<Uuid, Rc<Share>>>,
+    shares: RefCell<FxHashMap<Uuid, Rc<Share>>>,
     stop: RefCell<Option<oneshot::Sender<()>>>,
 }
 
@@ -402,13 +402,16 @@ impl Target {
     pub async fn grant(&self, pool: Uuid, handle: Uuid) -> Result<(Rc<Share>, Grant)> {
         let share = self.share(pool)?;
         share.store()?;
+        if let Some(grant) = share.handles.known(handle) {
+            return Ok((share, grant));
+        }
         let check = || async {
             let reply = self.check_handle(pool, handle).await?;
             share.learn_map_version(reply.map_version);
             share.history(reply.cont).learn(reply.history.clone());
             Ok(reply)
         };
-        let grant = share.handles.grant(handle, check).await?;
+        let grant = Box::pin(share.handles.grant(handle, check)).await?;
         Ok((share, grant))
     }
 

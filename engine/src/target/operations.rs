@@ -6,13 +6,13 @@
 use daos_common::{Der, Epoch, OperationId, Result};
 use daos_vos::{Known, VosCont};
 use futures_channel::oneshot;
+use rustc_hash::FxHashMap;
 use std::cell::RefCell;
-use std::collections::HashMap;
 
 /// Operations under way on one target, with who waits for each.
 #[derive(Default)]
 pub struct Operations {
-    running: RefCell<HashMap<OperationId, Vec<oneshot::Sender<()>>>>,
+    running: RefCell<FxHashMap<OperationId, Vec<oneshot::Sender<()>>>>,
 }
 
 /// What to do with a request.

@@ -16,8 +16,9 @@ use daos_common::wire::pool::FillProgress;
 use daos_common::{Der, Epoch, Error, Result};
 use daos_fabric::Runtime;
 use daos_vos::{VosCont, VosPool};
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -92,10 +93,10 @@ pub struct Share {
     map_version: Cell<u32>,
     /// Transactions under way that this target leads, by the version of the map that they were placed by.
     placed: RefCell<BTreeMap<u32, usize>>,
-    containers: RefCell<HashMap<Uuid, Opened>>,
-    dying: RefCell<HashSet<Uuid>>,
+    containers: RefCell<FxHashMap<Uuid, Opened>>,
+    dying: RefCell<FxHashSet<Uuid>>,
     reclaiming: Cell<bool>,
-    histories: RefCell<HashMap<Uuid, Rc<History>>>,
+    histories: RefCell<FxHashMap<Uuid, Rc<History>>>,
 }
 
 impl Share {

@@ -6,7 +6,7 @@
 //! units around and between the parts are freed. Small neighbours that show whole are joined (`merge`).
 
 use crate::arena::Mem;
-use crate::extent::{self, Cut, Query};
+use crate::extent::{self, Cut, Data, Piece, Query};
 use crate::merge::Neighbours;
 use crate::record::{self, Record, Version, free_branch, object_of, punched};
 use crate::store::{ContState, Inner, State};
@@ -21,6 +21,8 @@ use std::ops::RangeInclusive;
 const BATCH: usize = 64;
 /// Extents looked at in one step.
 const LOOK: usize = 256;
+/// Dkeys that one step passes over.
+const PASS_OVER: usize = 64;
 /// Bytes after whose summing or copying a step ends.
 const TOUCHED_MAX_BYTES: u64 = 256 << 10;
 
@@ -48,6 +50,11 @@ pub(crate) struct Done {
 }
 
 impl Done {
+    fn at(mem: &impl Mem, order: KeyOrder, [a, b, c, record]: [u64; 4]) -> Result<Done> {
+        let key = if order == KeyOrder::Lexical { record::key_bytes(mem, record)?.to_vec() } else { Vec::new() };
+        Ok(Done { words: [a, b, c], key })
+    }
+
     /// What to look for to find it in a tree of this order.
     pub(crate) fn probe(&self, order: KeyOrder) -> Probe<'_> {
         Probe { words: self.words, bytes: (order == KeyOrder::Lexical).then_some(&self.key[..]) }
@@ -102,9 +109,34 @@ pub(crate) fn next_child(mem: &impl Mem, root: u64, order: KeyOrder, done: Optio
 pub(crate) fn child_at(mem: &impl Mem, order: KeyOrder, cursor: Option<Cursor>) -> Result<Option<Child>> {
     let Some(cursor) = cursor else { return Ok(None) };
     let entry = KeyTree::entry(mem, &cursor)?;
-    let key = if order == KeyOrder::Lexical { record::key_bytes(mem, entry[3])?.to_vec() } else { Vec::new() };
-    let done = Done { words: [entry[0], entry[1], entry[2]], key };
-    Ok(Some(Child { cursor, done, record: Record::read(mem, entry[3])? }))
+    Ok(Some(Child { cursor, done: Done::at(mem, order, entry)?, record: Record::read(mem, entry[3])? }))
+}
+
+/// Passes over dkeys from a cursor on that were written once: the last of them, if there is one. An object that grows is looked at
+/// again and again, and has hardly others.
+fn pass_over(mem: &impl Mem, order: KeyOrder, mut cursor: Cursor) -> Result<Option<Done>> {
+    let (mut last, mut passed) = (None, 0);
+    KeyTree::visit(mem, &mut cursor, |entry| {
+        if !is_written_once(mem, &Record::read(mem, entry[3])?)? {
+            return Ok(false);
+        }
+        (last, passed) = (Some(entry), passed + 1);
+        Ok(passed < PASS_OVER)
+    })?;
+    last.map(|entry| Done::at(mem, order, entry)).transpose()
+}
+
+/// Whether a dkey has one akey, that one value or extent, and none of them a punch.
+fn is_written_once(mem: &impl Mem, dkey: &Record) -> Result<bool> {
+    let Some([.., akey]) = KeyTree::lone(mem, dkey.root) else { return Ok(false) };
+    let akey = Record::read(mem, akey)?;
+    let has_one = match akey.kind() {
+        Some(IodKind::Array) => {
+            ExtentTree::lone(mem, akey.root).is_some_and(|it| Piece::whole(&it).data != Data::Punched)
+        }
+        _ => KeyTree::lone(mem, akey.root).is_some_and(|[.., value]| value != 0),
+    };
+    Ok(has_one && dkey.punches == 0 && akey.punches == 0)
 }
 
 /// Goes on with a pass for about `budget` steps; `true` when it is complete.
@@ -162,6 +194,12 @@ impl Aggregation {
             }
             return Ok(false);
         };
+        if object.record.punches == 0
+            && let Some(done) = pass_over(mem, oid.dkey_order(), dkey.cursor)?
+        {
+            (self.dkey_done, self.akey_done, self.extent_done) = (Some((object.record.off, done)), None, None);
+            return Ok(false);
+        }
         let floor = punched(mem, &dkey.record, self.last(), floor)?;
         let after = self.akey_done.as_ref().filter(|done| done.0 == dkey.record.off).map(|done| &done.1);
         let Some(akey) = next_child(mem, dkey.record.root, oid.akey_order(), after)? else {

@@ -101,7 +101,7 @@ pub(crate) fn write_all(
                 }
                 let places = &data.store(tx, &given)?;
                 let written = Written { iods, places, sums: of_next, elsewhere, way: None };
-                insert(tx, cont.record, *oid, dkey, version, written)?;
+                insert(tx, cont, *oid, dkey, version, written)?;
                 seq += iods.len() as u64;
             }
             TxWrite::Punch { oid, dkeys, akeys, flags } => {

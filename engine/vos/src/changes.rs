@@ -130,7 +130,7 @@ fn newest_change(mem: &impl Mem, cont: &ContState, oid: UnitOid, scope: &ReadSco
         ReadScope::Akey { dkey, akey, .. } => probe(dkey_order, dkey).and(probe(akey_order, akey)).map(|_| ()),
     };
     key(scope)?;
-    let object = match record::find_object(mem, cont.record, oid)? {
+    let object = match cont.object_in(mem, oid)? {
         0 => return Ok(than),
         off => Record::read(mem, off)?,
     };

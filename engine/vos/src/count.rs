@@ -4,7 +4,7 @@
 
 use crate::arena::Mem;
 use crate::extent::{Query, visible};
-use crate::record::{self, Record, Version, punched};
+use crate::record::{Record, Version, punched};
 use crate::store::{ContState, Inner};
 use crate::tree::{KeyTree, Probe, Words};
 use crate::update::{Path, find_akey};
@@ -44,7 +44,7 @@ pub(crate) fn count_records(
     }
     let state = inner.state.borrow();
     let mem = &state.arena;
-    let off = record::find_object(mem, cont.record, what.oid)?;
+    let off = cont.object_in(mem, what.oid)?;
     if off == 0 {
         return Ok(true);
     }

@@ -152,13 +152,13 @@ pub(crate) fn visible(mem: &impl Mem, root: u64, query: &Query) -> Result<Vec<Pi
 
 impl Walk<'_> {
     fn visit(&mut self, mem: &impl Mem, off: u64, depth: usize) -> Result<()> {
-        let (count, level) = ExtentTree::node(mem, off)?;
+        let (level, entries) = ExtentTree::node_entries(mem, off)?;
         if depth > 16 {
             return Err(damaged("an extent tree is too deep"));
         }
         let query = self.query;
-        for pos in 0..count {
-            match ExtentTree::node_entry(mem, off, pos)? {
+        for entry in entries {
+            match entry? {
                 ExtentEntry::Inner { lo, child, hi, oldest, newest } => {
                     if lo >= query.hi {
                         break;
@@ -452,6 +452,9 @@ pub(crate) fn any_data(mem: &impl Mem, root: u64, epoch: Epoch, floor: Version) 
     if root == 0 {
         return Ok(false);
     }
+    if let Some(Piece { data, version, .. }) = ExtentTree::lone(mem, root).as_ref().map(Piece::whole) {
+        return Ok(data != Data::Punched && version.epoch <= epoch && version > floor);
+    }
     let (level, entries) = ExtentTree::node_entries(mem, root)?;
     for entry in entries {
         match entry? {
@@ -482,9 +485,9 @@ pub(crate) fn newest(mem: &impl Mem, root: u64, range: Range<u64>, best: Epoch) 
         return Ok(best);
     }
     let mut best = best;
-    let (count, level) = ExtentTree::node(mem, root)?;
-    for pos in 0..count {
-        match ExtentTree::node_entry(mem, root, pos)? {
+    let (level, entries) = ExtentTree::node_entries(mem, root)?;
+    for entry in entries {
+        match entry? {
             ExtentEntry::Inner { lo, child, hi, newest: below, .. } => {
                 if lo >= range.end {
                     break;

@@ -28,6 +28,8 @@ const ANCHOR_BYTES: usize = 96;
 const PREFIX_BYTES: usize = 56;
 /// Invisible keys that one call passes before it answers with what it has.
 const PASSED_LIMIT: u32 = 8192;
+/// Short keys that an answer has room for from the beginning.
+const KEYS_EXPECTED: usize = 128;
 
 /// What a list call names.
 pub(crate) struct Request<'a> {
@@ -56,7 +58,7 @@ pub(crate) fn list(inner: &Inner, cont: &ContState, what: &ListKind, request: &R
     match what {
         ListKind::Objects => list_objects(mem, cont, request),
         ListKind::Dkeys => {
-            let off = record::find_object(mem, cont.record, request.oid)?;
+            let off = cont.object_in(mem, request.oid)?;
             if off == 0 {
                 return Ok(finished(Listed::Keys(Keys::default())));
             }
@@ -233,7 +235,8 @@ fn list_keys(
     let Some(mut cursor) = resume(mem, root, order, request.anchor)? else {
         return Ok(finished(Listed::Keys(Keys::default())));
     };
-    let (mut keys, mut passed, mut too_long) = (Keys::default(), 0, None);
+    let expected = (request.limit as usize).min(KEYS_EXPECTED);
+    let (mut keys, mut passed, mut too_long) = (Keys::with_capacity(expected, 8 * expected), 0, None);
     // Of the last key that was looked at.
     let mut behind = None;
     let whole = KeyTree::visit(mem, &mut cursor, |entry: [u64; 4]| {

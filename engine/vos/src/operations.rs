@@ -5,16 +5,20 @@
 //! It changes in the same step as the data.
 //!
 //! The entries are a tree that hangs under a container's second record (`transactions`): (session, slot, epoch) → sequence.
+//! Each update reads and changes one, and few come or go: where they were found is remembered ([`Spots`]).
 
 use crate::VosCont;
+use crate::arena::Mem;
 use crate::record::Record;
 use crate::store::ContState;
 use crate::transactions::cont_tail;
-use crate::tree::{KeyTree, Probe};
+use crate::tree::{KeyTree, Probe, Spot};
 use crate::tx::{Room, Tx, set_record_word};
 use daos_common::hlc::UNITS_PER_NS;
 use daos_common::planted::{self, Bug};
 use daos_common::{Epoch, OperationId, Result};
+use rustc_hash::FxHashMap;
+use std::cell::RefCell;
 
 /// Age after which no client sends an operation again: each ends within minutes, answered or not.
 const AGE_MAX: Epoch = 600 * 1_000_000_000 * UNITS_PER_NS;
@@ -22,6 +26,31 @@ const AGE_MAX: Epoch = 600 * 1_000_000_000 * UNITS_PER_NS;
 const LEARNED: usize = 64;
 /// Entries looked at in one step of forgetting.
 const LOOK: usize = 512;
+/// Spots that a container remembers: about 1 MiB.
+const SPOTS_MAX: usize = 16 << 10;
+
+/// Where entries are in the committed tree, by session and slot. Whoever adds or removes an entry has all forgotten.
+#[derive(Default)]
+pub(crate) struct Spots(RefCell<FxHashMap<(u64, u32), Spot>>);
+
+impl Spots {
+    /// The entry of an operation's slot, if its spot is known.
+    fn entry(&self, mem: &impl Mem, id: OperationId) -> Result<Option<(Spot, [u64; 4])>> {
+        let Some(spot) = self.0.borrow().get(&(id.session, id.slot)).copied() else { return Ok(None) };
+        Ok(Some(KeyTree::entry_at(mem, spot)?).filter(is_of(id)).map(|entry| (spot, entry)))
+    }
+
+    fn remember(&self, id: OperationId, spot: Spot) {
+        let mut spots = self.0.borrow_mut();
+        if spots.len() < SPOTS_MAX {
+            spots.insert((id.session, id.slot), spot);
+        }
+    }
+
+    fn forget(&self) {
+        self.0.borrow_mut().clear();
+    }
+}
 
 /// What is known of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,13 +73,23 @@ impl VosCont {
         if id.is_none() || planted::is(Bug::ResendAppliedTwice) {
             return Ok(Known::New);
         }
-        let state = self.inner.state.borrow();
-        let root = cont_tail(&state.arena, self.cont.record)?.extra;
-        Ok(match KeyTree::peek(&state.arena, root, &probe(id))?.filter(is_of(id)) {
+        Ok(match self.last_of_slot(id)? {
             Some([_, _, epoch, sequence]) if sequence == u64::from(id.sequence) => Known::Done(epoch),
             Some([.., sequence]) if sequence > u64::from(id.sequence) => Known::Over,
             _ => Known::New,
         })
+    }
+
+    /// The entry of an operation's slot.
+    fn last_of_slot(&self, id: OperationId) -> Result<Option<[u64; 4]>> {
+        let arena = &self.inner.state.borrow().arena;
+        if let Some((_, entry)) = self.cont.spots.entry(arena, id)? {
+            return Ok(Some(entry));
+        }
+        let root = cont_tail(arena, self.cont.record)?.extra;
+        let Some(cursor) = KeyTree::seek(arena, root, &probe(id))? else { return Ok(None) };
+        let entry = Some(KeyTree::entry(arena, &cursor)?).filter(is_of(id));
+        Ok(entry.inspect(|_| self.cont.spots.remember(id, cursor.leaf())))
     }
 
     /// The last operation of each slot behind that of `after`, at most `most`, with their epochs.
@@ -117,6 +156,7 @@ impl VosCont {
         }
         let mut tx = Tx::begin(&mut state, Room::Kept)?;
         tx.touch_nothing();
+        self.cont.spots.forget();
         let mut root = before.extra;
         for words in &old {
             if let Some(cursor) = KeyTree::seek(&tx, root, &Probe::exact(*words))? {
@@ -153,6 +193,12 @@ pub(crate) fn note(tx: &mut Tx<'_>, cont: &ContState, id: OperationId, epoch: Ep
     let tail = cont_tail(tx, cont.record)?;
     // No write is at epoch 0, and a key without a last word would take another shape.
     let entry = [id.session, u64::from(id.slot), epoch.max(1), u64::from(id.sequence)];
+    if let Some((spot @ (leaf, pos), [.., sequence])) = cont.spots.entry(tx, id)?
+        && sequence <= entry[3]
+        && (pos > 0 || leaf == tail.extra)
+    {
+        return KeyTree::exchange_at(tx, spot, entry);
+    }
     let cursor = KeyTree::seek(tx, tail.extra, &probe(id))?;
     let before = cursor.as_ref().map(|cursor| KeyTree::entry(tx, cursor)).transpose()?.filter(is_of(id));
     match (before, cursor) {
@@ -160,6 +206,7 @@ pub(crate) fn note(tx: &mut Tx<'_>, cont: &ContState, id: OperationId, epoch: Ep
         (Some([.., sequence]), _) if sequence > entry[3] => Ok(()),
         (Some(_), Some(cursor)) => KeyTree::exchange(tx, &cursor, entry),
         _ => {
+            cont.spots.forget();
             let mut root = tail.extra;
             KeyTree::insert(tx, &mut root, &Probe::exact([entry[0], entry[1], entry[2]]), entry)?;
             set_root(tx, &tail, root)

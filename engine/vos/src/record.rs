@@ -25,7 +25,7 @@ use crate::arena::{Mem, UNIT, damaged, set_word, word};
 use crate::face::Place;
 use crate::index;
 use crate::seal;
-use crate::store::Tier;
+use crate::store::{ContState, Tier};
 use crate::sums;
 use crate::tree::{Cursor, KeyTree, Probe, Words};
 use crate::tx::{Run, Tx};
@@ -42,7 +42,7 @@ pub(crate) const VALUE_HEADER: u64 = 16;
 const FAR_VALUE_BYTES: u64 = 24;
 /// What is around a key's record was often written with it: a value in front, its akey and trees behind.
 const NEAR_BEFORE: u64 = 96;
-const NEAR_BEHIND: u64 = 192;
+const NEAR_BEHIND: u64 = 224;
 /// In the first word of the record of a dkey or akey: the check of its key.
 const CHECK: u64 = 0xffff << 48;
 /// In the first word of a value record: it has a checksum.
@@ -59,7 +59,7 @@ pub(crate) struct Version {
 }
 
 /// A record as read.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Record {
     pub(crate) off: u64,
     pub(crate) head: u64,
@@ -99,12 +99,16 @@ impl Record {
             _ => None,
         }
     }
-}
 
-/// Sets the kind of an akey.
-pub(crate) fn set_kind(tx: &mut Tx<'_>, akey: &Record, kind: IodKind) -> Result<()> {
-    let code: u64 = if kind == IodKind::Single { 1 } else { 2 };
-    crate::tx::set_record_word(tx, akey.off, 0, akey.head & !(0xffff << 32) | code << 32)
+    /// Sets the kind of an akey's values.
+    pub(crate) fn set_kind(&mut self, kind: IodKind) {
+        let code: u64 = if kind == IodKind::Single { 1 } else { 2 };
+        self.head = self.head & !(0xffff << 32) | code << 32;
+    }
+
+    fn words(&self) -> [u64; 4] {
+        [self.head, self.punches, self.root, self.extra]
+    }
 }
 
 /// The words of a record that is at `off`.
@@ -292,78 +296,94 @@ pub(crate) fn look_up(mem: &impl Mem, root: u64, order: KeyOrder, key: &[u8], pr
     }
 }
 
-/// The record that a key is below.
-#[derive(Clone, Copy)]
-pub(crate) enum Parent {
-    Object(u64),
-    Dkey(u64),
-}
-
-impl Parent {
-    fn off(self) -> u64 {
-        let (Parent::Object(off) | Parent::Dkey(off)) = self;
-        off
-    }
-}
-
-/// Finds a key's record below `parent`, making it if it is absent.
+/// Has `change` change the record at `off`.
 ///
 /// # Errors
-/// `NOSPACE`.
-pub(crate) fn look_up_or_make(
+/// What `change` says.
+#[inline]
+pub(crate) fn change(
     tx: &mut Tx<'_>,
-    parent: Parent,
-    order: KeyOrder,
-    key: &[u8],
-    probe: &Probe<'_>,
-) -> Result<u64> {
-    let root = Record::read(tx, parent.off())?.root;
-    let mut place = Cursor::default();
-    match find_place(tx, root, (order, key, probe), &mut place)? {
-        Found::At { off } => Ok(off),
-        Found::Absent { collisions } => make_key(tx, parent, (order, key, probe), collisions, &mut place),
+    off: u64,
+    change: impl FnOnce(&mut Tx<'_>, &mut Record) -> Result<()>,
+) -> Result<()> {
+    let before = Record::read(tx, off)?;
+    let mut record = before;
+    change(tx, &mut record)?;
+    if record != before {
+        tx.block_mut(off, RECORD_BYTES)?.copy_from_slice(&close(record.words()));
     }
+    Ok(())
 }
 
-/// Makes the record of a key that was looked for below `parent` and is absent; `place` is what [`find_place`] has said.
+/// The record that a key is below; its owner stores it when its tree has got another root.
+pub(crate) enum Parent<'a> {
+    Object(&'a mut Record),
+    Dkey(&'a mut Record),
+}
+
+/// What [`find_place`] has said.
+pub(crate) struct Looked {
+    pub(crate) found: Found,
+    pub(crate) place: Cursor,
+}
+
+/// Has `fill` change the record of a key below `parent`, which is made if it is absent: then it is stored once, when all below it
+/// is there. `looked` spares the search, if nothing has changed since.
 ///
 /// # Errors
-/// `NOSPACE`.
-pub(crate) fn make_key(
+/// `INVAL`: a bad key; `NOSPACE`; what `fill` says.
+pub(crate) fn change_key(
     tx: &mut Tx<'_>,
-    parent: Parent,
-    (order, key, probe): (KeyOrder, &[u8], &Probe<'_>),
-    collisions: u64,
-    place: &mut Cursor,
-) -> Result<u64> {
-    let mut root = Record::read(tx, parent.off())?.root;
+    parent: Parent<'_>,
+    (order, key): (KeyOrder, &[u8]),
+    looked: Option<&mut Looked>,
+    fill: impl FnOnce(&mut Tx<'_>, &mut Record) -> Result<()>,
+) -> Result<()> {
+    let (object, root) = match parent {
+        Parent::Object(object) => (object.off, &mut object.root),
+        Parent::Dkey(dkey) => (0, &mut dkey.root),
+    };
+    let (probe, mut own) = (probe(order, key)?, None);
+    let (found, place) = match looked {
+        Some(Looked { found, place }) => (*found, Some(place)),
+        None if *root == 0 => (Found::Absent { collisions: 0 }, None),
+        None => (find_place(tx, *root, (order, key, &probe), own.insert(Cursor::default()))?, own.as_mut()),
+    };
+    let collisions = match found {
+        Found::At { off } => return change(tx, off, fill),
+        Found::Absent { collisions } => collisions,
+    };
     // The upper bits of a hash are the check, too.
     let check = if order == KeyOrder::Hashed { probe.words[0] & CHECK } else { check_of(key) };
-    let object = if let Parent::Object(object) = parent { object } else { 0 };
-    let off = make_record(tx, [key.len() as u64 | check, 0, 0, object], key)?;
-    if object != 0 && place.levels() >= index::LEVELS {
-        tx.note_dkey(index::hash_of(object, (order, key, probe)), off);
-    }
+    let off = tx.alloc(RECORD_BYTES + key.len() as u64)?;
+    let mut record = Record { off, head: key.len() as u64 | check, punches: 0, root: 0, extra: object };
+    fill(tx, &mut record)?;
+    write_record(tx, off, record.words(), key)?;
     let mut words = probe.words;
     match order {
         KeyOrder::Hashed => words[2] = collisions,
         KeyOrder::Integer => {}
         KeyOrder::Lexical => words[2] = off,
     }
-    let (before, entry) = (root, [words[0], words[1], words[2], off]);
-    match place.levels() {
-        0 => KeyTree::insert(tx, &mut root, &Probe { words, bytes: probe.bytes }, entry)?,
-        _ => KeyTree::insert_under(tx, &mut root, place, entry)?,
+    let entry = [words[0], words[1], words[2], off];
+    let Some(place) = place.filter(|place| place.levels() > 0) else {
+        return KeyTree::insert(tx, root, &Probe { words, bytes: probe.bytes }, entry);
+    };
+    if object != 0 && place.levels() >= index::LEVELS {
+        tx.note_dkey(index::hash_of(object, (order, key, &probe)), off);
     }
-    if root != before {
-        crate::tx::set_record_word(tx, parent.off(), Record::ROOT, root)?;
-    }
-    Ok(off)
+    KeyTree::insert_under(tx, root, place, entry)
 }
 
 /// A new record.
 pub(crate) fn make_record(tx: &mut Tx<'_>, words: [u64; 4], key: &[u8]) -> Result<u64> {
-    tx.alloc_record(&close(words), key)
+    let off = tx.alloc(RECORD_BYTES + key.len() as u64)?;
+    write_record(tx, off, words, key).map(|()| off)
+}
+
+fn write_record(tx: &mut Tx<'_>, off: u64, words: [u64; 4], key: &[u8]) -> Result<()> {
+    tx.write_new(off, &close(words))?;
+    tx.write_new(off + RECORD_BYTES, key)
 }
 
 /// Frees the record of an object, whose `key_len` is 0, or of a dkey or akey.
@@ -392,8 +412,9 @@ pub(crate) fn find_object(mem: &impl Mem, container: u64, oid: UnitOid) -> Resul
 ///
 /// # Errors
 /// `NOSPACE`.
-pub(crate) fn find_or_make_object(tx: &mut Tx<'_>, container: u64, oid: UnitOid) -> Result<u64> {
-    match find_object(tx, container, oid)? {
+pub(crate) fn find_or_make_object(tx: &mut Tx<'_>, cont: &ContState, oid: UnitOid) -> Result<u64> {
+    let container = cont.record;
+    match cont.object_in(tx, oid)? {
         0 => {
             let mut root = Record::read(tx, container)?.root;
             let off = make_record(tx, [0; 4], &[])?;
@@ -442,14 +463,8 @@ pub(crate) fn put_version(tx: &mut Tx<'_>, root: &mut u64, version: Version, val
 ///
 /// # Errors
 /// `NOSPACE`.
-pub(crate) fn add_punch(tx: &mut Tx<'_>, off: u64, version: Version) -> Result<()> {
-    let mut root = Record::read(tx, off)?.punches;
-    let before = root;
-    put_version(tx, &mut root, version, 0)?;
-    if root != before {
-        crate::tx::set_record_word(tx, off, Record::PUNCHES, root)?;
-    }
-    Ok(())
+pub(crate) fn add_punch(tx: &mut Tx<'_>, record: &mut Record, version: Version) -> Result<()> {
+    put_version(tx, &mut record.punches, version, 0).map(drop)
 }
 
 /// A single value as stored.
@@ -552,6 +567,9 @@ pub(crate) fn akey_exists(mem: &impl Mem, akey: &Record, epoch: Epoch, floor: Ve
     let floor = punched(mem, akey, epoch, floor)?;
     if akey.kind() == Some(IodKind::Array) {
         return crate::extent::any_data(mem, akey.root, epoch, floor);
+    }
+    if newest_value(mem, akey.root, epoch, floor)?.is_some_and(|(_, value)| value != 0) {
+        return Ok(true);
     }
     let Some(mut cursor) = KeyTree::seek_floor(mem, akey.root, &Probe::exact([epoch, u64::MAX, u64::MAX]))? else {
         return Ok(false);

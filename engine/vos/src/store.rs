@@ -1,17 +1,19 @@
 //! The state of one open store: arena, free space, pins, caches.
 
-use crate::arena::{Arena, BLOB_UNIT, Ranges, UNIT};
+use crate::arena::{Arena, BLOB_UNIT, Mem, Ranges, UNIT};
 use crate::face::{Fetched, Place, PoolConfig, Space as SpaceReport};
 use crate::index::Index;
 use crate::journal::Unsettled;
+use crate::operations::Spots;
 use crate::record::find_object;
 use crate::space::{Near, Space};
 use crate::tree::Words;
 use crate::tx::{Pending, Room, Run};
 use crate::update::Way;
 use daos_common::{Der, Result, UnitOid};
+use rustc_hash::FxHashMap;
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -43,6 +45,8 @@ pub(crate) struct ContState {
     pub(crate) in_flight: Cell<u64>,
     /// How far forgetting old operations has come.
     pub(crate) swept: Cell<Words>,
+    /// Where operations were found.
+    pub(crate) spots: Spots,
     /// The object that was found last, and its record.
     pub(crate) object: Cell<Option<(UnitOid, u64)>>,
 }
@@ -51,7 +55,7 @@ impl ContState {
     /// Of the container whose record is at `record`.
     pub(crate) fn new(record: u64, uuid: Uuid) -> ContState {
         let (dead, in_flight, swept) = (Cell::new(false), Cell::new(0), Cell::default());
-        ContState { record, uuid, dead, in_flight, swept, object: Cell::new(None) }
+        ContState { record, uuid, dead, in_flight, swept, spots: Spots::default(), object: Cell::new(None) }
     }
 
     /// The object's record as committed; 0 when absent.
@@ -59,14 +63,19 @@ impl ContState {
     /// # Errors
     /// `DF_INVAL`.
     pub(crate) fn find_object(&self, arena: &Arena, oid: UnitOid) -> Result<u64> {
-        if let Some((_, off)) = self.object.get().filter(|(last, _)| *last == oid) {
-            return Ok(off);
-        }
-        let off = find_object(arena, self.record, oid)?;
+        let off = self.object_in(arena, oid)?;
         if off != 0 {
             self.object.set(Some((oid, off)));
         }
         Ok(off)
+    }
+
+    /// As [`ContState::find_object`], also as a transaction sees it; so nothing is remembered.
+    pub(crate) fn object_in(&self, mem: &impl Mem, oid: UnitOid) -> Result<u64> {
+        match self.object.get() {
+            Some((last, off)) if last == oid => Ok(off),
+            _ => find_object(mem, self.record, oid),
+        }
     }
 }
 
@@ -137,12 +146,12 @@ pub(crate) struct State {
     /// Units of the arena that only punches and what frees space may use; they don't count as free in reports.
     kept_units: u64,
     /// Space that prepared transactions will need, by the offset of their container's record.
-    promises: HashMap<(u64, Uuid), Vec<Run>>,
+    promises: FxHashMap<(u64, Uuid), Vec<Run>>,
     /// The last transaction.
     pub(crate) seq: u64,
     /// A commit failed on the medium.
     pub(crate) failed: bool,
-    pub(crate) containers: HashMap<Uuid, Rc<ContState>>,
+    pub(crate) containers: FxHashMap<Uuid, Rc<ContState>>,
     /// Live fetches, oldest first: whether each still lives. The first has number `first_fetch`.
     fetches: VecDeque<bool>,
     first_fetch: u64,
@@ -186,10 +195,10 @@ impl State {
             space,
             blob,
             kept_units,
-            promises: HashMap::new(),
+            promises: FxHashMap::default(),
             seq,
             failed: false,
-            containers: HashMap::new(),
+            containers: FxHashMap::default(),
             fetches: VecDeque::new(),
             first_fetch: 0,
             retired: VecDeque::new(),

@@ -2,7 +2,7 @@
 //!
 //! A block (node, record, line of a space map) is changed in a copy; [`Tx::commit`] compares what was changed of the copies with
 //! the arena and logs the words that differ. New blocks are stored straight to their place before the log is, since nothing
-//! reachable points to them yet. Reads through the transaction see its copies.
+//! reachable points to them yet; those that are whole from the beginning have no copy at all. Reads through the transaction see its copies.
 
 use crate::arena::{Arena, LogBody, Mem, UNIT};
 use crate::journal::key_of;
@@ -11,7 +11,6 @@ use crate::space::Near;
 use crate::space_map::{self, LINE_UNITS, flip};
 use crate::store::{State, Tier};
 use daos_common::{Der, Epoch, Result, UnitOid};
-use std::ops::Range;
 
 /// A run of units of a tier.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,13 +62,12 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    const SLOTS: usize = 128;
+    const SLOTS: usize = 32;
 
     fn clear(&mut self) {
         self.bytes.clear();
         self.blocks.clear();
         self.index.clear();
-        self.index.resize(Pending::SLOTS, 0);
         self.taken.clear();
         self.freed.clear();
         self.direct.clear();
@@ -110,7 +108,7 @@ impl Pending {
     /// Adds a block whose `len` bytes the caller puts behind those of the others.
     fn add(&mut self, off: u64, len: usize, fresh: bool) -> usize {
         if (self.blocks.len() + 1) * 2 > self.index.len() {
-            let size = self.index.len() * 2;
+            let size = (self.index.len() * 2).max(Pending::SLOTS);
             self.index.clear();
             self.index.resize(size, 0);
             for number in 0..self.blocks.len() {
@@ -217,7 +215,6 @@ impl<'a> Tx<'a> {
         if state.failed {
             return Err(Der::IO.err("an earlier write to the store's medium failed; restart the engine"));
         }
-        state.pending.clear();
         let keep = state.kept(room);
         Ok(Tx { state, keep, committed: false })
     }
@@ -309,27 +306,21 @@ impl<'a> Tx<'a> {
         Ok(off)
     }
 
-    /// A new block of these bytes, with `tail` behind it, which no block has.
-    ///
-    /// # Errors
-    /// `NOSPACE`.
-    pub(crate) fn alloc_record(&mut self, block: &[u8], tail: &[u8]) -> Result<u64> {
-        let off = self.alloc((block.len() + tail.len()) as u64)?;
-        self.state.pending.add(off, block.len(), true);
-        self.state.pending.bytes.extend_from_slice(block);
-        if !tail.is_empty() {
-            self.write_new(off + block.len() as u64, tail)?;
-        }
-        Ok(off)
-    }
-
     /// Stores bytes into space of [`Tx::alloc`] at once.
     ///
     /// # Errors
     /// `DF_INVAL`; `IO`.
     pub(crate) fn write_new(&mut self, off: u64, bytes: &[u8]) -> Result<()> {
         self.state.arena.store(off, bytes)?;
-        self.state.pending.direct.push((off, bytes.len() as u64));
+        let (direct, len) = (&mut self.state.pending.direct, bytes.len() as u64);
+        // One flush, or one entry of a journal, for what was cut in a row.
+        match direct
+            .last_mut()
+            .filter(|(start, had)| (start + had..=(start + had).next_multiple_of(UNIT)).contains(&off))
+        {
+            Some((start, had)) => *had = off + len - *start,
+            None => direct.push((off, len)),
+        }
         Ok(())
     }
 
@@ -523,7 +514,7 @@ fn joined(runs: &[Run], next: &mut usize) -> Option<Run> {
     Some(run)
 }
 
-/// Writes the words of changed blocks that differ from the arena into the log's body.
+/// Writes what differs from the arena into the log's body: of each changed line, from the first such word to the last.
 fn encode(arena: &Arena, pending: &mut Pending) -> Result<()> {
     let Pending { blocks, bytes, body, .. } = pending;
     for block in blocks.iter().filter(|block| block.live && !block.fresh) {
@@ -532,31 +523,19 @@ fn encode(arena: &Arena, pending: &mut Pending) -> Result<()> {
         let old = arena.view(block.off, block.len as u64)?.as_chunks::<8>().0;
         let mut lines = block.changed;
         while lines != 0 {
-            let first = lines.trailing_zeros() as usize;
-            let behind = first + (lines >> first).trailing_ones() as usize;
-            lines &= u64::MAX.checked_shl(behind as u32).unwrap_or(0);
-            let end = new.len().min(behind * LINE_WORDS);
-            encode_range(block.off, new, old, first * LINE_WORDS..end, body);
+            let start = lines.trailing_zeros() as usize * LINE_WORDS;
+            lines &= lines - 1;
+            if start >= new.len() {
+                break;
+            }
+            let line = start..new.len().min(start + LINE_WORDS);
+            let words = || new[line.clone()].iter().zip(&old[line.clone()]);
+            let Some(first) = words().position(|(new, old)| new != old) else { continue };
+            let last = words().rposition(|(new, old)| new != old).unwrap_or(first);
+            body.push(block.off + (start + first) as u64 * 8, new[start + first..=start + last].as_flattened());
         }
     }
     Ok(())
-}
-
-/// Writes those words of a range that differ.
-fn encode_range(off: u64, new: &[[u8; 8]], old: &[[u8; 8]], range: Range<usize>, body: &mut LogBody) {
-    let mut at = range.start;
-    while let Some(start) = (at..range.end).find(|&at| new[at] != old[at]) {
-        // A run ends at two equal words: an entry's header is as long.
-        let mut end = start + 1;
-        at = end;
-        while at < range.end && at - end < 2 {
-            at += 1;
-            if new[at - 1] != old[at - 1] {
-                end = at;
-            }
-        }
-        body.push(off + start as u64 * 8, new[start..end].as_flattened());
-    }
 }
 
 /// Sets word `index` of the record at `off`, a block of 32 bytes.

@@ -5,13 +5,13 @@ use crate::extent::{Data, Piece, put_extent};
 use crate::face::Place;
 use crate::operations;
 use crate::record::{
-    self, Found, Parent, Record, VALUE_HEADER, Value, Version, find_key, find_place, look_up, look_up_or_make,
-    make_key, probe, punched, put_version,
+    self, Found, Looked, Parent, Record, VALUE_HEADER, Value, Version, change_key, find_key, find_place, look_up,
+    probe, punched, put_version,
 };
 use crate::store::{ContState, Inner, Lists, State, Tier};
 use crate::sums::{self, Given};
 use crate::tree::{Cursor, Probe};
-use crate::tx::{Room, Tx, set_record_word};
+use crate::tx::{Room, Tx};
 use daos_common::checksum::Sums;
 use daos_common::flags::*;
 use daos_common::ids::KeyOrder;
@@ -33,8 +33,7 @@ pub(crate) struct Way {
     /// The store's last transaction then.
     seq: u64,
     object: u64,
-    dkey: Found,
-    place: Cursor,
+    dkey: Looked,
 }
 
 /// Extents of more than this many bytes are stored in several places when no free run is long enough.
@@ -45,7 +44,7 @@ const SPLIT_MIN_BYTES: u64 = 64 << 10;
 /// # Errors
 /// `INVAL`: a bad key; `DF_INVAL`.
 pub(crate) fn locate(mem: &impl Mem, cont: &ContState, oid: UnitOid, dkey: &[u8], epoch: Epoch) -> Result<Path> {
-    let object = record::find_object(mem, cont.record, oid)?;
+    let object = cont.object_in(mem, oid)?;
     locate_by(mem, object, (oid, dkey, epoch), |mem, object, order, key, probe| {
         find_key(mem, object.root, order, key, probe)
     })
@@ -267,8 +266,8 @@ pub(crate) fn reserve<'a>(inner: &Rc<Inner>, cont: &Rc<ContState>, asked: Asked<
     }
     state.reserved += 1;
     let number = state.reserved;
-    if let (Some(object), Some(dkey)) = (path.object, found) {
-        state.way = Some(Way { number, seq: state.seq, object: object.off, dkey, place });
+    if let (Some(object), Some(found)) = (path.object, found) {
+        state.way = Some(Way { number, seq: state.seq, object: object.off, dkey: Looked { found, place } });
     }
     let mut lists = state.take_lists();
     let lease = state.arena.write_lease(std::mem::take(&mut lists.ranges));
@@ -342,7 +341,8 @@ impl Reserved<'_> {
         let inner = Rc::clone(&self.inner);
         let mut state = inner.state.borrow_mut();
         let seq = state.seq;
-        let way = state.way.take_if(|way| way.number == self.number).filter(|way| way.seq == seq);
+        let mut way = state.way.take_if(|way| way.number == self.number);
+        let way = way.as_mut().filter(|way| way.seq == seq);
         let mut tx = Tx::begin(&mut state, Room::Ordinary)?;
         for run in self.lists.runs.drain(..) {
             tx.adopt(run);
@@ -352,13 +352,15 @@ impl Reserved<'_> {
                 tx.note_leased(offset, len)?;
             }
         }
-        if flags & COND_MASK != 0 {
+        // Of a dkey that still has no record, conditions say the same at any epoch.
+        let is_absent = way.as_ref().is_some_and(|way| matches!(way.dkey.found, Found::Absent { .. }));
+        if flags & COND_MASK != 0 && !is_absent {
             let path = locate(&tx, &self.cont, oid, dkey, epoch)?;
             check_conditions(&tx, &path, oid, epoch, flags, iods)?;
         }
         let version = Version { epoch, seq: tx.seq() };
         let written = Written { iods, places: &self.lists.places, sums, elsewhere: false, way };
-        insert(&mut tx, self.cont.record, oid, dkey, version, written)?;
+        insert(&mut tx, &self.cont, oid, dkey, version, written)?;
         operations::note(&mut tx, &self.cont, operation, epoch)?;
         tx.commit()
     }
@@ -374,7 +376,7 @@ pub(crate) struct Written<'a> {
     /// The data of arrays is with other shards.
     pub(crate) elsewhere: bool,
     /// Where object and dkey are, if that was looked for and nothing has changed since.
-    pub(crate) way: Option<Way>,
+    pub(crate) way: Option<&'a mut Way>,
 }
 
 /// Puts an update into the trees. The first iod is of `version`, and each after it of the next `seq`.
@@ -384,57 +386,47 @@ pub(crate) struct Written<'a> {
 /// transaction is to be dropped then.
 pub(crate) fn insert(
     tx: &mut Tx<'_>,
-    cont: u64,
+    cont: &ContState,
     oid: UnitOid,
     dkey: &[u8],
     version: Version,
-    mut written: Written<'_>,
+    written: Written<'_>,
 ) -> Result<()> {
-    let object = match &written.way {
-        Some(way) => way.object,
-        None => record::find_or_make_object(tx, cont, oid)?,
+    let (object, looked) = match written.way {
+        Some(way) => (way.object, Some(&mut way.dkey)),
+        None => (record::find_or_make_object(tx, cont, oid)?, None),
     };
     tx.touch(oid, Some(dkey));
-    note_epoch(tx, object, version.epoch)?;
-    let order = oid.oid.dkey_order();
-    let probe_dkey = probe(order, dkey)?;
-    let dkey = match &mut written.way {
-        Some(Way { dkey: Found::At { off }, .. }) => *off,
-        Some(Way { dkey: Found::Absent { collisions }, place, .. }) => {
-            make_key(tx, Parent::Object(object), (order, dkey, &probe_dkey), *collisions, place)?
-        }
-        None => look_up_or_make(tx, Parent::Object(object), order, dkey, &probe_dkey)?,
-    };
-    let order = oid.oid.akey_order();
     let sums = written.sums.map(Given::new);
     let mut data = Stored { places: written.places.iter(), sums, elsewhere: written.elsewhere };
-    for (number, iod) in written.iods.iter().enumerate() {
-        let akey = look_up_or_make(tx, Parent::Dkey(dkey), order, &iod.akey, &probe(order, &iod.akey)?)?;
-        let akey = Record::read(tx, akey)?;
-        check_akey(&akey, iod)?;
-        if akey.kind().is_none() {
-            record::set_kind(tx, &akey, iod.kind)?;
-        }
-        let version = Version { seq: version.seq + number as u64, ..version };
-        match iod.kind {
-            IodKind::Single if iod.size == 0 => put_single(tx, &akey, version, 0)?,
-            IodKind::Single => {
-                let value = data.next_value(tx)?;
-                put_single(tx, &akey, version, value)?;
-            }
-            IodKind::Array => put_array(tx, &akey, version, iod, &mut data)?,
-        }
-    }
-    Ok(())
+    change_object(tx, object, version.epoch, |tx, object| {
+        change_key(tx, Parent::Object(object), (oid.oid.dkey_order(), dkey), looked, |tx, dkey| {
+            written.iods.iter().zip(version.seq..).try_for_each(|(iod, seq)| {
+                change_key(tx, Parent::Dkey(dkey), (oid.oid.akey_order(), &iod.akey), None, |tx, akey| {
+                    put_iod(tx, akey, Version { seq, ..version }, iod, &mut data)
+                })
+            })
+        })
+    })
 }
 
 /// Notes an epoch that is written at: in the store and in the object's record.
 pub(crate) fn note_epoch(tx: &mut Tx<'_>, object: u64, epoch: Epoch) -> Result<()> {
+    change_object(tx, object, epoch, |_, _| Ok(()))
+}
+
+/// Has `change` write to an object at an epoch, which the store and the object's record take note of.
+fn change_object(
+    tx: &mut Tx<'_>,
+    object: u64,
+    epoch: Epoch,
+    change: impl FnOnce(&mut Tx<'_>, &mut Record) -> Result<()>,
+) -> Result<()> {
     tx.note_epoch(epoch);
-    if Record::read(tx, object)?.extra < epoch {
-        set_record_word(tx, object, Record::EXTRA, epoch)?;
-    }
-    Ok(())
+    record::change(tx, object, |tx, object| {
+        object.extra = object.extra.max(epoch);
+        change(tx, object)
+    })
 }
 
 /// Stored data that is yet to be put into the trees.
@@ -473,24 +465,24 @@ fn misplaced() -> daos_common::Error {
     Der::MISC.err("data that was not given a place for all of it")
 }
 
-fn put_single(tx: &mut Tx<'_>, akey: &Record, version: Version, value: u64) -> Result<()> {
-    let mut root = akey.root;
-    let replaced = put_version(tx, &mut root, version, value)?;
-    if let Some(old) = replaced.filter(|old| *old != 0) {
-        Value::read(tx, old)?.free(tx)?;
+fn put_iod(tx: &mut Tx<'_>, akey: &mut Record, version: Version, iod: &Iod, data: &mut Stored<'_>) -> Result<()> {
+    check_akey(akey, iod)?;
+    akey.set_kind(iod.kind);
+    if iod.kind == IodKind::Array {
+        return put_array(tx, akey, version, iod, data);
     }
-    if root != akey.root {
-        set_record_word(tx, akey.off, Record::ROOT, root)?;
+    let value = if iod.size == 0 { 0 } else { data.next_value(tx)? };
+    match put_version(tx, &mut akey.root, version, value)? {
+        None | Some(0) => Ok(()),
+        Some(replaced) => Value::read(tx, replaced)?.free(tx),
     }
-    Ok(())
 }
 
-fn put_array(tx: &mut Tx<'_>, akey: &Record, version: Version, iod: &Iod, data: &mut Stored<'_>) -> Result<()> {
-    if iod.size != 0 && akey.extra != iod.size {
-        set_record_word(tx, akey.off, Record::EXTRA, iod.size)?;
+fn put_array(tx: &mut Tx<'_>, akey: &mut Record, version: Version, iod: &Iod, data: &mut Stored<'_>) -> Result<()> {
+    if iod.size != 0 {
+        akey.extra = iod.size;
     }
-    let record_bytes = if iod.size == 0 { akey.extra } else { iod.size };
-    let mut root = akey.root;
+    let record_bytes = akey.extra;
     for recx in &iod.recxs {
         let (mut lo, end) = (recx.idx, recx.idx + recx.nr);
         while lo < end {
@@ -506,12 +498,9 @@ fn put_array(tx: &mut Tx<'_>, akey: &Record, version: Version, iod: &Iod, data: 
                 Some(given) => given.store_extent(tx, (lo, hi), record_bytes)?,
             };
             let piece = Piece { lo, hi, version, data: place, start: lo, end: hi, sums };
-            put_extent(tx, &mut root, &piece, record_bytes)?;
+            put_extent(tx, &mut akey.root, &piece, record_bytes)?;
             lo = hi;
         }
-    }
-    if root != akey.root {
-        set_record_word(tx, akey.off, Record::ROOT, root)?;
     }
     Ok(())
 }
@@ -572,7 +561,7 @@ impl<K: AsRef<[u8]>> Punch<'_, K> {
             return Ok(());
         }
         if self.dkeys.is_empty() {
-            let exists = match record::find_object(mem, cont.record, self.oid)? {
+            let exists = match cont.object_in(mem, self.oid)? {
                 0 => false,
                 off => record::object_exists(mem, &Record::read(mem, off)?, epoch)?,
             };
@@ -603,27 +592,28 @@ impl<K: AsRef<[u8]>> Punch<'_, K> {
     /// # Errors
     /// `NOSPACE`; the transaction is to be dropped then.
     pub(crate) fn insert(&self, tx: &mut Tx<'_>, cont: &ContState, version: Version) -> Result<()> {
-        let (dkey_order, akey_order) = (self.oid.oid.dkey_order(), self.oid.oid.akey_order());
-        let object = record::find_or_make_object(tx, cont.record, self.oid)?;
-        note_epoch(tx, object, version.epoch)?;
-        if self.dkeys.is_empty() {
-            tx.touch(self.oid, None);
-            record::add_punch(tx, object, version)?;
-        }
-        for dkey in self.dkeys {
-            let dkey = dkey.as_ref();
-            tx.touch(self.oid, Some(dkey));
-            let dkey = look_up_or_make(tx, Parent::Object(object), dkey_order, dkey, &probe(dkey_order, dkey)?)?;
-            if self.akeys.is_empty() {
-                record::add_punch(tx, dkey, version)?;
+        let object = record::find_or_make_object(tx, cont, self.oid)?;
+        change_object(tx, object, version.epoch, |tx, object| {
+            if self.dkeys.is_empty() {
+                tx.touch(self.oid, None);
+                return record::add_punch(tx, object, version);
             }
-            for akey in self.akeys {
-                let akey = akey.as_ref();
-                let akey = look_up_or_make(tx, Parent::Dkey(dkey), akey_order, akey, &probe(akey_order, akey)?)?;
-                record::add_punch(tx, akey, version)?;
-            }
+            self.dkeys.iter().try_for_each(|dkey| {
+                tx.touch(self.oid, Some(dkey.as_ref()));
+                let key = (self.oid.oid.dkey_order(), dkey.as_ref());
+                change_key(tx, Parent::Object(object), key, None, |tx, dkey| self.insert_in(tx, dkey, version))
+            })
+        })
+    }
+
+    fn insert_in(&self, tx: &mut Tx<'_>, dkey: &mut Record, version: Version) -> Result<()> {
+        if self.akeys.is_empty() {
+            return record::add_punch(tx, dkey, version);
         }
-        Ok(())
+        self.akeys.iter().try_for_each(|akey| {
+            let key = (self.oid.oid.akey_order(), akey.as_ref());
+            change_key(tx, Parent::Dkey(dkey), key, None, |tx, akey| record::add_punch(tx, akey, version))
+        })
     }
 }
 

@@ -12,6 +12,7 @@ use libfabric_sys as lf;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::ffi::c_void;
+use std::mem::MaybeUninit;
 use std::os::fd::RawFd;
 use std::ptr::NonNull;
 use std::rc::Rc;
@@ -423,7 +424,7 @@ impl Transport for OfiTransport {
 
     fn poll(&self, events: &mut Vec<Event>) -> usize {
         let mut ended = 0;
-        let mut entries = [lf::fi_cq_msg_entry { op_context: std::ptr::null_mut(), flags: 0, len: 0 }; BATCH];
+        let mut entries = [const { MaybeUninit::<lf::fi_cq_msg_entry>::uninit() }; BATCH];
         // A bound on one turn: tasks get their share between floods.
         for _ in 0..8 {
             // SAFETY: an open queue whose entries have this format, and room for `BATCH` of them.
@@ -432,7 +433,8 @@ impl Transport for OfiTransport {
                 got if got > 0 => {
                     ended += got as usize;
                     for entry in &entries[..got as usize] {
-                        self.completed(entry, events);
+                        // SAFETY: the provider has written so many.
+                        self.completed(unsafe { entry.assume_init_ref() }, events);
                     }
                     self.post_receives();
                     if (got as usize) < BATCH {

@@ -91,8 +91,7 @@ impl LogBody {
 
     /// Adds a change.
     pub(crate) fn push(&mut self, off: u64, bytes: &[u8]) {
-        self.bytes.extend_from_slice(&off.to_le_bytes());
-        self.bytes.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
+        self.bytes.extend_from_slice([off, bytes.len() as u64].map(u64::to_le_bytes).as_flattened());
         self.bytes.extend_from_slice(bytes);
         self.bytes.resize(self.bytes.len().next_multiple_of(8), 0);
     }

@@ -89,6 +89,29 @@ fn known_from_the_step_that_did_it() {
     audit(&pool);
 }
 
+/// Aim: an entry is not looked for where it was, when its node has moved or is free: the old bytes there still seem sound.
+#[test]
+fn entries_are_followed_when_the_tree_changes() {
+    let dir = tempfile::tempdir().unwrap();
+    let pool = VosPool::create(&config(&dir.path().join("vos-0"), 16 << 20)).unwrap();
+    let cont = pool.container(Uuid::nil(), true).unwrap();
+    let mut epoch = 0;
+    for round in 1..80 {
+        let mut done = Vec::new();
+        for operation in (0..round).map(|slot| id(1, slot, round)) {
+            epoch += 1;
+            assert_eq!(cont.operation(operation).unwrap(), Known::New);
+            carry_out(&cont, 0, epoch, operation);
+            assert_eq!(cont.operation(operation).unwrap(), Known::Done(epoch));
+            done.push((operation, epoch));
+        }
+        assert_eq!(cont.operations(None, usize::MAX).unwrap(), done);
+    }
+    audit(&pool);
+    assert_eq!(cont.forget_operations(Epoch::MAX).unwrap(), 79);
+    assert!((0..79).all(|slot| cont.operation(id(1, slot, 79)).unwrap() == Known::New));
+}
+
 /// Aim: one that was given up and comes late doesn't hide the one that followed it.
 #[test]
 fn late_ones_hide_nothing() {

@@ -16,7 +16,8 @@ use crate::tx::Tx;
 use daos_common::{Der, Result};
 pub(crate) use inspect::{Entry, key_of};
 pub(crate) use node::Words;
-use node::{MAX_LEVELS, MAX_WORDS, Node, NodeMut, Widths, fan_out, init, node_bytes, width};
+use node::{LARGEST, MAX_ENTRIES, MAX_LEVELS, MAX_WORDS, Node, NodeMut, Widths};
+use node::{fan_out, init, lone_entry, lone_leaf, node_bytes, width};
 use std::cmp::Ordering;
 
 /// What is looked for: the words of a key, and its bytes where the words don't tell all (lexical order).
@@ -36,6 +37,9 @@ impl Probe<'_> {
 
 /// Nodes of lower levels than this are too many for a processor's near caches, in a tree that is large.
 const FAR_LEVELS: usize = 2;
+/// While entries are visited, the processor fetches the records of so many more, with what was written behind each.
+const VISITED_AHEAD: usize = 4;
+const VISITED_BYTES: u64 = 256;
 
 /// One shape of tree: entries of `L` words in leaves and `I` words in inner nodes.
 pub(crate) struct Tree<const L: usize, const I: usize>;
@@ -44,6 +48,9 @@ pub(crate) struct Tree<const L: usize, const I: usize>;
 pub(crate) type KeyTree = Tree<4, 4>;
 /// Trees of extents: entry = (lo, !epoch, !seq, place, hi, checksums), inner = (key, child, highest hi, oldest, newest epoch).
 pub(crate) type ExtentTree = Tree<6, 7>;
+
+/// A leaf and a place in it. It holds until an entry comes or goes anywhere in the tree.
+pub(crate) type Spot = (u64, usize);
 
 /// A place in a tree: the way from the root to an entry of a leaf; by default none.
 #[derive(Clone, Copy, Default)]
@@ -64,7 +71,8 @@ impl Cursor {
         self.depth
     }
 
-    fn leaf(&self) -> (u64, usize) {
+    /// Where it ends.
+    pub(crate) fn leaf(&self) -> Spot {
         self.steps[self.depth - 1]
     }
 }
@@ -85,6 +93,18 @@ impl<const L: usize, const I: usize> Tree<L, I> {
     #[inline]
     fn load(mem: &impl Mem, off: u64) -> Result<Node<'_, L>> {
         Node::load(mem, off, Self::LEAF, Self::INNER)
+    }
+
+    /// The entry of a tree that never had another, at a quarter of what a search costs. `None` says nothing: what is damaged is
+    /// found on the usual way.
+    #[inline(always)]
+    pub(crate) fn lone(mem: &impl Mem, root: u64) -> Option<[u64; L]> {
+        let block = mem.view_up_to(root, LARGEST).ok().filter(|_| root != 0)?;
+        if !Self::KEYS {
+            return lone_entry(block).or_else(|| lone_entry(block).map(|[a, b, c, d, e]| cut([a, b, c, d, e, 0, 0])));
+        }
+        let key = lone_entry(block).map(|[a, value]| cut([a, 0, 0, value, 0, 0, 0]));
+        key.or_else(|| lone_entry(block).map(|[a, b, value]| cut([a, b, 0, value, 0, 0, 0])))
     }
 
     /// Number of entries below `probe`, or also at it if `through`.
@@ -190,6 +210,9 @@ impl<const L: usize, const I: usize> Tree<L, I> {
         if root == 0 {
             return Ok(None);
         }
+        if let (None, Some(entry)) = (probe.bytes, Self::lone(mem, root)) {
+            return Ok(((entry[0], entry[1], entry[2]) >= probe.words.into()).then_some(entry));
+        }
         let (leaf, pos) = Self::descend(mem, root, probe, false, |_, _| {})?;
         if pos < leaf.count {
             return leaf.entry(pos).map(|words| Some(cut(words)));
@@ -201,6 +224,9 @@ impl<const L: usize, const I: usize> Tree<L, I> {
     pub(crate) fn peek_floor(mem: &impl Mem, root: u64, probe: &Probe<'_>) -> Result<Option<[u64; L]>> {
         if root == 0 {
             return Ok(None);
+        }
+        if let (None, Some(entry)) = (probe.bytes, Self::lone(mem, root)) {
+            return Ok(((entry[0], entry[1], entry[2]) <= probe.words.into()).then_some(entry));
         }
         let (leaf, pos) = Self::descend(mem, root, probe, true, |_, _| {})?;
         if let Some(pos) = pos.checked_sub(1) {
@@ -222,7 +248,12 @@ impl<const L: usize, const I: usize> Tree<L, I> {
     /// The entry under a cursor.
     #[inline]
     pub(crate) fn entry(mem: &impl Mem, cursor: &Cursor) -> Result<[u64; L]> {
-        let (off, pos) = cursor.leaf();
+        Self::entry_at(mem, cursor.leaf())
+    }
+
+    /// The entry at a spot.
+    #[inline]
+    pub(crate) fn entry_at(mem: &impl Mem, (off, pos): Spot) -> Result<[u64; L]> {
         let node = Self::load(mem, off)?;
         node.entry(pos.min(node.count - 1)).map(cut)
     }
@@ -237,7 +268,11 @@ impl<const L: usize, const I: usize> Tree<L, I> {
         loop {
             let (off, first) = cursor.leaf();
             let leaf = Self::load(mem, off)?;
+            let prefetch =
+                |pos| leaf.value_hint(pos).into_iter().for_each(|record| mem.prefetch(record, VISITED_BYTES));
+            (first..first + VISITED_AHEAD).for_each(prefetch);
             for pos in first..leaf.count {
+                prefetch(pos + VISITED_AHEAD);
                 if !visit(leaf.entry(pos).map(cut)?)? {
                     cursor.steps[cursor.depth - 1].1 = pos;
                     return Ok(false);
@@ -254,6 +289,9 @@ impl<const L: usize, const I: usize> Tree<L, I> {
     pub(crate) fn any(mem: &impl Mem, root: u64, mut is: impl FnMut([u64; L]) -> Result<bool>) -> Result<bool> {
         if root == 0 {
             return Ok(false);
+        }
+        if let Some(entry) = Self::lone(mem, root) {
+            return is(entry);
         }
         let node = Self::load(mem, root)?;
         if node.level == 0 {
@@ -359,8 +397,9 @@ impl<const L: usize, const I: usize> Tree<L, I> {
             (false, 0) => L - 1,
             (false, _) => L,
         };
-        let off = Self::new_node(tx, 0, 1, words_needed)?;
-        Self::change(tx, off)?.insert(0, &words);
+        let len = node_bytes(1, words_needed);
+        let off = tx.alloc(len)?;
+        tx.write_new(off, &lone_leaf(words, words_needed).as_flattened()[..len as usize])?;
         *root = off;
         Ok(())
     }
@@ -373,7 +412,14 @@ impl<const L: usize, const I: usize> Tree<L, I> {
         let mut words = [0; MAX_WORDS];
         words[..L].copy_from_slice(&entry);
         // No child has more words than its parent.
-        let has = Self::load(tx, cursor.leaf().0)?.words;
+        let (off, pos) = cursor.leaf();
+        let leaf = Self::load(tx, off)?;
+        let has = leaf.words;
+        if Self::KEYS && pos > 0 && leaf.count < leaf.cap && has >= width(&words) {
+            // Nothing but the leaf changes.
+            Self::change(tx, off)?.insert(pos, &words);
+            return Ok(());
+        }
         if !Self::KEYS && entry[L - 1] != 0 && has < L {
             return Err(Der::INVAL.err("an extent with checksums in an array without"));
         }
@@ -408,14 +454,22 @@ impl<const L: usize, const I: usize> Tree<L, I> {
     /// Moves a node to a new one with room for `cap` entries of `words`.
     fn renew(tx: &mut Tx<'_>, off: u64, cap: usize, words: usize) -> Result<u64> {
         let node = Self::load(tx, off)?;
-        let (level, count, len) = (node.level, node.count, node.len());
+        let (level, len) = (node.level, node.len());
         let new = Self::new_node(tx, level, cap, words)?;
-        for pos in 0..count {
-            let entry = Self::load(tx, off)?.entry(pos)?;
-            Self::change(tx, new)?.insert(pos, &entry);
-        }
+        Self::copy_entries(tx, off, 0, new)?;
         tx.free(off, len);
         Ok(new)
+    }
+
+    /// Fills a new node with the entries of another from `first` on.
+    fn copy_entries(tx: &mut Tx<'_>, from: u64, first: usize, new: u64) -> Result<()> {
+        let (node, mut entries) = (Self::load(tx, from)?, [[0; MAX_WORDS]; MAX_ENTRIES]);
+        let entries = &mut entries[first..node.count];
+        for (entry, pos) in entries.iter_mut().zip(first..) {
+            *entry = node.entry(pos)?;
+        }
+        Self::change(tx, new)?.fill(entries);
+        Ok(())
     }
 
     /// Doubles a root that is a full leaf and smaller than a node.
@@ -550,11 +604,8 @@ impl<const L: usize, const I: usize> Tree<L, I> {
         let (level, cap, count, words) = (node.level, node.cap, node.count, node.words);
         let keep = if at_end && pos == count { count } else { count / 2 };
         let right = Self::new_node(tx, level, cap, words)?;
-        for from in keep..count {
-            let entry = Self::load(tx, off)?.entry(from)?;
-            Self::change(tx, right)?.insert(from - keep, &entry);
-        }
         if keep < count {
+            Self::copy_entries(tx, off, keep, right)?;
             Self::change(tx, off)?.truncate(keep);
         }
         Ok(right)
@@ -562,11 +613,17 @@ impl<const L: usize, const I: usize> Tree<L, I> {
 
     /// Puts an entry in place of that under a cursor, which has as many words and the same neighbours.
     pub(crate) fn exchange(tx: &mut Tx<'_>, cursor: &Cursor, entry: [u64; L]) -> Result<()> {
-        let (off, pos) = cursor.leaf();
+        Self::exchange_at(tx, cursor.leaf(), entry)?;
+        Self::mend_above(tx, cursor, cursor.depth - 1)
+    }
+
+    /// As [`Tree::exchange`], of an entry that was just read and that no inner node tells of: in a tree of keys all but the first of
+    /// a leaf.
+    pub(crate) fn exchange_at(tx: &mut Tx<'_>, (off, pos): Spot, entry: [u64; L]) -> Result<()> {
         let mut words = [0; MAX_WORDS];
         words[..L].copy_from_slice(&entry);
         Self::change(tx, off)?.set(pos, &words);
-        Self::mend_above(tx, cursor, cursor.depth - 1)
+        Ok(())
     }
 
     /// Takes the entry under a cursor out.

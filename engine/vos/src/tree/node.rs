@@ -24,14 +24,14 @@ use daos_common::{Error, Result};
 use std::hint::select_unpredictable;
 
 /// Entries of the largest node: with the head, the slot numbers are as long as a cache line, and as a seal reaches.
-const MAX_ENTRIES: usize = 56;
+pub(super) const MAX_ENTRIES: usize = 56;
 /// Levels that a tree may have; 2^48 entries need fewer.
 pub(super) const MAX_LEVELS: usize = 16;
 /// Words of the largest entry.
 pub(super) const MAX_WORDS: usize = 7;
 const MAGIC: u8 = 0xB7;
 /// Bytes of the largest node, whatever its head says.
-const LARGEST: u64 = (8 + MAX_ENTRIES + MAX_ENTRIES * MAX_WORDS * 8) as u64;
+pub(super) const LARGEST: u64 = (8 + MAX_ENTRIES + MAX_ENTRIES * MAX_WORDS * 8) as u64;
 const _: () = assert!(LARGEST as usize <= LINE_BYTES * 64, "each line has a bit in `BlockMut`");
 /// Words of the head and of the longest row of slot numbers.
 const FRONT: usize = 1 + MAX_ENTRIES / 8;
@@ -62,6 +62,9 @@ pub(super) fn node_bytes(cap: usize, words: usize) -> u64 {
 
 #[inline]
 fn front(bytes: &[u8], cap: usize) -> [u64; FRONT] {
+    if let (MAX_ENTRIES, Some(whole)) = (cap, bytes.as_chunks::<8>().0.first_chunk()) {
+        return whole.map(u64::from_le_bytes);
+    }
     let mut front = [0; FRONT];
     for (index, value) in front.iter_mut().enumerate().take(1 + cap.div_ceil(8)) {
         *value = word(bytes, index * 8);
@@ -225,6 +228,13 @@ impl<'a, const L: usize> Node<'a, L> {
         })
     }
 
+    /// The value of entry `pos` as it stands, sound or not: good for a prefetch.
+    #[inline]
+    pub(super) fn value_hint(&self, pos: usize) -> Option<u64> {
+        let word = self.slots.get(usize::from(*self.row.get(pos)?) * self.words + HOST.min(self.words - 1))?;
+        Some(u64::from_le_bytes(*word) % seal::LIMIT)
+    }
+
     /// Bytes of the node.
     pub(super) fn len(&self) -> u64 {
         node_bytes(self.cap, self.words)
@@ -238,6 +248,48 @@ impl<'a, const L: usize> Node<'a, L> {
             used |= 1 << (slot & 63);
             free
         })
+    }
+}
+
+/// The two words in front of a leaf that has one entry of so many words, and no room for more. Most trees are no more than that: an
+/// akey for a dkey, a version for an akey.
+#[inline(always)]
+fn lone_front(words: usize) -> [[u8; 8]; 2] {
+    let mut front = [u64::from_le_bytes([MAGIC, 0, 1, 1, words as u8, 0, 0, 0]), 0];
+    seal::close(&mut front, 0);
+    front.map(u64::to_le_bytes)
+}
+
+/// Such a leaf: the first [`node_bytes`] of these.
+#[inline]
+pub(super) fn lone_leaf(entry: [u64; MAX_WORDS], words: usize) -> [[u8; 8]; 2 + MAX_WORDS] {
+    let ([head, row], [a, b, c, d, e, f, g]) = (lone_front(words), sealed(entry, words).map(u64::to_le_bytes));
+    [head, row, a, b, c, d, e, f, g]
+}
+
+/// The entry of a block that is such a leaf with `N` words, and sound.
+#[inline(always)]
+pub(super) fn lone_entry<const N: usize>(block: &[u8]) -> Option<[u64; N]> {
+    let (front, slot) = block.as_chunks::<8>().0.split_first_chunk()?;
+    if *front != lone_front(N) {
+        return None;
+    }
+    let mut entry = slot.first_chunk::<N>()?.map(u64::from_le_bytes);
+    seal::open(&mut entry, HOST.min(N - 1)).then_some(entry)
+}
+
+/// An entry as it is stored in a slot of so many words.
+#[inline(always)]
+fn sealed(entry: [u64; MAX_WORDS], words: usize) -> [u64; MAX_WORDS] {
+    debug_assert!(width(&entry) <= words);
+    let close = |mut entry: [u64; MAX_WORDS], host| {
+        seal::close(&mut entry, host);
+        entry
+    };
+    match (words, entry) {
+        (2, [a, _, _, value, ..]) => close([a, value, 0, 0, 0, 0, 0], 1),
+        (3, [a, b, _, value, ..]) => close([a, b, value, 0, 0, 0, 0], 2),
+        _ => close(entry, HOST),
     }
 }
 
@@ -276,14 +328,8 @@ impl<'a> NodeMut<'a> {
         set_word(self.bytes, 0, front[0]);
     }
 
-    fn put(&mut self, slot: usize, mut entry: [u64; MAX_WORDS]) {
-        let host = HOST.min(self.words - 1);
-        if host < HOST {
-            debug_assert!(width(&entry) <= self.words);
-            entry[host] = entry[HOST];
-            entry[host + 1..].fill(0);
-        }
-        seal::close(&mut entry, host);
+    fn put(&mut self, slot: usize, entry: [u64; MAX_WORDS]) {
+        let entry = sealed(entry, self.words);
         let at = slots_at(self.cap) + slot * self.words * 8;
         let end = at + self.words * 8;
         // An entry is shorter than a line.
@@ -310,6 +356,16 @@ impl<'a> NodeMut<'a> {
         self.bytes[8 + pos] = slot as u8;
         self.bytes[3] = (count + 1) as u8;
         self.put(slot, *entry);
+        self.close();
+    }
+
+    /// Fills a new node with entries, in order; there must be room.
+    pub(super) fn fill(&mut self, entries: &[[u64; MAX_WORDS]]) {
+        for (slot, entry) in entries.iter().enumerate() {
+            self.bytes[8 + slot] = slot as u8;
+            self.put(slot, *entry);
+        }
+        self.bytes[3] = entries.len() as u8;
         self.close();
     }
 
