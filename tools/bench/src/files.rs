@@ -1,14 +1,14 @@
 //! libdfs: how many files of one directory are created, opened, looked at, listed, renamed and removed in a second, by one process
 //! and by four at once, each in a directory of its own.
 //!
-//! The limit of one process is as many bare round trips as the call needs one after another, that of four the rate of bare messages
-//! with four under way.
+//! The limit is as many bare round trips as the call needs one after another. That of four processes is taken by the same four at once,
+//! with one thread that answers: where cores are fewer than five, it pays for taking turns, too.
 
 use crate::Setting;
 use crate::limits::{Bare, SMALL_BYTES};
 use crate::report::{Goal, Row};
 use crate::turns::{Series, take};
-use crate::worker::{ENTRIES, FILES, LISTS, STEPS, Step, Worker};
+use crate::worker::{ENTRIES, FILES, LISTS, PINGS, STEPS, Step, Worker};
 use daos_common::Result;
 use std::time::Instant;
 
@@ -29,19 +29,23 @@ pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
     let mut workers =
         (0..PROCESSES).map(|_| Worker::start(&setting.pool, &setting.cont)).collect::<Result<Vec<Worker>>>()?;
     let figures = take(setting.rounds(), |_| {
-        let mut figures = [0.0; 2 + 2 * STEPS.len()];
+        let mut figures = [0.0; 3 + 2 * STEPS.len()];
         figures[0] = 1e6 / bare.ping_pong(SMALL_BYTES)?;
         figures[1] = bare.message_rate(SMALL_BYTES, PROCESSES)?;
+        let echo = bare.echo()?;
+        seconds(&mut workers, &format!("connect {} {} {}", setting.provider, setting.interface, echo.uri()))?;
+        figures[2] = (PROCESSES * PINGS) as f64 / seconds(&mut workers, "ping")?;
+        drop(echo);
         for (at, (step, name)) in STEPS.into_iter().enumerate() {
-            figures[2 + at] = rate(&mut workers[..1], step, name)?;
+            figures[3 + at] = rate(&mut workers[..1], step, name)?;
         }
         for (at, (step, name)) in STEPS.into_iter().enumerate() {
-            figures[2 + STEPS.len() + at] = rate(&mut workers, step, name)?;
+            figures[3 + STEPS.len() + at] = rate(&mut workers, step, name)?;
         }
         Ok(figures)
     })?;
     workers.into_iter().try_for_each(Worker::end)?;
-    let [alone, together, rates @ ..] = &figures;
+    let [alone, pipelined, together, rates @ ..] = &figures;
     let row = |at: usize, series: &Series| {
         let (step, name) = STEPS[at % STEPS.len()];
         let (limit, processes) = if at < STEPS.len() { (alone, "1 process") } else { (together, "4 processes") };
@@ -52,14 +56,20 @@ pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
         Row::beside(format!("libdfs {name}{entries}, {processes}"), series, "op/s", &limit_name, &limit.over(trips))
             .reaching(Goal::RatioAtLeast(0.6))
     };
-    Ok(rates.iter().enumerate().map(|(at, series)| row(at, series)).collect())
+    let limits = Row::beside("bare round trips, 4 processes", together, "op/s", "1 process, 4 under way", pipelined);
+    Ok(rates.iter().enumerate().map(|(at, series)| row(at, series)).chain([limits]).collect())
 }
 
 /// Calls per second of all workers together.
 fn rate(workers: &mut [Worker], step: Step, name: &str) -> Result<f64> {
-    let started = Instant::now();
-    workers.iter_mut().try_for_each(|worker| worker.tell(name))?;
-    workers.iter_mut().try_for_each(Worker::wait)?;
     let calls = if step == Step::Readdir { LISTS * FILES / ENTRIES } else { FILES };
-    Ok((calls * workers.len()) as f64 / started.elapsed().as_secs_f64())
+    Ok((calls * workers.len()) as f64 / seconds(workers, name)?)
+}
+
+/// How long all workers take for what they are told.
+fn seconds(workers: &mut [Worker], what: &str) -> Result<f64> {
+    let started = Instant::now();
+    workers.iter_mut().try_for_each(|worker| worker.tell(what))?;
+    workers.iter_mut().try_for_each(Worker::wait)?;
+    Ok(started.elapsed().as_secs_f64())
 }

@@ -3,7 +3,7 @@
 use crate::Setting;
 use daos_common::Result;
 use daos_fabric::FabricConfig;
-use daos_fabric::bench::{RmaDirection, bare_message_rate, bare_ping_pong, bare_rma_bandwidth};
+use daos_fabric::bench::{BareAsker, BareEcho, RmaDirection, bare_message_rate, bare_ping_pong, bare_rma_bandwidth};
 use std::hint::black_box;
 use std::time::Instant;
 
@@ -21,8 +21,23 @@ pub struct Bare {
 impl Bare {
     /// The provider and interface of the setting.
     pub fn new(setting: &Setting) -> Bare {
-        let interface = Some(setting.interface.clone());
-        Bare { config: FabricConfig { provider: setting.provider.clone(), interface, domain: None, port: None } }
+        Bare::on(&setting.provider, &setting.interface)
+    }
+
+    /// This provider on this interface.
+    pub fn on(provider: &str, interface: &str) -> Bare {
+        let (provider, interface) = (provider.to_owned(), Some(interface.to_owned()));
+        Bare { config: FabricConfig { provider, interface, domain: None, port: None } }
+    }
+
+    /// Starts a thread that gives small answers.
+    pub fn echo(&self) -> Result<BareEcho> {
+        BareEcho::start(&self.config, SMALL_BYTES)
+    }
+
+    /// Connects to one.
+    pub fn asker(&self, uri: &str) -> Result<BareAsker> {
+        BareAsker::connect(&self.config, uri)
     }
 
     /// Median round trip in µs of a message of `bytes` with a small answer.

@@ -1,7 +1,8 @@
 //! VOS alone, on one core: a store with many dkeys, and updates and fetches of 4 KiB in it, with their data copied in and out. The
 //! store is on the file system of `TMPDIR`; class `ram`, so every update writes its redo log and nothing is flushed.
 //!
-//! Times are those that the thread had a core. The peer is what upstream has published of its `vos_perf` on Optane memory.
+//! Times are those that the thread had a core. The peer is what upstream has published of its `vos_perf` on Optane memory, which
+//! copies the data too, and fetches keys in the order in which it wrote them.
 
 use crate::Setting;
 use crate::report::{Goal, Row};
@@ -144,21 +145,22 @@ pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
     let (small, mut value, before) = (Value::new(SMALL_BYTES), Value::new(VALUE_BYTES), store.used());
     (0..keys).try_for_each(|number| store.put(&dkey(number), &small))?;
     let arena = Series::known((store.used() - before) as f64 / keys as f64);
-    let [update, fetch] = take(setting.rounds(), |round| {
+    let [update, fetch, scattered] = take(setting.rounds(), |round| {
         let first = keys + round as u64 * OPERATIONS;
         let update = rate(|number| store.put(&dkey(first + number), &value))?;
+        let fetch = rate(|number| store.get(&dkey(first + number), &mut value))?;
         // In another order: none finds what the one before it had in the cache.
-        let fetch = rate(|number| store.get(&dkey(first + number * 7919 % OPERATIONS), &mut value))?;
-        Ok([update, fetch])
+        let scattered = rate(|number| store.get(&dkey(first + number * 7919 % OPERATIONS), &mut value))?;
+        Ok([update, fetch, scattered])
     })?;
     let name = |what| format!("VOS {what}, 4 KiB, one core, {keys} dkeys");
-    let row = |what, series, published, times| {
+    let row = |what, series, published| {
         Row::beside(name(what), series, "op/s", "upstream on Optane, published", &Series::known(published))
-            .reaching(Goal::RatioAtLeast(times))
     };
     Ok(vec![
-        row("update", &update, PUBLISHED[0], 4.0),
-        row("fetch", &fetch, PUBLISHED[1], 3.0),
+        row("update", &update, PUBLISHED[0]).reaching(Goal::RatioAtLeast(4.0)),
+        row("fetch", &fetch, PUBLISHED[1]).reaching(Goal::RatioAtLeast(3.0)),
+        row("fetch in random order", &scattered, PUBLISHED[1]),
         Row::new(format!("arena for a dkey, an akey and {SMALL_BYTES} B, {keys} of them"), &arena, "B")
             .reaching(Goal::AtMost(400.0)),
     ])

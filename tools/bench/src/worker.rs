@@ -1,5 +1,6 @@
 //! Processes of a measurement, which call libdfs when they are told to.
 
+use crate::limits::{Bare, SMALL_BYTES};
 use daos_api::{Container, Pool, check_errno};
 use daos_common::flags::OPEN_RW;
 use daos_common::{Der, Error, Result};
@@ -15,6 +16,8 @@ pub const FILES: usize = 1000;
 pub const ENTRIES: usize = 100;
 /// How often the directory is listed.
 pub const LISTS: usize = 20;
+/// Bare round trips that a process makes when it is told `ping`, after `connect PROVIDER INTERFACE URI`.
+pub const PINGS: usize = 2000;
 
 /// What is done to all files, in this order: each leaves what the next needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -116,16 +119,23 @@ fn serve(pool: &Pool, cont: &Container) -> Result<()> {
     let mut files = Files { dfs, folder: top, names: names("file")?, others: names("other")? };
     println!("ready");
     let mut folders = vec![top];
+    let mut asker = None;
     for line in std::io::stdin().lines() {
         let line = line?;
         let step = STEPS.iter().find(|(_, name)| *name == line);
-        let (step, _) = step.ok_or_else(|| Der::INVAL.err(format!("no step {line:?}")))?;
-        if *step == Step::Create {
-            // Names that were removed are still versions of their folder for a while.
-            files.folder = make(top, &c_string(folders.len().to_string())?)?;
-            folders.push(files.folder);
+        match (step, &line.split(' ').collect::<Vec<_>>()[..], &mut asker) {
+            (Some((step, _)), ..) => {
+                if *step == Step::Create {
+                    // Names that were removed are still versions of their folder for a while.
+                    files.folder = make(top, &c_string(folders.len().to_string())?)?;
+                    folders.push(files.folder);
+                }
+                files.take(*step)?;
+            }
+            (_, ["connect", provider, interface, uri], _) => asker = Some(Bare::on(provider, interface).asker(uri)?),
+            (_, ["ping"], Some(asker)) => (0..PINGS).try_for_each(|_| asker.ask(SMALL_BYTES))?,
+            _ => return Err(Der::INVAL.err(format!("no step {line:?}"))),
         }
-        files.take(*step)?;
         println!("done");
     }
     // SAFETY: all are ours, and not used after.
