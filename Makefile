@@ -25,7 +25,7 @@
 # make tsan   eight threads on the libraries under ThreadSanitizer
 # make memcheck  every C function with wrong arguments, and all C test programs, under valgrind: errors and leaks
 # make stage  bin, lib, include and pkgconfig under target/stage (PROFILE=release: target/stage-release).
-#             PROFILE=dist is what is installed and measured: optimised as a whole, which takes longer
+#             PROFILE=dist is what is installed and measured: the data path optimised by a profile, which takes longer
 
 PROFILE ?= dev
 PACKAGES = $(CURDIR)/target/packages
@@ -48,7 +48,8 @@ setup:
 	@scripts/setup.sh
 
 build: setup
-	cargo build $(WORKSPACE) --profile $(PROFILE)
+	cargo build $(WORKSPACE) --profile $(PROFILE:dist=release)
+	$(if $(filter dist,$(PROFILE)),packaging/dist/build.sh)
 
 stage: build
 	@packaging/stage.sh $(STAGE) $(BUILT)
