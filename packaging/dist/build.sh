@@ -47,7 +47,7 @@ if [ "$of" != "$(cat "$work/profile.of" 2>/dev/null)" ]; then
     }
     rm -rf "$work/counts"
     train --targets 1 --data-size 0 -- "$work/training" S1 40000
-    train --targets 2 --md-on-ssd --data-size 4G -- "$work/training" SX 2000
+    train --targets 2 --md-on-ssd -- "$work/training" SX 2000
     if [ "$(find "$work/counts" -name '*.profraw' -size +0 | wc -l)" != 3 ]; then
         echo "dist: $work/counts lacks those of the engine, libdaos or libdfs" >&2
         exit 1
