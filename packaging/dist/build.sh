@@ -20,13 +20,15 @@ fi
 # build FOLDER FLAG CARGO_ARGUMENT...: the release in FOLDER, with the data path compiled anew. Both builds name the same packages:
 # their features are part of the names by which a profile knows functions. With --target the flag doesn't reach build scripts.
 build() {
-    local folder=$1 flag=$2 built=$work/$host/dist
+    local folder=$1 flag=$2
+    # One for each: the libraries of both would have the same place, and be compiled each time.
+    local cargo=$work/cargo-${folder##*/}
     shift 2
-    rm -rf "$folder" "$built"/{daos_*,*.so}
-    RUSTFLAGS="${RUSTFLAGS:-} $flag" cargo build --profile dist --target "$host" --target-dir "$work" \
+    rm -rf "$folder"
+    RUSTFLAGS="${RUSTFLAGS:-} $flag" cargo build --profile dist --target "$host" --target-dir "$cargo" \
         -p daos-engine -p libdaos -p libdfs -p daos-bench "$@"
     mkdir -p "$folder"
-    find target/release "$built" -maxdepth 1 -type f -executable -exec ln -f {} "$folder" \;
+    find target/release "$cargo/$host/dist" -maxdepth 1 -type f -executable -exec ln -f {} "$folder" \;
 }
 
 build "$work/counting" "-Cprofile-generate=$work/counts" --lib --bin daos_engine
