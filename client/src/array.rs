@@ -223,7 +223,8 @@ impl Array {
             let memory = std::slice::from_ref(&part.memory);
             self.object.fetch(context, view, 0, dkey_of(part.dkey), smallvec![iod], memory).await
         });
-        let mut found = match if parts.len() == 1 { fetches.next() } else { None } {
+        let only = if parts.len() == 1 { fetches.next() } else { None };
+        let mut found = match only {
             Some(only) => vec![only.await?],
             None => finish_all_in_order(fetches).await?,
         };

@@ -1,6 +1,6 @@
 //! Short futures that nobody holds on to: operations of an event queue.
 //!
-//! As a task of the executor each would cost two allocations and some sixteen atomic operations, a sixth of a small fetch. Here it
+//! As a task of the executor each would cost two allocations, and pass its queue twice, a tenth of a small fetch. Here it
 //! begins at once, in one of [`SLOTS`] places, each with a waker that stays and with the memory of the last future in it.
 
 use crate::wake::WakeTarget;

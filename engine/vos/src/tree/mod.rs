@@ -16,9 +16,10 @@ use crate::tx::Tx;
 use daos_common::{Der, Result};
 pub(crate) use inspect::{Entry, key_of};
 pub(crate) use node::Words;
-use node::{LARGEST, MAX_ENTRIES, MAX_LEVELS, MAX_WORDS, Node, NodeMut, Widths};
+use node::{LARGEST, MAX_LEVELS, MAX_WORDS, Node, NodeMut, Widths};
 use node::{fan_out, init, lone_entry, lone_leaf, node_bytes, width};
 use std::cmp::Ordering;
+use std::ops::Range;
 
 /// What is looked for: the words of a key, and its bytes where the words don't tell all (lexical order).
 #[derive(Clone, Copy)]
@@ -95,7 +96,7 @@ impl<const L: usize, const I: usize> Tree<L, I> {
         Node::load(mem, off, Self::LEAF, Self::INNER)
     }
 
-    /// The entry of a tree that never had another, at a quarter of what a search costs. `None` says nothing: what is damaged is
+    /// The entry of a tree that never had another, without a search. `None` says nothing: what is damaged is
     /// found on the usual way.
     #[inline(always)]
     pub(crate) fn lone(mem: &impl Mem, root: u64) -> Option<[u64; L]> {
@@ -454,21 +455,23 @@ impl<const L: usize, const I: usize> Tree<L, I> {
     /// Moves a node to a new one with room for `cap` entries of `words`.
     fn renew(tx: &mut Tx<'_>, off: u64, cap: usize, words: usize) -> Result<u64> {
         let node = Self::load(tx, off)?;
-        let (level, len) = (node.level, node.len());
+        let (level, count, len) = (node.level, node.count, node.len());
         let new = Self::new_node(tx, level, cap, words)?;
-        Self::copy_entries(tx, off, 0, new)?;
+        Self::copy_entries(tx, off, 0..count, new)?;
         tx.free(off, len);
         Ok(new)
     }
 
-    /// Fills a new node with the entries of another from `first` on.
-    fn copy_entries(tx: &mut Tx<'_>, from: u64, first: usize, new: u64) -> Result<()> {
-        let (node, mut entries) = (Self::load(tx, from)?, [[0; MAX_WORDS]; MAX_ENTRIES]);
-        let entries = &mut entries[first..node.count];
-        for (entry, pos) in entries.iter_mut().zip(first..) {
-            *entry = node.entry(pos)?;
+    /// Fills a new node with some entries of another.
+    fn copy_entries(tx: &mut Tx<'_>, from: u64, which: Range<usize>, new: u64) -> Result<()> {
+        let mut room = [[0; MAX_WORDS]; 8];
+        for first in which.clone().step_by(room.len()) {
+            let (node, count) = (Self::load(tx, from)?, room.len().min(which.end - first));
+            for (entry, pos) in room[..count].iter_mut().zip(first..) {
+                *entry = node.entry(pos)?;
+            }
+            Self::change(tx, new)?.append(&room[..count]);
         }
-        Self::change(tx, new)?.fill(entries);
         Ok(())
     }
 
@@ -605,7 +608,7 @@ impl<const L: usize, const I: usize> Tree<L, I> {
         let keep = if at_end && pos == count { count } else { count / 2 };
         let right = Self::new_node(tx, level, cap, words)?;
         if keep < count {
-            Self::copy_entries(tx, off, keep, right)?;
+            Self::copy_entries(tx, off, keep..count, right)?;
             Self::change(tx, off)?.truncate(keep);
         }
         Ok(right)

@@ -24,7 +24,7 @@ use daos_common::{Error, Result};
 use std::hint::select_unpredictable;
 
 /// Entries of the largest node: with the head, the slot numbers are as long as a cache line, and as a seal reaches.
-pub(super) const MAX_ENTRIES: usize = 56;
+const MAX_ENTRIES: usize = 56;
 /// Levels that a tree may have; 2^48 entries need fewer.
 pub(super) const MAX_LEVELS: usize = 16;
 /// Words of the largest entry.
@@ -359,13 +359,13 @@ impl<'a> NodeMut<'a> {
         self.close();
     }
 
-    /// Fills a new node with entries, in order; there must be room.
-    pub(super) fn fill(&mut self, entries: &[[u64; MAX_WORDS]]) {
-        for (slot, entry) in entries.iter().enumerate() {
+    /// Puts entries behind those of a new node that has got all of them so; there must be room.
+    pub(super) fn append(&mut self, entries: &[[u64; MAX_WORDS]]) {
+        for (slot, entry) in (self.count()..).zip(entries) {
             self.bytes[8 + slot] = slot as u8;
             self.put(slot, *entry);
         }
-        self.bytes[3] = entries.len() as u8;
+        self.bytes[3] += entries.len() as u8;
         self.close();
     }
 
