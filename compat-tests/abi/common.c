@@ -371,6 +371,8 @@ serialisers(void)
 	proc.cpb_size = used;
 	proc.cpb_used = 0;
 	none          = prop;
+	/* What the place held before is not looked at. */
+	back = (daos_prop_t *)64;
 	CHECK(crt_proc_daos_prop_t(&proc, CRT_PROC_DECODE, &back) == 0 && back->dpp_nr == 5);
 	CHECK(crt_proc_daos_prop_t(&proc, CRT_PROC_DECODE, &none) == 0 && none == NULL);
 	CHECK(strcmp(back->dpp_entries[0].dpe_str, "label") == 0);

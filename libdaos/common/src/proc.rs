@@ -362,13 +362,13 @@ impl<'a> Proc<'a> {
     }
 
     /// # Safety
-    /// The place holds NULL or a list of the caller's.
+    /// The place holds NULL or a list of the caller's; anything, when one is unpacked into it.
     unsafe fn prop(&mut self, place: &mut *mut daos_prop_t) -> Outcome {
         // SAFETY: as the caller says.
         unsafe {
-            let none = place.as_ref().is_none_or(|list| list.dpp_nr == 0 || list.dpp_entries.is_null());
+            let is_empty = |list: &daos_prop_t| list.dpp_nr == 0 || list.dpp_entries.is_null();
             match self.way {
-                Way::Pack if none => self.number32(&mut 0),
+                Way::Pack if place.as_ref().is_none_or(is_empty) => self.number32(&mut 0),
                 Way::Pack => {
                     let list = &mut **place;
                     self.number32(&mut list.dpp_nr)?;
