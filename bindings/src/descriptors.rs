@@ -6,6 +6,7 @@ use crate::{FetchValue, UpdateValue};
 use daos_common::wire::Keys;
 use daos_common::{Der, Result};
 use daos_sys as sys;
+use smallvec::SmallVec;
 use std::ffi::c_void;
 use std::ptr;
 
@@ -41,41 +42,67 @@ pub(crate) fn iod(akey: &[u8], kind: u32, size: u64, recxs: &mut [sys::daos_recx
     iod
 }
 
+/// Most calls have one akey, of one part.
+type Few<T> = SmallVec<[T; 1]>;
+
+/// Descriptors and lists of akeys, and the extents and iovs of all, one behind the other.
+#[derive(Default)]
+struct Akeys {
+    iods: Few<sys::daos_iod_t>,
+    sgls: Few<sys::d_sg_list_t>,
+    /// One for each iov; those of single values mean nothing.
+    recxs: Few<sys::daos_recx_t>,
+    iovs: Few<sys::d_iov_t>,
+}
+
+impl Akeys {
+    /// Adds an akey with the parts of its memory, each with the index of its first record.
+    fn add(&mut self, mut iod: sys::daos_iod_t, parts: impl IntoIterator<Item = (u64, sys::d_iov_t)>) {
+        let mut list = sgl(&mut []);
+        for (index, part) in parts {
+            self.recxs.push(sys::daos_recx_t { rx_idx: index, rx_nr: part.iov_len as u64 });
+            self.iovs.push(part);
+            list.sg_nr += 1;
+        }
+        if iod.iod_type == IOD_ARRAY {
+            iod.iod_nr = list.sg_nr;
+        }
+        self.iods.push(iod);
+        self.sgls.push(list);
+    }
+
+    /// Number, descriptors and lists for a call, valid while this stays where it is.
+    fn places(&mut self) -> (u32, *mut sys::daos_iod_t, *mut sys::d_sg_list_t) {
+        let (recxs, iovs, mut at) = (self.recxs.as_mut_ptr(), self.iovs.as_mut_ptr(), 0);
+        for (iod, list) in self.iods.iter_mut().zip(&mut self.sgls) {
+            if iod.iod_type == IOD_ARRAY {
+                iod.iod_recxs = recxs.wrapping_add(at);
+            }
+            list.sg_iovs = iovs.wrapping_add(at);
+            at += list.sg_nr as usize;
+        }
+        (self.iods.len() as u32, self.iods.as_mut_ptr(), self.sgls.as_mut_ptr())
+    }
+}
+
 /// An update of akeys.
 #[derive(Default)]
-pub(crate) struct Change {
-    _recxs: Vec<Vec<sys::daos_recx_t>>,
-    _iovs: Vec<Vec<sys::d_iov_t>>,
-    iods: Vec<sys::daos_iod_t>,
-    sgls: Vec<sys::d_sg_list_t>,
-}
+pub(crate) struct Change(Akeys);
 
 impl Change {
     pub(crate) fn new(akeys: &[(&[u8], UpdateValue<'_>)]) -> Change {
-        let mut recxs: Vec<Vec<sys::daos_recx_t>> = Vec::with_capacity(akeys.len());
-        let mut iovs: Vec<Vec<sys::d_iov_t>> = Vec::with_capacity(akeys.len());
-        for (_, value) in akeys {
-            let (extents, parts) = match value {
-                UpdateValue::Single(bytes) => (Vec::new(), vec![iov(bytes)]),
-                UpdateValue::Bytes(extents) => (
-                    extents.iter().map(|e| sys::daos_recx_t { rx_idx: e.index, rx_nr: e.bytes.len() as u64 }).collect(),
-                    extents.iter().map(|e| iov(e.bytes)).collect(),
-                ),
-            };
-            recxs.push(extents);
-            iovs.push(parts);
+        let mut all = Akeys::default();
+        for (akey, value) in akeys {
+            match value {
+                UpdateValue::Single(bytes) => {
+                    all.add(iod(akey, IOD_SINGLE, bytes.len() as u64, &mut []), [(0, iov(bytes))])
+                }
+                UpdateValue::Bytes(extents) => {
+                    all.add(iod(akey, IOD_ARRAY, 1, &mut []), extents.iter().map(|it| (it.index, iov(it.bytes))));
+                }
+            }
         }
-        let mut iods: Vec<sys::daos_iod_t> = Vec::with_capacity(akeys.len());
-        let mut sgls: Vec<sys::d_sg_list_t> = Vec::with_capacity(akeys.len());
-        for (at, (akey, value)) in akeys.iter().enumerate() {
-            let (kind, size) = match value {
-                UpdateValue::Single(bytes) => (IOD_SINGLE, bytes.len() as u64),
-                UpdateValue::Bytes(_) => (IOD_ARRAY, 1),
-            };
-            iods.push(iod(akey, kind, size, &mut recxs[at]));
-            sgls.push(sgl(&mut iovs[at]));
-        }
-        Change { _recxs: recxs, _iovs: iovs, iods, sgls }
+        Change(all)
     }
 
     /// Calls `daos_obj_update`; what that answers.
@@ -90,48 +117,30 @@ impl Change {
         dkey: *mut sys::d_iov_t,
         event: *mut sys::daos_event_t,
     ) -> i32 {
-        let (iods, sgls) = (self.iods.as_mut_ptr(), self.sgls.as_mut_ptr());
+        let (count, iods, sgls) = self.0.places();
         // SAFETY: the caller's promise; the library reads the data and writes only iods, sgls and iovs.
-        unsafe { sys::daos_obj_update(object, tx, flags, dkey, self.iods.len() as u32, iods, sgls, event) }
+        unsafe { sys::daos_obj_update(object, tx, flags, dkey, count, iods, sgls, event) }
     }
 }
 
 /// A fetch of akeys.
 #[derive(Default)]
-pub(crate) struct Look {
-    _recxs: Vec<[sys::daos_recx_t; 1]>,
-    _iovs: Vec<[sys::d_iov_t; 1]>,
-    iods: Vec<sys::daos_iod_t>,
-    sgls: Vec<sys::d_sg_list_t>,
-}
+pub(crate) struct Look(Akeys);
 
 impl Look {
     pub(crate) fn new(akeys: &mut [(&[u8], FetchValue<'_>)]) -> Look {
-        let count = akeys.len();
-        let mut recxs: Vec<[sys::daos_recx_t; 1]> = vec![[sys::daos_recx_t { rx_idx: 0, rx_nr: 0 }]; count];
-        let mut iovs: Vec<[sys::d_iov_t; 1]> = Vec::with_capacity(count);
-        for (at, (_, value)) in akeys.iter_mut().enumerate() {
-            iovs.push(match value {
-                FetchValue::Single { room, .. } => [iov_mut(room)],
-                FetchValue::Bytes { extent, .. } => {
-                    recxs[at] = [sys::daos_recx_t { rx_idx: extent.index, rx_nr: extent.bytes.len() as u64 }];
-                    [iov_mut(extent.bytes)]
+        let mut all = Akeys::default();
+        for (akey, value) in akeys {
+            match value {
+                FetchValue::Single { room, .. } => {
+                    all.add(iod(akey, IOD_SINGLE, REC_ANY, &mut []), (!room.is_empty()).then(|| (0, iov_mut(room))));
                 }
-            });
+                FetchValue::Bytes { extent, .. } => {
+                    all.add(iod(akey, IOD_ARRAY, 1, &mut []), [(extent.index, iov_mut(extent.bytes))]);
+                }
+            }
         }
-        let mut iods: Vec<sys::daos_iod_t> = Vec::with_capacity(count);
-        let mut sgls: Vec<sys::d_sg_list_t> = Vec::with_capacity(count);
-        for (at, (akey, value)) in akeys.iter().enumerate() {
-            iods.push(match value {
-                FetchValue::Single { .. } => iod(akey, IOD_SINGLE, REC_ANY, &mut []),
-                FetchValue::Bytes { .. } => iod(akey, IOD_ARRAY, 1, &mut recxs[at]),
-            });
-            sgls.push(match value {
-                FetchValue::Single { room: [], .. } => sgl(&mut []),
-                _ => sgl(&mut iovs[at]),
-            });
-        }
-        Look { _recxs: recxs, _iovs: iovs, iods, sgls }
+        Look(all)
     }
 
     /// Calls `daos_obj_fetch`; what that answers.
@@ -146,19 +155,19 @@ impl Look {
         dkey: *mut sys::d_iov_t,
         event: *mut sys::daos_event_t,
     ) -> i32 {
-        let (count, iods, sgls) = (self.iods.len() as u32, self.iods.as_mut_ptr(), self.sgls.as_mut_ptr());
+        let (count, iods, sgls) = self.0.places();
         // SAFETY: the caller's promise.
         unsafe { sys::daos_obj_fetch(object, tx, flags, dkey, count, iods, sgls, ptr::null_mut(), event) }
     }
 
     /// Size of the single value at this place of the call; 0: not there.
     pub(crate) fn size(&self, at: usize) -> usize {
-        self.iods[at].iod_size as usize
+        self.0.iods[at].iod_size as usize
     }
 
     /// Whether the akey at this place of the call has records.
     pub(crate) fn found(&self, at: usize) -> bool {
-        self.sgls[at].sg_nr_out != 0 && self.iods[at].iod_size != 0
+        self.0.sgls[at].sg_nr_out != 0 && self.0.iods[at].iod_size != 0
     }
 }
 

@@ -32,7 +32,7 @@ pub use dfs::{DfsAttributes, check_errno, create_posix, query_posix, set_posix_o
 pub use info::{PoolEntry, PoolInfo, Rebuild, SystemInfo, TargetInfo, TierSpace, list_pools, system_info};
 pub use kv::KeyValue;
 pub use layout::{ObjectLayout, ShardPlace};
-pub use object::{Anchor, Extent, FetchValue, Object, ObjectMode, UpdateValue, generate_oid};
+pub use object::{Anchor, Extent, FetchValue, Object, ObjectMode, Presumed, UpdateValue, generate_oid};
 pub use object_table::ObjectTable;
 pub use pool::{Pool, PoolRef};
 pub use prop::PropList;

@@ -8,6 +8,32 @@ use daos_common::{Der, ObjectId, Result};
 use daos_sys as sys;
 use std::ptr;
 
+unsafe extern "C" {
+    /// Exported by libdaos beside upstream's functions, in no header: see [`Object::presume`].
+    fn daos_tx_presume(
+        th: sys::daos_handle_t,
+        oh: sys::daos_handle_t,
+        dkey: *const sys::daos_key_t,
+        akey: *const sys::daos_key_t,
+        bytes: *const sys::d_iov_t,
+        alone: bool,
+    ) -> std::ffi::c_int;
+}
+
+/// In no header: `OPEN_LIST_AHEAD` of the client.
+const LIST_AHEAD: u32 = 1 << 31;
+
+/// What a transaction takes a dkey to hold, without reading it.
+#[derive(Clone, Copy, Debug)]
+pub enum Presumed<'a> {
+    /// Nothing.
+    Absent,
+    /// An akey whose one-byte records begin with these, and perhaps other akeys.
+    Has(&'a [u8], &'a [u8]),
+    /// Such an akey and no other.
+    HasOnly(&'a [u8], &'a [u8]),
+}
+
 /// How an object is opened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ObjectMode {
@@ -106,13 +132,26 @@ impl Object {
     /// # Errors
     /// `NO_HDL`, `INVAL`, `NO_PERM`.
     pub fn open(cont: ContRef, oid: ObjectId, mode: ObjectMode) -> Result<Object> {
+        Object::open_with(cont, oid, mode.bits())
+    }
+
+    /// As [`Object::open`], for listings as POSIX has them of directories: they take fewer messages, and may miss what others change
+    /// while they go on.
+    ///
+    /// # Errors
+    /// As [`Object::open`].
+    pub fn open_directory(cont: ContRef, oid: ObjectId, mode: ObjectMode) -> Result<Object> {
+        Object::open_with(cont, oid, mode.bits() | LIST_AHEAD)
+    }
+
+    fn open_with(cont: ContRef, oid: ObjectId, mode: u32) -> Result<Object> {
         let mut handle = sys::daos_handle_t { cookie: 0 };
         // SAFETY: `handle` is valid for the call.
         let rc = unsafe {
             sys::daos_obj_open(
                 cont.raw(),
                 sys::daos_obj_id_t { lo: oid.lo, hi: oid.hi },
-                mode.bits(),
+                mode,
                 &mut handle,
                 ptr::null_mut(),
             )
@@ -218,6 +257,22 @@ impl Object {
         });
         asked.into_iter().collect::<Result<()>>()?;
         Ok(epochs)
+    }
+
+    /// Has a transaction commit only if a dkey is then as it is presumed; no message is sent. Else the commit answers `TX_RESTART`, and
+    /// so it may for large values and erasure-coded objects: the next try has to read.
+    ///
+    /// # Errors
+    /// `NO_HDL`; `INVAL`: an empty key or value; `NO_PERM`: the transaction takes no changes.
+    pub fn presume(&self, tx: sys::daos_handle_t, dkey: &[u8], presumed: Presumed<'_>) -> Result<()> {
+        let (akey, bytes) = match presumed {
+            Presumed::Absent => (None, iov(&[])),
+            Presumed::Has(akey, bytes) | Presumed::HasOnly(akey, bytes) => (Some(iov(akey)), iov(bytes)),
+        };
+        let (akey, alone) =
+            (akey.as_ref().map_or(ptr::null(), ptr::from_ref), matches!(presumed, Presumed::HasOnly(..)));
+        // SAFETY: all is live and only read.
+        check(unsafe { daos_tx_presume(tx, self.handle, &iov(dkey), akey, &bytes, alone) }, "daos_tx_presume")
     }
 
     /// Punches the whole object.

@@ -36,6 +36,11 @@ pub(crate) async fn commit(
     work: &Committing,
     operation: &Operation,
 ) -> Result<Epoch> {
+    let presumes = || work.reads.iter().any(|read| read.scope.is_presumed());
+    let has_to_read = || Der::TX_RESTART.err("an engine of an older version can't check what a transaction presumes");
+    if context.lacks_premises.get() && presumes() {
+        return Err(has_to_read());
+    }
     let mut retry = Retry::patient(context);
     loop {
         let (map_version, parts) = match parts(container, work) {
@@ -76,6 +81,10 @@ pub(crate) async fn commit(
         let sent = context.send_to_target(&container.pool, request).await;
         let error = match sent {
             Ok(reply) => return Ok(decode::<TxEpochReply>(reply.message.body())?.epoch),
+            Err(error) if matches!(error.code(), Der::PROTO | Der::NOTSUPPORTED) && presumes() => {
+                context.lacks_premises.set(true);
+                return Err(has_to_read());
+            }
             Err(error) => error.at(format_args!("transaction {}", work.id)),
         };
         if error.code() == Der::STALE {

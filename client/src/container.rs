@@ -38,6 +38,7 @@ pub struct Container {
     pub(crate) placer: Shared<Option<Arc<Placer>>>,
     /// Newest epoch at which a change through this handle is known to stand.
     seen: AtomicU64,
+    changes: AtomicU64,
     /// As `Pool::owned_at`.
     owned_at: Option<u32>,
 }
@@ -101,6 +102,7 @@ impl Container {
             closed: AtomicBool::new(false),
             placer: Shared::new(None),
             seen: AtomicU64::new(0),
+            changes: AtomicU64::new(0),
             owned_at,
         }
     }
@@ -271,6 +273,12 @@ impl Container {
     /// Takes note of the epoch of a change.
     pub(crate) fn see_epoch(&self, epoch: Epoch) {
         self.seen.fetch_max(epoch, Ordering::AcqRel);
+        self.changes.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// How many epochs were noted: where clocks differ, a change need not have the newest.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Acquire)
     }
 
     /// The newest epoch noted.

@@ -11,7 +11,7 @@ use crate::{fork, process};
 use daos_common::{Der, Rank, Result};
 use daos_fabric::{Endpoint, Peer, RemoteWaker, Runtime, Task};
 use rustc_hash::FxHashMap;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::mem::ManuallyDrop;
 use std::rc::Rc;
@@ -31,6 +31,8 @@ pub struct Context {
     slots: Slots,
     /// When ranks were last found silent.
     silent: RefCell<FxHashMap<Rank, Instant>>,
+    /// An engine has refused a transaction with premises: it is of an older version.
+    pub(crate) lacks_premises: Cell<bool>,
 }
 
 /// Peers resolved so far, valid for one version of the system's addresses.
@@ -59,6 +61,7 @@ impl Context {
             peers: RefCell::new(peers),
             slots: Slots::new(),
             silent: RefCell::default(),
+            lacks_premises: Cell::new(false),
             system,
         }))
     }

@@ -10,9 +10,9 @@ use daos_common::wire::object::{
     ListKind, Listed, ListedRecx, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListReply, ObjListRequest,
     ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply,
 };
-use daos_common::wire::tx::ReadScope;
+use daos_common::wire::tx::{Premise, ReadScope};
 use daos_common::wire::{Keys, Opcode, decode, encode};
-use daos_common::{Der, IodKind, Recx, Result, flags};
+use daos_common::{Der, IodKind, Key, Recx, Result, flags};
 use futures_util::StreamExt;
 use std::rc::Rc;
 
@@ -190,6 +190,15 @@ impl Object {
         self.punch_group(context, flags, route, &[dkey], &akeys).await
     }
 
+    /// Has a transaction commit only if a dkey is then as it presumes; sends nothing. Else the commit answers `TX_RESTART`, which it
+    /// may also where the premise holds: the next try has to read.
+    ///
+    /// # Errors
+    /// `INVAL`: an empty or wrongly sized key; as `Transaction::check_change`.
+    pub fn presume(&self, transaction: &Transaction, dkey: Key, premise: Premise) -> Result<()> {
+        transaction.add_premise(self, self.route(&dkey)?, ReadScope::Presumed { dkey, premise })
+    }
+
     async fn punch_group(
         &self,
         context: &Rc<Context>,
@@ -237,9 +246,8 @@ impl Object {
         }
         let (mut keys, mut room) = (Keys::default(), room_bytes);
         while !anchor.eof && (keys.len() as u32) < limit {
-            let route = Route::Group(anchor.group);
             let left = limit - keys.len() as u32;
-            let reply = self.list(context, &view, route, ListKind::Dkeys, Vec::new(), anchor, left, room).await?;
+            let reply = self.list_group(context, &view, anchor, left, room).await?;
             if reply.key_bytes_needed > 0 {
                 return Ok(match keys.is_empty() {
                     true => KeyList::TooBig(reply.key_bytes_needed),

@@ -12,6 +12,7 @@
 #![deny(unsafe_code)]
 
 pub mod agent;
+mod ahead;
 pub mod array;
 mod cells;
 pub mod class;

@@ -5,6 +5,7 @@
 //! that answers; changes of one are transactions ([`crate::commit`]), and so they are of an erasure-coded one ([`crate::parity`]),
 //! whose arrays are read from several shards ([`crate::cells`]).
 
+use crate::ahead::Ahead;
 use crate::container::Container;
 use crate::context::Context;
 use crate::fork::Shared;
@@ -29,6 +30,8 @@ pub const OPEN_RO: u32 = 1 << 1;
 pub const OPEN_RW: u32 = 1 << 2;
 /// Opened exclusively (`DAOS_OO_EXCL`).
 pub const OPEN_EXCLUSIVE: u32 = 1 << 3;
+/// Listings of its dkeys may miss what others change while they go on, and take fewer messages. For libdfs: in no header.
+pub const OPEN_LIST_AHEAD: u32 = 1 << 31;
 
 /// Property number of the redundancy level (`DAOS_PROP_CO_REDUN_LVL`).
 const PROP_REDUNDANCY_LEVEL: u32 = 0x1008;
@@ -43,6 +46,8 @@ pub struct Object {
     layout: Shared<Arc<Layout>>,
     /// If it is erasure-coded.
     codec: Option<Codec>,
+    /// Dkeys that a listing has yet to ask for.
+    pub(crate) ahead: Shared<Option<Box<Ahead>>>,
 }
 
 /// Which shard a request goes to.
@@ -94,6 +99,7 @@ impl Object {
             first: layout.clone(),
             layout: Shared::new(layout),
             codec,
+            ahead: Shared::new(None),
         }))
     }
 

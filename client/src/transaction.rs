@@ -296,11 +296,7 @@ impl Transaction {
         }
         state.read_version = version;
         if self.fixed.is_none() && self.flags & READ_ONLY == 0 {
-            let oid = object.oid();
-            state.reads.extend(scopes.into_iter().map(|scope| Read { oid, route, scope }));
-            if state.reads.len() > READS_MAX {
-                return Err(Der::OVERFLOW.err(format!("a transaction of more than {READS_MAX} reads")));
-            }
+            state.add_reads(object.oid(), route, scopes)?;
         }
         let flags = if self.fixed.is_some() { 0 } else { flags::IN_TRANSACTION };
         Ok(Reading { epoch: state.read_epoch, flags, of: Some((self.clone(), state.id)) })
@@ -386,6 +382,17 @@ impl Transaction {
         akeys: Vec<Vec<u8>>,
     ) -> Result<()> {
         self.add(object, route, Change::Punch { dkeys, akeys, flags: 0 })
+    }
+
+    /// Adds what is presumed instead of being read.
+    ///
+    /// # Errors
+    /// As [`Transaction::check_change`]; `OVERFLOW`: it has read too much.
+    pub(crate) fn add_premise(&self, object: &Object, route: Route, scope: ReadScope) -> Result<()> {
+        self.check_change(object)?;
+        let mut state = self.state();
+        state.check_open()?;
+        state.add_reads(object.oid(), route, [scope])
     }
 
     fn add(&self, object: &Object, route: Route, change: Change) -> Result<()> {
@@ -522,6 +529,14 @@ impl State {
         if self.status == Status::Open { Ok(()) } else { Err(not_open(self.status)) }
     }
 
+    fn add_reads(&mut self, oid: ObjectId, route: Route, scopes: impl IntoIterator<Item = ReadScope>) -> Result<()> {
+        self.reads.extend(scopes.into_iter().map(|scope| Read { oid, route, scope }));
+        if self.reads.len() > READS_MAX {
+            return Err(Der::OVERFLOW.err(format!("a transaction of more than {READS_MAX} reads")));
+        }
+        Ok(())
+    }
+
     fn clear(&mut self) {
         self.reads = FxHashSet::default();
         self.writes = Vec::new();
@@ -534,6 +549,10 @@ impl State {
             Status::Committed => return Err(Der::ALREADY.err("the transaction is committed")),
             Status::Committing => return Err(Der::INPROGRESS.err("the transaction is being committed")),
             other => return Err(not_open(other)),
+        }
+        if self.writes.is_empty() && self.reads.iter().any(|read| read.scope.is_presumed()) {
+            self.status = Status::Failed;
+            return Err(Der::TX_RESTART.err("nobody checks what a transaction without writes presumes"));
         }
         if self.writes.is_empty() || snapshot {
             // All that it read was the state of one epoch: that is its place in the order.

@@ -1,11 +1,12 @@
 //! Transactions (`daos_api.h`).
 
-use crate::c::Out;
+use crate::c::{Out, key};
 use crate::call::{Call, answer};
-use crate::handles::{CONTAINERS, TRANSACTIONS};
+use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS};
 use daos_client::Transaction;
 use daos_common::Der;
-use daos_sys::{daos_epoch_t, daos_event_t, daos_handle_t};
+use daos_common::wire::tx::Premise;
+use daos_sys::{d_iov_t, daos_epoch_t, daos_event_t, daos_handle_t, daos_key_t};
 use std::ffi::c_int;
 
 daos_export::export! { Der;
@@ -80,5 +81,29 @@ daos_export::export! { Der;
             place.set(TRANSACTIONS.get(th.cookie)?.epoch()?);
             Ok(())
         }))
+    }
+}
+
+daos_export::export_undeclared! { Der;
+    /// Not upstream's: has a transaction commit only if the array `akey` then begins with `bytes`, and, with `alone`, is the dkey's
+    /// only akey; without an akey only if the dkey doesn't exist. All is copied, nothing is sent.
+    fn daos_tx_presume(
+        th: daos_handle_t,
+        oh: daos_handle_t,
+        dkey: *mut daos_key_t,
+        akey: *mut daos_key_t,
+        bytes: *mut d_iov_t,
+        alone: bool,
+    ) -> c_int {
+        answer((|| {
+            let (transaction, object) = (TRANSACTIONS.get(th.cookie)?, OBJECTS.get(oh.cookie)?);
+            let premise = match akey.is_null() {
+                true => Premise::Absent,
+                // SAFETY: the contract of `c`.
+                false => unsafe { Premise::Begins { akey: key(akey, "akey")?, bytes: key(bytes, "bytes")?, alone } },
+            };
+            // SAFETY: the contract of `c`.
+            object.presume(&transaction, unsafe { key(dkey, "dkey") }?, premise)
+        })())
     }
 }

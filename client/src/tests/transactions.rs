@@ -7,7 +7,7 @@ use crate::object::{OPEN_RW, Object};
 use crate::transaction::{READ_ONLY, READS_APART, Status, Transaction, ZERO_COPY};
 use crate::view::View;
 use daos_common::wire::Opcode;
-use daos_common::wire::tx::{ReadScope, TxWrite};
+use daos_common::wire::tx::{Premise, ReadScope, TxWrite};
 use daos_common::{Der, Iod, IodKind, Result, flags};
 use daos_fabric::{MemoryConfig, MemoryNetwork};
 use futures_util::future::join;
@@ -123,6 +123,26 @@ fn reads_apart() {
     let read = tx.epoch().unwrap();
     assert!(read > earliest && fetched_at().ends_with(&[read]));
     world.run(tx.commit(&world.client)).unwrap();
+}
+
+/// Aim: premises go with the commit, at no epoch. Where nobody would check them, the transaction has to begin again: without writes,
+/// and with an engine that can't, which isn't asked twice.
+#[test]
+fn premises() {
+    let (world, object) = world();
+    let commit = |writes: &[&str]| {
+        let tx = open(&world, 0);
+        object.presume(&tx, b"d".into(), Premise::Absent).unwrap();
+        writes.iter().for_each(|dkey| world.run(put(&world, &object, &tx, dkey, &mut [1])).unwrap());
+        world.run(tx.commit(&world.client)).map_err(|error| (error.code(), tx.status()))
+    };
+    commit(&["d"]).unwrap();
+    let (header, parts) = world.fake.commits.borrow_mut().pop().unwrap();
+    assert!(header.read_epoch == 0 && parts[0].reads[0].scope.is_presumed());
+    world.fake.refuse.set(Some((Der::PROTO, 1)));
+    for (writes, commits) in [(&[][..], 1), (&["d"], 2), (&["d"], 2)] {
+        assert_eq!((commit(writes), sent(&world, Opcode::TxCommit)), (Err((Der::TX_RESTART, Status::Failed)), commits));
+    }
 }
 
 /// Aim: what is listed and asked for is read as far as it may matter; a whole object is punched in all its shards.

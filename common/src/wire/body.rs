@@ -5,7 +5,8 @@
 //!
 //! - the struct that is a body may grow, at its end, by fields of which zero bytes (0, false, `None`, nothing) mean what was meant
 //!   before: the older side skips them, the newer one reads zeros where there are none;
-//! - an enum may grow, at its end, by variants that are sent only to those that know them;
+//! - an enum may grow, at its end, by variants that are sent only to those that know them, or whose sender does without them
+//!   when they are refused;
 //! - anything else takes a new opcode, which the older side refuses by itself.
 //!
 //! When a version can't keep to that, it raises [`OLDEST`], and older peers are refused. The feature `next` makes a build that

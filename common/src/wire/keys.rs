@@ -77,6 +77,14 @@ impl Keys {
         self.bytes.get(*start..*self.ends.get(index)?)
     }
 
+    /// At most so many keys from an index on.
+    pub fn part(&self, first: usize, count: usize) -> Keys {
+        let (before, ends) = self.ends.split_at(first.min(self.len()));
+        let (start, ends) = (before.last().copied().unwrap_or(0), &ends[..count.min(ends.len())]);
+        let bytes = self.bytes[start..ends.last().copied().unwrap_or(start)].to_vec();
+        Keys { bytes, ends: ends.iter().map(|end| end - start).collect() }
+    }
+
     /// The keys, each by itself.
     pub fn to_vecs(&self) -> Vec<Vec<u8>> {
         self.iter().map(<[u8]>::to_vec).collect()

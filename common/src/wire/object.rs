@@ -10,6 +10,7 @@ use crate::{Epoch, Iod, Iods, Key, OperationId, Recx, UnitOid};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 use uuid::Uuid;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// I/O descriptors in one update or fetch. A client cuts a larger operation; the limits bound how long a target works on
 /// one request while others wait.
@@ -241,6 +242,14 @@ pub struct ObjListReply {
     pub key_bytes_needed: u64,
     /// Epoch that was read; 0: it isn't told.
     pub epoch: Epoch,
+}
+
+/// An anchor between two hashed keys that a listing gave one after the other, as a target reads it: `k`, and the three words of
+/// the place in its tree. The last one numbers keys of the same hash; any large one is behind them all, so it has room for a
+/// `mark` of the caller's. `None`: the two have the same hash.
+pub fn anchor_between(last: &[u8], next: &[u8], mark: u64) -> Option<Vec<u8>> {
+    let hash = xxh3_64(last);
+    (hash != xxh3_64(next)).then(|| [b"k", [hash, 0, mark | 1 << 63].map(u64::to_le_bytes).as_flattened()].concat())
 }
 
 /// Finds the largest or smallest dkey, akey or record (`daos_obj_query_key`; integer keys only).

@@ -30,6 +30,10 @@
 //! erasure-coded group there have to be as many as it takes to read it: with fewer nothing is written, so that those who come back
 //! are read at once, and must have all there is (`placement`).
 //!
+//! A client that believes to know what a dkey holds may send that as a [`Premise`] instead of reading. It is locked and checked where
+//! a read would be, by its contents. An engine that doesn't know premises refuses its part, so that nothing happens; the client
+//! reads from then on.
+//!
 //! A change of a replicated object is a transaction too: of all replicas, led by the first that is in service, which reads
 //! nothing and waits for its keys.
 //!
@@ -69,6 +73,38 @@ pub enum ReadScope {
         akey: Vec<u8>,
         /// The extents.
         recxs: Vec<Recx>,
+    },
+    /// A dkey that was not read, and has to be as the transaction presumes when that takes effect.
+    Presumed {
+        /// The dkey.
+        dkey: Key,
+        /// What is presumed.
+        premise: Premise,
+    },
+}
+
+impl ReadScope {
+    /// Whether it was read at no epoch.
+    pub fn is_presumed(&self) -> bool {
+        matches!(self, ReadScope::Presumed { .. })
+    }
+}
+
+/// What a dkey is presumed to hold.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub enum Premise {
+    /// Nothing.
+    Absent,
+    /// An array of bytes that begins with these. They count only where the target has them at hand: not on its data tier, nor with
+    /// other shards.
+    Begins {
+        /// The array.
+        akey: Key,
+        /// Its first records; at least one.
+        #[serde(with = "serde_bytes")]
+        bytes: Vec<u8>,
+        /// The dkey has no other akey.
+        alone: bool,
     },
 }
 

@@ -70,6 +70,18 @@ list(dfs_t *dfs, dfs_obj_t *dir, bool stats)
 	return rc != 0 || (nr == ENTRIES && daos_anchor_is_eof(&anchor)) ? rc : -1;
 }
 
+static int
+list_in_steps(dfs_t *dfs, dfs_obj_t *dir)
+{
+	struct dirent entries[5];
+	daos_anchor_t anchor = {0};
+	int           rc     = 0;
+
+	while (rc == 0 && !daos_anchor_is_eof(&anchor))
+		rc = dfs_readdir(dfs, dir, &anchor, &(uint32_t){5}, entries);
+	return rc;
+}
+
 int
 main(int argc, char **argv)
 {
@@ -82,8 +94,8 @@ main(int argc, char **argv)
 	d_sg_list_t sgl = {.sg_nr = 1, .sg_iovs = &iov};
 	daos_size_t size;
 	struct stat stbuf;
-	dfs_t      *dfs;
-	dfs_obj_t  *file, *found, *dir;
+	dfs_t      *dfs, *other;
+	dfs_obj_t  *file, *found, *dir, *same;
 
 	log_file = open(getenv("D_LOG_FILE"), O_WRONLY | O_CREAT | O_APPEND, 0600);
 	MARKED("first operation", first_operation());
@@ -103,6 +115,7 @@ main(int argc, char **argv)
 	MARKED("lookup /dir/file", dfs_lookup(dfs, "/dir/file", O_RDWR, &found, NULL, NULL));
 	MARKED("stat", dfs_stat(dfs, dir, "file", &stbuf));
 	MARKED("ostat", dfs_ostat(dfs, file, &stbuf));
+	MARKED("-", dfs_osetattr(dfs, file, &stbuf, DFS_SET_ATTR_MODE | DFS_SET_ATTR_MTIME));
 	MARKED("rename", dfs_move(dfs, dir, "file", dir, "renamed", NULL));
 	MARKED("unlink", dfs_remove(dfs, dir, "renamed", false, NULL));
 	MARKED("rmdir", dfs_remove(dfs, NULL, "other", false, NULL));
@@ -111,7 +124,18 @@ main(int argc, char **argv)
 		MARKED("-", dfs_open(dfs, dir, name, S_IFREG | 0644, create, 0, 0, NULL, &found));
 	}
 	MARKED("readdir", list(dfs, dir, false));
+	MARKED("readdir in steps", list_in_steps(dfs, dir));
 	MARKED("readdirplus", list(dfs, dir, true));
+	MARKED("replace", dfs_move(dfs, dir, "entry0", dir, "entry1", NULL));
+	MARKED("-", dfs_chmod(dfs, dir, "entry1", 0600));
+	MARKED("unlink after chmod", dfs_remove(dfs, dir, "entry1", false, NULL));
+	MARKED("-", dfs_connect(getenv("DAOS_POOL"), NULL, argv[1], flags, &attr, &other));
+	MARKED("-", dfs_lookup(other, "/dir", O_RDWR, &same, NULL, NULL));
+	MARKED("stat, not seen", dfs_stat(other, same, "entry2", &stbuf));
+	MARKED("rename, not seen", dfs_move(other, same, "entry3", same, "entry4", NULL));
+	MARKED("unlink, not seen", dfs_remove(other, same, "entry5", false, NULL));
+	MARKED("-", dfs_disconnect(other));
+	MARKED("unlink, replaced", dfs_remove(dfs, dir, "entry4", false, NULL));
 	MARKED("umount", dfs_disconnect(dfs));
 	return 0;
 }

@@ -1,4 +1,4 @@
-//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|races|space`, and
+//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|races|stale|listing|space`, and
 //! `damage WHAT` for tools to mend.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`; see `daos_server dev`), in a container of its own. Says what
@@ -7,8 +7,10 @@
 mod append;
 mod damage;
 mod links;
+mod listing;
 mod races;
 mod space;
+mod stale;
 
 use daos_api::{Container, Pool, PropList};
 use daos_dfs::cont;
@@ -24,6 +26,7 @@ const NOW: u64 = u64::MAX;
 struct Place {
     pool: Pool,
     cont: Container,
+    name: String,
 }
 
 impl Place {
@@ -31,8 +34,8 @@ impl Place {
     fn new(balanced: bool) -> Place {
         let pool = pool();
         let attributes = Attributes { mode: if balanced { MODE_BALANCED } else { 0 }, ..Attributes::default() };
-        let (_, cont) = cont::create(pool.as_ref(), PropList::new(), &attributes).expect("a container");
-        Place { pool, cont }
+        let (uuid, cont) = cont::create(pool.as_ref(), PropList::new(), &attributes).expect("a container");
+        Place { pool, cont, name: uuid.to_string() }
     }
 
     fn mount(&self, balanced: bool) -> Dfs {
@@ -53,6 +56,13 @@ fn open(dfs: &Dfs, parent: &Node, name: &str, flags: i32) -> Result<Node> {
     node::open(dfs, parent, name.as_bytes(), request).map(|(node, _)| node)
 }
 
+/// Opens a folder, which is made of a class if it isn't there.
+fn open_folder(dfs: &Dfs, parent: &Node, name: &str, class: u32) -> Node {
+    let (mode, flags) = (libc::S_IFDIR | 0o755, libc::O_CREAT | libc::O_RDWR);
+    let request = OpenRequest { mode, flags, class, chunk_bytes: 0, target: None, owner: Ids::of_process() };
+    node::open(dfs, parent, name.as_bytes(), request).expect("a folder").0
+}
+
 fn create(dfs: &Dfs, parent: &Node, name: &str) -> Node {
     open(dfs, parent, name, libc::O_CREAT | libc::O_EXCL | libc::O_RDWR).expect("a new file")
 }
@@ -69,11 +79,13 @@ fn main() {
         Some("links") => links::run(),
         Some("append") => append::run(&arguments[0]),
         Some("races") => races::run(),
+        Some("stale") => stale::run(),
+        Some("listing") => listing::run(),
         Some("space") => space::run(),
         Some("append-writer") => append::writer(&arguments[2..]),
         Some("damage") => damage::run(arguments.get(2).map_or("", String::as_str)),
         _ => {
-            eprintln!("usage: file-checks links|append|races|space");
+            eprintln!("usage: file-checks links|append|races|stale|listing|space");
             std::process::exit(2);
         }
     }

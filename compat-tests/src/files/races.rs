@@ -19,7 +19,12 @@ pub fn run() {
     let moves = scope(move |scope| {
         // One thread for all rounds: its first call takes longer than those after it.
         scope.spawn(move || {
-            for () in starts {
+            for (round, ()) in starts.into_iter().enumerate() {
+                // Every other removal presumes, as all moves do.
+                if round % 2 == 0 {
+                    open(remover, &remover.root, "old", libc::O_RDONLY).expect("the file");
+                }
+                sender.send(0).expect("somebody waits");
                 sender.send(errno(names::remove(remover, &remover.root, b"old", false))).expect("somebody waits");
             }
         });
@@ -33,6 +38,7 @@ fn is_moved(dfs: &Dfs, start: &Sender<()>, removals: &Receiver<i32>, round: u64)
     let file = create(dfs, &dfs.root, "old");
     file.file().expect("a file").set_size(NO_TX, round).expect("a size");
     start.send(()).expect("the other thread");
+    removals.recv().expect("the other is ready");
     let moved = errno(names::rename(dfs, &dfs.root, b"old", &dfs.root, b"new"));
     let removed = removals.recv().expect("the other's answer");
     if moved == 0 {

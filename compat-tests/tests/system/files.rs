@@ -32,3 +32,15 @@ fn appends() {
 fn races() {
     holds("races");
 }
+
+/// Aim: what a mount remembers of entries decides nothing when another one has changed them.
+#[test]
+fn stale_entries() {
+    holds("stale");
+}
+
+/// Aim: listings that read ahead have each name once, and miss no change that they must show.
+#[test]
+fn listings() {
+    holds("listing");
+}

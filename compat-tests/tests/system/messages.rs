@@ -31,7 +31,7 @@ fn costs(log: &str) -> Vec<(String, Cost)> {
 }
 
 /// Messages, and those in a row, of each call with two targets. Sizes are asked of both targets at the same time.
-const COSTS: [(&str, [(u32, u32); 2]); 19] = [
+const COSTS: [(&str, [(u32, u32); 2]); 26] = [
     // Relaxed, balanced. From nothing to the end of the first operation: the agent's addresses, pool, handle of the pool,
     // handle of the container, addresses of the rank's targets, the operation; two more to the agent beside these.
     ("first operation", [(8, 6), (8, 6)]),
@@ -49,14 +49,25 @@ const COSTS: [(&str, [(u32, u32); 2]); 19] = [
     // The entry, and at the same time the object that it named before.
     ("stat", [(3, 1), (3, 1)]),
     ("ostat", [(3, 1), (3, 1)]),
-    // Both names and the attributes at the same time; the commit.
-    ("rename", [(4, 2), (4, 2)]),
-    // The entry; the commit of the name and the object.
-    ("unlink", [(2, 2), (2, 2)]),
+    // The commit, which presumes that the entries are as they were seen.
+    ("rename", [(1, 1), (1, 1)]),
+    ("unlink", [(1, 1), (1, 1)]),
     ("rmdir", [(3, 3), (3, 3)]),
     ("readdir", [(1, 1), (1, 1)]),
+    // Twenty calls: the first one's names, and all others. Two more where a busy machine lets them get old.
+    ("readdir in steps", [(4, 4), (4, 4)]),
     // The entries with their inodes; then the size of each of the 100 files from both targets, of 64 files at the same time.
     ("readdirplus", [(201, 3), (201, 3)]),
+    ("replace", [(1, 1), (1, 1)]),
+    ("unlink after chmod", [(2, 2), (2, 2)]),
+    // By another mount. The entry; the object.
+    ("stat, not seen", [(3, 2), (3, 2)]),
+    // Both names and the attributes at the same time; the commit.
+    ("rename, not seen", [(4, 2), (4, 2)]),
+    // The entry; the commit of the name and the object.
+    ("unlink, not seen", [(2, 2), (2, 2)]),
+    // By the first one again, after a commit in vain.
+    ("unlink, replaced", [(3, 3), (3, 3)]),
     ("umount", [(3, 3), (3, 3)]),
 ];
 

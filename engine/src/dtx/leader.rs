@@ -25,6 +25,7 @@ use daos_vos::{Decision, FarSpace, Known, TxState};
 use futures_channel::oneshot;
 use futures_util::future::{Either, join_all, select};
 use std::collections::HashSet;
+use std::collections::hash_map::Entry;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -163,16 +164,20 @@ async fn begin(session: &Session, header: &TxHeader) -> Result<Begun> {
             Known::Done(epoch) => return Ok(Begun::Committed(epoch)),
             Known::Over => return Err(Der::CANCELED.err("a transaction that its client has given up")),
         }
-        let (sender, receiver) = oneshot::channel();
-        match dtx.led.borrow_mut().entry(tx).or_insert_with(|| Led::Running(Vec::new())) {
-            Led::Aborting => return Err(Der::INPROGRESS.err(format!("transaction {tx} is being undone"))),
-            Led::Running(waiting) if waiting.is_empty() => {
-                // The first of the list stands for the one at work.
-                waiting.push(sender);
+        let receiver = match dtx.led.borrow_mut().entry(tx) {
+            Entry::Vacant(place) => {
+                place.insert(Led::Running(Vec::new()));
                 return Ok(Begun::Here(Running { dtx: dtx.clone(), tx }));
             }
-            Led::Running(waiting) => waiting.push(sender),
-        }
+            Entry::Occupied(led) => {
+                let Led::Running(waiting) = led.into_mut() else {
+                    return Err(Der::INPROGRESS.err(format!("transaction {tx} is being undone")));
+                };
+                let (sender, receiver) = oneshot::channel();
+                waiting.push(sender);
+                receiver
+            }
+        };
         let _ = receiver.await;
     }
 }
@@ -316,7 +321,12 @@ async fn while_there<T>(share: &Share, to: TxTarget, answer: impl Future<Output 
 /// Has a participant prepare its encoded part.
 async fn ask(target: &Target, to: TxTarget, request: TxPrepareRequest, part: &[u8]) -> Result<Epoch> {
     let request = wire::encode(&request)?;
-    let reply = target.call_target(to, Opcode::TxPrepare, &request, part, PREPARE_PATIENCE).await?;
+    let reply = target.call_target(to, Opcode::TxPrepare, &request, part, PREPARE_PATIENCE).await;
+    // That it can't read its part is an answer, and will be the same next time.
+    let reply = reply.map_err(|error| match error.code() {
+        Der::PROTO => Der::NOTSUPPORTED.err(format!("a participant is of an older version: {}", error.message())),
+        _ => error,
+    })?;
     Ok(wire::decode::<TxEpochReply>(reply.message.body())?.epoch)
 }
 

@@ -221,6 +221,7 @@ fn keys_of(part: &TxPart) -> HashMap<Key, Mode> {
     for read in &part.reads {
         let dkey = match &read.scope {
             ReadScope::Object => None,
+            ReadScope::Presumed { dkey, .. } => Some(dkey.to_vec()),
             ReadScope::Dkey(dkey) | ReadScope::Akey { dkey, .. } => Some(dkey.clone()),
         };
         add((read.oid, dkey), Mode::Read);

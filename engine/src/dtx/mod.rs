@@ -143,7 +143,7 @@ impl Session {
         if !part.reads.is_empty() {
             grant.check_read()?;
             target.catch_up(&share).await?;
-            if header.read_epoch == 0 {
+            if header.read_epoch == 0 && !part.reads.iter().all(|read| read.scope.is_presumed()) {
                 return Err(Der::INVAL.err(format!("transaction {} has read at no epoch", header.tx)));
             }
         }
@@ -305,6 +305,7 @@ fn check_part(part: &TxPart) -> Result<()> {
     for read in &part.reads {
         match &read.scope {
             ReadScope::Object => {}
+            ReadScope::Presumed { dkey, .. } => check_key("dkey", dkey)?,
             ReadScope::Dkey(dkey) => check_key("dkey", dkey)?,
             ReadScope::Akey { dkey, akey, recxs } => {
                 check_key("dkey", dkey)?;

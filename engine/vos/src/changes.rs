@@ -10,6 +10,7 @@
 use crate::VosCont;
 use crate::arena::Mem;
 use crate::extent;
+use crate::premise;
 use crate::record::{self, Record, look_up, probe};
 use crate::store::ContState;
 use crate::transactions::{cont_tail, set_aggregated_to};
@@ -32,7 +33,8 @@ impl VosCont {
         newest_change(&state.arena, &self.cont, oid, scope, 0)
     }
 
-    /// Whether anything in the scope may have changed since a read at `epoch`: for certain when it says no.
+    /// Whether anything in the scope may have changed since a read at `epoch`: for certain when it says no. Of a premise:
+    /// whether it doesn't hold.
     ///
     /// # Errors
     /// As [`VosCont::newest_change`].
@@ -115,6 +117,9 @@ pub(crate) fn validate(mem: &impl Mem, cont: &ContState, epoch: Epoch, reads: &[
 }
 
 fn changed_since(mem: &impl Mem, cont: &ContState, oid: UnitOid, scope: &ReadScope, epoch: Epoch) -> Result<bool> {
+    if let ReadScope::Presumed { dkey, premise } = scope {
+        return Ok(!premise::holds(mem, cont, oid, dkey, premise)?);
+    }
     if epoch < aggregated_to(mem, cont)? {
         return Ok(true);
     }
@@ -126,6 +131,7 @@ fn newest_change(mem: &impl Mem, cont: &ContState, oid: UnitOid, scope: &ReadSco
     let (dkey_order, akey_order) = (oid.oid.dkey_order(), oid.oid.akey_order());
     let key = |key: &ReadScope| match key {
         ReadScope::Object => Ok(()),
+        ReadScope::Presumed { .. } => Err(Der::INVAL.err("a premise is of no epoch")),
         ReadScope::Dkey(dkey) => probe(dkey_order, dkey).map(|_| ()),
         ReadScope::Akey { dkey, akey, .. } => probe(dkey_order, dkey).and(probe(akey_order, akey)).map(|_| ()),
     };

@@ -30,6 +30,7 @@ mod journal;
 mod list;
 mod merge;
 mod operations;
+mod premise;
 mod query;
 mod reclaim;
 mod record;

@@ -2,7 +2,7 @@
 //!
 //! | first byte | anchor |
 //! |---|---|
-//! | `k` | the three words of the last key or object |
+//! | `k` | the three words of the last key or object; clients make these, too (`wire::object::anchor_between`) |
 //! | `l` | the last lexical key, if it fits |
 //! | `L` | of a longer one: its first 56 bytes, its XXH3-128, the offset of its record as a hint |
 //! | `K`, `m`, `M` | as `k`, `l`, `L`, but the listing begins at the key and not behind it |

@@ -5,13 +5,13 @@
 
 use crate::entry::{self, Inode, Time, check_name, offset};
 use crate::errno::{Errno, Result};
+use crate::expected::File;
 use crate::links::{self, Home};
 use crate::lookup;
 use crate::mount::Dfs;
 use crate::node::{Node, NodeKind};
 use crate::superblock::NO_TX;
 use daos_api::{Array, ArrayStat, Object, ObjectMode};
-use daos_common::ObjectId;
 use daos_common::oclass::ObjectClass;
 use daos_sys as sys;
 
@@ -68,17 +68,19 @@ const DIRECTORY_BYTES: u64 = 128;
 pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
     let (object, name) = place(dfs, parent, name)?;
     let read = || links::fetch(dfs, object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT));
-    let Some(file) = dfs.expected.get(parent.oid, name) else {
+    let Some(File { inode: file, is_exact }) = dfs.expected.get(parent.oid, name) else {
         let inode = read()?;
         dfs.expected.note(parent.oid, name, &inode);
         return of_inode(dfs, &inode, None);
     };
-    let (inode, told) = open_array(dfs, file.oid, file.chunk_bytes)?.stat_beside(dfs.tx, read);
-    let inode = inode?;
+    let (inode, told) = open_file(dfs, &file)?.stat_beside(dfs.tx, read);
+    let inode = inode.inspect_err(|_| drop(dfs.expected.take(parent.oid, name)))?;
+    if inode != file || !is_exact {
+        dfs.expected.note(parent.oid, name, &inode);
+    }
     if inode.kind() == libc::S_IFREG && (inode.oid, inode.chunk_bytes) == (file.oid, file.chunk_bytes) {
         return complete(dfs, &inode, told?);
     }
-    dfs.expected.note(parent.oid, name, &inode);
     of_inode(dfs, &inode, None)
 }
 
@@ -144,12 +146,8 @@ fn open_directory(dfs: &Dfs, inode: &Inode) -> Result<Object> {
 }
 
 fn open_file(dfs: &Dfs, inode: &Inode) -> Result<Array> {
-    open_array(dfs, inode.oid, inode.chunk_bytes)
-}
-
-fn open_array(dfs: &Dfs, oid: ObjectId, chunk_bytes: u64) -> Result<Array> {
-    let chunk_bytes = if chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { chunk_bytes };
-    Ok(Array::open_with_attr(dfs.cont, oid, dfs.tx, ObjectMode::ReadOnly, 1, chunk_bytes)?)
+    let chunk_bytes = if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes };
+    Ok(Array::open_with_attr(dfs.cont, inode.oid, dfs.tx, ObjectMode::ReadOnly, 1, chunk_bytes)?)
 }
 
 fn of_directory(max_epoch: u64) -> ArrayStat {
@@ -324,14 +322,15 @@ pub fn change(dfs: &Dfs, node: &Node, change: Change) -> Result<Stat> {
     }
     let mut stat = of_inode(dfs, &inode, Some(node))?;
     if let Some(mtime) = change.mtime {
-        stat.mtime = mtime;
+        (stat.mtime, inode.mtime, inode.object_hlc) = (mtime, mtime, stat.object_epoch);
         fields.push((offset::MTIME, mtime.seconds.to_ne_bytes().to_vec()));
         fields.push((offset::MTIME_NS, mtime.nanos.to_ne_bytes().to_vec()));
         fields.push((offset::HLC, stat.object_epoch.to_ne_bytes().to_vec()));
     }
     if let Some(now) = write_fields(&home, fields)? {
-        stat.ctime = now;
+        (stat.ctime, inode.ctime) = (now, now);
     }
+    dfs.expected.note(node.parent_oid, &node.name, &inode);
     Ok(stat)
 }
 
@@ -377,6 +376,7 @@ fn change_entry(
         return write_fields(&Home::known(dfs, &found.node, ObjectMode::ReadWrite)?, fields).map(drop);
     }
     make(&inode, &mut fields)?;
+    dfs.expected.doubt(parent.oid, name);
     write_fields(&Home::of_entry(dfs, object, name, &inode)?, fields).map(drop)
 }
 

@@ -1,4 +1,7 @@
 //! Reading directories.
+//!
+//! Names alone are listed ahead ([`daos_api::Object::open_directory`]): what other mounts change while a listing goes on may be a tenth
+//! of a second late in it.
 
 use crate::attr::{self, Stat};
 use crate::entry::NAME_MAX;
@@ -36,6 +39,7 @@ pub fn read_with_stats(dfs: &Dfs, node: &Node, anchor: &mut Anchor, limit: usize
         let (mut names, mut inodes) = (Vec::with_capacity(batch), Vec::with_capacity(batch));
         for (name, inode) in list(dfs, dfs.tx, &directory.object, &EVERYTHING, anchor, batch, &mut 0)? {
             if let Some(inode) = links::resolve(dfs, dfs.tx, inode)? {
+                dfs.expected.note(node.oid, &name, &inode);
                 names.push(name);
                 inodes.push(inode);
             }

@@ -1,52 +1,66 @@
-//! Which file an entry most likely names: it can be asked for its size at the same time as the entry is read. What the
-//! entry says then counts.
+//! What entries of files held when this mount last saw them. That saves a round trip and decides nothing: a file is asked for its
+//! size at the same time as its entry is read, and a removal or move is sent at once, for the engine to check ([`crate::names`]).
+//!
+//! Cost: 130 bytes for each file, below 2 MiB in all.
 
 use crate::entry::Inode;
 use daos_common::ObjectId;
+use rustc_hash::FxHashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// A mount remembers files in so many sets of [`WAYS`]; in a full one a new file takes the place of the oldest.
-const SETS: usize = 2048;
-/// With one, a ninth of a thousand files would meet another, and cost a second round trip each time.
-const WAYS: usize = 4;
-
-/// Files with the hashes of their entries, the newest first.
-type Set = [Option<(u64, File)>; WAYS];
+/// A mount remembers the last so many files at least, and twice as many at most. A table of 8192 places is full with these.
+const FILES: usize = 7168;
 
 /// A file as its entry described it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct File {
-    /// Its object.
-    pub oid: ObjectId,
-    /// Its chunk size; 0 for the container's.
-    pub chunk_bytes: u64,
+    /// Its inode.
+    pub inode: Inode,
+    /// As far as this mount knows, the entry holds just these bytes; else it only names the same object.
+    pub is_exact: bool,
 }
 
-/// Files by what their entries hash to.
+/// Files by what their entries hash to: the newer ones, and those that go when these are [`FILES`]. None is in both.
 #[derive(Default)]
-pub struct Expected(Mutex<Vec<Set>>);
+pub struct Expected(Mutex<[FxHashMap<u64, File>; 2]>);
 
 impl Expected {
     /// Remembers what an entry names, if that is a file.
     pub fn note(&self, parent: ObjectId, name: &[u8], inode: &Inode) {
         if inode.kind() != libc::S_IFREG {
-            return;
+            return drop(self.take(parent, name));
         }
+        let (hash, [newer, older]) = (hash(parent, name), &mut *self.tables());
+        older.remove(&hash);
+        // Of a file with several names it may be the inode that they share.
+        newer.insert(hash, File { inode: inode.clone(), is_exact: inode.shared().is_none() });
+        if newer.len() >= FILES {
+            std::mem::swap(newer, older);
+            newer.clear();
+        }
+    }
+
+    /// Takes note that this mount changes an entry's attributes.
+    pub fn doubt(&self, parent: ObjectId, name: &[u8]) {
         let hash = hash(parent, name);
-        let mut files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        files.resize(SETS, Set::default());
-        let set = &mut files[hash as usize % SETS];
-        let replaced = set.iter().flatten().position(|(known, _)| *known == hash).unwrap_or(WAYS - 1);
-        set.copy_within(..replaced, 1);
-        set[0] = Some((hash, File { oid: inode.oid, chunk_bytes: inode.chunk_bytes }));
+        self.tables().iter_mut().filter_map(|table| table.get_mut(&hash)).for_each(|file| file.is_exact = false);
     }
 
     /// The file that an entry named when it was last seen.
     pub fn get(&self, parent: ObjectId, name: &[u8]) -> Option<File> {
         let hash = hash(parent, name);
-        let files = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        files.get(hash as usize % SETS)?.iter().flatten().find(|(known, _)| *known == hash).map(|(_, file)| *file)
+        self.tables().iter().find_map(|table| table.get(&hash)).cloned()
+    }
+
+    /// As [`Expected::get`], and forgets it.
+    pub fn take(&self, parent: ObjectId, name: &[u8]) -> Option<File> {
+        let hash = hash(parent, name);
+        self.tables().iter_mut().find_map(|table| table.remove(&hash))
+    }
+
+    fn tables(&self) -> MutexGuard<'_, [FxHashMap<u64, File>; 2]> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -60,27 +74,34 @@ fn hash(parent: ObjectId, name: &[u8]) -> u64 {
 mod tests {
     use super::*;
 
-    /// Aim: a file is found by its entry, whatever came after it; no other entry, and no directory, finds one.
-    #[test]
-    fn files_are_found_by_their_entries() {
-        let (expected, parent) = (Expected::default(), ObjectId { lo: 1, hi: 2 });
-        let inode = |mode, lo| Inode { mode, oid: ObjectId { lo, hi: 0 }, chunk_bytes: lo, ..Inode::default() };
-        assert_eq!(expected.get(parent, b"a"), None);
-        expected.note(parent, b"a", &inode(libc::S_IFREG, 7));
-        expected.note(parent, b"a", &inode(libc::S_IFREG, 8));
-        expected.note(parent, b"d", &inode(libc::S_IFDIR, 9));
-        let file = File { oid: ObjectId { lo: 8, hi: 0 }, chunk_bytes: 8 };
-        assert_eq!(expected.get(parent, b"a"), Some(file));
-        let others = [(parent, &b"d"[..]), (parent, b"b"), (ObjectId { lo: 2, hi: 1 }, b"a")];
-        assert!(others.into_iter().all(|(parent, name)| expected.get(parent, name).is_none()));
+    const PARENT: ObjectId = ObjectId { lo: 1, hi: 2 };
+
+    fn inode(mode: u32, lo: u64) -> Inode {
+        Inode { mode, oid: ObjectId { lo, hi: 0 }, ..Inode::default() }
     }
 
-    /// Aim: the files of a large directory hardly take each other's places.
+    /// Aim: an entry finds the last file that it named, until it names something else; no other entry finds one.
     #[test]
-    fn a_thousand_files_are_remembered() {
-        let (expected, parent) = (Expected::default(), ObjectId { lo: 1, hi: 2 });
-        let (inode, names) = (Inode { mode: libc::S_IFREG, ..Inode::default() }, (0..1000).map(u32::to_le_bytes));
-        names.clone().for_each(|name| expected.note(parent, &name, &inode));
-        assert!(names.filter(|name| expected.get(parent, name).is_none()).count() < 10);
+    fn files_are_found_by_their_entries() {
+        let expected = Expected::default();
+        expected.note(PARENT, b"a", &inode(libc::S_IFREG, 7));
+        expected.note(PARENT, b"a", &inode(libc::S_IFREG, 8));
+        assert_eq!(expected.get(PARENT, b"a"), Some(File { inode: inode(libc::S_IFREG, 8), is_exact: true }));
+        assert_eq!((expected.get(PARENT, b"b"), expected.get(ObjectId { lo: 2, hi: 1 }, b"a")), (None, None));
+        expected.doubt(PARENT, b"a");
+        assert_eq!(expected.get(PARENT, b"a"), Some(File { inode: inode(libc::S_IFREG, 8), is_exact: false }));
+        expected.note(PARENT, b"a", &inode(libc::S_IFDIR, 9));
+        assert_eq!(expected.get(PARENT, b"a"), None);
+    }
+
+    /// Aim: the last files are all remembered, each once, and old ones go.
+    #[test]
+    fn the_last_files_are_remembered() {
+        let (expected, file) = (Expected::default(), inode(libc::S_IFREG, 7));
+        let numbers = 0..3 * FILES + 100;
+        numbers.clone().chain([3 * FILES - 1]).for_each(|number| expected.note(PARENT, &number.to_le_bytes(), &file));
+        let is_taken = |number: usize| expected.take(PARENT, &number.to_le_bytes()).is_some();
+        assert!(numbers.clone().rev().take(FILES).all(|number| is_taken(number) && !is_taken(number)));
+        assert!(!numbers.rev().skip(2 * FILES).any(is_taken));
     }
 }

@@ -144,6 +144,7 @@ pub fn link(dfs: &Dfs, node: &Node, new_parent: &Node, new_name: &[u8]) -> Resul
         Ok(inode)
     })?;
     node.learn_shared(&inode);
+    dfs.expected.doubt(node.parent_oid, &node.name);
     Ok(())
 }
 

@@ -166,7 +166,7 @@ impl Dfs {
         let mode = access_mode(flags)?;
         let writable = mode == ObjectMode::ReadWrite && epoch == EPOCH_MAX;
         let super_object = Object::open(cont, super_oid, mode)?;
-        let root_object = Object::open(cont, root_oid, mode)?;
+        let root_object = Object::open_directory(cont, root_oid, mode)?;
         let root = Node {
             oid: root_oid,
             parent_oid: super_oid,

@@ -5,17 +5,21 @@
 //!
 //! Cost: two round trips, one for what has to be read and one for the change. More for what has to be looked at beside the entries:
 //! whether a directory is empty or stands above another one, other names of a file, extended attributes, a symlink's target.
+//!
+//! One round trip for a file that this mount has seen ([`crate::expected`]): the change presumes that the entries are as they were, and
+//! that a new name which it has not seen is free. If it isn't so, that round trip was in vain.
 
 use crate::ancestry::check_not_below;
-use crate::entry::{self, Inode, NAME_MAX, check_name};
+use crate::entry::{self, INODE, Inode, NAME_MAX, Xattr, check_name};
 use crate::errno::{Errno, Result};
+use crate::expected::File;
 pub use crate::links::link;
 use crate::links::{self, Leftover};
 use crate::mount::{Dfs, Ids};
 use crate::node::{Node, new_directory_inode};
 use crate::superblock::NO_TX;
-use crate::transact::{in_transaction, in_transaction_beside};
-use daos_api::{Anchor, Object, ObjectMode};
+use crate::transact::{in_transaction, in_transaction_beside, presuming};
+use daos_api::{Anchor, Object, ObjectMode, Presumed};
 use daos_common::{ObjectId, flags};
 use daos_sys as sys;
 
@@ -41,7 +45,7 @@ pub fn remove(dfs: &Dfs, parent: &Node, name: &[u8], force: bool) -> Result<Obje
     remove_if(dfs, parent, name, force, |_| Ok(()))
 }
 
-/// As [`remove`], if `check` agrees with the inode.
+/// As [`remove`], if `check` agrees with the inode. It may be asked more than once, also about one that is out of date.
 ///
 /// # Errors
 /// As [`remove`], and what `check` says.
@@ -55,6 +59,17 @@ pub fn remove_if(
     dfs.check_writable()?;
     let directory = parent.directory()?;
     check_name(name)?;
+    if let Some(File { inode, is_exact: true }) = dfs.expected.take(parent.oid, name) {
+        let remove = |tx| {
+            check(&inode)?;
+            directory.object.presume(tx, name, Presumed::Has(INODE, &inode.pack()))?;
+            directory.object.punch_dkey(tx, 0, name)?;
+            links::release(dfs, tx, &inode)
+        };
+        if let Some(leftover) = presuming(dfs, remove)? {
+            return leftover.settle(dfs).map(|()| inode.oid);
+        }
+    }
     loop {
         match remove_entry(dfs, &directory.object, name, &check)? {
             Removed::Whole(oid) => return Ok(oid),
@@ -122,7 +137,7 @@ pub fn rename_new(dfs: &Dfs, parent: &Node, name: &[u8], new_parent: &Node, new_
 }
 
 /// As [`rename`], if `check` agrees with the inode that moves and the one that it replaces. What `check` reads in the
-/// transaction that it gets is as it says at the moment of the change, too.
+/// transaction that it gets is as it says at the moment of the change, too. It may be asked more than once, as by [`remove_if`].
 ///
 /// # Errors
 /// As [`rename`], and what `check` says.
@@ -137,51 +152,91 @@ pub fn rename_if(
     check_name(name)?;
     check_name(new_name)?;
     let new_above = (parent.oid != new_parent.oid).then_some(new_parent.oid);
-    let (renamed, leftover) = in_transaction_beside(dfs, |tx| {
-        rename_in(dfs, tx, (&from.object, name), (&to.object, new_name), new_above, &check)
-    })?;
+    let way = Way { dfs, from: (&from.object, name), to: (&to.object, new_name), new_above };
+    let presumed = match (dfs.expected.take(parent.oid, name), dfs.expected.take(new_parent.oid, new_name)) {
+        (Some(File { inode, is_exact: true }), replaced @ (None | Some(File { is_exact: true, .. }))) => {
+            presuming(dfs, |tx| way.take(tx, way.presume(tx, inode, replaced.map(|file| file.inode))?, &check))?
+        }
+        _ => None,
+    };
+    let (Entries { inode, replaced, .. }, leftover) = match presumed {
+        Some(done) => done,
+        None => in_transaction_beside(dfs, |tx| way.take(tx, way.read(tx)?, &check))?,
+    };
     leftover.settle(dfs)?;
-    dfs.seen.follow(renamed.moved, new_parent.oid, new_name);
-    Ok(renamed)
+    dfs.seen.follow(inode.oid, new_parent.oid, new_name);
+    dfs.expected.note(new_parent.oid, new_name, &inode);
+    Ok(Renamed { moved: inode.oid, replaced: replaced.map(|replaced| replaced.oid) })
 }
 
-fn rename_in(
-    dfs: &Dfs,
-    tx: sys::daos_handle_t,
-    (from, name): (&Object, &[u8]),
-    (to, new_name): (&Object, &[u8]),
+/// From which name in which directory an entry moves to which.
+struct Way<'a> {
+    dfs: &'a Dfs,
+    from: (&'a Object, &'a [u8]),
+    to: (&'a Object, &'a [u8]),
+    /// The new directory, if it is another.
     new_above: Option<ObjectId>,
-    check: impl Fn(sys::daos_handle_t, &Inode, Option<&Inode>) -> Result<()>,
-) -> Result<(Renamed, Leftover)> {
-    let ([inode, replaced], xattrs) =
-        entry::fetch_xattrs_beside(from, tx, name, || entry::fetch_both([(from, name), (to, new_name)], tx))?;
-    let mut inode = inode.ok_or(Errno(libc::ENOENT))?;
-    check(tx, &inode, replaced.as_ref())?;
-    if let Some(new_above) = new_above
-        && inode.kind() == libc::S_IFDIR
-    {
-        check_not_below(dfs, tx, inode.oid, new_above)?;
+}
+
+/// What moves, and what has the new name before.
+struct Entries {
+    inode: Inode,
+    xattrs: Vec<Xattr>,
+    replaced: Option<Inode>,
+}
+
+impl Way<'_> {
+    fn read(&self, tx: sys::daos_handle_t) -> Result<Entries> {
+        let both = || entry::fetch_both([self.from, self.to], tx);
+        let ([inode, replaced], xattrs) = entry::fetch_xattrs_beside(self.from.0, tx, self.from.1, both)?;
+        Ok(Entries { inode: inode.ok_or(Errno(libc::ENOENT))?, xattrs, replaced })
     }
-    if let Some(replaced) = &replaced {
-        if replaced.oid == inode.oid {
-            return Ok((Renamed { moved: inode.oid, replaced: None }, Leftover::None));
+
+    fn presume(&self, tx: sys::daos_handle_t, inode: Inode, replaced: Option<Inode>) -> Result<Entries> {
+        let ((from, name), (to, new_name)) = (self.from, self.to);
+        from.presume(tx, name, Presumed::HasOnly(INODE, &inode.pack()))?;
+        match &replaced {
+            Some(replaced) => to.presume(tx, new_name, Presumed::Has(INODE, &replaced.pack()))?,
+            None => to.presume(tx, new_name, Presumed::Absent)?,
         }
-        check_replaceable(dfs, tx, &inode, replaced)?;
+        Ok(Entries { inode, xattrs: Vec::new(), replaced })
     }
-    let target = entry::fetch_target(from, tx, name, &inode)?;
-    inode.ctime = entry::Time::now();
-    // What was read needs no condition: the commit checks it. The replaced name goes first, so that none of its attributes is
-    // left under the new one.
-    if replaced.is_some() {
-        to.punch_dkey(tx, 0, new_name)?;
+
+    /// Moves the entry; what it is then, and what it has replaced.
+    fn take(
+        &self,
+        tx: sys::daos_handle_t,
+        Entries { mut inode, xattrs, replaced }: Entries,
+        check: impl Fn(sys::daos_handle_t, &Inode, Option<&Inode>) -> Result<()>,
+    ) -> Result<(Entries, Leftover)> {
+        let Way { dfs, from: (from, name), to: (to, new_name), new_above } = *self;
+        check(tx, &inode, replaced.as_ref())?;
+        if let Some(new_above) = new_above
+            && inode.kind() == libc::S_IFDIR
+        {
+            check_not_below(dfs, tx, inode.oid, new_above)?;
+        }
+        if let Some(replaced) = &replaced {
+            if replaced.oid == inode.oid {
+                return Ok((Entries { inode, xattrs, replaced: None }, Leftover::None));
+            }
+            check_replaceable(dfs, tx, &inode, replaced)?;
+        }
+        let target = entry::fetch_target(from, tx, name, &inode)?;
+        inode.ctime = entry::Time::now();
+        // What was read needs no condition: the commit checks it. The replaced name goes first, so that none of its attributes is
+        // left under the new one.
+        if replaced.is_some() {
+            to.punch_dkey(tx, 0, new_name)?;
+        }
+        entry::insert(to, tx, new_name, 0, &inode, &target, &xattrs)?;
+        from.punch_dkey(tx, 0, name)?;
+        let leftover = match &replaced {
+            Some(replaced) => links::release(dfs, tx, replaced)?,
+            None => Leftover::None,
+        };
+        Ok((Entries { inode, xattrs, replaced }, leftover))
     }
-    entry::insert(to, tx, new_name, 0, &inode, &target, &xattrs)?;
-    from.punch_dkey(tx, 0, name)?;
-    let leftover = match &replaced {
-        Some(replaced) => links::release(dfs, tx, replaced)?,
-        None => Leftover::None,
-    };
-    Ok((Renamed { moved: inode.oid, replaced: replaced.map(|replaced| replaced.oid) }, leftover))
 }
 
 /// Swaps two entries.
@@ -216,6 +271,8 @@ pub fn exchange(dfs: &Dfs, parent: &Node, name: &[u8], other_parent: &Node, othe
         entry::insert(&other.object, tx, other_name, 0, &first, &first_target, &first_xattrs)?;
         Ok((first.oid, second.oid))
     })?;
+    dfs.expected.take(parent.oid, name);
+    dfs.expected.take(other_parent.oid, other_name);
     dfs.seen.follow(first, other_parent.oid, other_name);
     dfs.seen.follow(second, parent.oid, name);
     Ok(())

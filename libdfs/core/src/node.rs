@@ -25,7 +25,7 @@ impl Directory {
     /// # Errors
     /// What opening gives.
     pub fn open(dfs: &Dfs, oid: ObjectId, mode: ObjectMode, class: u32, chunk_bytes: u64) -> Result<Directory> {
-        Ok(Directory::new(Object::open(dfs.cont, oid, mode)?, class, chunk_bytes))
+        Ok(Directory::new(Object::open_directory(dfs.cont, oid, mode)?, class, chunk_bytes))
     }
 
     /// A directory over its open object.

@@ -57,6 +57,11 @@ impl Open {
         daos_api::check(rc, "daos_tx_open")?;
         Ok(Open(handle))
     }
+
+    fn commit(&self) -> Result<()> {
+        // SAFETY: the handle is ours.
+        Ok(daos_api::check(unsafe { sys::daos_tx_commit(self.0, null_mut()) }, "daos_tx_commit")?)
+    }
 }
 
 impl Drop for Open {
@@ -74,12 +79,7 @@ impl Drop for Open {
 pub fn in_transaction<T>(dfs: &Dfs, tx_flags: u64, mut work: impl FnMut(sys::daos_handle_t) -> Result<T>) -> Result<T> {
     let open = Open::new(dfs, tx_flags)?;
     loop {
-        let done = work(open.0).and_then(|result| {
-            // SAFETY: the handle is ours.
-            daos_api::check(unsafe { sys::daos_tx_commit(open.0, null_mut()) }, "daos_tx_commit")?;
-            Ok(result)
-        });
-        match done {
+        match work(open.0).and_then(|result| open.commit().map(|()| result)) {
             Err(Errno(libc::ERESTART)) => {
                 // SAFETY: the handle is ours.
                 daos_api::check(unsafe { sys::daos_tx_restart(open.0, null_mut()) }, "daos_tx_restart")?;
@@ -102,4 +102,18 @@ pub fn in_transaction_beside<T>(dfs: &Dfs, mut work: impl FnMut(sys::daos_handle
         done
     });
     if gave_up { in_transaction(dfs, 0, work) } else { tried }
+}
+
+/// Runs `work` once, in a transaction that presumes instead of reading. `None`: nothing has happened, since it was not so, or since
+/// `work` gave up for a reason that nobody has checked.
+///
+/// # Errors
+/// What the commit says.
+pub fn presuming<T>(dfs: &Dfs, work: impl FnOnce(sys::daos_handle_t) -> Result<T>) -> Result<Option<T>> {
+    let open = Open::new(dfs, 0)?;
+    let Ok(result) = work(open.0) else { return Ok(None) };
+    match open.commit() {
+        Err(Errno(libc::ERESTART)) => Ok(None),
+        committed => committed.map(|()| Some(result)),
+    }
 }

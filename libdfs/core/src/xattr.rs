@@ -23,6 +23,7 @@ pub fn set(dfs: &Dfs, node: &Node, name: &[u8], value: &[u8], how: i32) -> Resul
     if value.is_empty() {
         return Errno::err(libc::ENOTSUP);
     }
+    dfs.expected.doubt(node.parent_oid, &node.name);
     let (home, _) = Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite)?;
     let (object, dkey) = (home.object(), home.dkey());
     if how == libc::XATTR_CREATE {
@@ -75,6 +76,7 @@ pub fn get(dfs: &Dfs, node: &Node, name: &[u8], room: &mut [u8]) -> Result<usize
 pub fn remove(dfs: &Dfs, node: &Node, name: &[u8]) -> Result<()> {
     dfs.check_writable()?;
     let akey = akey(name)?;
+    dfs.expected.doubt(node.parent_oid, &node.name);
     let mut home = Home::known(dfs, node, ObjectMode::ReadWrite)?;
     loop {
         match home.object().punch_akey(NO_TX, flags::COND_PUNCH, home.dkey(), &akey) {

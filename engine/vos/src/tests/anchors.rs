@@ -2,12 +2,12 @@
 
 use super::{config, put, single};
 use crate::VosPool;
-use daos_common::wire::object::{ListKind, Listed};
+use daos_common::wire::object::{ListKind, Listed, anchor_between};
 use daos_common::{ObjectId, UnitOid};
 use uuid::Uuid;
 
 /// Aim: in every order of keys, short and long, a listing from a key's anchor begins with it, and with the next one
-/// once it is punched; without an object or dkey there is nothing to list.
+/// once it is punched; without an object or dkey there is nothing to list. Clients make anchors of hashed keys that fit.
 #[test]
 fn listings_begin_at_a_key() {
     let dir = tempfile::tempdir().unwrap();
@@ -44,6 +44,9 @@ fn listings_begin_at_a_key() {
             }
         }
         let all = list(&[], false, 100);
+        for next in (1..all.len()).filter(|_| otype == 0) {
+            assert_eq!(list(&anchor_between(&all[next - 1], &all[next], 9).unwrap(), false, 100), all[next..]);
+        }
         let anchor = cont.key_anchor(oid, &all[7], None).unwrap().unwrap();
         cont.punch(oid, 5, &[&all[7]], &[], 0).unwrap();
         assert_eq!(list(&anchor, false, 100), all[8..]);

@@ -298,6 +298,7 @@ impl Model {
         let same = |name: &Option<Key>, key: &Key| name.as_ref().is_none_or(|name| name == key);
         let touches = |change: &&Change| match scope {
             ReadScope::Object => true,
+            ReadScope::Presumed { .. } => unreachable!("it is of no epoch"),
             ReadScope::Dkey(dkey) => same(&change.dkey, dkey),
             ReadScope::Akey { dkey, akey, recxs } => {
                 same(&change.dkey, dkey) && same(&change.akey, akey) && overlap(&change.recxs, recxs)

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{Decision, FarSpace};
 use daos_common::OperationId;
-use daos_common::wire::tx::{ReadScope, TxRead, TxWrite};
+use daos_common::wire::tx::{Premise, ReadScope, TxRead, TxWrite};
 
 /// An entry that the store must have, and what its body stands for.
 #[derive(Clone)]
@@ -186,7 +186,7 @@ impl Run {
 
     /// One random call about transactions.
     pub(super) fn transaction(&mut self) {
-        match self.rng.random_range(0..20) {
+        match self.rng.random_range(0..23) {
             0..5 => self.apply(),
             5..8 => self.prepare(),
             8..11 => self.commit_prepared(),
@@ -194,6 +194,7 @@ impl Run {
             12..15 => self.decide(),
             15 => self.forget(),
             16 => self.outcome(),
+            17..20 => self.presume(),
             _ => self.newest_change(),
         }
     }
@@ -331,6 +332,30 @@ impl Run {
     pub(super) fn oldest_prepared(&self) -> Option<Epoch> {
         let prepared = self.entries.values().filter(|kept| kept.entry.state == TxState::Prepared);
         prepared.map(|kept| kept.entry.epoch).min()
+    }
+
+    /// Premises about the arrays of a dkey, as they are or nearly so, and that it is absent.
+    fn presume(&mut self) {
+        const NOW: Epoch = Epoch::MAX;
+        let oid = self.oid();
+        let name = self.dkey(oid);
+        let holds = |premise| {
+            !self.cont.changed_since(oid, &ReadScope::Presumed { dkey: name[..].into(), premise }, 0).unwrap()
+        };
+        let found = self.model.objects.get(&oid).and_then(|object| object.find(&name, NOW));
+        assert_eq!(holds(Premise::Absent), !found.is_some_and(|(dkey, floor)| dkey.exists(NOW, floor)));
+        let Some((dkey, floor)) = found else { return };
+        let is_only = dkey.akeys.values().filter(|akey| akey.exists(NOW, floor)).count() == 1;
+        for (akey, stored) in &dkey.akeys {
+            let records: Vec<_> = (0..self.rng.random_range(1..8)).map(|at| stored.record(at, NOW, floor)).collect();
+            let is_whole = records.iter().all(|record| matches!(record, Some((_, [_]))));
+            let mut bytes: Vec<u8> = records.iter().map(|record| record.map_or(0, |(_, bytes)| bytes[0])).collect();
+            let begins =
+                |bytes: &[u8], alone| holds(Premise::Begins { akey: akey[..].into(), bytes: bytes.to_vec(), alone });
+            assert_eq!((begins(&bytes, false), begins(&bytes, true)), (is_whole, is_whole && is_only));
+            bytes[self.rng.random_range(0..records.len())] ^= 1;
+            assert!(!begins(&bytes, false));
+        }
     }
 
     fn newest_change(&mut self) {
