@@ -264,8 +264,9 @@ async fn accept(target: Rc<Target>) {
     let endpoint = target.runtime.endpoint().clone();
     let (mut place, mut in_a_row) = (None, 0);
     loop {
-        let held = target.requests.take(1).await;
         let incoming = endpoint.accept().await;
+        // Not before: work in the background would give way to a request that hasn't come.
+        let held = target.requests.take(1).await;
         let own = target.clone();
         let request = async move {
             serve(&own, incoming).await;
@@ -290,7 +291,7 @@ async fn accept(target: Rc<Target>) {
     }
 }
 
-/// Each request has room for the largest of these futures: only those of single updates and fetches aren't in boxes of their own.
+/// Each request has room for the largest of these futures: only those of updates, fetches and queries aren't in boxes of their own.
 async fn serve(target: &Rc<Target>, incoming: Incoming) {
     let opcode = Opcode::from_number(incoming.opcode);
     match opcode {

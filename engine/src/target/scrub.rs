@@ -188,7 +188,13 @@ impl Scrubber {
 
     /// Gives others their turn; waits until the target is idle, or the next of the values is due.
     async fn wait_for_turn(&self, started: Instant, values: u64) {
+        let requests = || self.target.upgrade().map(|target| target.requests.turns());
+        let before = requests();
         self.runtime.sleep(Duration::ZERO).await;
+        // Most requests are over as soon as they have come.
+        if self.settings.mode == ScrubMode::Lazy && requests() != before {
+            self.runtime.sleep(PAUSE).await;
+        }
         let until_learning = Instant::now() + ASK_EVERY;
         let is_due = || match self.settings.mode {
             ScrubMode::Lazy => self.target.upgrade().is_none_or(|target| target.requests.used() == 0),

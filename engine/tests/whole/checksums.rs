@@ -222,12 +222,25 @@ fn damaged_updates_are_refused() {
 #[test]
 fn scrubbing() {
     const TIMED: u64 = 2;
-    let client = Client::new(Kind::Crc64, &[(po::SCRUB_MODE, TIMED), (po::SCRUB_FREQ, 1), (po::SCRUB_THRESH, 2)]);
+    scrubs(TIMED);
+}
+
+/// Aim: so does one that waits for the target to be idle.
+#[test]
+fn lazy_scrubbing() {
+    const LAZY: u64 = 1;
+    scrubs(LAZY);
+}
+
+fn scrubs(mode: u64) {
+    let client = Client::new(Kind::Crc64, &[(po::SCRUB_MODE, mode), (po::SCRUB_FREQ, 1), (po::SCRUB_THRESH, 2)]);
     let mut rng = StdRng::seed_from_u64(1);
     let values: Vec<Vec<u8>> = [600, 9000, 40_000].map(|bytes| (0..bytes).map(|_| rng.random()).collect()).into();
     for (dkey, value) in values.iter().enumerate() {
         client.put(dkey as u8, array(5, value.len() as u64), value);
     }
+    // One that only goes on when it has waited in vain doesn't get through these.
+    (10..200).for_each(|dkey| _ = client.put(dkey, array(0, 1), b"x"));
     let states = || -> Vec<ComponentState> {
         let request = PoolHandleRequest { pool: POOL, handle: client.pool_handle };
         let reply: PoolMapReply = client.world.ask(0, Opcode::PoolMapFetch, &request).unwrap();
