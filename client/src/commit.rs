@@ -57,7 +57,7 @@ pub(crate) async fn commit(
             pool: container.pool.uuid,
             cont_handle: container.handle,
             map_version,
-            tx: work.id,
+            tx: operation.transaction(),
             operation: operation.id(),
             read_epoch: work.read_epoch,
             read_version: work.read_version,
@@ -85,7 +85,7 @@ pub(crate) async fn commit(
                 context.lacks_premises.set(true);
                 return Err(has_to_read());
             }
-            Err(error) => error.at(format_args!("transaction {}", work.id)),
+            Err(error) => error.at(format_args!("transaction {}", operation.transaction())),
         };
         if error.code() == Der::STALE {
             Box::pin(container.pool.refresh_map(context, map_version)).await?;
@@ -115,8 +115,8 @@ impl Object {
         let mut writes = vec![Write { oid: self.oid(), route, change }];
         let (mut damaged, mut restarts) = (0, 0);
         let epoch = loop {
-            let (id, reads, parity) = (Uuid::new_v4(), Vec::new(), Vec::new());
-            let mut work = Committing { id, read_epoch: 0, read_version: 0, reads, writes, parity, waits: true };
+            let (reads, parity) = (Vec::new(), Vec::new());
+            let mut work = Committing { read_epoch: 0, read_version: 0, reads, writes, parity, waits: true };
             let outcome = match parity::complete(context, self.container(), &mut work).await {
                 Ok(()) => commit(context, self.container(), &work, &operation).await,
                 Err(error) => Err(error),
@@ -129,7 +129,7 @@ impl Object {
                 // Something in the same rows has changed in between.
                 Err(error) if error.code() == Der::TX_RESTART && restarts < RESTARTS_MAX => {
                     restarts += 1;
-                    let pause = pause_before(restarts as u32, id.as_u64_pair().0);
+                    let pause = pause_before(restarts as u32, Uuid::new_v4().as_u64_pair().0);
                     context.runtime().sleep(pause).await;
                 }
                 outcome => break outcome?,

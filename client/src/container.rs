@@ -39,6 +39,8 @@ pub struct Container {
     /// Newest epoch at which a change through this handle is known to stand.
     seen: AtomicU64,
     changes: AtomicU64,
+    /// [`crate::oid::reserved_targets`] when it was opened.
+    pub(crate) reserved_targets: u32,
     /// As `Pool::owned_at`.
     owned_at: Option<u32>,
 }
@@ -103,6 +105,7 @@ impl Container {
             placer: Shared::new(None),
             seen: AtomicU64::new(0),
             changes: AtomicU64::new(0),
+            reserved_targets: crate::oid::reserved_targets(),
             owned_at,
         }
     }

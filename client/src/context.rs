@@ -9,7 +9,8 @@ use crate::operation::Slots;
 use crate::system::System;
 use crate::{fork, process};
 use daos_common::{Der, Rank, Result};
-use daos_fabric::{Endpoint, Peer, RemoteWaker, Runtime, Task};
+use daos_fabric::{Endpoint, Peer, RemoteWaker, Runtime};
+use futures_channel::oneshot;
 use rustc_hash::FxHashMap;
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -163,18 +164,22 @@ pub fn block_on<T, F: Future<Output = Result<T>>>(make: impl FnOnce(Rc<Context>)
     with_thread_context(|context| context.runtime.block_on(make(context.clone())))?
 }
 
+/// What a future gives that [`spawn`] has begun; cancelled if its context is closed before.
+pub type Spawned<T> = oneshot::Receiver<T>;
+
 /// Begins a future on the calling thread's context. All that this thread runs there from now on drives it, until it is done; whoever
-/// waits for the task does.
+/// waits for it does.
 ///
 /// # Errors
 /// `UNINIT`; what opening an endpoint answers.
-pub fn spawn<T: 'static, F: Future<Output = T> + 'static>(make: impl FnOnce(Rc<Context>) -> F) -> Result<Task<T>> {
+pub fn spawn<T: 'static, F: Future<Output = T> + 'static>(
+    make: impl FnOnce(Rc<Context>) -> F + 'static,
+) -> Result<Spawned<T>> {
     with_thread_context(|context| {
-        // Small, since it is moved a few times more.
-        let task = context.runtime.spawn(Box::pin(make(context.clone())));
+        let ((sender, outcome), on) = (oneshot::channel(), context.clone());
         // Its first message goes out with those of the call that this thread makes next.
-        context.runtime.start();
-        task
+        context.runtime.launch(|| async move { drop(sender.send(make(on).await)) });
+        outcome
     })
 }
 

@@ -447,15 +447,13 @@ impl Object {
         count: bool,
     ) -> Result<ObjQueryKeyReply> {
         self.check_query(what)?;
-        let routes: Vec<Route> = match what & GET_DKEY == 0 && !dkey.is_empty() {
-            true => vec![self.route(&dkey)?],
-            false => (0..self.groups()).map(Route::Group).collect(),
-        };
         let ask = Ask { what, dkey: &dkey, akey: &akey, count };
-        if let [route] = routes[..] {
+        let (has_dkey, groups) = (what & GET_DKEY == 0 && !dkey.is_empty(), self.groups());
+        if has_dkey || groups == 1 {
+            let route = if has_dkey { self.route(&dkey)? } else { Route::Group(0) };
             return self.query_group(context, view, route, ask).await;
         }
-        let queries = routes.into_iter().map(|route| self.query_group(context, view, route, ask));
+        let queries = (0..groups).map(|group| self.query_group(context, view, Route::Group(group), ask));
         let mut replies = futures_util::stream::iter(queries).buffer_unordered(CONCURRENT_SHARDS);
         let mut best = ObjQueryKeyReply { dkey: None, akey: None, recx: None, max_epoch: 0, records: 0 };
         while let Some(reply) = replies.next().await {

@@ -50,7 +50,6 @@ pub mod view;
 pub use array::Array;
 pub use container::Container;
 pub use context::{Context, SharedContext, block_on};
-pub use daos_fabric::Task;
 pub use memory::UserMemory;
 pub use object::Object;
 pub use pool::Pool;

@@ -30,7 +30,7 @@ impl Container {
     /// What decides the classes of its objects: the pool as it was when the container was made, so that an id made again is the same.
     pub(crate) fn surroundings(&self) -> Result<Surroundings> {
         let factor = u32::try_from(self.number_prop(co::REDUN_FAC).unwrap_or(0)).unwrap_or(0);
-        Ok(self.placer()?.surroundings(factor, reserved_targets()))
+        Ok(self.placer()?.surroundings(factor, self.reserved_targets))
     }
 }
 
@@ -54,6 +54,6 @@ impl Pool {
 }
 
 /// What the environment says of targets that "as many as fit" leaves free.
-fn reserved_targets() -> u32 {
+pub(crate) fn reserved_targets() -> u32 {
     std::env::var("D_GX_RESERVED").ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0)
 }

@@ -43,6 +43,11 @@ impl Operation {
     pub(crate) fn id(&self) -> OperationId {
         OperationId { session: self.context.slots().session, slot: self.slot, sequence: self.sequence }
     }
+
+    /// Identity of the transaction that it commits.
+    pub(crate) fn transaction(&self) -> Uuid {
+        Uuid::from_u64_pair(self.context.slots().session, u64::from(self.slot) << 32 | u64::from(self.sequence))
+    }
 }
 
 impl Drop for Operation {

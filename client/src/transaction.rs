@@ -84,8 +84,6 @@ pub enum Status {
 
 struct State {
     status: Status,
-    /// Identity of this life between two restarts.
-    id: Uuid,
     /// 0 until it is chosen.
     read_epoch: Epoch,
     /// Version of the pool map of the reads; 0 before the first.
@@ -94,6 +92,7 @@ struct State {
     commit_epoch: Epoch,
     reads: FxHashSet<Read>,
     writes: Vec<Write>,
+    /// Tells its lives apart: what an earlier one has begun doesn't count in this one.
     restarts: u32,
 }
 
@@ -130,7 +129,6 @@ pub(crate) enum Data {
 
 /// What a commit sends.
 pub(crate) struct Committing {
-    pub(crate) id: Uuid,
     pub(crate) read_epoch: Epoch,
     pub(crate) read_version: u32,
     pub(crate) reads: Vec<Read>,
@@ -146,7 +144,7 @@ pub(crate) struct Reading {
     /// To read at; 0 in a transaction: at the newest, and the epoch of the answer may be the transaction's.
     pub(crate) epoch: Epoch,
     pub(crate) flags: u64,
-    of: Option<(Arc<Transaction>, Uuid)>,
+    of: Option<(Arc<Transaction>, u32)>,
 }
 
 impl Reading {
@@ -167,14 +165,14 @@ impl Reading {
         route: Route,
         answered: Result<Epoch, &Error>,
     ) -> Result<Option<Reading>> {
-        let Some((transaction, id)) = self.of.as_ref().filter(|_| self.epoch == 0) else { return Ok(None) };
+        let Some((transaction, life)) = self.of.as_ref().filter(|_| self.epoch == 0) else { return Ok(None) };
         let epoch = match answered {
             // Who is of an older version doesn't tell.
-            Ok(0) => Box::pin(transaction.choose_epoch(context, object, route, *id)).await?,
-            Ok(epoch) => transaction.adopt_epoch(object, *id, epoch)?,
+            Ok(0) => Box::pin(transaction.choose_epoch(context, object, route, *life)).await?,
+            Ok(epoch) => transaction.adopt_epoch(object, *life, epoch)?,
             // What was not found, or did not fit, is an answer too, but of which epoch?
             Err(error) if matches!(error.code(), Der::NONEXIST | Der::REC2BIG) => {
-                Box::pin(transaction.choose_epoch(context, object, route, *id)).await?
+                Box::pin(transaction.choose_epoch(context, object, route, *life)).await?
             }
             Err(_) => return Ok(None),
         };
@@ -187,7 +185,7 @@ impl Reading {
     /// Takes note of how the read went.
     pub(crate) fn end<T>(self, outcome: Result<T>) -> Result<T> {
         match (self.of, &outcome) {
-            (Some((transaction, id)), Err(error)) if error.code() == Der::TX_RESTART => transaction.fail(id),
+            (Some((transaction, life)), Err(error)) if error.code() == Der::TX_RESTART => transaction.fail(life),
             _ => {}
         }
         outcome
@@ -220,7 +218,6 @@ impl Transaction {
     fn new(container: &Arc<Container>, flags: u64, fixed: Option<Epoch>) -> Transaction {
         let state = State {
             status: Status::Open,
-            id: Uuid::new_v4(),
             read_epoch: fixed.unwrap_or(0),
             read_version: 0,
             commit_epoch: 0,
@@ -268,8 +265,8 @@ impl Transaction {
     ) -> Result<Reading> {
         let reading = self.begin_first_read(object, route, scopes)?;
         match &reading.of {
-            Some((_, id)) if reading.epoch == 0 => {
-                let epoch = Box::pin(self.choose_epoch(context, object, route, *id)).await?;
+            Some((_, life)) if reading.epoch == 0 => {
+                let epoch = Box::pin(self.choose_epoch(context, object, route, *life)).await?;
                 Ok(Reading { epoch, ..reading })
             }
             _ => Ok(reading),
@@ -299,27 +296,27 @@ impl Transaction {
             state.add_reads(object.oid(), route, scopes)?;
         }
         let flags = if self.fixed.is_some() { 0 } else { flags::IN_TRANSACTION };
-        Ok(Reading { epoch: state.read_epoch, flags, of: Some((self.clone(), state.id)) })
+        Ok(Reading { epoch: state.read_epoch, flags, of: Some((self.clone(), state.restarts)) })
     }
 
     /// Asks the target for an epoch. Of several reads that begin at once each asks; the first answer counts for all.
-    async fn choose_epoch(&self, context: &Rc<Context>, object: &Object, route: Route, id: Uuid) -> Result<Epoch> {
+    async fn choose_epoch(&self, context: &Rc<Context>, object: &Object, route: Route, life: u32) -> Result<Epoch> {
         let request = ShardRequest::new(route, Opcode::TxEpoch, 0, 0);
         let ask = |header: daos_common::wire::object::ObjHeader| {
             encode(&TxEpochRequest { pool: header.pool, cont_handle: header.cont_handle })
         };
         let reply = object.call_shard(context, request, ask).await?;
         let reply: TxEpochReply = decode(reply.message.body())?;
-        self.adopt_epoch(object, id, reply.epoch)
+        self.adopt_epoch(object, life, reply.epoch)
     }
 
     /// Takes an epoch for that of all reads, unless there is one; what it is.
-    fn adopt_epoch(&self, object: &Object, id: Uuid, epoch: Epoch) -> Result<Epoch> {
+    fn adopt_epoch(&self, object: &Object, life: u32, epoch: Epoch) -> Result<Epoch> {
         // Not before what this process has seen: its own earlier changes are visible, and nothing that it has read goes
         // back, also where clocks differ.
         let chosen = epoch.max(object.container().seen_epoch());
         let mut state = self.state();
-        if state.id != id || state.status != Status::Open {
+        if state.restarts != life || state.status != Status::Open {
             return Err(Der::NO_PERM.err("the transaction ended while it read"));
         }
         if chosen == 0 {
@@ -439,7 +436,6 @@ impl Transaction {
     /// with any of them but `ALREADY`, `INPROGRESS`, `NO_PERM` and `TX_RESTART`.
     pub async fn commit(&self, context: &Rc<Context>) -> Result<()> {
         let Some(mut committing) = self.state().begin_commit(self.fixed.is_some())? else { return Ok(()) };
-        let id = committing.id;
         let outcome = match self.container.upgrade() {
             Some(container) => {
                 let operation = Operation::begin(context);
@@ -450,11 +446,7 @@ impl Transaction {
             }
             None => Err(Der::NO_HDL.err("the container was closed")),
         };
-        let mut state = self.state();
-        if state.id == id && state.status == Status::Committing {
-            state.end_commit(&outcome);
-        }
-        drop(state);
+        self.state().end_commit(&outcome);
         if let (Ok(epoch), Some(container)) = (&outcome, self.container.upgrade()) {
             container.see_epoch(*epoch);
         }
@@ -491,9 +483,8 @@ impl Transaction {
             }
             state.clear();
             state.status = Status::Restarting;
-            state.id = Uuid::new_v4();
             state.restarts = state.restarts.saturating_add(1);
-            pause_before(state.restarts, state.id.as_u64_pair().0)
+            pause_before(state.restarts, Uuid::new_v4().as_u64_pair().0)
         };
         if !pause.is_zero() {
             context.runtime().sleep(pause).await;
@@ -515,10 +506,10 @@ impl Transaction {
         }
     }
 
-    fn fail(&self, id: Uuid) {
+    fn fail(&self, life: u32) {
         let mut state = self.state();
         // A snapshot has no other epoch to go on at.
-        if self.fixed.is_none() && state.id == id && state.status == Status::Open {
+        if self.fixed.is_none() && state.restarts == life && state.status == Status::Open {
             state.status = Status::Failed;
         }
     }
@@ -565,7 +556,7 @@ impl State {
         let reads = reads.into_iter().collect::<Vec<_>>();
         let (read_epoch, read_version) = if reads.is_empty() { (0, 0) } else { (self.read_epoch, self.read_version) };
         let parity = Vec::new();
-        Ok(Some(Committing { id: self.id, read_epoch, read_version, reads, writes, parity, waits: false }))
+        Ok(Some(Committing { read_epoch, read_version, reads, writes, parity, waits: false }))
     }
 
     fn end_commit(&mut self, outcome: &Result<Epoch>) {

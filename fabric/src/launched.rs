@@ -1,4 +1,4 @@
-//! Short futures that nobody holds on to: operations of an event queue.
+//! Short futures that nobody holds on to: operations of an event queue, and calls beside a blocking one.
 //!
 //! As a task of the executor each would cost two allocations, and pass its queue twice, a tenth of a small fetch. Here it
 //! begins at once, in one of [`SLOTS`] places, each with a waker that stays and with the memory of the last future in it.

@@ -124,7 +124,7 @@ pub(crate) unsafe fn take_iod(oid: ObjectId, c_iod: &daos_iod_t, direction: Dire
         DAOS_IOD_SINGLE if c_iod.iod_nr == 1 => Ok(Iod { akey, kind: IodKind::Single, size, recxs: Vec::new(), flags }),
         DAOS_IOD_ARRAY if c_iod.iod_nr > 0 && c_iod.iod_recxs.is_null() => Err(null("iod_recxs")),
         DAOS_IOD_ARRAY => {
-            let recxs: Vec<Recx> = recxs.iter().map(|recx| Recx { idx: recx.rx_idx, nr: recx.rx_nr }).collect();
+            let recxs: Vec<Recx> = recxs.into_iter().map(|recx| Recx { idx: recx.rx_idx, nr: recx.rx_nr }).collect();
             check_extents(&recxs)?;
             Ok(Iod { akey, kind: IodKind::Array, size, recxs, flags })
         }

@@ -11,8 +11,7 @@
 
 use crate::call::answer;
 use crate::event::Event;
-use daos_client::Task;
-use daos_client::context::{self, Context};
+use daos_client::context::{self, Context, Spawned};
 use daos_common::{Der, Result};
 use daos_sys::daos_event_t;
 use std::ffi::c_int;
@@ -26,7 +25,7 @@ const MAGIC: u32 = 0xda05_be51;
 #[repr(C)]
 struct Private {
     magic: u32,
-    under_way: *mut Task<Result<()>>,
+    under_way: *mut Spawned<Result<()>>,
 }
 
 const _: () = assert!(size_of::<Private>() <= size_of::<daos_sys::daos_event__bindgen_ty_1>());
@@ -60,7 +59,7 @@ pub(crate) unsafe fn is_here(event: Event) -> bool {
 /// The contract of [`crate::c`]; the event is not NULL.
 pub(crate) unsafe fn launch<M, F>(event: Event, prepare: impl FnOnce() -> Result<M>) -> Result<()>
 where
-    M: FnOnce(Rc<Context>) -> F,
+    M: FnOnce(Rc<Context>) -> F + 'static,
     F: Future<Output = Result<()>> + 'static,
 {
     // SAFETY: the contract.
@@ -99,10 +98,12 @@ daos_export::export_undeclared! { Der;
             return 0;
         }
         // SAFETY: made by `Box::into_raw` in `launch`, taken back once.
-        let task = *unsafe { Box::from_raw(under_way) };
+        let mut call = *unsafe { Box::from_raw(under_way) };
+        if let Ok(Some(outcome)) = call.try_recv() {
+            return answer(outcome);
+        }
         answer(context::block_on(|_| async {
-            // Cancelled when the library was finalised in between.
-            task.fallible().await.unwrap_or_else(|| Err(Der::UNINIT.err("the library was finalised")))
+            call.await.unwrap_or_else(|_| Err(Der::UNINIT.err("the library was finalised")))
         }))
     }
 }

@@ -27,7 +27,7 @@ static struct slot {
 typedef int operation(struct slot *, int number, daos_event_t *);
 
 static daos_handle_t queue, kv, object;
-static dfs_t *dfs;
+static dfs_t *dfs, *second;
 static dfs_obj_t *folder, *file;
 
 static void
@@ -108,7 +108,7 @@ repeat(operation *what, int count, size_t bytes, int depth)
 		begin(what, slots, number, bytes, NULL);
 }
 
-/* Files come, are looked at and renamed; every second one goes. */
+/* Files come, are looked at and renamed; every second one goes, half of them by mounts that have not seen the name. */
 static void
 names(int count, daos_oclass_id_t class)
 {
@@ -128,12 +128,13 @@ names(int count, daos_oclass_id_t class)
 		OK(dfs_release(made));
 		OK(dfs_stat(dfs, folder, name, &attributes));
 		if (number % 2) {
-			OK(dfs_move(dfs, folder, name, folder, other, NULL));
+			OK(dfs_move(number % 4 == 1 ? dfs : second, folder, name, folder, other, NULL));
 			OK(dfs_remove(dfs, folder, other, false, NULL));
 		}
-		if (number % 8 == 0)
-			OK(dfs_readdir(dfs, folder, &anchor, &(uint32_t){LISTED}, entries));
-		if (daos_anchor_is_eof(&anchor))
+	}
+	for (int calls = 0; calls < count / 4; calls++) {
+		OK(dfs_readdir(dfs, folder, &anchor, &(uint32_t){LISTED}, entries));
+		if (daos_anchor_is_eof(&anchor) || calls % 8 == 0)
 			anchor = (daos_anchor_t){0};
 	}
 }
@@ -156,6 +157,7 @@ main(int argc, char **argv)
 	OK(daos_kv_open(cont, of_kv, DAOS_OO_RW, &kv, NULL));
 	OK(daos_obj_open(cont, of_object, DAOS_OO_RW, &object, NULL));
 	OK(dfs_mount(pool, cont, O_RDWR, &dfs));
+	OK(dfs_mount(pool, cont, O_RDWR, &second));
 	OK(dfs_open(dfs, NULL, argv[1], S_IFDIR | 0755, O_CREAT | O_RDWR, 0, 0, NULL, &folder));
 	OK(dfs_open(dfs, folder, "data", S_IFREG | 0644, O_CREAT | O_RDWR, class, 0, NULL, &file));
 	OK(daos_eq_create(&queue));

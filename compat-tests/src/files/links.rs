@@ -25,7 +25,7 @@ pub fn run() {
 
 /// Names that vanish without being removed: the check counts again, and finds the file whose last one went.
 fn lost_names() {
-    let Place { pool, cont } = Place::new(false);
+    let Place { pool, cont, .. } = Place::new(false);
     let uuid = {
         let dfs = Dfs::mount(pool.as_ref(), cont.as_ref(), libc::O_RDWR, crate::NOW).expect("a mount");
         let root = &dfs.root;

@@ -42,8 +42,7 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
     match opcode {
         Opcode::ObjUpdate => {
             let _timed = target.updates.begin();
-            let outcome = update::update(target, &incoming).await;
-            answer(target, incoming, outcome).await;
+            update::update(target, incoming).await;
         }
         Opcode::ObjPunch => {
             let outcome = update::punch(target, &incoming).await;
@@ -58,7 +57,7 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
             answer(target, incoming, outcome).await;
         }
         Opcode::ObjQueryKey => {
-            let outcome = Box::pin(query::query_key(target, &incoming)).await;
+            let outcome = query::query_key(target, &incoming).await;
             answer(target, incoming, outcome).await;
         }
         Opcode::ObjKeyAnchor => {

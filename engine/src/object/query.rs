@@ -54,7 +54,7 @@ pub async fn list(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
 }
 
 /// Finds the largest or smallest keys and records.
-pub async fn query_key(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
+pub async fn query_key(target: &Rc<Target>, incoming: &Incoming) -> Result<wire::ShortBody> {
     let request: ObjQueryKeyRequest = decode(target, incoming)?;
     if request.what & !GET_ALL != 0 {
         return Err(Der::INVAL.err(format!("unknown query bits {:#x}", request.what)));
@@ -72,12 +72,13 @@ pub async fn query_key(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u
     let scope = if whole { Scope::Object } else { Scope::Dkey(&request.dkey) };
     let (epoch, _) = session.read_epoch(target, &request.header, scope).await?;
     let mut reply = session.cont.query_key(session.oid, epoch, request.what, &request.dkey, &request.akey)?;
-    if request.count {
+    // Of a small file most shards were never written.
+    if request.count && reply.max_epoch != 0 {
         reply.records = count::records(target, &session, epoch, &request.akey).await?;
     }
     target.counters.lists.add(1);
     session.share.traffic.queried();
-    wire::encode(&reply)
+    wire::encode_short(&reply)
 }
 
 /// Makes the anchor at which a listing begins at a key.

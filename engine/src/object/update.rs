@@ -6,14 +6,14 @@
 
 use super::read::{blob_of, yield_now};
 use super::transfer::{self, Remote, Step};
-use super::{Session, check_iods, check_key, check_punch, check_regions, decode, regions};
+use super::{Session, answer, check_iods, check_key, check_punch, check_regions, decode, regions};
 use crate::faults;
 use crate::target::operations::Verdict;
 use crate::target::share::Store;
 use crate::target::{Target, aggregation};
 use daos_common::checksum::{Covered, Sums, Verifier};
+use daos_common::wire;
 use daos_common::wire::object::{BulkDesc, DATA_MAX_BYTES, ObjPunchRequest, ObjUpdateReply, ObjUpdateRequest};
-use daos_common::wire::{self, ShortBody};
 use daos_common::{Der, Epoch, Iod, Result};
 use daos_fabric::Incoming;
 use daos_vos::{Place, Update};
@@ -25,9 +25,28 @@ use std::time::Instant;
 /// Others get their turn after so many bytes were verified.
 const TURN_BYTES: usize = 1 << 20;
 
-/// Carries out an update.
-pub async fn update(target: &Rc<Target>, incoming: &Incoming) -> Result<ShortBody> {
-    let request: ObjUpdateRequest = decode(target, incoming)?;
+/// Carries out an update and answers it.
+pub async fn update(target: &Rc<Target>, incoming: Incoming) {
+    // Both are dropped when the answer is on its way.
+    let request = decode(target, &incoming);
+    let done = match &request {
+        Ok(request) => carry_out(target, &incoming, request).await,
+        Err(error) => Err(error.clone()),
+    };
+    let reply = done.as_ref().map_err(Clone::clone).and_then(|(reply, _)| wire::encode_short(reply));
+    answer(target, incoming, reply).await;
+    if let Ok((_, session)) = done
+        && !target.runtime.endpoint().has_requests()
+    {
+        session.cont.expect_update();
+    }
+}
+
+async fn carry_out(
+    target: &Rc<Target>,
+    incoming: &Incoming,
+    request: &ObjUpdateRequest,
+) -> Result<(ObjUpdateReply, Session)> {
     check_key("dkey", &request.dkey)?;
     let bytes = check_iods(&request.iods)?;
     if bytes > DATA_MAX_BYTES {
@@ -42,9 +61,9 @@ pub async fn update(target: &Rc<Target>, incoming: &Incoming) -> Result<ShortBod
     session.grant.check_scheme(request.sums.as_ref())?;
     let epoch = match target.operations.begin(&session.cont, request.operation).await? {
         Verdict::Done(epoch) => done_before(target, epoch),
-        Verdict::New(_running) => write(target, incoming, &session, &request, bytes).await?,
+        Verdict::New(_running) => write(target, incoming, &session, request, bytes).await?,
     };
-    wire::encode_short(&ObjUpdateReply { epoch })
+    Ok((ObjUpdateReply { epoch }, session))
 }
 
 fn done_before(target: &Target, epoch: Epoch) -> Epoch {

@@ -8,7 +8,7 @@
 //! their epochs in the tree's summaries. All akeys of a dkey are visited for a scope of that dkey.
 
 use crate::VosCont;
-use crate::arena::Mem;
+use crate::arena::{Arena, Mem};
 use crate::extent;
 use crate::premise;
 use crate::record::{self, Record, look_up, probe};
@@ -105,8 +105,10 @@ pub(crate) fn aggregated_to(mem: &impl Mem, cont: &ContState) -> Result<Epoch> {
 }
 
 /// See [`VosCont::validate`].
-pub(crate) fn validate(mem: &impl Mem, cont: &ContState, epoch: Epoch, reads: &[TxRead]) -> Result<()> {
+pub(crate) fn validate(mem: &Arena, cont: &ContState, epoch: Epoch, reads: &[TxRead]) -> Result<()> {
     for read in reads {
+        // It is remembered for the writes that follow.
+        cont.find_object(mem, read.oid)?;
         if changed_since(mem, cont, read.oid, &read.scope, epoch)? {
             return Err(
                 Der::TX_RESTART.err(format!("object {} has changed since the transaction read it", read.oid.oid))

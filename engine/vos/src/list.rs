@@ -58,7 +58,7 @@ pub(crate) fn list(inner: &Inner, cont: &ContState, what: &ListKind, request: &R
     match what {
         ListKind::Objects => list_objects(mem, cont, request),
         ListKind::Dkeys => {
-            let off = cont.object_in(mem, request.oid)?;
+            let off = cont.find_object(mem, request.oid)?;
             if off == 0 {
                 return Ok(finished(Listed::Keys(Keys::default())));
             }

@@ -52,7 +52,7 @@ pub(crate) fn query_key(
     let state = inner.state.borrow();
     let mem = &state.arena;
     let mut reply = ObjQueryKeyReply { dkey: None, akey: None, recx: None, max_epoch: 0, records: 0 };
-    let off = cont.object_in(mem, oid)?;
+    let off = cont.find_object(mem, oid)?;
     if off == 0 {
         return Ok(reply);
     }

@@ -47,15 +47,15 @@ pub(crate) struct ContState {
     pub(crate) swept: Cell<Words>,
     /// Where operations were found.
     pub(crate) spots: Spots,
-    /// The object that was found last, and its record.
-    pub(crate) object: Cell<Option<(UnitOid, u64)>>,
+    /// The objects that were found last and before, with their records: a directory and a file in it take turns.
+    pub(crate) objects: Cell<[Option<(UnitOid, u64)>; 2]>,
 }
 
 impl ContState {
     /// Of the container whose record is at `record`.
     pub(crate) fn new(record: u64, uuid: Uuid) -> ContState {
         let (dead, in_flight, swept) = (Cell::new(false), Cell::new(0), Cell::default());
-        ContState { record, uuid, dead, in_flight, swept, spots: Spots::default(), object: Cell::new(None) }
+        ContState { record, uuid, dead, in_flight, swept, spots: Spots::default(), objects: Cell::default() }
     }
 
     /// The object's record as committed; 0 when absent.
@@ -64,16 +64,17 @@ impl ContState {
     /// `DF_INVAL`.
     pub(crate) fn find_object(&self, arena: &Arena, oid: UnitOid) -> Result<u64> {
         let off = self.object_in(arena, oid)?;
-        if off != 0 {
-            self.object.set(Some((oid, off)));
+        let ([last, _], found) = (self.objects.get(), Some((oid, off)));
+        if off != 0 && last != found {
+            self.objects.set([found, last]);
         }
         Ok(off)
     }
 
     /// As [`ContState::find_object`], also as a transaction sees it; so nothing is remembered.
     pub(crate) fn object_in(&self, mem: &impl Mem, oid: UnitOid) -> Result<u64> {
-        match self.object.get() {
-            Some((last, off)) if last == oid => Ok(off),
+        match self.objects.get() {
+            [Some((known, off)), _] | [_, Some((known, off))] if known == oid => Ok(off),
             _ => find_object(mem, self.record, oid),
         }
     }
@@ -309,6 +310,11 @@ impl State {
             Some(unit) => Ok(Run { tier, unit, units }),
             None => Err(full(tier, len, space.free_units() * tier.unit())),
         }
+    }
+
+    /// Has the processor fetch the places that an update like the last one would write.
+    pub(crate) fn expect_update(&mut self) {
+        self.space.next_cuts().for_each(|(unit, units)| self.arena.prefetch(unit * UNIT, units * UNIT));
     }
 
     /// Free bytes of a tier, in whatever pieces.

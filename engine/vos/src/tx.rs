@@ -267,7 +267,7 @@ impl<'a> Tx<'a> {
 
     /// Has open containers forget where objects are, before the space of one is free.
     pub(crate) fn forget_objects(&mut self) {
-        self.state.containers.values().for_each(|cont| cont.object.set(None));
+        self.state.containers.values().for_each(|cont| cont.objects.set([None; 2]));
     }
 
     /// Has the index forget a record, if it is that of a dkey, before its space is free. No harm if this transaction

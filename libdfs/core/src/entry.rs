@@ -24,6 +24,7 @@ use crate::errno::{Errno, Result};
 use daos_api::{Anchor, Extent, FetchValue, Keys, Object, UpdateValue};
 use daos_common::{ObjectId, flags};
 use daos_sys as sys;
+use smallvec::{SmallVec, smallvec};
 
 /// Bytes of an inode.
 pub const INODE_BYTES: usize = 88;
@@ -273,7 +274,7 @@ pub fn fetch_with(
     }
     let mut bytes = [0; INODE_BYTES];
     let extent = Extent { index: 0, bytes: &mut bytes[..] };
-    let mut akeys: Vec<(&[u8], FetchValue<'_>)> = Vec::with_capacity(more.len() + 1);
+    let mut akeys: SmallVec<[_; 2]> = SmallVec::new();
     akeys.push((INODE, FetchValue::Bytes { extent, found: false }));
     for (akey, value) in more.iter_mut() {
         let FetchValue::Single { room, .. } = value else { return Errno::err(libc::EINVAL) };
@@ -313,7 +314,7 @@ pub fn insert(
     }
     let bytes = inode.pack();
     let extents = [Extent { index: 0, bytes: &bytes[..] }];
-    let mut akeys: Vec<(&[u8], UpdateValue<'_>)> = vec![(INODE, UpdateValue::Bytes(&extents))];
+    let mut akeys: SmallVec<[_; 2]> = smallvec![(INODE, UpdateValue::Bytes(&extents))];
     if inode.kind() == libc::S_IFLNK {
         akeys.push((SLINK, UpdateValue::Single(target)));
     }

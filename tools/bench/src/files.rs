@@ -3,6 +3,8 @@
 //!
 //! The limit is as many bare round trips as the call needs one after another. That of four processes is taken by the same four at once,
 //! with one thread that answers: where cores are fewer than five, it pays for taking turns, too.
+//!
+//! A mount that has seen a file saves a round trip of stat, rename and unlink. So these are also measured by one that hasn't.
 
 use crate::Setting;
 use crate::limits::{Bare, SMALL_BYTES};
@@ -13,9 +15,11 @@ use daos_common::Result;
 use std::time::Instant;
 
 const PROCESSES: usize = 4;
+/// Those of [`STEPS`] that take two round trips about a file that the mount has not seen.
+const UNSEEN: [(Step, &str); 3] = [STEPS[2], STEPS[4], STEPS[5]];
 
 /// Round trips one after another that the call needs: of a rename both names at once and the change, of a removal the entry and
-/// the change.
+/// the change. That these two make do with one here doesn't change their limit.
 fn round_trips(step: Step) -> f64 {
     match step {
         Step::Create | Step::Open | Step::Stat | Step::Readdir => 1.0,
@@ -29,7 +33,7 @@ pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
     let mut workers =
         (0..PROCESSES).map(|_| Worker::start(&setting.pool, &setting.cont)).collect::<Result<Vec<Worker>>>()?;
     let figures = take(setting.rounds(), |_| {
-        let mut figures = [0.0; 3 + 2 * STEPS.len()];
+        let mut figures = [0.0; 3 + 2 * STEPS.len() + UNSEEN.len()];
         figures[0] = 1e6 / bare.ping_pong(SMALL_BYTES)?;
         figures[1] = bare.message_rate(SMALL_BYTES, PROCESSES)?;
         let echo = bare.echo()?;
@@ -42,10 +46,20 @@ pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
         for (at, (step, name)) in STEPS.into_iter().enumerate() {
             figures[3 + STEPS.len() + at] = rate(&mut workers, step, name)?;
         }
+        seconds(&mut workers[..1], "create")?;
+        for (at, (step, name)) in UNSEEN.into_iter().enumerate() {
+            seconds(&mut workers[..1], "forget")?;
+            figures[3 + 2 * STEPS.len() + at] = rate(&mut workers[..1], step, name)?;
+        }
         Ok(figures)
     })?;
     workers.into_iter().try_for_each(Worker::end)?;
     let [alone, pipelined, together, rates @ ..] = &figures;
+    let (rates, unseen) = rates.split_at(2 * STEPS.len());
+    let unseen = UNSEEN.iter().zip(unseen).map(|((_, name), series)| {
+        let name = format!("libdfs {name} of a file not seen before, 1 process");
+        Row::beside(name, series, "op/s", "2 round trips", &alone.over(2.0)).reaching(Goal::RatioAtLeast(0.6))
+    });
     let row = |at: usize, series: &Series| {
         let (step, name) = STEPS[at % STEPS.len()];
         let (limit, processes) = if at < STEPS.len() { (alone, "1 process") } else { (together, "4 processes") };
@@ -57,7 +71,7 @@ pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
             .reaching(Goal::RatioAtLeast(0.6))
     };
     let limits = Row::beside("bare round trips, 4 processes", together, "op/s", "1 process, 4 under way", pipelined);
-    Ok(rates.iter().enumerate().map(|(at, series)| row(at, series)).chain([limits]).collect())
+    Ok(rates.iter().enumerate().map(|(at, series)| row(at, series)).chain(unseen).chain([limits]).collect())
 }
 
 /// Calls per second of all workers together.

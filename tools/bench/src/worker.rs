@@ -105,11 +105,15 @@ pub fn run(pool: &str, cont: &str) -> Result<()> {
     daos_api::fini()
 }
 
-fn serve(pool: &Pool, cont: &Container) -> Result<()> {
-    let mut dfs = ptr::null_mut();
-    let (pool, cont) = (pool.as_ref().raw(), cont.as_ref().raw());
+fn mount(pool: &Pool, cont: &Container) -> Result<*mut sys::dfs_t> {
+    let (pool, cont, mut dfs) = (pool.as_ref().raw(), cont.as_ref().raw(), ptr::null_mut());
     // SAFETY: `dfs` is live and the handles are open.
     check_errno(unsafe { sys::dfs_mount(pool, cont, libc::O_RDWR, &mut dfs) }, "dfs_mount")?;
+    Ok(dfs)
+}
+
+fn serve(pool: &Pool, cont: &Container) -> Result<()> {
+    let dfs = mount(pool, cont)?;
     let name = c_string(format!("bench-{}", std::process::id()))?;
     let make = |parent, name: &CString| {
         open(dfs, parent, name, libc::S_IFDIR | 0o755, libc::O_CREAT | libc::O_EXCL | libc::O_RDWR)
@@ -119,7 +123,7 @@ fn serve(pool: &Pool, cont: &Container) -> Result<()> {
     let mut files = Files { dfs, folder: top, names: names("file")?, others: names("other")? };
     println!("ready");
     let mut folders = vec![top];
-    let mut asker = None;
+    let (mut mounts, mut asker) = (vec![dfs], None);
     for line in std::io::stdin().lines() {
         let line = line?;
         let step = STEPS.iter().find(|(_, name)| *name == line);
@@ -131,6 +135,12 @@ fn serve(pool: &Pool, cont: &Container) -> Result<()> {
                     folders.push(files.folder);
                 }
                 files.take(*step)?;
+                files.dfs = dfs;
+            }
+            // The next step is by a mount that has seen no file.
+            (_, ["forget"], _) => {
+                files.dfs = mount(pool, cont)?;
+                mounts.push(files.dfs);
             }
             (_, ["connect", provider, interface, uri], _) => asker = Some(Bare::on(provider, interface).asker(uri)?),
             (_, ["ping"], Some(asker)) => (0..PINGS).try_for_each(|_| asker.ask(SMALL_BYTES))?,
@@ -142,7 +152,7 @@ fn serve(pool: &Pool, cont: &Container) -> Result<()> {
     unsafe {
         folders.into_iter().try_for_each(|folder| check_errno(sys::dfs_release(folder), "dfs_release"))?;
         check_errno(sys::dfs_remove(dfs, ptr::null_mut(), name.as_ptr(), true, ptr::null_mut()), "dfs_remove")?;
-        check_errno(sys::dfs_umount(dfs), "dfs_umount")
+        mounts.into_iter().try_for_each(|dfs| check_errno(sys::dfs_umount(dfs), "dfs_umount"))
     }
 }
 
