@@ -15,7 +15,7 @@ use crate::object::{self, Object, Route, beyond_redundancy};
 use crate::operation::Operation;
 use crate::parity::{self, Share};
 use crate::rpc::{Retry, TargetRequest, is_passing};
-use crate::transaction::{Change, Committing, RESTARTS_MAX, Write, pause_before};
+use crate::transaction::{Change, Committing, Layouts, RESTARTS_MAX, Write, pause_before};
 use daos_common::checksum::Sums;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
 use daos_common::wire::tx::{
@@ -24,7 +24,6 @@ use daos_common::wire::tx::{
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags};
 use rustc_hash::FxHashMap;
-use std::collections::hash_map::Entry;
 use std::rc::Rc;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -33,12 +32,12 @@ use uuid::Uuid;
 pub(crate) async fn commit(
     context: &Rc<Context>,
     container: &Arc<Container>,
-    work: &Committing,
+    work: &mut Committing,
     operation: &Operation,
 ) -> Result<Epoch> {
-    let presumes = || work.reads.iter().any(|read| read.scope.is_presumed());
+    let presumes = work.reads.iter().any(|read| read.scope.is_presumed());
     let has_to_read = || Der::TX_RESTART.err("an engine of an older version can't check what a transaction presumes");
-    if context.lacks_premises.get() && presumes() {
+    if context.lacks_premises.get() && presumes {
         return Err(has_to_read());
     }
     let mut retry = Retry::patient(context);
@@ -81,7 +80,7 @@ pub(crate) async fn commit(
         let sent = context.send_to_target(&container.pool, request).await;
         let error = match sent {
             Ok(reply) => return Ok(decode::<TxEpochReply>(reply.message.body())?.epoch),
-            Err(error) if matches!(error.code(), Der::PROTO | Der::NOTSUPPORTED) && presumes() => {
+            Err(error) if matches!(error.code(), Der::PROTO | Der::NOTSUPPORTED) && presumes => {
                 context.lacks_premises.set(true);
                 return Err(has_to_read());
             }
@@ -116,9 +115,10 @@ impl Object {
         let (mut damaged, mut restarts) = (0, 0);
         let epoch = loop {
             let (reads, parity) = (Vec::new(), Vec::new());
-            let mut work = Committing { read_epoch: 0, read_version: 0, reads, writes, parity, waits: true };
+            let layouts = Layouts::from_iter([(self.oid(), self.current_layout().into_owned())]);
+            let mut work = Committing { read_epoch: 0, read_version: 0, reads, writes, layouts, parity, waits: true };
             let outcome = match parity::complete(context, self.container(), &mut work).await {
-                Ok(()) => commit(context, self.container(), &work, &operation).await,
+                Ok(()) => commit(context, self.container(), &mut work, &operation).await,
                 Err(error) => Err(error),
             };
             match outcome {
@@ -141,24 +141,13 @@ impl Object {
     }
 }
 
-/// Layouts of objects by one version of the pool map.
-struct Places<'a> {
-    container: &'a Container,
-    layouts: FxHashMap<ObjectId, Arc<Layout>>,
-    version: u32,
-}
-
-impl Places<'_> {
-    fn layout(&mut self, oid: ObjectId) -> Result<&Layout> {
-        match self.layouts.entry(oid) {
-            Entry::Occupied(known) => Ok(known.into_mut()),
-            Entry::Vacant(place) => {
-                let layout = object::place(self.container, oid)?;
-                self.version = self.version.min(layout.version);
-                Ok(place.insert(layout))
-            }
-        }
+/// Places anew what was placed by an older pool map than the newest; the oldest version that any is of then.
+fn renew(container: &Container, layouts: &mut Layouts) -> Result<u32> {
+    let newest = container.pool.map_version();
+    for (oid, layout) in layouts.iter_mut().filter(|(_, layout)| layout.version < newest) {
+        *layout = object::place(container, *oid)?;
     }
+    Ok(layouts.values().map(|layout| layout.version).min().unwrap_or(newest))
 }
 
 fn address(oid: ObjectId, place: &ShardPlace) -> (TxTarget, UnitOid) {
@@ -210,13 +199,13 @@ impl Parts {
 }
 
 /// The version of the pool map, and the parts by target: that of the first write first.
-fn parts(container: &Container, work: &Committing) -> Result<(u32, Vec<Speaker>)> {
-    let mut places = Places { container, layouts: FxHashMap::default(), version: u32::MAX };
+fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Speaker>)> {
+    let version = renew(container, &mut work.layouts)?;
     let mut parts = Parts::default();
     for write in &work.writes {
         let mut sums = None;
         let (stripes, bytes) = (container.stripes(write.oid), parity::bytes_of(&write.change));
-        let layout = places.layout(write.oid)?;
+        let layout = &work.layouts[&write.oid];
         let group = Group::of(layout, write.oid, write.route);
         for place in object::replicas(layout, write.oid, write.route)? {
             let (target, oid) = address(write.oid, &place);
@@ -247,7 +236,7 @@ fn parts(container: &Container, work: &Committing) -> Result<(u32, Vec<Speaker>)
     }
     for parity in &work.parity {
         let Some(stripes) = container.stripes(parity.oid) else { continue };
-        let layout = places.layout(parity.oid)?;
+        let layout = &work.layouts[&parity.oid];
         let group = Group::of(layout, parity.oid, parity.route);
         for place in object::replicas(layout, parity.oid, parity.route)? {
             let (target, oid) = address(parity.oid, &place);
@@ -256,14 +245,14 @@ fn parts(container: &Container, work: &Committing) -> Result<(u32, Vec<Speaker>)
         }
     }
     for read in &work.reads {
-        let layout = places.layout(read.oid)?;
+        let layout = &work.layouts[&read.oid];
         let group = Group::of(layout, read.oid, read.route);
         for place in object::replicas(layout, read.oid, read.route)?.iter().filter(|place| !place.rebuilding) {
             let (target, oid) = address(read.oid, place);
             parts.of(target, group, place).reads.push(TxRead { oid, scope: read.scope.clone() });
         }
     }
-    Ok((places.version, parts.parts))
+    Ok((version, parts.parts))
 }
 
 /// The flags of a write for a shard; one that is `incomplete` can't check conditions.

@@ -90,9 +90,13 @@ impl Object {
     /// # Errors
     /// `INVAL`: no such class, or the pool is too small for it.
     pub fn open(container: &Arc<Container>, oid: ObjectId, mode: u32) -> Result<Arc<Object>> {
-        let layout = place(container, oid)?;
+        Ok(Object::at(container, oid, mode, place(container, oid)?))
+    }
+
+    /// Opens one that was placed before, by any pool map.
+    pub(crate) fn at(container: &Arc<Container>, oid: ObjectId, mode: u32, layout: Arc<Layout>) -> Arc<Object> {
         let codec = container.stripes(oid).map(Codec::new);
-        Ok(Arc::new(Object {
+        Arc::new(Object {
             container: container.clone(),
             oid,
             mode,
@@ -100,7 +104,7 @@ impl Object {
             layout: Shared::new(layout),
             codec,
             ahead: Shared::new(None),
-        }))
+        })
     }
 
     /// Its container.
@@ -256,7 +260,8 @@ impl Object {
         }
     }
 
-    fn current_layout(&self) -> Cow<'_, Arc<Layout>> {
+    /// The newest layout that it has, which may be by an old pool map.
+    pub(crate) fn current_layout(&self) -> Cow<'_, Arc<Layout>> {
         match self.first.version >= self.container.pool.map_version() {
             true => Cow::Borrowed(&self.first),
             false => Cow::Owned(self.layout.read().clone()),

@@ -75,7 +75,7 @@ pub(crate) async fn complete(context: &Rc<Context>, container: &Arc<Container>, 
     let bytes: Vec<Cow<'_, [u8]>> = work.writes.iter().map(|write| bytes_of(&write.change)).collect();
     let mut reads = Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new() };
     let mut parity = Vec::new();
-    for array in arrays(container, &work.writes)? {
+    for array in arrays(container, work)? {
         Box::pin(array.parity(context, &bytes, &mut reads, &mut parity)).await?;
     }
     drop(bytes);
@@ -97,14 +97,12 @@ pub(crate) fn bytes_of(change: &Change) -> Cow<'_, [u8]> {
     }
 }
 
-fn arrays<'a>(container: &Arc<Container>, writes: &'a [Write]) -> Result<Vec<Array<'a>>> {
+fn arrays<'a>(container: &Arc<Container>, work: &'a Committing) -> Result<Vec<Array<'a>>> {
     let (mut arrays, mut index_of, mut objects) = (Vec::<Array<'a>>::new(), HashMap::new(), HashMap::new());
     let mut punches: Vec<&Write> = Vec::new();
-    for (number, write) in writes.iter().enumerate() {
-        let object = match objects.get(&write.oid) {
-            Some(known) => known,
-            None => objects.entry(write.oid).or_insert(Object::open(container, write.oid, OPEN_RO)?),
-        };
+    for (number, write) in work.writes.iter().enumerate() {
+        let open = || Object::at(container, write.oid, OPEN_RO, work.layouts[&write.oid].clone());
+        let object = objects.entry(write.oid).or_insert_with(open);
         if object.codec().is_none() {
             continue;
         }

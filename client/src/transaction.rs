@@ -27,10 +27,11 @@ use crate::memory::UserMemory;
 use crate::object::{Object, Route, ShardRequest};
 use crate::operation::Operation;
 use crate::parity::{self, Parity};
+use daos_common::placement::Layout;
 use daos_common::wire::tx::{ReadScope, TxEpochReply, TxEpochRequest};
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, Error, Iods, Key, ObjectId, Result, flags};
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -92,6 +93,7 @@ struct State {
     commit_epoch: Epoch,
     reads: FxHashSet<Read>,
     writes: Vec<Write>,
+    layouts: Layouts,
     /// Tells its lives apart: what an earlier one has begun doesn't count in this one.
     restarts: u32,
 }
@@ -127,12 +129,17 @@ pub(crate) enum Data {
     Borrowed(UserMemory),
 }
 
+/// Where the objects of a transaction were last found: placing one anew takes as long as it has shards, in a large pool a millisecond.
+pub(crate) type Layouts = FxHashMap<ObjectId, Arc<Layout>>;
+
 /// What a commit sends.
 pub(crate) struct Committing {
     pub(crate) read_epoch: Epoch,
     pub(crate) read_version: u32,
     pub(crate) reads: Vec<Read>,
     pub(crate) writes: Vec<Write>,
+    /// Of all objects that are read or written.
+    pub(crate) layouts: Layouts,
     /// Of the erasure-coded objects that are written ([`crate::parity`]).
     pub(crate) parity: Vec<Parity>,
     /// `TxHeader::waits`.
@@ -223,6 +230,7 @@ impl Transaction {
             commit_epoch: 0,
             reads: FxHashSet::default(),
             writes: Vec::new(),
+            layouts: Layouts::default(),
             restarts: 0,
         };
         let handle = container.handle();
@@ -293,7 +301,7 @@ impl Transaction {
         }
         state.read_version = version;
         if self.fixed.is_none() && self.flags & READ_ONLY == 0 {
-            state.add_reads(object.oid(), route, scopes)?;
+            state.add_reads(object, route, scopes)?;
         }
         let flags = if self.fixed.is_some() { 0 } else { flags::IN_TRANSACTION };
         Ok(Reading { epoch: state.read_epoch, flags, of: Some((self.clone(), state.restarts)) })
@@ -389,7 +397,7 @@ impl Transaction {
         self.check_change(object)?;
         let mut state = self.state();
         state.check_open()?;
-        state.add_reads(object.oid(), route, [scope])
+        state.add_reads(object, route, [scope])
     }
 
     fn add(&self, object: &Object, route: Route, change: Change) -> Result<()> {
@@ -399,7 +407,8 @@ impl Transaction {
         if state.writes.len() >= WRITES_MAX {
             return Err(Der::OVERFLOW.err(format!("a transaction of more than {WRITES_MAX} writes")));
         }
-        state.writes.push(Write { oid: object.oid(), route, change });
+        let oid = state.note(object);
+        state.writes.push(Write { oid, route, change });
         Ok(())
     }
 
@@ -440,7 +449,7 @@ impl Transaction {
             Some(container) => {
                 let operation = Operation::begin(context);
                 match parity::complete(context, &container, &mut committing).await {
-                    Ok(()) => crate::commit::commit(context, &container, &committing, &operation).await,
+                    Ok(()) => crate::commit::commit(context, &container, &mut committing, &operation).await,
                     Err(error) => Err(error),
                 }
             }
@@ -520,7 +529,14 @@ impl State {
         if self.status == Status::Open { Ok(()) } else { Err(not_open(self.status)) }
     }
 
-    fn add_reads(&mut self, oid: ObjectId, route: Route, scopes: impl IntoIterator<Item = ReadScope>) -> Result<()> {
+    /// Keeps an object's layout for the commit; its id.
+    fn note(&mut self, object: &Object) -> ObjectId {
+        self.layouts.entry(object.oid()).or_insert_with(|| object.current_layout().into_owned());
+        object.oid()
+    }
+
+    fn add_reads(&mut self, object: &Object, route: Route, scopes: impl IntoIterator<Item = ReadScope>) -> Result<()> {
+        let oid = self.note(object);
         self.reads.extend(scopes.into_iter().map(|scope| Read { oid, route, scope }));
         if self.reads.len() > READS_MAX {
             return Err(Der::OVERFLOW.err(format!("a transaction of more than {READS_MAX} reads")));
@@ -531,6 +547,7 @@ impl State {
     fn clear(&mut self) {
         self.reads = FxHashSet::default();
         self.writes = Vec::new();
+        self.layouts = Layouts::default();
     }
 
     /// What there is to commit; `None` when it needs no message.
@@ -555,8 +572,8 @@ impl State {
         let (reads, writes) = (std::mem::take(&mut self.reads), std::mem::take(&mut self.writes));
         let reads = reads.into_iter().collect::<Vec<_>>();
         let (read_epoch, read_version) = if reads.is_empty() { (0, 0) } else { (self.read_epoch, self.read_version) };
-        let parity = Vec::new();
-        Ok(Some(Committing { read_epoch, read_version, reads, writes, parity, waits: false }))
+        let (layouts, parity) = (std::mem::take(&mut self.layouts), Vec::new());
+        Ok(Some(Committing { read_epoch, read_version, reads, writes, layouts, parity, waits: false }))
     }
 
     fn end_commit(&mut self, outcome: &Result<Epoch>) {

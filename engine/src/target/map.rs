@@ -14,10 +14,11 @@ use daos_common::placement::{Placer, Spread};
 use daos_common::planted::{self, Bug};
 use daos_common::pool_map::{self, ComponentState, PoolMap};
 use daos_common::wire::tx::TxTarget;
-use daos_common::{Der, Result};
+use daos_common::{Der, Rank, Result};
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, Shared};
+use rustc_hash::FxHashMap;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -28,6 +29,8 @@ use std::sync::Arc;
 pub struct KnownMap {
     map: RefCell<Option<Arc<PoolMap>>>,
     is_moving: Cell<bool>,
+    /// Where the targets of each rank begin in it: a transaction looks up each participant.
+    firsts: RefCell<FxHashMap<Rank, u32>>,
     placers: RefCell<HashMap<Spread, Rc<Placer>>>,
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
     /// The spell of contact in which the pool service confirmed it.
@@ -60,6 +63,8 @@ impl KnownMap {
             return false;
         }
         self.is_moving.set(map.is_moving());
+        let firsts = map.targets.iter().filter(|target| target.index == 0);
+        self.firsts.replace(firsts.map(|target| (target.rank, target.id)).collect());
         self.map.replace(Some(map));
         self.placers.borrow_mut().clear();
         for waiter in self.waiting.take() {
@@ -73,19 +78,25 @@ impl KnownMap {
     pub fn changed(&self) -> oneshot::Receiver<()> {
         let (sender, receiver) = oneshot::channel();
         let mut waiting = self.waiting.borrow_mut();
-        waiting.retain(|waiter| !waiter.is_canceled());
+        // Not each time: every transaction that was prepared lately is among them.
+        if waiting.len() == waiting.capacity() {
+            waiting.retain(|waiter| !waiter.is_canceled());
+            let left = waiting.len();
+            waiting.reserve(left);
+        }
         waiting.push(sender);
         receiver
     }
 
     /// The map as the pool has it for a target; `None` if there is no map or no such target.
     pub fn target(&self, target: TxTarget) -> Option<pool_map::Target> {
-        self.map.borrow().as_ref()?.find_target(target.rank, target.target).ok().cloned()
+        let id = self.firsts.borrow().get(&target.rank)?.checked_add(target.target)?;
+        self.map.borrow().as_ref()?.targets.get(id as usize).filter(|found| found.rank == target.rank).cloned()
     }
 
     /// Whether the pool is on one rank alone, as far as is known.
     fn is_local(&self) -> bool {
-        self.map.borrow().as_ref().is_none_or(|map| map.ranks().nth(1).is_none())
+        self.firsts.borrow().len() < 2
     }
 
     /// Places objects of containers with this spread.
@@ -188,5 +199,20 @@ impl Target {
     /// This target's place in the system.
     pub fn address(&self) -> TxTarget {
         TxTarget { rank: self.rank.get(), target: self.index }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: a new map wakes all who still wait, and those who don't don't pile up.
+    #[test]
+    fn waiters_that_left_are_forgotten() {
+        let known = KnownMap::default();
+        let mut left: Vec<_> = (0..10_000).map(|_| known.changed()).step_by(100).collect();
+        assert!(known.waiting.borrow().len() <= 4 * left.len());
+        known.learn(Arc::new(PoolMap { version: 1, ..PoolMap::default() }));
+        assert!(left.iter_mut().all(|waiter| waiter.try_recv() == Ok(Some(()))));
     }
 }

@@ -91,8 +91,8 @@ pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
 pub fn stat_node(dfs: &Dfs, node: &Node) -> Result<Stat> {
     let find = || Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly).map(|(_, inode)| inode);
     match &node.kind {
-        NodeKind::File(array) => {
-            let (inode, told) = array.stat_beside(dfs.tx, find);
+        NodeKind::File(_) => {
+            let (inode, told) = node.file()?.stat_beside(dfs.tx, find);
             complete(dfs, &inode?, told?)
         }
         _ => of_inode(dfs, &find()?, Some(node)),
@@ -112,11 +112,11 @@ pub fn root_inode(dfs: &Dfs) -> Result<Inode> {
 /// # Errors
 /// What the queries give.
 pub fn of_inode(dfs: &Dfs, inode: &Inode, open: Option<&Node>) -> Result<Stat> {
-    let told = match (inode.kind(), open.map(|node| &node.kind)) {
-        (libc::S_IFDIR, Some(NodeKind::Directory(directory))) => of_directory(directory.object.max_epoch(dfs.tx)?),
-        (libc::S_IFDIR, _) => of_directory(open_directory(dfs, inode)?.max_epoch(dfs.tx)?),
-        (libc::S_IFREG, Some(NodeKind::File(array))) => array.stat(dfs.tx)?,
-        (libc::S_IFREG, _) => open_file(dfs, inode)?.stat(dfs.tx)?,
+    let told = match (inode.kind(), open.filter(|node| node.mode & libc::S_IFMT == inode.kind())) {
+        (libc::S_IFDIR, Some(node)) => of_directory(node.directory()?.object.max_epoch(dfs.tx)?),
+        (libc::S_IFDIR, None) => of_directory(open_directory(dfs, inode)?.max_epoch(dfs.tx)?),
+        (libc::S_IFREG, Some(node)) => node.file()?.stat(dfs.tx)?,
+        (libc::S_IFREG, None) => open_file(dfs, inode)?.stat(dfs.tx)?,
         _ => ArrayStat::default(),
     };
     complete(dfs, inode, told)
@@ -304,8 +304,8 @@ pub fn change(dfs: &Dfs, node: &Node, change: Change) -> Result<Stat> {
     }
     let (home, mut inode) = Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite)?;
     if let Some(size) = change.size {
-        let NodeKind::File(array) = &node.kind else { return Errno::err(libc::EIO) };
-        array.set_size(NO_TX, size)?;
+        let NodeKind::File(_) = &node.kind else { return Errno::err(libc::EIO) };
+        node.file()?.set_size(NO_TX, size)?;
     }
     let mut fields = Vec::new();
     if let Some(mode) = change.mode {

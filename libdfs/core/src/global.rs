@@ -107,7 +107,7 @@ pub fn unpack_all(flags: i32, bytes: &[u8]) -> Result<Dfs> {
 /// EINVAL: neither.
 pub fn pack_node(dfs: &Dfs, node: &Node) -> Result<[u8; BYTES]> {
     let (chunk_bytes, class) = match &node.kind {
-        NodeKind::File(array) => (array.chunk_cells()?, 0),
+        NodeKind::File(contents) => (contents.chunk_bytes()?, 0),
         NodeKind::Directory(directory) => (directory.chunk_bytes(), directory.class()),
         NodeKind::Symlink(_) | NodeKind::Special => return Errno::err(libc::EINVAL),
     };

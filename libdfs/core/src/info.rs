@@ -27,7 +27,7 @@ pub struct Info {
 pub fn of(dfs: &Dfs, node: &Node) -> Result<Info> {
     let info = Info { oid: node.oid, class: node.oid.class(), ..Info::default() };
     Ok(match &node.kind {
-        NodeKind::File(array) => Info { chunk_bytes: array.chunk_cells()?, ..info },
+        NodeKind::File(contents) => Info { chunk_bytes: contents.chunk_bytes()?, ..info },
         NodeKind::Directory(directory) => {
             let attributes = &dfs.attributes;
             let pick = |own: u32, default: u32| if own == 0 { default } else { own };

@@ -150,11 +150,11 @@ fn walk(
             _ => {
                 let inode = links::resolve(dfs, dfs.tx, inode)?.ok_or(Errno(libc::ENOENT))?;
                 let node = Node::from_inode(dfs, parent.node.oid, name, &inode, target, flags)?;
-                if let NodeKind::File(array) = &node.kind
+                if let NodeKind::File(_) = &node.kind
                     && flags & libc::O_TRUNC != 0
                 {
                     dfs.check_writable()?;
-                    array.set_size(NO_TX, 0)?;
+                    node.file()?.set_size(NO_TX, 0)?;
                 }
                 return Ok(Found { node, inode });
             }

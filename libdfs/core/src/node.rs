@@ -3,9 +3,9 @@
 use crate::entry::{self, Inode, NAME_MAX, PATH_MAX, check_name};
 use crate::errno::{Errno, Result};
 use crate::links;
-use crate::mount::{Dfs, Ids, access_mode, new_inode};
+use crate::mount::{Dfs, Ids, TYPE_FILE, access_mode, new_inode};
 use crate::superblock::NO_TX;
-use daos_api::{Array, Object, ObjectMode};
+use daos_api::{Array, ContRef, Object, ObjectMode};
 use daos_common::{ObjectId, flags};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -54,13 +54,40 @@ impl Directory {
     }
 }
 
+/// The data of an open file. Its array is opened when it is first used: that places each shard, which in a large pool takes longer
+/// than the message of a look-up.
+#[derive(Debug)]
+pub struct Contents {
+    array: OnceLock<Array>,
+    cont: ContRef,
+    mode: ObjectMode,
+    /// What the array is opened with; it may get another.
+    chunk_bytes: u64,
+}
+
+impl Contents {
+    /// With chunks of so many bytes; 0 for the container's.
+    fn new(dfs: &Dfs, mode: ObjectMode, chunk_bytes: u64) -> Contents {
+        let chunk_bytes = if chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { chunk_bytes };
+        Contents { array: OnceLock::new(), cont: dfs.cont, mode, chunk_bytes }
+    }
+
+    /// Bytes of a chunk.
+    ///
+    /// # Errors
+    /// EINVAL: the library was finalised.
+    pub fn chunk_bytes(&self) -> Result<u64> {
+        Ok(self.array.get().map_or(Ok(self.chunk_bytes), Array::chunk_cells)?)
+    }
+}
+
 /// What a node is, with what is open for it.
 #[derive(Debug)]
 pub enum NodeKind {
     /// Directory.
     Directory(Directory),
     /// Regular file.
-    File(Array),
+    File(Contents),
     /// Symlink and its target.
     Symlink(Vec<u8>),
     /// FIFO, socket or device: an entry that the kernel gives its meaning.
@@ -118,12 +145,16 @@ impl Node {
     /// The file, or EINVAL.
     ///
     /// # Errors
-    /// EINVAL.
+    /// EINVAL; what opening its array gives.
     pub fn file(&self) -> Result<&Array> {
-        match &self.kind {
-            NodeKind::File(array) => Ok(array),
-            _ => Errno::err(libc::EINVAL),
+        let NodeKind::File(Contents { array, cont, mode, chunk_bytes }) = &self.kind else {
+            return Errno::err(libc::EINVAL);
+        };
+        if let Some(array) = array.get() {
+            return Ok(array);
         }
+        let opened = Array::open_with_attr(*cont, self.oid, NO_TX, *mode, 1, *chunk_bytes)?;
+        Ok(array.get_or_init(|| opened))
     }
 
     /// Opens the object that an inode names, without a message.
@@ -142,7 +173,7 @@ impl Node {
         let kind = match inode.kind() {
             libc::S_IFREG => {
                 dfs.expected.note(parent, name, inode);
-                NodeKind::File(open_array(dfs, inode.oid, mode, inode.chunk_bytes)?)
+                NodeKind::File(Contents::new(dfs, mode, inode.chunk_bytes))
             }
             libc::S_IFDIR => {
                 dfs.seen.note(inode.oid, parent, name);
@@ -162,6 +193,10 @@ impl Node {
             shared: OnceLock::new(),
         };
         node.learn_shared(inode);
+        if inode.kind() == libc::S_IFREG && inode.oid.type_byte() != TYPE_FILE {
+            // A damaged entry is refused at once.
+            node.file()?;
+        }
         Ok(node)
     }
 
@@ -195,7 +230,7 @@ impl Node {
             NodeKind::Directory(from) => {
                 NodeKind::Directory(Directory::open(dfs, self.oid, mode, from.class(), from.chunk_bytes())?)
             }
-            NodeKind::File(array) => NodeKind::File(open_array(dfs, self.oid, mode, array.chunk_cells()?)?),
+            NodeKind::File(from) => NodeKind::File(Contents::new(dfs, mode, from.chunk_bytes()?)),
             NodeKind::Symlink(target) => NodeKind::Symlink(target.clone()),
             NodeKind::Special => NodeKind::Special,
         };
@@ -269,11 +304,11 @@ fn open_existing(dfs: &Dfs, parent: &Node, name: &[u8], kind: u32, open_flags: i
         return Errno::err(if kind == libc::S_IFDIR { libc::ENOTDIR } else { libc::EINVAL });
     }
     let node = Node::from_inode(dfs, parent.oid, name, &inode, Vec::new(), open_flags)?;
-    if let NodeKind::File(array) = &node.kind
+    if let NodeKind::File(_) = &node.kind
         && open_flags & libc::O_TRUNC != 0
     {
         dfs.check_writable()?;
-        array.set_size(NO_TX, 0)?;
+        node.file()?.set_size(NO_TX, 0)?;
     }
     Ok((node, inode))
 }
@@ -342,11 +377,6 @@ pub fn new_directory_inode(dfs: &Dfs, parent: &Directory, mode: u32, class: u32,
 fn without_erasure(dfs: &Dfs, class: u32) -> u32 {
     let ordinal = class >> 24;
     if ordinal >= 32 { dfs.attributes.dir_class } else { class }
-}
-
-fn open_array(dfs: &Dfs, oid: ObjectId, mode: ObjectMode, chunk_bytes: u64) -> Result<Array> {
-    let chunk = if chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { chunk_bytes };
-    Ok(Array::open_with_attr(dfs.cont, oid, dfs.tx, mode, 1, chunk)?)
 }
 
 fn first_set<T: Copy + PartialEq + Default>(choices: [T; 3]) -> T {
