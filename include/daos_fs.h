@@ -754,6 +754,9 @@ struct dirent;
 /**
  * Names in a directory, in no order.
  *
+ * Names are read ahead: what is changed through another container handle while a listing goes on may show a tenth of a
+ * second late in it.
+ *
  * \param[in] dfs  The mount.
  * \param[in] obj  Open directory.
  * \param[in,out] anchor  All zero to begin; moved by each call; at its end when daos_anchor_is_eof() says so.

@@ -8,6 +8,7 @@ use crate::buffer::Buffer;
 use crate::ofi::OfiTransport;
 use crate::transport::{Event, Post, Route, Segment, Transport};
 use crate::{Access, Endpoint, FabricConfig, Request, Runtime};
+use daos_common::checksum::Kind;
 use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error, Result};
 use std::sync::Arc;
@@ -152,6 +153,8 @@ pub fn bare_message_rate(config: &FabricConfig, bytes: usize, depth: usize, mess
 pub enum RmaDirection {
     /// From the other side's memory.
     Read,
+    /// The same, and the other side makes a CRC-32 of each 32 KiB that are read, as a writer of an array has to.
+    SummedRead,
     /// To the other side's memory.
     Write,
 }
@@ -171,15 +174,20 @@ pub fn bare_rma_bandwidth(
     let other = Other::start(config, move |side| {
         let mut memory = vec![1u8; bytes * depth];
         let access = match direction {
-            RmaDirection::Read => Access::RemoteRead,
+            RmaDirection::Read | RmaDirection::SummedRead => Access::RemoteRead,
             RmaDirection::Write => Access::RemoteWrite,
         };
-        // SAFETY: `memory` outlives the registration, and is not touched meanwhile.
+        // SAFETY: `memory` outlives the registration, and is only read meanwhile, if nobody writes it.
         let (region, registration) = unsafe { side.transport.expose(memory.as_mut_ptr(), memory.len(), access) }?;
         let Some(message) = side.receive() else { return Ok(()) };
         let to = side.connect(message.bytes())?;
         side.send_bytes(to, &daos_common::wire::encode(&region)?)?;
-        while side.receive().is_some() {}
+        let mut parts = (0..depth).cycle();
+        while let (Some(_), Some(part)) = (side.receive(), parts.next()) {
+            let mut sums = Vec::new();
+            memory[part * bytes..][..bytes].chunks(32 << 10).for_each(|chunk| Kind::Crc32.sum(chunk, &mut sums));
+            std::hint::black_box(sums);
+        }
         drop(registration);
         Ok(())
     })?;
@@ -207,6 +215,14 @@ pub fn bare_rma_bandwidth(
                 Post::Posted => started += 1,
                 Post::Again(()) => break,
                 Post::Failed((), error) => return Err(error),
+            }
+            if direction == RmaDirection::SummedRead {
+                let mut word = side.transport.buffer();
+                word.append(&[0]);
+                // Not by `Side::send`, which may take completions.
+                if !matches!(side.transport.send(to, word, false), Post::Posted) {
+                    return Err(Error::new(Der::IO, "the other side of the measurement takes no message"));
+                }
             }
         }
         if side.transport.poll(&mut events) == 0 {

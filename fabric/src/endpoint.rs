@@ -278,7 +278,8 @@ impl Endpoint {
         self.core.now()
     }
 
-    pub(crate) fn looked_at(&self) -> Instant {
+    /// When it last looked at what has come.
+    pub fn looked_at(&self) -> Instant {
         self.core.looked_at.get()
     }
 

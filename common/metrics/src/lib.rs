@@ -175,8 +175,13 @@ pub struct InProgress<'a> {
 impl Requests {
     /// A request begins.
     pub fn begin(&self) -> InProgress<'_> {
+        self.begin_at(Instant::now())
+    }
+
+    /// A request begins that came at this time.
+    pub fn begin_at(&self, since: Instant) -> InProgress<'_> {
         self.active.word(0).fetch_add(1, Ordering::Relaxed);
-        InProgress { requests: self, since: Instant::now() }
+        InProgress { requests: self, since }
     }
 }
 

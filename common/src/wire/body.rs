@@ -52,7 +52,11 @@ pub type ShortBody = SmallVec<[u8; 32]>;
 /// # Errors
 /// As [`encode`].
 pub fn encode_short<T: Serialize>(body: &T) -> Result<ShortBody> {
-    encode_into(ShortBody::new(), body)
+    let mut room = [0; _];
+    match encode_into(ser_flavors::Slice::new(&mut room), body).map(|used| used.len()) {
+        Ok(len) => Ok(ShortBody::from_buf_and_len(room, len)),
+        Err(_) => encode(body).map(ShortBody::from_vec),
+    }
 }
 
 /// Encodes a value behind what `before` holds.
@@ -60,68 +64,59 @@ pub fn encode_short<T: Serialize>(body: &T) -> Result<ShortBody> {
 /// # Errors
 /// As [`encode`].
 pub fn encode_behind<T: Serialize>(before: Vec<u8>, value: &T) -> Result<Vec<u8>> {
-    encode_into(before, value)
+    encode_into(Behind(before), value).map_err(|error| Error::new(Der::MISC, format!("message not encodable: {error}")))
 }
 
-fn encode_into<T: Serialize, B: Bytes>(mut before: B, value: &T) -> Result<B> {
-    postcard::serialize_with_flavor(&(VERSION as u8, value, Grown::default()), Behind(&mut before))
-        .map_err(|error| Error::new(Der::MISC, format!("message not encodable: {error}")))?;
-    Ok(before)
+// Within a handler of requests, the compiler has worked out hundreds of addresses for this ahead of every request.
+#[inline(never)]
+fn encode_into<T: Serialize, F: ser_flavors::Flavor>(bytes: F, value: &T) -> postcard::Result<F::Output> {
+    postcard::serialize_with_flavor(&(VERSION as u8, value, Grown::default()), ByteWise(bytes))
 }
 
-/// What a body is encoded into. By `Extend` each byte would cost as much as a field does here.
-trait Bytes {
-    fn add_one(&mut self, byte: u8);
-    fn add(&mut self, bytes: &[u8]);
-}
+/// Most numbers are one byte, which is stored without a call to copy it.
+struct ByteWise<F>(F);
 
-impl Bytes for Vec<u8> {
-    #[inline]
-    fn add_one(&mut self, byte: u8) {
-        self.push(byte);
-    }
-
-    #[inline]
-    fn add(&mut self, bytes: &[u8]) {
-        self.extend_from_slice(bytes);
-    }
-}
-
-impl Bytes for ShortBody {
-    #[inline]
-    fn add_one(&mut self, byte: u8) {
-        self.push(byte);
-    }
-
-    #[inline]
-    fn add(&mut self, bytes: &[u8]) {
-        self.extend_from_slice(bytes);
-    }
-}
-
-struct Behind<'a, B>(&'a mut B);
-
-impl<B: Bytes> ser_flavors::Flavor for Behind<'_, B> {
-    type Output = ();
+impl<F: ser_flavors::Flavor> ser_flavors::Flavor for ByteWise<F> {
+    type Output = F::Output;
 
     #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.add_one(byte);
-        Ok(())
+        self.0.try_push(byte)
     }
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         match bytes {
-            // Most numbers.
-            [byte] => self.0.add_one(*byte),
-            _ => self.0.add(bytes),
+            [byte] => self.0.try_push(*byte),
+            _ => self.0.try_extend(bytes),
         }
+    }
+
+    fn finalize(self) -> postcard::Result<F::Output> {
+        self.0.finalize()
+    }
+}
+
+/// Bytes that a body is put behind. By `Extend` each byte would cost as much as a field does here.
+struct Behind(Vec<u8>);
+
+impl ser_flavors::Flavor for Behind {
+    type Output = Vec<u8>;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.extend_from_slice(bytes);
         Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<Vec<u8>> {
+        Ok(self.0)
     }
 }
 
@@ -190,6 +185,14 @@ impl<'a> Flavor<'a> for Grows<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Aim: a body is the same whether it was expected to be short or not, and whether it is.
+    #[test]
+    fn short_bodies_may_be_long() {
+        for body in (0..40).map(|len| (u64::MAX, vec![7u8; len])) {
+            assert_eq!(encode_short(&body).unwrap()[..], encode(&body).unwrap());
+        }
+    }
     use crate::wire::{object, tx};
     use crate::{ObjectId, UnitOid};
     use uuid::Uuid;

@@ -41,7 +41,7 @@ const PUNCHED_KEYS_MAX: usize = 64 * 1024;
 pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
     match opcode {
         Opcode::ObjUpdate => {
-            let _timed = target.updates.begin();
+            let _timed = target.updates.begin_at(target.runtime.endpoint().looked_at());
             update::update(target, incoming).await;
         }
         Opcode::ObjPunch => {
@@ -49,7 +49,7 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
             answer(target, incoming, outcome).await;
         }
         Opcode::ObjFetch => {
-            let _timed = target.fetches.begin();
+            let _timed = target.fetches.begin_at(target.runtime.endpoint().looked_at());
             fetch::fetch(target, incoming).await;
         }
         Opcode::ObjList => {

@@ -74,7 +74,7 @@ pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
         return of_inode(dfs, &inode, None);
     };
     let (inode, told) = open_file(dfs, &file)?.stat_beside(dfs.tx, read);
-    let inode = inode.inspect_err(|_| drop(dfs.expected.take(parent.oid, name)))?;
+    let inode = inode.inspect_err(|_| dfs.expected.forget(parent.oid, name))?;
     if inode != file || !is_exact {
         dfs.expected.note(parent.oid, name, &inode);
     }

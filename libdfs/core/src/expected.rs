@@ -29,7 +29,7 @@ impl Expected {
     /// Remembers what an entry names, if that is a file.
     pub fn note(&self, parent: ObjectId, name: &[u8], inode: &Inode) {
         if inode.kind() != libc::S_IFREG {
-            return drop(self.take(parent, name));
+            return self.forget(parent, name);
         }
         let (hash, [newer, older]) = (hash(parent, name), &mut *self.tables());
         older.remove(&hash);
@@ -57,6 +57,11 @@ impl Expected {
     pub fn take(&self, parent: ObjectId, name: &[u8]) -> Option<File> {
         let hash = hash(parent, name);
         self.tables().iter_mut().find_map(|table| table.remove(&hash))
+    }
+
+    /// Forgets what an entry named.
+    pub fn forget(&self, parent: ObjectId, name: &[u8]) {
+        self.take(parent, name);
     }
 
     fn tables(&self) -> MutexGuard<'_, [FxHashMap<u64, File>; 2]> {

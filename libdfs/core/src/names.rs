@@ -271,8 +271,8 @@ pub fn exchange(dfs: &Dfs, parent: &Node, name: &[u8], other_parent: &Node, othe
         entry::insert(&other.object, tx, other_name, 0, &first, &first_target, &first_xattrs)?;
         Ok((first.oid, second.oid))
     })?;
-    dfs.expected.take(parent.oid, name);
-    dfs.expected.take(other_parent.oid, other_name);
+    dfs.expected.forget(parent.oid, name);
+    dfs.expected.forget(other_parent.oid, other_name);
     dfs.seen.follow(first, other_parent.oid, other_name);
     dfs.seen.follow(second, parent.oid, name);
     Ok(())

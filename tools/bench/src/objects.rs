@@ -56,14 +56,15 @@ pub fn measure(setting: &Setting, _: PoolRef, cont: &Container) -> Result<Vec<Ro
     let mut parts = Parts::new(cont, 1002, PART_BYTES, BANDWIDTH_DEPTH)?;
     let rma = |direction| bare.rma(direction, PART_BYTES, BANDWIDTH_DEPTH, PARTS);
     // The engine reads what is written, and writes what is read.
-    let [rma_read, write, rma_write, read] = take(setting.rounds(), |_| {
-        let write = [rma(RmaDirection::Read)?, parts.write(PARTS)?];
+    let [rma_read, write, summed, rma_write, read] = take(setting.rounds(), |_| {
+        let write = [rma(RmaDirection::Read)?, parts.write(PARTS)?, rma(RmaDirection::SummedRead)?];
         let read = [rma(RmaDirection::Write)?, parts.read(PARTS)?];
         parts.empty()?;
-        Ok([write[0], write[1], read[0], read[1]])
+        Ok([write[0], write[1], write[2], read[0], read[1]])
     })?;
     let goal = Goal::RatioAtLeast(0.85);
     rows.push(Row::beside("1 MiB array write, depth 8", &write, "MiB/s", "bare RMA read", &rma_read).reaching(goal));
+    rows.push(Row::beside("bare RMA read of what its source sums", &summed, "MiB/s", "bare RMA read", &rma_read));
     rows.push(Row::beside("1 MiB array read, depth 8", &read, "MiB/s", "bare RMA write", &rma_write).reaching(goal));
     Ok(rows)
 }
