@@ -177,7 +177,7 @@ pub fn bare_rma_bandwidth(
             RmaDirection::Read | RmaDirection::SummedRead => Access::RemoteRead,
             RmaDirection::Write => Access::RemoteWrite,
         };
-        // SAFETY: `memory` outlives the registration, and is only read meanwhile, if nobody writes it.
+        // SAFETY: `memory` outlives the registration, and is looked at meanwhile only where the other side reads it.
         let (region, registration) = unsafe { side.transport.expose(memory.as_mut_ptr(), memory.len(), access) }?;
         let Some(message) = side.receive() else { return Ok(()) };
         let to = side.connect(message.bytes())?;

@@ -166,11 +166,6 @@ impl Endpoint {
         Accept { core: self.core.clone() }
     }
 
-    /// Whether requests wait to be accepted.
-    pub fn has_requests(&self) -> bool {
-        self.core.has_incoming()
-    }
-
     /// Opens `regions` of this process's memory to peers.
     ///
     /// # Errors

@@ -42,7 +42,8 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
     match opcode {
         Opcode::ObjUpdate => {
             let _timed = target.updates.begin_at(target.runtime.endpoint().looked_at());
-            update::update(target, incoming).await;
+            let outcome = update::update(target, &incoming).await;
+            answer(target, incoming, outcome).await;
         }
         Opcode::ObjPunch => {
             let outcome = update::punch(target, &incoming).await;

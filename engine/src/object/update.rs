@@ -6,14 +6,14 @@
 
 use super::read::{blob_of, yield_now};
 use super::transfer::{self, Remote, Step};
-use super::{Session, answer, check_iods, check_key, check_punch, check_regions, decode, regions};
+use super::{Session, check_iods, check_key, check_punch, check_regions, decode, regions};
 use crate::faults;
 use crate::target::operations::Verdict;
 use crate::target::share::Store;
 use crate::target::{Target, aggregation};
 use daos_common::checksum::{Covered, Sums, Verifier};
-use daos_common::wire;
 use daos_common::wire::object::{BulkDesc, DATA_MAX_BYTES, ObjPunchRequest, ObjUpdateReply, ObjUpdateRequest};
+use daos_common::wire::{self, ShortBody};
 use daos_common::{Der, Epoch, Iod, Result};
 use daos_fabric::Incoming;
 use daos_vos::{Place, Update};
@@ -25,28 +25,9 @@ use std::time::Instant;
 /// Others get their turn after so many bytes were verified.
 const TURN_BYTES: usize = 1 << 20;
 
-/// Carries out an update and answers it.
-pub async fn update(target: &Rc<Target>, incoming: Incoming) {
-    // Both are dropped when the answer is on its way.
-    let request = decode(target, &incoming);
-    let done = match &request {
-        Ok(request) => carry_out(target, &incoming, request).await,
-        Err(error) => Err(error.clone()),
-    };
-    let reply = done.as_ref().map_err(Clone::clone).and_then(|(reply, _)| wire::encode_short(reply));
-    answer(target, incoming, reply).await;
-    if let Ok((_, session)) = done
-        && !target.runtime.endpoint().has_requests()
-    {
-        session.cont.expect_update();
-    }
-}
-
-async fn carry_out(
-    target: &Rc<Target>,
-    incoming: &Incoming,
-    request: &ObjUpdateRequest,
-) -> Result<(ObjUpdateReply, Session)> {
+/// Carries out an update.
+pub async fn update(target: &Rc<Target>, incoming: &Incoming) -> Result<ShortBody> {
+    let request: ObjUpdateRequest = decode(target, incoming)?;
     check_key("dkey", &request.dkey)?;
     let bytes = check_iods(&request.iods)?;
     if bytes > DATA_MAX_BYTES {
@@ -61,9 +42,9 @@ async fn carry_out(
     session.grant.check_scheme(request.sums.as_ref())?;
     let epoch = match target.operations.begin(&session.cont, request.operation).await? {
         Verdict::Done(epoch) => done_before(target, epoch),
-        Verdict::New(_running) => write(target, incoming, &session, request, bytes).await?,
+        Verdict::New(_running) => write(target, incoming, &session, &request, bytes).await?,
     };
-    Ok((ObjUpdateReply { epoch }, session))
+    wire::encode_short(&ObjUpdateReply { epoch })
 }
 
 fn done_before(target: &Target, epoch: Epoch) -> Epoch {

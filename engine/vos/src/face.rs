@@ -272,11 +272,6 @@ impl VosPool {
 }
 
 impl VosCont {
-    /// Has the processor fetch the free space that the next update most likely gets: for the time when nobody waits.
-    pub fn expect_update(&self) {
-        self.inner.state.borrow_mut().expect_update();
-    }
-
     /// Checks the conditions in `flags` (`daos_common::flags::COND_*`) at `epoch`, and takes space for the data of
     /// `iods`. The update is at that epoch too, unless it is committed by [`Update::commit_at`].
     ///

@@ -37,8 +37,6 @@ pub(crate) struct Space {
     small_units: u64,
     /// Where runs are cut, by [`Near`], and the longer ones: first unit, behind the last.
     bumps: [(u64, u64); 4],
-    /// Units that were cut at each of them since [`Space::next_cuts`].
-    cut: [u64; 4],
     spans: BTreeMap<u64, u64>,
     by_len: BTreeSet<(u64, u64)>,
     /// Units to hold in a row, and those that are: first, behind the last.
@@ -60,7 +58,6 @@ impl Space {
             small: (0..=small_max).map(|_| Vec::new()).collect(),
             small_units: 0,
             bumps: [(0, 0); 4],
-            cut: [0; 4],
             spans: BTreeMap::new(),
             by_len: BTreeSet::new(),
             to_hold: 0,
@@ -110,12 +107,6 @@ impl Space {
         let found = found.or_else(|| if keep < self.to_hold { self.take_held(units) } else { None })?;
         self.free -= units;
         Some(found)
-    }
-
-    /// Where small runs come from if as many are taken as since the last call: first unit, units.
-    pub(crate) fn next_cuts(&mut self) -> impl Iterator<Item = (u64, u64)> {
-        let cut = std::mem::take(&mut self.cut);
-        self.bumps.iter().zip(cut).map(|((start, _), units)| (*start, units.min(self.small_max)))
     }
 
     fn take_held(&mut self, units: u64) -> Option<u64> {
@@ -202,7 +193,6 @@ impl Space {
         }
         let start = self.bumps[which].0;
         self.bumps[which].0 += units;
-        self.cut[which] += units;
         Some(start)
     }
 

@@ -312,11 +312,6 @@ impl State {
         }
     }
 
-    /// Has the processor fetch the places that an update like the last one would write.
-    pub(crate) fn expect_update(&mut self) {
-        self.space.next_cuts().for_each(|(unit, units)| self.arena.prefetch(unit * UNIT, units * UNIT));
-    }
-
     /// Free bytes of a tier, in whatever pieces.
     pub(crate) fn free_bytes(&self, tier: Tier) -> u64 {
         let space = if tier == Tier::Arena { &self.space } else { &self.blob };

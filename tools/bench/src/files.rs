@@ -19,7 +19,7 @@ const PROCESSES: usize = 4;
 const UNSEEN: [(Step, &str); 3] = [STEPS[2], STEPS[4], STEPS[5]];
 
 /// Round trips one after another that the call needs: of a rename both names at once and the change, of a removal the entry and
-/// the change. That these two make do with one here doesn't change their limit.
+/// the change. These stay their limits where a mount knows the entry and makes do with one.
 fn round_trips(step: Step) -> f64 {
     match step {
         Step::Create | Step::Open | Step::Stat | Step::Readdir => 1.0,
