@@ -6,6 +6,9 @@
 
 #define AKEY "a"
 
+extern int daos_tx_presume(daos_handle_t th, daos_handle_t oh, daos_key_t *dkey, daos_key_t *akey, d_iov_t *bytes,
+			   bool alone);
+
 static daos_handle_t eqh;
 
 static void
@@ -502,6 +505,58 @@ test_events(daos_handle_t coh)
 	OK(daos_eq_destroy(eqh, 0));
 }
 
+/* Writes to several dkeys, so that the target of the premise leads for some and not for others. Without `bytes` it is absent. */
+static void
+presume(daos_handle_t coh, daos_handle_t oh, const char *bytes, bool alone, bool holds)
+{
+	static int    written;
+	daos_handle_t th;
+	d_iov_t       dkey, akey, iov;
+	char          other[32];
+
+	d_iov_set(&dkey, "presumed", 8);
+	d_iov_set(&akey, "array", 5);
+	d_iov_set(&iov, (void *)bytes, bytes ? strlen(bytes) : 0);
+	for (int i = 0; i < 8; i++) {
+		sprintf(other, "written %d", written++);
+		OK(daos_tx_open(coh, &th, 0, NULL));
+		CHECK_RC(daos_tx_presume(th, oh, &dkey, &akey, NULL, alone), -DER_INVAL);
+		OK(daos_tx_presume(th, oh, &dkey, bytes ? &akey : NULL, &iov, alone));
+		put(oh, th, 0, other, "1", 0);
+		CHECK_RC(daos_tx_commit(th, NULL), (holds ? 0 : -DER_TX_RESTART));
+		CHECK_RC(daos_tx_presume(th, oh, &dkey, NULL, NULL, false), -DER_NO_PERM);
+		OK(daos_tx_close(th, NULL));
+		expect(oh, DAOS_TX_NONE, other, holds ? "1" : "");
+	}
+}
+
+static void
+test_premises(daos_handle_t coh)
+{
+	daos_handle_t oh;
+	d_iov_t       dkey, iov;
+	d_sg_list_t   sgl  = {.sg_nr = 1, .sg_iovs = &iov};
+	daos_recx_t   recx = {.rx_idx = 0, .rx_nr = 3};
+	daos_iod_t    iod  = {.iod_type = DAOS_IOD_ARRAY, .iod_nr = 1, .iod_size = 1, .iod_recxs = &recx};
+
+	STEP("a transaction commits only where what it presumes is so");
+	OK(daos_obj_open(coh, check_oid(coh, 0, OC_SX), DAOS_OO_RW, &oh, NULL));
+	presume(coh, oh, NULL, false, true);
+	presume(coh, oh, "abc", false, false);
+	d_iov_set(&dkey, "presumed", 8);
+	d_iov_set(&iod.iod_name, "array", 5);
+	d_iov_set(&iov, "abc", 3);
+	OK(daos_obj_update(oh, DAOS_TX_NONE, 0, &dkey, 1, &iod, &sgl, NULL));
+	presume(coh, oh, NULL, false, false);
+	presume(coh, oh, "abc", true, true);
+	presume(coh, oh, "abd", false, false);
+	presume(coh, oh, "abcd", false, false);
+	put(oh, DAOS_TX_NONE, 0, "presumed", "another akey", 0);
+	presume(coh, oh, "abc", true, false);
+	presume(coh, oh, "ab", false, true);
+	OK(daos_obj_close(oh, NULL));
+}
+
 int
 main(void)
 {
@@ -511,6 +566,7 @@ main(void)
 	test_visibility(coh, OC_S1);
 	test_visibility(coh, OC_SX);
 	test_conditions(coh);
+	test_premises(coh);
 	test_conflicts(coh);
 	test_refused(poh, coh);
 	test_zero_copy(coh);
