@@ -204,14 +204,14 @@ impl Target {
     /// Repeats a step until it is done, for a while.
     async fn work(&self, share: &Share, step: impl Fn() -> Result<bool>) -> Result<bool> {
         let deadline = Instant::now() + PATIENCE;
-        let mut turns = self.requests.turns();
         let store = share.store()?;
         while !store.admit(0).await.and_then(|_room| step())? {
             if Instant::now() > deadline {
                 return Ok(false);
             }
             moment!(PartMerged, self.address().rank);
-            self.give_way(&mut turns).await;
+            // Also on an idle target: the step may be waiting for a transaction to end.
+            self.runtime.sleep(COURTESY).await;
         }
         store.settled().await?;
         Ok(true)
