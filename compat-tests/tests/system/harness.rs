@@ -10,6 +10,8 @@ use tempfile::TempDir;
 
 /// How long a system may take to come up on a loaded machine.
 const START_LIMIT: Duration = Duration::from_secs(60);
+/// Lines of the engine's log that a failed test shows.
+const LOG_LINES: usize = 20;
 
 /// The staged programs, libraries and headers.
 pub fn stage() -> PathBuf {
@@ -77,7 +79,16 @@ impl System {
 
     /// As [`System::start`], with a certain `daos_server`, which starts the programs beside it.
     pub fn start_with(server: &Path, arguments: &[&str]) -> System {
-        let dir = tempfile::Builder::new().prefix("daos").tempdir_in("/tmp").expect("a temporary folder");
+        System::start_in("/tmp", server, arguments)
+    }
+
+    /// As [`System::start`], in memory and without a data tier: it never waits for a disk that others keep busy.
+    pub fn start_in_memory(arguments: &[&str]) -> System {
+        System::start_in("/dev/shm", &stage().join("bin/daos_server"), &[arguments, &["--data-size", "0"]].concat())
+    }
+
+    fn start_in(parent: &str, server: &Path, arguments: &[&str]) -> System {
+        let dir = tempfile::Builder::new().prefix("daos").tempdir_in(parent).expect("a temporary folder");
         let mut command = Command::new(server);
         command.arg("dev").arg("--dir").arg(dir.path()).args(arguments);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -177,6 +188,11 @@ impl System {
 
 impl Drop for System {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            let log = std::fs::read_to_string(self.dir().join("log/engine.log")).unwrap_or_default();
+            eprintln!("the engine's log ends with:");
+            log.lines().skip(log.lines().count().saturating_sub(LOG_LINES)).for_each(|line| eprintln!("{line:.300}"));
+        }
         // SAFETY: a plain system call.
         unsafe { libc::kill(self.server.id() as i32, libc::SIGTERM) };
         let started = Instant::now();

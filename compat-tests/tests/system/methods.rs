@@ -142,7 +142,7 @@ struct World {
 
 impl World {
     fn new() -> World {
-        let system = System::start(&["--targets", "1", "--size", "512M", "--data-size", "0"]);
+        let system = System::start_in_memory(&["--targets", "1", "--size", "512M"]);
         system.tool("dmg", &["pool", "destroy", "dev", "--recursive", "--force"]);
         let made = system.tool("dmg", &["pool", "create", "kept", "--scm-size", "64MiB"]);
         assert!(made.status.success(), "{}", text(&made.stderr));
@@ -440,6 +440,8 @@ fn every_method() {
         wrong.extend(call_well(&world, target));
         wrong.extend(call_wrongly(&world, target));
         wrong.extend(call_with_malice(&world, target));
+        // At once, while the end of the log tells why.
+        assert!(!wrong.iter().any(|it| it.contains("DER_TIMEDOUT")), "a call has no answer:\n{}", wrong.join("\n"));
     }
     for door in SOCKETS {
         for datagram in no_calls() {
@@ -559,7 +561,7 @@ fn call_with_malice(world: &World, target: &Target) -> Vec<String> {
 /// Users other than root reach the agent, and nobody else, even where folders let them through.
 fn others_are_refused(world: &World) {
     let mut folder = world.socket(Door::Agent);
-    while folder.pop() && folder != std::path::Path::new("/tmp") {
+    while folder.pop() && folder.starts_with(world.system.dir()) {
         let _ = std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o755));
     }
     let paths = SOCKETS.map(|door| world.socket(door));
