@@ -23,9 +23,9 @@ extern "C" {
 #endif
 
 /**
- * Flags of a mount. It keeps directories open that paths led to, and before using one again asks whether the path
- * still leads there; with DFS_SYS_NO_CACHE it looks every path up from the root. DFS_SYS_NO_LOCK: the caller uses the
- * mount from one thread at a time.
+ * Flags of a mount. DFS_SYS_NO_CACHE: every path is looked up from the root. DFS_SYS_NO_LOCK: the caller uses the mount
+ * from one thread at a time. Neither changes anything here: a call always reads all entries on its path, those that the
+ * mount has seen in one round trip.
  */
 #define DFS_SYS_NO_CACHE	1
 #define DFS_SYS_NO_LOCK	2

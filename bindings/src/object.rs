@@ -245,6 +245,44 @@ impl Object {
         fetched.into_iter().enumerate().map(found).collect()
     }
 
+    /// As [`Object::fetch_bytes_each`] for one dkey, while `work` is done; what that gives.
+    pub fn fetch_bytes_beside<const BYTES: usize, T>(
+        &self,
+        tx: sys::daos_handle_t,
+        dkey: &[u8],
+        akey: &[u8],
+        work: impl FnOnce() -> T,
+    ) -> (T, Result<Option<[u8; BYTES]>>) {
+        let (mut room, mut recx) = ([0; BYTES], [sys::daos_recx_t { rx_idx: 0, rx_nr: BYTES as u64 }]);
+        let (mut dkey, mut iovs) = (iov(dkey), [iov_mut(&mut room)]);
+        let (mut iod, mut sgl) = (iod(akey, IOD_ARRAY, 1, &mut recx), sgl(&mut iovs));
+        // SAFETY: every pointer is to a local, which lives until the call has ended.
+        let fetch = |event| unsafe {
+            sys::daos_obj_fetch(
+                self.handle,
+                tx,
+                0,
+                &raw mut dkey,
+                1,
+                &raw mut iod,
+                &raw mut sgl,
+                ptr::null_mut(),
+                event,
+            )
+        };
+        let (done, fetched) = beside("daos_obj_fetch", fetch, work);
+        (done, fetched.map(|()| (sgl.sg_nr_out != 0 && iod.iod_size != 0).then_some(room)))
+    }
+
+    /// What [`Object::max_epoch`] tells, asked for while `work` is done; what that gives.
+    pub fn max_epoch_beside<T>(&self, tx: sys::daos_handle_t, work: impl FnOnce() -> T) -> (T, Result<u64>) {
+        let mut epoch = 0;
+        // SAFETY: the place lives until the call has ended.
+        let ask = |event| unsafe { sys::daos_obj_query_max_epoch(self.handle, tx, &raw mut epoch, event) };
+        let (done, asked) = beside("daos_obj_query_max_epoch", ask, work);
+        (done, asked.map(|()| epoch))
+    }
+
     /// The newest epoch of each of several objects, asked for at the same time.
     ///
     /// # Errors

@@ -1,4 +1,5 @@
 """Aim: Python's ways to files, each of which takes its own road through the C library, work below the folder given."""
+import concurrent.futures
 import ctypes
 import errno
 import mmap
@@ -206,4 +207,23 @@ for thread in threads:
     thread.join()
 signal.signal(signal.SIGALRM, signal.SIG_IGN)
 assert alarms and all(alarms)
+
+# Threads that want the same name: all may open what one of them makes, and only one gets a name that must be free.
+AT_FDCWD, RENAME_NOREPLACE, ROUNDS = -100, 1, 50
+together = threading.Barrier(4, timeout=60)
+
+
+def compete(thread):
+    won = 0
+    for number in range(ROUNDS):
+        pathlib.Path(f"own{thread}").touch()
+        together.wait()
+        os.close(os.open(f"shared{number}", os.O_WRONLY | os.O_CREAT))
+        together.wait()
+        won += libc.renameat2(AT_FDCWD, b"own%d" % thread, AT_FDCWD, b"taken%d" % number, RENAME_NOREPLACE) == 0
+    return won
+
+
+with concurrent.futures.ThreadPoolExecutor(4) as pool:
+    assert sum(pool.map(compete, range(4))) == ROUNDS
 print(f"files.py: all well, {len(alarms)} signals")

@@ -60,7 +60,7 @@ impl Session {
             connected => connected?,
         };
         let mounted = Dfs::mount(pool.as_ref(), cont.as_ref(), access | MODE_BALANCED as i32, EPOCH_MAX);
-        let fs = mounted.and_then(|dfs| PathFs::new(Box::new(dfs), true));
+        let fs = mounted.and_then(|dfs| PathFs::new(Box::new(dfs)));
         let fs = fs.map_err(|Errno(number)| Error::from(std::io::Error::from_raw_os_error(number)).at("mounting"))?;
         let calls = Arc::new(Semaphore::new(CALLS_MAX));
         Ok(Session { fs, _cont: cont, _pool: pool, _library: library, prefix, calls })

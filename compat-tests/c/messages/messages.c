@@ -114,6 +114,10 @@ main(int argc, char **argv)
 	MARKED("open", dfs_open(dfs, dir, "file", S_IFREG, O_RDWR, 0, 0, NULL, &found));
 	MARKED("lookup /dir/file", dfs_lookup(dfs, "/dir/file", O_RDWR, &found, NULL, NULL));
 	MARKED("stat", dfs_stat(dfs, dir, "file", &stbuf));
+	MARKED("lookup with stat", dfs_lookup(dfs, "/dir/file", O_RDWR, &found, NULL, &stbuf));
+	MARKED("lookup_rel with stat", dfs_lookup_rel(dfs, dir, "file", O_RDWR, &found, NULL, &stbuf));
+	MARKED("stat of a directory", dfs_stat(dfs, NULL, "other", &stbuf));
+	MARKED("ostat of a directory", dfs_ostat(dfs, dir, &stbuf));
 	MARKED("ostat", dfs_ostat(dfs, file, &stbuf));
 	MARKED("-", dfs_osetattr(dfs, file, &stbuf, DFS_SET_ATTR_MODE | DFS_SET_ATTR_MTIME));
 	MARKED("rename", dfs_move(dfs, dir, "file", dir, "renamed", NULL));
@@ -136,6 +140,7 @@ main(int argc, char **argv)
 	MARKED("unlink, not seen", dfs_remove(other, same, "entry5", false, NULL));
 	MARKED("-", dfs_disconnect(other));
 	MARKED("unlink, replaced", dfs_remove(dfs, dir, "entry4", false, NULL));
+	MARKED("remove with 95 files", dfs_remove(dfs, NULL, "dir", true, NULL));
 	MARKED("umount", dfs_disconnect(dfs));
 	return 0;
 }

@@ -1,4 +1,4 @@
-//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|races|stale|listing|space`, and
+//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|races|stale|paths|listing|space`, and
 //! `damage WHAT` for tools to mend.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`; see `daos_server dev`), in a container of its own. Says what
@@ -8,6 +8,7 @@ mod append;
 mod damage;
 mod links;
 mod listing;
+mod paths;
 mod races;
 mod space;
 mod stale;
@@ -80,12 +81,13 @@ fn main() {
         Some("append") => append::run(&arguments[0]),
         Some("races") => races::run(),
         Some("stale") => stale::run(),
+        Some("paths") => paths::run(),
         Some("listing") => listing::run(),
         Some("space") => space::run(),
         Some("append-writer") => append::writer(&arguments[2..]),
         Some("damage") => damage::run(arguments.get(2).map_or("", String::as_str)),
         _ => {
-            eprintln!("usage: file-checks links|append|races|stale|listing|space");
+            eprintln!("usage: file-checks links|append|races|stale|paths|listing|space");
             std::process::exit(2);
         }
     }

@@ -16,12 +16,13 @@ use std::time::{Duration, Instant};
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// A mount of the system's container; unmounted when this drops.
-struct Mount {
+pub struct Mount {
     folder: PathBuf,
 }
 
 impl Mount {
-    fn new(system: &System, name: &str, options: &[&str]) -> Mount {
+    /// Mounts it at `name` in the system's folder.
+    pub fn new(system: &System, name: &str, options: &[&str]) -> Mount {
         let folder = system.dir().join(name);
         fs::create_dir(&folder).expect("a folder");
         let (pool, cont) = (&system.environment["DAOS_POOL"], &system.environment["DAOS_CONT"]);
@@ -64,7 +65,8 @@ fn c_path(path: &Path) -> CString {
     CString::new(path.as_os_str().as_bytes()).expect("no NUL")
 }
 
-fn there_is_fuse() -> bool {
+/// Whether this machine can mount; says so if not.
+pub fn there_is_fuse() -> bool {
     let there = Path::new("/dev/fuse").exists();
     if !there {
         println!("skipped: this machine has no /dev/fuse");
@@ -290,4 +292,36 @@ fn memory_is_told_and_given_up() {
         assert_eq!(fs::read_to_string(&file).expect("a file"), "still here");
     }
     crate::tools::refused(&system, "daos", &["filesystem", "query", "/tmp"], -1003);
+}
+
+/// Aim: a listing goes on behind names that another mount has removed since they were listed, with attributes and without.
+#[test]
+fn listings_pass_over_what_is_gone() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start(&["--data-size", "0"]);
+    let (one, other) = (Mount::new(&system, "one", &[]), Mount::new(&system, "other", &[]));
+    for folder in ["names", "attributes"] {
+        fs::create_dir(other.path(folder)).expect("a folder");
+        (0..200).for_each(|number| drop(File::create(other.path(&format!("{folder}/{number}"))).expect("a file")));
+        let all: Vec<_> = fs::read_dir(other.path(folder)).expect("a folder").flatten().collect();
+        // Room for a few names: the rest of dfuse's first batch waits there.
+        let mut room = [std::mem::MaybeUninit::uninit(); 256];
+        let mut listing = rustix::fs::RawDir::new(File::open(one.path(folder)).expect("a folder"), &mut room);
+        listing.next().expect("a name").expect("it is listed");
+        all[1..150].iter().for_each(|entry| fs::remove_file(entry.path()).expect("it goes"));
+        let mut listed = Vec::new();
+        while let Some(entry) = listing.next() {
+            listed.push(entry.expect("it is listed").file_name().to_bytes().to_vec());
+            if folder == "attributes" {
+                // The kernel asks for attributes as long as names of the folder are looked up.
+                let name = one.path(&format!("{folder}/new{}", listed.len()));
+                File::create(other.path(&format!("{folder}/new{}", listed.len()))).expect("a file");
+                fs::remove_file(name).expect("it goes");
+            }
+        }
+        let times = |entry: &fs::DirEntry| listed.iter().filter(|name| *name == entry.file_name().as_bytes()).count();
+        assert!(all[150..].iter().all(|entry| times(entry) == 1), "{folder}: {} names", listed.len());
+    }
 }

@@ -39,6 +39,12 @@ fn stale_entries() {
     holds("stale");
 }
 
+/// Aim: paths lead where they do now, whatever a mount remembers of their directories.
+#[test]
+fn stale_paths() {
+    holds("paths");
+}
+
 /// Aim: listings that read ahead have each name once, and miss no change that they must show.
 #[test]
 fn listings() {

@@ -1,6 +1,8 @@
 //! What calls cost: the messages of each, and how many of them go out only after an answer to another came.
 
+use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::{System, compile, text, tree};
+use crate::pil4dfs::preloaded;
 
 /// Messages of a call, and how many of them in a row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -31,7 +33,7 @@ fn costs(log: &str) -> Vec<(String, Cost)> {
 }
 
 /// Messages, and those in a row, of each call with two targets. Sizes are asked of both targets at the same time.
-const COSTS: [(&str, [(u32, u32); 2]); 26] = [
+const COSTS: [(&str, [(u32, u32); 2]); 31] = [
     // Relaxed, balanced. From nothing to the end of the first operation: the agent's addresses, pool, handle of the pool,
     // handle of the container, addresses of the rank's targets, the operation; two more to the agent beside these.
     ("first operation", [(8, 6), (8, 6)]),
@@ -45,14 +47,20 @@ const COSTS: [(&str, [(u32, u32); 2]); 26] = [
     ("read", [(1, 1), (1, 1)]),
     ("get_size", [(2, 1), (2, 1)]),
     ("open", [(1, 1), (1, 1)]),
-    ("lookup /dir/file", [(2, 2), (2, 2)]),
+    // The second name is asked for in the directory that the first one named before.
+    ("lookup /dir/file", [(2, 1), (2, 1)]),
     // The entry, and at the same time the object that it named before.
     ("stat", [(3, 1), (3, 1)]),
+    ("lookup with stat", [(4, 1), (4, 1)]),
+    ("lookup_rel with stat", [(3, 1), (3, 1)]),
+    ("stat of a directory", [(2, 1), (2, 1)]),
+    ("ostat of a directory", [(2, 1), (2, 1)]),
     ("ostat", [(3, 1), (3, 1)]),
     // The commit, which presumes that the entries are as they were seen.
     ("rename", [(1, 1), (1, 1)]),
     ("unlink", [(1, 1), (1, 1)]),
-    ("rmdir", [(3, 3), (3, 3)]),
+    // Whether it is empty; the commit.
+    ("rmdir", [(2, 2), (2, 2)]),
     ("readdir", [(1, 1), (1, 1)]),
     // Twenty calls: the first one's names, and all others. Two more where a busy machine lets them get old.
     ("readdir in steps", [(4, 4), (4, 4)]),
@@ -68,6 +76,8 @@ const COSTS: [(&str, [(u32, u32); 2]); 26] = [
     ("unlink, not seen", [(2, 2), (2, 2)]),
     // By the first one again, after a commit in vain.
     ("unlink, replaced", [(3, 3), (3, 3)]),
+    // A commit for each.
+    ("remove with 95 files", [(105, 105), (105, 105)]),
     ("umount", [(3, 3), (3, 3)]),
 ];
 
@@ -93,4 +103,38 @@ fn calls_cost_what_they_need() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Round trips of a program's calls: with libpil4dfs; through dfuse with nothing cached, where the kernel looks up each name and asks
+/// for the attributes of each folder on the way. The first three have paths of four folders.
+const PROGRAM_COSTS: [(&str, [u32; 2]); 7] = [
+    ("stat", [1, 11]),
+    ("lstat", [1, 11]),
+    ("stat of a folder", [1, 9]),
+    // Of 100 entries.
+    ("list", [4, 6]),
+    ("open to append", [1, 3]),
+    ("rename", [1, 7]),
+    ("unlink", [1, 4]),
+];
+
+/// Aim: the same for programs that know nothing of DAOS.
+#[test]
+fn programs_pay_what_they_need() {
+    let mut system = System::start_in_memory(&["--targets", "2"]);
+    for (number, way) in ["mount", "dfuse"].into_iter().enumerate().take(1 + usize::from(there_is_fuse())) {
+        let log = system.dir().join(format!("{way}.log"));
+        system.environment.insert("D_LOG_MASK".into(), "DEBUG".into());
+        system.environment.insert("D_LOG_FILE".into(), log.display().to_string());
+        let mount = (way == "dfuse").then(|| Mount::new(&system, way, &["--disable-caching"]));
+        let mut command = if mount.is_some() { system.command("python3") } else { preloaded(&system, "python3") };
+        command.arg(tree().join("compat-tests/pil4dfs/messages.py")).arg(system.dir().join(way).join(way));
+        let output = command.output().expect("it runs");
+        assert!(output.status.success(), "{}", text(&output.stderr));
+        let found = costs(&std::fs::read_to_string(&log).expect("the log"));
+        assert_eq!(found.len(), PROGRAM_COSTS.len(), "{found:?}");
+        for ((call, cost), (wanted_call, wanted)) in found.iter().zip(PROGRAM_COSTS) {
+            assert!(call == wanted_call && (1..=wanted[number]).contains(&cost.in_a_row), "{way} {call}: {found:?}");
+        }
+    }
 }

@@ -4,7 +4,7 @@ use crate::harness::{System, stage, text, tree};
 use std::process::Command;
 
 /// A program with the library, told to find the system's container below `mount` in the system's folder.
-fn preloaded(system: &System, program: &str) -> Command {
+pub fn preloaded(system: &System, program: &str) -> Command {
     let mount = system.dir().join("mount");
     std::fs::create_dir_all(&mount).expect("a folder");
     let mut command = system.command("timeout");

@@ -5,13 +5,13 @@
 
 use crate::entry::{self, Inode, Time, check_name, offset};
 use crate::errno::{Errno, Result};
-use crate::expected::File;
 use crate::links::{self, Home};
 use crate::lookup;
 use crate::mount::Dfs;
 use crate::node::{Node, NodeKind};
 use crate::superblock::NO_TX;
 use daos_api::{Array, ArrayStat, Object, ObjectMode};
+use daos_common::ObjectId;
 use daos_common::oclass::ObjectClass;
 use daos_sys as sys;
 
@@ -60,7 +60,7 @@ pub struct Change {
 /// Size that a directory shows: that of an entry in memory upstream.
 const DIRECTORY_BYTES: u64 = 128;
 
-/// Stats an entry; the root when there is no name. Of a file that this mount has seen there, size and entry are asked for at
+/// Stats an entry; the root when there is no name. Of what this mount has seen there, size and entry are asked for at
 /// the same time.
 ///
 /// # Errors
@@ -68,20 +68,42 @@ const DIRECTORY_BYTES: u64 = 128;
 pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
     let (object, name) = place(dfs, parent, name)?;
     let read = || links::fetch(dfs, object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT));
-    let Some(File { inode: file, is_exact }) = dfs.expected.get(parent.oid, name) else {
-        let inode = read()?;
-        dfs.expected.note(parent.oid, name, &inode);
-        return of_inode(dfs, &inode, None);
-    };
-    let (inode, told) = open_file(dfs, &file)?.stat_beside(dfs.tx, read);
+    let known = dfs.expected.get(parent.oid, name);
+    let (inode, told) = ask_beside(dfs, known.as_ref().map(|known| &known.inode), read);
     let inode = inode.inspect_err(|_| dfs.expected.forget(parent.oid, name))?;
-    if inode != file || !is_exact {
+    if !known.is_some_and(|known| known.is_exact && known.inode == inode) {
         dfs.expected.note(parent.oid, name, &inode);
     }
-    if inode.kind() == libc::S_IFREG && (inode.oid, inode.chunk_bytes) == (file.oid, file.chunk_bytes) {
-        return complete(dfs, &inode, told?);
+    of_told(dfs, &inode, told, None)
+}
+
+/// What an object has told before it was sure that an entry names it.
+pub(crate) struct Told {
+    /// Its id, and the chunk size that it was asked with.
+    of: (ObjectId, u64),
+    answer: Result<ArrayStat>,
+}
+
+/// Does `work`, and meanwhile asks a file or directory for its size and time.
+pub(crate) fn ask_beside<T>(dfs: &Dfs, inode: Option<&Inode>, work: impl FnOnce() -> T) -> (T, Option<Told>) {
+    let Some(inode) = inode else { return (work(), None) };
+    let (done, answer) = if inode.kind() == libc::S_IFDIR {
+        let Ok(directory) = open_directory(dfs, inode) else { return (work(), None) };
+        let (done, epoch) = directory.max_epoch_beside(dfs.tx, work);
+        (done, epoch.map(of_directory))
+    } else {
+        let Ok(file) = open_file(dfs, inode) else { return (work(), None) };
+        file.stat_beside(dfs.tx, work)
+    };
+    (done, Some(Told { of: (inode.oid, inode.chunk_bytes), answer: answer.map_err(Errno::from) }))
+}
+
+/// As [`of_inode`]; without a message if the right object has been asked.
+pub(crate) fn of_told(dfs: &Dfs, inode: &Inode, told: Option<Told>, open: Option<&Node>) -> Result<Stat> {
+    match told {
+        Some(told) if told.of == (inode.oid, inode.chunk_bytes) => complete(dfs, inode, told.answer?),
+        _ => of_inode(dfs, inode, open),
     }
-    of_inode(dfs, &inode, None)
 }
 
 /// Stats an open node by its entry, which must still be the same object.
@@ -94,6 +116,10 @@ pub fn stat_node(dfs: &Dfs, node: &Node) -> Result<Stat> {
         NodeKind::File(_) => {
             let (inode, told) = node.file()?.stat_beside(dfs.tx, find);
             complete(dfs, &inode?, told?)
+        }
+        NodeKind::Directory(directory) => {
+            let (inode, epoch) = directory.object.max_epoch_beside(dfs.tx, find);
+            complete(dfs, &inode?, of_directory(epoch?))
         }
         _ => of_inode(dfs, &find()?, Some(node)),
     }
@@ -352,6 +378,7 @@ pub fn set_inherited(dfs: &Dfs, node: &Node, chunk_bytes: Option<u64>, class: Op
         }
         fields.push((offset::CLASS, class.to_ne_bytes().to_vec()));
     }
+    dfs.expected.doubt(node.parent_oid, &node.name);
     write_fields(&home, fields)?;
     directory.inherit(class, chunk_bytes);
     if node.oid == dfs.root.oid {

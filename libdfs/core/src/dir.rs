@@ -4,7 +4,7 @@
 //! of a second late in it.
 
 use crate::attr::{self, Stat};
-use crate::entry::NAME_MAX;
+use crate::entry::{Inode, NAME_MAX};
 use crate::errno::Result;
 use crate::filter::{EVERYTHING, list};
 use crate::links;
@@ -26,20 +26,34 @@ pub fn read(dfs: &Dfs, node: &Node, anchor: &mut Anchor, limit: usize) -> Result
     Ok(names)
 }
 
+/// As [`read`], with the inode that stands in each entry: a message for many. The mount has seen them then.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_entries(dfs: &Dfs, node: &Node, anchor: &mut Anchor, limit: usize) -> Result<Vec<(Vec<u8>, Inode)>> {
+    let directory = node.directory()?;
+    let mut entries = Vec::new();
+    while !anchor.is_eof() && entries.len() < limit {
+        let batch = (limit - entries.len()).min(BATCH);
+        entries.extend(list(dfs, dfs.tx, &directory.object, &EVERYTHING, anchor, batch, &mut 0)?);
+    }
+    entries.iter().for_each(|(name, inode)| dfs.expected.note(node.oid, name, inode));
+    Ok(entries)
+}
+
 /// As [`read`], with the attributes of each entry: a message for many entries, and one for the size and time of each, all at
 /// the same time.
 ///
 /// # Errors
 /// As [`read`].
 pub fn read_with_stats(dfs: &Dfs, node: &Node, anchor: &mut Anchor, limit: usize) -> Result<Vec<(Vec<u8>, Stat)>> {
-    let directory = node.directory()?;
+    node.directory()?;
     let mut entries = Vec::new();
     while !anchor.is_eof() && entries.len() < limit {
         let batch = (limit - entries.len()).min(BATCH);
         let (mut names, mut inodes) = (Vec::with_capacity(batch), Vec::with_capacity(batch));
-        for (name, inode) in list(dfs, dfs.tx, &directory.object, &EVERYTHING, anchor, batch, &mut 0)? {
+        for (name, inode) in read_entries(dfs, node, anchor, batch)? {
             if let Some(inode) = links::resolve(dfs, dfs.tx, inode)? {
-                dfs.expected.note(node.oid, &name, &inode);
                 names.push(name);
                 inodes.push(inode);
             }

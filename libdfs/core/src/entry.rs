@@ -219,6 +219,17 @@ pub fn fetch_each(entries: &[(&Object, &[u8])], tx: sys::daos_handle_t) -> Resul
     Ok(found.iter().map(|bytes| bytes.as_ref().map(Inode::unpack)).collect())
 }
 
+/// As [`fetch_each`] of one, while `work` is done; what that gives.
+pub fn fetch_beside<T>(
+    directory: &Object,
+    tx: sys::daos_handle_t,
+    name: &[u8],
+    work: impl FnOnce() -> T,
+) -> (T, Result<Option<Inode>>) {
+    let (done, found) = directory.fetch_bytes_beside(tx, name, INODE, work);
+    (done, found.map(|bytes| bytes.as_ref().map(Inode::unpack)).map_err(Errno::from))
+}
+
 /// As [`fetch_each`] of two.
 ///
 /// # Errors

@@ -1,7 +1,8 @@
-//! What entries of files held when this mount last saw them. That saves a round trip and decides nothing: a file is asked for its
-//! size at the same time as its entry is read, and a removal or move is sent at once, for the engine to check ([`crate::names`]).
+//! What entries of files and directories held when this mount last saw them. That saves round trips and decides nothing: an object is
+//! asked for its size, or for the next name of a path, at the same time as its entry is read ([`crate::reader`]), and a removal or move
+//! is sent at once, for the engine to check ([`crate::names`]).
 //!
-//! Cost: 130 bytes for each file, below 2 MiB in all.
+//! Cost: 130 bytes for each entry, below 2 MiB in all.
 
 use crate::entry::Inode;
 use daos_common::ObjectId;
@@ -9,52 +10,60 @@ use rustc_hash::FxHashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// A mount remembers the last so many files at least, and twice as many at most. A table of 8192 places is full with these.
-const FILES: usize = 7168;
+/// A mount remembers the last so many entries at least, and twice as many at most. A table of 8192 places is full with these.
+const ENTRIES: usize = 7168;
 
-/// A file as its entry described it.
+/// A file or directory as its entry described it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct File {
+pub struct Known {
     /// Its inode.
     pub inode: Inode,
     /// As far as this mount knows, the entry holds just these bytes; else it only names the same object.
     pub is_exact: bool,
 }
 
-/// Files by what their entries hash to: the newer ones, and those that go when these are [`FILES`]. None is in both.
+/// Entries by their hashes: the newer ones, and those that go when these are [`ENTRIES`]. None is in both.
 #[derive(Default)]
-pub struct Expected(Mutex<[FxHashMap<u64, File>; 2]>);
+pub struct Expected(Mutex<[FxHashMap<u64, Known>; 2]>);
 
 impl Expected {
-    /// Remembers what an entry names, if that is a file.
+    /// Remembers what an entry names, if that is a file or a directory.
     pub fn note(&self, parent: ObjectId, name: &[u8], inode: &Inode) {
-        if inode.kind() != libc::S_IFREG {
+        if !matches!(inode.kind(), libc::S_IFREG | libc::S_IFDIR) {
             return self.forget(parent, name);
         }
         let (hash, [newer, older]) = (hash(parent, name), &mut *self.tables());
         older.remove(&hash);
         // Of a file with several names it may be the inode that they share.
-        newer.insert(hash, File { inode: inode.clone(), is_exact: inode.shared().is_none() });
-        if newer.len() >= FILES {
+        newer.insert(hash, Known { inode: inode.clone(), is_exact: inode.shared().is_none() });
+        if newer.len() >= ENTRIES {
             std::mem::swap(newer, older);
             newer.clear();
+        }
+    }
+
+    /// Takes note of what reading an entry has found, or that there is none.
+    pub fn learn(&self, parent: ObjectId, name: &[u8], found: Option<&Inode>) {
+        match found {
+            Some(inode) => self.note(parent, name, inode),
+            None => self.forget(parent, name),
         }
     }
 
     /// Takes note that this mount changes an entry's attributes.
     pub fn doubt(&self, parent: ObjectId, name: &[u8]) {
         let hash = hash(parent, name);
-        self.tables().iter_mut().filter_map(|table| table.get_mut(&hash)).for_each(|file| file.is_exact = false);
+        self.tables().iter_mut().filter_map(|table| table.get_mut(&hash)).for_each(|known| known.is_exact = false);
     }
 
-    /// The file that an entry named when it was last seen.
-    pub fn get(&self, parent: ObjectId, name: &[u8]) -> Option<File> {
+    /// What an entry named when it was last seen.
+    pub fn get(&self, parent: ObjectId, name: &[u8]) -> Option<Known> {
         let hash = hash(parent, name);
         self.tables().iter().find_map(|table| table.get(&hash)).cloned()
     }
 
     /// As [`Expected::get`], and forgets it.
-    pub fn take(&self, parent: ObjectId, name: &[u8]) -> Option<File> {
+    pub fn take(&self, parent: ObjectId, name: &[u8]) -> Option<Known> {
         let hash = hash(parent, name);
         self.tables().iter_mut().find_map(|table| table.remove(&hash))
     }
@@ -64,7 +73,7 @@ impl Expected {
         self.take(parent, name);
     }
 
-    fn tables(&self) -> MutexGuard<'_, [FxHashMap<u64, File>; 2]> {
+    fn tables(&self) -> MutexGuard<'_, [FxHashMap<u64, Known>; 2]> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -91,11 +100,11 @@ mod tests {
         let expected = Expected::default();
         expected.note(PARENT, b"a", &inode(libc::S_IFREG, 7));
         expected.note(PARENT, b"a", &inode(libc::S_IFREG, 8));
-        assert_eq!(expected.get(PARENT, b"a"), Some(File { inode: inode(libc::S_IFREG, 8), is_exact: true }));
+        assert_eq!(expected.get(PARENT, b"a"), Some(Known { inode: inode(libc::S_IFREG, 8), is_exact: true }));
         assert_eq!((expected.get(PARENT, b"b"), expected.get(ObjectId { lo: 2, hi: 1 }, b"a")), (None, None));
         expected.doubt(PARENT, b"a");
-        assert_eq!(expected.get(PARENT, b"a"), Some(File { inode: inode(libc::S_IFREG, 8), is_exact: false }));
-        expected.note(PARENT, b"a", &inode(libc::S_IFDIR, 9));
+        assert_eq!(expected.get(PARENT, b"a"), Some(Known { inode: inode(libc::S_IFREG, 8), is_exact: false }));
+        expected.note(PARENT, b"a", &inode(libc::S_IFLNK, 9));
         assert_eq!(expected.get(PARENT, b"a"), None);
     }
 
@@ -103,10 +112,10 @@ mod tests {
     #[test]
     fn the_last_files_are_remembered() {
         let (expected, file) = (Expected::default(), inode(libc::S_IFREG, 7));
-        let numbers = 0..3 * FILES + 100;
-        numbers.clone().chain([3 * FILES - 1]).for_each(|number| expected.note(PARENT, &number.to_le_bytes(), &file));
+        let numbers = 0..3 * ENTRIES + 100;
+        numbers.clone().chain([3 * ENTRIES - 1]).for_each(|number| expected.note(PARENT, &number.to_le_bytes(), &file));
         let is_taken = |number: usize| expected.take(PARENT, &number.to_le_bytes()).is_some();
-        assert!(numbers.clone().rev().take(FILES).all(|number| is_taken(number) && !is_taken(number)));
-        assert!(!numbers.rev().skip(2 * FILES).any(is_taken));
+        assert!(numbers.clone().rev().take(ENTRIES).all(|number| is_taken(number) && !is_taken(number)));
+        assert!(!numbers.rev().skip(2 * ENTRIES).any(is_taken));
     }
 }

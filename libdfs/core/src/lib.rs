@@ -27,6 +27,7 @@ pub mod mount;
 pub mod names;
 pub mod node;
 pub mod paths;
+pub mod reader;
 pub mod repair;
 pub mod space;
 pub mod superblock;

@@ -1,12 +1,13 @@
-//! Path lookup: one message for each component.
+//! Path lookup: one message for each name, and a round trip for all those that the mount has seen ([`crate::reader`]).
 
 use crate::ancestry::seen_in;
-use crate::attr;
+use crate::attr::{self, Stat};
 use crate::entry::{self, Inode, PATH_MAX, check_name};
 use crate::errno::{Errno, Result};
 use crate::links;
 use crate::mount::Dfs;
 use crate::node::{Node, NodeKind};
+use crate::reader::Reader;
 use crate::superblock::NO_TX;
 use daos_common::ObjectId;
 
@@ -21,38 +22,46 @@ pub struct Found {
     pub inode: Inode,
 }
 
-/// An entry that a lookup went through: it led to the result because this directory had this entry.
-pub struct Link {
-    /// The directory's object.
-    pub directory: ObjectId,
-    /// Name in it.
-    pub name: Vec<u8>,
-    /// What stood there.
-    pub inode: Inode,
-}
-
 /// Looks up an absolute path under the mount's prefix.
 ///
 /// # Errors
 /// EINVAL: not absolute, too long, outside the prefix; ENOTSUP: O_APPEND; ENOENT, ELOOP, ENOTDIR.
 pub fn lookup(dfs: &Dfs, path: &[u8], flags: i32) -> Result<Found> {
+    by_path(dfs, path, flags, &mut Reader::default())
+}
+
+/// As [`lookup`], with the attributes.
+///
+/// # Errors
+/// As [`lookup`] and [`attr::of_inode`].
+pub fn lookup_with_stat(dfs: &Dfs, path: &[u8], flags: i32) -> Result<(Found, Stat)> {
+    with_stat(dfs, flags, |reader| by_path(dfs, path, flags, reader))
+}
+
+fn with_stat(dfs: &Dfs, flags: i32, find: impl FnOnce(&mut Reader) -> Result<Found>) -> Result<(Found, Stat)> {
+    // The size before truncating is of no use.
+    let mut reader = if flags & libc::O_TRUNC == 0 { Reader::for_stat() } else { Reader::default() };
+    let found = find(&mut reader)?;
+    let stat = reader.stat(dfs, &found.inode, Some(&found.node))?;
+    Ok((found, stat))
+}
+
+fn by_path(dfs: &Dfs, path: &[u8], flags: i32, reader: &mut Reader) -> Result<Found> {
     if flags & libc::O_APPEND != 0 {
         return Errno::err(libc::ENOTSUP);
     }
     if path.first() != Some(&b'/') || path.len() >= PATH_MAX {
         return Errno::err(libc::EINVAL);
     }
-    walk(dfs, vec![root_step(dfs)?], &without_prefix(dfs, path)?, flags, 0, None)
+    walk(dfs, vec![root_step(dfs)?], &without_prefix(dfs, path)?, flags, 0, reader)
 }
 
-/// Looks up a path from the root, whatever the prefix, and tells every entry that led there, in order.
+/// Looks up a path from the root, whatever the prefix.
 ///
 /// # Errors
 /// As [`lookup`].
-pub fn lookup_links(dfs: &Dfs, path: &[u8], flags: i32) -> Result<(Found, Vec<Link>)> {
-    let mut links = Vec::new();
-    let found = walk(dfs, vec![root_step(dfs)?], path, flags, 0, Some(&mut links))?;
-    Ok((found, links))
+pub fn lookup_from_root(dfs: &Dfs, path: &[u8], flags: i32) -> Result<Found> {
+    walk(dfs, vec![root_step(dfs)?], path, flags, 0, &mut Reader::default())
 }
 
 /// What is left of a path behind the mount's prefix: nothing, or a path that begins with a slash.
@@ -72,11 +81,50 @@ pub fn without_prefix(dfs: &Dfs, path: &[u8]) -> Result<Vec<u8>> {
 /// # Errors
 /// As [`lookup`].
 pub fn lookup_in(dfs: &Dfs, parent: &Node, name: &[u8], flags: i32) -> Result<Found> {
+    by_name(dfs, parent, name, flags, &mut Reader::default())
+}
+
+/// As [`lookup_in`], with the attributes.
+///
+/// # Errors
+/// As [`lookup_with_stat`].
+pub fn lookup_in_with_stat(dfs: &Dfs, parent: &Node, name: &[u8], flags: i32) -> Result<(Found, Stat)> {
+    with_stat(dfs, flags, |reader| by_name(dfs, parent, name, flags, reader))
+}
+
+/// Opens several entries of a directory, symlinks as they are, with their attributes; `None` for those that aren't there. Two
+/// round trips for some dozens, and one for each symlink and each file with several names.
+///
+/// # Errors
+/// ENOTDIR; what reading gives.
+pub fn lookup_each(dfs: &Dfs, parent: &Node, names: &[&[u8]], flags: i32) -> Result<Vec<Option<(Node, Stat)>>> {
+    let directory = &parent.directory()?.object;
+    let places: Vec<_> = names.iter().map(|name| (directory, *name)).collect();
+    let (mut nodes, mut inodes) = (Vec::with_capacity(names.len()), Vec::with_capacity(names.len()));
+    for (name, inode) in names.iter().zip(entry::fetch_each(&places, dfs.tx)?) {
+        let found = match inode {
+            Some(inode) if inode.kind() == libc::S_IFLNK => entry::fetch_following(directory, dfs.tx, name)?,
+            inode => inode.map(|inode| (inode, Vec::new())),
+        };
+        if let Some((inode, target)) = found
+            && let Some(inode) = links::resolve(dfs, dfs.tx, inode)?
+        {
+            nodes.push(Some(Node::from_inode(dfs, parent.oid, name, &inode, target, flags)?));
+            inodes.push(inode);
+        } else {
+            nodes.push(None);
+        }
+    }
+    let mut stats = attr::of_inodes(dfs, dfs.tx, &inodes)?.into_iter();
+    Ok(nodes.into_iter().map(|node| Some((node?, stats.next()?))).collect())
+}
+
+fn by_name(dfs: &Dfs, parent: &Node, name: &[u8], flags: i32, reader: &mut Reader) -> Result<Found> {
     if flags & libc::O_APPEND != 0 {
         return Errno::err(libc::ENOTSUP);
     }
     check_name(name)?;
-    walk(dfs, vec![step_of(dfs, parent)?], name, flags, 0, None)
+    walk(dfs, vec![step_of(dfs, parent)?], name, flags, 0, reader)
 }
 
 /// Follows a symlink's target from the directory that holds the link.
@@ -84,7 +132,7 @@ pub fn lookup_in(dfs: &Dfs, parent: &Node, name: &[u8], flags: i32) -> Result<Fo
 /// # Errors
 /// As [`lookup`].
 pub fn follow(dfs: &Dfs, parent: &Node, target: &[u8], flags: i32) -> Result<Found> {
-    walk(dfs, vec![step_of(dfs, parent)?], target, flags, 1, None)
+    walk(dfs, vec![step_of(dfs, parent)?], target, flags, 1, &mut Reader::default())
 }
 
 /// One directory on the way: the node and its inode.
@@ -93,16 +141,8 @@ struct Step {
     inode: Inode,
 }
 
-/// Walks `path` from the last of `trail`; `trail` are the directories from the known ancestor down. What it goes through
-/// is added to `links`.
-fn walk(
-    dfs: &Dfs,
-    mut trail: Vec<Step>,
-    path: &[u8],
-    flags: i32,
-    depth: usize,
-    mut links: Option<&mut Vec<Link>>,
-) -> Result<Found> {
+/// Walks `path` from the last of `trail`; `trail` are the directories from the known ancestor down.
+fn walk(dfs: &Dfs, mut trail: Vec<Step>, path: &[u8], flags: i32, depth: usize, reader: &mut Reader) -> Result<Found> {
     if depth >= LINK_DEPTH_MAX {
         return Errno::err(libc::ELOOP);
     }
@@ -128,11 +168,7 @@ fn walk(
         let last = names.peek().is_none();
         let parent = trail.last().ok_or(Errno(libc::EIO))?;
         check_name(name)?;
-        let (inode, target) =
-            entry::fetch_following(&parent.node.directory()?.object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT))?;
-        if let Some(links) = links.as_deref_mut() {
-            links.push(Link { directory: parent.node.oid, name: name.to_vec(), inode: inode.clone() });
-        }
+        let (inode, target) = reader.entry(dfs, &parent.node, name, names.clone())?.ok_or(Errno(libc::ENOENT))?;
         match inode.kind() {
             libc::S_IFLNK if !last || flags & libc::O_NOFOLLOW == 0 => {
                 let rest: Vec<u8> = names.flat_map(|name| [b"/", name].concat()).collect();
@@ -140,7 +176,7 @@ fn walk(
                 if path.len() >= PATH_MAX {
                     return Errno::err(libc::ENAMETOOLONG);
                 }
-                return walk(dfs, trail, &path, flags, depth + 1, links);
+                return walk(dfs, trail, &path, flags, depth + 1, reader);
             }
             libc::S_IFDIR => {
                 let node = Node::from_inode(dfs, parent.node.oid, name, &inode, Vec::new(), flags)?;

@@ -84,7 +84,7 @@ pub struct Dfs {
     pub cont_users: AtomicU32,
     /// Where directories were last seen.
     pub(crate) seen: Seen,
-    /// Which files entries named.
+    /// Which files and directories entries named.
     pub(crate) expected: Expected,
     /// Open files that stay when their last name goes.
     pub(crate) held: Held,

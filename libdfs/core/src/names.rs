@@ -6,13 +6,14 @@
 //! Cost: two round trips, one for what has to be read and one for the change. More for what has to be looked at beside the entries:
 //! whether a directory is empty or stands above another one, other names of a file, extended attributes, a symlink's target.
 //!
-//! One round trip for a file that this mount has seen ([`crate::expected`]): the change presumes that the entries are as they were, and
+//! One round trip less for what this mount has seen ([`crate::expected`]): the change presumes that the entries are as they were, and
 //! that a new name which it has not seen is free. If it isn't so, that round trip was in vain.
 
 use crate::ancestry::check_not_below;
-use crate::entry::{self, INODE, Inode, NAME_MAX, Xattr, check_name};
+use crate::entry::{self, INODE, Inode, Xattr, check_name};
 use crate::errno::{Errno, Result};
-use crate::expected::File;
+use crate::expected::Known;
+use crate::filter::{EVERYTHING, list};
 pub use crate::links::link;
 use crate::links::{self, Leftover};
 use crate::mount::{Dfs, Ids};
@@ -33,7 +34,9 @@ pub fn mkdir(dfs: &Dfs, parent: &Node, name: &[u8], mode: u32, class: u32, owner
     check_name(name)?;
     let mode = libc::S_IFDIR | (mode & !libc::S_IFMT);
     let inode = new_directory_inode(dfs, directory, mode, class, owner)?;
-    entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[])
+    entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[])?;
+    dfs.expected.note(parent.oid, name, &inode);
+    Ok(())
 }
 
 /// Removes an entry, and its object unless the file has other names; a directory that is not empty only with `force`.
@@ -59,19 +62,9 @@ pub fn remove_if(
     dfs.check_writable()?;
     let directory = parent.directory()?;
     check_name(name)?;
-    if let Some(File { inode, is_exact: true }) = dfs.expected.take(parent.oid, name) {
-        let remove = |tx| {
-            check(&inode)?;
-            directory.object.presume(tx, name, Presumed::Has(INODE, &inode.pack()))?;
-            directory.object.punch_dkey(tx, 0, name)?;
-            links::release(dfs, tx, &inode)
-        };
-        if let Some(leftover) = presuming(dfs, remove)? {
-            return leftover.settle(dfs).map(|()| inode.oid);
-        }
-    }
+    let mut seen = dfs.expected.take(parent.oid, name).filter(|known| known.is_exact).map(|known| known.inode);
     loop {
-        match remove_entry(dfs, &directory.object, name, &check)? {
+        match remove_entry(dfs, &directory.object, name, seen.take(), &check)? {
             Removed::Whole(oid) => return Ok(oid),
             // What is below goes piece by piece, however much it is; then the directory, unless it has been filled again.
             Removed::Not(oid) if force => remove_contents(dfs, oid)?,
@@ -87,20 +80,39 @@ enum Removed {
     Not(ObjectId),
 }
 
-/// Removes an entry, and its object with the last name, unless it is a directory with something in it.
-fn remove_entry(dfs: &Dfs, directory: &Object, name: &[u8], check: impl Fn(&Inode) -> Result<()>) -> Result<Removed> {
-    let (oid, leftover) = in_transaction(dfs, 0, |tx| {
-        let inode = entry::fetch(directory, tx, name)?.ok_or(Errno(libc::ENOENT))?;
-        check(&inode)?;
+/// Removes an entry, and its object with the last name, unless it is a directory with something in it. `seen` is what it is
+/// presumed to hold at first.
+fn remove_entry(
+    dfs: &Dfs,
+    directory: &Object,
+    name: &[u8],
+    seen: Option<Inode>,
+    check: impl Fn(&Inode) -> Result<()>,
+) -> Result<Removed> {
+    let remove = |tx, inode: &Inode| -> Result<Option<Leftover>> {
+        check(inode)?;
         if inode.kind() == libc::S_IFDIR {
             let object = Object::open(dfs.cont, inode.oid, ObjectMode::ReadWrite)?;
             if !entry::is_empty(&object, tx)? {
-                return Ok((inode.oid, None));
+                return Ok(None);
             }
         }
-        // What was read needs no condition: the commit checks it.
+        // What was read or presumed needs no condition: the commit checks it.
         directory.punch_dkey(tx, 0, name)?;
-        Ok((inode.oid, Some(links::release(dfs, tx, &inode)?)))
+        links::release(dfs, tx, inode).map(Some)
+    };
+    if let Some(inode) = seen {
+        let presume = |tx| {
+            directory.presume(tx, name, Presumed::Has(INODE, &inode.pack()))?;
+            remove(tx, &inode)?.ok_or(Errno(libc::ENOTEMPTY))
+        };
+        if let Some(leftover) = presuming(dfs, presume)? {
+            return leftover.settle(dfs).map(|()| Removed::Whole(inode.oid));
+        }
+    }
+    let (oid, leftover) = in_transaction(dfs, 0, |tx| {
+        let inode = entry::fetch(directory, tx, name)?.ok_or(Errno(libc::ENOENT))?;
+        Ok((inode.oid, remove(tx, &inode)?))
     })?;
     match leftover {
         Some(leftover) => leftover.settle(dfs).map(|()| Removed::Whole(oid)),
@@ -154,8 +166,8 @@ pub fn rename_if(
     let new_above = (parent.oid != new_parent.oid).then_some(new_parent.oid);
     let way = Way { dfs, from: (&from.object, name), to: (&to.object, new_name), new_above };
     let presumed = match (dfs.expected.take(parent.oid, name), dfs.expected.take(new_parent.oid, new_name)) {
-        (Some(File { inode, is_exact: true }), replaced @ (None | Some(File { is_exact: true, .. }))) => {
-            presuming(dfs, |tx| way.take(tx, way.presume(tx, inode, replaced.map(|file| file.inode))?, &check))?
+        (Some(Known { inode, is_exact: true }), replaced @ (None | Some(Known { is_exact: true, .. }))) => {
+            presuming(dfs, |tx| way.take(tx, way.presume(tx, inode, replaced.map(|known| known.inode))?, &check))?
         }
         _ => None,
     };
@@ -254,7 +266,7 @@ pub fn exchange(dfs: &Dfs, parent: &Node, name: &[u8], other_parent: &Node, othe
         let second_beside = || entry::fetch_xattrs_beside(&other.object, tx, other_name, inodes);
         let (beside, first_xattrs) = entry::fetch_xattrs_beside(&one.object, tx, name, second_beside)?;
         let ([first, second], second_xattrs) = beside;
-        let (first, second) = (first.ok_or(Errno(libc::ENOENT))?, second.ok_or(Errno(libc::ENOENT))?);
+        let (mut first, mut second) = (first.ok_or(Errno(libc::ENOENT))?, second.ok_or(Errno(libc::ENOENT))?);
         if first.oid == second.oid {
             return Ok((first.oid, second.oid));
         }
@@ -265,6 +277,7 @@ pub fn exchange(dfs: &Dfs, parent: &Node, name: &[u8], other_parent: &Node, othe
         }
         let first_target = entry::fetch_target(&one.object, tx, name, &first)?;
         let second_target = entry::fetch_target(&other.object, tx, other_name, &second)?;
+        [first.ctime, second.ctime] = [entry::Time::now(); 2];
         one.object.punch_dkey(tx, 0, name)?;
         entry::insert(&one.object, tx, name, 0, &second, &second_target, &second_xattrs)?;
         other.object.punch_dkey(tx, 0, other_name)?;
@@ -297,8 +310,10 @@ fn remove_contents(dfs: &Dfs, top: ObjectId) -> Result<()> {
         let mut anchor = Anchor::default();
         let mut child = None;
         'listing: while !anchor.is_eof() {
-            for name in object.list_dkeys(NO_TX, &mut anchor, 32, NAME_MAX)?.iter() {
-                match remove_entry(dfs, object, name, |_| Ok(())) {
+            for (name, inode) in list(dfs, NO_TX, object, &EVERYTHING, &mut anchor, 32, &mut 0)? {
+                // Directories are seldom empty.
+                let seen = Some(inode).filter(|inode| inode.kind() != libc::S_IFDIR);
+                match remove_entry(dfs, object, &name, seen, |_| Ok(())) {
                     Ok(Removed::Whole(_)) | Err(Errno(libc::ENOENT)) => {}
                     Ok(Removed::Not(oid)) => {
                         child = Some(Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?);

@@ -171,10 +171,7 @@ impl Node {
     ) -> Result<Node> {
         let mode = access_mode(open_flags)?;
         let kind = match inode.kind() {
-            libc::S_IFREG => {
-                dfs.expected.note(parent, name, inode);
-                NodeKind::File(Contents::new(dfs, mode, inode.chunk_bytes))
-            }
+            libc::S_IFREG => NodeKind::File(Contents::new(dfs, mode, inode.chunk_bytes)),
             libc::S_IFDIR => {
                 dfs.seen.note(inode.oid, parent, name);
                 NodeKind::Directory(Directory::open(dfs, inode.oid, mode, inode.class, inode.chunk_bytes)?)
@@ -285,6 +282,7 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
     };
     match entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[]) {
         Ok(()) => {
+            dfs.expected.note(parent.oid, name, &inode);
             // A creator may write whatever the access bits say, as in POSIX.
             let open_flags = (request.flags & !libc::O_ACCMODE) | libc::O_RDWR;
             let mut node = Node::from_inode(dfs, parent.oid, name, &inode, Vec::new(), open_flags)?;
@@ -300,6 +298,7 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
 
 fn open_existing(dfs: &Dfs, parent: &Node, name: &[u8], kind: u32, open_flags: i32) -> Result<(Node, Inode)> {
     let inode = links::fetch(dfs, &parent.directory()?.object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT))?;
+    dfs.expected.note(parent.oid, name, &inode);
     if inode.kind() != kind {
         return Errno::err(if kind == libc::S_IFDIR { libc::ENOTDIR } else { libc::EINVAL });
     }

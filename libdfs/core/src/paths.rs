@@ -1,57 +1,32 @@
-//! The file system by absolute paths, with a cache of open directories.
+//! The file system by absolute paths.
 //!
-//! A directory that was found by its path stays open, together with every entry that led to it (its own, those of the
-//! directories above, those of symlinks on the way). Before it is used again these entries are read again, and only if each
-//! is what it was does the path still lead there; else it is looked up anew. So no call acts in a directory that was
-//! removed, renamed or replaced before the call began, by whomever, and none fails because of what the cache holds. A
-//! snapshot does not change, so nothing is read again there.
+//! Every call reads all entries on its way, so none acts in a directory that was removed, renamed or replaced before it began.
 //!
-//! Cost of [`PathFs::parent`]: nothing for an entry of the root; else a message for each directory on the way, all at the same
-//! time if the cache has it: a round trip, however deep it is.
+//! Cost of [`PathFs::parent`]: nothing for an entry of the root; else that of a [`lookup`].
 
-use crate::entry::{self, Inode, PATH_MAX};
+use crate::attr::Stat;
+use crate::entry::{Inode, PATH_MAX};
 use crate::errno::{Errno, Result};
 use crate::lookup::{self, Found};
 use crate::mount::{Dfs, Ids};
 use crate::names;
-use crate::node::{Node, NodeKind};
-use daos_api::{Object, ObjectMode};
-use daos_common::ids::EPOCH_MAX;
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
-
-/// Directories that a cache holds at most.
-const CACHE_MAX: usize = 1024;
+use crate::node::Node;
+use std::sync::Arc;
 
 /// A mounted file system whose calls name their objects by absolute paths. Any number of threads may use it at a time.
 pub struct PathFs {
     dfs: Box<Dfs>,
     root: Arc<Node>,
-    cache: Option<Mutex<Cache>>,
-}
-
-/// Open directories by their path from the root, without prefix, `.` or doubled slashes.
-#[derive(Default)]
-struct Cache {
-    directories: HashMap<Vec<u8>, (Arc<Known>, u64)>,
-    /// Counts uses; each directory has the number of its last one.
-    uses: u64,
-}
-
-/// An open directory and what led to it.
-struct Known {
-    node: Arc<Node>,
-    links: Vec<(Object, Vec<u8>, Inode)>,
 }
 
 impl PathFs {
-    /// Takes over a mount; `cached` keeps directories open between calls.
+    /// Takes over a mount.
     ///
     /// # Errors
     /// What opening the root a second time gives.
-    pub fn new(dfs: Box<Dfs>, cached: bool) -> Result<PathFs> {
+    pub fn new(dfs: Box<Dfs>) -> Result<PathFs> {
         let root = Arc::new(dfs.root.duplicate(&dfs, dfs.root.flags)?);
-        Ok(PathFs { dfs, root, cache: cached.then(Mutex::default) })
+        Ok(PathFs { dfs, root })
     }
 
     /// The mount, for calls that don't go by paths.
@@ -70,24 +45,19 @@ impl PathFs {
     /// # Errors
     /// EINVAL: not absolute, or outside the mount's prefix; ENAMETOOLONG; ENOENT, ENOTDIR, ELOOP: of the directories above.
     pub fn parent(&self, path: &[u8]) -> Result<(Arc<Node>, Option<Vec<u8>>)> {
-        if path.first() != Some(&b'/') {
-            return Errno::err(libc::EINVAL);
-        }
-        if path.len() >= PATH_MAX {
-            return Errno::err(libc::ENAMETOOLONG);
-        }
+        check_path(path)?;
         let path = lookup::without_prefix(&self.dfs, path)?;
         let (above, name) = split(&path);
         match name {
             None => Ok((self.root.clone(), None)),
             Some(b"..") => {
-                let node = self.directory([&above[..], b"/.."].concat())?;
+                let node = self.directory(&[&above[..], b"/.."].concat())?;
                 if node.oid == self.root.oid {
                     return Ok((self.root.clone(), None));
                 }
-                Ok((self.directory([&above[..], b"/../.."].concat())?, Some(node.name.clone())))
+                Ok((self.directory(&[&above[..], b"/../.."].concat())?, Some(node.name.clone())))
             }
-            Some(name) => Ok((self.directory(above)?, Some(name.to_vec()))),
+            Some(name) => Ok((self.directory(&above)?, Some(name.to_vec()))),
         }
     }
 
@@ -96,13 +66,17 @@ impl PathFs {
     /// # Errors
     /// As [`PathFs::parent`] and [`lookup::lookup`].
     pub fn lookup(&self, path: &[u8], flags: i32) -> Result<Found> {
-        let (parent, name) = self.parent(path)?;
-        let Some(name) = name else { return lookup::lookup_links(&self.dfs, b"/", flags).map(|(found, _)| found) };
-        let found = lookup::lookup_in(&self.dfs, &parent, &name, flags | libc::O_NOFOLLOW)?;
-        if flags & libc::O_NOFOLLOW == 0 && matches!(found.node.kind, NodeKind::Symlink(_)) {
-            return lookup::lookup(&self.dfs, path, flags);
-        }
-        Ok(found)
+        check_path(path)?;
+        lookup::lookup(&self.dfs, path, flags)
+    }
+
+    /// The attributes of what is at `path`; a symlink is followed unless O_NOFOLLOW.
+    ///
+    /// # Errors
+    /// As [`PathFs::lookup`].
+    pub fn stat(&self, path: &[u8], flags: i32) -> Result<Stat> {
+        check_path(path)?;
+        Ok(lookup::lookup_with_stat(&self.dfs, path, libc::O_RDONLY | (flags & libc::O_NOFOLLOW))?.1)
     }
 
     /// Does something to the entry of `path` that follows a symlink there by itself ([`crate::attr::chmod`] and its like).
@@ -167,59 +141,21 @@ impl PathFs {
     }
 
     /// The open directory at a path as [`split`] gives it.
-    fn directory(&self, path: Vec<u8>) -> Result<Arc<Node>> {
+    fn directory(&self, path: &[u8]) -> Result<Arc<Node>> {
         if path.is_empty() {
             return Ok(self.root.clone());
         }
-        if let Some(cache) = &self.cache {
-            let known = cache.lock().unwrap_or_else(PoisonError::into_inner).get(&path);
-            if let Some(known) = known
-                && self.still_there(&known)?
-            {
-                return Ok(known.node.clone());
-            }
-        }
-        let (found, links) = lookup::lookup_links(&self.dfs, &path, self.root.flags)?;
-        found.node.directory()?;
-        let node = Arc::new(found.node);
-        if let Some(cache) = &self.cache {
-            let open = |link: lookup::Link| -> Result<_> {
-                Ok((Object::open(self.dfs.cont, link.directory, ObjectMode::ReadOnly)?, link.name, link.inode))
-            };
-            let links = links.into_iter().map(open).collect::<Result<_>>()?;
-            let known = Arc::new(Known { node: node.clone(), links });
-            cache.lock().unwrap_or_else(PoisonError::into_inner).put(path, known);
-        }
-        Ok(node)
-    }
-
-    /// Whether every entry that led to a directory is what it was.
-    fn still_there(&self, known: &Known) -> Result<bool> {
-        if self.dfs.epoch != EPOCH_MAX {
-            return Ok(true);
-        }
-        let entries: Vec<_> = known.links.iter().map(|(directory, name, _)| (directory, &name[..])).collect();
-        let now = entry::fetch_each(&entries, self.dfs.tx)?;
-        Ok(known.links.iter().zip(&now).all(|((_, _, then), now)| now.as_ref() == Some(then)))
+        let node = lookup::lookup_from_root(&self.dfs, path, self.root.flags)?.node;
+        node.directory()?;
+        Ok(Arc::new(node))
     }
 }
 
-impl Cache {
-    fn get(&mut self, path: &[u8]) -> Option<Arc<Known>> {
-        self.uses += 1;
-        let (known, used) = self.directories.get_mut(path)?;
-        *used = self.uses;
-        Some(known.clone())
-    }
-
-    /// Adds a directory; the one that was not used for longest makes room.
-    fn put(&mut self, path: Vec<u8>, known: Arc<Known>) {
-        if self.directories.len() >= CACHE_MAX && !self.directories.contains_key(&path) {
-            let oldest = self.directories.iter().min_by_key(|(_, (_, used))| *used).map(|(path, _)| path.clone());
-            oldest.and_then(|path| self.directories.remove(&path));
-        }
-        self.uses += 1;
-        self.directories.insert(path, (known, self.uses));
+fn check_path(path: &[u8]) -> Result<()> {
+    match path {
+        [b'/', ..] if path.len() >= PATH_MAX => Errno::err(libc::ENAMETOOLONG),
+        [b'/', ..] => Ok(()),
+        _ => Errno::err(libc::EINVAL),
     }
 }
 

@@ -10,7 +10,7 @@ use crate::connection::{self, Connection};
 use crate::gate::DESCRIPTORS;
 use crate::process;
 use crate::raw;
-use daos_api::{Anchor, Keys};
+use daos_api::Anchor;
 use daos_dfs::entry::Inode;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::global::{self, BYTES};
@@ -58,8 +58,8 @@ impl Drop for OpenFile {
 /// The entries of a directory from its beginning; an entry's number is its offset.
 #[derive(Default)]
 pub struct Listing {
-    /// Names that were listed.
-    pub names: Keys,
+    /// Those that were listed: name, `d_ino`, `d_type`.
+    pub entries: Vec<(Vec<u8>, u64, u8)>,
     /// Where to go on.
     pub anchor: Anchor,
 }

@@ -8,10 +8,12 @@ use crate::connection::{self, Connection};
 use crate::process;
 use crate::raw;
 use crate::settings;
-use daos_dfs::entry::{self, Inode, NAME_MAX, PATH_MAX};
+use daos_dfs::attr::Stat;
+use daos_dfs::entry::{Inode, NAME_MAX, PATH_MAX};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::links;
 use daos_dfs::node::Node;
+use daos_dfs::reader::{Entry, Reader};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -19,6 +21,7 @@ use std::sync::Arc;
 const LINKS_MAX: usize = 40;
 
 /// Where a path leads.
+#[expect(clippy::large_enum_variant, reason = "there is one for a call, on the stack")]
 pub enum Place {
     /// To another file system; the path there, from the root.
     Elsewhere(Vec<u8>),
@@ -43,9 +46,10 @@ pub struct Spot {
     /// The path ended in `.` or `..`: 1 or 2 dots. Such a name is there, but can't be moved or removed.
     pub dots: usize,
     /// What stands there, as far as known.
-    entry: Option<Option<(Inode, Vec<u8>)>>,
+    entry: Option<Entry>,
     /// [`Spot::entry`] has the inode that counts.
     resolved: bool,
+    reader: Reader,
 }
 
 impl Spot {
@@ -58,7 +62,7 @@ impl Spot {
         let mut entry = match self.entry.take() {
             Some(entry) => entry,
             None => match &self.name {
-                Some(name) => look_up(self.connection, &self.parent, name)?,
+                Some(name) => self.reader.entry(dfs, &self.parent, name, std::iter::empty())?,
                 None => Some((daos_dfs::attr::root_inode(dfs)?, Vec::new())),
             },
         };
@@ -73,6 +77,28 @@ impl Spot {
             return Errno::err(libc::ENOTDIR);
         }
         Ok(entry)
+    }
+
+    /// Whether the way here has shown that the name is taken.
+    pub fn is_taken(&self) -> bool {
+        matches!(self.entry, Some(Some(_)))
+    }
+
+    /// Has the entry looked up again if there was none.
+    pub fn doubt_absence(&mut self) {
+        if !self.is_taken() {
+            (self.entry, self.resolved) = (None, false);
+        }
+    }
+
+    /// The entry's inode and attributes.
+    ///
+    /// # Errors
+    /// As [`Spot::entry`].
+    pub fn stat(&mut self) -> Result<(Inode, Stat)> {
+        let (inode, _) = self.entry()?;
+        let stat = self.reader.stat(&self.connection.dfs, &inode, None)?;
+        Ok((inode, stat))
     }
 
     /// The name; the root has none that could be moved or removed, nor have `.` and `..`.
@@ -96,10 +122,6 @@ impl Spot {
             None => dfs.root.duplicate(dfs, flags),
         }
     }
-}
-
-fn look_up(connection: &Connection, parent: &Node, name: &[u8]) -> Result<Option<(Inode, Vec<u8>)>> {
-    entry::fetch_following(&parent.directory()?.object, connection.dfs.tx, name)
 }
 
 /// Whether a path may lead to us. `from` is the directory that a relative one starts at, or AT_FDCWD.
@@ -163,6 +185,14 @@ struct Step {
 /// # Errors
 /// ENOENT, ENOTDIR, ELOOP, ENAMETOOLONG on the way; whether the last name exists is not asked.
 pub fn find(from: i32, path: &[u8], follow: bool) -> Result<Place> {
+    find_with(Reader::default(), from, path, follow)
+}
+
+/// As [`find`], with a certain reader.
+///
+/// # Errors
+/// As [`find`].
+pub fn find_with(mut reader: Reader, from: i32, path: &[u8], follow: bool) -> Result<Place> {
     if path.len() >= PATH_MAX {
         return Errno::err(libc::ENAMETOOLONG);
     }
@@ -174,6 +204,7 @@ pub fn find(from: i32, path: &[u8], follow: bool) -> Result<Place> {
     let dots = dots_at_end(path);
     let directory_wanted = path.ends_with(b"/") || dots > 0;
     let follow = follow || directory_wanted;
+    let reads_last = follow || reader.wants_stat();
     let (mut links, mut entry) = (0, None);
     while let Some(name) = ahead.pop_front() {
         entry = None;
@@ -187,13 +218,16 @@ pub fn find(from: i32, path: &[u8], follow: bool) -> Result<Place> {
         }
         way.push(Step { name, node: None });
         let last = ahead.is_empty();
-        let Some(mount) = mount.filter(|mount| mount_at(&way) == Some(*mount) && (!last || follow)) else { continue };
+        let Some(mount) = mount.filter(|mount| mount_at(&way) == Some(*mount) && (!last || reads_last)) else {
+            continue;
+        };
         let connection = connection::of(mount)?;
         let above = way.len() - 1;
         let parent = directory_at(connection, mount, &mut way[..above])?;
-        let found = look_up(connection, &parent, &way[above].name)?;
+        let behind = ahead.iter().take(ahead.len() - usize::from(!reads_last)).map(Vec::as_slice);
+        let found = reader.entry(&connection.dfs, &parent, &way[above].name, behind)?;
         match &found {
-            Some((inode, target)) if inode.kind() == libc::S_IFLNK => {
+            Some((inode, target)) if inode.kind() == libc::S_IFLNK && (!last || follow) => {
                 links += 1;
                 if links > LINKS_MAX {
                     return Errno::err(libc::ELOOP);
@@ -233,6 +267,7 @@ pub fn find(from: i32, path: &[u8], follow: bool) -> Result<Place> {
         dots,
         entry,
         resolved: false,
+        reader,
     }))
 }
 
@@ -306,8 +341,10 @@ fn directory_at(connection: &'static Connection, mount: usize, way: &mut [Step])
     let depth = settings::get().mounts[mount].point.len();
     let open = way[depth..].iter().rposition(|step| step.node.is_some()).map(|at| depth + at);
     let mut node = open.and_then(|at| way[at].node.clone()).unwrap_or_else(|| connection.root.clone());
-    for step in &mut way[open.map_or(depth, |at| at + 1)..] {
-        let (inode, _) = look_up(connection, &node, &step.name)?.ok_or(Errno(libc::ENOENT))?;
+    let (mut reader, mut ahead) = (Reader::default(), &mut way[open.map_or(depth, |at| at + 1)..]);
+    while let Some(step) = ahead.split_off_first_mut() {
+        let behind = ahead.iter().map(|step| &step.name[..]);
+        let (inode, _) = reader.entry(&connection.dfs, &node, &step.name, behind)?.ok_or(Errno(libc::ENOENT))?;
         if inode.kind() != libc::S_IFDIR {
             return Errno::err(libc::ENOTDIR);
         }

@@ -5,7 +5,7 @@ use super::{
     c_oid, give, global_bytes, guard, mount, not_null, open_node, optional_text, parent_of, store, store_global, text,
 };
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::{Dfs, Ids};
+use daos_dfs::mount::Ids;
 use daos_dfs::node::{self, Node, NodeKind, OpenRequest};
 use daos_dfs::{attr, global, lookup};
 use daos_export::export;
@@ -52,8 +52,9 @@ export! { Errno;
             not_null(obj)?;
             // SAFETY: the caller's promise.
             unsafe {
-                let mounted = mount(dfs)?;
-                store_found(mounted, lookup::lookup(mounted, text(path)?, flags)?, obj, mode, stbuf)
+                let (dfs, path) = (mount(dfs)?, text(path)?);
+                let with_stat = || lookup::lookup_with_stat(dfs, path, flags);
+                store_found(|| lookup::lookup(dfs, path, flags), with_stat, obj, mode, stbuf)
             }
         })
     }
@@ -73,26 +74,28 @@ export! { Errno;
             not_null(obj)?;
             // SAFETY: the caller's promise.
             unsafe {
-                let mounted = mount(dfs)?;
-                let found = lookup::lookup_in(mounted, parent_of(mounted, parent)?, text(name)?, flags)?;
-                store_found(mounted, found, obj, mode, stbuf)
+                let dfs = mount(dfs)?;
+                let (parent, name) = (parent_of(dfs, parent)?, text(name)?);
+                let with_stat = || lookup::lookup_in_with_stat(dfs, parent, name, flags);
+                store_found(|| lookup::lookup_in(dfs, parent, name, flags), with_stat, obj, mode, stbuf)
             }
         })
     }
 }
 
-/// Gives what was looked up to the caller.
+/// Looks up, with attributes if the caller wants them, and gives the caller what is found.
 ///
 /// # Safety
 /// `obj` is valid for a write; `mode` and `stbuf` are, or NULL.
 unsafe fn store_found(
-    dfs: &Dfs,
-    found: lookup::Found,
+    alone: impl FnOnce() -> Result<lookup::Found>,
+    with_stat: impl FnOnce() -> Result<(lookup::Found, attr::Stat)>,
     obj: *mut *mut sys::dfs_obj_t,
     mode: *mut sys::mode_t,
     stbuf: *mut sys::stat,
 ) -> Result<()> {
-    let stat = if stbuf.is_null() { None } else { Some(attr::of_inode(dfs, &found.inode, Some(&found.node))?) };
+    let (found, stat) =
+        if stbuf.is_null() { (alone()?, None) } else { with_stat().map(|(found, stat)| (found, Some(stat)))? };
     // SAFETY: the caller's promise.
     unsafe {
         store(mode, found.node.mode);

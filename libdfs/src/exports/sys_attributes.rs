@@ -73,9 +73,8 @@ export! { Errno;
             not_null(stbuf)?;
             // SAFETY: the caller's promise.
             let (fs, path) = unsafe { (paths(dfs_sys)?, text(path)?) };
-            let found = fs.lookup(path, libc::O_RDONLY | (flags & libc::O_NOFOLLOW))?;
             // SAFETY: checked above.
-            unsafe { store_stat(stbuf, &attr::of_inode(fs.dfs(), &found.inode, Some(&found.node))?) };
+            unsafe { store_stat(stbuf, &fs.stat(path, flags)?) };
             Ok(())
         })
     }

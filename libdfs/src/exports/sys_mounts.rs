@@ -11,9 +11,9 @@ use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int};
 
-/// `DFS_SYS_NO_CACHE`
+/// `DFS_SYS_NO_CACHE`: every path is looked up from the root. So it is without this.
 const NO_CACHE: c_int = 1;
-/// `DFS_SYS_NO_LOCK`: the caller promises to use one thread. The lock is taken all the same; nobody waits for it then.
+/// `DFS_SYS_NO_LOCK`: the caller promises to use one thread. Locks are taken all the same; nobody waits for them then.
 const NO_LOCK: c_int = 2;
 
 /// The mount behind a pointer.
@@ -34,7 +34,7 @@ unsafe fn give(out: *mut *mut sys::dfs_sys_t, sflags: c_int, mount: impl FnOnce(
     if sflags & !(NO_CACHE | NO_LOCK) != 0 {
         return Errno::err(libc::EINVAL);
     }
-    let paths = PathFs::new(Box::new(mount()?), sflags & NO_CACHE == 0)?;
+    let paths = PathFs::new(Box::new(mount()?))?;
     // SAFETY: checked above.
     unsafe { store(out, Box::into_raw(Box::new(paths)).cast()) };
     Ok(())

@@ -4,8 +4,9 @@
 //! kept until the next is asked for, and no answer holds names of two: what is removed meanwhile moves nothing. Going back
 //! further lists the old batch again from its anchor.
 
-use daos_api::{Anchor, Keys};
+use daos_api::Anchor;
 use daos_dfs::dir;
+use daos_dfs::entry::Inode;
 use daos_dfs::errno::Result;
 use daos_dfs::mount::Dfs;
 use daos_dfs::node::Node;
@@ -17,21 +18,24 @@ const BATCH_BITS: u32 = 16;
 /// Position of the first name; `.` and `..` come before.
 const FIRST: u64 = 2;
 
+/// Names, with the inodes that they had when they were listed.
+type Batch = Vec<(Vec<u8>, Inode)>;
+
 /// An open folder.
 #[derive(Default)]
 pub struct Listing {
     /// Where each batch begins, up to the one after the last that was read.
     starts: Vec<Anchor>,
     /// The batch at hand and its number.
-    batch: Option<(usize, Keys)>,
+    batch: Option<(usize, Batch)>,
 }
 
 impl Listing {
-    /// The names from a position on, each with the position behind it; none at the end of the folder.
+    /// The entries from a position on, each with the position behind it; none at the end of the folder.
     ///
     /// # Errors
     /// What listing gives.
-    pub fn from(&mut self, dfs: &Dfs, node: &Node, position: u64) -> Result<Vec<(u64, &[u8])>> {
+    pub fn from(&mut self, dfs: &Dfs, node: &Node, position: u64) -> Result<Vec<(u64, &[u8], &Inode)>> {
         let position = position.saturating_sub(FIRST);
         let (mut number, mut skip) = ((position >> BATCH_BITS) as usize, (position & ((1 << BATCH_BITS) - 1)) as usize);
         if position == 0 {
@@ -48,7 +52,7 @@ impl Listing {
         }
         let names = self.batch.iter().flat_map(|(_, names)| names.iter().enumerate().skip(skip));
         let behind = |at: usize| FIRST + ((number as u64) << BATCH_BITS) + at as u64 + 1;
-        Ok(names.map(|(at, name)| (behind(at), name)).collect())
+        Ok(names.map(|(at, (name, inode))| (behind(at), &name[..], inode)).collect())
     }
 
     /// Reads a batch; `false`: the folder ends before it.
@@ -58,7 +62,7 @@ impl Listing {
             return Ok(false);
         }
         let mut anchor = start;
-        let names = dir::read(dfs, node, &mut anchor, BATCH)?;
+        let names = dir::read_entries(dfs, node, &mut anchor, BATCH)?;
         self.starts.truncate(number + 1);
         self.starts.push(anchor);
         self.batch = Some((number, names));

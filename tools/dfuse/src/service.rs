@@ -33,6 +33,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Largest read or write that the kernel sends.
 const TRANSFER_MAX: u32 = 1 << 20;
+/// Entries that are looked up for one answer with attributes: as many as a page has room for.
+const LOOKED_UP: usize = 25;
 /// Requests that the kernel sends ahead of programs.
 const BACKGROUND: u16 = 64;
 /// Unit of the pool's space.
@@ -411,10 +413,7 @@ impl Filesystem for Service {
             }
         }
         let mut listing = locked(&listing);
-        for (behind, name) in answered!(reply, listing.from(&self.volume.dfs, &node, offset)) {
-            let directory = &answered!(reply, node.directory()).object;
-            // A name that went since the listing is left out.
-            let Some(found) = answered!(reply, entry::fetch(directory, self.volume.dfs.tx, name)) else { continue };
+        for (behind, name, found) in answered!(reply, listing.from(&self.volume.dfs, &node, offset)) {
             let number = self.volume.inodes.number(found.oid);
             if reply.add(INodeNo(number), behind, file_type(found.mode), OsStr::from_bytes(name)) {
                 break;
@@ -444,14 +443,24 @@ impl Filesystem for Service {
             }
         }
         let mut listing = locked(&listing);
-        for (behind, name) in answered!(reply, listing.from(&self.volume.dfs, &node, offset)) {
-            let found = match self.volume.lookup(&inode, name) {
-                Err(errno::Errno(libc::ENOENT)) => continue,
-                found => answered!(reply, found),
-            };
+        let mut position = offset;
+        // An empty answer would end the listing, also where only some names in a row are gone.
+        let there = loop {
+            let listed = answered!(reply, listing.from(&self.volume.dfs, &node, position));
+            let (behind, names): (Vec<u64>, Vec<&[u8]>) =
+                listed.into_iter().take(LOOKED_UP).map(|(behind, name, _)| (behind, name)).unzip();
+            // The kernel trusts these for a while, so they are read now.
+            let found = answered!(reply, self.volume.lookup_each(&node, &names));
+            match behind.last() {
+                Some(last) if found.iter().all(Option::is_none) => position = *last,
+                _ => break behind.into_iter().zip(found).filter_map(|(behind, found)| Some((behind, found?))),
+            }
+        };
+        for (behind, (node, stat)) in there {
+            let name = node.name.clone();
+            let found = self.volume.inodes.remember(node, stat);
             let own = self.attributes(found.number, &found.stat());
-            let name = OsStr::from_bytes(name);
-            if reply.add(INodeNo(found.number), behind, name, &time, &own, GENERATION) {
+            if reply.add(INodeNo(found.number), behind, OsStr::from_bytes(&name), &time, &own, GENERATION) {
                 self.volume.inodes.forget(found.number, 1);
                 break;
             }

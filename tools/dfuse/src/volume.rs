@@ -75,9 +75,17 @@ impl Volume {
     /// ENOENT, ENAMETOOLONG.
     pub fn lookup(&self, parent: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
         check_length(name)?;
-        let found = lookup::lookup_in(&self.dfs, &parent.node(), name, access(&self.dfs) | libc::O_NOFOLLOW)?;
-        let stat = attr::of_inode(&self.dfs, &found.inode, Some(&found.node))?;
+        let flags = access(&self.dfs) | libc::O_NOFOLLOW;
+        let (found, stat) = lookup::lookup_in_with_stat(&self.dfs, &parent.node(), name, flags)?;
         Ok(self.inodes.remember(found.node, stat))
+    }
+
+    /// Looks up several names at once; `None` for those that are gone. The kernel gets no references yet.
+    ///
+    /// # Errors
+    /// What reading gives.
+    pub fn lookup_each(&self, parent: &Node, names: &[&[u8]]) -> Result<Vec<Option<(Node, Stat)>>> {
+        lookup::lookup_each(&self.dfs, parent, names, access(&self.dfs) | libc::O_NOFOLLOW)
     }
 
     /// The attributes as they are now.

@@ -1,16 +1,16 @@
 //! The working directory and the contents of directories.
 
+use super::attributes::inode_number;
 use super::{Outcome, at_work};
 use crate::gate::Frame;
 use crate::open_file::{Listing, OpenFile, locked};
 use crate::walk::joined;
 use crate::{process, raw, settings};
 use daos_dfs::dir;
-use daos_dfs::entry;
 use daos_dfs::errno::{Errno, Result};
 use std::sync::Arc;
 
-/// Names fetched at a time.
+/// Entries fetched at a time.
 const BATCH: usize = 128;
 
 /// `getcwd`
@@ -54,26 +54,27 @@ pub fn leave(result: i64) -> Outcome {
     Outcome::Done(result)
 }
 
-/// `getdents64`: as many entries as there is room for. Each costs a message for its type and number, which spares the
-/// program one of its own.
+/// `getdents64`: as many entries as there is room for, with types and numbers.
 pub fn list(frame: &mut Frame, fd: i32, file: &Arc<OpenFile>) -> Result<Outcome> {
     let (room, bytes) = (frame.arguments[1] as usize, frame.arguments[2] as usize);
     let (connection, node) = file.open_node()?;
-    let directory = &node.directory()?.object;
+    node.directory()?;
     let _held = file.hold_offset();
     let mut listing = locked(&file.listing);
     let start = raw::seek(fd, 0, libc::SEEK_CUR).max(0) as usize;
     if start == 0 {
-        *listing = Listing { names: [".", ".."].iter().collect(), ..Listing::default() };
+        let dots = [".", ".."].map(|name| (name.into(), inode_number(node.oid), libc::DT_DIR));
+        *listing = Listing { entries: dots.into(), ..Listing::default() };
     }
     let (mut at, mut written) = (start, 0);
     loop {
-        let Some(name) = listing.names.get(at) else {
+        let Some((name, number, kind)) = listing.entries.get(at) else {
             if listing.anchor.is_eof() {
                 break;
             }
-            let Listing { names, anchor } = &mut *listing;
-            names.append(dir::read(&connection.dfs, &node, anchor, BATCH)?);
+            for (name, inode) in dir::read_entries(&connection.dfs, &node, &mut listing.anchor, BATCH)? {
+                listing.entries.push((name, inode_number(inode.oid), (inode.mode >> 12) as u8));
+            }
             continue;
         };
         // Two numbers of 64 bits, a length, a type; the name with its NUL; whole words.
@@ -84,22 +85,11 @@ pub fn list(frame: &mut Frame, fd: i32, file: &Arc<OpenFile>) -> Result<Outcome>
             }
             break;
         }
-        let (number, kind) = match name {
-            b"." | b".." => (super::attributes::inode_number(node.oid), libc::DT_DIR),
-            name => match entry::fetch(directory, connection.dfs.tx, name)? {
-                Some(inode) => (super::attributes::inode_number(inode.oid), (inode.mode >> 12) as u8),
-                // Removed since it was listed.
-                None => {
-                    at += 1;
-                    continue;
-                }
-            },
-        };
         let mut record = vec![0; length];
         record[..8].copy_from_slice(&number.to_ne_bytes());
         record[8..16].copy_from_slice(&(at as u64 + 1).to_ne_bytes());
         record[16..18].copy_from_slice(&(length as u16).to_ne_bytes());
-        record[18] = kind;
+        record[18] = *kind;
         record[19..19 + name.len()].copy_from_slice(name);
         // SAFETY: the caller's buffer, within its length.
         unsafe {

@@ -15,6 +15,7 @@ use daos_dfs::errno::{Errno, Result};
 use daos_dfs::mount::Ids;
 use daos_dfs::names;
 use daos_dfs::node::{self, Node, OpenRequest};
+use daos_dfs::reader::Reader;
 use std::ffi::CStr;
 use std::sync::Arc;
 
@@ -136,7 +137,11 @@ fn one_path(frame: &mut Frame, argument: usize, at: bool) -> Outcome {
         if process::is_borrower() {
             return for_borrower(frame, path, argument);
         }
-        match walk::find(path.from, path.path, follows(frame))? {
+        let reader = match number {
+            libc::SYS_stat | libc::SYS_lstat | libc::SYS_newfstatat | libc::SYS_statx => Reader::for_stat(),
+            _ => Reader::default(),
+        };
+        match walk::find_with(reader, path.from, path.path, follows(frame))? {
             Place::Elsewhere(text) => Ok(elsewhere(frame, argument, at, text)),
             Place::Here(spot) => here(frame, argument, spot),
         }
@@ -361,8 +366,7 @@ fn for_borrower(frame: &mut Frame, path: Given<'_>, argument: usize) -> Result<O
 }
 
 fn stat(spot: &mut Spot) -> Result<libc::stat> {
-    let (inode, _) = spot.entry()?;
-    let stat = daos_dfs::attr::of_inode(&spot.connection.dfs, &inode, None)?;
+    let (inode, stat) = spot.stat()?;
     Ok(attributes::to_stat(spot.connection, inode.oid, &stat))
 }
 
@@ -390,8 +394,11 @@ fn open_file(mut spot: Spot, flags: i32, mode: u32) -> Result<OpenFile> {
         if spot.directory_wanted {
             return Errno::err(libc::EISDIR);
         }
-        match create(&spot, flags | create_flags, mode) {
-            Err(Errno(libc::EEXIST)) if flags & libc::O_EXCL == 0 => {}
+        let created =
+            if spot.is_taken() { Errno::err(libc::EEXIST) } else { create(&spot, flags | create_flags, mode) };
+        match created {
+            // Somebody else may have made it since it was looked for.
+            Err(Errno(libc::EEXIST)) if flags & libc::O_EXCL == 0 => spot.doubt_absence(),
             done => made = Some(done?),
         }
     }
@@ -550,7 +557,7 @@ fn two_paths(frame: &mut Frame) -> Outcome {
         match (walk::find(old.from, old.path, follow)?, walk::find(new.from, new.path, false)?) {
             (Place::Here(old), Place::Here(new)) if old.mount != new.mount => Errno::err(libc::EXDEV),
             (Place::Here(old), Place::Here(new)) if links => link(old, &new),
-            (Place::Here(old), Place::Here(new)) => rename(old, new, flags as u32),
+            (Place::Here(old), Place::Here(new)) => rename(old, &new, flags as u32),
             (Place::Elsewhere(mut old), Place::Elsewhere(mut new)) => {
                 old.push(0);
                 new.push(0);
@@ -571,28 +578,28 @@ fn link(mut old: Spot, new: &Spot) -> Result<Outcome> {
     Ok(Outcome::Done(0))
 }
 
-fn rename(mut old: Spot, mut new: Spot, flags: u32) -> Result<Outcome> {
+fn rename(mut old: Spot, new: &Spot, flags: u32) -> Result<Outcome> {
     let (from, to) = (old.changeable_name()?.to_vec(), new.changeable_name()?.to_vec());
-    let (inode, _) = old.entry()?;
-    let directory = inode.kind() == libc::S_IFDIR;
+    if old.directory_wanted || new.path == old.path {
+        old.entry()?;
+    }
     if new.path == old.path {
         return Ok(Outcome::Done(0));
     }
-    if directory && new.path.starts_with(&[&old.path[..], b"/"].concat()) {
+    if new.path.starts_with(&[&old.path[..], b"/"].concat()) {
         return Errno::err(libc::EINVAL);
     }
     let dfs = &old.connection.dfs;
     match flags {
         libc::RENAME_EXCHANGE => names::exchange(dfs, &old.parent, &from, &new.parent, &to)?,
         0 | libc::RENAME_NOREPLACE => {
-            new.directory_wanted = false;
-            match new.entry() {
-                Ok(_) if flags != 0 => return Errno::err(libc::EEXIST),
-                Ok((there, _)) if there.kind() == libc::S_IFDIR && !directory => return Errno::err(libc::EISDIR),
-                Ok(_) | Err(Errno(libc::ENOENT)) => {}
-                Err(error) => return Err(error),
-            }
-            names::rename(dfs, &old.parent, &from, &new.parent, &to)?;
+            names::rename_if(dfs, (&old.parent, &from), (&new.parent, &to), |_, moved, replaced| match replaced {
+                Some(_) if flags != 0 => Errno::err(libc::EEXIST),
+                Some(there) if there.kind() == libc::S_IFDIR && moved.kind() != libc::S_IFDIR => {
+                    Errno::err(libc::EISDIR)
+                }
+                _ => Ok(()),
+            })?;
         }
         _ => return Errno::err(libc::EINVAL),
     }
