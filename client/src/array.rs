@@ -6,6 +6,10 @@
 //! | metadata (type ARRAY only) | dkey 0, akey `0`, single value: u64 magic, u64 cell bytes, u64 chunk cells |
 //!
 //! The parts of a read or write that lie in different chunks run concurrently, at most [`CONCURRENT_CHUNKS`] at once.
+//!
+//! A read that finds no data up to its end asks for the array's size: beside the fetches if the handle has seen the end before, else
+//! after them. What lies between a chunk's data and that size is a hole, or was written after the fetch. So it is fetched once more,
+//! unless the array is known not to have changed.
 
 use crate::context::Context;
 use crate::io::Fetched;
@@ -16,11 +20,12 @@ use crate::view::View;
 use daos_common::wire::object::ObjQueryKeyReply;
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
 use futures_util::StreamExt;
+use futures_util::future::join;
 use smallvec::smallvec;
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Chunks of one operation under way at once.
 pub const CONCURRENT_CHUNKS: usize = 64;
@@ -45,6 +50,8 @@ pub struct Array {
     object: Arc<Object>,
     cell_bytes: u64,
     chunk_cells: AtomicU64,
+    /// Size and newest change as they were told last, unless that is known to be out of date.
+    last_end: Mutex<Option<(u64, Epoch)>>,
 }
 
 /// A range of cells.
@@ -138,7 +145,7 @@ impl Array {
                 oid.type_byte()
             )));
         }
-        Ok(Arc::new(Array { object, cell_bytes, chunk_cells: AtomicU64::new(chunk_cells) }))
+        Ok(Arc::new(Array { object, cell_bytes, chunk_cells: AtomicU64::new(chunk_cells), last_end: Mutex::default() }))
     }
 
     /// The object.
@@ -190,6 +197,7 @@ impl Array {
     }
 
     async fn update(&self, context: &Rc<Context>, view: &View, parts: Vec<ChunkPart>, record_bytes: u64) -> Result<()> {
+        *self.last_end() = None;
         let mut updates = parts.into_iter().map(|part| async move {
             let iod = self.iod(part.recxs, record_bytes);
             self.object.update(context, view, 0, dkey_of(part.dkey), smallvec![iod], &[part.memory]).await
@@ -218,31 +226,68 @@ impl Array {
         self.check_lengths(ranges, memory)?;
         let parts = self.split(ranges, Some(memory))?;
         let wanted = ranges.iter().map(|range| range.cells).sum();
-        let mut fetches = parts.iter().map(|part| async move {
-            let iod = self.iod(part.recxs.clone(), self.cell_bytes);
-            let memory = std::slice::from_ref(&part.memory);
-            self.object.fetch(context, view, 0, dkey_of(part.dkey), smallvec![iod], memory).await
-        });
-        let only = if parts.len() == 1 { fetches.next() } else { None };
-        let mut found = match only {
-            Some(only) => vec![only.await?],
-            None => finish_all_in_order(fetches).await?,
-        };
         if self.object.oid().type_byte() != TYPE_ARRAY_BYTE {
+            self.fetch(context, view, &parts).await?;
             return Ok(ReadCount { read: wanted, short: 0 });
         }
-        let found: Vec<Fetched> = found.iter_mut().map(|iods| iods.pop().unwrap_or_default()).collect();
         let end = ranges.iter().filter(|range| range.cells > 0).map(|range| range.index + range.cells).max();
-        let seen = parts.iter().zip(&found).filter_map(|(part, found)| self.data_end(part, found)).max();
-        let size = match end > seen {
-            true => self.size(context, view).await?.max(seen.unwrap_or(0)),
-            false => u64::MAX,
+        let before = self.last_end().filter(|_| matches!(view, View::Newest));
+        let (mut found, beside) = match before {
+            Some((size, _)) if end > Some(size) => {
+                let (found, size) = Box::pin(join(self.fetch(context, view, &parts), self.size(context, view))).await;
+                (found?, size.ok())
+            }
+            _ => (self.fetch(context, view, &parts).await?, None),
         };
+        let seen = parts.iter().zip(&found).filter_map(|(part, found)| self.data_end(part, found)).max();
+        let has_gap = |size| parts.iter().zip(&found).any(|(part, found)| self.ends_early(part, found, size));
+        let (size, is_unchanged) = match beside {
+            _ if end <= seen => {
+                if beside.is_some() {
+                    // Who reads just what others add needs no size.
+                    *self.last_end() = None;
+                }
+                (0, false)
+            }
+            // With a gap it may be of the time before the array was cut.
+            Some(size) if !has_gap(size) => (size, false),
+            _ => self.stat(context, view).await.map(|stat| (stat.size, before == Some((stat.size, stat.max_epoch))))?,
+        };
+        let size = size.max(seen.unwrap_or(0));
+        if matches!(view, View::Newest) && !is_unchanged && has_gap(size) {
+            let early = parts.iter().zip(&mut found).filter(|(part, found)| self.ends_early(part, found, size));
+            let again =
+                early.map(async |(part, found)| self.fetch_part(context, view, part).await.map(|new| *found = new));
+            Box::pin(finish_all(again)).await?;
+        }
         for (part, found) in parts.iter().zip(&found) {
             self.zero_holes(part, found, size);
         }
         let short = ranges.iter().map(|range| (range.index + range.cells).saturating_sub(size).min(range.cells)).sum();
         Ok(ReadCount { read: wanted - short, short })
+    }
+
+    async fn fetch(&self, context: &Rc<Context>, view: &View, parts: &[ChunkPart]) -> Result<Vec<Fetched>> {
+        match parts {
+            [only] => Ok(vec![self.fetch_part(context, view, only).await?]),
+            _ => finish_all_in_order(parts.iter().map(|part| self.fetch_part(context, view, part))).await,
+        }
+    }
+
+    async fn fetch_part(&self, context: &Rc<Context>, view: &View, part: &ChunkPart) -> Result<Fetched> {
+        let (iod, memory) = (self.iod(part.recxs.clone(), self.cell_bytes), std::slice::from_ref(&part.memory));
+        let mut found = self.object.fetch(context, view, 0, dkey_of(part.dkey), smallvec![iod], memory).await?;
+        Ok(found.pop().unwrap_or_default())
+    }
+
+    /// Whether `part` has cells behind all that a fetch found, and before the array's end at `size`.
+    fn ends_early(&self, part: &ChunkPart, found: &Fetched, size: u64) -> bool {
+        let (first, data_end) = ((part.dkey - 1) * self.chunk_cells(), self.data_end(part, found).unwrap_or(0));
+        part.recxs.iter().any(|recx| data_end.max(first + recx.idx) < size.min(first + recx.idx + recx.nr))
+    }
+
+    fn last_end(&self) -> MutexGuard<'_, Option<(u64, Epoch)>> {
+        self.last_end.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Index behind the last cell that a fetch of `part` found.
@@ -307,6 +352,7 @@ impl Array {
                 (dkey - 1).saturating_mul(self.chunk_cells()).saturating_add(recx.idx).saturating_add(recx.nr)
             }
         };
+        *self.last_end() = Some((size, found.max_epoch));
         ArrayStat { size, max_epoch: found.max_epoch, stored: found.records }
     }
 

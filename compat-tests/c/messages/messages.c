@@ -110,6 +110,11 @@ main(int argc, char **argv)
 	d_iov_set(&iov, data, sizeof(data));
 	MARKED("write", dfs_write(dfs, file, &sgl, 0, NULL));
 	MARKED("read", dfs_read(dfs, file, &sgl, 0, &size, NULL));
+	MARKED("read over the end", dfs_read(dfs, file, &sgl, 100, &size, NULL));
+	MARKED("read at the end", dfs_read(dfs, file, &sgl, sizeof(data), &size, NULL));
+	MARKED("-", dfs_write(dfs, file, &sgl, 3 * sizeof(data), NULL));
+	MARKED("read of a hole", dfs_read(dfs, file, &sgl, sizeof(data), &size, NULL));
+	MARKED("read of the next hole", dfs_read(dfs, file, &sgl, 2 * sizeof(data), &size, NULL));
 	MARKED("get_size", dfs_get_size(dfs, file, &size));
 	MARKED("open", dfs_open(dfs, dir, "file", S_IFREG, O_RDWR, 0, 0, NULL, &found));
 	MARKED("lookup /dir/file", dfs_lookup(dfs, "/dir/file", O_RDWR, &found, NULL, NULL));
@@ -119,7 +124,7 @@ main(int argc, char **argv)
 	MARKED("stat of a directory", dfs_stat(dfs, NULL, "other", &stbuf));
 	MARKED("ostat of a directory", dfs_ostat(dfs, dir, &stbuf));
 	MARKED("ostat", dfs_ostat(dfs, file, &stbuf));
-	MARKED("-", dfs_osetattr(dfs, file, &stbuf, DFS_SET_ATTR_MODE | DFS_SET_ATTR_MTIME));
+	MARKED("osetattr", dfs_osetattr(dfs, file, &stbuf, DFS_SET_ATTR_MODE | DFS_SET_ATTR_MTIME));
 	MARKED("rename", dfs_move(dfs, dir, "file", dir, "renamed", NULL));
 	MARKED("unlink", dfs_remove(dfs, dir, "renamed", false, NULL));
 	MARKED("rmdir", dfs_remove(dfs, NULL, "other", false, NULL));

@@ -1,4 +1,4 @@
-//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|races|stale|paths|listing|space`, and
+//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|space`, and
 //! `damage WHAT` for tools to mend.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`; see `daos_server dev`), in a container of its own. Says what
@@ -6,6 +6,7 @@
 
 mod append;
 mod damage;
+mod follow;
 mod links;
 mod listing;
 mod paths;
@@ -79,6 +80,7 @@ fn main() {
     match arguments.get(1).map(String::as_str) {
         Some("links") => links::run(),
         Some("append") => append::run(&arguments[0]),
+        Some("follow") => follow::run(),
         Some("races") => races::run(),
         Some("stale") => stale::run(),
         Some("paths") => paths::run(),
@@ -87,7 +89,7 @@ fn main() {
         Some("append-writer") => append::writer(&arguments[2..]),
         Some("damage") => damage::run(arguments.get(2).map_or("", String::as_str)),
         _ => {
-            eprintln!("usage: file-checks links|append|races|stale|paths|listing|space");
+            eprintln!("usage: file-checks links|append|follow|races|stale|paths|listing|space");
             std::process::exit(2);
         }
     }

@@ -45,6 +45,12 @@ fn stale_paths() {
     holds("paths");
 }
 
+/// Aim: what is written behind a file's end while that is read is not taken for a hole.
+#[test]
+fn growing_files() {
+    holds("follow");
+}
+
 /// Aim: listings that read ahead have each name once, and miss no change that they must show.
 #[test]
 fn listings() {

@@ -33,7 +33,7 @@ fn costs(log: &str) -> Vec<(String, Cost)> {
 }
 
 /// Messages, and those in a row, of each call with two targets. Sizes are asked of both targets at the same time.
-const COSTS: [(&str, [(u32, u32); 2]); 31] = [
+const COSTS: [(&str, [(u32, u32); 2]); 36] = [
     // Relaxed, balanced. From nothing to the end of the first operation: the agent's addresses, pool, handle of the pool,
     // handle of the container, addresses of the rank's targets, the operation; two more to the agent beside these.
     ("first operation", [(8, 6), (8, 6)]),
@@ -45,6 +45,12 @@ const COSTS: [(&str, [(u32, u32); 2]); 31] = [
     ("create", [(1, 1), (1, 1)]),
     ("write", [(1, 1), (1, 1)]),
     ("read", [(1, 1), (1, 1)]),
+    // The data; the size. Both at the same time once the end has been seen.
+    ("read over the end", [(3, 2), (3, 2)]),
+    ("read at the end", [(3, 1), (3, 1)]),
+    // No data; the size; still no data, unless the file is as it was before.
+    ("read of a hole", [(4, 3), (4, 3)]),
+    ("read of the next hole", [(3, 2), (3, 2)]),
     ("get_size", [(2, 1), (2, 1)]),
     ("open", [(1, 1), (1, 1)]),
     // The second name is asked for in the directory that the first one named before.
@@ -56,6 +62,7 @@ const COSTS: [(&str, [(u32, u32); 2]); 31] = [
     ("stat of a directory", [(2, 1), (2, 1)]),
     ("ostat of a directory", [(2, 1), (2, 1)]),
     ("ostat", [(3, 1), (3, 1)]),
+    ("osetattr", [(4, 2), (4, 2)]),
     // The commit, which presumes that the entries are as they were seen.
     ("rename", [(1, 1), (1, 1)]),
     ("unlink", [(1, 1), (1, 1)]),

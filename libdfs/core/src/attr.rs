@@ -111,18 +111,21 @@ pub(crate) fn of_told(dfs: &Dfs, inode: &Inode, told: Option<Told>, open: Option
 /// # Errors
 /// ENOENT: removed or replaced.
 pub fn stat_node(dfs: &Dfs, node: &Node) -> Result<Stat> {
-    let find = || Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly).map(|(_, inode)| inode);
-    match &node.kind {
-        NodeKind::File(_) => {
-            let (inode, told) = node.file()?.stat_beside(dfs.tx, find);
-            complete(dfs, &inode?, told?)
-        }
+    let ((_, inode), told) = ask_node_beside(dfs, node, || Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly))?;
+    complete(dfs, &inode, told)
+}
+
+/// Does `work`, and meanwhile asks an open node for its size and time.
+fn ask_node_beside<T>(dfs: &Dfs, node: &Node, work: impl FnOnce() -> Result<T>) -> Result<(T, ArrayStat)> {
+    let (done, told) = match &node.kind {
+        NodeKind::File(_) => node.file()?.stat_beside(dfs.tx, work),
         NodeKind::Directory(directory) => {
-            let (inode, epoch) = directory.object.max_epoch_beside(dfs.tx, find);
-            complete(dfs, &inode?, of_directory(epoch?))
+            let (done, epoch) = directory.object.max_epoch_beside(dfs.tx, work);
+            (done, epoch.map(of_directory))
         }
-        _ => of_inode(dfs, &find()?, Some(node)),
-    }
+        NodeKind::Symlink(_) | NodeKind::Special => (work(), Ok(ArrayStat::default())),
+    };
+    Ok((done?, told?))
 }
 
 /// The root's inode as it is now.
@@ -328,11 +331,16 @@ pub fn change(dfs: &Dfs, node: &Node, change: Change) -> Result<Stat> {
     if change.mode.is_some_and(|mode| mode & libc::S_IFMT != node.mode & libc::S_IFMT) {
         return Errno::err(libc::EINVAL);
     }
-    let (home, mut inode) = Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite)?;
-    if let Some(size) = change.size {
-        let NodeKind::File(_) = &node.kind else { return Errno::err(libc::EIO) };
-        node.file()?.set_size(NO_TX, size)?;
-    }
+    let find = || Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite);
+    let ((home, mut inode), told) = match change.size {
+        None => ask_node_beside(dfs, node, find)?,
+        Some(size) => {
+            let found = find()?;
+            let NodeKind::File(_) = &node.kind else { return Errno::err(libc::EIO) };
+            node.file()?.set_size(NO_TX, size)?;
+            (found, node.file()?.stat(dfs.tx)?)
+        }
+    };
     let mut fields = Vec::new();
     if let Some(mode) = change.mode {
         inode.mode = mode;
@@ -346,7 +354,7 @@ pub fn change(dfs: &Dfs, node: &Node, change: Change) -> Result<Stat> {
         inode.gid = gid;
         fields.push((offset::GID, gid.to_ne_bytes().to_vec()));
     }
-    let mut stat = of_inode(dfs, &inode, Some(node))?;
+    let mut stat = complete(dfs, &inode, told)?;
     if let Some(mtime) = change.mtime {
         (stat.mtime, inode.mtime, inode.object_hlc) = (mtime, mtime, stat.object_epoch);
         fields.push((offset::MTIME, mtime.seconds.to_ne_bytes().to_vec()));

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 /// Most buffers of one call (`UIO_MAXIOV`).
 const BUFFERS_MAX: usize = 1024;
-/// What a copy between files holds at a time.
-const COPY_BYTES: usize = 4 << 20;
+/// What a copy between files holds at first, which is all of most, and at a time after that.
+const COPY_BYTES: (usize, usize) = (64 << 10, 4 << 20);
 
 /// Calls about one open file.
 pub fn one(frame: &mut Frame, fd: i32, file: &Arc<OpenFile>) -> Result<Outcome> {
@@ -209,12 +209,11 @@ fn is_regular(fd: i32) -> bool {
 /// # Safety
 /// The offsets are addresses of an `off_t`, or 0.
 unsafe fn copy(source: (&End, i32, u64), sink: (&End, i32, u64), bytes: usize) -> Result<usize> {
-    let mut room = vec![0u8; bytes.min(COPY_BYTES)];
-    let mut done = 0;
+    let (mut part, mut done) = (Vec::new(), 0);
     while done < bytes {
-        let part = &mut room[..(bytes - done).min(COPY_BYTES)];
+        part.resize((bytes - done).min(if done == 0 { COPY_BYTES.0 } else { COPY_BYTES.1 - done % COPY_BYTES.1 }), 0);
         // SAFETY: the caller's promise; the buffers are live.
-        let read = unsafe { transfer(source, part, false) };
+        let read = unsafe { transfer(source, &mut part, false) };
         let read = match read {
             Err(error) if done == 0 => return Err(error),
             Err(_) | Ok(0) => break,
@@ -223,7 +222,7 @@ unsafe fn copy(source: (&End, i32, u64), sink: (&End, i32, u64), bytes: usize) -
         // SAFETY: as above.
         let written = unsafe { transfer(sink, &mut part[..read], true) }?;
         done += written;
-        if written < read {
+        if written < part.len() {
             break;
         }
     }
