@@ -2,6 +2,7 @@
 
 use crate::context::Context;
 use crate::object::{Object, Route, ShardRequest};
+use crate::onward::Onward;
 use crate::operation::Operation;
 use crate::transaction::{Change, Transaction};
 use crate::view::View;
@@ -245,9 +246,16 @@ impl Object {
             return Err(Der::INVAL.err(format!("object {}: the anchor is of another object", self.oid())));
         }
         let (mut keys, mut room) = (Keys::default(), room_bytes);
+        let (mut onward, start) = (Onward::new(groups), Anchor::default());
         while !anchor.eof && (keys.len() as u32) < limit {
             let left = limit - keys.len() as u32;
-            let reply = self.list_group(context, &view, anchor, left, room).await?;
+            let ask =
+                |group| self.list(context, &view, Route::Group(group), ListKind::Dkeys, Vec::new(), &start, left, room);
+            let fits = |found: &Keys| found.len() as u32 <= left && found.bytes().len() as u64 <= room;
+            let reply = match onward.answer(anchor, (keys.len(), left as usize), ask).await? {
+                Some(reply) if matches!(&reply.entries, Listed::Keys(found) if fits(found)) => reply,
+                _ => self.list_group(context, &view, anchor, left, room).await?,
+            };
             if reply.key_bytes_needed > 0 {
                 return Ok(match keys.is_empty() {
                     true => KeyList::TooBig(reply.key_bytes_needed),

@@ -32,6 +32,7 @@ mod metrics;
 pub mod object;
 pub mod oid;
 pub mod oit;
+mod onward;
 mod operation;
 mod parity;
 mod pieces;

@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::keys::Anchor;
 use crate::memory::UserMemory;
 use crate::object::{Object, Route, ShardRequest};
+use crate::onward::Onward;
 use crate::view::View;
 use daos_common::oclass::ObjectClass;
 use daos_common::pipeline::{Aggregates, Pipeline, Program};
@@ -150,8 +151,16 @@ impl Object {
                 anchor.eof = true;
             }
             None => {
+                let mut onward = Onward::new(groups);
                 while !anchor.eof && (aggregating || gather.found.records.len() < limit) {
-                    if !gather.step(context, anchor, limit, groups).await? {
+                    let found = gather.found.records.len();
+                    let room = if aggregating { usize::MAX } else { limit - found };
+                    let ask = |group| gather.ask(context, Route::Group(group), &[], limit - found);
+                    let reply = match onward.answer(anchor, (found, room), ask).await? {
+                        Some(reply) if reply.records.len() <= room => reply,
+                        _ => gather.ask(context, Route::Group(anchor.group), &anchor.position, limit - found).await?,
+                    };
+                    if !gather.step(context, anchor, reply, limit).await? {
                         break;
                     }
                 }
@@ -173,10 +182,14 @@ struct Gather<'a> {
 }
 
 impl Gather<'_> {
-    /// Asks the anchor's group once, and moves the anchor; whether there is room for more.
-    async fn step(&mut self, context: &Rc<Context>, anchor: &mut Anchor, limit: usize, groups: u32) -> Result<bool> {
-        let left = limit - self.found.records.len().min(limit);
-        let reply = self.ask(context, Route::Group(anchor.group), &anchor.position, left).await?;
+    /// Takes in an answer of the anchor's group, and moves the anchor; whether there is room for more.
+    async fn step(
+        &mut self,
+        context: &Rc<Context>,
+        anchor: &mut Anchor,
+        reply: ObjPipelineReply,
+        limit: usize,
+    ) -> Result<bool> {
         let (scanned, next, eof) = (reply.scanned, reply.anchor.clone(), reply.eof);
         if let Some(last) = self.take_in(context, reply, limit).await? {
             // A record without room: the next call begins with it.
@@ -192,7 +205,7 @@ impl Gather<'_> {
             return Ok(true);
         }
         anchor.position.clear();
-        match anchor.one_group || anchor.group + 1 == groups {
+        match anchor.one_group || anchor.group + 1 == self.object.groups() {
             true => anchor.eof = true,
             false => anchor.group += 1,
         }

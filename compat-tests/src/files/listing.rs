@@ -1,6 +1,6 @@
 //! Listings in small steps, for which the library reads ahead, against those in one step.
 
-use crate::{NOW, Place, create, open_folder};
+use crate::{NOW, Place, create, errno, open_folder};
 use daos_api::{Anchor, Container};
 use daos_common::flags::OPEN_RW;
 use daos_common::oclass::ObjectClass;
@@ -27,6 +27,43 @@ pub fn run() {
         steps(own, &ours, (other, &theirs));
         changes(own, || folder(own), (other, &theirs));
     }
+}
+
+/// Where groups have few names, several are asked at a time, and may have more than there is room for then.
+pub fn thin() {
+    let place = Place::new(false);
+    let dfs = &place.mount(false);
+    let folder = &open_folder(dfs, &dfs.root, "thin", ObjectClass::from_name("SX").expect("a class").id());
+    let mut all = Vec::new();
+    for name in (10..40).map(|number: u32| number.to_string()) {
+        create(dfs, folder, &name);
+        all.push(name.into_bytes());
+        assert_eq!(errno(names::remove(dfs, &dfs.root, b"thin", false)), libc::ENOTEMPTY);
+        let with_inodes = |anchor: &mut Anchor, limit| {
+            dir::read_entries(dfs, folder, anchor, limit).expect("entries").into_iter().map(|(name, _)| name).collect()
+        };
+        let by_room = |anchor: &mut Anchor, limit| {
+            let object = &folder.directory().expect("a folder").object;
+            object.list_dkeys(dfs.tx, anchor, 2 * limit, 1).expect("names of two bytes").to_vecs()
+        };
+        for limit in [1, 2, 3, 7, 100] {
+            assert_eq!(sorted(limit, |anchor, limit| read(dfs, folder, anchor, limit)), all);
+            assert_eq!(sorted(limit, with_inodes), all);
+            assert_eq!(sorted(limit, by_room), all);
+        }
+    }
+    names::remove(dfs, &dfs.root, b"thin", true).expect("it goes");
+}
+
+fn sorted(limit: usize, step: impl Fn(&mut Anchor, usize) -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    let (mut anchor, mut found) = (Anchor::default(), Vec::new());
+    while !anchor.is_eof() {
+        let names = step(&mut anchor, limit);
+        assert!(names.len() <= limit);
+        found.extend(names);
+    }
+    found.sort();
+    found
 }
 
 fn read(dfs: &Dfs, folder: &Node, anchor: &mut Anchor, limit: usize) -> Vec<Vec<u8>> {

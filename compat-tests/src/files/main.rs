@@ -1,4 +1,4 @@
-//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|space`, and
+//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|thin|space`, and
 //! `damage WHAT` for tools to mend.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`; see `daos_server dev`), in a container of its own. Says what
@@ -85,11 +85,12 @@ fn main() {
         Some("stale") => stale::run(),
         Some("paths") => paths::run(),
         Some("listing") => listing::run(),
+        Some("thin") => listing::thin(),
         Some("space") => space::run(),
         Some("append-writer") => append::writer(&arguments[2..]),
         Some("damage") => damage::run(arguments.get(2).map_or("", String::as_str)),
         _ => {
-            eprintln!("usage: file-checks links|append|follow|races|stale|paths|listing|space");
+            eprintln!("usage: file-checks links|append|follow|races|stale|paths|listing|thin|space");
             std::process::exit(2);
         }
     }

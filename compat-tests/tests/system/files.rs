@@ -3,7 +3,10 @@
 use crate::harness::{System, text};
 
 fn holds(check: &str) {
-    let system = System::start(&[]);
+    holds_on(&System::start(&[]), check);
+}
+
+fn holds_on(system: &System, check: &str) {
     let output = system.command(env!("CARGO_BIN_EXE_file-checks")).arg(check).output().expect("it runs");
     println!("{}{}", text(&output.stdout), text(&output.stderr));
     assert!(output.status.success(), "{check}: {}", output.status);
@@ -55,4 +58,10 @@ fn growing_files() {
 #[test]
 fn listings() {
     holds("listing");
+}
+
+/// Aim: a folder with few names on many targets lists each once, in steps of any length, and is empty only without any.
+#[test]
+fn thin_listings() {
+    holds_on(&System::start_in_memory(&["--targets", "12"]), "thin");
 }

@@ -3,7 +3,8 @@
 use crate::harness::{System, text};
 
 fn holds(model: &str) {
-    let system = System::start(&[]);
+    // So many that a listing asks several at a time.
+    let system = System::start(&["--targets", "4"]);
     let output = system.command(env!("CARGO_BIN_EXE_api-models")).arg(model).output().expect("it runs");
     println!("{}{}", text(&output.stdout), text(&output.stderr));
     assert!(output.status.success(), "{model}: {}", output.status);
