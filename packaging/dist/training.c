@@ -110,9 +110,10 @@ repeat(operation *what, int count, size_t bytes, int depth)
 
 /* Files come, are looked at and renamed; every second one goes, half of them by mounts that have not seen the name. */
 static void
-names(int count, daos_oclass_id_t class)
+names(const char *place, int count, daos_oclass_id_t class)
 {
 	static struct dirent entries[LISTED];
+	static struct stat of_entries[LISTED];
 	daos_anchor_t anchor = {0};
 
 	for (int number = 0; number < count; number++) {
@@ -130,6 +131,10 @@ names(int count, daos_oclass_id_t class)
 		if (number % 2) {
 			OK(dfs_move(number % 4 == 1 ? dfs : second, folder, name, folder, other, NULL));
 			OK(dfs_remove(dfs, folder, other, false, NULL));
+		} else {
+			snprintf(other, sizeof(other), "/%s/new.%d", place, number);
+			OK(dfs_lookup(dfs, other, O_RDONLY, &made, NULL, &attributes));
+			OK(dfs_release(made));
 		}
 	}
 	for (int calls = 0; calls < count / 4; calls++) {
@@ -137,6 +142,8 @@ names(int count, daos_oclass_id_t class)
 		if (daos_anchor_is_eof(&anchor) || calls % 8 == 0)
 			anchor = (daos_anchor_t){0};
 	}
+	for (anchor = (daos_anchor_t){0}; !daos_anchor_is_eof(&anchor);)
+		OK(dfs_readdirplus(dfs, folder, &anchor, &(uint32_t){LISTED}, entries, of_entries));
 }
 
 int
@@ -172,6 +179,6 @@ main(int argc, char **argv)
 	repeat(read_part, count / 2, 4096, DEPTH);
 	repeat(write_part, 64, LARGE, 4);
 	repeat(read_part, 64, LARGE, 4);
-	names(count, class);
+	names(argv[1], count, class);
 	return 0;
 }
