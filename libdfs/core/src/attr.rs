@@ -324,6 +324,18 @@ pub fn set(dfs: &Dfs, node: &Node, wanted: Change) -> Result<Stat> {
 /// # Errors
 /// EPERM: read-only mount or node; EINVAL: another type; EIO: size of what is no file; ENOENT.
 pub fn change(dfs: &Dfs, node: &Node, change: Change) -> Result<Stat> {
+    apply(dfs, node, change, true)
+}
+
+/// As [`change`] for who doesn't want the outcome: permissions and owner then need no message to the node's own shards.
+///
+/// # Errors
+/// As [`change`].
+pub fn change_only(dfs: &Dfs, node: &Node, change: Change) -> Result<()> {
+    apply(dfs, node, change, change.mtime.is_some()).map(drop)
+}
+
+fn apply(dfs: &Dfs, node: &Node, change: Change, asks_object: bool) -> Result<Stat> {
     dfs.check_writable()?;
     if node.flags & libc::O_ACCMODE == libc::O_RDONLY {
         return Errno::err(libc::EPERM);
@@ -333,7 +345,8 @@ pub fn change(dfs: &Dfs, node: &Node, change: Change) -> Result<Stat> {
     }
     let find = || Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite);
     let ((home, mut inode), told) = match change.size {
-        None => ask_node_beside(dfs, node, find)?,
+        None if asks_object => ask_node_beside(dfs, node, find)?,
+        None => (find()?, ArrayStat::default()),
         Some(size) => {
             let found = find()?;
             let NodeKind::File(_) = &node.kind else { return Errno::err(libc::EIO) };

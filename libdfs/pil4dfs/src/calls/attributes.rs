@@ -133,13 +133,13 @@ pub fn of_open(frame: &mut Frame, file: &Arc<OpenFile>) -> Result<Outcome> {
 /// Sets permissions. The sticky bit, which DFS doesn't have, is left out.
 pub fn change_mode(connection: &Connection, node: &Node, mode: u32) -> Result<()> {
     let mode = node.mode & libc::S_IFMT | mode & 0o6777;
-    attr::set(&connection.dfs, node, Change { mode: Some(mode), ..Change::default() }).map(drop)
+    attr::change_only(&connection.dfs, node, Change { mode: Some(mode), ..Change::default() })
 }
 
 /// Sets owner and group; -1 leaves one.
 pub fn change_owner(connection: &Connection, node: &Node, uid: u32, gid: u32) -> Result<()> {
     let given = |id: u32| (id != u32::MAX).then_some(id);
-    attr::set(&connection.dfs, node, Change { uid: given(uid), gid: given(gid), ..Change::default() }).map(drop)
+    attr::change_only(&connection.dfs, node, Change { uid: given(uid), gid: given(gid), ..Change::default() })
 }
 
 /// Sets the time of the last change. The time of the last access is not kept.
@@ -160,7 +160,7 @@ pub unsafe fn change_times(connection: &Connection, node: &Node, times: u64) -> 
             _ => return Errno::err(libc::EINVAL),
         };
     }
-    attr::set(&connection.dfs, node, Change { mtime, ..Change::default() }).map(drop)
+    attr::change_only(&connection.dfs, node, Change { mtime, ..Change::default() })
 }
 
 /// Extended attributes, for each of the calls' forms: the name and what follows are where they are in all of them.
