@@ -9,7 +9,8 @@
 //!
 //! A read that finds no data up to its end asks for the array's size: beside the fetches if the handle has seen the end before, else
 //! after them. What lies between a chunk's data and that size is a hole, or was written after the fetch. So it is fetched once more,
-//! unless the array is known not to have changed.
+//! unless the array is known not to have changed. A read is not of one moment: if the array grows and is cut again during one, zeros
+//! may stand for what was there in between.
 
 use crate::context::Context;
 use crate::io::Fetched;

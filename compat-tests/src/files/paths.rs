@@ -51,8 +51,22 @@ pub fn run() {
         deep += u64::from(found.is_ok() && looked_at.matches('/').count() > 1);
     }
     assert!(deep > STEPS / 50, "only {deep} paths of three names or more have led anywhere");
+    replaced(&mounts).expect("a replaced file");
     moves_show(&mounts[0]).expect("moves");
     long_way(&mounts[0]).expect("a long way");
+}
+
+/// The size is that of the file which has the name now, though the one before is still there to be asked.
+fn replaced([own, other]: &[PathFs; 2]) -> Result<()> {
+    for (folder, bytes) in [("one", 1), ("two", 2)] {
+        act(own, Deed::Mkdir, folder, "")?;
+        act(own, Deed::Create { bytes }, &format!("{folder}/file"), "")?;
+    }
+    for (one, two, bytes) in [("one/file", "two/file", 2), ("one", "two", 1)] {
+        act(other, Deed::Exchange, one, two)?;
+        assert_eq!(own.stat(b"/one/file", 0)?.size, bytes, "after an exchange of {one}");
+    }
+    Ok(())
 }
 
 /// Reading ahead relies on it: an entry that went away and came back is not what it was.

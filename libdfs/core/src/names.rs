@@ -251,7 +251,7 @@ impl Way<'_> {
     }
 }
 
-/// Swaps two entries.
+/// Swaps two entries; both get a new ctime.
 ///
 /// # Errors
 /// EPERM, EINVAL, ENOTDIR, ENOENT.

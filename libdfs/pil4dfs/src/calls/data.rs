@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 /// Most buffers of one call (`UIO_MAXIOV`).
 const BUFFERS_MAX: usize = 1024;
-/// What a copy between files holds at first, which is all of most, and at a time after that.
+/// What a copy between files holds in its first step, since most files are small, and in later ones.
 const COPY_BYTES: (usize, usize) = (64 << 10, 4 << 20);
 
 /// Calls about one open file.
