@@ -314,7 +314,10 @@ pub struct DevArgs {
     /// Keep the system in this directory, and find it there again; without, everything is removed at the end.
     #[arg(long)]
     pub dir: Option<PathBuf>,
-    /// Targets of the engine.
+    /// Engines, each with all targets and sizes that are given; replicas and erasure code take one for each shard of a group.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=32))]
+    pub engines: u32,
+    /// Targets of an engine.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub targets: u32,
     /// Size of the memory tier, bytes (suffixes K, M, G, T are powers of 1024); used as it fills.

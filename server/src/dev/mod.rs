@@ -145,7 +145,7 @@ fn data_size(args: &DevArgs, site: &Site) -> u64 {
     let wanted = least_data(args.targets).max(DATA_DEFAULT) + metadata;
     match args.data_size {
         Some(size) => size,
-        None if args.md_on_ssd || site::has_room(&site.path(""), wanted) => wanted,
+        None if args.md_on_ssd || site::has_room(&site.path(""), wanted * u64::from(args.engines)) => wanted,
         None => 0,
     }
 }
@@ -161,12 +161,14 @@ async fn live(
     let settings = settings(args, site)?;
     let listener = control_listener(args, &settings).await?;
     let port = listener.local_addr().map_err(|error| Error::from(error).at("control port"))?.port();
-    let fabric_port = free_port(settings.fabric_port)?;
-    let settings = Settings { control_port: port, fabric_port, ..settings };
-    let mut config = configuration(&settings, site, args, debug);
+    // The last one is for telemetry.
+    let ports = free_ports(settings.fabric_port, settings.more_engines + 2)?;
+    let settings = Settings { control_port: port, fabric_port: ports[0], ..settings };
+    let engines = (0..=settings.more_engines).zip(&ports).map(|(at, port)| engine(&settings, site, args, at, *port));
+    let mut config = configuration(&settings, site, engines.collect::<Result<_>>()?, debug);
     if let Some(port) = args.web_port {
         // The page has its figures from there.
-        (config.web_port, config.telemetry_port) = (port, free_port(0)?);
+        (config.web_port, config.telemetry_port) = (port, ports[ports.len() - 1]);
     }
     log::start(&config, false)?;
     write_client_files(&settings, site)?;
@@ -217,6 +219,7 @@ async fn stop(running: server::Running, site: &Site) {
 fn settings(args: &DevArgs, site: &Site) -> Result<Settings> {
     let asked = Settings {
         name: args.name.clone(),
+        more_engines: args.engines - 1,
         targets: args.targets,
         scm_bytes: args.size,
         data_bytes: data_size(args, site),
@@ -225,13 +228,17 @@ fn settings(args: &DevArgs, site: &Site) -> Result<Settings> {
         fabric_port: 0,
     };
     let Some(found) = site.settings()? else { return Ok(asked) };
-    let key = |one: &Settings| (one.name.clone(), one.targets, one.scm_bytes, one.md_on_ssd);
+    let key = |one: &Settings| (one.name.clone(), one.more_engines, one.targets, one.scm_bytes, one.md_on_ssd);
     let same = key(&found) == key(&asked) && args.data_size.is_none_or(|size| size == found.data_bytes);
     if !same {
         eprintln!(
-            "daos_server dev: the system here was made with --name {} --targets {} --size {} --data-size {}; it stays \
-             so",
-            found.name, found.targets, found.scm_bytes, found.data_bytes
+            "daos_server dev: the system here was made with --name {} --engines {} --targets {} --size {} \
+             --data-size {}; it stays so",
+            found.name,
+            found.more_engines + 1,
+            found.targets,
+            found.scm_bytes,
+            found.data_bytes
         );
     }
     Ok(found)
@@ -254,28 +261,28 @@ async fn control_listener(args: &DevArgs, settings: &Settings) -> Result<TcpList
     bind(0).await.map_err(|error| Error::from(error).at("no free port on 127.0.0.1"))
 }
 
-/// `wanted` if it is free, else any port that is. It may be taken again before the engine listens; the engine then
+/// So many free ports, first `wanted` if it is free. One may be taken again before its engine listens; the engine then
 /// ends with a message, and is started again.
-fn free_port(wanted: u16) -> Result<u16> {
-    let listener = StdListener::bind((Ipv4Addr::LOCALHOST, wanted))
-        .or_else(|_| StdListener::bind((Ipv4Addr::LOCALHOST, 0)))
-        .map_err(|error| Error::from(error).at("no free port on 127.0.0.1"))?;
-    Ok(listener.local_addr().map_err(|error| Error::from(error).at("fabric port"))?.port())
+fn free_ports(wanted: u16, count: u32) -> Result<Vec<u16>> {
+    let bind = |port| StdListener::bind((Ipv4Addr::LOCALHOST, port));
+    // Held until all are known, so that they differ.
+    let held: std::io::Result<Vec<_>> = (0..count).map(|_| bind(wanted).or_else(|_| bind(0))).collect();
+    let ports = held.and_then(|held| held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect());
+    ports.map_err(|error| Error::from(error).at("no free port on 127.0.0.1"))
 }
 
-/// What a file would say, made in memory: sizes may be smaller than a file allows.
-fn configuration(settings: &Settings, site: &Site, args: &DevArgs, debug: bool) -> ServerConfig {
+/// The configuration of engine number `index`.
+fn engine(settings: &Settings, site: &Site, args: &DevArgs, index: u32, fabric_port: u16) -> Result<EngineConfig> {
     let data = BdevTier {
         class: TierClass::File,
-        devices: vec![site.path("data0").display().to_string()],
+        devices: vec![site.path(&format!("data{index}")).display().to_string()],
         bytes: settings.data_bytes,
         roles: match settings.md_on_ssd {
             true => vec![BdevRole::Data, BdevRole::Meta, BdevRole::Wal],
             false => Vec::new(),
         },
     };
-    let control = ControlMetadata { path: site.path("control"), device: None, allow_spdk_conf_override: false };
-    let engine = EngineConfig {
+    Ok(EngineConfig {
         targets: settings.targets,
         xs_helpers: 0,
         first_core: None,
@@ -283,25 +290,30 @@ fn configuration(settings: &Settings, site: &Site, args: &DevArgs, debug: bool) 
         modules: None,
         provider: PROVIDER.to_string(),
         fabric_iface: INTERFACE.to_string(),
-        fabric_port: settings.fabric_port,
+        fabric_port,
         crt_timeout_s: 0,
         disable_srx: false,
         fabric_auth_key: None,
         bypass_health_check: false,
         log_mask: args.log_mask.clone(),
-        log_file: Some(site.log("engine.log")),
+        log_file: Some(site.log(&(site::numbered("engine", index) + ".log"))),
         env_vars: Vec::new(),
         env_pass_through: ["RUST_BACKTRACE", "FI_LOG_LEVEL", "TMPDIR"].map(str::to_string).to_vec(),
         scm: ScmTier {
             class: TierClass::Ram,
-            mount: site.scm.clone(),
+            mount: site.scm(index)?,
             bytes: settings.scm_bytes,
             hugepages_disabled: true,
             devices: Vec::new(),
         },
         bdevs: if settings.data_bytes > 0 { vec![data] } else { Vec::new() },
         auto_faulty: Some(AutoFaulty::default()),
-    };
+    })
+}
+
+/// What a file would say, made in memory: sizes may be smaller than a file allows.
+fn configuration(settings: &Settings, site: &Site, engines: Vec<EngineConfig>, debug: bool) -> ServerConfig {
+    let control = ControlMetadata { path: site.path("control"), device: None, allow_spdk_conf_override: false };
     ServerConfig {
         path: PathBuf::new(),
         name: settings.name.clone(),
@@ -327,7 +339,7 @@ fn configuration(settings: &Settings, site: &Site, args: &DevArgs, debug: bool) 
         crt_timeout_s: 0,
         disable_srx: false,
         system_ram_reserved_gib: 1,
-        engines: vec![engine],
+        engines,
         auto_format: true,
         engine_program: None,
         allow_address_change: true,
@@ -384,8 +396,9 @@ async fn make_ready(
     settings: &Settings,
     environment: &Environment,
 ) -> Result<()> {
-    let engine = server.instance(0)?;
-    joined(engine).await?;
+    for index in 0..=settings.more_engines {
+        joined(server.instance(index)?).await?;
+    }
     make_pool(args, server, settings).await?;
     agent.answers(&site.run.join(AGENT_SOCKET)).await?;
     let made =

@@ -4,9 +4,9 @@
 //! |---|---|
 //! | `lock` | locked while the system runs |
 //! | `dev.json` | sizes and ports, so that a restart finds its data and, if they are free, its ports |
-//! | `scm`, `data0` | the engine's tiers |
+//! | `scm`, `data0` | the first engine's tiers; `scm1`, `data1` the second's, and so on |
 //! | `control` | with `--md-on-ssd`: what must outlive the memory tier and is in no device |
-//! | `log/` | server.log, engine.log, agent.log |
+//! | `log/` | server.log, engine.log (engine1.log, ...), agent.log |
 //! | `run/` | dRPC sockets |
 //! | `lib/` | links by soname, when running from a build tree |
 //! | `daos_agent.yml`, `daos_control.yml` | configuration of agent and dmg |
@@ -38,7 +38,10 @@ const SOCKET_DIR_MAX: usize = 107 - "/daos_engine_4194304.sock".len();
 pub struct Settings {
     /// System name.
     pub name: String,
-    /// Targets of the engine.
+    /// Engines beside the first.
+    #[serde(default)]
+    pub more_engines: u32,
+    /// Targets of an engine.
     pub targets: u32,
     /// Bytes of the memory tier.
     pub scm_bytes: u64,
@@ -49,15 +52,15 @@ pub struct Settings {
     pub md_on_ssd: bool,
     /// Port of the control plane, last time.
     pub control_port: u16,
-    /// Port of the fabric, last time.
+    /// Port of the first engine's fabric, last time.
     pub fabric_port: u16,
 }
 
 /// The directories; see the module.
 pub struct Site {
     base: PathBuf,
-    /// The engine's memory tier.
-    pub scm: PathBuf,
+    /// The first engine's memory tier.
+    scm: PathBuf,
     /// Directory of the sockets.
     pub run: PathBuf,
     /// Removed at the end.
@@ -92,7 +95,7 @@ impl Site {
             }
         };
         let mut scm = base.join("scm");
-        if args.dir.is_none() && has_room(Path::new(MEMORY_DIR), args.size) {
+        if args.dir.is_none() && has_room(Path::new(MEMORY_DIR), args.size.saturating_mul(args.engines.into())) {
             let memory = make_temporary(Path::new(MEMORY_DIR), &mut locks)?;
             scm = memory.join("scm");
             temporary.push(memory);
@@ -103,12 +106,22 @@ impl Site {
             run = short.join("run");
             temporary.push(short);
         }
-        for dir in [&scm, &run, &base.join("log")] {
+        for dir in [&run, &base.join("log")] {
             make_private(dir)?;
         }
+        Ok(Site { base, scm, run, temporary, keeps: args.dir.is_some(), _locks: locks })
+    }
+
+    /// The directory of an engine's memory tier, which is made.
+    ///
+    /// # Errors
+    /// What the file system says.
+    pub fn scm(&self, engine: u32) -> Result<PathBuf> {
+        let scm = self.scm.with_file_name(numbered("scm", engine));
+        make_private(&scm)?;
         // Nothing is mounted on a folder that holds something.
         std::fs::write(scm.join("dev"), "").map_err(|error| Error::from(error).at(scm.display()))?;
-        Ok(Site { base, scm, run, temporary, keeps: args.dir.is_some(), _locks: locks })
+        Ok(scm)
     }
 
     /// A file or directory of the system.
@@ -153,6 +166,11 @@ impl Site {
             }
         }
     }
+}
+
+/// The name of something that each engine has.
+pub fn numbered(name: &str, engine: u32) -> String {
+    if engine == 0 { name.to_owned() } else { format!("{name}{engine}") }
 }
 
 fn make_private(dir: &Path) -> Result<()> {
@@ -213,7 +231,8 @@ fn sweep(parent: &Path) {
 
 /// Whether `bytes` fit in the file system of `dir`, with a quarter to spare.
 pub fn has_room(dir: &Path, bytes: u64) -> bool {
-    rustix::fs::statvfs(dir).is_ok_and(|stat| stat.f_bavail.saturating_mul(stat.f_frsize) > bytes + bytes / 4)
+    rustix::fs::statvfs(dir)
+        .is_ok_and(|stat| stat.f_bavail.saturating_mul(stat.f_frsize) > bytes.saturating_add(bytes / 4))
 }
 
 #[cfg(test)]
@@ -240,6 +259,7 @@ mod tests {
         assert!(busy.code() == Der::BUSY && busy.message().contains("another `daos_server dev`"), "{busy}");
         let settings = Settings {
             name: "s".into(),
+            more_engines: 6,
             targets: 1,
             scm_bytes: 2,
             data_bytes: 3,
@@ -258,7 +278,7 @@ mod tests {
     #[test]
     fn throw_away_directories_vanish() {
         let site = Site::open(&args(&["--size", "1M"])).unwrap();
-        let (base, scm) = (site.base.clone(), site.scm.clone());
+        let (base, scm) = (site.base.clone(), site.scm(1).unwrap());
         assert!(base.is_dir() && scm.is_dir());
         site.close();
         assert!(!base.exists() && !scm.exists());
