@@ -15,11 +15,12 @@ use crate::object::{self, Object, Route, beyond_redundancy};
 use crate::operation::Operation;
 use crate::parity::{self, Share};
 use crate::rpc::{Retry, TargetRequest, is_passing};
+use crate::staging::{Draft, Staging, Update};
 use crate::transaction::{Change, Committing, Layouts, RESTARTS_MAX, Write, pause_before};
 use daos_common::checksum::Sums;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
 use daos_common::wire::tx::{
-    PARTS_MAX_BYTES, TxCommitRequest, TxEpochReply, TxGroup, TxHeader, TxPart, TxRead, TxTarget, TxWrite, encode_parts,
+    PARTS_MAX_BYTES, TxCommitRequest, TxEpochReply, TxGroup, TxHeader, TxRead, TxTarget, TxWrite, encode_parts,
 };
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags};
@@ -40,9 +41,9 @@ pub(crate) async fn commit(
     if context.lacks_premises.get() && presumes {
         return Err(has_to_read());
     }
-    let mut retry = Retry::patient(context);
+    let (mut retry, mut is_first) = (Retry::patient(context), true);
     loop {
-        let (map_version, parts) = match parts(container, work) {
+        let (map_version, mut drafts) = match parts(container, work) {
             Err(error) if error.code() == Der::UNREACH => {
                 Box::pin(container.pool.look_for_map(context)).await;
                 retry.patiently(context, error).await.map_err(beyond_redundancy)?;
@@ -50,7 +51,16 @@ pub(crate) async fn commit(
             }
             parts => parts?,
         };
-        let (parts, payload) = encode_parts(parts)?;
+        let large = drafts.iter().map(Draft::large_bytes).sum();
+        check_size(large)?;
+        if std::mem::take(&mut is_first) && large > 0 {
+            let staging = Staging { context, container, operation: operation.id(), timeout: retry.remaining() / 2 };
+            Box::pin(staging.run(&mut drafts)).await;
+        }
+        let staged: u64 = drafts.iter().map(Draft::staged_bytes).sum();
+        let (parts, payload) = encode_parts(drafts.into_iter().map(Draft::finish))?;
+        // It has to fit when it is sent again, too.
+        check_size(staged + payload.len() as u64)?;
         let leader = parts.first().map(|place| place.target).ok_or_else(|| Der::INVAL.err("nothing to commit"))?;
         let header = TxHeader {
             pool: container.pool.uuid,
@@ -63,10 +73,6 @@ pub(crate) async fn commit(
             waits: work.waits,
         };
         let body = encode(&TxCommitRequest { header, parts })?;
-        if payload.len() > PARTS_MAX_BYTES {
-            let bytes = payload.len();
-            return Err(Der::REC2BIG.err(format!("a transaction of {bytes} bytes; at most {PARTS_MAX_BYTES}")));
-        }
         let (payload, timeout) = ([payload.as_slice()], retry.remaining());
         let request = TargetRequest {
             to: leader,
@@ -97,6 +103,13 @@ pub(crate) async fn commit(
         }
         retry.after(context, error).await?;
     }
+}
+
+fn check_size(bytes: u64) -> Result<()> {
+    if bytes > PARTS_MAX_BYTES as u64 {
+        return Err(Der::REC2BIG.err(format!("a transaction of {bytes} bytes; at most {PARTS_MAX_BYTES}")));
+    }
+    Ok(())
 }
 
 impl Object {
@@ -170,68 +183,67 @@ impl Group {
     }
 }
 
-/// What a target gets of a transaction, and the redundancy groups that it speaks for.
-type Speaker = (TxPart, Vec<TxGroup>);
-
 /// The parts of a transaction, and where they are.
 #[derive(Default)]
 struct Parts {
-    parts: Vec<Speaker>,
+    parts: Vec<Draft>,
     index_of: FxHashMap<TxTarget, usize>,
     groups: FxHashMap<(ObjectId, u32), TxGroup>,
 }
 
 impl Parts {
     /// The part of a shard's target, which speaks for the shard's group unless the shard is incomplete.
-    fn of(&mut self, target: TxTarget, group: Group, place: &ShardPlace) -> &mut TxPart {
+    fn of(&mut self, target: TxTarget, group: Group, place: &ShardPlace) -> &mut Draft {
         let number = self.groups.len() as u32;
         let group = *self.groups.entry((group.oid, group.index)).or_insert(TxGroup { number, needed: group.needed });
         let index = *self.index_of.entry(target).or_insert_with(|| {
-            self.parts.push((TxPart { target, reads: Vec::new(), writes: Vec::new() }, Vec::new()));
+            self.parts.push(Draft::new(target));
             self.parts.len() - 1
         });
-        let (part, groups) = &mut self.parts[index];
-        if !place.rebuilding && !groups.contains(&group) {
-            groups.push(group);
+        let draft = &mut self.parts[index];
+        if !place.rebuilding && !draft.groups.contains(&group) {
+            draft.groups.push(group);
         }
-        part
+        draft
     }
 }
 
 /// The version of the pool map, and the parts by target: that of the first write first.
-fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Speaker>)> {
+fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft>)> {
     let version = renew(container, &mut work.layouts)?;
     let mut parts = Parts::default();
     for write in &work.writes {
-        let mut sums = None;
-        let (stripes, bytes) = (container.stripes(write.oid), parity::bytes_of(&write.change));
+        let (stripes, data) = (container.stripes(write.oid), &write.change.memory());
+        let sums = match (&write.change, container.scheme, stripes) {
+            (Change::Update { iods, .. }, Some(scheme), None) => {
+                Some(Sums::of(scheme, iods, &data.as_slices(data.len()))?)
+            }
+            _ => None,
+        };
         let layout = &work.layouts[&write.oid];
         let group = Group::of(layout, write.oid, write.route);
         for place in object::replicas(layout, write.oid, write.route)? {
             let (target, oid) = address(write.oid, &place);
-            let part = parts.of(target, group, &place);
-            if let Some(stripes) = stripes {
-                let share = Share { oid, index: place.shard % layout.group_size, stripes, scheme: container.scheme };
-                match &write.change {
-                    Change::Update { dkey, flags, iods, .. } => {
-                        let flags = checked(*flags, place.rebuilding);
-                        share.of_update((dkey, flags), iods, &bytes, &mut part.writes)?;
-                    }
-                    Change::Punch { .. } => {
-                        share.of_punch(to_wire(write, &bytes, oid, place.rebuilding), &mut part.writes)
+            let (draft, index) = (parts.of(target, group, &place), place.shard % layout.group_size);
+            let share = stripes.map(|stripes| Share { oid, index, stripes, scheme: container.scheme });
+            match &write.change {
+                Change::Update { dkey, flags, iods, .. } => {
+                    let flags = checked(*flags, place.rebuilding);
+                    let update = Update { oid, dkey, flags, iods, elsewhere: false, data };
+                    match share {
+                        Some(share) => share.of_update(&update, draft)?,
+                        None => draft.add(&update, sums.clone()),
                     }
                 }
-                continue;
+                Change::Punch { dkeys, akeys, flags } => {
+                    let flags = checked(*flags, place.rebuilding);
+                    let punch = TxWrite::Punch { oid, dkeys: dkeys.clone(), akeys: akeys.clone(), flags };
+                    match share {
+                        Some(share) => share.of_punch(punch, &mut draft.part.writes),
+                        None => draft.part.writes.push(punch),
+                    }
+                }
             }
-            let write = to_wire(write, &bytes, oid, place.rebuilding);
-            if let (TxWrite::Update { iods, data, .. }, Some(scheme)) = (&write, container.scheme) {
-                let sums = match &sums {
-                    Some(made) => made,
-                    None => sums.insert(Sums::of(scheme, iods, &[data])?),
-                };
-                part.writes.push(TxWrite::Sums(sums.clone()));
-            }
-            part.writes.push(write);
         }
     }
     for parity in &work.parity {
@@ -241,7 +253,7 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Speak
         for place in object::replicas(layout, parity.oid, parity.route)? {
             let (target, oid) = address(parity.oid, &place);
             let share = Share { oid, index: place.shard % layout.group_size, stripes, scheme: container.scheme };
-            share.of_parity(parity, &mut parts.of(target, group, &place).writes)?;
+            share.of_parity(parity, parts.of(target, group, &place))?;
         }
     }
     for read in &work.reads {
@@ -249,7 +261,7 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Speak
         let group = Group::of(layout, read.oid, read.route);
         for place in object::replicas(layout, read.oid, read.route)?.iter().filter(|place| !place.rebuilding) {
             let (target, oid) = address(read.oid, place);
-            parts.of(target, group, place).reads.push(TxRead { oid, scope: read.scope.clone() });
+            parts.of(target, group, place).part.reads.push(TxRead { oid, scope: read.scope.clone() });
         }
     }
     Ok((version, parts.parts))
@@ -258,17 +270,4 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Speak
 /// The flags of a write for a shard; one that is `incomplete` can't check conditions.
 fn checked(flags: u64, incomplete: bool) -> u64 {
     if incomplete { flags & !flags::COND_MASK } else { flags }
-}
-
-/// A write, whose data is `bytes`, as a replica gets it.
-fn to_wire(write: &Write, bytes: &[u8], oid: UnitOid, incomplete: bool) -> TxWrite {
-    match &write.change {
-        Change::Update { dkey, flags, iods, .. } => {
-            let (flags, data) = (checked(*flags, incomplete), bytes.to_vec());
-            TxWrite::Update { oid, dkey: dkey.clone(), flags, iods: iods.clone(), data }
-        }
-        Change::Punch { dkeys, akeys, flags } => {
-            TxWrite::Punch { oid, dkeys: dkeys.clone(), akeys: akeys.clone(), flags: checked(*flags, incomplete) }
-        }
-    }
 }

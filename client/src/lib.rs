@@ -41,6 +41,7 @@ pub mod pipeline;
 pub mod pool;
 pub mod process;
 mod rpc;
+mod staging;
 pub mod system;
 #[cfg(test)]
 mod tests;

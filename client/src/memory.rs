@@ -55,6 +55,13 @@ impl UserMemory {
         memory
     }
 
+    /// As [`UserMemory::of_buffer`], for an update: it is only read.
+    pub(crate) fn of_bytes(bytes: &[u8]) -> UserMemory {
+        let mut memory = UserMemory::default();
+        memory.push(bytes.as_ptr().cast_mut(), bytes.len());
+        memory
+    }
+
     fn push(&mut self, base: *mut u8, bytes: usize) {
         if bytes > 0 {
             self.parts.push(Part { base, bytes, start: self.len() });
@@ -109,10 +116,27 @@ impl UserMemory {
 
     /// The first `len` bytes as slices, to be copied into a message at once.
     pub(crate) fn as_slices(&self, len: u64) -> Slices<'_> {
-        let mut slices = Slices::with_capacity(self.parts.len());
+        self.slices_from(0, len)
+    }
+
+    fn slices_from(&self, from: u64, len: u64) -> Slices<'_> {
+        let mut slices = Slices::new();
         // SAFETY: `base..base + bytes` is inside a part, which is valid for reads by the contract of `new`.
-        self.each(0, len, |base, bytes| slices.push(unsafe { std::slice::from_raw_parts(base, bytes) }));
+        self.each(from, len, |base, bytes| slices.push(unsafe { std::slice::from_raw_parts(base, bytes) }));
         slices
+    }
+
+    /// A copy of all bytes.
+    pub(crate) fn to_vec(&self) -> Vec<u8> {
+        self.as_slices(self.len()).concat()
+    }
+
+    /// The bytes `from..from + len`, cut at the end: copied if they are in several pieces.
+    pub(crate) fn bytes(&self, from: u64, len: u64) -> Cow<'_, [u8]> {
+        match &self.slices_from(from, len)[..] {
+            [whole] => Cow::Borrowed(whole),
+            pieces => Cow::Owned(pieces.concat()),
+        }
     }
 
     /// Copies the first bytes into `buffer`, as many as it has room for.

@@ -12,16 +12,16 @@ use crate::context::Context;
 use crate::memory::UserMemory;
 use crate::object::{OPEN_RO, Object, Route, group_of};
 use crate::pieces::Akeys;
-use crate::transaction::{Change, Committing, Data, Read, Write};
+use crate::staging::{Draft, Update};
+use crate::transaction::{Change, Committing, Read, Write};
 use crate::view::View;
 use daos_common::checksum::{Scheme, Sums};
 use daos_common::oclass::ObjectClass;
 use daos_common::planted::{self, Bug};
 use daos_common::wire::tx::{ReadScope, TxWrite, with_data};
 use daos_common::{Der, Epoch, Iod, IodKind, ObjectId, Recx, Result, UnitOid, flags, moment};
-use daos_erasure::{Cell, Ranges, Settled, Stripes};
+use daos_erasure::{Cell, Columns, Ranges, Rows, Settled, Stripes};
 use smallvec::smallvec;
-use std::borrow::Cow;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(crate) struct Parity {
     /// Its extents are rows.
     iod: Iod,
     /// The rows, by parity shard.
-    rows: Vec<Vec<u8>>,
+    rows: Vec<Rows>,
 }
 
 /// What the writes do to one array, in order.
@@ -72,29 +72,16 @@ pub(crate) async fn complete(context: &Rc<Context>, container: &Arc<Container>, 
     if !work.writes.iter().any(is_coded) || planted::is(Bug::ParityNotUpdated) {
         return Ok(());
     }
-    let bytes: Vec<Cow<'_, [u8]>> = work.writes.iter().map(|write| bytes_of(&write.change)).collect();
+    let memory: Vec<UserMemory> = work.writes.iter().map(|write| write.change.memory()).collect();
     let mut reads = Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new() };
     let mut parity = Vec::new();
     for array in arrays(container, work)? {
-        Box::pin(array.parity(context, &bytes, &mut reads, &mut parity)).await?;
+        Box::pin(array.parity(context, &memory, &mut reads, &mut parity)).await?;
     }
-    drop(bytes);
     work.parity = parity;
     work.reads.extend(reads.reads);
     (work.read_epoch, work.read_version) = (reads.epoch, reads.version);
     Ok(())
-}
-
-/// The data of a change as one string.
-pub(crate) fn bytes_of(change: &Change) -> Cow<'_, [u8]> {
-    match change {
-        Change::Update { data: Data::Copied(bytes), .. } => Cow::Borrowed(bytes),
-        Change::Update { data: Data::Borrowed(memory), .. } => match memory.as_slices(memory.len()).as_slice() {
-            [all] => Cow::Borrowed(all),
-            parts => Cow::Owned(parts.concat()),
-        },
-        Change::Punch { .. } => Cow::Borrowed(&[]),
-    }
 }
 
 fn arrays<'a>(container: &Arc<Container>, work: &'a Committing) -> Result<Vec<Array<'a>>> {
@@ -169,13 +156,13 @@ impl Array<'_> {
     async fn parity(
         &self,
         context: &Rc<Context>,
-        bytes: &[Cow<'_, [u8]>],
+        memory: &[UserMemory],
         reads: &mut Reads,
         all: &mut Vec<Parity>,
     ) -> Result<()> {
         let Some(codec) = self.object.codec() else { return Ok(()) };
         let stripes = codec.stripes();
-        let mut add = |iod: Iod, rows: Vec<Vec<u8>>| {
+        let mut add = |iod: Iod, rows: Vec<Rows>| {
             let (oid, route, dkey) = (self.object.oid(), self.route, self.dkey.to_vec());
             all.push(Parity { oid, route, dkey, iod, rows });
         };
@@ -192,7 +179,7 @@ impl Array<'_> {
         }
         let (rows, emptied) = (rows.settle(), emptied.settle());
         if !emptied.is_empty() {
-            add(self.iod(0, emptied.recxs()), vec![Vec::new(); stripes.parity() as usize]);
+            add(self.iod(0, emptied.recxs()), vec![Rows::default(); stripes.parity() as usize]);
         }
         let size = match self.size {
             0 if rows.is_empty() => 0,
@@ -202,34 +189,19 @@ impl Array<'_> {
         if size == 0 {
             return Ok(());
         }
-        let mut columns = vec![vec![0; (rows.len() * size) as usize]; stripes.columns() as usize];
-        let mut put = |cell: &Cell, data: Option<&[u8]>| {
-            let (from, len) = ((rows.before(cell.row) * size) as usize, (cell.recx.nr * size) as usize);
-            let place = &mut columns[cell.column as usize][from..from + len];
-            match data {
-                Some(data) => place.copy_from_slice(data),
-                None => place.fill(0),
-            }
-        };
         let is_alone = self.is_new || planted::is(Bug::RestOfStripeForgotten);
         let missing = if is_alone { Vec::new() } else { self.missing(stripes, &rows) };
-        if !missing.is_empty() {
-            let old = self.stored(context, size, &missing, reads).await?;
-            for (cell, data) in missing.iter().scan(0, |at, cell| {
-                let from = *at;
-                *at += (cell.recx.nr * size) as usize;
-                Some((cell, &old[from..*at]))
-            }) {
-                put(cell, Some(data));
-            }
+        let old = if missing.is_empty() { Vec::new() } else { self.stored(context, size, &missing, reads).await? };
+        let (mut columns, mut old) = (Columns::new(stripes, &rows, size), &old[..]);
+        for cell in &missing {
+            columns.put(cell, old.split_off(..(cell.recx.nr * size) as usize).unwrap_or_default().into())?;
         }
         for Put { recx, data } in &self.puts {
             match data {
                 Some((write, at)) => {
                     for cell in stripes.cells(*recx) {
-                        let from = at + ((cell.recx.idx - recx.idx) * size) as usize;
-                        let data = bytes[*write].get(from..from + (cell.recx.nr * size) as usize);
-                        put(&cell, Some(data.ok_or_else(|| Der::INVAL.err("less data than its descriptors say"))?));
+                        let from = *at as u64 + (cell.recx.idx - recx.idx) * size;
+                        columns.put(&cell, memory[*write].bytes(from, cell.recx.nr * size))?;
                     }
                 }
                 None => {
@@ -237,12 +209,13 @@ impl Array<'_> {
                     let inside = rows.iter().flat_map(|rows| {
                         (0..stripes.columns()).flat_map(move |column| stripes.in_column(column, rows.clone()))
                     });
-                    inside.filter_map(|cell| part_of(&cell, recx)).for_each(|cell| put(&cell, None));
+                    for cell in inside.filter_map(|cell| part_of(&cell, recx)) {
+                        columns.put(&cell, vec![0; (cell.recx.nr * size) as usize].into())?;
+                    }
                 }
             }
         }
-        let columns: Vec<&[u8]> = columns.iter().map(Vec::as_slice).collect();
-        add(self.iod(size, rows.recxs()), codec.parity(&columns)?);
+        add(self.iod(size, rows.recxs()), codec.parity(&columns.slices())?);
         Ok(())
     }
 
@@ -312,47 +285,34 @@ pub(crate) struct Share {
 }
 
 impl Share {
-    /// What the shard gets of an update, whose data is `bytes`.
+    /// What the shard gets of an update with all its data.
     ///
     /// # Errors
     /// `INVAL`: less data than the descriptors say.
-    pub(crate) fn of_update(
-        &self,
-        (dkey, flags): (&[u8], u64),
-        iods: &[Iod],
-        bytes: &[u8],
-        writes: &mut Vec<TxWrite>,
-    ) -> Result<()> {
-        let short = || Der::INVAL.err("less data than its descriptors say");
-        let (mut singles, mut own, mut data, mut at) = (Vec::new(), Vec::new(), Vec::new(), 0usize);
-        for iod in iods {
-            let len = iod.data_bytes()? as usize;
-            let given = bytes.get(at..at + len).ok_or_else(short)?;
-            at += len;
+    pub(crate) fn of_update(&self, update: &Update<'_>, draft: &mut Draft) -> Result<()> {
+        let (mut singles, mut own, mut data, mut at) = (UserMemory::default(), Vec::new(), UserMemory::default(), 0);
+        for iod in update.iods.iter().filter(|iod| iod.size != 0) {
             if iod.kind == IodKind::Single {
-                singles.extend_from_slice(given);
+                singles.extend(&update.data.slice(at, iod.size));
+                at += iod.size;
                 continue;
             }
-            let (mut recxs, mut from) = (Vec::new(), 0);
-            for recx in iod.recxs.iter().filter(|_| iod.size != 0) {
-                for cell in self.stripes.cells(*recx) {
-                    let len = (cell.recx.nr * iod.size) as usize;
-                    if cell.column == self.index {
-                        recxs.push(cell.recx);
-                        data.extend_from_slice(&given[from..from + len]);
-                    }
-                    from += len;
+            let mut recxs = Vec::new();
+            for cell in iod.recxs.iter().flat_map(|recx| self.stripes.cells(*recx)) {
+                if cell.column == self.index {
+                    recxs.push(cell.recx);
+                    data.extend(&update.data.slice(at, cell.recx.nr * iod.size));
                 }
+                at += cell.recx.nr * iod.size;
             }
             if !recxs.is_empty() {
                 own.push(Iod { recxs, ..iod.clone() });
             }
         }
-        writes.push(TxWrite::Elsewhere);
-        self.put(self.oid, (dkey, flags), iods.to_vec(), singles, true, writes)?;
+        self.put(&Update { elsewhere: true, data: &singles, ..*update }, draft)?;
         match own.is_empty() {
             true => Ok(()),
-            false => self.put(self.oid, (dkey, 0), own, data, false, writes),
+            false => self.put(&Update { flags: 0, iods: &own, data: &data, ..*update }, draft),
         }
     }
 
@@ -360,10 +320,11 @@ impl Share {
     ///
     /// # Errors
     /// Never in practice.
-    pub(crate) fn of_parity(&self, parity: &Parity, writes: &mut Vec<TxWrite>) -> Result<()> {
+    pub(crate) fn of_parity(&self, parity: &Parity, draft: &mut Draft) -> Result<()> {
         let rows = self.index.checked_sub(self.stripes.columns()).and_then(|index| parity.rows.get(index as usize));
         let Some(rows) = rows else { return Ok(()) };
-        self.put(self.oid.parity(), (&parity.dkey, 0), vec![parity.iod.clone()], rows.clone(), false, writes)
+        let (oid, iods, data) = (self.oid.parity(), std::slice::from_ref(&parity.iod), &UserMemory::of_bytes(rows));
+        self.put(&Update { oid, dkey: &parity.dkey, flags: 0, iods, elsewhere: false, data }, draft)
     }
 
     /// What the shard gets of a punch.
@@ -377,19 +338,9 @@ impl Share {
         writes.push(punch);
     }
 
-    fn put(
-        &self,
-        oid: UnitOid,
-        (dkey, flags): (&[u8], u64),
-        iods: Vec<Iod>,
-        data: Vec<u8>,
-        elsewhere: bool,
-        writes: &mut Vec<TxWrite>,
-    ) -> Result<()> {
-        if let Some(scheme) = self.scheme {
-            writes.push(TxWrite::Sums(Sums::of(scheme, &with_data(&iods, elsewhere), &[&data])?));
-        }
-        writes.push(TxWrite::Update { oid, dkey: dkey.into(), flags, iods: iods.into(), data });
+    fn put(&self, update: &Update<'_>, draft: &mut Draft) -> Result<()> {
+        let (iods, data) = (with_data(update.iods, update.elsewhere), update.data.as_slices(update.data.len()));
+        draft.add(update, self.scheme.map(|scheme| Sums::of(scheme, &iods, &data)).transpose()?);
         Ok(())
     }
 }

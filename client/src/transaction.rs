@@ -121,6 +121,17 @@ pub(crate) enum Change {
     Punch { dkeys: Vec<Vec<u8>>, akeys: Vec<Vec<u8>>, flags: u64 },
 }
 
+impl Change {
+    /// Its data, which is valid as long as it lives.
+    pub(crate) fn memory(&self) -> UserMemory {
+        match self {
+            Change::Update { data: Data::Copied(bytes), .. } => UserMemory::of_bytes(bytes),
+            Change::Update { data: Data::Borrowed(memory), .. } => memory.clone(),
+            Change::Punch { .. } => UserMemory::default(),
+        }
+    }
+}
+
 /// Data of an update.
 #[derive(Clone)]
 pub(crate) enum Data {

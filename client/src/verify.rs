@@ -278,7 +278,7 @@ impl Coded<'_> {
         let all: Vec<(u32, &[u8])> = all.iter().map(|(index, rows)| (*index, rows.as_slice())).collect();
         let (enough, rest) = all.split_at(stripes.columns() as usize);
         for (index, rows) in rest {
-            if self.codec.restore(*index, enough)? != *rows {
+            if self.codec.restore(*index, enough)?[..] != rows[..] {
                 let (oid, shard, idx) = (self.object.oid(), self.first + index, window.idx);
                 let text =
                     format!("object {oid}: shard {shard} doesn't follow from the others in the rows of record {idx}");

@@ -45,6 +45,7 @@ const MESSAGES: &[fn(&[u8])] = messages![
     TargetFilledRequest, FillOperationsReply, FillListRequest, FillListReply, FillObjectRequest, FillObjectReply, FillCellsRequest,
     ObjUpdateRequest, ObjFetchRequest, ObjFetchReply, ObjPunchRequest, ObjListRequest, ObjListReply, ObjQueryKeyRequest,
     ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
+    TxStageRequest,
     TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart,
 ];
 

@@ -83,7 +83,9 @@ fn one_epoch_and_parts_by_target() {
             let shard = part.target.target;
             let all = part.reads.iter().map(|read| read.oid).chain(part.writes.iter().map(|write| match write {
                 TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. } => *oid,
-                TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere => panic!("neither checksums nor a data tier"),
+                TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere | TxWrite::Staged(_) => {
+                    panic!("neither checksums nor a data tier")
+                }
             }));
             let places = object.layout().unwrap();
             for oid in all {

@@ -8,6 +8,8 @@ const TABLE_BYTES: usize = 32;
 /// Bytes of a row that are multiplied at a time: results stay in the first cache while column after column is added to them.
 /// For eight and more columns that is up to twice as fast as ISA-L's way over whole rows, which reads all columns side by side.
 const STEP_BYTES: usize = 4 << 10;
+/// Results begin at a multiple of this: stores across such borders take a fifth of the speed.
+const ALIGN_BYTES: usize = 64;
 
 // From isa-l/erasure_code.h.
 unsafe extern "C" {
@@ -49,6 +51,47 @@ pub(crate) fn multiply(a: u8, b: u8) -> u8 {
     unsafe { gf_mul(a, b) }
 }
 
+/// The bytes that were made for a shard.
+#[derive(Clone, Debug, Default)]
+pub struct Rows {
+    bytes: Vec<u8>,
+    start: usize,
+}
+
+impl Rows {
+    /// None yet, with room for `len` bytes.
+    fn with_room(len: usize) -> Result<Rows> {
+        let mut bytes: Vec<u8> = Vec::new();
+        let reserved = bytes.try_reserve_exact(len + ALIGN_BYTES);
+        reserved.map_err(|_| Der::NOMEM.err(format!("no memory for {len} bytes of a shard")))?;
+        let start = bytes.as_ptr().align_offset(ALIGN_BYTES);
+        bytes.resize(start, 0);
+        Ok(Rows { bytes, start })
+    }
+
+    /// Adds so many zeros, and gives them.
+    fn grow(&mut self, len: usize) -> &mut [u8] {
+        let from = self.bytes.len();
+        self.bytes.resize(from + len, 0);
+        &mut self.bytes[from..]
+    }
+}
+
+impl From<Rows> for Vec<u8> {
+    fn from(mut rows: Rows) -> Vec<u8> {
+        rows.bytes.drain(..rows.start);
+        rows.bytes
+    }
+}
+
+impl std::ops::Deref for Rows {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes[self.start..]
+    }
+}
+
 /// A matrix made ready to be multiplied with rows.
 pub(crate) struct Tables {
     columns: usize,
@@ -65,34 +108,30 @@ impl Tables {
         Tables { columns, tables }
     }
 
-    /// Multiplies: `rows` rows from one for each column.
+    /// Multiplies: `rows` rows from one for each column, which may go on in another one for each, and so on.
     ///
     /// # Errors
     /// `INVAL`: there are more or fewer, or they aren't equally long; `NOMEM`.
-    pub(crate) fn apply(&self, data: &[&[u8]], rows: usize) -> Result<Vec<Vec<u8>>> {
-        let len = data.first().map_or(0, |row| row.len());
-        if data.len() != self.columns || data.iter().any(|row| row.len() != len) {
+    pub(crate) fn apply(&self, data: &[&[u8]], rows: usize) -> Result<Vec<Rows>> {
+        let runs = data.chunks(self.columns);
+        let is_whole = |run: &[&[u8]]| run.len() == self.columns && run.iter().all(|row| row.len() == run[0].len());
+        if !runs.clone().all(is_whole) {
             return Err(Der::INVAL.err(format!(
                 "{} rows of a code of {}, or of different lengths",
                 data.len(),
                 self.columns
             )));
         }
-        let mut made = Vec::with_capacity(rows);
-        for _ in 0..rows {
-            let mut row: Vec<u8> = Vec::new();
-            row.try_reserve_exact(len).map_err(|_| Der::NOMEM.err(format!("no memory for {len} bytes of a shard")))?;
-            made.push(row);
-        }
+        let len = runs.clone().map(|run| run[0].len()).sum();
+        let mut made = (0..rows).map(|_| Rows::with_room(len)).collect::<Result<Vec<_>>>()?;
         assert!(rows * self.columns * TABLE_BYTES <= self.tables.len());
         let mut results = vec![std::ptr::null_mut(); rows];
-        for from in (0..len).step_by(STEP_BYTES) {
-            let step = STEP_BYTES.min(len - from);
+        for (run, from) in runs.flat_map(|run| (0..run[0].len()).step_by(STEP_BYTES).map(move |from| (run, from))) {
+            let step = STEP_BYTES.min(run[0].len() - from);
             for (row, result) in made.iter_mut().zip(&mut results) {
-                row.resize(from + step, 0);
-                *result = row[from..].as_mut_ptr();
+                *result = row.grow(step).as_mut_ptr();
             }
-            for (column, source) in data.iter().enumerate() {
+            for (column, source) in run.iter().enumerate() {
                 let source = &source[from..from + step];
                 // SAFETY: the tables are of at least `rows` rows of `columns`, of which `column` is one; the source has `step`
                 // bytes, which are only read, and each result has as many, which nobody else holds.

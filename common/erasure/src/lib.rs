@@ -15,10 +15,13 @@
 //! The code is Reed-Solomon over GF(2^8) with a Cauchy matrix, by ISA-L, as upstream has it.
 #![deny(unsafe_code)] // one fence: `isal`
 
+mod columns;
 #[allow(unsafe_code)]
 mod isal;
 mod ranges;
 
+pub use columns::Columns;
+pub use isal::Rows;
 pub use ranges::{Ranges, Settled};
 
 use daos_common::oclass::{ObjectClass, Redundancy};
@@ -144,11 +147,12 @@ impl Codec {
         self.stripes
     }
 
-    /// The parity of some rows, shard by shard; `columns` has those of every column, all equally long.
+    /// The parity of some rows, shard by shard; `columns` has those of every column, all equally long, and then perhaps
+    /// the next rows of every column likewise.
     ///
     /// # Errors
     /// `INVAL`: they aren't; `NOMEM`.
-    pub fn parity(&self, columns: &[&[u8]]) -> Result<Vec<Vec<u8>>> {
+    pub fn parity(&self, columns: &[&[u8]]) -> Result<Vec<Rows>> {
         self.tables.apply(columns, self.stripes.parity as usize)
     }
 
@@ -156,7 +160,7 @@ impl Codec {
     ///
     /// # Errors
     /// `INVAL`: fewer or more, one twice, or of different lengths; `NOMEM`.
-    pub fn restore(&self, wanted: u32, others: &[(u32, &[u8])]) -> Result<Vec<u8>> {
+    pub fn restore(&self, wanted: u32, others: &[(u32, &[u8])]) -> Result<Rows> {
         let (numbers, rows): (Vec<u32>, Vec<&[u8]>) = others.iter().copied().unzip();
         self.way_to(wanted, &numbers)?.make(&rows)
     }
@@ -204,7 +208,7 @@ impl Way {
     ///
     /// # Errors
     /// `INVAL`: fewer or more, or of different lengths; `NOMEM`.
-    pub fn make(&self, others: &[&[u8]]) -> Result<Vec<u8>> {
+    pub fn make(&self, others: &[&[u8]]) -> Result<Rows> {
         Ok(self.tables.apply(others, 1)?.pop().unwrap_or_default())
     }
 }
@@ -225,62 +229,62 @@ mod tests {
     }
 
     proptest! {
-            /// Aim: the cells of an extent are its records, once and in order, and each is found again by its row.
-            #[test]
-            fn cells_are_found_by_their_rows(idx in 0u64..500, nr in 1u64..300, cell in 1u64..40) {
-                let stripes = stripes("EC_4P2G1", cell);
-                let mut at = idx;
-                for found in stripes.cells(Recx { idx, nr }) {
-                    prop_assert_eq!(found.recx.idx, at);
-                    at += found.recx.nr;
-                    let again: Vec<Cell> = stripes.in_column(found.column, found.row..found.row + found.recx.nr).collect();
-                    prop_assert_eq!(again, vec![found]);
-                }
-                prop_assert_eq!(at, idx + nr);
-                let whole = stripes.whole_rows(Recx { idx, nr });
-                for column in 0..4 {
-                    let mut inside = stripes.in_column(column, whole.clone());
-                    prop_assert!(inside.all(|cell| cell.recx.idx >= idx && cell.recx.idx + cell.recx.nr <= idx + nr));
-                }
+        /// Aim: the cells of an extent are its records, once and in order, and each is found again by its row.
+        #[test]
+        fn cells_are_found_by_their_rows(idx in 0u64..500, nr in 1u64..300, cell in 1u64..40) {
+            let stripes = stripes("EC_4P2G1", cell);
+            let mut at = idx;
+            for found in stripes.cells(Recx { idx, nr }) {
+                prop_assert_eq!(found.recx.idx, at);
+                at += found.recx.nr;
+                let again: Vec<Cell> = stripes.in_column(found.column, found.row..found.row + found.recx.nr).collect();
+                prop_assert_eq!(again, vec![found]);
             }
-
-    /// Aim: the edges of an extent are what isn't in the stripes that it covers.
-            #[test]
-            fn edges_are_the_rest(idx in 0u64..100, nr in 1u64..100, cell in 1u64..12) {
-                let stripes = stripes("EC_2P1G1", cell);
-                let (recx, whole) = (Recx { idx, nr }, stripes.whole_rows(Recx { idx, nr }));
-                let mut all: Vec<u64> = stripes.edges(recx).iter().flat_map(|it| it.idx..it.idx + it.nr).collect();
-                for column in 0..2 {
-                    all.extend(stripes.in_column(column, whole.clone()).flat_map(|it| it.recx.idx..it.recx.idx + it.recx.nr));
-                }
-                all.sort_unstable();
-                prop_assert!(all.into_iter().eq(idx..idx + nr));
-            }
-
-            /// Aim: every shard follows from any others that are enough, also part by part.
-            #[test]
-            fn any_shards_restore_any(
-                class in prop::sample::select(vec!["EC_2P1G1", "EC_2P2G1", "EC_4P2G1", "EC_8P3G1", "EC_16P3G1"]),
-                len in 1usize..200,
-                from in 0usize..100,
-                random in prop::collection::vec(any::<u8>(), 16 * 200),
-                order in Just((0..19u32).collect::<Vec<_>>()).prop_shuffle(),
-            ) {
-                let codec = Codec::new(stripes(class, 0));
-                let (columns, parity) = (codec.stripes().columns(), codec.stripes().parity());
-                let mut shards: Vec<Vec<u8>> = random.chunks(len).take(columns as usize).map(<[u8]>::to_vec).collect();
-                let all: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
-                let made = codec.parity(&all).unwrap();
-                shards.extend(made);
-                let count = columns + parity;
-                let from = from % len;
-            let mut order = order.into_iter().filter(|shard| *shard < count);
-                let wanted = order.next().unwrap();
-                let others: Vec<(u32, &[u8])> =
-                    order.take(columns as usize).map(|shard| (shard, &shards[shard as usize][from..])).collect();
-                prop_assert_eq!(codec.restore(wanted, &others).unwrap(), &shards[wanted as usize][from..]);
+            prop_assert_eq!(at, idx + nr);
+            let whole = stripes.whole_rows(Recx { idx, nr });
+            for column in 0..4 {
+                let mut inside = stripes.in_column(column, whole.clone());
+                prop_assert!(inside.all(|cell| cell.recx.idx >= idx && cell.recx.idx + cell.recx.nr <= idx + nr));
             }
         }
+
+        /// Aim: the edges of an extent are what isn't in the stripes that it covers.
+        #[test]
+        fn edges_are_the_rest(idx in 0u64..100, nr in 1u64..100, cell in 1u64..12) {
+            let stripes = stripes("EC_2P1G1", cell);
+            let (recx, whole) = (Recx { idx, nr }, stripes.whole_rows(Recx { idx, nr }));
+            let mut all: Vec<u64> = stripes.edges(recx).iter().flat_map(|it| it.idx..it.idx + it.nr).collect();
+            for column in 0..2 {
+                all.extend(stripes.in_column(column, whole.clone()).flat_map(|it| it.recx.idx..it.recx.idx + it.recx.nr));
+            }
+            all.sort_unstable();
+            prop_assert!(all.into_iter().eq(idx..idx + nr));
+        }
+
+        /// Aim: every shard follows from any others that are enough, also part by part.
+        #[test]
+        fn any_shards_restore_any(
+            class in prop::sample::select(vec!["EC_2P1G1", "EC_2P2G1", "EC_4P2G1", "EC_8P3G1", "EC_16P3G1"]),
+            len in 1usize..200,
+            from in 0usize..100,
+            random in prop::collection::vec(any::<u8>(), 16 * 200),
+            order in Just((0..19u32).collect::<Vec<_>>()).prop_shuffle(),
+        ) {
+            let codec = Codec::new(stripes(class, 0));
+            let (columns, parity) = (codec.stripes().columns(), codec.stripes().parity());
+            let mut shards: Vec<Vec<u8>> = random.chunks(len).take(columns as usize).map(<[u8]>::to_vec).collect();
+            let all: Vec<&[u8]> = shards.iter().map(Vec::as_slice).collect();
+            let made = codec.parity(&all).unwrap();
+            shards.extend(made.into_iter().map(Vec::from));
+            let count = columns + parity;
+            let from = from % len;
+            let mut order = order.into_iter().filter(|shard| *shard < count);
+            let wanted = order.next().unwrap();
+            let others: Vec<(u32, &[u8])> =
+                order.take(columns as usize).map(|shard| (shard, &shards[shard as usize][from..])).collect();
+            prop_assert_eq!(&codec.restore(wanted, &others).unwrap()[..], &shards[wanted as usize][from..]);
+        }
+    }
 
     /// Aim: too few, doubled, unknown or uneven shards are refused.
     #[test]
@@ -294,6 +298,6 @@ mod tests {
         }
         assert_eq!(codec.restore(3, &[(0, &long), (1, &long)]).unwrap_err().code(), Der::INVAL);
         assert_eq!(codec.parity(&[&long]).unwrap_err().code(), Der::INVAL);
-        assert_eq!(codec.parity(&[&[], &[]]).unwrap(), [Vec::<u8>::new()]);
+        assert!(codec.parity(&[&[], &[]]).unwrap()[0].is_empty());
     }
 }

@@ -11,8 +11,6 @@ pub struct Ranges(Vec<(u64, u64)>);
 #[derive(Clone, Debug)]
 pub struct Settled {
     all: Vec<(u64, u64)>,
-    /// How much is in front of each.
-    before: Vec<u64>,
 }
 
 impl Ranges {
@@ -31,12 +29,7 @@ impl Ranges {
         self.0.sort_unstable();
         let mut joined = Ranges::default();
         self.0.iter().for_each(|(lo, hi)| joined.add(*lo, *hi));
-        let sizes = joined.0.iter().scan(0, |sum, (lo, hi)| {
-            let before = *sum;
-            *sum += hi - lo;
-            Some(before)
-        });
-        Settled { before: sizes.collect(), all: joined.0 }
+        Settled { all: joined.0 }
     }
 }
 
@@ -49,17 +42,6 @@ impl Settled {
     /// Them.
     pub fn iter(&self) -> impl Iterator<Item = Range<u64>> {
         self.all.iter().map(|(lo, hi)| *lo..*hi)
-    }
-
-    /// How much they cover.
-    pub fn len(&self) -> u64 {
-        self.all.last().zip(self.before.last()).map_or(0, |((lo, hi), before)| before + hi - lo)
-    }
-
-    /// How much is in front of `at`, which is in one of them.
-    pub fn before(&self, at: u64) -> u64 {
-        let index = self.all.partition_point(|(_, hi)| *hi <= at);
-        self.before[index] + at - self.all[index].0
     }
 
     /// As extents.
@@ -98,10 +80,6 @@ mod tests {
             let settled = ranges.settle();
             let all = |recxs: Vec<Recx>| recxs.into_iter().flat_map(|it| it.idx..it.idx + it.nr).collect::<Vec<_>>();
             prop_assert!(all(settled.recxs()).iter().eq(&set));
-            prop_assert_eq!(settled.len(), set.len() as u64);
-            for (before, at) in set.iter().enumerate() {
-                prop_assert_eq!(settled.before(*at), before as u64);
-            }
             let outside: Vec<u64> = (idx..idx + nr).filter(|at| !set.contains(at)).collect();
             prop_assert_eq!(all(settled.gaps(Recx { idx, nr }).collect()), outside);
         }

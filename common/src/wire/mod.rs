@@ -121,6 +121,7 @@ opcodes! {
     TxDecide = 83, "Leader to participant: [`tx::TxDecideRequest`] → ().";
     TxStatus = 84, "Participant to leader, or to another: [`tx::TxStatusRequest`] → [`tx::TxStatusReply`].";
     TxKept = 85, "Participant to leader: [`tx::TxKeptRequest`] → [`tx::TxKeptReply`].";
+    TxStage = 86, "Context of a target: [`tx::TxStageRequest`] → ().";
 }
 
 /// Body of a failed reply.

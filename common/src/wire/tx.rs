@@ -34,6 +34,10 @@
 //! a read would be, by its contents. An engine that doesn't know premises refuses its part, so that nothing happens; the client
 //! reads from then on.
 //!
+//! Large data need not go through the leader. Before the commit the client has each target read its own to its place
+//! ([`TxStageRequest`]), and the part only names it. A target promises nothing by that: if it has lost the data, it refuses its part
+//! for now, and the commit that is sent again has all data in it.
+//!
 //! A change of a replicated object is a transaction too: of all replicas, led by the first that is in service, which reads
 //! nothing and waits for its keys.
 //!
@@ -41,6 +45,7 @@
 //! answer, one that was aborted is tried anew. Each try of the leader's has a number of its own, its `attempt`, that
 //! grows: an abort, or an answer "aborted", that is late undoes the attempt that it was meant for and no later one.
 
+use super::object::BulkDesc;
 use crate::checksum::Sums;
 use crate::{Der, Epoch, Iod, IodKind, Iods, Key, OperationId, Rank, Recx, Result, UnitOid};
 use serde::{Deserialize, Serialize};
@@ -154,6 +159,8 @@ pub enum TxWrite {
     /// The data of the arrays of the update that follows is with other shards: these records exist, and the update has only the
     /// single values' data.
     Elsewhere,
+    /// The update that follows has no data: the target has read all of it before, as this [`TxStageRequest::id`].
+    Staged(u64),
 }
 
 /// The descriptors of an update that its data is for: of one whose records are [`TxWrite::Elsewhere`] the single values'.
@@ -212,7 +219,9 @@ pub struct TxParty {
 ///
 /// # Errors
 /// As [`super::encode`].
-pub fn encode_parts(parts: Vec<(TxPart, Vec<TxGroup>)>) -> Result<(Vec<TxPartPlace>, Vec<u8>)> {
+pub fn encode_parts(
+    parts: impl ExactSizeIterator<Item = (TxPart, Vec<TxGroup>)>,
+) -> Result<(Vec<TxPartPlace>, Vec<u8>)> {
     // Room for a change of names in a directory.
     let mut payload = Vec::with_capacity(512);
     let mut places = Vec::with_capacity(parts.len());
@@ -279,6 +288,25 @@ pub struct TxEpochRequest {
 pub struct TxEpochReply {
     /// To read at (TxEpoch), not earlier than this (TxPrepare), of the commit (TxCommit).
     pub epoch: Epoch,
+}
+
+/// Has a target read the data of one update of its part, before the commit; from the client.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TxStageRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container handle.
+    pub cont_handle: Uuid,
+    /// [`TxHeader::operation`] of the commit.
+    pub operation: OperationId,
+    /// Names the data; an operation uses each number once.
+    pub id: u64,
+    /// The update's descriptors [`with_data`].
+    pub iods: Vec<Iod>,
+    /// Its checksums, if the container has any.
+    pub sums: Option<Sums>,
+    /// Where the data is, that of all iods one after another.
+    pub regions: Vec<BulkDesc>,
 }
 
 /// Commits a transaction; to its leader, the target of the first part. The payload is the encoded [`TxPart`]s one after

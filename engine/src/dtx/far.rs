@@ -4,8 +4,8 @@ use super::Session;
 use crate::object::read::blob_of;
 use crate::target::Target;
 use crate::target::share::{Opened, Share};
-use daos_common::wire::tx::{TxPart, TxWrite, with_data};
-use daos_common::{Der, Result};
+use daos_common::wire::tx::{TxHeader, TxPart, TxWrite, with_data};
+use daos_common::{Der, OperationId, Result};
 use daos_vos::{FarSpace, Place};
 use futures_util::future::join_all;
 use std::ops::Range;
@@ -15,32 +15,50 @@ impl Session {
     ///
     /// # Errors
     /// As [`move_far`].
-    pub(super) async fn move_far(&self, target: &Target, part: &mut TxPart) -> Result<FarSpace> {
-        move_far(target, &self.share, &self.opened, &mut part.writes).await
+    pub(super) async fn move_far(&self, target: &Target, header: &TxHeader, part: &mut TxPart) -> Result<FarSpace> {
+        move_far(target, &self.share, &self.opened, header.operation, &mut part.writes).await
     }
 }
 
 /// Moves the large values of writes to the data tier: durable when this returns. The writes keep the data of the others.
+/// The space has also what `operation` has staged for them.
 ///
 /// # Errors
-/// `NOSPACE`; `IO`.
-pub async fn move_far(target: &Target, share: &Share, opened: &Opened, writes: &mut Vec<TxWrite>) -> Result<FarSpace> {
+/// `NOSPACE`; `IO`; `INPROGRESS`, `INVAL`: that is gone, or something else.
+pub async fn move_far(
+    target: &Target,
+    share: &Share,
+    opened: &Opened,
+    operation: OperationId,
+    writes: &mut Vec<TxWrite>,
+) -> Result<FarSpace> {
     let mut space = opened.vos.far_space();
-    let mut moved = Vec::with_capacity(writes.len());
-    let mut elsewhere = false;
-    for mut write in writes.drain(..) {
-        elsewhere |= write == TxWrite::Elsewhere;
-        if let TxWrite::Update { iods, data, .. } = &mut write {
-            let moves = space.take(&with_data(iods, std::mem::take(&mut elsewhere)))?;
-            if !moves.is_empty() {
-                write_far(target, share, data, &moves).await?;
-                *data = without(data, moves.into_iter().map(|(_, range)| range));
-                moved.push(TxWrite::Far);
+    let (mut elsewhere, mut sums, mut staged, mut moved) = (false, None, None, Vec::new());
+    for (at, write) in writes.iter_mut().enumerate() {
+        match write {
+            TxWrite::Elsewhere => elsewhere = true,
+            TxWrite::Sums(of_next) => sums = Some(&*of_next),
+            TxWrite::Staged(id) => staged = Some(*id),
+            TxWrite::Far | TxWrite::Punch { .. } => {}
+            TxWrite::Update { iods, data, .. } => {
+                let (iods, sums) = (with_data(iods, std::mem::take(&mut elsewhere)), sums.take());
+                if let Some(id) = staged.take() {
+                    space.add(opened.dtx.staging.take(operation, id, &iods, sums)?);
+                    continue;
+                }
+                let moves = space.take(&iods)?;
+                if !moves.is_empty() {
+                    write_far(target, share, data, &moves).await?;
+                    *data = without(data, moves.into_iter().map(|(_, range)| range));
+                    moved.push(at);
+                }
             }
         }
-        moved.push(write);
     }
-    *writes = moved;
+    if !moved.is_empty() {
+        let marked = |(at, write)| moved.binary_search(&at).is_ok().then_some(TxWrite::Far).into_iter().chain([write]);
+        *writes = writes.drain(..).enumerate().flat_map(marked).collect();
+    }
     Ok(space)
 }
 

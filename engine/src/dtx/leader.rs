@@ -69,7 +69,6 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
     check_part(&own)?;
     let header = &request.header;
     let session = Session::open(target, header, &own).await?;
-    let _room = session.share.store()?.admit(payload.len() as u64).await?;
     let epoch = match begin(&session, header).await? {
         Begun::Committed(epoch) => {
             target.counters.resends.add(1);
@@ -82,7 +81,8 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
                 return Err(Der::TX_RESTART.err("the pool map has changed since the transaction read"));
             }
             session.check_sums(target, &own)?;
-            let mut far = session.move_far(target, &mut own).await?;
+            let mut far = session.move_far(target, header, &mut own).await?;
+            let _room = session.share.store()?.admit(payload.len() as u64 + far.arena_bytes()).await?;
             session.until_free(target, header, &own).await?;
             match others {
                 [] => alone(target, &session, header, (&own, &mut far))?,

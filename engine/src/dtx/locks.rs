@@ -229,7 +229,7 @@ fn keys_of(part: &TxPart) -> HashMap<Key, Mode> {
     for write in &part.writes {
         match write {
             TxWrite::Update { oid, dkey, .. } => add((*oid, Some(dkey.to_vec())), Mode::Write),
-            TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere => {}
+            TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
             TxWrite::Punch { oid, dkeys, .. } if dkeys.is_empty() => add((*oid, None), Mode::Write),
             TxWrite::Punch { oid, dkeys, .. } => {
                 dkeys.iter().for_each(|dkey| add((*oid, Some(dkey.clone())), Mode::Write));

@@ -1,7 +1,8 @@
 //! Distributed transactions on this target: as the leader of some and a participant in others.
 //!
 //! The protocol stands in `daos_common::wire::tx`; what survives a crash is kept by VOS. Here: which keys are held
-//! ([`locks`]), where large values go ([`far`]), the leader's way to a decision and how the others hear of it ([`leader`]), a
+//! ([`locks`]), where large values come from ([`staging`]) and go ([`far`]),
+//! the leader's way to a decision and how the others hear of it ([`leader`]), a
 //! participant's promise and how it is kept ([`participant`]), also without its leader ([`orphans`]), what is remembered
 //! afterwards ([`after`]), and what happens with all that after a restart ([`recovery`]).
 //!
@@ -24,10 +25,11 @@ mod orphans;
 pub mod participant;
 pub mod peers;
 pub mod recovery;
+mod staging;
 
 pub use far::move_far;
 
-use crate::object::{answer, fail};
+use crate::object::{answer, fail, reply};
 use crate::target::Target;
 use crate::target::handles::Grant;
 use crate::target::share::{Opened, Share};
@@ -55,6 +57,8 @@ const WAITING_MAX: usize = 256;
 pub struct Transactions {
     /// Keys held.
     pub locks: Locks,
+    /// Data that waits for its parts.
+    pub staging: staging::Staging,
     /// Newest epoch at which a prepared one was committed here since the start.
     pub newest: Cell<Epoch>,
     /// Those that are prepared here, for other leaders.
@@ -107,6 +111,11 @@ enum Kept {
 pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
     let outcome = match opcode {
         Opcode::TxEpoch => epoch(target, &incoming).await,
+        Opcode::TxStage => {
+            let outcome = Box::pin(staging::stage(target, &incoming)).await;
+            // It tells of nothing that has to be durable.
+            return reply(target, incoming, outcome);
+        }
         Opcode::TxCommit => leader::commit(target, &incoming).await,
         Opcode::TxStatus => leader::status(target, &incoming).await,
         Opcode::TxKept => after::kept(target, &incoming),
@@ -154,20 +163,23 @@ impl Session {
     }
 
     /// That the data of a part has checksums as the container has them, and is what they were made of, if it is to be verified.
+    /// What is staged was verified then.
     ///
     /// # Errors
     /// `CSUM`; `INVAL`.
     fn check_sums(&self, target: &Target, part: &TxPart) -> Result<()> {
-        let (mut sums, mut elsewhere) = (None, false);
+        let (mut sums, mut elsewhere, mut is_staged) = (None, false, false);
         for write in &part.writes {
             match write {
                 TxWrite::Elsewhere => elsewhere = true,
+                TxWrite::Staged(_) => is_staged = true,
                 TxWrite::Sums(of_next) => sums = Some(of_next),
                 TxWrite::Far => return Err(Der::INVAL.err("a message says where a transaction's data is stored")),
                 TxWrite::Punch { .. } => (sums, elsewhere) = (None, false),
                 TxWrite::Update { iods, data, .. } => {
                     self.grant.check_scheme(sums)?;
-                    let verified = sums.take().filter(|_| self.grant.verify_updates);
+                    let has_data = !std::mem::take(&mut is_staged);
+                    let verified = sums.take().filter(|_| has_data && self.grant.verify_updates);
                     let iods = with_data(iods, std::mem::take(&mut elsewhere));
                     if let Err(error) = verified.map_or(Ok(()), |sums| sums.verify(&iods, data)) {
                         target.counters.damaged_updates.add(u64::from(error.code() == Der::CSUM));
@@ -316,9 +328,11 @@ fn check_part(part: &TxPart) -> Result<()> {
             }
         }
     }
-    let mut elsewhere = false;
+    let (mut elsewhere, mut is_staged) = (false, false);
     for write in &part.writes {
         match write {
+            TxWrite::Punch { .. } if elsewhere || is_staged => return Err(Der::INVAL.err("a punch with data")),
+            TxWrite::Staged(_) => is_staged = true,
             TxWrite::Elsewhere => elsewhere = true,
             TxWrite::Update { dkey, iods, data, .. } => {
                 check_key("dkey", dkey)?;
@@ -326,6 +340,7 @@ fn check_part(part: &TxPart) -> Result<()> {
                 let bytes = with_data(iods, std::mem::take(&mut elsewhere));
                 let bytes =
                     bytes.iter().try_fold(0u64, |sum, iod| Ok::<_, Error>(sum.saturating_add(iod.data_bytes()?)))?;
+                let bytes = if std::mem::take(&mut is_staged) { 0 } else { bytes };
                 if data.len() as u64 != bytes {
                     let given = data.len();
                     return Err(Der::INVAL.err(format!("{given} bytes came for descriptors of {bytes}")));

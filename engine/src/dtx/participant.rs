@@ -40,15 +40,15 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
     let header = &request.header;
     let session = Session::open(target, header, &part).await?;
     session.opened.dtx.after.end(&session.opened, request.heard);
-    let _room = session.share.store()?.admit(2 * incoming.message.payload().len() as u64).await?;
     let dtx = &session.opened.dtx;
     if session.opened.vos.outcome(header.tx)?.is_some_and(|entry| entry.state == TxState::Committed) {
         return Err(Der::INPROGRESS.err(format!("transaction {} is committed here", header.tx)));
     }
-    let mut far = session.opened.vos.far_space();
+    let (mut far, mut _room) = (session.opened.vos.far_space(), None);
     if dtx.prepared(header.tx).is_none() {
         session.check_sums(target, &part)?;
-        far = session.move_far(target, &mut part).await?;
+        far = session.move_far(target, header, &mut part).await?;
+        _room = session.share.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
         session.until_free(target, header, &part).await?;
     }
     // From here on nothing else runs. A transaction that others have found an outcome of, without this target's promise, is

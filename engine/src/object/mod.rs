@@ -13,6 +13,7 @@ mod update;
 mod verify;
 
 pub use count::Counts;
+pub(crate) use update::Arrival;
 
 use crate::dtx::Transactions;
 use crate::dtx::locks::Locks;
@@ -266,7 +267,7 @@ pub(crate) fn check_iods(iods: &[Iod]) -> Result<u64> {
 }
 
 /// Checks the peer's regions against what is to be moved.
-fn check_regions(regions: &[BulkDesc], needed: u64) -> Result<()> {
+pub(crate) fn check_regions(regions: &[BulkDesc], needed: u64) -> Result<()> {
     if regions.len() > REGIONS_MAX {
         return Err(Der::INVAL.err(format!("{} memory regions; at most {REGIONS_MAX}", regions.len())));
     }

@@ -16,7 +16,7 @@ use daos_common::wire::object::{BulkDesc, DATA_MAX_BYTES, ObjPunchRequest, ObjUp
 use daos_common::wire::{self, ShortBody};
 use daos_common::{Der, Epoch, Iod, Result};
 use daos_fabric::Incoming;
-use daos_vos::{Place, Update};
+use daos_vos::{Place, Staged, Update};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use std::rc::Rc;
@@ -127,13 +127,41 @@ async fn write_once(
     Ok(epoch)
 }
 
+/// Places that are reserved for data as long as this lives.
+pub(crate) trait Reserved {
+    /// They, in the order of the data.
+    fn places(&self) -> &[Place];
+    /// The bytes of one in the arena.
+    fn bytes_mut(&mut self, place: Place) -> &mut [u8];
+}
+
+impl Reserved for Update<'_> {
+    fn places(&self) -> &[Place] {
+        Update::places(self)
+    }
+
+    fn bytes_mut(&mut self, place: Place) -> &mut [u8] {
+        Update::bytes_mut(self, place)
+    }
+}
+
+impl Reserved for Staged {
+    fn places(&self) -> &[Place] {
+        Staged::places(self)
+    }
+
+    fn bytes_mut(&mut self, place: Place) -> &mut [u8] {
+        Staged::bytes_mut(self, place)
+    }
+}
+
 /// Data that comes for an update.
-struct Arrival<'a> {
-    target: &'a Target,
-    store: &'a Store,
-    iods: &'a [Iod],
+pub(crate) struct Arrival<'a> {
+    pub(crate) target: &'a Target,
+    pub(crate) store: &'a Store,
+    pub(crate) iods: &'a [Iod],
     /// What it is verified by; `None`: it is not.
-    sums: Option<&'a Sums>,
+    pub(crate) sums: Option<&'a Sums>,
 }
 
 impl Arrival<'_> {
@@ -168,7 +196,12 @@ impl Arrival<'_> {
     }
 
     /// Reads the data from the peer's memory to its places.
-    async fn pull(&self, incoming: &Incoming, update: &mut Update<'_>, regions: &[BulkDesc]) -> Result<()> {
+    pub(crate) async fn pull(
+        &self,
+        incoming: &Incoming,
+        update: &mut impl Reserved,
+        regions: &[BulkDesc],
+    ) -> Result<()> {
         let places = update.places().to_vec();
         let mut verifiers = self.verifiers(&places)?;
         let far = |place: &Place| matches!(place, Place::Blob { .. });

@@ -33,7 +33,7 @@ use daos_common::wire::fill::{
 use daos_common::wire::pool::FillProgress;
 use daos_common::wire::tx::{TxTarget, TxWrite};
 use daos_common::wire::{self, Opcode};
-use daos_common::{Der, Epoch, Result, UnitOid, moment};
+use daos_common::{Der, Epoch, OperationId, Result, UnitOid, moment};
 use daos_erasure::Stripes;
 use daos_vos::Discard;
 use futures_channel::oneshot;
@@ -545,11 +545,11 @@ impl Filling<'_> {
                     *oid = if oid.is_parity() { own.parity() } else { own };
                 }
                 TxWrite::Punch { oid, .. } => *oid = if oid.is_parity() { own.parity() } else { own },
-                TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere => {}
+                TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
             }
         }
         let _room = self.share.store()?.admit(bytes).await?;
-        let mut far = crate::dtx::move_far(self.target, self.share, opened, &mut writes).await?;
+        let mut far = crate::dtx::move_far(self.target, self.share, opened, OperationId::NONE, &mut writes).await?;
         opened.vos.apply_with(epoch, &writes, &mut far)
     }
 

@@ -298,6 +298,7 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
         Some(Opcode::Ping) => ping(incoming),
         Some(
             opcode @ (Opcode::TxEpoch
+            | Opcode::TxStage
             | Opcode::TxCommit
             | Opcode::TxPrepare
             | Opcode::TxDecide

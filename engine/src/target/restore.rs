@@ -97,7 +97,7 @@ impl<'a> Restore<'a> {
         let mut own = Vec::with_capacity(writes.len());
         for write in writes {
             match write {
-                TxWrite::Sums(_) | TxWrite::Elsewhere | TxWrite::Far => {}
+                TxWrite::Sums(_) | TxWrite::Elsewhere | TxWrite::Far | TxWrite::Staged(_) => {}
                 TxWrite::Punch { dkeys, akeys, .. } => {
                     if self.is_parity() {
                         let (oid, dkeys, akeys) = (self.own.parity(), dkeys.clone(), akeys.clone());
@@ -178,7 +178,7 @@ impl<'a> Restore<'a> {
 
     fn restore(&self, rows: Rows) -> Result<Vec<u8>> {
         let others: Vec<(u32, &[u8])> = rows.data.iter().map(|(index, data)| (*index, data.bytes())).collect();
-        self.codec.restore(self.index, &others)
+        self.codec.restore(self.index, &others).map(Vec::from)
     }
 
     fn put(

@@ -235,6 +235,7 @@ impl Share {
     pub async fn destroy_container(&self, cont: Uuid, runtime: &Runtime) -> Result<()> {
         self.handles.revoke_where(|grant| grant.cont == cont);
         let held = self.containers.borrow_mut().remove(&cont);
+        held.iter().for_each(|held| held.dtx.staging.clear());
         let added = self.dying.borrow_mut().insert(cont);
         let outcome = self.destroy_when_idle(cont, runtime).await;
         if let (Err(_), Some(held)) = (&outcome, held) {

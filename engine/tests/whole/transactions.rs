@@ -53,7 +53,7 @@ fn tx_header(handle: Uuid, tx: Uuid, read_epoch: Epoch) -> TxHeader {
 
 fn commit(world: &World, handle: Uuid, tx: Uuid, read_epoch: Epoch, parts: Vec<TxPart>) -> Result<Epoch> {
     let context = 1 + parts[0].target.target as usize;
-    let parts = parts.into_iter().zip(0..).map(|(part, group)| (part, vec![group_of(group)])).collect();
+    let parts = parts.into_iter().enumerate().map(|(group, part)| (part, vec![group_of(group as u32)]));
     let (parts, payload) = encode_parts(parts).unwrap();
     let body = wire::encode(&TxCommitRequest { header: tx_header(handle, tx, read_epoch), parts }).unwrap();
     let reply = world.send(context, Opcode::TxCommit as u16, body, &[&payload])?;

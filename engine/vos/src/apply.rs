@@ -4,19 +4,18 @@
 //! checks its conditions, and later ones hide earlier ones at the list's one epoch.
 //!
 //! Cost: the data is copied once, into the arena; trying copies none. It stays there whatever its size, each value and extent
-//! in one piece, but for what the caller has put on the data tier before ([`crate::far`]).
+//! in one piece, but for what the caller has put in its place before ([`crate::far`]).
 
-use crate::arena::BLOB_UNIT;
 use crate::face::Place;
 use crate::far::lengths;
-use crate::record::{VALUE_HEADER, Version};
+use crate::record::Version;
 use crate::store::{ContState, Tier};
 use crate::tx::{Room, Run, Tx};
 use crate::update::{Punch, Written, check_conditions, check_iods, insert, locate};
 use crate::{FarSpace, VosCont};
 use daos_common::flags::COND_MASK;
 use daos_common::wire::tx::{TxWrite, with_data};
-use daos_common::{Der, Epoch, Iod, IodKind, Result};
+use daos_common::{Der, Epoch, Iod, Result};
 use std::collections::VecDeque;
 
 /// Descriptors and punches of one list: each needs a number in its version, which has 16 bits for it.
@@ -74,7 +73,7 @@ pub(crate) fn write_all(
     check_numbers(writes)?;
     tx.note_epoch(epoch);
     let mut seq = tx.seq();
-    let (mut of_next, mut is_far, mut elsewhere) = (None, false, false);
+    let (mut of_next, mut placed, mut elsewhere) = (None, Placed::Nothing, false);
     for write in writes {
         let version = Version { epoch, seq };
         match write {
@@ -83,7 +82,11 @@ pub(crate) fn write_all(
                 continue;
             }
             TxWrite::Far => {
-                is_far = true;
+                placed = Placed::Far;
+                continue;
+            }
+            TxWrite::Staged(_) => {
+                placed = Placed::All;
                 continue;
             }
             TxWrite::Elsewhere => {
@@ -92,7 +95,7 @@ pub(crate) fn write_all(
             }
             TxWrite::Update { oid, dkey, flags, iods, data } => {
                 check_iods(*oid, iods)?;
-                let mut data = Data { rest: data, far: is_far.then_some(&mut *far), aim };
+                let mut data = Data { rest: data, placed, far, aim };
                 let given = with_data(iods, elsewhere);
                 of_next.map_or(Ok(()), |sums| sums.check_count(&given))?;
                 if aim != Aim::WriteDecided && flags & COND_MASK != 0 {
@@ -114,7 +117,7 @@ pub(crate) fn write_all(
                 seq += 1;
             }
         }
-        (of_next, is_far, elsewhere) = (None, false, false);
+        (of_next, placed, elsewhere) = (None, Placed::Nothing, false);
     }
     Ok(())
 }
@@ -123,7 +126,7 @@ fn check_numbers(writes: &[TxWrite]) -> Result<()> {
     let numbers = writes.iter().map(|write| match write {
         TxWrite::Update { iods, .. } => iods.len() as u64,
         TxWrite::Punch { .. } => 1,
-        TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere => 0,
+        TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere | TxWrite::Staged(_) => 0,
     });
     match numbers.sum() {
         0..=NUMBERS => Ok(()),
@@ -132,11 +135,21 @@ fn check_numbers(writes: &[TxWrite]) -> Result<()> {
     }
 }
 
+/// What of an update's data is in its place already.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Placed {
+    Nothing,
+    /// What belongs on the data tier.
+    Far,
+    All,
+}
+
 /// The data of an update that is yet to be stored.
 struct Data<'a> {
     rest: &'a [u8],
-    /// Where its large values are, if they are on the data tier.
-    far: Option<&'a mut VecDeque<Run>>,
+    placed: Placed,
+    /// Where that is.
+    far: &'a mut VecDeque<Run>,
     aim: Aim,
 }
 
@@ -144,11 +157,8 @@ impl Data<'_> {
     /// Stores the data of sound descriptors in new space; the places in order.
     fn store(&mut self, tx: &mut Tx<'_>, iods: &[Iod]) -> Result<Vec<Place>> {
         let (given, mut places) = (self.rest.len(), Vec::with_capacity(iods.len()));
-        for iod in iods.iter().filter(|iod| iod.size != 0) {
-            let header = if iod.kind == IodKind::Single { VALUE_HEADER } else { 0 };
-            for len in lengths(std::slice::from_ref(iod)) {
-                places.push(self.store_one(tx, len, header)?);
-            }
+        for (len, header) in lengths(iods) {
+            places.push(self.store_one(tx, len, header)?);
         }
         match self.rest.len() {
             0 => Ok(places),
@@ -158,12 +168,21 @@ impl Data<'_> {
 
     fn store_one(&mut self, tx: &mut Tx<'_>, len: u64, header: u64) -> Result<Place> {
         let short = || Der::INVAL.err("less data than the descriptors say");
-        if let Some(far) = &mut self.far
-            && tx.tier_of(len) == Tier::Blob
-        {
-            let run = far.pop_front_if(|run| run.units == len.div_ceil(BLOB_UNIT)).ok_or_else(short)?;
+        let tier = tx.tier_of(len);
+        if self.placed == Placed::All || (self.placed, tier) == (Placed::Far, Tier::Blob) {
+            let header = if tier == Tier::Arena { header } else { 0 };
+            let units = len.saturating_add(header).div_ceil(tier.unit());
+            let run = self.far.pop_front_if(|run| (run.tier, run.units) == (tier, units)).ok_or_else(short)?;
             tx.adopt(run);
-            return Ok(Place::Blob { offset: run.unit * BLOB_UNIT, len });
+            let offset = run.unit * tier.unit() + header;
+            if tier == Tier::Blob {
+                return Ok(Place::Blob { offset, len });
+            }
+            // That of a prepared transaction is durable with its entry.
+            if self.aim == Aim::Write {
+                tx.note_leased(offset, len)?;
+            }
+            return Ok(Place::Arena { offset, len });
         }
         let len_here = usize::try_from(len).map_err(|_| short())?;
         let (head, tail) = self.rest.split_at_checked(len_here).ok_or_else(short)?;

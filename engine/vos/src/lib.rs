@@ -53,7 +53,7 @@ pub use checks::{Checks, Chunk};
 pub use count::Count;
 pub use discard::Discard;
 pub use face::*;
-pub use far::FarSpace;
+pub use far::{FarSpace, Staged};
 pub use inspect::{Item, Stored, Superblock};
 pub use journal::{Journal, Memory, PAGE_BYTES, Rebuild};
 pub use list::extents_from;

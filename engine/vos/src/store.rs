@@ -132,6 +132,15 @@ impl Spare {
     }
 }
 
+/// Space that is held for a prepared transaction.
+#[derive(Clone, Default)]
+pub(crate) struct Promise {
+    /// What its writes will take of the arena.
+    pub(crate) room: Vec<Run>,
+    /// What has their data already, in their order.
+    pub(crate) data: Vec<Run>,
+}
+
 /// Everything that changes.
 pub(crate) struct State {
     pub(crate) arena: Arena,
@@ -147,7 +156,7 @@ pub(crate) struct State {
     /// Units of the arena that only punches and what frees space may use; they don't count as free in reports.
     kept_units: u64,
     /// Space that prepared transactions will need, by the offset of their container's record.
-    promises: FxHashMap<(u64, Uuid), Vec<Run>>,
+    promises: FxHashMap<(u64, Uuid), Promise>,
     /// The last transaction.
     pub(crate) seq: u64,
     /// A commit failed on the medium.
@@ -235,46 +244,45 @@ impl State {
     }
 
     /// Holds runs that are reserved for a prepared transaction of a container.
-    pub(crate) fn promise(&mut self, cont: u64, tx: Uuid, runs: Vec<Run>) {
-        let before = self.promises.insert((cont, tx), runs);
-        before.into_iter().flatten().for_each(|run| self.give(run));
+    pub(crate) fn promise(&mut self, cont: u64, tx: Uuid, promise: Promise) {
+        self.release(cont, tx);
+        self.promises.insert((cont, tx), promise);
     }
 
-    /// Frees what is held for a prepared transaction; the runs, which [`State::promise_again`] takes.
-    pub(crate) fn release(&mut self, cont: u64, tx: Uuid) -> Vec<Run> {
-        let (runs, far) = self.release_near(cont, tx);
-        far.into_iter().for_each(|run| self.give(run));
-        runs
+    /// Frees what is held for a prepared transaction.
+    pub(crate) fn release(&mut self, cont: u64, tx: Uuid) {
+        self.release_room(cont, tx).data.into_iter().for_each(|run| self.give(run));
     }
 
-    /// As [`State::release`], but for those of the data tier, which have data: they are given besides, still taken.
-    pub(crate) fn release_near(&mut self, cont: u64, tx: Uuid) -> (Vec<Run>, VecDeque<Run>) {
-        let runs = self.promises.remove(&(cont, tx)).unwrap_or_default();
-        let (far, near): (VecDeque<Run>, VecDeque<Run>) = runs.iter().partition(|run| run.tier == Tier::Blob);
-        near.into_iter().for_each(|run| self.give(run));
-        (runs, far)
+    /// As [`State::release`], but runs with data stay taken; what was held, which [`State::promise_again`] takes.
+    pub(crate) fn release_room(&mut self, cont: u64, tx: Uuid) -> Promise {
+        let promise = self.promises.remove(&(cont, tx)).unwrap_or_default();
+        promise.room.iter().for_each(|run| self.give(*run));
+        promise
     }
 
     /// Holds runs that were held before and that nobody has taken since.
-    pub(crate) fn promise_again(&mut self, cont: u64, tx: Uuid, mut runs: Vec<Run>) {
+    pub(crate) fn promise_again(&mut self, cont: u64, tx: Uuid, mut promise: Promise) {
         self.space.join();
         self.blob.join();
-        let promised = runs.len();
-        runs.retain(|run| match run.tier {
-            Tier::Arena => self.space.claim(run.unit, run.units),
-            Tier::Blob => self.blob.claim(run.unit, run.units),
-        });
-        if runs.len() < promised {
-            tracing::error!("of {promised} runs of space for prepared transaction {tx}, {} are left", runs.len());
+        for runs in [&mut promise.data, &mut promise.room] {
+            let promised = runs.len();
+            runs.retain(|run| match run.tier {
+                Tier::Arena => self.space.claim(run.unit, run.units),
+                Tier::Blob => self.blob.claim(run.unit, run.units),
+            });
+            if runs.len() < promised {
+                tracing::error!("of {promised} runs of space for prepared transaction {tx}, {} are left", runs.len());
+            }
         }
         self.space.hold(self.kept_units);
-        self.promise(cont, tx, runs);
+        self.promise(cont, tx, promise);
     }
 
     /// Frees what is held for prepared transactions of a container.
     pub(crate) fn release_all(&mut self, cont: u64) {
         let of_cont: Vec<Uuid> = self.promises.keys().filter(|key| key.0 == cont).map(|key| key.1).collect();
-        of_cont.into_iter().for_each(|tx| drop(self.release(cont, tx)));
+        of_cont.into_iter().for_each(|tx| self.release(cont, tx));
     }
 
     /// Where a value or extent of so many bytes belongs.

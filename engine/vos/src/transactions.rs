@@ -22,7 +22,8 @@
 //! | 3 | XXH3-64 of the 24 bytes before and of what follows |
 //!
 //! Behind the 32 bytes of an entry: the runs of space that are kept for its writes, each as first unit and units, and the
-//! body. Bit 63 of the units marks a run of the data tier, which has data already ([`crate::far`]).
+//! body. Bit 63 of the units marks a run of the data tier, which has data already ([`crate::far`]); bit 62 one of the arena
+//! that has.
 //!
 //! An acknowledged prepare must not fail for space. What its writes take is found out when it is prepared, and just
 //! that stays reserved for it: free on the medium, but out of the index of free space (`store`). The entry names it, so that
@@ -31,17 +32,19 @@
 //! tried again.
 
 use crate::apply::{Aim, write_all};
-use crate::arena::{Mem, damaged, word};
+use crate::arena::{Mem, UNIT, damaged, word};
 use crate::changes::{aggregated_to, validate};
 use crate::operations;
 use crate::record::{RECORD_BYTES, Record, container_words, find_object, free_record, make_record, sound_offset};
-use crate::store::{ContState, Tier};
+use crate::store::{ContState, Promise, Tier};
 use crate::tree::{Cursor, KeyTree, Probe};
 use crate::tx::{Room, Run, Tx, set_record_word};
 use crate::update::note_epoch;
 use crate::{FarSpace, VosCont};
 use daos_common::wire::tx::{TxRead, TxWrite};
 use daos_common::{Der, Epoch, OperationId, Result};
+use rustc_hash::FxHashSet;
+use std::collections::VecDeque;
 use uuid::Uuid;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -51,8 +54,9 @@ const FORGOTTEN: usize = 256;
 /// Bytes of a run in an entry.
 const RUN_BYTES: u64 = 16;
 
-/// In the units of a run in an entry: it is of the data tier.
-const WITH_DATA: u64 = 1 << 63;
+/// In the units of a run in an entry: it has data, on the data tier or in the arena.
+const FAR_DATA: u64 = 1 << 63;
+const NEAR_DATA: u64 = 1 << 62;
 
 /// That a transaction takes effect, and what is kept of it.
 #[derive(Clone, Copy, Debug)]
@@ -129,16 +133,18 @@ impl VosCont {
         }
         check_epoch(&state.arena, &self.cont, epoch)?;
         let mut trial = Tx::begin(&mut state, Room::Ordinary)?;
-        let mut with_data: Vec<Run> = far.runs.iter().copied().collect();
+        let mut data: Vec<Run> = far.runs.iter().copied().collect();
         write_all(&mut trial, &self.cont, epoch, writes, &mut far.runs, Aim::Try)?;
-        with_data.truncate(with_data.len() - far.runs.len());
-        let mut runs = joined(trial.hold()?);
-        runs.extend(with_data);
+        data.truncate(data.len() - far.runs.len());
+        let runs = Promise { room: room(trial.hold()?, &data), data };
         state.promise(self.cont.record, tx, runs.clone());
         let kept = (|| {
             let mut change = Tx::begin(&mut state, Room::Ordinary)?;
             change.touch_nothing();
             change.note_epoch(epoch);
+            for run in runs.data.iter().filter(|run| run.tier == Tier::Arena) {
+                change.note_leased(run.unit * UNIT, run.units * UNIT)?;
+            }
             put(&mut change, &self.cont, tx, &NewEntry { state: TxState::Prepared, epoch, runs: &runs, body })?;
             change.commit()
         })();
@@ -173,7 +179,8 @@ impl VosCont {
         if epoch < found.epoch {
             return Err(Der::INVAL.err(format!("commit of {tx} at epoch {epoch}, prepared at {}", found.epoch)));
         }
-        let (released, mut far) = state.release_near(self.cont.record, tx);
+        let released = state.release_room(self.cont.record, tx);
+        let mut far = VecDeque::from(released.data.clone());
         let done = (|| {
             let mut change = Tx::begin(&mut state, Room::Kept)?;
             write_all(&mut change, &self.cont, epoch, writes, &mut far, Aim::WriteDecided)?;
@@ -227,7 +234,7 @@ impl VosCont {
         let Decision { tx, epoch, operation, body, .. } = *decision;
         operations::note(change, &self.cont, operation, epoch)?;
         let Some(body) = body else { return Ok(()) };
-        put(change, &self.cont, tx, &NewEntry { state: TxState::Committed, epoch, runs: &[], body })
+        put(change, &self.cont, tx, &NewEntry { state: TxState::Committed, epoch, runs: &Promise::default(), body })
     }
 
     /// As [`VosCont::decide`], if none of `reads` (the epoch of them, and what was read) has changed: the one step of a
@@ -252,8 +259,8 @@ impl VosCont {
         check_epoch(&state.arena, &self.cont, epoch)?;
         validate(&state.arena, &self.cont, reads.0, reads.1)?;
         let room = if before.is_some() { Room::Kept } else { Room::Ordinary };
-        let (released, kept) = state.release_near(self.cont.record, tx);
-        kept.into_iter().rev().for_each(|run| far.runs.push_front(run));
+        let released = state.release_room(self.cont.record, tx);
+        released.data.iter().rev().for_each(|run| far.runs.push_front(*run));
         let done = (|| {
             let mut change = Tx::begin(&mut state, room)?;
             write_all(&mut change, &self.cont, epoch, writes, &mut far.runs, Aim::Write)?;
@@ -397,7 +404,7 @@ pub(crate) fn reclaim_entries(tx: &mut Tx<'_>, cont: u64) -> Result<bool> {
 ///
 /// # Errors
 /// `DF_INVAL`.
-pub(crate) fn promised(mem: &impl Mem, cont: u64, mut show: impl FnMut(Uuid, Vec<Run>)) -> Result<()> {
+pub(crate) fn promised(mem: &impl Mem, cont: u64, mut show: impl FnMut(Uuid, Promise)) -> Result<()> {
     each(mem, cont, |tx, found| {
         if found.state == TxState::Prepared {
             show(tx, found.runs(mem)?);
@@ -406,9 +413,10 @@ pub(crate) fn promised(mem: &impl Mem, cont: u64, mut show: impl FnMut(Uuid, Vec
     })
 }
 
-/// Runs of the arena in order, those that touch as one.
-fn joined(mut runs: Vec<Run>) -> Vec<Run> {
-    runs.retain(|run| run.tier == Tier::Arena);
+/// Of the runs that writes take, those of the arena without `data`: in order, those that touch as one.
+fn room(mut runs: Vec<Run>, data: &[Run]) -> Vec<Run> {
+    let data: FxHashSet<u64> = data.iter().filter(|run| run.tier == Tier::Arena).map(|run| run.unit).collect();
+    runs.retain(|run| run.tier == Tier::Arena && !data.contains(&run.unit));
     runs.sort_unstable_by_key(|run| run.unit);
     runs.dedup_by(|next, run| {
         let touch = run.unit + run.units == next.unit;
@@ -449,14 +457,16 @@ impl Entry {
         mem.view(self.record.off.saturating_add(RECORD_BYTES), self.record.key_len())
     }
 
-    fn runs(&self, mem: &impl Mem) -> Result<Vec<Run>> {
+    fn runs(&self, mem: &impl Mem) -> Result<Promise> {
         let bytes = mem.view(self.record.off + RECORD_BYTES, self.runs_len)?;
-        let run = |bytes| {
-            let (unit, units) = (word(bytes, 0), word(bytes, 8));
-            let tier = if units & WITH_DATA == 0 { Tier::Arena } else { Tier::Blob };
-            Run { tier, unit, units: units & !WITH_DATA }
-        };
-        Ok(bytes.chunks_exact(RUN_BYTES as usize).map(run).collect())
+        let mut promise = Promise::default();
+        for bytes in bytes.chunks_exact(RUN_BYTES as usize) {
+            let (unit, marked) = (word(bytes, 0), word(bytes, 8));
+            let tier = if marked & FAR_DATA == 0 { Tier::Arena } else { Tier::Blob };
+            let units = marked & !(FAR_DATA | NEAR_DATA);
+            if units == marked { &mut promise.room } else { &mut promise.data }.push(Run { tier, unit, units });
+        }
+        Ok(promise)
     }
 
     fn body<'m>(&self, mem: &'m impl Mem) -> Result<&'m [u8]> {
@@ -479,7 +489,7 @@ pub(crate) fn checksum(words: [u64; 3], rest: &[u8]) -> u64 {
 struct NewEntry<'a> {
     state: TxState,
     epoch: Epoch,
-    runs: &'a [Run],
+    runs: &'a Promise,
     body: &'a [u8],
 }
 
@@ -508,17 +518,19 @@ fn each(mem: &impl Mem, cont: u64, mut visit: impl FnMut(Uuid, &Entry) -> Result
 }
 
 fn put(change: &mut Tx<'_>, cont: &ContState, tx: Uuid, new: &NewEntry<'_>) -> Result<()> {
-    let mut rest = Vec::with_capacity(new.runs.len() * RUN_BYTES as usize + new.body.len());
-    for run in new.runs {
+    let Promise { room, data } = new.runs;
+    let count = room.len() + data.len();
+    let mut rest = Vec::with_capacity(count * RUN_BYTES as usize + new.body.len());
+    let data = data.iter().map(|run| (run, if run.tier == Tier::Blob { FAR_DATA } else { NEAR_DATA }));
+    for (run, mark) in room.iter().map(|run| (run, 0)).chain(data) {
         rest.extend_from_slice(&run.unit.to_le_bytes());
-        let mark = if run.tier == Tier::Blob { WITH_DATA } else { 0 };
         rest.extend_from_slice(&(run.units | mark).to_le_bytes());
     }
     rest.extend_from_slice(new.body);
     let too_long = |_| Der::INVAL.err(format!("an entry of {} bytes for a transaction", rest.len()));
     let len = u64::from(u32::try_from(rest.len()).map_err(too_long)?);
     let code: u64 = if new.state == TxState::Prepared { 1 } else { 2 };
-    let words = [len | code << 32, new.epoch, new.runs.len() as u64];
+    let words = [len | code << 32, new.epoch, count as u64];
     let off = make_record(change, [words[0], words[1], words[2], checksum(words, &rest)], &rest)?;
     let tail = cont_tail(change, cont.record)?;
     let mut root = tail.root;

@@ -11,7 +11,7 @@ use crate::record::{
 use crate::store::{ContState, Inner, Lists, State, Tier};
 use crate::sums::{self, Given};
 use crate::tree::{Cursor, Probe};
-use crate::tx::{Room, Tx};
+use crate::tx::{Room, Run, Tx};
 use daos_common::checksum::Sums;
 use daos_common::flags::*;
 use daos_common::ids::KeyOrder;
@@ -313,20 +313,9 @@ impl Reserved<'_> {
     }
 
     fn take(&mut self, state: &mut State, len: u64, header: u64) -> Result<()> {
-        let tier = state.tier_of(len);
-        // What is kept free is for the trees, which are in the arena.
-        let (kept, header) = if tier == Tier::Arena { (state.kept(Room::Ordinary), header) } else { (0, 0) };
-        let too_long = || Der::NOSPACE.err(format!("a value of {len} bytes"));
-        let run = state.reserve(tier, len.checked_add(header).ok_or_else(too_long)?, kept)?;
+        let (run, place) = take_place(state, &mut self.lease, len, header)?;
         self.lists.runs.push(run);
-        let offset = run.unit * tier.unit() + header;
-        self.lists.places.push(match tier {
-            Tier::Arena => {
-                self.lease.add(offset, len);
-                Place::Arena { offset, len }
-            }
-            Tier::Blob => Place::Blob { offset, len },
-        });
+        self.lists.places.push(place);
         Ok(())
     }
 
@@ -364,6 +353,25 @@ impl Reserved<'_> {
         operations::note(&mut tx, &self.cont, operation, epoch)?;
         tx.commit()
     }
+}
+
+/// Takes space for `len` bytes on the tier where they belong; in the arena with `header` bytes before them, and under `lease`.
+///
+/// # Errors
+/// `NOSPACE`.
+#[inline]
+pub(crate) fn take_place(state: &mut State, lease: &mut WriteLease, len: u64, header: u64) -> Result<(Run, Place)> {
+    let tier = state.tier_of(len);
+    // What is kept free is for the trees, which are in the arena.
+    let (kept, header) = if tier == Tier::Arena { (state.kept(Room::Ordinary), header) } else { (0, 0) };
+    let too_long = || Der::NOSPACE.err(format!("a value of {len} bytes"));
+    let run = state.reserve(tier, len.checked_add(header).ok_or_else(too_long)?, kept)?;
+    let offset = run.unit * tier.unit() + header;
+    if tier == Tier::Blob {
+        return Ok((run, Place::Blob { offset, len }));
+    }
+    lease.add(offset, len);
+    Ok((run, Place::Arena { offset, len }))
 }
 
 /// What an update has written.

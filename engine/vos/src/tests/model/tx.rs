@@ -38,7 +38,7 @@ fn after(model: &Model, epoch: Epoch, writes: &[TxWrite], conditions: bool) -> s
                 }
                 model.update(*oid, epoch, dkey, iods, pieces);
             }
-            TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere => {}
+            TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
             TxWrite::Punch { oid, dkeys, akeys, flags } => {
                 if conditions && *flags != 0 && !model.punched_exists(*oid, epoch, dkeys, akeys) {
                     return Err(Der::NONEXIST);
@@ -85,13 +85,28 @@ impl Run {
         TxWrite::Punch { oid, dkeys, akeys, flags }
     }
 
-    /// The writes as the store gets them: of some lists, the large values are on the data tier before. `None`: that is full.
+    /// The writes as the store gets them: of some lists, large values or all of an update are in their places before.
+    /// `None`: a tier is full.
     fn stored(&mut self, writes: &[TxWrite]) -> Option<(Vec<TxWrite>, FarSpace)> {
         let (mut stored, mut space) = (Vec::new(), self.cont.far_space());
         let moves_any = self.rng.random_bool(0.7);
         for write in writes {
             let mut write = write.clone();
             if let TxWrite::Update { iods, data, .. } = &mut write
+                && moves_any
+                && self.rng.random_bool(0.4)
+            {
+                let mut staged = self.cont.stage(iods).map_err(|error| assert_eq!(error.code(), Der::NOSPACE)).ok()?;
+                for index in 0..staged.places().len() {
+                    let bytes = match staged.places()[index] {
+                        Place::Blob { offset, len } => &mut self.blobs[offset as usize..][..len as usize],
+                        place => staged.bytes_mut(place),
+                    };
+                    bytes.copy_from_slice(data.drain(..bytes.len()).as_slice());
+                }
+                space.add(staged);
+                stored.push(TxWrite::Staged(0));
+            } else if let TxWrite::Update { iods, data, .. } = &mut write
                 && moves_any
             {
                 let moves = space.take(iods).map_err(|error| assert_eq!(error.code(), Der::NOSPACE)).ok()?;
