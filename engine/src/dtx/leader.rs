@@ -83,7 +83,7 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
             session.check_sums(target, &own)?;
             let mut far = session.move_far(target, header, &mut own).await?;
             let _room = session.share.store()?.admit(payload.len() as u64 + far.arena_bytes()).await?;
-            session.until_free(target, header, &own).await?;
+            session.until_free(target, header, |locks| locks.must_queue(&own)).await?;
             match others {
                 [] => alone(target, &session, header, (&own, &mut far))?,
                 _ => {

@@ -7,17 +7,22 @@
 //! A lock is on a dkey of a shard or on the whole shard, for reading or for writing. A lock for writing names the epoch
 //! that the transaction takes effect after: readers at earlier epochs pass.
 //!
+//! Transactions that only read, or write without conditions, different records of a dkey's arrays hold it together: a chunk of a
+//! file takes many writes at once. To all else it is the dkey that they hold. Since it may then never be free, a leader lets nobody
+//! join once another waits for it ([`Locks::must_queue`]), and a reader doesn't wait for all who come after it ([`Newest`]).
+//!
 //! In memory only. Nothing is held most of the time, and a request then pays for one look at a counter.
 
 use daos_common::wire::tx::{ReadScope, TxPart, TxWrite};
-use daos_common::{Der, Epoch, Result, UnitOid};
+use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, UnitOid, flags};
 use futures_channel::oneshot;
-use std::cell::RefCell;
-use std::collections::HashMap;
+use smallvec::SmallVec;
+use std::cell::{Cell, RefCell};
+use std::collections::{HashMap, HashSet};
 use uuid::Uuid;
 
-/// What is locked of a shard: a dkey, or all of it.
-type Key = (UnitOid, Option<Vec<u8>>);
+/// A part that names more reads, writes or extents of one locks whole dkeys: they are compared pair by pair.
+const NAMED_MAX: usize = 32;
 
 /// Locks of one container.
 #[derive(Default)]
@@ -36,7 +41,7 @@ struct Table {
 struct Held {
     epoch: Epoch,
     writes: bool,
-    keys: Vec<(Key, Mode)>,
+    keys: Vec<(UnitOid, Option<Key>)>,
 }
 
 #[derive(Default)]
@@ -47,14 +52,65 @@ struct ObjectLocks {
 
 #[derive(Default)]
 struct Lock {
-    readers: Vec<Uuid>,
-    writer: Option<(Uuid, Epoch)>,
+    holders: Vec<Holder>,
+    /// A transaction waits for all of them to end.
+    is_awaited: Cell<bool>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Holder {
+    tx: Uuid,
+    epoch: Epoch,
+    mode: Mode,
+    /// [`Records`].
+    records: Option<(Key, u64, SmallVec<[Recx; 1]>)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 enum Mode {
     Read,
     Write,
+}
+
+/// An akey, the bytes of its records if they are written, and extents.
+type Records<'a> = (&'a [u8], u64, &'a [Recx]);
+
+/// Something that a part locks.
+#[derive(Clone, Copy)]
+struct Claim<'a> {
+    oid: UnitOid,
+    /// `None`: the whole shard.
+    dkey: Option<&'a [u8]>,
+    mode: Mode,
+    /// `None`: all of the dkey.
+    records: Option<Records<'a>>,
+}
+
+type Claims<'a> = SmallVec<[Claim<'a>; 4]>;
+
+/// The epoch for a read of the newest state that meets locks.
+///
+/// Those who hold them when it comes may have been acknowledged, so it waits for them, which takes the clock past their epochs. It
+/// reads at the time of then, and for that waits for those who have come meanwhile; all others take effect later.
+#[derive(Default)]
+pub struct Newest {
+    epoch: Epoch,
+    rounds: u32,
+}
+
+impl Newest {
+    /// The epoch, or `None` while the read has to wait. `blocks` tells whether one at an epoch has to.
+    pub fn epoch(&mut self, now: impl Fn() -> Epoch, blocks: impl Fn(Epoch) -> bool) -> Option<Epoch> {
+        if !blocks(Epoch::MAX) {
+            return Some(Epoch::MAX);
+        }
+        while self.rounds == 0 || !blocks(self.epoch) {
+            if self.rounds == 2 {
+                return Some(self.epoch);
+            }
+            (self.epoch, self.rounds) = (now(), self.rounds + 1);
+        }
+        None
+    }
 }
 
 impl Locks {
@@ -71,7 +127,25 @@ impl Locks {
         if self.is_empty() {
             return Ok(());
         }
-        self.table.borrow().check(&keys_of(part))
+        self.table.borrow().check(&claims(part))
+    }
+
+    /// Whether a part could not be locked now.
+    pub fn blocks(&self, part: &TxPart) -> bool {
+        self.table.borrow().blocked(&claims(part)).is_some()
+    }
+
+    /// As [`Locks::blocks`], or it would keep a key held for which others have to wait; it is one of those then. For leaders only:
+    /// who waits there holds nothing.
+    pub fn must_queue(&self, part: &TxPart) -> bool {
+        let (table, mut must) = (self.table.borrow(), false);
+        for claim in claims(part) {
+            for lock in table.near(&claim).filter(|lock| lock.is_awaited.get() || lock.refuses(&claim)) {
+                lock.is_awaited.set(true);
+                must = true;
+            }
+        }
+        must
     }
 
     /// Locks what a part reads and writes, all or nothing. It will take effect at or after `epoch`.
@@ -79,16 +153,16 @@ impl Locks {
     /// # Errors
     /// `TX_RESTART`: another transaction holds a key of it.
     pub fn take(&self, tx: Uuid, epoch: Epoch, part: &TxPart) -> Result<()> {
-        let keys = keys_of(part);
+        let claims = claims(part);
         let mut table = self.table.borrow_mut();
-        table.check(&keys)?;
-        table.insert(tx, epoch, keys);
+        table.check(&claims)?;
+        table.insert(tx, epoch, &claims);
         Ok(())
     }
 
     /// Locks what a transaction held before this process began.
     pub fn restore(&self, tx: Uuid, epoch: Epoch, part: &TxPart) {
-        self.table.borrow_mut().insert(tx, epoch, keys_of(part));
+        self.table.borrow_mut().insert(tx, epoch, &claims(part));
     }
 
     /// Gives back what a transaction holds, if it holds anything, and wakes all who wait.
@@ -96,8 +170,8 @@ impl Locks {
         let waiting = {
             let mut table = self.table.borrow_mut();
             let Some(held) = table.held.remove(&tx) else { return };
-            for (key, mode) in held.keys {
-                table.remove(tx, &key, mode);
+            for (oid, dkey) in held.keys {
+                table.remove(tx, oid, dkey.as_deref());
             }
             std::mem::take(&mut table.waiting)
         };
@@ -111,7 +185,7 @@ impl Locks {
     pub fn blocks_change<K: AsRef<[u8]>>(&self, oid: UnitOid, dkeys: Option<&[K]>) -> bool {
         let table = self.table.borrow();
         let Some(object) = table.objects.get(&oid) else { return false };
-        let free = |lock: &Lock| lock.writer.is_none() && lock.readers.is_empty();
+        let free = |lock: &Lock| lock.holders.is_empty();
         let open = match dkeys {
             None => object.dkeys.values().all(free),
             Some(dkeys) => dkeys.iter().all(|dkey| object.dkeys.get(dkey.as_ref()).is_none_or(free)),
@@ -124,7 +198,7 @@ impl Locks {
     pub fn blocks_read(&self, oid: UnitOid, dkey: Option<&[u8]>, epoch: Epoch) -> bool {
         let table = self.table.borrow();
         let Some(object) = table.objects.get(&oid) else { return false };
-        let open = |lock: &Lock| lock.writer.is_none_or(|(_, from)| epoch < from);
+        let open = |lock: &Lock| lock.holders.iter().all(|holder| holder.mode == Mode::Read || epoch < holder.epoch);
         let free = match dkey {
             None => object.dkeys.values().all(open),
             Some(dkey) => object.dkeys.get(dkey).is_none_or(open),
@@ -141,102 +215,114 @@ impl Locks {
     pub fn changed(&self) -> oneshot::Receiver<()> {
         let (sender, receiver) = oneshot::channel();
         let mut table = self.table.borrow_mut();
-        table.waiting.retain(|waiter| !waiter.is_canceled());
+        if table.waiting.len() == table.waiting.capacity() {
+            table.waiting.retain(|waiter| !waiter.is_canceled());
+        }
         table.waiting.push(sender);
         receiver
     }
 }
 
 impl Table {
-    fn check(&self, keys: &HashMap<Key, Mode>) -> Result<()> {
-        match keys.iter().find(|(key, mode)| self.conflicts(key, **mode)) {
+    fn check(&self, claims: &[Claim<'_>]) -> Result<()> {
+        match self.blocked(claims) {
             None => Ok(()),
-            Some(((oid, _), _)) => {
-                Err(Der::TX_RESTART.err(format!("another transaction is at work on object {}", oid.oid)))
-            }
+            Some(oid) => Err(Der::TX_RESTART.err(format!("another transaction is at work on object {}", oid.oid))),
         }
     }
 
-    fn conflicts(&self, (oid, dkey): &Key, mode: Mode) -> bool {
-        let Some(object) = self.objects.get(oid) else { return false };
-        let meets = |lock: &Lock| lock.writer.is_some() || (mode == Mode::Write && !lock.readers.is_empty());
-        let below = match dkey {
-            None => object.dkeys.values().any(meets),
-            Some(dkey) => object.dkeys.get(dkey).is_some_and(meets),
-        };
-        below || meets(&object.whole)
+    /// A shard of which something is refused.
+    fn blocked(&self, claims: &[Claim<'_>]) -> Option<UnitOid> {
+        claims.iter().find(|claim| self.near(claim).any(|lock| lock.refuses(claim))).map(|claim| claim.oid)
     }
 
-    fn insert(&mut self, tx: Uuid, epoch: Epoch, keys: HashMap<Key, Mode>) {
-        let mut held = Held { epoch, writes: false, keys: Vec::with_capacity(keys.len()) };
-        for (key, mode) in keys {
-            let object = self.objects.entry(key.0).or_default();
-            let lock = match &key.1 {
+    /// The locks that may be in the way of a claim.
+    fn near(&self, claim: &Claim<'_>) -> impl Iterator<Item = &Lock> {
+        self.objects.get(&claim.oid).into_iter().flat_map(|object| {
+            let all = claim.dkey.is_none().then(|| object.dkeys.values()).into_iter().flatten();
+            all.chain(claim.dkey.and_then(|dkey| object.dkeys.get(dkey))).chain([&object.whole])
+        })
+    }
+
+    fn insert(&mut self, tx: Uuid, epoch: Epoch, claims: &[Claim<'_>]) {
+        for &Claim { oid, dkey, mode, records } in claims {
+            let object = self.objects.entry(oid).or_default();
+            let lock = match dkey {
                 None => &mut object.whole,
-                Some(dkey) => object.dkeys.entry(dkey.clone()).or_default(),
+                Some(dkey) => object.dkeys.entry(dkey.to_vec()).or_default(),
             };
-            match mode {
-                Mode::Read => lock.readers.push(tx),
-                Mode::Write => {
-                    lock.writer = Some((tx, epoch));
-                    held.writes = true;
-                }
-            }
-            held.keys.push((key, mode));
+            let records = records.map(|(akey, size, recxs)| (akey.into(), size, recxs.into()));
+            lock.holders.push(Holder { tx, epoch, mode, records });
         }
-        self.held.insert(tx, held);
+        let keys = claims.iter().map(|claim| (claim.oid, claim.dkey.map(Key::from))).collect();
+        self.held.insert(tx, Held { epoch, writes: claims.iter().any(|claim| claim.mode == Mode::Write), keys });
     }
 
-    fn remove(&mut self, tx: Uuid, (oid, dkey): &Key, mode: Mode) {
-        let Some(object) = self.objects.get_mut(oid) else { return };
-        let release = |lock: &mut Lock| match mode {
-            Mode::Read => lock.readers.retain(|reader| *reader != tx),
-            Mode::Write => lock.writer = lock.writer.filter(|(writer, _)| *writer != tx),
-        };
-        let idle = |lock: &Lock| lock.writer.is_none() && lock.readers.is_empty();
-        match dkey {
-            None => release(&mut object.whole),
-            Some(dkey) => {
-                if let Some(lock) = object.dkeys.get_mut(dkey) {
-                    release(lock);
-                    if idle(lock) {
-                        object.dkeys.remove(dkey);
-                    }
-                }
+    fn remove(&mut self, tx: Uuid, oid: UnitOid, dkey: Option<&[u8]>) {
+        let Some(object) = self.objects.get_mut(&oid) else { return };
+        let Some(lock) = dkey.map_or(Some(&mut object.whole), |dkey| object.dkeys.get_mut(dkey)) else { return };
+        lock.holders.retain(|holder| holder.tx != tx);
+        if lock.holders.is_empty() {
+            match dkey {
+                None => lock.is_awaited.set(false),
+                Some(dkey) => drop(object.dkeys.remove(dkey)),
             }
         }
-        if idle(&object.whole) && object.dkeys.is_empty() {
-            self.objects.remove(oid);
+        if object.whole.holders.is_empty() && object.dkeys.is_empty() {
+            self.objects.remove(&oid);
         }
     }
 }
 
-/// What a part locks; a key that is read and written is locked for writing.
-fn keys_of(part: &TxPart) -> HashMap<Key, Mode> {
-    let mut keys: HashMap<Key, Mode> = HashMap::new();
-    let mut add = |key: Key, mode: Mode| {
-        let held = keys.entry(key).or_insert(mode);
-        *held = (*held).max(mode);
-    };
-    for read in &part.reads {
-        let dkey = match &read.scope {
-            ReadScope::Object => None,
-            ReadScope::Presumed { dkey, .. } => Some(dkey.to_vec()),
-            ReadScope::Dkey(dkey) | ReadScope::Akey { dkey, .. } => Some(dkey.clone()),
-        };
-        add((read.oid, dkey), Mode::Read);
+impl Lock {
+    fn refuses(&self, claim: &Claim<'_>) -> bool {
+        self.holders.iter().filter(|holder| holder.mode.max(claim.mode) == Mode::Write).any(|holder| {
+            let (Some((akey, size, held)), Some(wanted)) = (&holder.records, claim.records) else { return true };
+            let meets = |one: &Recx| held.iter().any(|it| it.idx < one.idx + one.nr && one.idx < it.idx + it.nr);
+            // An array has records of one size: both could be prepared, but only the first committed.
+            let is_other_size = holder.mode == claim.mode && *size != wanted.1;
+            akey[..] == *wanted.0 && (is_other_size || wanted.2.iter().any(meets))
+        })
     }
+}
+
+/// What a sound part locks.
+fn claims(part: &TxPart) -> Claims<'_> {
+    let mut claims = Claims::new();
+    let is_few = |recxs: &[Recx]| (1..=NAMED_MAX).contains(&recxs.len());
+    for read in &part.reads {
+        let (dkey, records) = match &read.scope {
+            ReadScope::Object => (None, None),
+            ReadScope::Presumed { dkey, .. } => (Some(&dkey[..]), None),
+            ReadScope::Dkey(dkey) => (Some(&dkey[..]), None),
+            ReadScope::Akey { dkey, akey, recxs } => {
+                (Some(&dkey[..]), is_few(recxs).then(|| (&akey[..], 0, &recxs[..])))
+            }
+        };
+        claims.push(Claim { oid: read.oid, dkey, mode: Mode::Read, records });
+    }
+    let mut add = |oid: &UnitOid, dkey, records| claims.push(Claim { oid: *oid, dkey, mode: Mode::Write, records });
     for write in &part.writes {
         match write {
-            TxWrite::Update { oid, dkey, .. } => add((*oid, Some(dkey.to_vec())), Mode::Write),
+            TxWrite::Update { oid, dkey, flags, iods, .. } => match &iods[..] {
+                [Iod { kind: IodKind::Array, akey, size: size @ 1.., recxs, .. }]
+                    if flags & flags::COND_MASK == 0 && is_few(recxs) =>
+                {
+                    add(oid, Some(&dkey[..]), Some((&akey[..], *size, &recxs[..])));
+                }
+                _ => add(oid, Some(dkey), None),
+            },
             TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
-            TxWrite::Punch { oid, dkeys, .. } if dkeys.is_empty() => add((*oid, None), Mode::Write),
-            TxWrite::Punch { oid, dkeys, .. } => {
-                dkeys.iter().for_each(|dkey| add((*oid, Some(dkey.clone())), Mode::Write));
-            }
+            TxWrite::Punch { oid, dkeys, .. } if dkeys.is_empty() => add(oid, None, None),
+            TxWrite::Punch { oid, dkeys, .. } => dkeys.iter().for_each(|dkey| add(oid, Some(dkey), None)),
         }
     }
-    keys
+    if claims.len() > NAMED_MAX {
+        let mut seen = HashSet::new();
+        claims.retain(|claim| seen.insert((claim.oid, claim.dkey, claim.mode)));
+        claims.iter_mut().for_each(|claim| claim.records = None);
+    }
+    claims
 }
 
 #[cfg(test)]
@@ -320,7 +406,12 @@ mod tests {
                 };
                 (0..random.random_range(0..=most)).map(|_| key(&mut random)).collect()
             };
-            let wanted = part(&some(3), &some(2));
+            let mut wanted = part(&some(3), &some(2));
+            if random.random_bool(0.9) {
+                let mut recx = || Recx { idx: random.random_range(0..12), nr: random.random_range(1..4) };
+                let (read, written) = (recx(), recx());
+                wanted = of_records(random.random_range(0..2), &[read][..random.random_range(0..2)], written);
+            }
             let clash = held.values().any(|other| overlap(&wanted, other));
             let taken = locks.take(Uuid::from_u128(number), 1, &wanted);
             assert_eq!(taken.is_err(), clash, "{wanted:?} against {held:?}");
@@ -341,12 +432,90 @@ mod tests {
 
     /// The model: whether one writes what the other reads or writes.
     fn overlap(one: &TxPart, other: &TxPart) -> bool {
-        let (one, other) = (keys_of(one), keys_of(other));
-        one.iter().any(|((object, dkey), mode)| {
-            other.iter().any(|((object2, dkey2), mode2)| {
-                let same = object == object2 && (dkey.is_none() || dkey2.is_none() || dkey == dkey2);
-                same && (*mode == Mode::Write || *mode2 == Mode::Write)
-            })
-        })
+        let ([read, written], [read2, written2]) = (records(one), records(other));
+        !(written.is_disjoint(&written2) && written.is_disjoint(&read2) && read.is_disjoint(&written2))
+    }
+
+    /// Every record that a part reads, and writes: shard, dkey, akey, index.
+    fn records(part: &TxPart) -> [HashSet<[u64; 4]>; 2] {
+        let all = |oid: &UnitOid, dkey: Option<&[u8]>, some: Option<(&[u8], Recx)>| {
+            let all = (0..4 * 2 * 16).map(|number| [oid.oid.lo, number / 32, number / 16 % 2, number % 16]);
+            let is_among = |it: &[u64; 4], (akey, recx): (&[u8], Recx)| {
+                akey == [it[2] as u8] && (recx.idx..recx.idx + recx.nr).contains(&it[3])
+            };
+            let of_dkey = all.filter(|it| dkey.is_none_or(|dkey| dkey == [it[1] as u8]));
+            of_dkey.filter(|it| some.is_none_or(|some| is_among(it, some))).collect::<Vec<_>>()
+        };
+        let read = part.reads.iter().flat_map(|TxRead { oid, scope }| match scope {
+            ReadScope::Akey { dkey, akey, recxs } => all(oid, Some(dkey), Some((akey, recxs[0]))),
+            ReadScope::Dkey(dkey) => all(oid, Some(dkey), None),
+            _ => all(oid, None, None),
+        });
+        let written = part.writes.iter().flat_map(|write| match write {
+            TxWrite::Update { oid, dkey, iods, .. } => all(oid, Some(dkey), Some((&iods[0].akey, iods[0].recxs[0]))),
+            TxWrite::Punch { oid, dkeys, .. } => all(oid, dkeys.first().map(Vec::as_slice), None),
+            _ => Vec::new(),
+        });
+        [read.collect(), written.collect()]
+    }
+
+    /// A part that reads and writes bytes of an array in dkey 0 of shard 0.
+    fn of_records(akey: u8, reads: &[Recx], written: Recx) -> TxPart {
+        let scope = |recx: &Recx| ReadScope::Akey { dkey: vec![0], akey: vec![akey], recxs: vec![*recx] };
+        let reads = reads.iter().map(|recx| TxRead { oid: oid(0), scope: scope(recx) }).collect();
+        let iod = Iod { akey: vec![akey].into(), kind: IodKind::Array, size: 1, recxs: vec![written], flags: 0 };
+        let (dkey, iods) = (vec![0].into(), vec![iod].into());
+        let writes = vec![TxWrite::Update { oid: oid(0), dkey, flags: 0, iods, data: Vec::new() }];
+        TxPart { reads, writes, ..part(&[], &[]) }
+    }
+
+    fn of_record(idx: u64) -> TxPart {
+        of_records(0, &[], Recx { idx, nr: 1 })
+    }
+
+    /// Aim: a write of other records doesn't join if the outcome of the holder's could make it fail, or if it names very much.
+    #[test]
+    fn only_plain_writes_join() {
+        let locks = Locks::default();
+        locks.take(Uuid::from_u128(1), 1, &of_record(0)).unwrap();
+        let blocks = |change: fn(&mut u64, &mut Iod)| {
+            let mut part = of_record(1);
+            let TxWrite::Update { flags, iods, .. } = &mut part.writes[0] else { panic!() };
+            change(flags, &mut iods[0]);
+            locks.blocks(&part)
+        };
+        assert!(!blocks(|_, _| ()));
+        assert!(blocks(|flags, _| *flags = flags::COND_AKEY_INSERT));
+        assert!(blocks(|_, iod| iod.size = 2) && blocks(|_, iod| iod.size = 0));
+        assert!(blocks(|_, iod| iod.kind = IodKind::Single));
+        let writes = (1..100).flat_map(|idx| of_record(idx).writes).collect();
+        assert!(locks.blocks(&TxPart { writes, ..of_record(1) }));
+    }
+
+    /// Aim: once somebody waits for a key, a leader lets nobody join until it was free; a participant does.
+    #[test]
+    fn who_waits_gets_a_turn() {
+        let locks = Locks::default();
+        locks.take(Uuid::from_u128(1), 1, &of_record(0)).unwrap();
+        assert!(!locks.must_queue(&of_record(1)));
+        assert!(locks.must_queue(&part(&[], &[(0, Some(0))])));
+        assert!(locks.must_queue(&of_record(1)) && !locks.blocks(&of_record(1)));
+        locks.give_back(Uuid::from_u128(1));
+        locks.take(Uuid::from_u128(2), 2, &of_record(0)).unwrap();
+        assert!(!locks.must_queue(&of_record(1)));
+    }
+
+    /// Aim: a reader gets past writers that never end, at an epoch after the commit of those that it met first, and before all
+    /// that still hold the key.
+    #[test]
+    fn readers_get_past_endless_writers() {
+        let (locks, mut newest) = (Locks::default(), Newest::default());
+        let mut step = |now: u64| {
+            locks.take(Uuid::from_u128(now.into()), now * 10, &of_record(now)).unwrap();
+            locks.give_back(Uuid::from_u128((now - 2).into()));
+            newest.epoch(|| now * 10 + 5, |epoch| locks.blocks_read(oid(0), Some(&[0]), epoch))
+        };
+        assert_eq!([2, 3, 4, 5, 6].map(&mut step), [None, None, None, None, Some(45)]);
+        assert_eq!(newest.epoch(|| 70, |_| false), Some(Epoch::MAX));
     }
 }

@@ -191,13 +191,13 @@ impl Session {
         Ok(())
     }
 
-    /// Waits until nobody holds a key of a part, if the transaction is one that waits.
+    /// Waits while `blocked` says so, if the transaction is one that waits.
     ///
     /// # Errors
     /// `TX_BUSY`: it takes too long.
-    async fn until_free(&self, target: &Target, header: &TxHeader, part: &TxPart) -> Result<()> {
+    async fn until_free(&self, target: &Target, header: &TxHeader, blocked: impl Fn(&Locks) -> bool) -> Result<()> {
         match header.waits {
-            true => self.opened.dtx.wait_while(target, |locks| locks.check(part).is_err()).await,
+            true => self.opened.dtx.wait_while(target, blocked).await,
             false => Ok(()),
         }
     }
@@ -231,7 +231,7 @@ impl Transactions {
     ///
     /// # Errors
     /// `TX_BUSY`: it takes too long, or too many wait; the sender may come again.
-    pub async fn wait_while(&self, target: &Target, blocked: impl Fn(&Locks) -> bool) -> Result<()> {
+    pub async fn wait_while(&self, target: &Target, mut blocked: impl FnMut(&Locks) -> bool) -> Result<()> {
         if self.locks.is_empty() || !blocked(&self.locks) {
             return Ok(());
         }

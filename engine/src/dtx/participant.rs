@@ -49,7 +49,7 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         session.check_sums(target, &part)?;
         far = session.move_far(target, header, &mut part).await?;
         _room = session.share.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
-        session.until_free(target, header, &part).await?;
+        session.until_free(target, header, |locks| locks.blocks(&part)).await?;
     }
     // From here on nothing else runs. A transaction that others have found an outcome of, without this target's promise, is
     // placed by an older map than they told it of.

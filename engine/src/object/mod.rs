@@ -16,7 +16,7 @@ pub use count::Counts;
 pub(crate) use update::Arrival;
 
 use crate::dtx::Transactions;
-use crate::dtx::locks::Locks;
+use crate::dtx::locks::{Locks, Newest};
 use crate::faults;
 use crate::target::Target;
 use crate::target::handles::Grant;
@@ -157,21 +157,32 @@ impl Session {
             target.catch_up(&self.share).await?;
             self.share.check_map_version(header.map_version)?;
         }
-        let epoch = match header.epoch {
+        let asked = match header.epoch {
             0 | EPOCH_MAX => EPOCH_MAX,
             epoch => {
                 target.clock.merge(epoch)?;
                 epoch
             }
         };
-        let blocked = |locks: &Locks| match scope {
+        let blocks = |locks: &Locks, epoch| match scope {
             Scope::Dkey(dkey) => locks.blocks_read(self.oid, Some(dkey), epoch),
             Scope::Object => locks.blocks_read(self.oid, None, epoch),
             Scope::Container => locks.blocks_listing(epoch),
         };
+        let (mut epoch, mut newest) = (asked, Newest::default());
+        let blocked = |locks: &Locks| {
+            if asked != EPOCH_MAX {
+                return blocks(locks, asked);
+            }
+            let found = newest.epoch(|| target.clock.now(), |at| blocks(locks, at));
+            epoch = found.unwrap_or(asked);
+            found.is_none()
+        };
         self.dtx.wait_while(target, blocked).await?;
         if epoch != EPOCH_MAX {
-            self.history.check_read(&self.cont, epoch)?;
+            // An epoch that the caller hasn't asked for is no reason to restart.
+            let kept = self.history.check_read(&self.cont, epoch);
+            kept.map_err(|error| if epoch == asked { error } else { Der::TX_BUSY.err(error.message()) })?;
         }
         if has_others() {
             target.check_contact(&self.share)?;
