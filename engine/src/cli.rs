@@ -66,7 +66,7 @@ pub struct Options {
     /// Number of this engine on its host
     #[arg(short = 'I', long = "instance_idx", value_name = "N", default_value_t = 0)]
     pub instance_idx: u32,
-    /// NUMA node of this engine (accepted; the kernel places memory)
+    /// NUMA node on whose cores the threads run
     #[arg(short = 'p', long = "pinned_numa_node", value_name = "N")]
     pub pinned_numa_node: Option<u32>,
     /// Do not check the health of NVMe devices (accepted)

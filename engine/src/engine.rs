@@ -4,7 +4,8 @@
 //! daos_server, tell it. What fails before that ends the process with a message; afterwards only a panic or the end of
 //! a thread does.
 
-use crate::cli::{Options, core_count};
+use crate::cli::Options;
+use crate::cores::{self, Cores};
 use crate::drpc::client::ServerClient;
 use crate::drpc::listener;
 use crate::environment::{self, Environment};
@@ -22,7 +23,6 @@ use daos_common::{Der, Error, Result};
 use daos_fabric::FabricConfig;
 use daos_proto::drpc::Server;
 use daos_vos::Durability;
-use rustix::thread::{CpuSet, sched_setaffinity};
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -54,6 +54,8 @@ pub struct Config {
     pub instance: u32,
     /// First core to pin threads to.
     pub first_core: u32,
+    /// The node among whose cores that is counted.
+    pub numa_node: Option<u32>,
     /// What commits survive.
     pub durability: Durability,
     /// Clients are kept out.
@@ -77,6 +79,7 @@ impl Config {
             nvme: options.nvme.clone(),
             instance: options.instance_idx,
             first_core: options.firstcore,
+            numa_node: options.pinned_numa_node,
             durability: environment::durability(&options.storage),
             check: options.check,
             environment: Environment::read()?,
@@ -131,8 +134,8 @@ impl Engine {
         let (clock, contact) = (Arc::new(Clock::new()), Arc::new(Contact::alone()));
         let (server, callers) = ServerClient::new(&config.socket_dir);
         let telemetry = Telemetry::new(config.instance, config.targets);
-        let mut starter =
-            Starter { sender, config: &config, telemetry: &telemetry, counters: Vec::new(), threads: Vec::new() };
+        let cores = Cores::find(config.numa_node, config.first_core, config.targets + 1);
+        let mut starter = Starter { sender, cores, telemetry: &telemetry, counters: Vec::new(), threads: Vec::new() };
         for (index, caller) in callers.into_iter().enumerate() {
             starter.spawn(format!("drpc-call-{index}"), None, move || {
                 caller.run();
@@ -286,7 +289,7 @@ fn tell_server(service: &Remote<Service>, listener: &Path, instance: u32) -> Res
 /// Starts the threads.
 struct Starter<'a> {
     sender: Sender<Event>,
-    config: &'a Config,
+    cores: Cores,
     telemetry: &'a Telemetry,
     counters: Vec<(String, Arc<Counters>)>,
     threads: Vec<JoinHandle<()>>,
@@ -320,11 +323,9 @@ impl Starter<'_> {
         body: impl FnOnce() -> Result<()> + Send + 'static,
     ) -> Result<()> {
         let (events, own) = (self.sender.clone(), name.clone());
-        let core = core.and_then(|core| self.core(core));
+        let cpus = core.map(|core| self.cores.of_thread(core)).unwrap_or_default();
         let run = move || {
-            if let Some(core) = core {
-                pin(core);
-            }
+            cores::pin(&cpus);
             let outcome = catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|panic| Err(panicked(panic.as_ref())));
             // Without a receiver the engine is stopping.
             let _ = events.send(Event::Ended(own, outcome));
@@ -332,20 +333,6 @@ impl Starter<'_> {
         let started = std::thread::Builder::new().name(name.clone()).spawn(run);
         self.threads.push(started.map_err(|error| Error::from(error).at(format!("starting thread {name}")))?);
         Ok(())
-    }
-
-    /// The core of a thread, if there are enough for every thread to have its own.
-    fn core(&self, number: u32) -> Option<usize> {
-        let needed = self.config.first_core.checked_add(self.config.targets)?.checked_add(1)?;
-        (needed <= core_count()).then_some((self.config.first_core + number) as usize)
-    }
-}
-
-fn pin(core: usize) {
-    let mut set = CpuSet::new();
-    set.set(core);
-    if let Err(error) = sched_setaffinity(None, &set) {
-        tracing::warn!("the thread cannot be pinned to core {core}: {error}");
     }
 }
 

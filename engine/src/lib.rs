@@ -18,6 +18,7 @@
 pub mod budget;
 pub mod cli;
 pub mod clock;
+mod cores;
 pub mod drpc;
 pub mod dtx;
 pub mod engine;

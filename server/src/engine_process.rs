@@ -39,7 +39,7 @@ pub fn arguments(config: &ServerConfig, index: usize, engine: &EngineConfig, nvm
     let mut add = |flag: &str, value: String| list.extend([flag.to_string(), value]);
     add("-t", engine.targets.to_string());
     add("-x", engine.xs_helpers.to_string());
-    if let Some(core) = engine.first_core {
+    if let Some(core) = first_core(&config.engines[..index], engine) {
         add("-f", core.to_string());
     }
     add("-g", config.name.clone());
@@ -60,6 +60,17 @@ pub fn arguments(config: &ServerConfig, index: usize, engine: &EngineConfig, nvm
         list.push("-b".to_string());
     }
     list
+}
+
+/// The first core of an engine: if it names none, that behind those of the engines `before` it on the same NUMA node.
+fn first_core(before: &[EngineConfig], engine: &EngineConfig) -> Option<u32> {
+    // Beside a node, 0 is all that a file may say.
+    let named = |engine: &EngineConfig| engine.first_core.filter(|core| *core > 0 || engine.pinned_numa_node.is_none());
+    let neighbours = before.iter().filter(|other| other.pinned_numa_node == engine.pinned_numa_node);
+    let behind = |free: Option<u32>, other: &EngineConfig| {
+        free.max(Some(named(other).or(free).unwrap_or(0).saturating_add(other.targets + 1)))
+    };
+    named(engine).or(neighbours.fold(None, behind))
 }
 
 /// The whole environment of an engine: it gets nothing else.
@@ -177,6 +188,24 @@ mod tests {
         assert_eq!(get("D_PORT"), Some("31316"));
         assert_eq!(get("VOS_BDEV_CLASS"), Some("AIO"));
         assert_eq!(get("HOME"), None);
+    }
+
+    /// Aim: engines of a host get the same cores only where the file says so.
+    #[test]
+    fn engines_have_cores_of_their_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let one = sample(dir.path()).engines.remove(0);
+        let firsts = |named: [(Option<u32>, Option<u32>); 3]| {
+            let all = named.map(|(pinned_numa_node, first_core)| EngineConfig {
+                pinned_numa_node,
+                first_core,
+                ..one.clone()
+            });
+            [0, 1, 2].map(|at| first_core(&all[..at], &all[at]).unwrap_or(0))
+        };
+        assert_eq!(firsts([(None, None); 3]), [0, 3, 6]);
+        assert_eq!(firsts([(Some(0), None), (Some(1), None), (Some(1), Some(0))]), [0, 0, 3]);
+        assert_eq!(firsts([(None, Some(8)), (None, Some(0)), (None, None)]), [8, 0, 11]);
     }
 
     /// Aim: a missing program is named with the places looked at.

@@ -145,6 +145,7 @@ impl World {
             nvme: self.nvme.clone(),
             instance: 3,
             first_core: 0,
+            numa_node: None,
             durability: Durability::Process,
             check: false,
             environment: Environment {
