@@ -560,6 +560,8 @@ impl Core {
         match Header::first(buffer.bytes()) {
             Some(header) if header.message_len() == len => self.received_one(header, Content::Pooled(buffer), 0),
             Some(_) => {
+                // What follows from each of them goes out together, too.
+                self.gathers.set(true);
                 let (buffer, mut at) = (Rc::new(buffer), 0);
                 while at < len {
                     let Some(header) = Header::first(&buffer.bytes()[at..]) else { return self.malformed(len - at) };

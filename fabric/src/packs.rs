@@ -1,9 +1,9 @@
 //! Messages to one peer that go out together, as a *pack*: one buffer, one send, one completion on each side.
 //!
 //! A message takes its place in the peer's open pack, which goes out at once unless more is about to be sent: while requests wait
-//! to be accepted, since most are answered at once, and while the caller says so ([`crate::Runtime::start`]). All packs go out
-//! when one is full or at the end of a turn, whichever is first. Only peers that are known to speak [`PACKS_SINCE`] get more than
-//! one message in a pack.
+//! to be accepted, since most are answered at once, after a pack has come, and while the caller says so
+//! ([`crate::Runtime::start`]). All packs go out when one is full or at the end of a turn, whichever is first. Only peers that are known
+//! to speak [`PACKS_SINCE`] get more than one message in a pack.
 
 use crate::buffer::{BUFFER_BYTES, Buffer};
 use crate::endpoint::Core;

@@ -37,7 +37,7 @@ use daos_common::planted::{self, Bug};
 use daos_common::wire::tx::{TxEpochReply, TxEpochRequest, TxHeader, TxPart, TxParty, TxTarget, TxWrite, with_data};
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Error, OperationId, Result};
-use daos_fabric::Incoming;
+use daos_fabric::{Incoming, Task};
 use locks::Locks;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -77,6 +77,8 @@ struct Prepared {
     /// Epoch of the entry.
     epoch: Epoch,
     part: TxPart,
+    /// Asks for the outcome as long as this lives.
+    _watch: Task<()>,
 }
 
 /// What a participant knows of a transaction beside its part.

@@ -17,7 +17,7 @@ use daos_common::planted::{self, Bug};
 use daos_common::wire;
 use daos_common::wire::tx::{TxDecideRequest, TxEpochReply, TxOutcome, TxPart, TxPrepareRequest, TxStatusRequest};
 use daos_common::{Der, Epoch, Result, moment};
-use daos_fabric::Incoming;
+use daos_fabric::{Incoming, Task};
 use daos_vos::{Decision, TxState};
 use futures_util::future::select;
 use std::cell::Cell;
@@ -79,12 +79,12 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
             return Err(error);
         }
         session.share.traffic.took_part(&part, false);
-        let prepared = Prepared { promise, attempt: Cell::new(request.attempt), epoch, part };
+        let _watch = watch(target, &session.share, session.cont, header.tx, FIRST_QUESTION);
+        let prepared = Prepared { promise, attempt: Cell::new(request.attempt), epoch, part, _watch };
         dtx.prepared.borrow_mut().insert(header.tx, Rc::new(prepared));
         if planted::is(Bug::KeysNotHeld) {
             dtx.locks.give_back(header.tx);
         }
-        watch(target, &session.share, session.cont, header.tx, FIRST_QUESTION);
         target.counters.prepared.add(1);
         moment!(PartPrepared, target.address().rank, dtx.prepared.borrow()[&header.tx].promise.leader.target.rank);
     }
@@ -104,7 +104,7 @@ pub fn decide(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
 }
 
 /// Asks from time to time, and when the pool map changes, until the outcome is known.
-pub(super) fn watch(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, tx: Uuid, first: Duration) {
+pub(super) fn watch(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, tx: Uuid, first: Duration) -> Task<()> {
     let (anchor, runtime) = (Anchor::new(target, share, cont), target.runtime.clone());
     let mut changed = share.map.changed();
     let mut pause = first;
@@ -116,7 +116,7 @@ pub(super) fn watch(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, tx: Uuid
             changed = share.map.changed();
             let Some(prepared) = opened.dtx.prepared(tx) else { return };
             drop(opened);
-            let word = find_out(&target, &share, cont, (tx, &prepared)).await;
+            let word = Box::pin(find_out(&target, &share, cont, (tx, &prepared))).await;
             let Some((_, opened)) = anchor.here() else { return };
             let settled = word.and_then(|word| settle(&target, &share, cont, &opened, tx, word));
             if let Err(error) = settled {
@@ -124,7 +124,7 @@ pub(super) fn watch(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, tx: Uuid
             }
         }
     };
-    target.runtime.spawn(task).detach();
+    target.runtime.spawn(task)
 }
 
 /// An outcome, and how it was learned.

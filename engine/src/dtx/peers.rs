@@ -31,7 +31,10 @@ impl Target {
         timeout: Duration,
     ) -> Result<Reply> {
         for last in [false, true] {
-            let peer = self.peer_within(to, timeout).await?;
+            let peer = match self.known_peer(to) {
+                Some(known) => known?,
+                None => self.peer_within(to, timeout).await?,
+            };
             let payload = [payload];
             let request = Request { opcode: opcode as u16, body: body.to_vec(), payload: &payload, timeout };
             match self.runtime.endpoint().call(&peer, request).await {
@@ -57,20 +60,21 @@ impl Target {
         }
     }
 
+    fn known_peer(&self, to: TxTarget) -> Option<Result<Peer>> {
+        self.peers.contexts.borrow().get(&to.rank).map(|contexts| of_target(contexts, to))
+    }
+
     async fn peer_of(&self, to: TxTarget) -> Result<Peer> {
-        let context = to.target as usize + 1;
-        if let Some(contexts) = self.peers.contexts.borrow().get(&to.rank) {
-            return contexts.get(context).cloned().ok_or_else(|| no_target(to));
-        }
         let uris = self.context_uris(to.rank).await?;
         let endpoint = self.runtime.endpoint();
         let contexts = uris.iter().map(|uri| endpoint.peer(uri)).collect::<Result<Vec<_>>>()?;
-        let found = contexts.get(context).cloned().ok_or_else(|| no_target(to));
+        let found = of_target(&contexts, to);
         self.peers.contexts.borrow_mut().insert(to.rank, contexts);
         found
     }
 }
 
-fn no_target(to: TxTarget) -> daos_common::Error {
-    Der::BAD_TARGET.err(format!("rank {} has no target {}", to.rank, to.target))
+fn of_target(contexts: &[Peer], to: TxTarget) -> Result<Peer> {
+    let none = || Der::BAD_TARGET.err(format!("rank {} has no target {}", to.rank, to.target));
+    contexts.get(to.target as usize + 1).cloned().ok_or_else(none)
 }

@@ -49,9 +49,9 @@ fn take_up(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, 
                 leader.rank
             );
             opened.dtx.locks.restore(entry.tx, entry.epoch, &part);
-            let prepared = Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part };
+            let _watch = participant::watch(target, share, cont, entry.tx, Duration::ZERO);
+            let prepared = Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, _watch };
             opened.dtx.prepared.borrow_mut().insert(entry.tx, Rc::new(prepared));
-            participant::watch(target, share, cont, entry.tx, Duration::ZERO);
         }
         TxState::Committed => match wire::decode(&entry.body).map_err(damaged)? {
             Kept::Led { others } => {
