@@ -36,7 +36,7 @@ build "$work/counting" "-Cprofile-generate=$work/counts" --lib --bin daos_engine
 # The profile stays as long as what it was taken of: then nothing is compiled again.
 of=$(cat "$work"/counting/{daos_engine,libdaos.so,libdfs.so} packaging/dist/* | sha256sum)
 if [ "$of" != "$(cat "$work/profile.of" 2>/dev/null)" ]; then
-    echo "dist: training, half a minute" >&2
+    echo "dist: training, a minute" >&2
     stage=$work/stage
     packaging/stage.sh "$stage" counting "$work"
     cc -O2 -Wall -Werror -o "$work/training" packaging/dist/training.c -I"$stage/include" -L"$stage/lib" -ldfs -ldaos -lgurt
@@ -50,6 +50,8 @@ if [ "$of" != "$(cat "$work/profile.of" 2>/dev/null)" ]; then
     rm -rf "$work/counts"
     train --targets 1 --data-size 0 -- "$work/training" S1 40000
     train --targets 2 --md-on-ssd -- "$work/training" SX 2000
+    train --engines 2 --targets 1 --data-size 0 -- "$work/training" RP_2G1 4000
+    train --engines 3 --targets 1 --data-size 0 -- "$work/training" EC_2P1G1 1000
     if [ "$(find "$work/counts" -name '*.profraw' -size +0 | wc -l)" != 3 ]; then
         echo "dist: $work/counts lacks those of the engine, libdaos or libdfs" >&2
         exit 1

@@ -24,6 +24,8 @@ pub const KEYS: u64 = 4;
 pub const ACCOUNTS: u64 = 5;
 /// Records of a cell of erasure-coded objects.
 const CELL: u64 = 4096;
+/// [`Client::records`] of values that are staged.
+pub const LARGE: u64 = 2100;
 /// Steps of a client.
 const STEPS: u32 = 60;
 /// How often a transaction is restarted.
@@ -52,15 +54,17 @@ pub struct Client {
     pub object: Arc<Object>,
     /// That of transactions.
     pub ledger: Arc<Object>,
+    /// How often a value has its number of 8 bytes; the same for all clients.
+    pub records: u64,
 }
 
-/// Where a key's value is: by itself, or, in an erasure-coded object, in rows that all keys share.
-fn value(object: &Object, key: u64) -> (Vec<u8>, Vec<Iod>) {
+/// Where a key's value is: by itself, or, if it is large or erasure-coded, in an array and in rows that keys share.
+fn value(object: &Object, key: u64, records: u64) -> (Vec<u8>, Vec<Iod>) {
     let single = Iod { akey: b"value".into(), kind: IodKind::Single, size: 8, recxs: Vec::new(), flags: 0 };
-    match ObjectClass::from_id(object.oid().class()).is_ok_and(ObjectClass::is_erasure) {
+    match records > 1 || ObjectClass::from_id(object.oid().class()).is_ok_and(ObjectClass::is_erasure) {
         false => (key.to_le_bytes().to_vec(), vec![single]),
         true => {
-            let recxs = vec![Recx { idx: key * CELL, nr: 1 }];
+            let recxs = vec![Recx { idx: key * CELL, nr: records }];
             (b"shared".to_vec(), vec![Iod { kind: IodKind::Array, recxs, ..single }])
         }
     }
@@ -85,24 +89,26 @@ impl Client {
             Object::open(&container, oid, OPEN_RW)
         };
         let (object, ledger) = (open(1, classes[0])?, open(2, classes[1])?);
-        Ok(Client { number, context, container, object, ledger })
+        Ok(Client { number, context, container, object, ledger, records: 1 })
     }
 
     async fn write(&self, object: &Object, view: View, key: u64, number: u64) -> Result<()> {
-        let mut bytes = number.to_le_bytes();
+        let mut bytes = number.to_le_bytes().repeat(self.records as usize);
         // SAFETY: `bytes` outlives the operation, which is awaited here; a transaction copies them.
         let memory = unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) };
-        let (dkey, iods) = value(object, key);
+        let (dkey, iods) = value(object, key, self.records);
         object.update(&self.context, view, 0, dkey.into(), iods.into(), &[memory]).await
     }
 
     async fn read(&self, object: &Object, view: View, key: u64) -> Result<u64> {
-        let mut bytes = [0; 8];
+        let mut bytes = vec![0; 8 * self.records as usize];
         // SAFETY: as above.
         let memory = unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) };
-        let (dkey, iods) = value(object, key);
+        let (dkey, iods) = value(object, key, self.records);
         object.fetch(&self.context, view, 0, dkey.into(), iods.into(), &[memory]).await?;
-        Ok(u64::from_le_bytes(bytes))
+        let records = bytes.as_chunks().0;
+        assert!(records.iter().all(|record| *record == records[0]), "key {key} has parts of several values");
+        Ok(u64::from_le_bytes(records[0]))
     }
 
     /// What a key was at an epoch.

@@ -2,7 +2,7 @@
 //! killed, stopped, cut off from each other and without power, and their clocks are set, and the pool grows; then all is well again, and must be
 //! in order: what clients have seen, and all replicas.
 
-use crate::client::{ACCOUNTS, Client, Deeds, KEYS};
+use crate::client::{ACCOUNTS, Client, Deeds, KEYS, LARGE};
 use crate::register::What;
 use crate::verdict::{Outcome, judge, look_after, look_at_replicas, take_all_in};
 use crate::world::{CLOCKS_APART, World};
@@ -221,6 +221,7 @@ pub fn tell(seed: u64, lost_per_million: Option<u32>) -> Result<Outcome> {
     let grows = seed % 4 >= 2 && engines > 3;
     // Of half of those with erasure code.
     let crosses = seed % 8 == 3;
+    let records = if seed.is_multiple_of(5) { LARGE } else { 1 };
     // More than a reliable fabric loses.
     let lost = if random.random_ratio(1, 3) { 2000 } else { 0 };
     let world = World::new(seed, engines)?;
@@ -234,7 +235,7 @@ pub fn tell(seed: u64, lost_per_million: Option<u32>) -> Result<Outcome> {
         world.create_pool(POOL, ranks, replicas).await?;
         let mut clients = Vec::new();
         for number in 0..CLIENTS {
-            clients.push(Client::connect(&world, POOL, number, classes).await?);
+            clients.push(Client { records, ..Client::connect(&world, POOL, number, classes).await? });
         }
         world.network.lose(lost_per_million.unwrap_or(lost));
         let work = join_all(clients.iter().map(|client| client.work(&world, seed, &deeds)));

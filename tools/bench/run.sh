@@ -12,16 +12,17 @@ results=$tree/target/bench/results.json
 mkdir -p target/bench
 whole=
 if [ $# = 0 ]; then
-    set -- objects kv files fio checksums aggregation start connections engine erasure store rocksdb cores
+    set -- objects kv files fio checksums aggregation start connections engine redundancy erasure store rocksdb cores
     whole=--whole
     rm -f "$results"
 fi
 
-# The parts with one target, so that nothing else polls; with two, as the limits are given; without a system.
-one=() two=() alone=()
+# The parts with one target, so that nothing else polls; with two, as the limits are given; with six engines; without a system.
+one=() two=() six=() alone=()
 for part in "$@"; do
     case $part in
     engine) two+=("$part") ;;
+    redundancy) six+=("$part") ;;
     erasure | store | rocksdb | cores) alone+=("$part") ;;
     *) one+=("$part") ;;
     esac
@@ -71,6 +72,10 @@ bench=(daos_bench measure --results "$results")
     daos_server dev "${dir[@]}" --targets 1 --size 6G --data-size 0 -- "${bench[@]}" "${one[@]}" || status=1
 rm -rf "$memory/dev"
 [ ${#two[@]} = 0 ] || daos_server dev "${dir[@]}" --targets 2 -- "${bench[@]}" "${two[@]}" || status=1
+rm -rf "$memory/dev"
+[ ${#six[@]} = 0 ] ||
+    daos_server dev "${dir[@]}" --engines 6 --targets 1 --size 512M --data-size 0 -- "${bench[@]}" "${six[@]}" || status=1
+rm -rf "$memory/dev"
 [ ${#alone[@]} = 0 ] || "${bench[@]}" "${alone[@]}" || status=1
 daos_bench table --results "$results" $whole || status=1
 [ $status = 0 ] || echo "bench: NOT EVERYTHING COULD BE MEASURED: see the messages above" >&2

@@ -1,7 +1,7 @@
 //! Replicated objects and files over two engines: against the models, with engines killed, with a rank away.
 
 use crate::engines::{Engines, LIBRARIES, killed_engines_come_back, rank_without_service};
-use crate::harness::{compile, stage, text, tree};
+use crate::harness::{System, compile, stage, text, tree};
 use std::time::Duration;
 
 /// Aim: every kind of change reaches both replicas, which hold the same; what was acknowledged while engines are killed is
@@ -43,4 +43,15 @@ fn one_rank_away(system: &Engines) {
     let program = compile(&tree().join("compat-tests/c/dfs_basic.c"), &LIBRARIES, &system.path(""));
     let output = system.command(program).output().expect("it runs");
     assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
+}
+
+/// Aim: threads that share the chunks and stripes of a file lose nothing (`shared.c` says more), on a `dev` system of three engines.
+#[test]
+fn a_shared_file() {
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "1", "--size", "256M"]);
+    let program = compile(&tree().join("compat-tests/c/shared/shared.c"), &LIBRARIES, system.dir());
+    for class in ["RP_3G1", "EC_2P1G1"] {
+        let output = system.command(&program).args([class, "200"]).output().expect("it runs");
+        assert!(output.status.success(), "{class}: {}", text(&output.stderr));
+    }
 }

@@ -3,15 +3,19 @@
 
 use super::data::write_nvme;
 use super::world::{POOL, World, code, header, operation};
+use daos_common::checksum::{Kind, Scheme, Sums};
+use daos_common::props::co;
 use daos_common::wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateReply, ObjUpdateRequest};
-use daos_common::wire::pool::{TargetSpaceReply, TargetSpaceRequest};
+use daos_common::wire::pool::{Prop, PropValue, TargetSpaceReply, TargetSpaceRequest};
 use daos_common::wire::tx::{
     ReadScope, TxCommitRequest, TxDecideRequest, TxEpochReply, TxEpochRequest, TxGroup, TxHeader, TxOutcome, TxPart,
-    TxPartPlace, TxParty, TxPrepareRequest, TxRead, TxStatusReply, TxStatusRequest, TxTarget, TxWrite, encode_parts,
+    TxPartPlace, TxParty, TxPrepareRequest, TxRead, TxStageRequest, TxStatusReply, TxStatusRequest, TxTarget, TxWrite,
+    encode_parts,
 };
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Iod, IodKind, OperationId, Rank, Result, flags, hlc};
 use daos_engine::storage::Storage;
+use daos_fabric::Access;
 use daos_vos::{Aggregation, Durability, VosPool};
 use uuid::Uuid;
 
@@ -313,6 +317,82 @@ fn large_values() {
     assert!(read(0, "x") == one && read(1, "x") == one && read(1, "z").is_empty());
     assert_eq!([read(0, "y"), read(1, "y")], [small, small]);
     assert_eq!(free(&world), used([units, 2 * units], &before));
+}
+
+/// Has target 1 read a value of dkey `x` for an operation; the part that names it.
+fn stage(world: &World, handle: Uuid, operation: OperationId, value: &str, sums: Option<Sums>) -> Result<TxPart> {
+    let memory = [(value.as_ptr().cast_mut(), value.len())];
+    // SAFETY: the value outlives the exposure, and is only read.
+    let exposed = unsafe { world.runtime.endpoint().expose(&memory, Access::RemoteRead) }.unwrap();
+    let mut part = part(handle, 1, &[], &[("x", value)]);
+    let TxWrite::Update { data, .. } = &mut part.writes[0] else { panic!() };
+    data.clear();
+    part.writes.splice(..0, sums.clone().map(TxWrite::Sums).into_iter().chain([TxWrite::Staged(7)]));
+    let (iods, regions) = (vec![iod(value.len())], exposed.descriptors());
+    let request = TxStageRequest { pool: POOL, cont_handle: handle, operation, id: 7, iods, sums, regions };
+    world.ask(2, Opcode::TxStage, &request).map(|()| part)
+}
+
+fn new_transaction() -> (Uuid, OperationId) {
+    let tx = Uuid::new_v4();
+    (tx, tx_header(Uuid::nil(), tx, 0).operation)
+}
+
+/// Aim: on either tier, staged data is committed by a leader and by a participant; a crash keeps what is prepared, and has the
+/// client send the rest again.
+#[test]
+fn staged_data() {
+    for data_bytes in [0, 64 << 20] {
+        let (mut world, pool_handle, handle) = World::ready_to_write(data_bytes, write_nvme);
+        let cont = container(&world, pool_handle);
+        let values = ["1", "2", "3", "4"].map(|digit| digit.repeat(LARGE));
+        let [alone, led, kept, lost] = values.each_ref().map(|value| {
+            let (tx, operation) = new_transaction();
+            (tx, stage(&world, handle, operation, value, None).unwrap())
+        });
+        assert_eq!(get(&world, handle, 1, "x", 0).unwrap(), "");
+        let epoch = commit(&world, handle, alone.0, 0, vec![alone.1.clone()]).unwrap();
+        assert_eq!(commit(&world, handle, alone.0, 0, vec![alone.1]).unwrap(), epoch, "a resend");
+        assert!(get(&world, handle, 1, "x", 0).unwrap() == values[0]);
+        let leaders = part(handle, 0, &[], &[("y", "y")]);
+        commit(&world, handle, led.0, 0, vec![leaders.clone(), led.1]).unwrap();
+        assert!(get(&world, handle, 1, "x", 0).unwrap() == values[1]);
+        let prepared = prepare(&world, handle, kept.0, 9, (0, 10), &kept.1).unwrap();
+        world.stop();
+        world.start();
+        for dkey in ["a", "b", "c"] {
+            put(&world, handle, 1, dkey, &values[0]).unwrap();
+        }
+        tell(&world, 1, cont, kept.0, 10, TxOutcome::Committed(prepared)).unwrap();
+        assert_eq!(code(commit(&world, handle, lost.0, 0, vec![leaders.clone(), lost.1])), Der::INPROGRESS);
+        assert!(get(&world, handle, 1, "x", 0).unwrap() == values[2]);
+        commit(&world, handle, lost.0, 0, vec![leaders, part(handle, 1, &[], &[("x", &values[3])])]).unwrap();
+        assert!(get(&world, handle, 1, "x", 0).unwrap() == values[3]);
+    }
+}
+
+/// Aim: data is staged only with the right to write and undamaged, and is used only as it was described: else a part could
+/// show what was in its space before.
+#[test]
+fn staged_nonsense_is_refused() {
+    let (world, pool_handle, handle) = World::ready_to_write(0, |_| None);
+    let (tx, operation) = new_transaction();
+    let (reader, _) = world.open_cont(pool_handle, "box", flags::OPEN_RO).unwrap();
+    assert_eq!(code(stage(&world, reader, operation, "value", None)), Der::NO_PERM);
+    let mut longer = stage(&world, handle, operation, "value", None).unwrap();
+    let TxWrite::Update { iods, .. } = &mut longer.writes[1] else { panic!() };
+    iods[0].size += 1;
+    assert_eq!(code(commit(&world, handle, tx, 0, vec![longer])), Der::INVAL);
+
+    let crc = Prop { number: co::CSUM, value: PropValue::Number(Kind::Crc32 as u64) };
+    world.create_cont_with(pool_handle, "summed", crc).unwrap();
+    let (handle, _) = world.open_cont(pool_handle, "summed", flags::OPEN_RW).unwrap();
+    let sums =
+        |value: &[u8]| Sums::of(Scheme { kind: Kind::Crc32, chunk_bytes: 32 << 10 }, &[iod(5)], &[value]).unwrap();
+    assert_eq!(code(stage(&world, handle, operation, "value", Some(sums(b"other")))), Der::CSUM);
+    let mut other = stage(&world, handle, operation, "value", Some(sums(b"value"))).unwrap();
+    other.writes[0] = TxWrite::Sums(sums(b"other"));
+    assert_eq!(code(commit(&world, handle, tx, 0, vec![other])), Der::INVAL);
 }
 
 /// Aim: a read moves the clock past its epoch, also that of the target's next life, one from too far ahead is refused, and a

@@ -401,10 +401,12 @@ async fn make_ready(
     }
     make_pool(args, server, settings).await?;
     agent.answers(&site.run.join(AGENT_SOCKET)).await?;
-    let made =
-        run_tool(&programs.daos, &["container", "create", &args.pool, &args.cont, "--type", "POSIX"], environment)
-            .await;
-    match made {
+    let mut create = vec!["container", "create", &args.pool, &args.cont, "--type", "POSIX"];
+    if settings.more_engines > 0 {
+        // Else the shards of a group would have to be on different hosts.
+        create.extend(["--properties", "rd_lvl:rank"]);
+    }
+    match run_tool(&programs.daos, &create, environment).await {
         Err(error) if error.code() != Der::EXIST => Err(error),
         _ => Ok(()),
     }

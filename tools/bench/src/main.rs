@@ -16,6 +16,7 @@ mod limits;
 mod objects;
 mod queue;
 mod redis;
+mod redundancy;
 mod report;
 mod rocksdb;
 mod start;
@@ -129,7 +130,7 @@ enum Measure {
 }
 
 /// All parts, in the order of the table.
-const PARTS: [(&str, Measure); 13] = [
+const PARTS: [(&str, Measure); 14] = [
     ("objects", Measure::Open(objects::measure)),
     ("kv", Measure::Open(kv::measure)),
     ("files", Measure::Alone(files::measure)),
@@ -143,6 +144,7 @@ const PARTS: [(&str, Measure); 13] = [
     ("start", Measure::Alone(start::measure)),
     ("checksums", Measure::Open(checksums::measure)),
     ("aggregation", Measure::Open(aggregation::measure)),
+    ("redundancy", Measure::Alone(redundancy::measure)),
 ];
 
 fn main() -> ExitCode {

@@ -210,8 +210,13 @@ pub struct Parts {
 impl Parts {
     /// Parts of `part_bytes`, `depth` under way.
     pub fn new(cont: ContRef, number: u64, part_bytes: usize, depth: usize) -> Result<Parts> {
+        Parts::of_class(cont, number, oclass::S1, part_bytes, depth)
+    }
+
+    /// As [`Parts::new`], in an array of another class than S1.
+    pub fn of_class(cont: ContRef, number: u64, class: u32, part_bytes: usize, depth: usize) -> Result<Parts> {
         let kind = sys::DAOS_OT_ARRAY_BYTE as u8;
-        let oid = generate_oid(cont, ObjectId { lo: number, hi: 0 }, kind, oclass::S1, 0)?;
+        let oid = generate_oid(cont, ObjectId { lo: number, hi: 0 }, kind, class, 0)?;
         let array = Array::open_with_attr(cont, oid, sys::DAOS_TX_NONE, ObjectMode::ReadWrite, 1, PART_BYTES as u64)?;
         let slots = (0..depth).map(|_| Slot::new(part_bytes)).collect();
         Ok(Parts { array, queue: Queue::new(depth)?, slots, part_bytes })

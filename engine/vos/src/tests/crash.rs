@@ -15,9 +15,9 @@
 use super::audit::audit;
 use super::{config, env, object, put, single};
 use crate::arena::{Event, RECORD_OPENING};
-use crate::{Aggregation, Durability, PoolConfig, TxState, VosCont, VosPool};
+use crate::{Aggregation, Decision, Durability, FarSpace, PoolConfig, TxState, VosCont, VosPool};
 use daos_common::wire::tx::TxWrite;
-use daos_common::{Iod, IodKind, Recx};
+use daos_common::{Iod, IodKind, OperationId, Recx};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -43,8 +43,8 @@ fn random_iods(rng: &mut StdRng) -> (Vec<Iod>, Vec<u8>) {
     (iods, data)
 }
 
-/// The writes that a transaction's body, a seed, stands for.
-fn writes_of(body: &[u8]) -> Vec<TxWrite> {
+/// The writes that a transaction's body, a seed, stands for. `stage` gets the data of updates that have none.
+fn writes_of(body: &[u8], mut stage: impl FnMut(&[Iod], &[u8])) -> Vec<TxWrite> {
     let mut rng = StdRng::seed_from_u64(u64::from_le_bytes(body.try_into().unwrap()));
     let mut writes = Vec::new();
     for _ in 0..rng.random_range(1..4) {
@@ -52,11 +52,26 @@ fn writes_of(body: &[u8]) -> Vec<TxWrite> {
         if rng.random_bool(0.2) {
             writes.push(TxWrite::Punch { oid, dkeys: vec![dkey], akeys: Vec::new(), flags: 0 });
         } else {
-            let (iods, data) = random_iods(&mut rng);
+            let (iods, mut data) = random_iods(&mut rng);
+            if rng.random_bool(0.4) {
+                stage(&iods, &std::mem::take(&mut data));
+                writes.push(TxWrite::Staged(0));
+            }
             writes.push(TxWrite::Update { oid, dkey: dkey.into(), flags: 0, iods: iods.into(), data });
         }
     }
     writes
+}
+
+/// Adds places to `space`, and fills those in the arena.
+fn stage(cont: &VosCont, space: &mut FarSpace, iods: &[Iod], mut data: &[u8]) {
+    let mut staged = cont.stage(iods).unwrap();
+    for index in 0..staged.places().len() {
+        let place = staged.places()[index];
+        let (bytes, own) = (staged.bytes_mut(place), data.split_off(..place.len() as usize).unwrap());
+        bytes.copy_from_slice(&own[..bytes.len()]);
+    }
+    space.add(staged);
 }
 
 /// One random change of a transaction's state.
@@ -66,17 +81,21 @@ fn change_transaction(rng: &mut StdRng, pool: &VosPool, cont: &VosCont) -> daos_
     let epoch = pool.newest_epoch()?.max(cont.aggregated_to()?) + rng.random_range(1..300);
     let body = rng.random::<u64>().to_le_bytes();
     let Some(entry) = entries.choose(rng).filter(|_| entries.len() > 5 || rng.random_bool(0.5)) else {
+        let (tx, far) = (Uuid::from_u128(rng.random()), &mut cont.far_space());
+        let writes = writes_of(&body, |iods, data| stage(cont, far, iods, data));
+        let decision = Decision { tx, epoch, operation: OperationId::NONE, body: Some(&body), found_at: 0 };
         return match rng.random_range(0..4) {
-            0 => cont.apply(epoch, &writes_of(&body)),
-            1 => cont.decide(Uuid::from_u128(rng.random()), epoch, &body, &writes_of(&body)).map(drop),
-            _ => cont.prepare(Uuid::from_u128(rng.random()), epoch, &body, &writes_of(&body)).map(drop),
+            0 => cont.apply_with(epoch, &writes, far),
+            1 => cont.validate_and_decide(&decision, (0, &[]), &writes, far).map(drop),
+            _ => cont.prepare_with(tx, epoch, &body, &writes, far).map(drop),
         };
     };
+    let writes = writes_of(&entry.body, |_, _| ());
     match (entry.state, rng.random_range(0..5)) {
         (TxState::Committed, _) => cont.forget(&[entry.tx]),
         (TxState::Prepared, 0) => cont.abort_prepared(entry.tx).map(drop),
-        (TxState::Prepared, 1) => cont.decide(entry.tx, epoch, &body, &writes_of(&entry.body)).map(drop),
-        (TxState::Prepared, _) => cont.commit_prepared(entry.tx, epoch, &writes_of(&entry.body)).map(drop),
+        (TxState::Prepared, 1) => cont.decide(entry.tx, epoch, &body, &writes).map(drop),
+        (TxState::Prepared, _) => cont.commit_prepared(entry.tx, epoch, &writes).map(drop),
     }
 }
 

@@ -1,47 +1,16 @@
 //! Targets that get from others what they missed, while engines are killed.
 
+use crate::Scene;
 use daos_client::object::OPEN_RW;
 use daos_client::{Object, UserMemory, View};
 use daos_common::oclass::ObjectClass;
 use daos_common::pool_map::ComponentState;
 use daos_common::{Iod, IodKind, ObjectId, Result};
 use daos_sim::client::Client;
-use daos_sim::world::World;
-use futures_util::future::{Either, select};
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A world with a pool on all of its ranks.
-struct Scene {
-    world: World,
-    client: Client,
-    class: &'static str,
-}
-
 impl Scene {
-    /// Sets a world with so many ranks up, some with the replicas of the pool's service, and tells a story in it about objects of a class.
-    fn play(ranks: u32, replicas: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
-        tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
-        daos_sim::os::enter(1);
-        let world = World::new(1, ranks).expect("a world");
-        let client = world.tell(async {
-            for rank in 0..ranks {
-                world.start(rank).await.expect("an engine");
-            }
-            world.create_pool("tank", ranks, replicas).await.expect("a pool");
-            Client::connect(&world, "tank", 0, [class, "S1"]).await.expect("a client")
-        });
-        let scene = Scene { client: client.expect("a beginning"), world, class };
-        let told = scene.world.tell(async {
-            match select(pin!(story(&scene)), pin!(scene.world.manage())).await {
-                Either::Left((told, _)) => told,
-                Either::Right(((), _)) => panic!("nobody manages the system"),
-            }
-        });
-        told.expect("a story");
-    }
-
     /// Waits until so many targets are in a state.
     async fn until(&self, targets: usize, state: ComponentState) {
         loop {

@@ -1,0 +1,40 @@
+//! Stories that are written by hand, each in a simulated system of its own.
+
+mod filling;
+mod writing;
+
+use daos_sim::client::Client;
+use daos_sim::world::World;
+use futures_util::future::{Either, select};
+use std::pin::pin;
+
+/// A world with a pool on all of its ranks.
+struct Scene {
+    world: World,
+    client: Client,
+    class: &'static str,
+}
+
+impl Scene {
+    /// Sets a world with so many ranks up, some with the replicas of the pool's service, and tells a story in it about objects of a class.
+    fn play(ranks: u32, replicas: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
+        tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
+        daos_sim::os::enter(1);
+        let world = World::new(1, ranks).expect("a world");
+        let client = world.tell(async {
+            for rank in 0..ranks {
+                world.start(rank).await.expect("an engine");
+            }
+            world.create_pool("tank", ranks, replicas).await.expect("a pool");
+            Client::connect(&world, "tank", 0, [class, "S1"]).await.expect("a client")
+        });
+        let scene = Scene { client: client.expect("a beginning"), world, class };
+        let told = scene.world.tell(async {
+            match select(pin!(story(&scene)), pin!(scene.world.manage())).await {
+                Either::Left((told, _)) => told,
+                Either::Right(((), _)) => panic!("nobody manages the system"),
+            }
+        });
+        told.expect("a story");
+    }
+}
