@@ -1,11 +1,12 @@
 //! What tests ask of a whole store: that the consistency check finds nothing, and a digest of what it holds.
 
 use crate::VosPool;
-use crate::arena::{Arena, Mem};
+use crate::arena::{Arena, Mem, UNIT};
 use crate::reclaim::{containers_root, first_destroyed};
 use crate::record::{Record, VALUE_HEADER, Value, key_bytes};
+use crate::store::Tier;
 use crate::sums::Row;
-use crate::transactions::cont_tail;
+use crate::transactions::{cont_tail, promised};
 use crate::tree::{Entry, Tree};
 use daos_common::IodKind;
 use xxhash_rust::xxh3::Xxh3;
@@ -72,6 +73,12 @@ impl Content<'_> {
     fn transactions(&mut self, cont: u64) {
         let tail = cont_tail(self.mem, cont).unwrap();
         self.note(&[tail.head]);
+        let mut staged = Vec::new();
+        promised(self.mem, cont, |_, promise| staged.extend(promise.data)).unwrap();
+        for run in staged.iter().filter(|run| run.tier == Tier::Arena) {
+            // A value's header is written by the commit.
+            self.bytes(run.unit * UNIT + VALUE_HEADER, run.units * UNIT - VALUE_HEADER);
+        }
         [tail.punches, tail.extra].iter().for_each(|root| self.keys(*root).iter().for_each(|entry| self.note(entry)));
         for entry in self.keys(tail.root) {
             let record = Record::read(self.mem, entry[3]).unwrap();
