@@ -2,14 +2,16 @@
 //!
 //! An [`Object`] caches its layout for one version of the pool map; a request that a target answers with STALE makes
 //! the pool fetch its map, and the object is placed anew. What is read of a replicated object comes from the first replica
-//! that answers; changes of one are transactions ([`crate::commit`]), and so they are of an erasure-coded one ([`crate::parity`]),
-//! whose arrays are read from several shards ([`crate::cells`]).
+//! that answers with sound data. Small reads begin with the leader, which knows of outcomes first; large ones with any, so that
+//! all share the load. Changes of one are transactions ([`crate::commit`]), and so they are of an erasure-coded one
+//! ([`crate::parity`]), whose arrays are read from several shards ([`crate::cells`]).
 
 use crate::ahead::Ahead;
 use crate::container::Container;
 use crate::context::Context;
 use crate::fork::Shared;
 use crate::rpc::{Retry, TargetRequest, is_passing};
+use daos_common::hash;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::{LAYOUT_VERSION, Layout, Placer, ShardPlace, Spread, dkey_hash};
 use daos_common::pool_map::DomainKind;
@@ -185,9 +187,14 @@ impl Object {
         encode: impl Fn(ObjHeader) -> Result<Vec<u8>>,
     ) -> Result<Reply> {
         let mut retry = Retry::new(context);
-        // Shards whose ranks refuse connections or are silent.
+        // Shards whose ranks refuse connections or are silent, and those whose data is damaged.
         let mut silent = Vec::new();
         let mut is_first = true;
+        // The same each time: who has sent damaged data is asked to look at it.
+        let from = match request.route {
+            Route::Dkey(hash) if request.writes_back => hash::mix(hash, context.slots().session()) as usize,
+            _ => 0,
+        };
         loop {
             let timeout = if std::mem::take(&mut is_first) { retry.limit() } else { retry.remaining() };
             let layout = self.borrow_layout()?;
@@ -199,7 +206,7 @@ impl Object {
                 silent.extend(layout.shards.iter().filter(|place| place.rank == rank).map(|place| place.shard));
             }
             // In a newer map those may be all there are.
-            let heard = pick_but(&layout, self.oid, request.route, &silent);
+            let heard = pick_but(&layout, self.oid, request.route, from, &silent);
             let heard =
                 if request.has_substitute { heard } else { heard.or_else(|_| pick(&layout, self.oid, request.route)) };
             let place = match heard {
@@ -214,7 +221,7 @@ impl Object {
             let body = encode(self.header(&layout, &place, &request))?;
             let others = || {
                 request.has_substitute
-                    || pick_but(&layout, self.oid, request.route, &[&silent[..], &[place.shard]].concat()).is_ok()
+                    || pick_but(&layout, self.oid, request.route, 0, &[&silent[..], &[place.shard]].concat()).is_ok()
             };
             let (opcode, payload) = (request.opcode, request.payload);
             let to = TxTarget { rank: place.rank, target: place.index };
@@ -234,7 +241,7 @@ impl Object {
             if request.has_substitute {
                 return Err(error);
             }
-            if matches!(error.code(), Der::UNREACH | Der::TIMEDOUT) && others() {
+            if matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::CSUM | Der::IO) && others() {
                 silent.push(place.shard);
                 tracing::debug!("{error}; another replica is asked");
                 continue;
@@ -317,14 +324,16 @@ pub(crate) fn group_of(layout: &Layout, route: Route) -> (u32, Option<u32>) {
 /// # Errors
 /// `UNREACH`: there is none.
 pub(crate) fn pick(layout: &Layout, oid: ObjectId, route: Route) -> Result<ShardPlace> {
-    pick_but(layout, oid, route, &[])
+    pick_but(layout, oid, route, 0, &[])
 }
 
-/// As [`pick`], and none of `others`.
-fn pick_but(layout: &Layout, oid: ObjectId, route: Route, others: &[u32]) -> Result<ShardPlace> {
+/// As [`pick`], going round the group from a place in it, and none of `others`.
+fn pick_but(layout: &Layout, oid: ObjectId, route: Route, from: usize, others: &[u32]) -> Result<ShardPlace> {
     let (group, only) = group_of(layout, route);
     let fits = |place: &&ShardPlace| only.is_none_or(|shard| place.shard == shard) && !others.contains(&place.shard);
-    let usable = layout.group(group).iter().filter(fits).find(|place| !place.failed && !place.rebuilding);
+    let all = layout.group(group);
+    let (before, rest) = all.split_at(from.checked_rem(all.len()).unwrap_or(0));
+    let usable = rest.iter().chain(before).filter(fits).find(|place| !place.failed && !place.rebuilding);
     usable.copied().ok_or_else(|| {
         Der::UNREACH
             .err(format!("object {oid}: no target of group {group} is in service (pool map {})", layout.version))

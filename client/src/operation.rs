@@ -28,6 +28,11 @@ impl Slots {
         // 0 is no session.
         Slots { session: Uuid::new_v4().as_u64_pair().0 | 1, made: Cell::new(0), free: RefCell::default() }
     }
+
+    /// The session: a random number.
+    pub(crate) fn session(&self) -> u64 {
+        self.session
+    }
 }
 
 impl Operation {

@@ -184,6 +184,11 @@ impl World {
         self.directory.path()
     }
 
+    /// Where the files of a rank's engine are.
+    pub fn storage(&self, rank: u32) -> &Path {
+        &self.seats[rank as usize].directory
+    }
+
     /// The service of a rank's engine, if it runs.
     pub(crate) fn service(&self, rank: u32) -> Option<Rc<Service>> {
         self.seats.get(rank as usize)?.service()

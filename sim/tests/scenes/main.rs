@@ -1,6 +1,7 @@
 //! Stories that are written by hand, each in a simulated system of its own.
 
 mod filling;
+mod reading;
 mod writing;
 
 use daos_sim::client::Client;

@@ -10,10 +10,15 @@ use std::time::Duration;
 
 const MIB: u64 = 1 << 20;
 
+/// What [`Scene::put`] writes.
+pub fn content(idx: u64, nr: u64) -> Vec<u8> {
+    (idx..idx + nr).map(|at| (at % 251) as u8).collect()
+}
+
 impl Scene {
     /// Writes `nr` bytes at `idx` of the only array.
-    async fn put(&self, flags: u64, idx: u64, nr: u64) -> Result<()> {
-        let mut bytes: Vec<u8> = (idx..idx + nr).map(|at| (at % 251) as u8).collect();
+    pub async fn put(&self, flags: u64, idx: u64, nr: u64) -> Result<()> {
+        let mut bytes = content(idx, nr);
         // SAFETY: `bytes` outlives the operation, which is awaited here.
         let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
         let iod = Iod { akey: b"a".into(), kind: IodKind::Array, size: 1, recxs: vec![Recx { idx, nr }], flags: 0 };

@@ -64,7 +64,7 @@ fn writes_of(body: &[u8], mut stage: impl FnMut(&[Iod], &[u8])) -> Vec<TxWrite> 
 }
 
 /// Adds places to `space`, and fills those in the arena.
-fn stage(cont: &VosCont, space: &mut FarSpace, iods: &[Iod], mut data: &[u8]) {
+pub(super) fn stage(cont: &VosCont, space: &mut FarSpace, iods: &[Iod], mut data: &[u8]) {
     let mut staged = cont.stage(iods).unwrap();
     for index in 0..staged.places().len() {
         let place = staged.places()[index];

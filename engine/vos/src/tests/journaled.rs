@@ -1,10 +1,11 @@
 //! The second home: image and records make the same store again, whatever has changed.
 
 use super::audit::audit;
-use super::crash::change;
-use super::{config, env};
+use super::crash::{change, stage};
+use super::{config, env, object, single};
 use crate::{Journal, Memory, PAGE_BYTES, Rebuild, VosPool};
 use daos_common::Result;
+use daos_common::wire::tx::TxWrite;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::cell::RefCell;
 use std::path::Path;
@@ -86,4 +87,29 @@ fn image_and_records_make_the_store() {
         }
     }
     assert!(complete.is_some());
+}
+
+/// Aim: staged data is in the record that prepares it or writes it.
+#[test]
+fn staged_data_is_in_a_record() {
+    let (dir, journal) = (tempfile::tempdir().unwrap(), Rc::new(Records::default()));
+    let path = dir.path().join("vos-0");
+    let memory = Memory::from(&*path);
+    let pool = VosPool::create_journaled(&config(&path, ARENA), &memory, Rc::<Records>::clone(&journal)).unwrap();
+    let mut image = vec![0; ARENA as usize];
+    (0..).zip(image.as_chunks_mut().0).for_each(|(page, bytes)| pool.take_page(page, bytes).unwrap());
+    let check = || assert_eq!(rebuilt(&memory, &image, &journal.0.borrow()), audit(&pool));
+    let cont = pool.container(Uuid::from_u128(1), true).unwrap();
+    let (iods, far) = (vec![single(b"a", 20_000)], &mut cont.far_space());
+    let update =
+        TxWrite::Update { oid: object(1), dkey: b"d".into(), flags: 0, iods: iods.clone().into(), data: Vec::new() };
+    let writes = [TxWrite::Staged(0), update];
+    stage(&cont, far, &iods, &[1; 20_000]);
+    cont.apply_with(1, &writes, far).unwrap();
+    check();
+    stage(&cont, far, &iods, &[2; 20_000]);
+    cont.prepare_with(Uuid::max(), 2, b"", &writes, far).unwrap();
+    check();
+    assert!(cont.commit_prepared(Uuid::max(), 2, &writes).unwrap());
+    check();
 }

@@ -1,0 +1,57 @@
+//! Which replicas are read.
+
+use crate::Scene;
+use crate::writing::content;
+use daos_client::{UserMemory, View};
+use daos_common::{Der, Iod, IodKind, Recx, Result};
+use daos_engine::storage::Storage;
+use daos_sim::client::Client;
+use std::os::unix::fs::FileExt;
+
+/// Bytes of a read by RMA.
+const LARGE: u64 = 64 << 10;
+
+/// Reads the first bytes of the only array, which have to be those that were put.
+async fn read(client: &Client, nr: u64) -> Result<()> {
+    let mut bytes = vec![0; nr as usize];
+    // SAFETY: `bytes` outlives the operation, which is awaited here.
+    let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
+    let iod = Iod { akey: b"a".into(), kind: IodKind::Array, size: 1, recxs: vec![Recx { idx: 0, nr }], flags: 0 };
+    client.object.fetch(&client.context, View::Newest, 0, b"d".into(), vec![iod].into(), &memory).await?;
+    assert!(bytes == content(0, nr));
+    Ok(())
+}
+
+/// Aim: large reads of many clients are served by all replicas.
+#[test]
+fn all_replicas_serve() {
+    Scene::play(3, 1, "RP_3G1", async |scene| {
+        scene.put(0, 0, LARGE).await.unwrap();
+        let before = scene.world.network.sent();
+        for number in 1..=20 {
+            let client = Client::connect(&scene.world, "tank", number, ["RP_3G1", "S1"]).await.unwrap();
+            read(&client, LARGE).await.unwrap();
+        }
+        let sent = scene.world.network.sent().into_iter().zip(before).map(|(after, before)| after.1 - before.1);
+        assert_eq!(sent.filter(|sent| sent.bytes >= LARGE).count(), 3);
+    });
+}
+
+/// Aim: damaged data is read from another replica, as long as there is a sound one.
+#[test]
+fn damaged_replicas_are_passed_over() {
+    Scene::play(3, 1, "RP_3G1", async |scene| {
+        scene.put(0, 0, LARGE).await.unwrap();
+        let (pool, head) = (scene.client.container.pool().uuid().to_string(), content(0, 200));
+        for place in &scene.client.object.layout().unwrap().shards {
+            read(&scene.client, 10).await.unwrap();
+            read(&scene.client, LARGE).await.unwrap();
+            let path = Storage::target_path(&scene.world.storage(place.rank.0).join(&pool), place.index);
+            let at = std::fs::read(&path).unwrap().windows(head.len()).position(|bytes| bytes == head).unwrap();
+            std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", at as u64).unwrap();
+        }
+        for nr in [10, LARGE] {
+            assert_eq!(read(&scene.client, nr).await.unwrap_err().code(), Der::CSUM);
+        }
+    });
+}
