@@ -19,6 +19,8 @@ use std::time::{Duration, Instant};
 
 /// A peer that owes an answer, has been asked about it and has been silent for this long may be cut off.
 const HOLD_AFTER: Duration = Duration::from_secs(1);
+/// So much of a time in which nobody looked at the endpoint counts as silence of its peers.
+const ABSENCE_COUNTS: Duration = Duration::from_millis(250);
 /// After this long without getting anything out to a peer, its address is checked.
 const CHECK_AFTER: Duration = Duration::from_millis(20);
 /// How often a stuck peer's address is checked again.
@@ -95,11 +97,20 @@ impl Core {
         let mut happened = late.len();
         late.into_iter().for_each(Waker::wake);
         if *self.next_tending.borrow() <= now {
+            self.excuse_peers(now);
             happened += self.tend_peers(now);
             self.drop_old_offers(now);
             *self.next_tending.borrow_mut() = now + CHECK_AFTER;
         }
         happened
+    }
+
+    /// A program may compute for long while its operations are under way. Nobody asks about them then, and their data may not move.
+    fn excuse_peers(&self, now: Instant) {
+        let Some(absence) = (now - *self.next_tending.borrow()).checked_sub(ABSENCE_COUNTS) else { return };
+        for peer in self.peers.borrow().values().filter(|peer| peer.calls.get() > 0) {
+            peer.heard_at.set(now.min(peer.heard_at.get() + absence));
+        }
     }
 
     /// Checks stuck peers, asks about calls that take long, and holds silent peers; how many were given up.

@@ -133,6 +133,23 @@ fn cut_off_for_long() {
     assert!(network.elapsed() < Duration::from_secs(56), "{:?}", network.elapsed());
 }
 
+/// Aim: a peer isn't silent for the time in which the caller did something else, but one that stays so is found out.
+#[test]
+fn absence_is_no_silence() {
+    let network = MemoryNetwork::new(MemoryConfig::default());
+    let server = Runtime::new(network.open("server").unwrap()).unwrap();
+    let (runtime, endpoint) = client(&network);
+    let peer = endpoint.peer("memory://server").unwrap();
+    network.cut("client", "server").unwrap();
+    let _call = endpoint.call(&peer, Request { timeout: Duration::from_secs(120), ..request(6, b"x", &[]) });
+    let silences = [(); 8].map(|()| {
+        network.block_on(&[&server], server.sleep(Duration::from_secs(5))).unwrap();
+        runtime.turn();
+        endpoint.silence(&peer)
+    });
+    assert!(silences[0] < Duration::from_millis(500) && silences[7] >= Duration::from_secs(2), "{silences:?}");
+}
+
 /// Aim: messages with garbage content are dropped and counted; a wrong protocol version is answered PROTO.
 #[test]
 fn garbage() {
