@@ -15,7 +15,7 @@ use crate::object::{self, Object, Route, beyond_redundancy};
 use crate::operation::Operation;
 use crate::parity::{self, Share};
 use crate::rpc::{Retry, TargetRequest, is_passing};
-use crate::staging::{Draft, Staging, Update};
+use crate::staging::{Draft, Staging, UNSTAGED_MAX_BYTES, Update};
 use crate::transaction::{Change, Committing, Layouts, RESTARTS_MAX, Write, pause_before};
 use daos_common::checksum::Sums;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
@@ -53,7 +53,7 @@ pub(crate) async fn commit(
         };
         let large = drafts.iter().map(Draft::large_bytes).sum();
         check_size(large)?;
-        if std::mem::take(&mut is_first) && large > 0 {
+        if std::mem::take(&mut is_first) && large > UNSTAGED_MAX_BYTES {
             let staging = Staging { context, container, operation: operation.id(), timeout: retry.remaining() / 2 };
             Box::pin(staging.run(&mut drafts)).await;
         }

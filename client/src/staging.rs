@@ -19,6 +19,8 @@ use futures_util::{StreamExt, stream};
 use std::rc::Rc;
 use std::time::Duration;
 
+/// So much data, for all targets together, takes less time through the leader than a round trip more.
+pub(crate) const UNSTAGED_MAX_BYTES: u64 = 48 << 10;
 /// Updates of one commit that are staged at a time.
 const PARALLEL: usize = 64;
 

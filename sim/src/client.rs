@@ -24,8 +24,8 @@ pub const KEYS: u64 = 4;
 pub const ACCOUNTS: u64 = 5;
 /// Records of a cell of erasure-coded objects.
 const CELL: u64 = 4096;
-/// [`Client::records`] of values that are staged.
-pub const LARGE: u64 = 2100;
+/// [`Client::records`] of values two of which are staged.
+pub const LARGE: u64 = 3100;
 /// Steps of a client.
 const STEPS: u32 = 60;
 /// How often a transaction is restarted.

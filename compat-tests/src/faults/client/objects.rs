@@ -16,8 +16,8 @@ const OBJECTS: usize = 4;
 const DKEYS: usize = 12;
 const CELLS: usize = 8;
 const CELL_BYTES: usize = 700;
-/// Values go from the smallest to some that don't fit a message.
-const VALUE_BYTES_MAX: usize = 24 << 10;
+/// Values go from the smallest to some that are staged.
+const VALUE_BYTES_MAX: usize = 64 << 10;
 
 pub struct Objects<'a> {
     session: &'a Session,
