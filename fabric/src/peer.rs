@@ -19,6 +19,11 @@ impl Peer {
     pub fn uri(&self) -> &str {
         &self.entry.uri
     }
+
+    /// The version of the protocol that it spoke when it was heard last; 0 before that.
+    pub fn protocol(&self) -> u16 {
+        self.entry.protocol.get()
+    }
 }
 
 impl fmt::Debug for Peer {

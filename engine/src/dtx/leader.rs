@@ -43,6 +43,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 const REFUSAL_PATIENCE: Duration = Duration::from_secs(8);
 /// Transactions with participants that a target leads at once: others' messages must still get in.
 const LEADING_MAX: usize = 256;
+/// The version of the protocol since which transactions hold a dkey together. At older participants they could wait in a circle.
+const JOINS_SINCE: u16 = 14;
 
 /// A transaction that this target leads.
 pub(super) enum Led {
@@ -83,7 +85,8 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
             session.check_sums(target, &own)?;
             let mut far = session.move_far(target, header, &mut own).await?;
             let _room = session.share.store()?.admit(payload.len() as u64 + far.arena_bytes()).await?;
-            session.until_free(target, header, |locks| locks.must_queue(&own)).await?;
+            let may_join = || others.iter().all(|(to, _)| target.knows_to_speak(*to, JOINS_SINCE));
+            session.until_free(target, header, |locks| locks.must_queue(&own, may_join)).await?;
             match others {
                 [] => alone(target, &session, header, (&own, &mut far))?,
                 _ => {

@@ -11,17 +11,20 @@
 //! file takes many writes at once. To all else it is the dkey that they hold. Since it may then never be free, a leader lets nobody
 //! join once another waits for it ([`Locks::must_queue`]), and a reader doesn't wait for all who come after it ([`Newest`]).
 //!
+//! Changes of a redundancy group wait for their keys, at the leader first. What goes together there has to at every other shard,
+//! however its extents are cut into cells: else two could wait for each other.
+//!
 //! In memory only. Nothing is held most of the time, and a request then pays for one look at a counter.
 
 use daos_common::wire::tx::{ReadScope, TxPart, TxWrite};
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, UnitOid, flags};
 use futures_channel::oneshot;
 use smallvec::SmallVec;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, LazyCell, RefCell};
 use std::collections::{HashMap, HashSet};
 use uuid::Uuid;
 
-/// A part that names more reads, writes or extents of one locks whole dkeys: they are compared pair by pair.
+/// A part that has more reads and writes locks whole dkeys: they are compared pair by pair.
 const NAMED_MAX: usize = 32;
 
 /// Locks of one container.
@@ -62,7 +65,28 @@ struct Holder {
     epoch: Epoch,
     mode: Mode,
     /// [`Records`].
-    records: Option<(Key, u64, SmallVec<[Recx; 1]>)>,
+    records: Option<(Key, u64, Extents)>,
+}
+
+/// Beginnings of extents in order, each with the furthest end so far.
+struct Extents(SmallVec<[(u64, u64); 1]>);
+
+impl Extents {
+    fn of(recxs: &[Recx]) -> Extents {
+        let mut all: SmallVec<_> = recxs.iter().map(|recx| (recx.idx, recx.idx + recx.nr)).collect();
+        all.sort_unstable();
+        let mut furthest = 0;
+        for (_, end) in &mut all {
+            furthest = furthest.max(*end);
+            *end = furthest;
+        }
+        Extents(all)
+    }
+
+    fn meet(&self, recx: &Recx) -> bool {
+        let before = &self.0[..self.0.partition_point(|(idx, _)| *idx < recx.idx + recx.nr)];
+        before.last().is_some_and(|(_, end)| *end > recx.idx)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -136,11 +160,13 @@ impl Locks {
     }
 
     /// As [`Locks::blocks`], or it would keep a key held for which others have to wait; it is one of those then. For leaders only:
-    /// who waits there holds nothing.
-    pub fn must_queue(&self, part: &TxPart) -> bool {
+    /// who waits there holds nothing. Unless it `may_join`, it waits for all who hold one of its dkeys.
+    pub fn must_queue(&self, part: &TxPart, may_join: impl Fn() -> bool) -> bool {
         let (table, mut must) = (self.table.borrow(), false);
+        let may_join = LazyCell::new(may_join);
         for claim in claims(part) {
-            for lock in table.near(&claim).filter(|lock| lock.is_awaited.get() || lock.refuses(&claim)) {
+            let refuses = |lock: &Lock| lock.refuses(&claim) || !(lock.holders.is_empty() || *may_join);
+            for lock in table.near(&claim).filter(|lock| lock.is_awaited.get() || refuses(lock)) {
                 lock.is_awaited.set(true);
                 must = true;
             }
@@ -251,7 +277,7 @@ impl Table {
                 None => &mut object.whole,
                 Some(dkey) => object.dkeys.entry(dkey.to_vec()).or_default(),
             };
-            let records = records.map(|(akey, size, recxs)| (akey.into(), size, recxs.into()));
+            let records = records.map(|(akey, size, recxs)| (akey.into(), size, Extents::of(recxs)));
             lock.holders.push(Holder { tx, epoch, mode, records });
         }
         let keys = claims.iter().map(|claim| (claim.oid, claim.dkey.map(Key::from))).collect();
@@ -278,10 +304,9 @@ impl Lock {
     fn refuses(&self, claim: &Claim<'_>) -> bool {
         self.holders.iter().filter(|holder| holder.mode.max(claim.mode) == Mode::Write).any(|holder| {
             let (Some((akey, size, held)), Some(wanted)) = (&holder.records, claim.records) else { return true };
-            let meets = |one: &Recx| held.iter().any(|it| it.idx < one.idx + one.nr && one.idx < it.idx + it.nr);
             // An array has records of one size: both could be prepared, but only the first committed.
             let is_other_size = holder.mode == claim.mode && *size != wanted.1;
-            akey[..] == *wanted.0 && (is_other_size || wanted.2.iter().any(meets))
+            akey[..] == *wanted.0 && (is_other_size || wanted.2.iter().any(|recx| held.meet(recx)))
         })
     }
 }
@@ -289,14 +314,13 @@ impl Lock {
 /// What a sound part locks.
 fn claims(part: &TxPart) -> Claims<'_> {
     let mut claims = Claims::new();
-    let is_few = |recxs: &[Recx]| (1..=NAMED_MAX).contains(&recxs.len());
     for read in &part.reads {
         let (dkey, records) = match &read.scope {
             ReadScope::Object => (None, None),
             ReadScope::Presumed { dkey, .. } => (Some(&dkey[..]), None),
             ReadScope::Dkey(dkey) => (Some(&dkey[..]), None),
             ReadScope::Akey { dkey, akey, recxs } => {
-                (Some(&dkey[..]), is_few(recxs).then(|| (&akey[..], 0, &recxs[..])))
+                (Some(&dkey[..]), (!recxs.is_empty()).then(|| (&akey[..], 0, &recxs[..])))
             }
         };
         claims.push(Claim { oid: read.oid, dkey, mode: Mode::Read, records });
@@ -305,9 +329,7 @@ fn claims(part: &TxPart) -> Claims<'_> {
     for write in &part.writes {
         match write {
             TxWrite::Update { oid, dkey, flags, iods, .. } => match &iods[..] {
-                [Iod { kind: IodKind::Array, akey, size: size @ 1.., recxs, .. }]
-                    if flags & flags::COND_MASK == 0 && is_few(recxs) =>
-                {
+                [Iod { kind: IodKind::Array, akey, size: size @ 1.., recxs, .. }] if flags & flags::COND_MASK == 0 => {
                     add(oid, Some(&dkey[..]), Some((&akey[..], *size, &recxs[..])));
                 }
                 _ => add(oid, Some(dkey), None),
@@ -492,17 +514,29 @@ mod tests {
         assert!(locks.blocks(&TxPart { writes, ..of_record(1) }));
     }
 
+    /// Aim: extents count as they are, however many, in whatever order, and one within another.
+    #[test]
+    fn many_extents() {
+        let mut recxs: Vec<Recx> = (0..100).map(|number| Recx { idx: number * 37 % 100 * 3, nr: 2 }).collect();
+        recxs.push(Recx { idx: 100, nr: 50 });
+        let held = Extents::of(&recxs);
+        for idx in 0..310 {
+            assert_eq!(held.meet(&Recx { idx, nr: 1 }), recxs.iter().any(|it| (it.idx..it.idx + it.nr).contains(&idx)));
+        }
+    }
+
     /// Aim: once somebody waits for a key, a leader lets nobody join until it was free; a participant does.
     #[test]
     fn who_waits_gets_a_turn() {
         let locks = Locks::default();
         locks.take(Uuid::from_u128(1), 1, &of_record(0)).unwrap();
-        assert!(!locks.must_queue(&of_record(1)));
-        assert!(locks.must_queue(&part(&[], &[(0, Some(0))])));
-        assert!(locks.must_queue(&of_record(1)) && !locks.blocks(&of_record(1)));
+        assert!(!locks.must_queue(&of_record(1), || true));
+        assert!(locks.must_queue(&part(&[], &[(0, Some(0))]), || true));
+        assert!(locks.must_queue(&of_record(1), || true) && !locks.blocks(&of_record(1)));
         locks.give_back(Uuid::from_u128(1));
         locks.take(Uuid::from_u128(2), 2, &of_record(0)).unwrap();
-        assert!(!locks.must_queue(&of_record(1)));
+        assert!(!locks.must_queue(&of_record(1), || true));
+        assert!(locks.must_queue(&of_record(1), || false), "beside older engines");
     }
 
     /// Aim: a reader gets past writers that never end, at an epoch after the commit of those that it met first, and before all

@@ -1,10 +1,9 @@
 //! Distributed transactions on this target: as the leader of some and a participant in others.
 //!
 //! The protocol stands in `daos_common::wire::tx`; what survives a crash is kept by VOS. Here: which keys are held
-//! ([`locks`]), where large values come from ([`staging`]) and go ([`far`]),
-//! the leader's way to a decision and how the others hear of it ([`leader`]), a
-//! participant's promise and how it is kept ([`participant`]), also without its leader ([`orphans`]), what is remembered
-//! afterwards ([`after`]), and what happens with all that after a restart ([`recovery`]).
+//! ([`locks`]), where large values come from ([`staging`]) and go ([`far`]), the leader's way to a decision and how the others
+//! hear of it ([`leader`]), a participant's promise and how it is kept ([`participant`]), also without its leader ([`orphans`]),
+//! what is remembered afterwards ([`after`]), and what happens with all that after a restart ([`recovery`]).
 //!
 //! # Why reads stay valid
 //! A read at epoch R moves the engine's clock past R, and changes take their epoch when they are committed, so nothing

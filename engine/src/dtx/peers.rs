@@ -60,6 +60,11 @@ impl Target {
         }
     }
 
+    /// Whether a target is known to speak this version of the protocol, or a later one.
+    pub fn knows_to_speak(&self, to: TxTarget, version: u16) -> bool {
+        matches!(self.known_peer(to), Some(Ok(peer)) if peer.protocol() >= version)
+    }
+
     fn known_peer(&self, to: TxTarget) -> Option<Result<Peer>> {
         self.peers.contexts.borrow().get(&to.rank).map(|contexts| of_target(contexts, to))
     }
