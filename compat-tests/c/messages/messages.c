@@ -141,6 +141,15 @@ main(int argc, char **argv)
 	MARKED("-", dfs_connect(getenv("DAOS_POOL"), NULL, argv[1], flags, &attr, &other));
 	MARKED("-", dfs_lookup(other, "/dir", O_RDWR, &same, NULL, NULL));
 	MARKED("stat, not seen", dfs_stat(other, same, "entry2", &stbuf));
+	MARKED("-", dfs_move(dfs, dir, "entry50", dir, "moved", NULL));
+	MARKED("-", dfs_stat(other, same, "entry10", &stbuf));
+	MARKED("-", dfs_stat(other, same, "entry18", &stbuf));
+	MARKED("-", dfs_stat(other, same, "entry26", &stbuf));
+	MARKED("stat, in a series", dfs_stat(other, same, "entry34", &stbuf));
+	MARKED("lookup with stat, in a series", dfs_lookup(other, "/dir/entry42", O_RDWR, &found, NULL, &stbuf));
+	MARKED("-", dfs_release(found));
+	MARKED("stat, in a series but moved", dfs_stat(other, same, "moved", &stbuf));
+	MARKED("stat, after a series", dfs_stat(other, same, "entry99", &stbuf));
 	MARKED("rename, not seen", dfs_move(other, same, "entry3", same, "entry4", NULL));
 	MARKED("unlink, not seen", dfs_remove(other, same, "entry5", false, NULL));
 	MARKED("-", dfs_disconnect(other));

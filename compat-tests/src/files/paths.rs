@@ -52,6 +52,7 @@ pub fn run() {
     }
     assert!(deep > STEPS / 50, "only {deep} paths of three names or more have led anywhere");
     replaced(&mounts).expect("a replaced file");
+    series(&mounts).expect("a series");
     moves_show(&mounts[0]).expect("moves");
     long_way(&mounts[0]).expect("a long way");
 }
@@ -65,6 +66,28 @@ fn replaced([own, other]: &[PathFs; 2]) -> Result<()> {
     for (one, two, bytes) in [("one/file", "two/file", 2), ("one", "two", 1)] {
         act(other, Deed::Exchange, one, two)?;
         assert_eq!(own.stat(b"/one/file", 0)?.size, bytes, "after an exchange of {one}");
+    }
+    Ok(())
+}
+
+/// Each file has its own size where the guess of its object fails, too: it has changed places, is gone, or a folder was made in between.
+fn series([own, other]: &[PathFs; 2]) -> Result<()> {
+    let name = |number: u64| format!("/series-{number}");
+    for bytes in 0..30 {
+        act(other, Deed::Create { bytes }, &name(bytes), "")?;
+        if bytes == 24 {
+            act(other, Deed::Mkdir, "between", "")?;
+        }
+    }
+    act(other, Deed::Exchange, &name(5), &name(6))?;
+    act(other, Deed::Remove, &name(12), "")?;
+    for number in 0..30 {
+        let wanted = match number {
+            5 | 6 => Some(11 - number),
+            12 => None,
+            _ => Some(number),
+        };
+        assert_eq!(own.stat(name(number).as_bytes(), 0).ok().map(|stat| stat.size), wanted, "file {number}");
     }
     Ok(())
 }

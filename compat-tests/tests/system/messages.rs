@@ -32,8 +32,11 @@ fn costs(log: &str) -> Vec<(String, Cost)> {
     calls
 }
 
+/// A call that would be wrong to cost less: what an object said before its entry was read doesn't count for a file that was moved.
+const GUESS_REFUSED: &str = "stat, in a series but moved";
+
 /// Messages, and those in a row, of each call with two targets. Sizes are asked of both targets at the same time.
-const COSTS: [(&str, [(u32, u32); 2]); 36] = [
+const COSTS: [(&str, [(u32, u32); 2]); 40] = [
     // Relaxed, balanced. From nothing to the end of the first operation: the agent's addresses, pool, handle of the pool,
     // handle of the container, addresses of the rank's targets, the operation; two more to the agent beside these.
     ("first operation", [(8, 6), (8, 6)]),
@@ -77,6 +80,11 @@ const COSTS: [(&str, [(u32, u32); 2]); 36] = [
     ("unlink after chmod", [(2, 2), (2, 2)]),
     // By another mount. The entry; the object.
     ("stat, not seen", [(3, 2), (3, 2)]),
+    // The entry, and at the same time the object that goes on with those of the last three.
+    ("stat, in a series", [(3, 1), (3, 1)]),
+    ("lookup with stat, in a series", [(4, 1), (4, 1)]),
+    (GUESS_REFUSED, [(5, 2), (5, 2)]),
+    ("stat, after a series", [(3, 2), (3, 2)]),
     // Both names and the attributes at the same time; the commit.
     ("rename, not seen", [(4, 2), (4, 2)]),
     // The entry; the commit of the name and the object.
@@ -104,7 +112,8 @@ fn calls_cost_what_they_need() {
         for ((call, cost), (wanted_call, wanted)) in found.iter().zip(COSTS) {
             println!("{mode} {call}: {cost:?}");
             let (messages, in_a_row) = wanted[number];
-            if call != wanted_call || cost.messages > messages || cost.in_a_row > in_a_row {
+            let is_hasty = call == GUESS_REFUSED && cost.messages < messages;
+            if call != wanted_call || cost.messages > messages || cost.in_a_row > in_a_row || is_hasty {
                 wrong.push(format!("{mode} {call}: {cost:?}, not {messages} and {in_a_row}"));
             }
         }

@@ -9,6 +9,7 @@ use crate::links::{self, Home};
 use crate::lookup;
 use crate::mount::Dfs;
 use crate::node::{Node, NodeKind};
+use crate::series::is_as_made;
 use crate::superblock::NO_TX;
 use daos_api::{Array, ArrayStat, Object, ObjectMode};
 use daos_common::ObjectId;
@@ -60,7 +61,7 @@ pub struct Change {
 /// Size that a directory shows: that of an entry in memory upstream.
 const DIRECTORY_BYTES: u64 = 128;
 
-/// Stats an entry; the root when there is no name. Of what this mount has seen there, size and entry are asked for at
+/// Stats an entry; the root when there is no name. Of what this mount has seen there, or guesses, size and entry are asked for at
 /// the same time.
 ///
 /// # Errors
@@ -81,12 +82,15 @@ pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
 pub(crate) struct Told {
     /// Its id, and the chunk size that it was asked with.
     of: (ObjectId, u64),
+    /// It was never seen under the name ([`crate::series`]).
+    is_guess: bool,
     answer: Result<ArrayStat>,
 }
 
-/// Does `work`, and meanwhile asks a file or directory for its size and time.
-pub(crate) fn ask_beside<T>(dfs: &Dfs, inode: Option<&Inode>, work: impl FnOnce() -> T) -> (T, Option<Told>) {
-    let Some(inode) = inode else { return (work(), None) };
+/// Reads an entry by `work`, and meanwhile asks the file or directory that was `seen` there, or that is guessed, for its size and time.
+pub(crate) fn ask_beside<T>(dfs: &Dfs, seen: Option<&Inode>, work: impl FnOnce() -> T) -> (T, Option<Told>) {
+    let guess = if seen.is_none() { dfs.series.guess() } else { None };
+    let Some(inode) = seen.or(guess.as_ref()) else { return (work(), None) };
     let (done, answer) = if inode.kind() == libc::S_IFDIR {
         let Ok(directory) = open_directory(dfs, inode) else { return (work(), None) };
         let (done, epoch) = directory.max_epoch_beside(dfs.tx, work);
@@ -95,13 +99,24 @@ pub(crate) fn ask_beside<T>(dfs: &Dfs, inode: Option<&Inode>, work: impl FnOnce(
         let Ok(file) = open_file(dfs, inode) else { return (work(), None) };
         file.stat_beside(dfs.tx, work)
     };
-    (done, Some(Told { of: (inode.oid, inode.chunk_bytes), answer: answer.map_err(Errno::from) }))
+    (
+        done,
+        Some(Told {
+            of: (inode.oid, inode.chunk_bytes),
+            is_guess: guess.is_some(),
+            answer: answer.map_err(Errno::from),
+        }),
+    )
 }
 
 /// As [`of_inode`]; without a message if the right object has been asked.
 pub(crate) fn of_told(dfs: &Dfs, inode: &Inode, told: Option<Told>, open: Option<&Node>) -> Result<Stat> {
+    let told = told.filter(|told| told.of == (inode.oid, inode.chunk_bytes));
+    if told.as_ref().is_none_or(|told| told.is_guess) {
+        dfs.series.follow(inode);
+    }
     match told {
-        Some(told) if told.of == (inode.oid, inode.chunk_bytes) => complete(dfs, inode, told.answer?),
+        Some(told) if !told.is_guess || is_as_made(inode) => complete(dfs, inode, told.answer?),
         _ => of_inode(dfs, inode, open),
     }
 }

@@ -29,6 +29,7 @@ pub mod node;
 pub mod paths;
 pub mod reader;
 pub mod repair;
+mod series;
 pub mod space;
 pub mod superblock;
 mod transact;

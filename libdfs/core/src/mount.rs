@@ -7,6 +7,7 @@ use crate::expected::Expected;
 use crate::held::Held;
 use crate::hints;
 use crate::node::{Directory, Node, NodeKind};
+use crate::series::Series;
 use crate::superblock::{self, Attributes, MODE_BALANCED, NO_TX};
 use daos_api::{ContInfo, ContRef, Object, ObjectMode, PoolRef, PropList, generate_oid};
 use daos_common::ObjectId;
@@ -86,6 +87,8 @@ pub struct Dfs {
     pub(crate) seen: Seen,
     /// Which files and directories entries named.
     pub(crate) expected: Expected,
+    /// What others may name.
+    pub(crate) series: Series,
     /// Open files that stay when their last name goes.
     pub(crate) held: Held,
     numbers: Mutex<OidNumbers>,
@@ -196,6 +199,7 @@ impl Dfs {
             cont_users: AtomicU32::new(0),
             seen: Seen::default(),
             expected: Expected::default(),
+            series: Series::default(),
             held: Held::default(),
             numbers: Mutex::default(),
         })

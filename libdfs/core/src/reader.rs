@@ -73,14 +73,17 @@ impl Reader {
         room: usize,
     ) -> Result<Entry> {
         let next = behind.next();
-        let is_of_use = next.map_or(self.wants_stat, |next| room > 0 && next != b".." && check_name(next).is_ok());
-        let expected = if is_of_use { dfs.expected.get(oid, name).map(|known| known.inode) } else { None };
+        let seen = || dfs.expected.get(oid, name).map(|known| known.inode);
         let alone = || read_alone(dfs, (oid, directory), name);
         let Some(next) = next else {
-            let (entry, told) = attr::ask_beside(dfs, expected.as_ref(), alone);
+            if !self.wants_stat {
+                return alone();
+            }
+            let (entry, told) = attr::ask_beside(dfs, seen().as_ref(), alone);
             self.told = told;
             return entry;
         };
+        let expected = (room > 0 && next != b".." && check_name(next).is_ok()).then(seen).flatten();
         let Some(expected) = expected.filter(|inode| inode.kind() == libc::S_IFDIR) else { return alone() };
         let Ok(below) = Object::open(dfs.cont, expected.oid, ObjectMode::ReadOnly) else { return alone() };
         let read_on = || self.read(dfs, (expected.oid, &below), next, behind, room - 1);

@@ -15,8 +15,9 @@ use daos_common::Result;
 use std::time::Instant;
 
 const PROCESSES: usize = 4;
-/// Those of [`STEPS`] that take two round trips about a file that the mount has not seen.
-const UNSEEN: [(Step, &str); 3] = [STEPS[2], STEPS[4], STEPS[5]];
+/// What a mount does to files that it has not seen, in which order, and the round trips that this needs. The names are shuffled after each.
+const UNSEEN: [((Step, &str), &str, f64); 4] =
+    [(STEPS[2], " in the order made", 1.0), (STEPS[2], " at random", 2.0), (STEPS[4], "", 2.0), (STEPS[5], "", 2.0)];
 
 /// Round trips one after another that the call needs: of a rename both names at once and the change, of a removal the entry and
 /// the change. These stay their limits where a mount knows the entry and makes do with one.
@@ -47,31 +48,33 @@ pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
             figures[3 + STEPS.len() + at] = rate(&mut workers, step, name)?;
         }
         seconds(&mut workers[..1], "create")?;
-        for (at, (step, name)) in UNSEEN.into_iter().enumerate() {
+        for (at, ((step, name), ..)) in UNSEEN.into_iter().enumerate() {
             seconds(&mut workers[..1], "forget")?;
             figures[3 + 2 * STEPS.len() + at] = rate(&mut workers[..1], step, name)?;
+            seconds(&mut workers[..1], "shuffle")?;
         }
         Ok(figures)
     })?;
     workers.into_iter().try_for_each(Worker::end)?;
     let [alone, pipelined, together, rates @ ..] = &figures;
     let (rates, unseen) = rates.split_at(2 * STEPS.len());
-    let unseen = UNSEEN.iter().zip(unseen).map(|((_, name), series)| {
-        let name = format!("libdfs {name} of a file not seen before, 1 process");
-        Row::beside(name, series, "op/s", "2 round trips", &alone.over(2.0)).reaching(Goal::RatioAtLeast(0.6))
+    let unseen = UNSEEN.iter().zip(unseen).map(|(((_, name), order, trips), series)| {
+        beside_trips(format!("libdfs {name} of files not seen before{order}, 1 process"), series, *trips, alone)
     });
     let row = |at: usize, series: &Series| {
         let (step, name) = STEPS[at % STEPS.len()];
         let (limit, processes) = if at < STEPS.len() { (alone, "1 process") } else { (together, "4 processes") };
-        let trips = round_trips(step);
         let entries = if step == Step::Readdir { format!(" of {ENTRIES} entries") } else { String::new() };
-        let plural = if trips > 1.0 { "s" } else { "" };
-        let limit_name = format!("{trips} round trip{plural}");
-        Row::beside(format!("libdfs {name}{entries}, {processes}"), series, "op/s", &limit_name, &limit.over(trips))
-            .reaching(Goal::RatioAtLeast(0.6))
+        beside_trips(format!("libdfs {name}{entries}, {processes}"), series, round_trips(step), limit)
     };
     let limits = Row::beside("bare round trips, 4 processes", together, "op/s", "1 process, 4 under way", pipelined);
     Ok(rates.iter().enumerate().map(|(at, series)| row(at, series)).chain(unseen).chain([limits]).collect())
+}
+
+/// A rate beside that of so many `bare` round trips.
+fn beside_trips(name: String, series: &Series, trips: f64, bare: &Series) -> Row {
+    let limit = format!("{trips} round trip{}", if trips > 1.0 { "s" } else { "" });
+    Row::beside(name, series, "op/s", &limit, &bare.over(trips)).reaching(Goal::RatioAtLeast(0.6))
 }
 
 /// Calls per second of all workers together.

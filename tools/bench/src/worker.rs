@@ -6,6 +6,7 @@ use daos_common::flags::OPEN_RW;
 use daos_common::{Der, Error, Result};
 use daos_sys as sys;
 use std::ffi::CString;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::ptr;
@@ -141,6 +142,10 @@ fn serve(pool: &Pool, cont: &Container) -> Result<()> {
             (_, ["forget"], _) => {
                 files.dfs = mount(pool, cont)?;
                 mounts.push(files.dfs);
+            }
+            (_, ["shuffle"], _) => {
+                let order = RandomState::new();
+                files.names.sort_by_cached_key(|name| order.hash_one(name));
             }
             (_, ["connect", provider, interface, uri], _) => asker = Some(Bare::on(provider, interface).asker(uri)?),
             (_, ["ping"], Some(asker)) => (0..PINGS).try_for_each(|_| asker.ask(SMALL_BYTES))?,
