@@ -48,6 +48,7 @@ setup:
 	@scripts/setup.sh
 
 build: setup
+	scripts/libfabric.sh target/$(BUILT:dist=release)
 	cargo build $(WORKSPACE) --profile $(PROFILE:dist=release)
 	$(if $(filter dist,$(PROFILE)),packaging/dist/build.sh)
 
@@ -59,9 +60,10 @@ lint: setup
 	cargo clippy --workspace --all-targets -- -D warnings
 	cargo check -q --manifest-path fuzz/Cargo.toml --target-dir target/fuzz
 
-# Unit and system tests; the latter use the staged programs and libraries.
+# Unit and system tests; the latter use the staged programs and libraries. Those of the fabric run with the system's libfabric, too.
 unit: stage
 	DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(PROFILE) --no-fail-fast
+	DAOS_LIBFABRIC=libfabric.so.1 cargo nextest run --workspace --cargo-profile $(PROFILE) -E 'package(daos-fabric)'
 
 abi: stage
 	@cargo run -q --profile $(PROFILE) -p daos-compat-tests --bin abi-check -- --stage $(STAGE)
@@ -79,6 +81,7 @@ faults: stage
 		--rounds $(or $(ROUNDS),100) $(if $(SEED),--seed $(SEED)) $(FAULTS)
 
 mixed: setup
+	scripts/libfabric.sh target/$(BUILT)
 	cargo build --workspace --profile $(PROFILE) --features daos-proto/next
 	packaging/stage.sh $(STAGE)-next $(BUILT)
 	@$(MAKE) --no-print-directory faults ROUNDS=$(or $(ROUNDS),10) FAULTS="--beside $(STAGE)-next $(FAULTS)"

@@ -9,11 +9,12 @@ Release:        1%{?dist}
 Summary:        DAOS object storage: what servers and clients share
 License:        BSD-2-Clause-Patent
 BuildRequires:  systemd-rpm-macros
+Recommends:     libfabric
 %{?systemd_requires}
 
 %description
 DAOS is distributed object storage for high-performance computing and machine learning. This package has the libraries that its other
-packages need, and the places of certificates and logs.
+packages need, and the places of certificates and logs. It has a libfabric of its own for TCP; other fabrics take the system's.
 
 %package server
 Summary:        DAOS object storage: server
@@ -78,7 +79,9 @@ systemd-sysusers daos-client.conf
 %license LICENSE
 %dir %{_sysconfdir}/daos
 %dir %{_sysconfdir}/daos/certs
+%license %{_datadir}/doc/daos/COPYING.libfabric
 %{_libdir}/libdaos_common.so
+%{_libdir}/libdaos_fabric.so
 %{_libdir}/libgurt.so.*
 %{_libdir}/daos/VERSION
 %{_prefix}/lib/sysusers.d/daos.conf

@@ -27,7 +27,7 @@ put() { # put MODE FROM TO
 library() { # library NAME [VERSION]: libNAME.so, or libNAME.so.VERSION with its links
     from=$built/lib$1.so
     if [ ! -f "$from" ]; then
-        echo "stage.sh: $from is missing: run cargo build first" >&2
+        echo "stage.sh: $from is missing: run make build first" >&2
         exit 1
     fi
     if [ $# -eq 1 ]; then
@@ -47,6 +47,7 @@ done
 library daos $api_version
 library gurt $gurt_version
 library daos_common
+library daos_fabric
 library dfs
 library duns
 library pil4dfs

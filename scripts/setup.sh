@@ -3,7 +3,8 @@
 set -euo pipefail
 
 "$(dirname "$0")/install.sh" build-essential pkg-config clang libclang-dev uuid-dev libfabric-dev libfabric-bin libpmem-dev \
-    libisal-dev liburing-dev dpkg-dev zlib1g-dev libaio-dev libnuma-dev flex bison iproute2 openssl valgrind
+    libisal-dev liburing-dev dpkg-dev zlib1g-dev libaio-dev libnuma-dev flex bison iproute2 openssl valgrind \
+    autoconf automake libtool
 
 if ! command -v cargo >/dev/null; then
     echo "setup: no Rust toolchain: Debian 12's is too old; install Rust 1.95 or later with rustup (https://rustup.rs)" >&2

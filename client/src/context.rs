@@ -46,7 +46,12 @@ impl Context {
     fn open(system: Arc<System>) -> Result<Rc<Context>> {
         // The fabric's library has locks of its own.
         let _section = fork::section();
-        let endpoint = Endpoint::open(system.fabric())?;
+        let endpoint = Endpoint::open(system.fabric()).inspect_err(|error| {
+            // Elsewhere that is about a call's arguments, and not worth a line.
+            if error.code() == Der::INVAL {
+                tracing::error!("{error}");
+            }
+        })?;
         Context::over(system, endpoint)
     }
 

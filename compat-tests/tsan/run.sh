@@ -21,7 +21,7 @@ library=$target/lib
 mkdir -p "$library"
 cp "$built/libdaos.so" "$library/libdaos.so.2"
 cp "$built/libgurt.so" "$library/libgurt.so.4"
-cp "$built/libdaos_common.so" "$library/"
+cp "$built/libdaos_common.so" "$stage/lib/libdaos_fabric.so" "$library/"
 ln -sf libdaos.so.2 "$library/libdaos.so"
 ln -sf libgurt.so.4 "$library/libgurt.so"
 

@@ -11,7 +11,7 @@
 //! | `wire.rs` | the header of a message, as a table |
 //! | `packs.rs` | messages that go out together |
 //! | `transport.rs` | the seam below: what the layers above need of a fabric |
-//! | `ofi/` | libfabric as a transport; `ofi/provider.rs` says what `ofi+tcp` picks |
+//! | `ofi/` | libfabric as a transport; `ofi/provider.rs` says what `ofi+tcp` picks, `ofi/library.rs` from which libfabric |
 //! | `memory.rs` | a network in memory as a transport, with virtual time: [`MemoryNetwork`] |
 //! | `runtime.rs`, `timers.rs`, `wake.rs` | executor, timers, when to spin and when to sleep |
 //! | [`bench`] | what the fabric itself can do, to hold others against |

@@ -33,7 +33,6 @@ mod list_object;
 mod log;
 mod props;
 mod queue;
-mod signals;
 mod task;
 
 daos_export::stubs!();

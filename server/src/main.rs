@@ -4,6 +4,5 @@
 use daos_server::cli::Cli;
 
 fn main() -> std::process::ExitCode {
-    daos_server::sys::take_signals_back();
     daos_cli::parse::<Cli>(std::env::args_os()).map_or_else(|code| code, daos_server::commands::run)
 }

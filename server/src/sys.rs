@@ -62,15 +62,6 @@ pub fn interfaces() -> std::io::Result<Vec<Interface>> {
     Ok(found)
 }
 
-/// Gives signals their usual effect again: Debian's libfabric brings libinfinipath, which takes them when it is loaded, and ends
-/// the process by its own ways (`libdaos/src/signals.rs` does the same for programs that load it).
-pub fn take_signals_back() {
-    for number in [libc::SIGINT, libc::SIGTERM, libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGABRT] {
-        // SAFETY: the number is a signal's, and the default action is always valid.
-        unsafe { libc::signal(number, libc::SIG_DFL) };
-    }
-}
-
 /// Makes the kernel kill the child with SIGKILL when this process dies.
 ///
 /// The kernel ties this to the *thread* that forks. Children are started from the runtime's workers and the main

@@ -32,11 +32,6 @@ for part in "$@"; do
         # A program of users': this one would load more libraries.
         export START_CLIENT=$tree/target/bench/start_client
         cc -O2 -Wall -Werror -o "$START_CLIENT" tools/bench/start.c -I"$stage/include" -L"$stage/lib" -ldaos -lgurt
-        # conda-forge's, which loads without what makes Debian's slow.
-        if command -v micromamba >/dev/null; then
-            [ -d target/bench/libfabric ] || micromamba create -y -q -p "$tree/target/bench/libfabric" -c conda-forge libfabric1
-            export OTHER_LIBFABRIC=$tree/target/bench/libfabric/lib
-        fi
         ;;
     rocksdb)
         scripts/install.sh librocksdb-dev

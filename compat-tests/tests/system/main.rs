@@ -22,6 +22,7 @@ mod fork;
 mod harness;
 mod histories;
 mod kill;
+mod libfabric;
 mod management;
 mod membership;
 mod messages;

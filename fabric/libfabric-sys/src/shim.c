@@ -1,11 +1,6 @@
 #include "shim.h"
 #include <poll.h>
 
-struct fi_info *lf_allocinfo(void)
-{
-    return fi_allocinfo();
-}
-
 void lf_manual_progress(struct fi_domain_attr *attr)
 {
     attr->control_progress = FI_PROGRESS_MANUAL;

@@ -1,5 +1,6 @@
 //! Owned libfabric objects, and errors from libfabric's return codes.
 
+use super::library;
 use daos_common::{Der, Error, Result};
 use libfabric_sys as lf;
 use std::ffi::CStr;
@@ -40,9 +41,11 @@ impl<T> Drop for Opened<T> {
 /// What libfabric says about a code of either sign.
 pub(crate) fn rc_text(rc: i64) -> String {
     // SAFETY: returns a static string for every number.
-    unsafe {
-        let text = lf::fi_strerror(rc.unsigned_abs() as i32);
-        if text.is_null() { format!("error {rc}") } else { CStr::from_ptr(text).to_string_lossy().into_owned() }
+    let text = library::any().map(|library| unsafe { library.fi_strerror(rc.unsigned_abs() as i32) });
+    match text.filter(|text| !text.is_null()) {
+        // SAFETY: see above.
+        Some(text) => unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned(),
+        None => format!("error {rc}"),
     }
 }
 

@@ -6,6 +6,7 @@
 mod address;
 mod connections;
 mod handles;
+mod library;
 mod provider;
 mod reach;
 mod transport;

@@ -8,27 +8,66 @@
 //! Both ends must have the same: `tcp` and `net` understand each other, `tcp;ofi_rxm` is another protocol.
 
 use super::address::interface_address;
-use super::rc_error;
+use super::{library, rc_error};
 use crate::FabricConfig;
 use daos_common::{Der, Error, Result};
-use libfabric_sys as lf;
+use libfabric_sys::{self as lf, Library};
 use std::ffi::{CStr, CString};
-use std::sync::Once;
 
 /// What `ofi+tcp` may mean, best first.
 const OVER_TCP: [&str; 3] = ["tcp", "net", "tcp;ofi_rxm"];
 
 /// A provider's description, freed on drop.
-pub(crate) struct Info(*mut lf::fi_info);
+pub(crate) struct Info {
+    raw: *mut lf::fi_info,
+    library: &'static Library,
+}
 
 impl Info {
+    /// A copy of one of the library's, or an empty one for null.
+    ///
+    /// # Safety
+    /// `original` is null or valid.
+    unsafe fn copy(library: &'static Library, original: *const lf::fi_info) -> Result<Info> {
+        // SAFETY: the caller's promise.
+        match unsafe { library.fi_dupinfo(original) } {
+            raw if raw.is_null() => Err(Error::new(Der::NOMEM, "no memory for a fabric description")),
+            raw => Ok(Info { raw, library }),
+        }
+    }
+
+    /// The list of what fits these hints, at an address of this host if one is given.
+    fn matches(&self, node: Option<&CStr>, port: Option<&CStr>, what: &str) -> Result<Info> {
+        let pointer = |value: Option<&CStr>| value.map_or(std::ptr::null(), CStr::as_ptr);
+        let flags = if node.is_some() || port.is_some() { lf::LF_SOURCE } else { 0 };
+        let (library, mut raw) = (self.library, std::ptr::null_mut());
+        // SAFETY: valid strings or null, valid hints; `raw` receives a list that `Info` frees.
+        let rc =
+            unsafe { library.fi_getinfo(lf::LF_API_VERSION, pointer(node), pointer(port), flags, self.raw, &mut raw) };
+        if rc != 0 || raw.is_null() {
+            // SAFETY: no arguments.
+            let version = unsafe { library.fi_version() };
+            return Err(rc_error(
+                Der::INVAL,
+                rc.into(),
+                &format!("{what} of libfabric {}.{}", version >> 16, version & 0xffff),
+            ));
+        }
+        Ok(Info { raw, library })
+    }
+
+    /// The libfabric that it is of.
+    pub(crate) fn library(&self) -> &'static Library {
+        self.library
+    }
+
     pub(crate) fn as_ptr(&self) -> *mut lf::fi_info {
-        self.0
+        self.raw
     }
 
     pub(crate) fn get(&self) -> &lf::fi_info {
-        // SAFETY: never null, see `get_info`.
-        unsafe { &*self.0 }
+        // SAFETY: never null, see `copy` and `matches`.
+        unsafe { &*self.raw }
     }
 
     pub(crate) fn domain(&self) -> &lf::fi_domain_attr {
@@ -61,7 +100,7 @@ impl Info {
 impl Drop for Info {
     fn drop(&mut self) {
         // SAFETY: made by libfabric, freed once.
-        unsafe { lf::fi_freeinfo(self.0) };
+        unsafe { self.library.fi_freeinfo(self.raw) };
     }
 }
 
@@ -79,20 +118,11 @@ fn candidates(name: &str) -> Result<Vec<&str>> {
     }
 }
 
-/// Has libfabric 2 make smaller buffers for tagged messages that nobody waits for: endpoints here get none, but each would begin by
-/// touching 17 MB of them. It reads the variable when it is first asked for anything; one that is set already stays.
-fn spare_buffers() {
-    static ONCE: Once = Once::new();
-    // SAFETY: two strings.
-    ONCE.call_once(|| _ = unsafe { libc::setenv(c"FI_TCP_MAX_RX_SIZE".as_ptr(), c"512".as_ptr(), 0) });
-}
-
 /// Finds the provider for a configuration.
 ///
 /// # Errors
 /// `INVAL`: unknown name, no such interface, or the installed libfabric has none of the providers.
 pub(crate) fn choose(config: &FabricConfig) -> Result<Info> {
-    spare_buffers();
     let names = candidates(&config.provider)?;
     let mut last = None;
     for name in &names {
@@ -103,15 +133,10 @@ pub(crate) fn choose(config: &FabricConfig) -> Result<Info> {
         }
     }
     let reason = last.map(|error| format!(" ({})", error.message())).unwrap_or_default();
-    // SAFETY: no arguments.
-    let version = unsafe { lf::fi_version() };
     Err(Error::new(
         Der::INVAL,
         format!(
-            "libfabric {}.{} offers no reliable datagram endpoint for provider {}{}{}: tried {}; `fi_info -l` lists \
-             what it has",
-            version >> 16,
-            version & 0xffff,
+            "libfabric offers no reliable datagram endpoint for provider {}{}{}: tried {}; `fi_info -l` lists what it has",
             config.provider,
             config.interface.as_ref().map(|name| format!(" on interface {name}")).unwrap_or_default(),
             reason,
@@ -123,7 +148,7 @@ pub(crate) fn choose(config: &FabricConfig) -> Result<Info> {
 /// What one provider offers for the configuration.
 fn get_info(provider: &str, config: &FabricConfig) -> Result<Info> {
     let speaks_ip = !matches!(provider, "shm" | "psm" | "psm2" | "psm3");
-    let hints = hints(Some(provider), config.domain.as_deref())?;
+    let hints = hints(library::of_provider(provider)?, Some(provider), config.domain.as_deref())?;
     let node = match &config.interface {
         Some(name) if speaks_ip => Some(interface_address(name)?),
         _ => None,
@@ -133,28 +158,13 @@ fn get_info(provider: &str, config: &FabricConfig) -> Result<Info> {
         Some(port) if speaks_ip => Some(text("port", &port.to_string())?),
         _ => None,
     };
-    let pointer = |value: &Option<CString>| value.as_ref().map_or(std::ptr::null(), |c| c.as_ptr());
-    let flags = if node_c.is_some() || port_c.is_some() { lf::LF_SOURCE } else { 0 };
-    let mut found: *mut lf::fi_info = std::ptr::null_mut();
-    // SAFETY: valid strings or null, valid hints; `found` receives a list that `Info` frees.
-    let rc = unsafe {
-        lf::fi_getinfo(lf::LF_API_VERSION, pointer(&node_c), pointer(&port_c), flags, hints.as_ptr(), &mut found)
-    };
-    if rc != 0 || found.is_null() {
-        return Err(rc_error(Der::INVAL, rc.into(), &format!("provider {provider}")));
-    }
-    let list = Info(found);
-    pick(list, provider)
+    pick(hints.matches(node_c.as_deref(), port_c.as_deref(), &format!("provider {provider}"))?, provider)
 }
 
 /// What any endpoint here needs of a provider: the one named, on the domain named.
-fn hints(provider: Option<&str>, domain: Option<&str>) -> Result<Info> {
-    // SAFETY: a fresh hints object or null.
-    let hints = unsafe { lf::lf_allocinfo() };
-    if hints.is_null() {
-        return Err(Error::new(Der::NOMEM, "no memory for a fabric description"));
-    }
-    let hints = Info(hints);
+fn hints(library: &'static Library, provider: Option<&str>, domain: Option<&str>) -> Result<Info> {
+    // SAFETY: null.
+    let hints = unsafe { Info::copy(library, std::ptr::null()) }?;
     let (provider_c, domain_c) =
         (provider.map(|it| text("provider", it)).transpose()?, domain.map(|it| text("domain", it)).transpose()?);
     // SAFETY: the hints and their attributes are valid; strings are given as malloc'ed copies, which libfabric frees.
@@ -191,20 +201,13 @@ pub struct Offer {
     pub device: String,
 }
 
-/// What the installed libfabric offers on this machine's devices, best first.
+/// What the installed libfabric offers on this machine's devices, best first. Ours offers TCP where there is none.
 ///
 /// # Errors
 /// `INVAL`: it has no provider that would do.
 pub fn offers() -> Result<Vec<Offer>> {
-    let (hints, mut found) = (hints(None, None)?, std::ptr::null_mut());
-    // SAFETY: valid hints; `found` receives a list that `Info` frees.
-    let rc = unsafe {
-        lf::fi_getinfo(lf::LF_API_VERSION, std::ptr::null(), std::ptr::null(), 0, hints.as_ptr(), &mut found)
-    };
-    if rc != 0 || found.is_null() {
-        return Err(rc_error(Der::INVAL, rc.into(), "providers of libfabric"));
-    }
-    let (list, mut offers) = (Info(found), Vec::new());
+    let library = library::system().or_else(|missing| library::own().ok_or(missing))?;
+    let (list, mut offers) = (hints(library, None, None)?.matches(None, None, "providers")?, Vec::new());
     let mut entry = list.as_ptr();
     while !entry.is_null() {
         // SAFETY: an entry of libfabric's list; it fills the attributes, and their names are NUL-terminated or null.
@@ -251,12 +254,8 @@ fn pick(list: Info, provider: &str) -> Result<Info> {
     if best.is_null() {
         return Err(Error::new(Der::INVAL, format!("provider {provider} has no reliable datagram endpoint")));
     }
-    // SAFETY: duplicates one entry; the list is freed on return.
-    let copy = unsafe { lf::fi_dupinfo(best) };
-    if copy.is_null() {
-        return Err(Error::new(Der::NOMEM, "no memory for a fabric description"));
-    }
-    Ok(Info(copy))
+    // SAFETY: an entry of the list, which is freed on return.
+    unsafe { Info::copy(list.library, best) }
 }
 
 #[cfg(test)]

@@ -162,7 +162,7 @@ impl OfiTransport {
         };
         let fabric = Opened::new("the fabric", |fabric| {
             // SAFETY: the attributes are libfabric's own.
-            unsafe { lf::fi_fabric(info.get().fabric_attr, fabric, std::ptr::null_mut()) }
+            unsafe { info.library().fi_fabric(info.get().fabric_attr, fabric, std::ptr::null_mut()) }
         })?;
         let domain = Opened::new("the domain", |domain| {
             // SAFETY: an open fabric, libfabric's own description.

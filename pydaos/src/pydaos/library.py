@@ -62,8 +62,6 @@ def open_library(file, folder=None):
     Raises OSError, which says what to do.
     """
     folder = folder or os.environ.get("PYDAOS_LIBRARIES")
-    # Debian's libfabric brings libinfinipath, which takes Ctrl-C from Python when it is loaded, unless told not to.
-    os.environ.setdefault("IPATH_NO_BACKTRACE", "1")
     try:
         if folder:
             # Those that it needs are found by name once they are open.

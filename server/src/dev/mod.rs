@@ -298,7 +298,7 @@ fn engine(settings: &Settings, site: &Site, args: &DevArgs, index: u32, fabric_p
         log_mask: args.log_mask.clone(),
         log_file: Some(site.log(&(site::numbered("engine", index) + ".log"))),
         env_vars: Vec::new(),
-        env_pass_through: ["RUST_BACKTRACE", "FI_LOG_LEVEL", "TMPDIR"].map(str::to_string).to_vec(),
+        env_pass_through: ["RUST_BACKTRACE", "FI_LOG_LEVEL", "DAOS_LIBFABRIC", "TMPDIR"].map(str::to_string).to_vec(),
         scm: ScmTier {
             class: TierClass::Ram,
             mount: site.scm(index)?,

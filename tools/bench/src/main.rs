@@ -87,7 +87,7 @@ struct Setting {
     #[arg(long, env = "DAOS_CONT", default_value = "dev")]
     cont: String,
     /// Rounds that count, after one that doesn't; the median is the figure.
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, env = "ROUNDS", default_value_t = 11, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// Fabric provider of the raw limits.
     #[arg(long, env = "D_PROVIDER", default_value = "ofi+tcp")]
@@ -104,9 +104,6 @@ struct Setting {
     /// The program that starts as a client (part `start`).
     #[arg(long, env = "START_CLIENT")]
     start_client: Option<PathBuf>,
-    /// The folder of another libfabric's library, with which client starts are measured, too (part `start`).
-    #[arg(long, env = "OTHER_LIBFABRIC")]
-    other_libfabric: Option<PathBuf>,
     /// A fio with the dfs engine (part `fio`).
     #[arg(long, env = "FIO")]
     fio: Option<PathBuf>,

@@ -6,31 +6,29 @@ use crate::limits::{Bare, SMALL_BYTES};
 use crate::report::{Goal, Row};
 use crate::turns::{Series, median, take};
 use daos_common::{Der, Error, Result};
-use std::path::Path;
 use std::process::Command;
 
 /// Starts in a round.
 const STARTS: usize = 10;
+/// The system's libfabric, which serves other fabrics than TCP.
+const SYSTEM_LIBFABRIC: &str = "libfabric.so.1";
 
 /// The figures of this module.
 pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
     let bare = Bare::new(setting);
     let trips = round_trips(setting)? as f64;
-    let other = setting.other_libfabric.as_deref();
     let starts = |libfabric| -> Result<f64> {
         Ok(median((0..STARTS).map(|_| start_ms(setting, libfabric)).collect::<Result<Vec<f64>>>()?))
     };
-    let [wait, start, with_other] = take(setting.rounds(), |_| {
-        let with_other = if other.is_some() { starts(other)? } else { 0.0 };
-        Ok([trips * bare.ping_pong(SMALL_BYTES)? / 1000.0, starts(None)?, with_other])
+    let [wait, start, with_system] = take(setting.rounds(), |_| {
+        Ok([trips * bare.ping_pong(SMALL_BYTES)? / 1000.0, starts(None)?, starts(Some(SYSTEM_LIBFABRIC))?])
     })?;
-    let row = |name, series| Row::beside(name, series, "ms", "its round trips", &wait).reaching(Goal::AtMost(10.0));
-    let mut rows = vec![row("client start, until a container is open", &start)];
-    if other.is_some() {
-        rows.push(row("the same with libfabric 2", &with_other));
-    }
-    rows.push(Row::new("client start: round trips", &Series::known(trips), "").reaching(Goal::AtMost(6.0)));
-    Ok(rows)
+    let row = |name, series| Row::beside(name, series, "ms", "its round trips", &wait);
+    Ok(vec![
+        row("client start, until a container is open", &start).reaching(Goal::AtMost(10.0)),
+        row("the same with the system's libfabric", &with_system),
+        Row::new("client start: round trips", &Series::known(trips), "").reaching(Goal::AtMost(6.0)),
+    ])
 }
 
 /// The program that starts.
@@ -41,13 +39,10 @@ fn command(setting: &Setting) -> Result<Command> {
     Ok(command)
 }
 
-/// Milliseconds of a start, with the system's libfabric or that of a folder.
-fn start_ms(setting: &Setting, libfabric: Option<&Path>) -> Result<f64> {
+/// Milliseconds of a start, with our libfabric or another.
+fn start_ms(setting: &Setting, libfabric: Option<&str>) -> Result<f64> {
     let mut command = command(setting)?;
-    if let Some(folder) = libfabric {
-        let others = std::env::var("LD_LIBRARY_PATH").unwrap_or_default();
-        command.env("LD_LIBRARY_PATH", format!("{}:{others}", folder.display()));
-    }
+    command.envs(libfabric.map(|file| ("DAOS_LIBFABRIC", file)));
     let started = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
     let output = command.output()?;
     let text = String::from_utf8_lossy(&output.stdout);

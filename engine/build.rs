@@ -1,0 +1,5 @@
+//! Has the engine find the libfabric that is installed with it, wherever that is.
+fn main() {
+    println!("cargo:rerun-if-changed=build.rs");
+    println!("cargo:rustc-link-arg-bins=-Wl,-rpath,$ORIGIN:$ORIGIN/../lib");
+}

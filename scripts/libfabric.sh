@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# libfabric.sh FOLDER: puts libdaos_fabric.so there, the libfabric of `ofi+tcp`; why there is one: fabric/src/ofi/library.rs.
+# It is Debian 13's source package without a changed line, or the release in the folder LIBFABRIC_SOURCES (2.0 or later), with the
+# provider tcp alone. It is built once, in target/libfabric: a minute.
+set -euo pipefail
+folder=$(realpath -m "$1")
+cd "$(dirname "$0")/.."
+work=$PWD/target/libfabric
+of=$({ cat scripts/libfabric.sh; echo "${LIBFABRIC_SOURCES:-}"; } | sha256sum)
+
+build() {
+    cd "$work/sources"
+    [ -x configure ] || ./autogen.sh
+    # Nothing that needs another library, hooks into the program's allocator, or looks for plug-ins.
+    ./configure --enable-only --enable-tcp --enable-static --disable-shared --with-pic \
+        --without-{dlopen,uring,cuda,ze,rocr,neuron,synapseai,gdrcopy,lttng} \
+        --disable-{xpmem,kdreg2,memhooks-monitor,uffd-monitor}
+    make -j"$(nproc)" src/libfabric.la
+    # Under another name, and bound to itself: an MPI in the same process keeps the system's libfabric.
+    cc -shared -o ../libdaos_fabric.so -Wl,-soname,libdaos_fabric.so,-Bsymbolic,--version-script,libfabric.map \
+        -Wl,-z,defs,-z,relro,-z,now,--as-needed -Wl,--whole-archive src/.libs/libfabric.a -Wl,--no-whole-archive -latomic -pthread
+}
+
+if [ "$of" != "$(cat "$work/built.of" 2>/dev/null)" ]; then
+    echo "libfabric: building, a minute" >&2
+    rm -rf "$work"
+    mkdir -p "$work"
+    if [ -n "${LIBFABRIC_SOURCES:-}" ]; then
+        cp -a "$LIBFABRIC_SOURCES/." "$work/sources"
+    else
+        scripts/debian-source.sh libfabric "$work/sources" trixie
+    fi
+    # Not in a condition, where a failed step wouldn't end it.
+    trap 'tail -40 "$work/log" >&2; echo "libfabric did not build: see $work/log" >&2' EXIT
+    (build) >"$work/log" 2>&1
+    trap - EXIT
+    echo "$of" >"$work/built.of"
+fi
+mkdir -p "$folder"
+ln -f "$work/libdaos_fabric.so" "$folder/libdaos_fabric.so"
