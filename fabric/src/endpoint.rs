@@ -286,6 +286,10 @@ impl Endpoint {
         self.core.transport.must_be_polled()
     }
 
+    pub(crate) fn awaits_answer(&self) -> bool {
+        self.core.calls.borrow().waiting() > 0
+    }
+
     pub(crate) fn may_sleep(&self) -> bool {
         self.core.transport.may_sleep()
     }
