@@ -99,14 +99,8 @@ pub(crate) fn ask_beside<T>(dfs: &Dfs, seen: Option<&Inode>, work: impl FnOnce()
         let Ok(file) = open_file(dfs, inode) else { return (work(), None) };
         file.stat_beside(dfs.tx, work)
     };
-    (
-        done,
-        Some(Told {
-            of: (inode.oid, inode.chunk_bytes),
-            is_guess: guess.is_some(),
-            answer: answer.map_err(Errno::from),
-        }),
-    )
+    let (of, is_guess) = ((inode.oid, inode.chunk_bytes), guess.is_some());
+    (done, Some(Told { of, is_guess, answer: answer.map_err(Errno::from) }))
 }
 
 /// As [`of_inode`]; without a message if the right object has been asked.
