@@ -153,7 +153,7 @@ impl Codec {
     /// # Errors
     /// `INVAL`: they aren't; `NOMEM`.
     pub fn parity(&self, columns: &[&[u8]]) -> Result<Vec<Rows>> {
-        self.tables.apply(columns, self.stripes.parity as usize)
+        self.tables.apply(columns)
     }
 
     /// The rows of shard `wanted` from those of as many others as there are columns: (number in the group, rows).
@@ -209,7 +209,7 @@ impl Way {
     /// # Errors
     /// `INVAL`: fewer or more, or of different lengths; `NOMEM`.
     pub fn make(&self, others: &[&[u8]]) -> Result<Rows> {
-        Ok(self.tables.apply(others, 1)?.pop().unwrap_or_default())
+        Ok(self.tables.apply(others)?.pop().unwrap_or_default())
     }
 }
 
