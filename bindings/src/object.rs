@@ -18,6 +18,15 @@ unsafe extern "C" {
         bytes: *const sys::d_iov_t,
         alone: bool,
     ) -> std::ffi::c_int;
+
+    /// Likewise: see [`Object::found_instead`].
+    fn daos_tx_found(
+        th: sys::daos_handle_t,
+        oh: sys::daos_handle_t,
+        dkey: *const sys::daos_key_t,
+        bytes: *mut u8,
+        len: usize,
+    ) -> std::ffi::c_int;
 }
 
 /// In no header: `OPEN_LIST_AHEAD` of the client.
@@ -311,6 +320,15 @@ impl Object {
             (akey.as_ref().map_or(ptr::null(), ptr::from_ref), matches!(presumed, Presumed::HasOnly(..)));
         // SAFETY: all is live and only read.
         check(unsafe { daos_tx_presume(tx, self.handle, &iov(dkey), akey, &bytes, alone) }, "daos_tx_presume")
+    }
+
+    /// After a commit that answered `TX_RESTART`: what a presumed dkey held where a premise of the transaction expected `BYTES` bytes, if
+    /// the answer told. That may be out of date, and is good for another premise only.
+    pub fn found_instead<const BYTES: usize>(&self, tx: sys::daos_handle_t, dkey: &[u8]) -> Option<[u8; BYTES]> {
+        let mut bytes = [0; BYTES];
+        // SAFETY: the key is live and only read, and there is room for so many bytes.
+        let rc = unsafe { daos_tx_found(tx, self.handle, &iov(dkey), bytes.as_mut_ptr(), BYTES) };
+        (rc == 0).then_some(bytes)
     }
 
     /// Punches the whole object.

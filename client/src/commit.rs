@@ -20,7 +20,8 @@ use crate::transaction::{Change, Committing, Layouts, RESTARTS_MAX, Write, pause
 use daos_common::checksum::Sums;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
 use daos_common::wire::tx::{
-    PARTS_MAX_BYTES, TxCommitRequest, TxEpochReply, TxGroup, TxHeader, TxRead, TxTarget, TxWrite, encode_parts,
+    PARTS_MAX_BYTES, Peek, Premise, ReadScope, TxCommitReply, TxCommitRequest, TxGroup, TxHeader, TxRead, TxTarget,
+    TxWrite, encode_parts,
 };
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags};
@@ -72,7 +73,7 @@ pub(crate) async fn commit(
             read_version: work.read_version,
             waits: work.waits,
         };
-        let body = encode(&TxCommitRequest { header, parts })?;
+        let body = encode(&TxCommitRequest { header, parts, peek: peek(work) })?;
         let (payload, timeout) = ([payload.as_slice()], retry.remaining());
         let request = TargetRequest {
             to: leader,
@@ -85,7 +86,16 @@ pub(crate) async fn commit(
         };
         let sent = context.send_to_target(&container.pool, request).await;
         let error = match sent {
-            Ok(reply) => return Ok(decode::<TxEpochReply>(reply.message.body())?.epoch),
+            Ok(reply) => {
+                let TxCommitReply { epoch, instead } = decode(reply.message.body())?;
+                if instead.is_empty() {
+                    return Ok(epoch);
+                }
+                work.instead = instead;
+                return Err(
+                    Der::TX_RESTART.err("a dkey isn't as the transaction presumes, or another one is at work on it")
+                );
+            }
             Err(error) if matches!(error.code(), Der::PROTO | Der::NOTSUPPORTED) && presumes => {
                 context.lacks_premises.set(true);
                 return Err(has_to_read());
@@ -103,6 +113,16 @@ pub(crate) async fn commit(
         }
         retry.after(context, error).await?;
     }
+}
+
+/// What to ask for in case of a refusal: the dkeys that a transaction presumes are taken to be alike.
+fn peek(work: &Committing) -> Option<Peek> {
+    work.reads.iter().find_map(|read| match &read.scope {
+        ReadScope::Presumed { premise: Premise::Begins { akey, bytes, .. }, .. } => {
+            Some(Peek { akey: akey.clone(), bytes: bytes.len() as u64 })
+        }
+        _ => None,
+    })
 }
 
 fn check_size(bytes: u64) -> Result<()> {
@@ -127,9 +147,10 @@ impl Object {
         let mut writes = vec![Write { oid: self.oid(), route, change }];
         let (mut damaged, mut restarts) = (0, 0);
         let epoch = loop {
-            let (reads, parity) = (Vec::new(), Vec::new());
+            let (reads, parity, instead) = (Vec::new(), Vec::new(), Vec::new());
             let layouts = Layouts::from_iter([(self.oid(), self.current_layout().into_owned())]);
-            let mut work = Committing { read_epoch: 0, read_version: 0, reads, writes, layouts, parity, waits: true };
+            let mut work =
+                Committing { read_epoch: 0, read_version: 0, reads, writes, layouts, parity, waits: true, instead };
             let outcome = match parity::complete(context, self.container(), &mut work).await {
                 Ok(()) => commit(context, self.container(), &mut work, &operation).await,
                 Err(error) => Err(error),

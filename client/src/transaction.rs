@@ -28,7 +28,7 @@ use crate::object::{Object, Route, ShardRequest};
 use crate::operation::Operation;
 use crate::parity::{self, Parity};
 use daos_common::placement::Layout;
-use daos_common::wire::tx::{ReadScope, TxEpochReply, TxEpochRequest};
+use daos_common::wire::tx::{Peeked, ReadScope, TxEpochReply, TxEpochRequest};
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, Error, Iods, Key, ObjectId, Result, flags};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -94,6 +94,8 @@ struct State {
     reads: FxHashSet<Read>,
     writes: Vec<Write>,
     layouts: Layouts,
+    /// [`Committing::instead`] of a commit that has failed.
+    instead: Vec<Peeked>,
     /// Tells its lives apart: what an earlier one has begun doesn't count in this one.
     restarts: u32,
 }
@@ -155,6 +157,8 @@ pub(crate) struct Committing {
     pub(crate) parity: Vec<Parity>,
     /// `TxHeader::waits`.
     pub(crate) waits: bool,
+    /// What the leader has told with a refusal.
+    pub(crate) instead: Vec<Peeked>,
 }
 
 /// A read that may go on.
@@ -242,6 +246,7 @@ impl Transaction {
             reads: FxHashSet::default(),
             writes: Vec::new(),
             layouts: Layouts::default(),
+            instead: Vec::new(),
             restarts: 0,
         };
         let handle = container.handle();
@@ -466,11 +471,21 @@ impl Transaction {
             }
             None => Err(Der::NO_HDL.err("the container was closed")),
         };
-        self.state().end_commit(&outcome);
+        self.state().end_commit(&outcome, committing.instead);
         if let (Ok(epoch), Some(container)) = (&outcome, self.container.upgrade()) {
             container.see_epoch(*epoch);
         }
         outcome.map(drop)
+    }
+
+    /// After a commit that was refused, and until the restart: what a presumed dkey held, if that was told ([`Peeked`]). They are the
+    /// records that a premise of the transaction is about, under this dkey or another one.
+    pub fn found_instead(&self, oid: ObjectId, dkey: &[u8]) -> Option<Vec<u8>> {
+        self.state()
+            .instead
+            .iter()
+            .find(|found| found.oid == oid && *found.dkey == *dkey)
+            .map(|found| found.bytes.clone())
     }
 
     /// Drops its writes.
@@ -559,6 +574,7 @@ impl State {
         self.reads = FxHashSet::default();
         self.writes = Vec::new();
         self.layouts = Layouts::default();
+        self.instead = Vec::new();
     }
 
     /// What there is to commit; `None` when it needs no message.
@@ -584,10 +600,20 @@ impl State {
         let reads = reads.into_iter().collect::<Vec<_>>();
         let (read_epoch, read_version) = if reads.is_empty() { (0, 0) } else { (self.read_epoch, self.read_version) };
         let (layouts, parity) = (std::mem::take(&mut self.layouts), Vec::new());
-        Ok(Some(Committing { read_epoch, read_version, reads, writes, layouts, parity, waits: false }))
+        Ok(Some(Committing {
+            read_epoch,
+            read_version,
+            reads,
+            writes,
+            layouts,
+            parity,
+            waits: false,
+            instead: Vec::new(),
+        }))
     }
 
-    fn end_commit(&mut self, outcome: &Result<Epoch>) {
+    fn end_commit(&mut self, outcome: &Result<Epoch>, instead: Vec<Peeked>) {
+        self.instead = instead;
         self.status = match outcome {
             Ok(epoch) => {
                 self.commit_epoch = *epoch;

@@ -1,11 +1,11 @@
 //! Transactions (`daos_api.h`).
 
-use crate::c::{Out, key};
+use crate::c::{Out, OutArray, key, null};
 use crate::call::{Call, answer};
 use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS};
 use daos_client::Transaction;
-use daos_common::Der;
 use daos_common::wire::tx::Premise;
+use daos_common::{Der, Key};
 use daos_sys::{d_iov_t, daos_epoch_t, daos_event_t, daos_handle_t, daos_key_t};
 use std::ffi::c_int;
 
@@ -104,6 +104,23 @@ daos_export::export_undeclared! { Der;
             };
             // SAFETY: the contract of `c`.
             object.presume(&transaction, unsafe { key(dkey, "dkey") }?, premise)
+        })())
+    }
+
+    /// Not upstream's: after a commit that answered `TX_RESTART`, copies the `len` bytes that a presumed dkey held where a premise of the
+    /// transaction expected so many. They may be out of date. `NONEXIST`: they weren't told. Nothing is sent.
+    fn daos_tx_found(th: daos_handle_t, oh: daos_handle_t, dkey: *mut daos_key_t, bytes: *mut u8, len: usize) -> c_int {
+        answer((|| {
+            let (transaction, object) = (TRANSACTIONS.get(th.cookie)?, OBJECTS.get(oh.cookie)?);
+            if bytes.is_null() {
+                return Err(null("bytes"));
+            }
+            // SAFETY: the contract of `c`.
+            let (dkey, room): (Key, _) = unsafe { (key(dkey, "dkey")?, OutArray::new(bytes, len)) };
+            let found = transaction.found_instead(object.oid(), &dkey).filter(|found| found.len() == len);
+            let found = found.ok_or_else(|| Der::NONEXIST.err("the commit didn't tell what the dkey holds"))?;
+            found.into_iter().enumerate().for_each(|(at, byte)| room.set(at, byte));
+            Ok(())
         })())
     }
 }

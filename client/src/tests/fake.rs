@@ -13,7 +13,9 @@ use daos_common::wire::object::{
     ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest,
 };
 use daos_common::wire::pool::PoolMapReply;
-use daos_common::wire::tx::{TxCommitRequest, TxEpochReply, TxEpochRequest, TxHeader, TxPart, split_parts};
+use daos_common::wire::tx::{
+    TxCommitReply, TxCommitRequest, TxEpochReply, TxEpochRequest, TxHeader, TxPart, split_parts,
+};
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Iod, IodKind, ObjectId, OperationId, Rank, Recx, Result};
 use daos_fabric::{Endpoint, Incoming, MemoryNetwork, Runtime};
@@ -225,12 +227,12 @@ impl Fake {
                 plain(encode(&TxEpochReply { epoch: self.tick() })?)
             }
             Opcode::TxCommit => {
-                let TxCommitRequest { header, parts } = decode(body)?;
+                let TxCommitRequest { header, parts, .. } = decode(body)?;
                 let version = header.map_version;
                 let parts = split_parts(&parts, request.message.payload())?.into_iter().map(|(_, part)| decode(part));
                 self.commits.borrow_mut().push((header, parts.collect::<Result<_>>()?));
                 self.check_version(version)?;
-                plain(encode(&TxEpochReply { epoch: self.tick() })?)
+                plain(encode(&TxCommitReply { epoch: self.tick(), instead: Vec::new() })?)
             }
             _ => Err(Der::NOSYS.into()),
         }

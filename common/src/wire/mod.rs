@@ -116,7 +116,7 @@ opcodes! {
     ObjPipeline = 70, "Context of the target: [`pipeline::ObjPipelineRequest`] → [`pipeline::ObjPipelineReply`].";
 
     TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";
-    TxCommit = 81, "Context of the leader: [`tx::TxCommitRequest`] → [`tx::TxEpochReply`].";
+    TxCommit = 81, "Context of the leader: [`tx::TxCommitRequest`] → [`tx::TxCommitReply`].";
     TxPrepare = 82, "Leader to participant: [`tx::TxPrepareRequest`] → [`tx::TxEpochReply`].";
     TxDecide = 83, "Leader to participant: [`tx::TxDecideRequest`] → ().";
     TxStatus = 84, "Participant to leader, or to another: [`tx::TxStatusRequest`] → [`tx::TxStatusReply`].";

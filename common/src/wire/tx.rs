@@ -32,7 +32,7 @@
 //!
 //! A client that believes to know what a dkey holds may send that as a [`Premise`] instead of reading. It is locked and checked where
 //! a read would be, by its contents. An engine that doesn't know premises refuses its part, so that nothing happens; the client
-//! reads from then on.
+//! reads from then on. A leader that refuses tells what it has instead ([`Peek`]), so that the next try needs no read either.
 //!
 //! Large data need not go through the leader. Before the commit the client has each target read its own to its place
 //! ([`TxStageRequest`]), and the part only names it. A target promises nothing by that: if it has lost the data, it refuses its part
@@ -47,7 +47,7 @@
 
 use super::object::BulkDesc;
 use crate::checksum::Sums;
-use crate::{Der, Epoch, Iod, IodKind, Iods, Key, OperationId, Rank, Recx, Result, UnitOid};
+use crate::{Der, Epoch, Iod, IodKind, Iods, Key, ObjectId, OperationId, Rank, Recx, Result, UnitOid};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use uuid::Uuid;
@@ -283,10 +283,10 @@ pub struct TxEpochRequest {
     pub cont_handle: Uuid,
 }
 
-/// Answer to the first and the last step: an epoch.
+/// Answer to the steps before the commit: an epoch.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TxEpochReply {
-    /// To read at (TxEpoch), not earlier than this (TxPrepare), of the commit (TxCommit).
+    /// To read at (TxEpoch), not earlier than this (TxPrepare).
     pub epoch: Epoch,
 }
 
@@ -317,6 +317,45 @@ pub struct TxCommitRequest {
     pub header: TxHeader,
     /// Where the parts lie in the payload.
     pub parts: Vec<TxPartPlace>,
+    /// What to tell instead of `TX_RESTART`. Since version 15.
+    pub peek: Option<Peek>,
+}
+
+/// What is to be told of the dkeys that the leader's part presumes: the beginning of an array of bytes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Peek {
+    /// The array.
+    pub akey: Key,
+    /// How many of its first records; nothing is told for more than [`Peek::BYTES_MAX`].
+    pub bytes: u64,
+}
+
+impl Peek {
+    /// Most bytes that are told of a dkey: no chunk of checksums has fewer.
+    pub const BYTES_MAX: u64 = 1024;
+    /// Most dkeys that are looked at.
+    pub const DKEYS_MAX: usize = 4;
+}
+
+/// What a [`Peek`] has seen, verified by its checksums. It is of no epoch, and may be out of date: good only for another premise.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Peeked {
+    /// The object.
+    pub oid: ObjectId,
+    /// The dkey.
+    pub dkey: Key,
+    /// The records.
+    #[serde(with = "serde_bytes")]
+    pub bytes: Vec<u8>,
+}
+
+/// Answer to a [`TxCommitRequest`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TxCommitReply {
+    /// Of the commit; 0 with `instead`.
+    pub epoch: Epoch,
+    /// If there is any, the transaction was refused as with `TX_RESTART`. Only for a request with a peek.
+    pub instead: Vec<Peeked>,
 }
 
 /// Prepares a part, the encoded [`TxPart`] in the payload; from the leader.

@@ -150,11 +150,14 @@ main(int argc, char **argv)
 	MARKED("-", dfs_release(found));
 	MARKED("stat, in a series but moved", dfs_stat(other, same, "moved", &stbuf));
 	MARKED("stat, after a series", dfs_stat(other, same, "entry99", &stbuf));
-	MARKED("rename, not seen", dfs_move(other, same, "entry3", same, "entry4", NULL));
+	MARKED("rename, not seen", dfs_move(other, same, "entry6", same, "new", NULL));
+	MARKED("replace, not seen", dfs_move(other, same, "new", same, "entry7", NULL));
+	MARKED("replace, neither seen", dfs_move(other, same, "entry3", same, "entry4", NULL));
+	MARKED("the next such", dfs_move(other, same, "entry8", same, "entry9", NULL));
 	MARKED("unlink, not seen", dfs_remove(other, same, "entry5", false, NULL));
 	MARKED("-", dfs_disconnect(other));
 	MARKED("unlink, replaced", dfs_remove(dfs, dir, "entry4", false, NULL));
-	MARKED("remove with 95 files", dfs_remove(dfs, NULL, "dir", true, NULL));
+	MARKED("remove with 93 files", dfs_remove(dfs, NULL, "dir", true, NULL));
 	MARKED("umount", dfs_disconnect(dfs));
 	return 0;
 }

@@ -1,5 +1,5 @@
 //! Removals and moves by a mount that remembers entries which another has changed since. Each ends as it does for a mount that
-//! remembers nothing.
+//! remembers nothing and presumes nothing.
 
 use crate::{Place, create, errno, open, open_folder};
 use daos_dfs::errno::Result;
@@ -40,7 +40,10 @@ const OWN: [Deed; 4] = [
 /// Which mount does the own deed.
 #[derive(Clone, Copy, Debug)]
 enum Doer {
+    /// A new one.
     Ignorant,
+    /// A new one that has just presumed in vain, so that it reads everything.
+    Wary,
     /// It has made the files.
     Stale,
     /// It has also looked at the name after the other's deed.
@@ -49,7 +52,7 @@ enum Doer {
 
 pub fn run() {
     let place = Place::new(false);
-    let [own, other, ignorant] = &[(); 3].map(|()| place.mount(false));
+    let [own, other] = &[(); 2].map(|()| place.mount(false));
     for name in ["first", "second", "free"] {
         for (change, deed) in BY_OTHER.into_iter().flat_map(|change| OWN.map(|deed| (change, deed))) {
             let case = format!("{name}: {}, {}", change.0, deed.0);
@@ -59,12 +62,17 @@ pub fn run() {
                 let changed = errno(change.1(other, folder, name));
                 assert!(changed == 0 || name == "free", "{case}");
                 files.extend(open(if let Doer::Informed = doer { own } else { other }, folder, name, libc::O_RDONLY));
-                let done = errno(deed.1(if let Doer::Ignorant = doer { ignorant } else { own }, folder, name));
+                let new = matches!(doer, Doer::Ignorant | Doer::Wary).then(|| place.mount(false));
+                if let (Doer::Wary, Some(new)) = (doer, &new) {
+                    let _files = ["one", "two"].map(|name| create(other, folder, name));
+                    rename(new, folder, "one", "two").expect("a move");
+                }
+                let done = errno(deed.1(new.as_ref().unwrap_or(own), folder, name));
                 let sizes: Vec<_> = files.iter().map(|file| file.file().expect("a file").size(NO_TX).ok()).collect();
                 (done, sizes, ["first", "second", "free", "aside"].map(|name| describe(other, folder, name)))
             };
-            let wanted = outcome(Doer::Ignorant);
-            [Doer::Stale, Doer::Informed]
+            let wanted = outcome(Doer::Wary);
+            [Doer::Ignorant, Doer::Stale, Doer::Informed]
                 .into_iter()
                 .for_each(|doer| assert_eq!(outcome(doer), wanted, "{case}, {doer:?}"));
         }

@@ -36,7 +36,7 @@ fn costs(log: &str) -> Vec<(String, Cost)> {
 const GUESS_REFUSED: &str = "stat, in a series but moved";
 
 /// Messages, and those in a row, of each call with two targets. Sizes are asked of both targets at the same time.
-const COSTS: [(&str, [(u32, u32); 2]); 40] = [
+const COSTS: [(&str, [(u32, u32); 2]); 43] = [
     // Relaxed, balanced. From nothing to the end of the first operation: the agent's addresses, pool, handle of the pool,
     // handle of the container, addresses of the rank's targets, the operation; two more to the agent beside these.
     ("first operation", [(8, 6), (8, 6)]),
@@ -85,14 +85,19 @@ const COSTS: [(&str, [(u32, u32); 2]); 40] = [
     ("lookup with stat, in a series", [(4, 1), (4, 1)]),
     (GUESS_REFUSED, [(5, 2), (5, 2)]),
     ("stat, after a series", [(3, 2), (3, 2)]),
+    // The entry; the commit.
+    ("rename, not seen", [(2, 2), (2, 2)]),
+    // A commit whose refusal tells what has the new name; the commit.
+    ("replace, not seen", [(2, 2), (2, 2)]),
+    ("replace, neither seen", [(3, 3), (3, 3)]),
     // Both names and the attributes at the same time; the commit.
-    ("rename, not seen", [(4, 2), (4, 2)]),
+    ("the next such", [(4, 2), (4, 2)]),
     // The entry; the commit of the name and the object.
     ("unlink, not seen", [(2, 2), (2, 2)]),
-    // By the first one again, after a commit in vain.
-    ("unlink, replaced", [(3, 3), (3, 3)]),
+    // By the first one again, after a commit whose refusal tells the entry.
+    ("unlink, replaced", [(2, 2), (2, 2)]),
     // A commit for each.
-    ("remove with 95 files", [(105, 105), (105, 105)]),
+    ("remove with 93 files", [(103, 103), (103, 103)]),
     ("umount", [(3, 3), (3, 3)]),
 ];
 

@@ -15,8 +15,8 @@ use crate::target::Target;
 use crate::target::share::{Opened, Share};
 use daos_common::planted::{self, Bug};
 use daos_common::wire::tx::{
-    TxCommitRequest, TxDecideRequest, TxEpochReply, TxHeader, TxOutcome, TxPart, TxPartPlace, TxParty,
-    TxPrepareRequest, TxStatusReply, TxStatusRequest, TxTarget, split_parts,
+    Peek, Peeked, ReadScope, TxCommitReply, TxCommitRequest, TxDecideRequest, TxEpochReply, TxHeader, TxOutcome,
+    TxPart, TxPartPlace, TxParty, TxPrepareRequest, TxStatusReply, TxStatusRequest, TxTarget, split_parts,
 };
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Error, Result, moment};
@@ -87,16 +87,37 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
             let _room = session.share.store()?.admit(payload.len() as u64 + far.arena_bytes()).await?;
             let may_join = || others.iter().all(|(to, _)| target.knows_to_speak(*to, JOINS_SINCE));
             session.until_free(target, header, |locks| locks.must_queue(&own, may_join)).await?;
-            match others {
-                [] => alone(target, &session, header, (&own, &mut far))?,
+            let decided = match others {
+                [] => alone(target, &session, header, (&own, &mut far)),
                 _ => {
                     let parts = Others { parts: others, places: &request.parts };
-                    Box::pin(together(target, &session, header, (&own, &mut far), &parts, running)).await?
+                    Box::pin(together(target, &session, header, (&own, &mut far), &parts, running)).await
                 }
+            };
+            match (decided, &request.peek) {
+                (Err(error), Some(peek)) if error.code() == Der::TX_RESTART => {
+                    return refuse(&session, &own, peek, error);
+                }
+                (decided, _) => decided?,
             }
         }
     };
-    wire::encode(&TxEpochReply { epoch })
+    wire::encode(&TxCommitReply { epoch, instead: Vec::new() })
+}
+
+/// The answer that tells what is in the dkeys that a part presumes; `error` if there is nothing to tell.
+fn refuse(session: &Session, part: &TxPart, peek: &Peek, error: Error) -> Result<Vec<u8>> {
+    let presumed = part.reads.iter().filter_map(|read| match &read.scope {
+        ReadScope::Presumed { dkey, .. } => Some((read.oid, dkey)),
+        _ => None,
+    });
+    let peeked = presumed.take(Peek::DKEYS_MAX).filter_map(|(shard, dkey)| {
+        // What is wrong with it is said to the read that follows then.
+        let bytes = session.opened.vos.peek(shard, dkey, peek).ok()??;
+        Some(Peeked { oid: shard.oid, dkey: dkey.clone(), bytes })
+    });
+    let instead: Vec<Peeked> = peeked.collect();
+    if instead.is_empty() { Err(error) } else { wire::encode(&TxCommitReply { epoch: 0, instead }) }
 }
 
 /// That the first part is for this target, and each for another.

@@ -8,9 +8,9 @@ use daos_common::props::co;
 use daos_common::wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateReply, ObjUpdateRequest};
 use daos_common::wire::pool::{Prop, PropValue, TargetSpaceReply, TargetSpaceRequest};
 use daos_common::wire::tx::{
-    ReadScope, TxCommitRequest, TxDecideRequest, TxEpochReply, TxEpochRequest, TxGroup, TxHeader, TxOutcome, TxPart,
-    TxPartPlace, TxParty, TxPrepareRequest, TxRead, TxStageRequest, TxStatusReply, TxStatusRequest, TxTarget, TxWrite,
-    encode_parts,
+    ReadScope, TxCommitReply, TxCommitRequest, TxDecideRequest, TxEpochReply, TxEpochRequest, TxGroup, TxHeader,
+    TxOutcome, TxPart, TxPartPlace, TxParty, TxPrepareRequest, TxRead, TxStageRequest, TxStatusReply, TxStatusRequest,
+    TxTarget, TxWrite, encode_parts,
 };
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Iod, IodKind, OperationId, Rank, Result, flags, hlc};
@@ -59,9 +59,9 @@ fn commit(world: &World, handle: Uuid, tx: Uuid, read_epoch: Epoch, parts: Vec<T
     let context = 1 + parts[0].target.target as usize;
     let parts = parts.into_iter().enumerate().map(|(group, part)| (part, vec![group_of(group as u32)]));
     let (parts, payload) = encode_parts(parts).unwrap();
-    let body = wire::encode(&TxCommitRequest { header: tx_header(handle, tx, read_epoch), parts }).unwrap();
+    let body = wire::encode(&TxCommitRequest { header: tx_header(handle, tx, read_epoch), parts, peek: None }).unwrap();
     let reply = world.send(context, Opcode::TxCommit as u16, body, &[&payload])?;
-    Ok(wire::decode::<TxEpochReply>(reply.body())?.epoch)
+    Ok(wire::decode::<TxCommitReply>(reply.body())?.epoch)
 }
 
 /// Prepares for the leader `leader`; reads were at `at.0`, and this is try `at.1`.
@@ -439,7 +439,7 @@ fn nonsense_is_refused() {
     assert_eq!(code(commit(&world, handle, Uuid::new_v4(), 0, twice)), Der::INVAL);
     let raw = |lens: &[u64], payload: &[u8]| {
         let parts = lens.iter().map(|len| TxPartPlace { target: target(0), len: *len, groups: Vec::new() }).collect();
-        let request = TxCommitRequest { header: tx_header(handle, Uuid::new_v4(), 0), parts };
+        let request = TxCommitRequest { header: tx_header(handle, Uuid::new_v4(), 0), parts, peek: None };
         code(world.send(1, Opcode::TxCommit as u16, wire::encode(&request).unwrap(), &[payload]))
     };
     assert_eq!(raw(&[], &[]), Der::INVAL);

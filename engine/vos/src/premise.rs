@@ -1,17 +1,49 @@
-//! Whether a dkey holds what a transaction presumes without having read it.
+//! Whether a dkey holds what a transaction presumes without having read it, and what it holds instead.
 //!
 //! Cost: that of a fetch, and a look at each akey where there may be no other.
 
+use crate::VosCont;
 use crate::arena::Mem;
-use crate::extent::{Query, visible};
+use crate::extent::{Piece, Query, visible};
 use crate::face::Place;
 use crate::record::{Record, Version, akey_exists, dkey_exists, punched};
 use crate::store::ContState;
+use crate::sums::Row;
 use crate::tree::KeyTree;
 use crate::update::{find_akey, locate};
 use daos_common::ids::EPOCH_MAX;
-use daos_common::wire::tx::Premise;
+use daos_common::wire::tx::{Peek, Premise};
 use daos_common::{IodKind, Result, UnitOid};
+
+impl VosCont {
+    /// What a peek sees of the newest state of a dkey: `None` unless all its bytes are in the arena, and are those of their checksums.
+    ///
+    /// # Errors
+    /// `INVAL`: a bad key; `DF_INVAL`.
+    pub fn peek(&self, oid: UnitOid, dkey: &[u8], peek: &Peek) -> Result<Option<Vec<u8>>> {
+        self.cont.check_alive()?;
+        let mem = &self.inner.state.borrow().arena;
+        let path = locate(mem, &self.cont, oid, dkey, EPOCH_MAX)?;
+        let akey = find_akey(mem, &path, oid, &peek.akey)?.filter(|_| (1..=Peek::BYTES_MAX).contains(&peek.bytes));
+        let Some(akey) = akey else { return Ok(None) };
+        let mut found = Vec::new();
+        for piece in first_pieces(mem, &akey, path.floor, peek.bytes)? {
+            let Some(bytes) = at_hand(mem, &piece, (piece.lo, piece.hi))? else { return Ok(None) };
+            // A premise made of damaged bytes would hold, and its transaction would act on them.
+            if let Some(sums) = Row::read(mem, piece.sums)? {
+                let (sum, chunk) =
+                    (sums.of_record(piece.start, piece.lo)?, sums.chunk((piece.start, piece.end), piece.lo));
+                if piece.hi > chunk.1
+                    || !at_hand(mem, &piece, chunk)?.is_some_and(|chunk| sums.kind.is_sum_of(sum, chunk))
+                {
+                    return Ok(None);
+                }
+            }
+            found.extend_from_slice(bytes);
+        }
+        Ok(Some(found).filter(|found| found.len() as u64 == peek.bytes))
+    }
+}
 
 /// Whether a premise holds for the newest state of a dkey.
 ///
@@ -31,17 +63,29 @@ pub(crate) fn holds(mem: &impl Mem, cont: &ContState, oid: UnitOid, dkey: &[u8],
 
 /// Whether the first records of an akey are these bytes, all of them in the arena.
 fn begins_with(mem: &impl Mem, akey: &Record, floor: Version, bytes: &[u8]) -> Result<bool> {
-    if akey.kind() != Some(IodKind::Array) || akey.extra != 1 {
-        return Ok(false);
-    }
-    let floor = punched(mem, akey, EPOCH_MAX, floor)?;
-    let query = Query { lo: 0, hi: bytes.len() as u64, epoch: EPOCH_MAX, floor, limit: usize::MAX };
     let mut rest = bytes;
-    for piece in visible(mem, akey.root, &query)? {
-        let Place::Arena { offset, len } = piece.place(piece.lo, piece.hi, 1) else { return Ok(false) };
-        let Some(behind) = rest.strip_prefix(mem.view(offset, len)?) else { return Ok(false) };
+    for piece in first_pieces(mem, akey, floor, bytes.len() as u64)? {
+        let found = at_hand(mem, &piece, (piece.lo, piece.hi))?;
+        let Some(behind) = found.and_then(|found| rest.strip_prefix(found)) else { return Ok(false) };
         rest = behind;
     }
     // With a hole the pieces are too short.
     Ok(rest.is_empty())
+}
+
+/// What is there of the first records of an akey; nothing unless it is an array of bytes.
+fn first_pieces(mem: &impl Mem, akey: &Record, floor: Version, records: u64) -> Result<Vec<Piece>> {
+    if akey.kind() != Some(IodKind::Array) || akey.extra != 1 {
+        return Ok(Vec::new());
+    }
+    let floor = punched(mem, akey, EPOCH_MAX, floor)?;
+    visible(mem, akey.root, &Query { lo: 0, hi: records, epoch: EPOCH_MAX, floor, limit: usize::MAX })
+}
+
+/// Some bytes of a piece's extent, if they are in the arena.
+fn at_hand<'m>(mem: &'m impl Mem, piece: &Piece, (lo, hi): (u64, u64)) -> Result<Option<&'m [u8]>> {
+    match piece.place(lo, hi, 1) {
+        Place::Arena { offset, len } => mem.view(offset, len).map(Some),
+        _ => Ok(None),
+    }
 }

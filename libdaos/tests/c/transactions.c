@@ -8,6 +8,7 @@
 
 extern int daos_tx_presume(daos_handle_t th, daos_handle_t oh, daos_key_t *dkey, daos_key_t *akey, d_iov_t *bytes,
 			   bool alone);
+extern int daos_tx_found(daos_handle_t th, daos_handle_t oh, daos_key_t *dkey, void *bytes, size_t len);
 
 static daos_handle_t eqh;
 
@@ -530,6 +531,32 @@ presume(daos_handle_t coh, daos_handle_t oh, const char *bytes, bool alone, bool
 	}
 }
 
+/* The dkey of the premise is written, so that its target leads. */
+static void
+presume_in_vain(daos_handle_t coh, daos_handle_t oh)
+{
+	daos_handle_t th;
+	d_iov_t       dkey, akey, iov;
+	char          found[4] = "";
+
+	d_iov_set(&dkey, "presumed", 8);
+	d_iov_set(&akey, "array", 5);
+	d_iov_set(&iov, "xyz", 3);
+	OK(daos_tx_open(coh, &th, 0, NULL));
+	OK(daos_tx_presume(th, oh, &dkey, &akey, &iov, false));
+	OK(daos_obj_punch_dkeys(oh, th, 0, 1, &dkey, NULL));
+	CHECK_RC(daos_tx_found(th, oh, &dkey, found, 3), -DER_NONEXIST);
+	CHECK_RC(daos_tx_commit(th, NULL), -DER_TX_RESTART);
+	CHECK_RC(daos_tx_found(th, oh, &dkey, NULL, 3), -DER_INVAL);
+	CHECK_RC(daos_tx_found(th, oh, &dkey, found, 2), -DER_NONEXIST);
+	CHECK_RC(daos_tx_found(th, oh, &akey, found, 3), -DER_NONEXIST);
+	OK(daos_tx_found(th, oh, &dkey, found, 3));
+	CHECK(strcmp(found, "abc") == 0);
+	OK(daos_tx_restart(th, NULL));
+	CHECK_RC(daos_tx_found(th, oh, &dkey, found, 3), -DER_NONEXIST);
+	OK(daos_tx_close(th, NULL));
+}
+
 static void
 test_premises(daos_handle_t coh)
 {
@@ -554,6 +581,8 @@ test_premises(daos_handle_t coh)
 	put(oh, DAOS_TX_NONE, 0, "presumed", "another akey", 0);
 	presume(coh, oh, "abc", true, false);
 	presume(coh, oh, "ab", false, true);
+	STEP("a refusal tells what is there instead");
+	presume_in_vain(coh, oh);
 	OK(daos_obj_close(oh, NULL));
 }
 

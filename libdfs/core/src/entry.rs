@@ -241,6 +241,11 @@ pub fn fetch_both(entries: [(&Object, &[u8]); 2], tx: sys::daos_handle_t) -> Res
     fetch_each(&entries, tx)?.try_into().map_err(|_| Errno(libc::EIO))
 }
 
+/// The inode that the refused commit of `tx` found under a presumed name, if it told: it may be out of date.
+pub fn found_instead(directory: &Object, tx: sys::daos_handle_t, name: &[u8]) -> Option<Inode> {
+    directory.found_instead(tx, name).as_ref().map(Inode::unpack)
+}
+
 /// The target of the symlink that `name` was when it was read; empty for anything else, without a message.
 ///
 /// # Errors

@@ -6,6 +6,7 @@ use crate::errno::{Errno, Result};
 use crate::expected::Expected;
 use crate::held::Held;
 use crate::hints;
+use crate::names::Wariness;
 use crate::node::{Directory, Node, NodeKind};
 use crate::series::Series;
 use crate::superblock::{self, Attributes, MODE_BALANCED, NO_TX};
@@ -89,6 +90,8 @@ pub struct Dfs {
     pub(crate) expected: Expected,
     /// What others may name.
     pub(crate) series: Series,
+    /// Whether moves presume what was never seen.
+    pub(crate) wariness: Wariness,
     /// Open files that stay when their last name goes.
     pub(crate) held: Held,
     numbers: Mutex<OidNumbers>,
@@ -200,6 +203,7 @@ impl Dfs {
             seen: Seen::default(),
             expected: Expected::default(),
             series: Series::default(),
+            wariness: Wariness::default(),
             held: Held::default(),
             numbers: Mutex::default(),
         })

@@ -7,7 +7,11 @@
 //! whether a directory is empty or stands above another one, other names of a file, extended attributes, a symlink's target.
 //!
 //! One round trip less for what this mount has seen ([`crate::expected`]): the change presumes that the entries are as they were, and
-//! that a new name which it has not seen is free. If it isn't so, that round trip was in vain.
+//! that a new name which it has not seen is free. If it isn't so, the refusal mostly tells what is there, and the second round trip is the
+//! change.
+//!
+//! A move of what the mount has not seen reads its inode alone and presumes the rest: one message instead of three. Where that goes wrong
+//! it takes up to three round trips more, so the next moves read everything (`Wariness`).
 
 use crate::ancestry::check_not_below;
 use crate::entry::{self, INODE, Inode, Xattr, check_name};
@@ -23,6 +27,8 @@ use crate::transact::{in_transaction, in_transaction_beside, presuming};
 use daos_api::{Anchor, Object, ObjectMode, Presumed};
 use daos_common::{ObjectId, flags};
 use daos_sys as sys;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Makes a directory: one message.
 ///
@@ -102,12 +108,13 @@ fn remove_entry(
         links::release(dfs, tx, inode).map(Some)
     };
     if let Some(inode) = seen {
-        let presume = |tx| {
+        let presume = |tx, inode: &Inode| {
             directory.presume(tx, name, Presumed::Has(INODE, &inode.pack()))?;
-            remove(tx, &inode)?.ok_or(Errno(libc::ENOTEMPTY))
+            Ok((inode.oid, remove(tx, inode)?.ok_or(Errno(libc::ENOTEMPTY))?))
         };
-        if let Some(leftover) = presuming(dfs, presume)? {
-            return leftover.settle(dfs).map(|()| Removed::Whole(inode.oid));
+        let correct = |tx, inode: &Inode| entry::found_instead(directory, tx, name).unwrap_or_else(|| inode.clone());
+        if let Some((oid, leftover)) = presuming(dfs, inode, presume, correct)? {
+            return leftover.settle(dfs).map(|()| Removed::Whole(oid));
         }
     }
     let (oid, leftover) = in_transaction(dfs, 0, |tx| {
@@ -167,7 +174,17 @@ pub fn rename_if(
     let way = Way { dfs, from: (&from.object, name), to: (&to.object, new_name), new_above };
     let presumed = match (dfs.expected.take(parent.oid, name), dfs.expected.take(new_parent.oid, new_name)) {
         (Some(Known { inode, is_exact: true }), replaced @ (None | Some(Known { is_exact: true, .. }))) => {
-            presuming(dfs, |tx| way.take(tx, way.presume(tx, inode, replaced.map(|known| known.inode))?, &check))?
+            way.take_presuming(inode, replaced.map(|known| known.inode), &check)?
+        }
+        (None, None) if dfs.wariness.allows() => {
+            let inode = entry::fetch(&from.object, NO_TX, name)?.ok_or(Errno(libc::ENOENT))?;
+            // The entries of these have more than an inode.
+            let has_more = inode.kind() == libc::S_IFLNK || inode.shared().is_some();
+            let done = if has_more { None } else { way.take_presuming(inode, None, &check)? };
+            if done.as_ref().is_none_or(|(entries, _)| entries.replaced.is_some()) {
+                dfs.wariness.raise();
+            }
+            done
         }
         _ => None,
     };
@@ -179,6 +196,24 @@ pub fn rename_if(
     dfs.seen.follow(inode.oid, new_parent.oid, new_name);
     dfs.expected.note(new_parent.oid, new_name, &inode);
     Ok(Renamed { moved: inode.oid, replaced: replaced.map(|replaced| replaced.oid) })
+}
+
+/// For how many more moves of entries that it has not seen a mount reads everything first.
+#[derive(Default)]
+pub(crate) struct Wariness(AtomicU32);
+
+impl Wariness {
+    /// So many after one that went wrong: where all would, that costs a tenth of a round trip each.
+    const MOVES: u32 = 32;
+
+    /// Whether this move may presume.
+    fn allows(&self) -> bool {
+        self.0.try_update(Relaxed, Relaxed, |moves| moves.checked_sub(1)).is_err()
+    }
+
+    fn raise(&self) {
+        self.0.store(Wariness::MOVES, Relaxed);
+    }
 }
 
 /// From which name in which directory an entry moves to which.
@@ -212,6 +247,24 @@ impl Way<'_> {
             None => to.presume(tx, new_name, Presumed::Absent)?,
         }
         Ok(Entries { inode, xattrs: Vec::new(), replaced })
+    }
+
+    /// As [`Way::take`], of entries that are presumed. `None`: nothing has happened.
+    fn take_presuming(
+        &self,
+        inode: Inode,
+        replaced: Option<Inode>,
+        check: impl Fn(sys::daos_handle_t, &Inode, Option<&Inode>) -> Result<()>,
+    ) -> Result<Option<(Entries, Leftover)>> {
+        let found = |(directory, name), tx| entry::found_instead(directory, tx, name);
+        presuming(
+            self.dfs,
+            (inode, replaced),
+            |tx, (inode, replaced)| self.take(tx, self.presume(tx, inode.clone(), replaced.clone())?, &check),
+            |tx, (inode, replaced)| {
+                (found(self.from, tx).unwrap_or_else(|| inode.clone()), found(self.to, tx).or_else(|| replaced.clone()))
+            },
+        )
     }
 
     /// Moves the entry; what it is then, and what it has replaced.

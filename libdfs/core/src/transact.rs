@@ -104,16 +104,28 @@ pub fn in_transaction_beside<T>(dfs: &Dfs, mut work: impl FnMut(sys::daos_handle
     if gave_up { in_transaction(dfs, 0, work) } else { tried }
 }
 
-/// Runs `work` once, in a transaction that presumes instead of reading. `None`: nothing has happened, since it was not so, or since
-/// `work` gave up for a reason that nobody has checked.
+/// Runs `work` in a transaction that presumes instead of reading; after a refusal once more, if what `correct` makes of that transaction
+/// is something else. `None`: nothing has happened, since it was not so, or since `work` gave up for a reason that nobody has checked.
 ///
 /// # Errors
 /// What the commit says.
-pub fn presuming<T>(dfs: &Dfs, work: impl FnOnce(sys::daos_handle_t) -> Result<T>) -> Result<Option<T>> {
-    let open = Open::new(dfs, 0)?;
-    let Ok(result) = work(open.0) else { return Ok(None) };
-    match open.commit() {
-        Err(Errno(libc::ERESTART)) => Ok(None),
-        committed => committed.map(|()| Some(result)),
+pub fn presuming<P: PartialEq, T>(
+    dfs: &Dfs,
+    presumed: P,
+    work: impl Fn(sys::daos_handle_t, &P) -> Result<T>,
+    correct: impl FnOnce(sys::daos_handle_t, &P) -> P,
+) -> Result<Option<T>> {
+    let (mut presumed, mut correct) = (presumed, Some(correct));
+    loop {
+        let open = Open::new(dfs, 0)?;
+        let Ok(result) = work(open.0, &presumed) else { return Ok(None) };
+        match open.commit() {
+            Err(Errno(libc::ERESTART)) => {}
+            committed => return committed.map(|()| Some(result)),
+        }
+        match correct.take().map(|correct| correct(open.0, &presumed)) {
+            Some(corrected) if corrected != presumed => presumed = corrected,
+            _ => return Ok(None),
+        }
     }
 }

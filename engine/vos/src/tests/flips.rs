@@ -3,6 +3,7 @@
 use super::{config, object};
 use crate::{Aggregation, Fetch, Place, PoolConfig, Scrub, Scrubbed, VosCont, VosPool};
 use daos_common::checksum::{Kind, Scheme, Sums};
+use daos_common::wire::tx::Peek;
 use daos_common::{Epoch, Iod, IodKind, Recx};
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IteratorRandom};
 use std::fs::File;
@@ -50,6 +51,17 @@ impl Media {
             }
         }
         Iod { akey: b"array".into(), kind: IodKind::Array, size: u64::from(dkey % 3 + 1), recxs, flags: 0 }
+    }
+
+    /// Writes the epoch's number to bytes of an array of the dkey `d`.
+    fn put(&mut self, epoch: Epoch, idx: u64, nr: u64) {
+        let iods = [super::array(b"array", 1, idx, nr)];
+        let data = vec![epoch as u8; nr as usize];
+        let sums = Sums::of(self.scheme, &iods, &[&data]).unwrap();
+        let mut update = self.cont.reserve_summed(object(1), epoch, b"d", 0, &iods, Some(&sums)).unwrap();
+        let place = update.places()[0];
+        update.bytes_mut(place).copy_from_slice(&data);
+        update.commit().unwrap();
     }
 
     fn update(&mut self, epoch: Epoch) {
@@ -209,17 +221,8 @@ fn aggregation_keeps_damage_visible() {
     let dir = tempfile::tempdir().unwrap();
     let scheme = Scheme { kind: Kind::Crc32, chunk_bytes: 4096 };
     let mut media = Media::new(dir.path(), scheme, 7);
-    let put = |media: &mut Media, epoch: Epoch, idx: u64, nr: u64| {
-        let iods = [super::array(b"array", 1, idx, nr)];
-        let data = vec![epoch as u8; nr as usize];
-        let sums = Sums::of(scheme, &iods, &[&data]).unwrap();
-        let mut update = media.cont.reserve_summed(object(1), epoch, b"d", 0, &iods, Some(&sums)).unwrap();
-        let place = update.places()[0];
-        update.bytes_mut(place).copy_from_slice(&data);
-        update.commit().unwrap();
-    };
-    put(&mut media, 1, 0, 5000);
-    put(&mut media, 2, 1000, 2000);
+    media.put(1, 0, 5000);
+    media.put(2, 1000, 2000);
     let all = || [super::array(b"array", 0, 0, 5000)];
     let fetch = media.cont.fetch(object(1), 9, b"d", 0, &all()).unwrap();
     let tail = fetch.iods[0].places[2];
@@ -234,4 +237,25 @@ fn aggregation_keeps_damage_visible() {
     media.aggregate(&[6]);
     assert!(media.pool.space().arena_free > before);
     assert!(!media.is_damaged(&media.cont.fetch(object(1), 9, b"d", 0, &all()).unwrap()));
+}
+
+/// Aim: a peek, whose bytes nobody verifies later, tells none that are damaged, and no more than it may.
+#[test]
+fn peeks_tell_nothing_damaged() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut media = Media::new(dir.path(), Scheme { kind: Kind::Crc32, chunk_bytes: 4096 }, 7);
+    media.put(1, 0, 5000);
+    media.put(2, 2, 2);
+    let peek = |media: &Media, bytes| media.cont.peek(object(1), b"d", &Peek { akey: b"array".into(), bytes }).unwrap();
+    let fetch = media.cont.fetch(object(1), 9, b"d", 0, &[super::array(b"array", 1, 0, 6)]).unwrap();
+    for place in &fetch.iods[0].places {
+        assert_eq!(peek(&media, 6), Some(vec![1, 1, 2, 2, 1, 1]));
+        media.flip(*place, 1, 4);
+        assert_eq!(peek(&media, 6), None);
+        media.flip(*place, 1, 4);
+    }
+    assert_eq!(
+        [0, Peek::BYTES_MAX, Peek::BYTES_MAX + 1].map(|bytes| peek(&media, bytes).is_some()),
+        [false, true, false]
+    );
 }

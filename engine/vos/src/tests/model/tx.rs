@@ -3,7 +3,7 @@
 use super::*;
 use crate::{Decision, FarSpace};
 use daos_common::OperationId;
-use daos_common::wire::tx::{Premise, ReadScope, TxRead, TxWrite};
+use daos_common::wire::tx::{Peek, Premise, ReadScope, TxRead, TxWrite};
 
 /// An entry that the store must have, and what its body stands for.
 #[derive(Clone)]
@@ -349,7 +349,7 @@ impl Run {
         prepared.map(|kept| kept.entry.epoch).min()
     }
 
-    /// Premises about the arrays of a dkey, as they are or nearly so, and that it is absent.
+    /// Premises about the arrays of a dkey, as they are or nearly so, and that it is absent; peeks at them.
     fn presume(&mut self) {
         const NOW: Epoch = Epoch::MAX;
         let oid = self.oid();
@@ -368,6 +368,8 @@ impl Run {
             let begins =
                 |bytes: &[u8], alone| holds(Premise::Begins { akey: akey[..].into(), bytes: bytes.to_vec(), alone });
             assert_eq!((begins(&bytes, false), begins(&bytes, true)), (is_whole, is_whole && is_only));
+            let peek = Peek { akey: akey[..].into(), bytes: bytes.len() as u64 };
+            assert_eq!(self.cont.peek(oid, &name, &peek).unwrap().as_ref(), is_whole.then_some(&bytes));
             bytes[self.rng.random_range(0..records.len())] ^= 1;
             assert!(!begins(&bytes, false));
         }
