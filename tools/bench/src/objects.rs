@@ -23,8 +23,8 @@ const BANDWIDTH_DEPTH: usize = 8;
 const CALLS: usize = 4000;
 const OPERATIONS: usize = 16_000;
 const PARTS: usize = 256;
-/// Parts of 1 MiB that are written before anything is measured.
-const TOUCHED: usize = 2048;
+/// Parts of 1 MiB that are written before anything is measured: more than twelve rounds take.
+const TOUCHED: usize = 4608;
 const MIB: f64 = (1 << 20) as f64;
 
 /// The figures of this module.
