@@ -45,7 +45,7 @@ const MESSAGES: &[fn(&[u8])] = messages![
     TargetFilledRequest, FillOperationsReply, FillListRequest, FillListReply, FillObjectRequest, FillObjectReply, FillCellsRequest,
     ObjUpdateRequest, ObjFetchRequest, ObjFetchReply, ObjPunchRequest, ObjListRequest, ObjListReply, ObjQueryKeyRequest,
     ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
-    TxStageRequest,
+    TxStageRequest, TxCommitReply,
     TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart,
 ];
 
