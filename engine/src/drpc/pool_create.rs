@@ -85,7 +85,7 @@ pub(super) async fn until_known<T>(service: &Rc<Service>, ask: impl Fn() -> Resu
     let mut waited = Duration::ZERO;
     loop {
         match ask() {
-            Err(error) if error.code() == Der::OOG && waited < PATIENCE => {
+            Err(error) if matches!(error.code(), Der::OOG | Der::UNREACH) && waited < PATIENCE => {
                 service.runtime.sleep(LOOK).await;
                 waited += LOOK;
             }

@@ -65,6 +65,9 @@ pub async fn reintegrate(
     request: mgmt::PoolReintReq,
 ) -> Result<mgmt::PoolReintResp> {
     let rank = Rank(request.rank);
+    if pool.map().ranks().any(|other| other == rank) {
+        until_known(&service, || service.check_up(rank)).await?;
+    }
     match pool.is_bare(&service, rank).await {
         true => {
             let mut share = shares(&service, &pool, &request.tier_bytes)?;

@@ -93,9 +93,7 @@ impl PoolService {
     pub async fn reintegrate(&self, service: &Rc<Service>, rank: Rank, targets: &[u32]) -> Result<()> {
         let mut map = self.map();
         let ids = chosen(&map, rank, targets)?;
-        if !service.is_member(rank) || service.is_dead(rank) {
-            return Err(Der::UNREACH.err(format!("rank {rank} is not up; start it first (dmg system start)")));
-        }
+        service.check_up(rank)?;
         match map.want(&ids, Wanted::In)? {
             true => self.change_map(service, map).await.map(drop),
             false => Ok(()),

@@ -112,6 +112,17 @@ impl Service {
         self.group.borrow().members.contains_key(&rank)
     }
 
+    /// That a rank is in the group map, and not taken for dead.
+    ///
+    /// # Errors
+    /// `UNREACH`.
+    pub fn check_up(&self, rank: Rank) -> Result<()> {
+        if !self.is_member(rank) || self.is_dead(rank) {
+            return Err(Der::UNREACH.err(format!("rank {rank} is not up; start it first (dmg system start)")));
+        }
+        Ok(())
+    }
+
     /// Ranks of the group map.
     pub fn group_ranks(&self) -> Vec<Rank> {
         self.group.borrow().members.keys().copied().collect()

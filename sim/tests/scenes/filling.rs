@@ -4,7 +4,7 @@ use crate::Scene;
 use daos_client::object::OPEN_RW;
 use daos_client::{Object, UserMemory, View};
 use daos_common::oclass::ObjectClass;
-use daos_common::pool_map::ComponentState;
+use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Iod, IodKind, ObjectId, Result};
 use daos_sim::client::Client;
 use std::sync::Arc;
@@ -86,6 +86,19 @@ fn what_was_filled_stays_filled() {
         for number in 0..OBJECTS {
             assert_eq!(scene.verify(number).await, 3);
         }
+    });
+}
+
+/// Aim: an administrator can take a rank back at once, though the pool's service hears a moment later that it has joined; not one that
+/// stays away.
+#[test]
+fn who_has_just_joined_is_taken_back() {
+    Scene::play(3, 1, "RP_3G1", async |scene| {
+        scene.lose(2).await;
+        assert!(!scene.world.want("tank", 2, Wanted::In).await);
+        scene.world.keep_down(2, false);
+        assert!(scene.world.want("tank", 2, Wanted::In).await);
+        scene.until(6, ComponentState::UpIn).await;
     });
 }
 
