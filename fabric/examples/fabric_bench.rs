@@ -31,7 +31,7 @@ fn main() -> daos_common::Result<()> {
     }
     for direction in [RmaDirection::Read, RmaDirection::Write] {
         for (bytes, depth, count) in [(65536, 8, 5000), (1 << 20, 1, 500), (1 << 20, 8, 1000)] {
-            let rate = bare_rma_bandwidth(&config, direction, bytes, depth, count)?;
+            let rate = bare_rma_bandwidth(&config, direction, bytes, depth, &mut vec![2; bytes * count])?;
             println!("bare RMA {direction:?}, {bytes} B, depth {depth}: {:.2} GB/s", rate / 1e9);
         }
     }

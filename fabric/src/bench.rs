@@ -159,8 +159,8 @@ pub enum RmaDirection {
     Write,
 }
 
-/// Bytes per second of bare reads or writes of `bytes` each, `depth` under way, `count` in all. This side has memory for all of
-/// them, as a store has; the other one uses that of `depth` again and again, as a program does.
+/// Bytes per second of bare reads or writes of `bytes` each, `depth` under way, through all of `local`: this side has memory for
+/// all of them, as a store has; the other one uses that of `depth` again and again, as a program does.
 ///
 /// # Errors
 /// As [`Endpoint::open`]; `IO`.
@@ -169,7 +169,7 @@ pub fn bare_rma_bandwidth(
     direction: RmaDirection,
     bytes: usize,
     depth: usize,
-    count: usize,
+    local: &mut [u8],
 ) -> Result<f64> {
     let other = Other::start(config, move |side| {
         let mut memory = vec![1u8; bytes * depth];
@@ -194,7 +194,7 @@ pub fn bare_rma_bandwidth(
     let mut side = Side::open(config)?;
     let to = side.introduce(&other.uri)?;
     let region: BulkDesc = daos_common::wire::decode(side.expect()?.bytes())?;
-    let mut local = vec![2u8; bytes * count];
+    let count = local.len() / bytes;
     let memory = side.transport.local(local.as_mut_ptr(), local.len())?;
     let (mut started, mut done) = (0, 0);
     let start = Instant::now();

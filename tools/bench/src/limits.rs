@@ -50,9 +50,9 @@ impl Bare {
         bare_message_rate(&self.config, bytes, depth, 4 * MESSAGES)
     }
 
-    /// MiB per second of RMA in parts of `bytes`, `depth` under way, `count` in all.
-    pub fn rma(&self, direction: RmaDirection, bytes: usize, depth: usize, count: usize) -> Result<f64> {
-        Ok(bare_rma_bandwidth(&self.config, direction, bytes, depth, count)? / MIB)
+    /// MiB per second of RMA in parts of `bytes`, `depth` under way, through all of `memory`.
+    pub fn rma(&self, direction: RmaDirection, bytes: usize, depth: usize, memory: &mut [u8]) -> Result<f64> {
+        Ok(bare_rma_bandwidth(&self.config, direction, bytes, depth, memory)? / MIB)
     }
 }
 

@@ -54,7 +54,9 @@ pub fn measure(setting: &Setting, _: PoolRef, cont: &Container) -> Result<Vec<Ro
     rows.push(row("4 KiB fetch, depth 32", &fetch));
 
     let mut parts = Parts::new(cont, 1002, PART_BYTES, BANDWIDTH_DEPTH)?;
-    let rma = |direction| bare.rma(direction, PART_BYTES, BANDWIDTH_DEPTH, PARTS);
+    // Kept through all rounds: a virtual machine gives freed memory back to its host while the next figure is taken.
+    let mut memory = vec![2; PARTS * PART_BYTES];
+    let mut rma = |direction| bare.rma(direction, PART_BYTES, BANDWIDTH_DEPTH, &mut memory);
     // The engine reads what is written, and writes what is read.
     let [rma_read, write, summed, rma_write, read] = take(setting.rounds(), |_| {
         let write = [rma(RmaDirection::Read)?, parts.write(PARTS)?, rma(RmaDirection::SummedRead)?];
