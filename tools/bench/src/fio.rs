@@ -11,7 +11,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 /// Bytes of a block, blocks under way, blocks of a file.
-const WORKS: [(usize, usize, usize); 2] = [(1 << 20, 8, 128), (4 << 10, 32, 4096)];
+const WORKS: [(usize, usize, usize); 2] = [(1 << 20, 8, 128), (4 << 10, 32, 16384)];
 
 /// The figures of this module.
 pub fn measure(setting: &Setting, _: PoolRef, cont: &Container) -> Result<Vec<Row>> {
