@@ -35,6 +35,9 @@ const COPY_OUT_ABOVE: usize = 1024;
 /// A provider may copy what is written while the call lasts. After so many bytes what has come is looked at before the next
 /// request is begun: else a peer that asks for much gets all answers at once, and waits while it checks the data of all.
 pub(crate) const WRITTEN_PER_TURN: usize = 256 << 10;
+/// A provider may serve peers' reads only while it is polled. So it is polled after requests that offer so many bytes: else the data of
+/// a row of writes waits until the checksums of all are made, while the peer is idle and the data leaves the cache.
+const OFFERED_PER_LOOK: usize = 1 << 20;
 
 /// A message too long for a buffer, until its receiver has read it.
 struct Offered {
@@ -63,6 +66,8 @@ pub(crate) struct Core {
     accepts: Cell<bool>,
     /// Bytes written to peers' memory since the last look at what has come.
     pub(crate) written: Cell<usize>,
+    /// Bytes opened for peers to read since then.
+    offered: Cell<usize>,
     // Ordered, so that what is done for each peer is done in the same order in every run.
     pub(crate) peers: RefCell<BTreeMap<Vec<u8>, Rc<PeerEntry>>>,
     /// More is about to be sent.
@@ -109,6 +114,7 @@ impl Endpoint {
             acceptors: RefCell::default(),
             accepts: Cell::new(false),
             written: Cell::new(0),
+            offered: Cell::new(0),
             peers: RefCell::default(),
             gathers: Cell::new(false),
             outgoing: RefCell::default(),
@@ -152,7 +158,7 @@ impl Endpoint {
     }
 
     /// Sends a request and waits for its reply. Dropping the future forgets the reply. While it waits long its task is woken now
-    /// and then.
+    /// and then. After much memory was opened for reading, this also does what [`Endpoint::progress`] does.
     ///
     /// # Errors
     /// The status the peer answered with its message; `TIMEDOUT`; `UNREACH`: the peer is gone; `OVERFLOW`: the message
@@ -174,7 +180,9 @@ impl Endpoint {
     /// # Safety
     /// The regions stay valid, and for `RemoteWrite` unaliased, until the `Exposed` is dropped.
     pub unsafe fn expose(&self, regions: &[(*mut u8, usize)], access: Access) -> Result<Exposed> {
-        if access == Access::RemoteRead && regions.iter().map(|(_, len)| len).sum::<usize>() >= WRITTEN_PER_TURN {
+        let offered = if access == Access::RemoteRead { regions.iter().map(|(_, len)| len).sum() } else { 0 };
+        self.core.offered.set(self.core.offered.get().saturating_add(offered));
+        if offered >= WRITTEN_PER_TURN {
             // The next request's checksums take longer to make than this one takes to go alone, and the peer can begin meanwhile.
             self.core.gathers.set(false);
         }
@@ -286,8 +294,9 @@ impl Endpoint {
         self.core.transport.must_be_polled()
     }
 
+    /// Whether a call or a transfer is under way.
     pub(crate) fn awaits_answer(&self) -> bool {
-        self.core.calls.borrow().waiting() > 0
+        self.core.calls.borrow().waiting() > 0 || !self.core.rma.borrow().is_empty()
     }
 
     pub(crate) fn may_sleep(&self) -> bool {
@@ -362,6 +371,9 @@ impl Core {
         if let Err(error) = self.send(peer, header, &request.body, request.payload) {
             // The call's future finds the error.
             self.end_call(id, error);
+        }
+        if self.offered.get() >= OFFERED_PER_LOOK {
+            self.progress();
         }
         Ok(id)
     }
@@ -506,6 +518,7 @@ impl Core {
 
     pub(crate) fn progress(self: &Rc<Core>) -> usize {
         self.flush();
+        self.offered.set(0);
         let mut events = self.events.take();
         let ended = self.transport.poll(&mut events);
         // That a message has gone out gives nobody anything to do.

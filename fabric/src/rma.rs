@@ -64,6 +64,10 @@ pub(crate) struct RmaTable {
 }
 
 impl RmaTable {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.ops.len() == self.free.len()
+    }
+
     fn insert(&mut self, op: RmaOp) -> usize {
         match self.free.pop() {
             Some(index) => {
@@ -325,5 +329,26 @@ impl Drop for Rma {
             drop(table);
             drop(op);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Access, MemoryConfig, MemoryNetwork, Runtime};
+
+    /// Aim: a transfer counts as an answer that is awaited, for as long as it lasts.
+    #[test]
+    fn transfers_are_awaited() {
+        let network = MemoryNetwork::new(MemoryConfig::default());
+        let [reader, owner] = ["reader", "owner"].map(|name| Runtime::new(network.open(name).unwrap()).unwrap());
+        let (endpoint, mut there, mut here) = (reader.endpoint(), [1u8; 8], [0u8; 8]);
+        let peer = endpoint.peer("memory://owner").unwrap();
+        // SAFETY: `there` outlives the registration.
+        let exposed = unsafe { owner.endpoint().expose(&[(there.as_mut_ptr(), 8)], Access::RemoteRead) }.unwrap();
+        // SAFETY: `here` outlives the transfer.
+        let read = unsafe { endpoint.rma_read(&peer, &exposed.descriptors(), 0, here.as_mut_ptr(), 8) };
+        assert!(endpoint.awaits_answer());
+        network.block_on(&[&reader, &owner], read).unwrap().unwrap();
+        assert!(!endpoint.awaits_answer());
     }
 }

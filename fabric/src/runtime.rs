@@ -9,8 +9,8 @@
 //! spinning finds nothing, so that a busy runtime spins and an idle one does not.
 //!
 //! From a deep sleep, or on a busy host, waking takes far longer. Two that talk to each other must not both stay asleep for that:
-//! each would find the other slow, because it has to be woken. So who waits for an answer spins through its peer's waking, as long
-//! as nobody else wants its core.
+//! each would find the other slow, because it has to be woken. So who waits for an answer, or for a transfer, spins through its peer's
+//! waking, as long as nobody else wants its core.
 //!
 //! # Threads
 //! Nothing here is `Send`, and nothing is bound to the thread: no thread-locals, no thread ids. An owner that makes

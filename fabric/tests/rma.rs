@@ -6,6 +6,7 @@ use common::{Server, open, request};
 use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, wire};
 use daos_fabric::Access;
+use std::time::Duration;
 
 const UPDATE: u16 = 60;
 const FETCH: u16 = 61;
@@ -110,6 +111,34 @@ fn offsets() {
     assert!(target[..900].iter().chain(&target[2100..]).all(|&byte| byte == 0));
 }
 
+/// Aim: who only begins large writes, and never waits, has the data of the earlier ones read meanwhile; small ones cost no look.
+#[test]
+fn large_offers_move_earlier_ones_on() {
+    let (server, runtime, mut memory) = (store(), open(), vec![1u8; 1 << 20]);
+    let endpoint = runtime.endpoint();
+    let peer = endpoint.peer(&server.uri).unwrap();
+    let mut open = Vec::new();
+    let mut begin = |len| {
+        // SAFETY: `memory` outlives the registrations.
+        let exposed = unsafe { endpoint.expose(&[(memory.as_mut_ptr(), len)], Access::RemoteRead) }.unwrap();
+        let body = wire::encode(&(0u64, 4096u64, exposed.descriptors())).unwrap();
+        open.push(exposed);
+        let call = endpoint.call(&peer, request(UPDATE, &body, &[]));
+        std::thread::sleep(Duration::from_millis(10));
+        call
+    };
+    runtime.block_on(begin(1 << 20)).unwrap();
+    let answers = || endpoint.statistics().received;
+    let before = answers();
+    let mut calls: Vec<_> = (0..10).map(|_| begin(4096)).collect();
+    assert_eq!(answers(), before);
+    while answers() == before {
+        assert!(calls.len() < 500, "nothing was read");
+        calls.push(begin(1 << 20));
+    }
+    calls.into_iter().for_each(|call| drop(runtime.block_on(call).unwrap()));
+}
+
 /// Aim: outside of the regions is INVAL without a byte moved; a closed region is an error, and the connection works on.
 #[test]
 fn wrong_regions() {
@@ -128,12 +157,12 @@ fn wrong_regions() {
     }
     drop(exposed);
     let body = wire::encode(&(0u64, 4096u64, &descriptors)).unwrap();
-    let gone = daos_fabric::Request { timeout: std::time::Duration::from_secs(2), ..request(UPDATE, &body, &[]) };
+    let gone = daos_fabric::Request { timeout: Duration::from_secs(2), ..request(UPDATE, &body, &[]) };
     let result = runtime.block_on(endpoint.call(&peer, gone)).map(|_| ());
     println!("closed region: {result:?}");
     // The shm provider reads another process's memory by its address and looks at no key.
     assert!(result.is_err() || common::config().provider == "ofi+shm");
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(5);
+    let deadline = std::time::Instant::now() + Duration::from_secs(5);
     loop {
         // SAFETY: as above.
         let exposed = unsafe { endpoint.expose(&[(memory.as_mut_ptr(), 4096)], Access::RemoteRead) }.unwrap();
