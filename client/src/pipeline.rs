@@ -287,8 +287,8 @@ impl Gather<'_> {
 
     async fn put_values(&mut self, context: &Rc<Context>, epoch: Epoch, record: &PipelineRecord) -> Result<()> {
         let Some(values) = &mut self.values else { return Ok(()) };
-        let places: Vec<UserMemory> = record.values.iter().map(|value| values.take(value.bytes)).collect();
-        for ((iod, value), place) in self.run.iods.iter().zip(&record.values).zip(&places) {
+        for (iod, value) in self.run.iods.iter().zip(&record.values) {
+            let place = values.take(value.bytes);
             if let Some(data) = &value.data {
                 place.write_at(0, data);
                 continue;
@@ -297,7 +297,7 @@ impl Gather<'_> {
                 place.zero(0, value.bytes);
             }
             let iods = vec![Iod { size: value.size, ..iod.clone() }];
-            let (dkey, memory) = (record.dkey.clone(), std::slice::from_ref(place));
+            let (dkey, memory) = (record.dkey.clone(), std::slice::from_ref(&place));
             let fetched = self.object.fetch(context, epoch, 0, dkey.into(), iods.into(), memory).await?;
             if fetched.first().is_none_or(|fetched| fetched.size != value.size) {
                 return Err(self.object.malformed());

@@ -31,6 +31,7 @@ pub struct PipelineValue {
     /// Bytes that the value takes: the single value, or all extents with zeros in their holes; 0 when nothing is there.
     pub bytes: u64,
     /// Those bytes; `None`: too many for the message, fetch them.
+    #[serde(with = "serde_bytes")]
     pub data: Option<Vec<u8>>,
 }
 
@@ -38,12 +39,14 @@ pub struct PipelineValue {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PipelineRecord {
     /// Its dkey.
+    #[serde(with = "serde_bytes")]
     pub dkey: Vec<u8>,
     /// Its akeys, in the order of the iods.
     pub values: Vec<PipelineValue>,
     /// Dkeys that this request had looked at when it came to this one, this one included.
     pub scanned: u64,
     /// Where to go on behind it.
+    #[serde(with = "serde_bytes")]
     pub anchor: Vec<u8>,
 }
 

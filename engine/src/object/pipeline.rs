@@ -10,16 +10,18 @@ use super::query::ANCHOR_MAX_BYTES;
 use super::read::{Run, yield_now};
 use super::{Scope, Session, check_iods, check_key, decode};
 use crate::target::Target;
+use daos_common::ids::KeyOrder;
 use daos_common::pipeline::{Aggregates, AkeyValue, Program, Record};
-use daos_common::wire::object::{ListKind, Listed};
+use daos_common::wire::object::{ListKind, Listed, anchor_between};
 use daos_common::wire::pipeline::{ObjPipelineReply, ObjPipelineRequest, PipelineRecord, PipelineValue};
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, wire};
 use daos_fabric::Incoming;
+use smallvec::SmallVec;
 use std::rc::Rc;
 
 /// Dkeys that one request looks at.
 const SCAN_MAX: u64 = 4096;
-/// Dkeys after which others get their turn.
+/// Dkeys after which others get their turn; as many are listed at a time where anchors can be made between them.
 const SCAN_TURN: u64 = 32;
 /// Bytes of a value that travel in the answer.
 const VALUE_MAX_BYTES: u64 = 16 * 1024;
@@ -29,7 +31,7 @@ const ANSWER_BYTES: u64 = 256 * 1024;
 const RECORDS_MAX: usize = 4096;
 /// Bytes of a value that a filter reads.
 const EVALUATED_MAX_BYTES: u64 = 64 << 20;
-/// Room for the one dkey that is listed at a time; a key has at most 64 KiB.
+/// Room for the dkeys that are listed at a time; a key has at most 64 KiB.
 const KEY_ROOM_BYTES: u64 = 128 * 1024;
 
 /// Runs a pipeline.
@@ -50,8 +52,10 @@ pub async fn run(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
     let aggregates = Aggregates::new(&program);
     let anchor = request.anchor.clone();
     let reply = ObjPipelineReply { records: Vec::new(), aggregates, scanned: 0, epoch, anchor, eof: false };
+    let any_size = |iod: &Iod| Iod { size: if iod.kind == IodKind::Single { 0 } else { iod.size }, ..iod.clone() };
+    let iods = request.iods.iter().map(any_size).collect();
     let mut scan =
-        Scan { target, session: &session, request: &request, program: &program, epoch, reply, answer_bytes: 0 };
+        Scan { target, session: &session, request: &request, iods, program: &program, epoch, reply, answer_bytes: 0 };
     match &request.dkey {
         Some(dkey) => scan.only(dkey).await?,
         None => scan.all().await?,
@@ -65,6 +69,8 @@ struct Scan<'a> {
     target: &'a Target,
     session: &'a Session,
     request: &'a ObjPipelineRequest,
+    /// Those of the request, with single values of any size.
+    iods: Vec<Iod>,
     program: &'a Program,
     epoch: Epoch,
     reply: ObjPipelineReply,
@@ -75,10 +81,13 @@ struct Scan<'a> {
 struct Value {
     size: u64,
     bytes: u64,
-    present: Vec<Recx>,
+    present: SmallVec<[Recx; 1]>,
     /// Not read if nobody looks at it.
     data: Option<Vec<u8>>,
 }
+
+/// Those of a record; most have few.
+type Values = SmallVec<[Value; 2]>;
 
 impl Scan<'_> {
     /// Over one dkey.
@@ -105,32 +114,47 @@ impl Scan<'_> {
             let full = records >= (scan.request.limit as usize).min(RECORDS_MAX);
             (full && !aggregating) || scan.answer_bytes >= ANSWER_BYTES || scan.reply.scanned >= SCAN_MAX
         };
-        while !is_full(self) {
-            let (cont, oid) = (&self.session.cont, self.session.oid);
-            let listed = cont.list(oid, self.epoch, &ListKind::Dkeys, &[], &self.reply.anchor, 1, KEY_ROOM_BYTES)?;
+        let (cont, oid) = (&self.session.cont, self.session.oid);
+        let mut at_once = if oid.oid.dkey_order() == KeyOrder::Hashed { SCAN_TURN as u32 } else { 1 };
+        while !self.reply.eof && !is_full(self) {
+            let listed =
+                cont.list(oid, self.epoch, &ListKind::Dkeys, &[], &self.reply.anchor, at_once, KEY_ROOM_BYTES)?;
             let Listed::Keys(dkeys) = listed.entries else {
                 return Err(Der::MISC.err("the store listed something else than dkeys"));
             };
-            (self.reply.anchor, self.reply.eof) = (listed.anchor, listed.eof);
-            if let Some(dkey) = dkeys.iter().next() {
+            if dkeys.is_empty() {
+                (self.reply.anchor, self.reply.eof) = (listed.anchor, listed.eof);
+                continue;
+            }
+            for (index, dkey) in dkeys.iter().enumerate() {
+                (self.reply.anchor, self.reply.eof) =
+                    match dkeys.get(index + 1).map(|next| anchor_between(dkey, next, 0)) {
+                        None => (listed.anchor.clone(), listed.eof),
+                        Some(Some(anchor)) => (anchor, false),
+                        // Only the store can tell two of one hash apart.
+                        Some(None) => {
+                            at_once = 1;
+                            break;
+                        }
+                    };
                 self.reply.scanned += 1;
                 let values = self.values(dkey, 0).await?;
                 self.judge(dkey, values)?;
                 if self.reply.scanned.is_multiple_of(SCAN_TURN) {
                     yield_now().await;
                 }
-            }
-            if self.reply.eof {
-                break;
+                if is_full(self) {
+                    break;
+                }
             }
         }
         Ok(())
     }
 
     /// Evaluates a record, and puts it into the answer if it is wanted.
-    fn judge(&mut self, dkey: &[u8], values: Vec<Value>) -> Result<()> {
+    fn judge(&mut self, dkey: &[u8], values: Values) -> Result<()> {
         let described = self.request.iods.iter().zip(&values);
-        let akeys: Vec<AkeyValue<'_>> = described
+        let akeys: SmallVec<[AkeyValue<'_>; 2]> = described
             .map(|(iod, value)| AkeyValue {
                 akey: &iod.akey,
                 kind: iod.kind,
@@ -145,6 +169,7 @@ impl Scan<'_> {
             return Ok(());
         }
         self.reply.aggregates.add(self.program, &record)?;
+        drop(akeys);
         if self.reply.records.len() >= self.request.limit as usize {
             return Ok(());
         }
@@ -161,15 +186,13 @@ impl Scan<'_> {
     }
 
     /// Reads the akeys of a dkey.
-    async fn values(&self, dkey: &[u8], flags: u64) -> Result<Vec<Value>> {
+    async fn values(&self, dkey: &[u8], flags: u64) -> Result<Values> {
         let wanted = &self.request.iods;
         if wanted.is_empty() {
-            return Ok(Vec::new());
+            return Ok(Values::new());
         }
-        let any_size = |iod: &Iod| Iod { size: if iod.kind == IodKind::Single { 0 } else { iod.size }, ..iod.clone() };
-        let iods: Vec<Iod> = wanted.iter().map(any_size).collect();
-        let fetch = self.session.cont.fetch(self.session.oid, self.epoch, dkey, flags, &iods)?;
-        let mut values = Vec::with_capacity(iods.len());
+        let fetch = self.session.cont.fetch(self.session.oid, self.epoch, dkey, flags, &self.iods)?;
+        let mut values = Values::new();
         for (index, (iod, fetched)) in wanted.iter().zip(&fetch.iods).enumerate() {
             let records = iod.recxs.iter().map(|recx| recx.nr).fold(0u64, u64::saturating_add);
             let bytes = match iod.kind {
@@ -188,7 +211,7 @@ impl Scan<'_> {
                 true => Some(self.data(&fetch, index, (dkey, &iod.akey), bytes).await?),
                 false => None,
             };
-            values.push(Value { size: fetched.size, bytes, present: fetched.present.clone(), data });
+            values.push(Value { size: fetched.size, bytes, present: fetched.present[..].into(), data });
         }
         Ok(values)
     }

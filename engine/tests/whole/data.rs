@@ -3,8 +3,9 @@
 use super::world::{POOL, World, code, header, operation};
 use daos_common::wire::object::{
     DataPath, ListKind, Listed, ObjFetchReply, ObjFetchRequest, ObjListReply, ObjListRequest, ObjPunchRequest,
-    ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest,
+    ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest, anchor_between,
 };
+use daos_common::wire::pipeline::{ObjPipelineReply, ObjPipelineRequest};
 use daos_common::wire::pool::ContHandleRequest;
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Iod, IodKind, Recx, Result, flags, hlc};
@@ -329,6 +330,42 @@ fn list(world: &World, handle: Uuid, what: ListKind, dkey: &str) -> Vec<Vec<u8>>
         }
         anchor = reply.anchor;
     }
+}
+
+/// Aim: a pipeline goes on behind each of its records with just the others, also among keys of one hash, and with any limit.
+#[test]
+fn pipelines_go_on_behind_each_record() {
+    let (world, _, handle) = World::ready_to_write(0, |_| None);
+    // XXH3 multiplies the second word of such a key by zero.
+    let twin = |number| [&0xbe4b_a423_396c_feb8_u64.to_le_bytes()[..], &[number; 8], &[0; 16]].concat();
+    assert_eq!(anchor_between(&twin(1), &twin(2), 0), None, "they have one hash");
+    let mut dkeys: Vec<Vec<u8>> = (0..100).map(|number| vec![number]).chain((0..3).map(twin)).collect();
+    for dkey in &dkeys {
+        let request = update_request(handle, "", vec![single("v", 1)], DataPath::Inline);
+        let body = wire::encode(&ObjUpdateRequest { dkey: dkey.clone().into(), ..request }).unwrap();
+        world.send(1, Opcode::ObjUpdate as u16, body, &[b"1"]).unwrap();
+    }
+    let run = |mut anchor: Vec<u8>, limit| {
+        let mut records = Vec::new();
+        loop {
+            let (header, pipeline, iods) = (header(handle, 7), Default::default(), vec![single("v", 1)]);
+            let request = ObjPipelineRequest { header, pipeline, dkey: None, iods, anchor, limit };
+            let reply: ObjPipelineReply = world.ask(1, Opcode::ObjPipeline, &request).unwrap();
+            assert_eq!(reply.scanned, reply.records.len() as u64);
+            records.extend(reply.records.into_iter().map(|record| (record.dkey, record.anchor)));
+            if reply.eof {
+                return records.into_iter().unzip::<_, _, Vec<_>, Vec<_>>();
+            }
+            anchor = reply.anchor;
+        }
+    };
+    let (mut all, anchors) = run(Vec::new(), 1000);
+    for (before, anchor) in (1..all.len()).zip(anchors) {
+        assert_eq!(run(anchor, before as u32).0, all[before..]);
+    }
+    all.sort();
+    dkeys.sort();
+    assert_eq!(all, dkeys);
 }
 
 /// Aim: a resent update is not applied twice; a conditional insert that is resent still succeeds; a true second fails.
