@@ -155,6 +155,13 @@ main(int argc, char **argv)
 	MARKED("replace, neither seen", dfs_move(other, same, "entry3", same, "entry4", NULL));
 	MARKED("the next such", dfs_move(other, same, "entry8", same, "entry9", NULL));
 	MARKED("unlink, not seen", dfs_remove(other, same, "entry5", false, NULL));
+	/* Powers of 5 are in no order. */
+	for (int i = 0, power = 1; i < 40; i++, power = power * 5 % 47) {
+		snprintf(name, sizeof(name), "/dir/entry%d", 50 + power);
+		MARKED("-", i % 2 ? dfs_stat(other, same, name + strlen("/dir/"), &stbuf) :
+				    dfs_lookup(other, name, O_RDWR, &found, NULL, &stbuf) ?: dfs_release(found));
+	}
+	MARKED("stat, after many not seen", dfs_stat(other, same, "entry20", &stbuf));
 	MARKED("-", dfs_disconnect(other));
 	MARKED("unlink, replaced", dfs_remove(dfs, dir, "entry4", false, NULL));
 	MARKED("remove with 93 files", dfs_remove(dfs, NULL, "dir", true, NULL));

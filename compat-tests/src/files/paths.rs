@@ -53,6 +53,7 @@ pub fn run() {
     assert!(deep > STEPS / 50, "only {deep} paths of three names or more have led anywhere");
     replaced(&mounts).expect("a replaced file");
     series(&mounts).expect("a series");
+    surveyed(&mounts).expect("a folder that is read ahead");
     moves_show(&mounts[0]).expect("moves");
     long_way(&mounts[0]).expect("a long way");
 }
@@ -88,6 +89,26 @@ fn series([own, other]: &[PathFs; 2]) -> Result<()> {
             _ => Some(number),
         };
         assert_eq!(own.stat(name(number).as_bytes(), 0).ok().map(|stat| stat.size), wanted, "file {number}");
+    }
+    Ok(())
+}
+
+/// Each file has its own size, though it has changed since its entry was read ahead.
+fn surveyed([own, other]: &[PathFs; 2]) -> Result<()> {
+    const FILES: u64 = 400;
+    let name = |number: u64| format!("/many/{number}");
+    let size = |number| own.stat(name(number).as_bytes(), 0).ok().map(|stat| stat.size);
+    act(other, Deed::Mkdir, "many", "")?;
+    // In another order than they are looked at: no series.
+    (1..=FILES)
+        .map(|number| number.pow(3) % (FILES + 1))
+        .try_for_each(|bytes| act(other, Deed::Create { bytes }, &name(bytes), ""))?;
+    (1..=FILES / 2).for_each(|number| assert_eq!(size(number), Some(number)));
+    for first in (FILES / 2 + 1..=FILES).step_by(4) {
+        act(other, Deed::Exchange, &name(first), &name(first + 1))?;
+        act(other, Deed::Remove, &name(first + 2), "")?;
+        act(other, Deed::Resize { bytes: 7 }, &name(first + 3), "")?;
+        assert_eq!([0, 1, 2, 3].map(|more| size(first + more)), [Some(first + 1), Some(first), None, Some(7)]);
     }
     Ok(())
 }

@@ -36,7 +36,7 @@ fn costs(log: &str) -> Vec<(String, Cost)> {
 const GUESS_REFUSED: &str = "stat, in a series but moved";
 
 /// Messages, and those in a row, of each call with two targets. Sizes are asked of both targets at the same time.
-const COSTS: [(&str, [(u32, u32); 2]); 43] = [
+const COSTS: [(&str, [(u32, u32); 2]); 44] = [
     // Relaxed, balanced. From nothing to the end of the first operation: the agent's addresses, pool, handle of the pool,
     // handle of the container, addresses of the rank's targets, the operation; two more to the agent beside these.
     ("first operation", [(8, 6), (8, 6)]),
@@ -94,6 +94,8 @@ const COSTS: [(&str, [(u32, u32); 2]); 43] = [
     ("the next such", [(4, 2), (4, 2)]),
     // The entry; the commit of the name and the object.
     ("unlink, not seen", [(2, 2), (2, 2)]),
+    // The directory has been listed meanwhile.
+    ("stat, after many not seen", [(3, 1), (3, 1)]),
     // By the first one again, after a commit whose refusal tells the entry.
     ("unlink, replaced", [(2, 2), (2, 2)]),
     // A commit for each.

@@ -75,7 +75,7 @@ pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
     if !known.is_some_and(|known| known.is_exact && known.inode == inode) {
         dfs.expected.note(parent.oid, name, &inode);
     }
-    of_told(dfs, &inode, told, None)
+    of_told(dfs, Some(parent.oid), &inode, told, None)
 }
 
 /// What an object has told before it was sure that an entry names it.
@@ -103,16 +103,27 @@ pub(crate) fn ask_beside<T>(dfs: &Dfs, seen: Option<&Inode>, work: impl FnOnce()
     (done, Some(Told { of, is_guess, answer: answer.map_err(Errno::from) }))
 }
 
-/// As [`of_inode`]; without a message if the right object has been asked.
-pub(crate) fn of_told(dfs: &Dfs, inode: &Inode, told: Option<Told>, open: Option<&Node>) -> Result<Stat> {
+/// As [`of_inode`]; without a message if the right object has been asked. If not, more entries of the `directory` that has the
+/// inode may be read ([`crate::survey`]).
+pub(crate) fn of_told(
+    dfs: &Dfs,
+    directory: Option<ObjectId>,
+    inode: &Inode,
+    told: Option<Told>,
+    open: Option<&Node>,
+) -> Result<Stat> {
     let told = told.filter(|told| told.of == (inode.oid, inode.chunk_bytes));
     if told.as_ref().is_none_or(|told| told.is_guess) {
         dfs.series.follow(inode);
     }
-    match told {
-        Some(told) if !told.is_guess || is_as_made(inode) => complete(dfs, inode, told.answer?),
-        _ => of_inode(dfs, inode, open),
+    if let Some(told) = told.filter(|told| !told.is_guess || is_as_made(inode)) {
+        return complete(dfs, inode, told.answer?);
     }
+    let stat = of_inode(dfs, inode, open)?;
+    if let (Some(directory), libc::S_IFREG | libc::S_IFDIR) = (directory, inode.kind()) {
+        dfs.survey.missed(dfs, directory, inode.oid);
+    }
+    Ok(stat)
 }
 
 /// Stats an open node by its entry, which must still be the same object.

@@ -11,7 +11,8 @@ use crate::links;
 use crate::mount::Dfs;
 use crate::node::Node;
 use crate::tree::BATCH;
-use daos_api::{Anchor, Keys};
+use daos_api::{Anchor, Keys, Object};
+use daos_common::ObjectId;
 
 /// Lists up to `limit` names from the anchor on; fewer only at the end.
 ///
@@ -31,13 +32,22 @@ pub fn read(dfs: &Dfs, node: &Node, anchor: &mut Anchor, limit: usize) -> Result
 /// # Errors
 /// As [`read`].
 pub fn read_entries(dfs: &Dfs, node: &Node, anchor: &mut Anchor, limit: usize) -> Result<Vec<(Vec<u8>, Inode)>> {
-    let directory = node.directory()?;
+    entries_of(dfs, (node.oid, &node.directory()?.object), anchor, limit)
+}
+
+/// As [`read_entries`], of a directory's object.
+pub(crate) fn entries_of(
+    dfs: &Dfs,
+    (oid, directory): (ObjectId, &Object),
+    anchor: &mut Anchor,
+    limit: usize,
+) -> Result<Vec<(Vec<u8>, Inode)>> {
     let mut entries = Vec::new();
     while !anchor.is_eof() && entries.len() < limit {
         let batch = (limit - entries.len()).min(BATCH);
-        entries.extend(list(dfs, dfs.tx, &directory.object, &EVERYTHING, anchor, batch, &mut 0)?);
+        entries.extend(list(dfs, dfs.tx, directory, &EVERYTHING, anchor, batch, &mut 0)?);
     }
-    entries.iter().for_each(|(name, inode)| dfs.expected.note(node.oid, name, inode));
+    entries.iter().for_each(|(name, inode)| dfs.expected.note(oid, name, inode));
     Ok(entries)
 }
 

@@ -32,6 +32,7 @@ pub mod repair;
 mod series;
 pub mod space;
 pub mod superblock;
+mod survey;
 mod transact;
 pub mod tree;
 pub mod uns;

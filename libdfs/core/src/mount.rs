@@ -10,6 +10,7 @@ use crate::names::Wariness;
 use crate::node::{Directory, Node, NodeKind};
 use crate::series::Series;
 use crate::superblock::{self, Attributes, MODE_BALANCED, NO_TX};
+use crate::survey::Survey;
 use daos_api::{ContInfo, ContRef, Object, ObjectMode, PoolRef, PropList, generate_oid};
 use daos_common::ObjectId;
 use daos_common::ids::EPOCH_MAX;
@@ -90,6 +91,8 @@ pub struct Dfs {
     pub(crate) expected: Expected,
     /// What others may name.
     pub(crate) series: Series,
+    /// Which directory is worth listing for that.
+    pub(crate) survey: Survey,
     /// Whether moves presume what was never seen.
     pub(crate) wariness: Wariness,
     /// Open files that stay when their last name goes.
@@ -203,6 +206,7 @@ impl Dfs {
             seen: Seen::default(),
             expected: Expected::default(),
             series: Series::default(),
+            survey: Survey::default(),
             wariness: Wariness::default(),
             held: Held::default(),
             numbers: Mutex::default(),

@@ -25,6 +25,8 @@ pub struct Reader {
     /// Directory, name and outcome of the entries to come, the next one last.
     ahead: Vec<(ObjectId, Vec<u8>, Result<Entry>)>,
     told: Option<Told>,
+    /// Where the last name was looked for, if for a stat.
+    directory: Option<ObjectId>,
 }
 
 impl Reader {
@@ -49,6 +51,7 @@ impl Reader {
         name: &[u8],
         mut behind: impl Iterator<Item = &'a [u8]>,
     ) -> Result<Entry> {
+        self.directory = self.wants_stat.then_some(parent.oid);
         if let Some((.., entry)) = self.ahead.pop_if(|(directory, next, _)| *directory == parent.oid && next == name) {
             return entry;
         }
@@ -61,7 +64,7 @@ impl Reader {
     /// # Errors
     /// As [`attr::of_inode`].
     pub fn stat(&mut self, dfs: &Dfs, inode: &Inode, open: Option<&Node>) -> Result<Stat> {
-        attr::of_told(dfs, inode, self.told.take(), open)
+        attr::of_told(dfs, self.directory, inode, self.told.take(), open)
     }
 
     fn read(

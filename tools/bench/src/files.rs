@@ -4,7 +4,7 @@
 //! The limit is as many bare round trips as the call needs one after another. That of four processes is taken by the same four at once,
 //! with one thread that answers: where cores are fewer than five, it pays for taking turns, too.
 //!
-//! A mount that has seen a file saves a round trip of stat, rename and unlink. So these are also measured by one that hasn't.
+//! A mount that has seen a file has less to do for stat, rename and unlink. So these are also measured by one that hasn't.
 
 use crate::Setting;
 use crate::limits::{Bare, SMALL_BYTES};
@@ -17,7 +17,7 @@ use std::time::Instant;
 const PROCESSES: usize = 4;
 /// What a mount does to files that it has not seen, in which order, and the round trips that this needs. The names are shuffled after each.
 const UNSEEN: [((Step, &str), &str, f64); 4] =
-    [(STEPS[2], " in the order made", 1.0), (STEPS[2], " at random", 2.0), (STEPS[4], "", 2.0), (STEPS[5], "", 2.0)];
+    [(STEPS[2], " in the order made", 1.0), (STEPS[2], " at random", 1.0), (STEPS[4], "", 2.0), (STEPS[5], "", 2.0)];
 
 /// Round trips one after another that the call needs: of a rename both names at once and the change, of a removal the entry and
 /// the change. These stay their limits where a mount knows the entry and makes do with one.
