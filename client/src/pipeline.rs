@@ -15,6 +15,7 @@ use daos_common::wire::pipeline::{ObjPipelineReply, ObjPipelineRequest, Pipeline
 use daos_common::wire::tx::ReadScope;
 use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, Iod, IodKind, Result};
+use smallvec::SmallVec;
 use std::rc::Rc;
 
 /// What is to be run.
@@ -39,7 +40,7 @@ pub struct FoundRecord {
     /// Bytes of the dkey.
     pub key_bytes: u64,
     /// For each akey the size of the value, or of a record of the array; 0: nothing is there.
-    pub sizes: Vec<u64>,
+    pub sizes: SmallVec<[u64; 2]>,
 }
 
 /// What a run has found.
@@ -235,7 +236,7 @@ impl Gather<'_> {
         let reply: ObjPipelineReply = decode(reply.message.body())?;
         if reply.anchor.len() > Anchor::POSITION_MAX_BYTES
             || reply.records.len() > limit
-            || reply.records.iter().any(|record| !self.is_sound(record))
+            || reply.records.iter().any(|record| !self.is_sound(&record))
         {
             return Err(self.object.malformed());
         }
@@ -243,8 +244,8 @@ impl Gather<'_> {
     }
 
     /// Whether a record is one that was asked for.
-    fn is_sound(&self, record: &PipelineRecord) -> bool {
-        let data_fits = |value: &PipelineValue| value.data.as_ref().is_none_or(|data| data.len() as u64 == value.bytes);
+    fn is_sound(&self, record: &PipelineRecord<'_>) -> bool {
+        let data_fits = |value: &PipelineValue<'_>| value.data.is_none_or(|data| data.len() as u64 == value.bytes);
         record.values.len() == self.run.iods.len()
             && record.anchor.len() <= Anchor::POSITION_MAX_BYTES
             && record.values.iter().all(data_fits)
@@ -259,8 +260,8 @@ impl Gather<'_> {
         limit: usize,
     ) -> Result<Option<Option<(Vec<u8>, u64)>>> {
         self.aggregates.merge(&reply.aggregates);
-        let (epoch, mut last) = (reply.epoch, None);
-        for record in reply.records {
+        let (epoch, mut last) = (reply.epoch, None::<(&[u8], u64)>);
+        for record in reply.records.iter() {
             if self.found.records.len() >= limit {
                 break;
             }
@@ -272,10 +273,10 @@ impl Gather<'_> {
                     let what = if keys_fit { "values" } else { "key" };
                     return Err(Der::REC2BIG.err(format!("no room for the {what} of the first record")));
                 }
-                return Ok(Some(last));
+                return Ok(Some(last.map(|(anchor, scanned)| (anchor.to_vec(), scanned))));
             }
             if let Some(keys) = &mut self.keys {
-                keys.take(key_bytes).write_at(0, &record.dkey);
+                keys.take(key_bytes).write_at(0, record.dkey);
             }
             self.put_values(context, epoch, &record).await?;
             let sizes = record.values.iter().map(|value| value.size).collect();
@@ -285,11 +286,11 @@ impl Gather<'_> {
         Ok(None)
     }
 
-    async fn put_values(&mut self, context: &Rc<Context>, epoch: Epoch, record: &PipelineRecord) -> Result<()> {
+    async fn put_values(&mut self, context: &Rc<Context>, epoch: Epoch, record: &PipelineRecord<'_>) -> Result<()> {
         let Some(values) = &mut self.values else { return Ok(()) };
         for (iod, value) in self.run.iods.iter().zip(&record.values) {
             let place = values.take(value.bytes);
-            if let Some(data) = &value.data {
+            if let Some(data) = value.data {
                 place.write_at(0, data);
                 continue;
             }
@@ -297,8 +298,8 @@ impl Gather<'_> {
                 place.zero(0, value.bytes);
             }
             let iods = vec![Iod { size: value.size, ..iod.clone() }];
-            let (dkey, memory) = (record.dkey.clone(), std::slice::from_ref(&place));
-            let fetched = self.object.fetch(context, epoch, 0, dkey.into(), iods.into(), memory).await?;
+            let memory = std::slice::from_ref(&place);
+            let fetched = self.object.fetch(context, epoch, 0, record.dkey.into(), iods.into(), memory).await?;
             if fetched.first().is_none_or(|fetched| fetched.size != value.size) {
                 return Err(self.object.malformed());
             }

@@ -227,7 +227,7 @@ impl Places {
 
     /// Leaves of the descriptors those whose akeys have a value in the one record, with their sizes.
     fn give_akeys(&self, found: &PipelineFound) {
-        let sizes = found.records.first().map_or(&[][..], |record| &record.sizes);
+        let sizes = found.records.first().map_or(&[][..], |record| &record.sizes[..]);
         let there = self.c_iods.iter().zip(sizes).filter(|(_, size)| **size > 0);
         let mut count = 0;
         for (iod, size) in there {

@@ -13,10 +13,13 @@ use crate::target::Target;
 use daos_common::ids::KeyOrder;
 use daos_common::pipeline::{Aggregates, AkeyValue, Program, Record};
 use daos_common::wire::object::{ListKind, Listed, anchor_between};
-use daos_common::wire::pipeline::{ObjPipelineReply, ObjPipelineRequest, PipelineRecord, PipelineValue};
+use daos_common::wire::pipeline::{
+    ObjPipelineReply, ObjPipelineRequest, PipelineRecord, PipelineRecords, PipelineValue,
+};
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, wire};
 use daos_fabric::Incoming;
 use smallvec::SmallVec;
+use std::ops::Range;
 use std::rc::Rc;
 
 /// Dkeys that one request looks at.
@@ -25,8 +28,8 @@ const SCAN_MAX: u64 = 4096;
 const SCAN_TURN: u64 = 32;
 /// Bytes of a value that travel in the answer.
 const VALUE_MAX_BYTES: u64 = 16 * 1024;
-/// Bytes of keys and values after which an answer is full.
-const ANSWER_BYTES: u64 = 256 * 1024;
+/// Bytes of keys, values and anchors after which an answer is full.
+const ANSWER_BYTES: usize = 256 * 1024;
 /// Records in an answer.
 const RECORDS_MAX: usize = 4096;
 /// Bytes of a value that a filter reads.
@@ -51,11 +54,13 @@ pub async fn run(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
     let (_, epoch) = session.read_epoch(target, &request.header, scope).await?;
     let aggregates = Aggregates::new(&program);
     let anchor = request.anchor.clone();
-    let reply = ObjPipelineReply { records: Vec::new(), aggregates, scanned: 0, epoch, anchor, eof: false };
+    let reply =
+        ObjPipelineReply { records: PipelineRecords::default(), aggregates, scanned: 0, epoch, anchor, eof: false };
     let any_size = |iod: &Iod| Iod { size: if iod.kind == IodKind::Single { 0 } else { iod.size }, ..iod.clone() };
     let iods = request.iods.iter().map(any_size).collect();
+    let (values, data) = (Vec::new(), Vec::new());
     let mut scan =
-        Scan { target, session: &session, request: &request, iods, program: &program, epoch, reply, answer_bytes: 0 };
+        Scan { target, session: &session, request: &request, iods, program: &program, epoch, reply, values, data };
     match &request.dkey {
         Some(dkey) => scan.only(dkey).await?,
         None => scan.all().await?,
@@ -74,7 +79,10 @@ struct Scan<'a> {
     program: &'a Program,
     epoch: Epoch,
     reply: ObjPipelineReply,
-    answer_bytes: u64,
+    /// Of the dkey that was read last.
+    values: Vec<Value>,
+    /// Their bytes.
+    data: Vec<u8>,
 }
 
 /// A value as read.
@@ -82,12 +90,9 @@ struct Value {
     size: u64,
     bytes: u64,
     present: SmallVec<[Recx; 1]>,
-    /// Not read if nobody looks at it.
-    data: Option<Vec<u8>>,
+    /// Where it is in the scan's; not read if nobody looks at it.
+    data: Option<Range<usize>>,
 }
-
-/// Those of a record; most have few.
-type Values = SmallVec<[Value; 2]>;
 
 impl Scan<'_> {
     /// Over one dkey.
@@ -98,9 +103,9 @@ impl Scan<'_> {
         self.reply.eof = true;
         if exists || self.request.header.flags != 0 {
             // A condition on the dkey speaks also where there is none.
-            let values = self.values(dkey, self.request.header.flags).await?;
+            self.read(dkey, self.request.header.flags).await?;
             if exists {
-                self.judge(dkey, values)?;
+                self.judge(dkey)?;
             }
         }
         Ok(())
@@ -112,7 +117,7 @@ impl Scan<'_> {
         let is_full = |scan: &Self| {
             let records = scan.reply.records.len();
             let full = records >= (scan.request.limit as usize).min(RECORDS_MAX);
-            (full && !aggregating) || scan.answer_bytes >= ANSWER_BYTES || scan.reply.scanned >= SCAN_MAX
+            (full && !aggregating) || scan.reply.records.bytes() >= ANSWER_BYTES || scan.reply.scanned >= SCAN_MAX
         };
         let (cont, oid) = (&self.session.cont, self.session.oid);
         let mut at_once = if oid.oid.dkey_order() == KeyOrder::Hashed { SCAN_TURN as u32 } else { 1 };
@@ -127,19 +132,21 @@ impl Scan<'_> {
                 continue;
             }
             for (index, dkey) in dkeys.iter().enumerate() {
-                (self.reply.anchor, self.reply.eof) =
-                    match dkeys.get(index + 1).map(|next| anchor_between(dkey, next, 0)) {
-                        None => (listed.anchor.clone(), listed.eof),
-                        Some(Some(anchor)) => (anchor, false),
-                        // Only the store can tell two of one hash apart.
-                        Some(None) => {
-                            at_once = 1;
-                            break;
-                        }
-                    };
+                let between = dkeys.get(index + 1).map(|next| anchor_between(dkey, next, 0));
+                let (anchor, eof) = match &between {
+                    None => (&listed.anchor[..], listed.eof),
+                    Some(Some(anchor)) => (&anchor[..], false),
+                    // Only the store can tell two of one hash apart.
+                    Some(None) => {
+                        at_once = 1;
+                        break;
+                    }
+                };
+                anchor.clone_into(&mut self.reply.anchor);
+                self.reply.eof = eof;
                 self.reply.scanned += 1;
-                let values = self.values(dkey, 0).await?;
-                self.judge(dkey, values)?;
+                self.read(dkey, 0).await?;
+                self.judge(dkey)?;
                 if self.reply.scanned.is_multiple_of(SCAN_TURN) {
                     yield_now().await;
                 }
@@ -151,9 +158,10 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Evaluates a record, and puts it into the answer if it is wanted.
-    fn judge(&mut self, dkey: &[u8], values: Values) -> Result<()> {
-        let described = self.request.iods.iter().zip(&values);
+    /// Evaluates the record that was read last, and puts it into the answer if it is wanted.
+    fn judge(&mut self, dkey: &[u8]) -> Result<()> {
+        let data = |value: &Value| value.data.clone().map(|place| &self.data[place]);
+        let described = self.request.iods.iter().zip(&self.values);
         let akeys: SmallVec<[AkeyValue<'_>; 2]> = described
             .map(|(iod, value)| AkeyValue {
                 akey: &iod.akey,
@@ -161,38 +169,35 @@ impl Scan<'_> {
                 size: value.size,
                 recxs: &iod.recxs,
                 present: &value.present,
-                data: value.data.as_deref().unwrap_or(&[]),
+                data: data(value).unwrap_or_default(),
             })
             .collect();
         let record = Record { dkey, akeys: &akeys };
         if !self.program.accepts(&record)? {
             return Ok(());
         }
-        self.reply.aggregates.add(self.program, &record)?;
-        drop(akeys);
-        if self.reply.records.len() >= self.request.limit as usize {
-            return Ok(());
+        let ObjPipelineReply { records, aggregates, scanned, anchor, .. } = &mut self.reply;
+        aggregates.add(self.program, &record)?;
+        if records.len() < self.request.limit as usize {
+            let values = self.values.iter().map(|value| PipelineValue {
+                size: value.size,
+                bytes: value.bytes,
+                data: data(value).filter(|_| value.bytes <= VALUE_MAX_BYTES),
+            });
+            records.push(&PipelineRecord { dkey, values: values.collect(), scanned: *scanned, anchor });
         }
-        self.answer_bytes += dkey.len() as u64;
-        let values = values.into_iter().map(|value| {
-            let data = value.data.filter(|_| value.bytes <= VALUE_MAX_BYTES);
-            self.answer_bytes += data.as_ref().map_or(0, |data| data.len() as u64);
-            PipelineValue { size: value.size, bytes: value.bytes, data }
-        });
-        let values = values.collect();
-        let (scanned, anchor) = (self.reply.scanned, self.reply.anchor.clone());
-        self.reply.records.push(PipelineRecord { dkey: dkey.to_vec(), values, scanned, anchor });
         Ok(())
     }
 
     /// Reads the akeys of a dkey.
-    async fn values(&self, dkey: &[u8], flags: u64) -> Result<Values> {
+    async fn read(&mut self, dkey: &[u8], flags: u64) -> Result<()> {
         let wanted = &self.request.iods;
         if wanted.is_empty() {
-            return Ok(Values::new());
+            return Ok(());
         }
+        self.values.clear();
+        self.data.clear();
         let fetch = self.session.cont.fetch(self.session.oid, self.epoch, dkey, flags, &self.iods)?;
-        let mut values = Values::new();
         for (index, (iod, fetched)) in wanted.iter().zip(&fetch.iods).enumerate() {
             let records = iod.recxs.iter().map(|recx| recx.nr).fold(0u64, u64::saturating_add);
             let bytes = match iod.kind {
@@ -208,25 +213,28 @@ impl Scan<'_> {
                 return Err(Der::REC2BIG.err(message));
             }
             let data = match evaluated || bytes <= VALUE_MAX_BYTES {
-                true => Some(self.data(&fetch, index, (dkey, &iod.akey), bytes).await?),
+                true => Some(self.gather(&fetch, index, (dkey, &iod.akey), bytes).await?),
                 false => None,
             };
-            values.push(Value { size: fetched.size, bytes, present: fetched.present[..].into(), data });
+            let present = SmallVec::from_slice(&fetched.present);
+            self.values.push(Value { size: fetched.size, bytes, present, data });
         }
-        Ok(values)
+        Ok(())
     }
 
-    async fn data(
-        &self,
+    /// Appends a value of so many `bytes` to the scan's data; where it is there.
+    async fn gather(
+        &mut self,
         fetch: &daos_vos::Fetch,
         index: usize,
         (dkey, akey): (&[u8], &[u8]),
         bytes: u64,
-    ) -> Result<Vec<u8>> {
-        let mut data = Vec::with_capacity(super::transfer::length(bytes)?);
+    ) -> Result<Range<usize>> {
+        let (start, data) = (self.data.len(), &mut self.data);
         if bytes == 0 {
-            return Ok(data);
+            return Ok(start..start);
         }
+        data.reserve(super::transfer::length(bytes)?);
         let source = self.session.source(self.target, dkey, akey);
         let gather = |run: Run<'_>| match run {
             Run::Bytes(bytes) => data.extend_from_slice(bytes),
@@ -234,9 +242,10 @@ impl Scan<'_> {
             Run::Hole(len) => data.resize(data.len() + len as usize, 0),
         };
         source.each_run(fetch, index, gather).await?;
-        if data.len() as u64 != bytes {
-            return Err(Der::DF_INVAL.err(format!("{} bytes are stored of a value of {bytes}", data.len())));
+        let place = start..data.len();
+        if place.len() as u64 != bytes {
+            return Err(Der::DF_INVAL.err(format!("{} bytes are stored of a value of {bytes}", place.len())));
         }
-        Ok(data)
+        Ok(place)
     }
 }

@@ -352,7 +352,7 @@ fn pipelines_go_on_behind_each_record() {
             let request = ObjPipelineRequest { header, pipeline, dkey: None, iods, anchor, limit };
             let reply: ObjPipelineReply = world.ask(1, Opcode::ObjPipeline, &request).unwrap();
             assert_eq!(reply.scanned, reply.records.len() as u64);
-            records.extend(reply.records.into_iter().map(|record| (record.dkey, record.anchor)));
+            records.extend(reply.records.iter().map(|record| (record.dkey.to_vec(), record.anchor.to_vec())));
             if reply.eof {
                 return records.into_iter().unzip::<_, _, Vec<_>, Vec<_>>();
             }

@@ -22,6 +22,7 @@ use crate::sums::{self, Row};
 use crate::tree::{ExtentEntry, ExtentTree, Probe};
 use crate::tx::{Run, Tx};
 use daos_common::{Der, Epoch, Result};
+use smallvec::SmallVec;
 use std::ops::Range;
 
 /// The place of data that is on other targets: no offset, and below what a seal leaves room for.
@@ -111,6 +112,9 @@ impl Piece {
     }
 }
 
+/// Pieces in some order; most ranges that are read have one.
+pub(crate) type Pieces = SmallVec<[Piece; 1]>;
+
 /// What is looked for.
 #[derive(Clone, Copy)]
 pub(crate) struct Query {
@@ -126,7 +130,7 @@ pub(crate) struct Query {
 /// Visible pieces, in order, punched ones included. If the walk stopped by the limit, only the pieces below `sure_to`.
 struct Walk<'q> {
     query: &'q Query,
-    pieces: Vec<Piece>,
+    pieces: Pieces,
     spare: Vec<Piece>,
     sure: usize,
     sure_data: usize,
@@ -137,11 +141,11 @@ struct Walk<'q> {
 ///
 /// # Errors
 /// `DF_INVAL`, as all functions here.
-pub(crate) fn visible(mem: &impl Mem, root: u64, query: &Query) -> Result<Vec<Piece>> {
+pub(crate) fn visible(mem: &impl Mem, root: u64, query: &Query) -> Result<Pieces> {
     if root == 0 || query.lo >= query.hi {
-        return Ok(Vec::new());
+        return Ok(Pieces::new());
     }
-    let mut walk = Walk { query, pieces: Vec::new(), spare: Vec::new(), sure: 0, sure_data: 0, stopped: false };
+    let mut walk = Walk { query, pieces: Pieces::new(), spare: Vec::new(), sure: 0, sure_data: 0, stopped: false };
     walk.visit(mem, root, 0)?;
     if walk.stopped {
         walk.pieces.truncate(walk.sure);
@@ -255,14 +259,15 @@ impl Walk<'_> {
             out.push(new.part(at, new.hi));
         }
         out.extend(tail);
-        self.pieces.splice(from..until, out.iter().copied());
+        self.pieces.drain(from..until);
+        self.pieces.insert_from_slice(from, &out);
         self.spare = out;
     }
 }
 
 /// The parts of the query's range in which `version` is what shows, in order, touching ones joined.
 pub(crate) fn shown(mem: &impl Mem, root: u64, query: &Query, version: Version) -> Result<Vec<(u64, u64)>> {
-    let mut walk = Walk { query, pieces: Vec::new(), spare: Vec::new(), sure: 0, sure_data: 0, stopped: false };
+    let mut walk = Walk { query, pieces: Pieces::new(), spare: Vec::new(), sure: 0, sure_data: 0, stopped: false };
     walk.visit(mem, root, 0)?;
     let mut parts: Vec<(u64, u64)> = Vec::new();
     for piece in walk.pieces.iter().filter(|piece| piece.version == version) {
@@ -543,8 +548,8 @@ fn top_below(mem: &impl Mem, root: u64, below: u64, best: u64) -> Result<u64> {
 
 /// The highest visible pieces with data below `query.hi`, highest first, at least `limit` if there are as many; those
 /// that reach below `query.lo` whole. Looks at windows that grow while they find too little.
-pub(crate) fn visible_descending(mem: &impl Mem, root: u64, query: &Query) -> Result<Vec<Piece>> {
-    let mut found = Vec::new();
+pub(crate) fn visible_descending(mem: &impl Mem, root: u64, query: &Query) -> Result<Pieces> {
+    let mut found = Pieces::new();
     if root == 0 {
         return Ok(found);
     }

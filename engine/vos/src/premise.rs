@@ -4,7 +4,7 @@
 
 use crate::VosCont;
 use crate::arena::Mem;
-use crate::extent::{Piece, Query, visible};
+use crate::extent::{Piece, Pieces, Query, visible};
 use crate::face::Place;
 use crate::record::{Record, Version, akey_exists, dkey_exists, punched};
 use crate::store::ContState;
@@ -74,9 +74,9 @@ fn begins_with(mem: &impl Mem, akey: &Record, floor: Version, bytes: &[u8]) -> R
 }
 
 /// What is there of the first records of an akey; nothing unless it is an array of bytes.
-fn first_pieces(mem: &impl Mem, akey: &Record, floor: Version, records: u64) -> Result<Vec<Piece>> {
+fn first_pieces(mem: &impl Mem, akey: &Record, floor: Version, records: u64) -> Result<Pieces> {
     if akey.kind() != Some(IodKind::Array) || akey.extra != 1 {
-        return Ok(Vec::new());
+        return Ok(Pieces::new());
     }
     let floor = punched(mem, akey, EPOCH_MAX, floor)?;
     visible(mem, akey.root, &Query { lo: 0, hi: records, epoch: EPOCH_MAX, floor, limit: usize::MAX })
