@@ -88,7 +88,7 @@ impl Ahead {
         self.given += keys.len();
         let (anchor, eof) = match all.get(self.given) {
             // No other listing was read at this epoch, so none has this anchor.
-            Some(next) => (anchor_between(keys.last()?, next, *epoch).filter(|_| *epoch != 0)?.to_vec(), false),
+            Some(next) => (anchor_between(keys.last()?, next, *epoch).filter(|_| *epoch != 0)?, false),
             None => (self.reply.anchor.clone(), self.reply.eof),
         };
         self.anchor.position.clone_from(&anchor);

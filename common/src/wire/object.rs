@@ -247,10 +247,9 @@ pub struct ObjListReply {
 /// An anchor between two hashed keys that a listing gave one after the other, as a target reads it: `k`, and the three words of
 /// the place in its tree. The last one numbers keys of the same hash; any large one is behind them all, so it has room for a
 /// `mark` of the caller's. `None`: the two have the same hash.
-pub fn anchor_between(last: &[u8], next: &[u8], mark: u64) -> Option<[u8; 25]> {
-    let (hash, mut anchor) = (xxh3_64(last), [b'k'; _]);
-    anchor[1..].copy_from_slice([hash, 0, mark | 1 << 63].map(u64::to_le_bytes).as_flattened());
-    (hash != xxh3_64(next)).then_some(anchor)
+pub fn anchor_between(last: &[u8], next: &[u8], mark: u64) -> Option<Vec<u8>> {
+    let hash = xxh3_64(last);
+    (hash != xxh3_64(next)).then(|| [b"k", [hash, 0, mark | 1 << 63].map(u64::to_le_bytes).as_flattened()].concat())
 }
 
 /// Finds the largest or smallest dkey, akey or record (`daos_obj_query_key`; integer keys only).

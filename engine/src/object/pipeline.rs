@@ -3,28 +3,28 @@
 //! A record is read dkey by dkey at one epoch. Of a value that no filter reads and that is too large for the message only
 //! the size is told; the caller fetches it.
 //!
-//! Cost: for each dkey a step in the tree and a fetch of the akeys that count. A request ends after [`SCAN_MAX`] dkeys or
+//! Cost: for each dkey a step in the tree, and finding the akeys that count. A request ends after [`SCAN_MAX`] dkeys or
 //! when its answer is full, so that none holds the target for long; others get their turn in between.
 
 use super::query::ANCHOR_MAX_BYTES;
 use super::read::{Run, yield_now};
 use super::{Scope, Session, check_iods, check_key, decode};
 use crate::target::Target;
-use daos_common::ids::KeyOrder;
 use daos_common::pipeline::{Aggregates, AkeyValue, Program, Record};
-use daos_common::wire::object::{ListKind, Listed, anchor_between};
+use daos_common::wire::object::{ListKind, Listed};
 use daos_common::wire::pipeline::{
     ObjPipelineReply, ObjPipelineRequest, PipelineRecord, PipelineRecords, PipelineValue,
 };
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, wire};
 use daos_fabric::Incoming;
+use daos_vos::Fetch;
 use smallvec::SmallVec;
 use std::ops::Range;
 use std::rc::Rc;
 
 /// Dkeys that one request looks at.
 const SCAN_MAX: u64 = 4096;
-/// Dkeys after which others get their turn; as many are listed at a time where anchors can be made between them.
+/// Dkeys after which others get their turn.
 const SCAN_TURN: u64 = 32;
 /// Bytes of a value that travel in the answer.
 const VALUE_MAX_BYTES: u64 = 16 * 1024;
@@ -34,8 +34,6 @@ const ANSWER_BYTES: usize = 256 * 1024;
 const RECORDS_MAX: usize = 4096;
 /// Bytes of a value that a filter reads.
 const EVALUATED_MAX_BYTES: u64 = 64 << 20;
-/// Room for the dkeys that are listed at a time; a key has at most 64 KiB.
-const KEY_ROOM_BYTES: u64 = 128 * 1024;
 
 /// Runs a pipeline.
 pub async fn run(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
@@ -101,9 +99,10 @@ impl Scan<'_> {
         let listed = cont.list(oid, self.epoch, &ListKind::Akeys, dkey, &[], 1, u64::MAX)?;
         let exists = matches!(&listed.entries, Listed::Keys(akeys) if !akeys.is_empty());
         self.reply.eof = true;
+        // A condition on the dkey speaks also where there is none.
         if exists || self.request.header.flags != 0 {
-            // A condition on the dkey speaks also where there is none.
-            self.read(dkey, self.request.header.flags).await?;
+            let fetch = cont.fetch(oid, self.epoch, dkey, self.request.header.flags, &self.iods)?;
+            self.read(dkey, &fetch, 0).await?;
             if exists {
                 self.judge(dkey)?;
             }
@@ -120,40 +119,23 @@ impl Scan<'_> {
             (full && !aggregating) || scan.reply.records.bytes() >= ANSWER_BYTES || scan.reply.scanned >= SCAN_MAX
         };
         let (cont, oid) = (&self.session.cont, self.session.oid);
-        let mut at_once = if oid.oid.dkey_order() == KeyOrder::Hashed { SCAN_TURN as u32 } else { 1 };
         while !self.reply.eof && !is_full(self) {
-            let listed =
-                cont.list(oid, self.epoch, &ListKind::Dkeys, &[], &self.reply.anchor, at_once, KEY_ROOM_BYTES)?;
-            let Listed::Keys(dkeys) = listed.entries else {
-                return Err(Der::MISC.err("the store listed something else than dkeys"));
-            };
-            if dkeys.is_empty() {
-                (self.reply.anchor, self.reply.eof) = (listed.anchor, listed.eof);
-                continue;
-            }
-            for (index, dkey) in dkeys.iter().enumerate() {
-                let between = dkeys.get(index + 1).map(|next| anchor_between(dkey, next, 0));
-                let (anchor, eof) = match &between {
-                    None => (&listed.anchor[..], listed.eof),
-                    Some(Some(anchor)) => (&anchor[..], false),
-                    // Only the store can tell two of one hash apart.
-                    Some(None) => {
-                        at_once = 1;
-                        break;
-                    }
-                };
+            // No more than are wanted, unless many don't meet the conditions.
+            let at_once = u64::from(self.request.limit).max(self.reply.scanned).clamp(1, SCAN_TURN) as u32;
+            let rows = cont.rows(oid, self.epoch, &self.reply.anchor, at_once, &self.iods)?;
+            for (row, (dkey, anchor)) in rows.dkeys.iter().zip(rows.anchors.iter()).enumerate() {
+                if is_full(self) {
+                    return Ok(());
+                }
                 anchor.clone_into(&mut self.reply.anchor);
-                self.reply.eof = eof;
                 self.reply.scanned += 1;
-                self.read(dkey, 0).await?;
+                self.read(dkey, &rows.data, row).await?;
                 self.judge(dkey)?;
                 if self.reply.scanned.is_multiple_of(SCAN_TURN) {
                     yield_now().await;
                 }
-                if is_full(self) {
-                    break;
-                }
             }
+            (self.reply.eof, self.reply.anchor) = (rows.next.is_none(), rows.next.unwrap_or_default());
         }
         Ok(())
     }
@@ -189,16 +171,13 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Reads the akeys of a dkey.
-    async fn read(&mut self, dkey: &[u8], flags: u64) -> Result<()> {
-        let wanted = &self.request.iods;
-        if wanted.is_empty() {
-            return Ok(());
-        }
+    /// Reads the akeys of a dkey, which are a `row` of what the store has found.
+    async fn read(&mut self, dkey: &[u8], fetch: &Fetch, row: usize) -> Result<()> {
         self.values.clear();
         self.data.clear();
-        let fetch = self.session.cont.fetch(self.session.oid, self.epoch, dkey, flags, &self.iods)?;
-        for (index, (iod, fetched)) in wanted.iter().zip(&fetch.iods).enumerate() {
+        let wanted = &self.request.iods;
+        let first = row * wanted.len();
+        for ((index, iod), fetched) in (first..).zip(wanted).zip(&fetch.iods[first..]) {
             let records = iod.recxs.iter().map(|recx| recx.nr).fold(0u64, u64::saturating_add);
             let bytes = match iod.kind {
                 IodKind::Single => fetched.size,
@@ -213,7 +192,7 @@ impl Scan<'_> {
                 return Err(Der::REC2BIG.err(message));
             }
             let data = match evaluated || bytes <= VALUE_MAX_BYTES {
-                true => Some(self.gather(&fetch, index, (dkey, &iod.akey), bytes).await?),
+                true => Some(self.gather(fetch, index, (dkey, &iod.akey), bytes).await?),
                 false => None,
             };
             let present = SmallVec::from_slice(&fetched.present);
@@ -225,7 +204,7 @@ impl Scan<'_> {
     /// Appends a value of so many `bytes` to the scan's data; where it is there.
     async fn gather(
         &mut self,
-        fetch: &daos_vos::Fetch,
+        fetch: &Fetch,
         index: usize,
         (dkey, akey): (&[u8], &[u8]),
         bytes: u64,

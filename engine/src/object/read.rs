@@ -4,7 +4,7 @@ use super::transfer;
 use crate::target::Target;
 use crate::target::share::{Share, Store};
 use daos_blob::Blob;
-use daos_common::checksum::Summer;
+use daos_common::checksum::{SumBytes, Summer};
 use daos_common::{Der, Error, Recx, Result, UnitOid};
 use daos_vos::{Checks, Fetch, Place};
 use std::ops::Range;
@@ -45,7 +45,7 @@ impl Source<'_> {
     /// # Errors
     /// `CSUM`: they are not; it is counted and logged.
     pub fn verify(&self, checks: &Checks, index: usize, data: &[u8]) -> Result<()> {
-        let mut sum = Vec::new();
+        let mut sum = SumBytes::new();
         checks.kind.iter().for_each(|kind| kind.sum(data, &mut sum));
         self.compare(checks, index, &sum)
     }

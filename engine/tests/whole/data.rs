@@ -2,8 +2,8 @@
 
 use super::world::{POOL, World, code, header, operation};
 use daos_common::wire::object::{
-    DataPath, ListKind, Listed, ObjFetchReply, ObjFetchRequest, ObjListReply, ObjListRequest, ObjPunchRequest,
-    ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest, anchor_between,
+    DataPath, ListKind, Listed, ObjFetchReply, ObjFetchRequest, ObjHeader, ObjListReply, ObjListRequest,
+    ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest, anchor_between,
 };
 use daos_common::wire::pipeline::{ObjPipelineReply, ObjPipelineRequest};
 use daos_common::wire::pool::ContHandleRequest;
@@ -366,6 +366,22 @@ fn pipelines_go_on_behind_each_record() {
     all.sort();
     dkeys.sort();
     assert_eq!(all, dkeys);
+}
+
+/// Aim: a pipeline's condition on its dkey holds also where no akey is asked for.
+#[test]
+fn pipelines_without_akeys_have_conditions() {
+    let (world, _, handle) = World::ready_to_write(0, |_| None);
+    let request = ObjPipelineRequest {
+        header: ObjHeader { flags: flags::COND_DKEY_FETCH, ..header(handle, 7) },
+        pipeline: Default::default(),
+        dkey: Some(b"absent".to_vec()),
+        iods: Vec::new(),
+        anchor: Vec::new(),
+        limit: 1,
+    };
+    let reply: Result<ObjPipelineReply> = world.ask(1, Opcode::ObjPipeline, &request);
+    assert_eq!(reply.unwrap_err().code(), Der::NONEXIST);
 }
 
 /// Aim: a resent update is not applied twice; a conditional insert that is resent still succeeds; a true second fails.

@@ -93,7 +93,12 @@ pub(crate) fn pin_leased(inner: &Rc<Inner>, cont: &Rc<ContState>, lease: ReadLea
     Pin { inner: Rc::clone(inner), cont: Rc::clone(cont), number, lease }
 }
 
-fn fetch_one(
+/// Finds the data of one akey below a located dkey, and leases it.
+///
+/// # Errors
+/// As [`crate::VosCont::fetch`].
+#[inline]
+pub(crate) fn fetch_one(
     mem: &impl Mem,
     path: &Path,
     (oid, flags): (UnitOid, u64),

@@ -6,7 +6,7 @@
 //! the bytes between [`VosCont::reserve_update`] and [`Update::commit`], or after [`VosCont::fetch`].
 //!
 //! From the bottom: `arena` (mapped file, redo log; all `unsafe`), `space` (allocation), `tx` (transactions), `tree`
-//! (B+tree), `record` and `extent` (what the trees hold), `index` (where dkeys are), and the verbs: `update`, `fetch`, `list`, `query`, `count`, `reclaim`, `aggregate`, `discard`,
+//! (B+tree), `record` and `extent` (what the trees hold), `index` (where dkeys are), and the verbs: `update`, `fetch`, `list`, `rows`, `query`, `count`, `reclaim`, `aggregate`, `discard`,
 //! `versions`;
 //! for distributed transactions `apply`, `far`, `changes`, `transactions`; for copies of what others have `filled`. `check` looks whether all of it is sound,
 //! `inspect` shows it to tools.
@@ -34,6 +34,7 @@ mod premise;
 mod query;
 mod reclaim;
 mod record;
+mod rows;
 mod scrub;
 mod seal;
 mod space;
@@ -59,6 +60,7 @@ pub use journal::{Journal, Memory, PAGE_BYTES, Rebuild};
 pub use list::extents_from;
 pub use operations::Known;
 pub use query::{GET_AKEY, GET_DKEY, GET_MAX, GET_MIN, GET_RECX};
+pub use rows::Rows;
 pub use scrub::{Scrub, Scrubbed, Summed};
 pub use transactions::{Decision, TxEntry, TxState};
 pub use versions::{Change, Changes, Versions};

@@ -21,6 +21,7 @@ use daos_common::ids::KeyOrder;
 use daos_common::wire::Keys;
 use daos_common::wire::object::{ListKind, Listed, ListedRecx, ObjListReply};
 use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Longest anchor.
@@ -41,18 +42,46 @@ pub(crate) struct Request<'a> {
     pub(crate) room_bytes: u64,
 }
 
+impl Request<'_> {
+    /// # Errors
+    /// `INVAL`: the anchor is too long, or nothing is asked for.
+    pub(crate) fn check(&self) -> Result<()> {
+        if self.anchor.len() > ANCHOR_BYTES {
+            return Err(bad_anchor());
+        }
+        if self.limit == 0 {
+            return Err(Der::INVAL.err("a list of at most 0 entries"));
+        }
+        Ok(())
+    }
+}
+
+/// What one call has listed of a tree of keys.
+#[derive(Default)]
+pub(crate) struct Part {
+    pub(crate) keys: Keys,
+    /// Where to go on; `None`: nothing follows.
+    pub(crate) anchor: Option<Vec<u8>>,
+    /// Of the first key, if it had no room.
+    key_bytes_needed: u64,
+}
+
+impl From<Part> for ObjListReply {
+    fn from(Part { keys, anchor, key_bytes_needed }: Part) -> ObjListReply {
+        match anchor {
+            None => finished(Listed::Keys(keys)),
+            Some(anchor) => ObjListReply { key_bytes_needed, ..unfinished(Listed::Keys(keys), anchor) },
+        }
+    }
+}
+
 /// Lists.
 ///
 /// # Errors
 /// As [`crate::VosCont::list`].
 pub(crate) fn list(inner: &Inner, cont: &ContState, what: &ListKind, request: &Request<'_>) -> Result<ObjListReply> {
     cont.check_alive()?;
-    if request.anchor.len() > ANCHOR_BYTES {
-        return Err(bad_anchor());
-    }
-    if request.limit == 0 {
-        return Err(Der::INVAL.err("a list of at most 0 entries"));
-    }
+    request.check()?;
     let state = inner.state.borrow();
     let mem = &state.arena;
     match what {
@@ -65,13 +94,15 @@ pub(crate) fn list(inner: &Inner, cont: &ContState, what: &ListKind, request: &R
             let object = Record::read(mem, off)?;
             let floor = punched(mem, &object, request.epoch, Version::default())?;
             let order = request.oid.oid.dkey_order();
-            list_keys(mem, object.root, order, request, |dkey| record::dkey_exists(mem, dkey, request.epoch, floor))
+            let exists = |dkey: &Record| record::dkey_exists(mem, dkey, request.epoch, floor);
+            list_keys(mem, object.root, order, request, exists, |_, _, _| Ok(true)).map(Into::into)
         }
         ListKind::Akeys => {
             let path = locate(mem, cont, request.oid, request.dkey, request.epoch)?;
             let Some(dkey) = path.dkey else { return Ok(finished(Listed::Keys(Keys::default()))) };
             let order = request.oid.oid.akey_order();
-            list_keys(mem, dkey.root, order, request, |akey| record::akey_exists(mem, akey, request.epoch, path.floor))
+            let exists = |akey: &Record| record::akey_exists(mem, akey, request.epoch, path.floor);
+            list_keys(mem, dkey.root, order, request, exists, |_, _, _| Ok(true)).map(Into::into)
         }
         ListKind::Recxs { akey, kind, descending } => {
             let path = locate(mem, cont, request.oid, request.dkey, request.epoch)?;
@@ -93,8 +124,11 @@ fn unfinished(entries: Listed, anchor: Vec<u8>) -> ObjListReply {
     ObjListReply { entries, anchor, eof: false, key_bytes_needed: 0, epoch: 0 }
 }
 
-fn word_anchor(tag: u8, words: &[u64]) -> Vec<u8> {
-    let mut anchor = vec![tag];
+/// An anchor; most need no memory of their own.
+type Anchor = SmallVec<[u8; 32]>;
+
+fn word_anchor(tag: u8, words: &[u64]) -> Anchor {
+    let mut anchor = Anchor::from_slice(&[tag]);
     words.iter().for_each(|word| anchor.extend_from_slice(&word.to_le_bytes()));
     anchor
 }
@@ -108,7 +142,7 @@ fn anchor_words<const N: usize>(anchor: &[u8], tag: u8) -> Result<[u64; N]> {
 
 /// The anchor at which an ascending listing of extents begins at a record; extents that hold it are cut there.
 pub fn extents_from(record: u64) -> Vec<u8> {
-    word_anchor(b'r', &[record])
+    word_anchor(b'r', &[record]).into_vec()
 }
 
 fn list_objects(mem: &impl Mem, cont: &ContState, request: &Request<'_>) -> Result<ObjListReply> {
@@ -127,7 +161,7 @@ fn list_objects(mem: &impl Mem, cont: &ContState, request: &Request<'_>) -> Resu
             passed += 1;
         }
         if objects.len() == request.limit as usize || passed == PASSED_LIMIT {
-            return Ok(unfinished(Listed::Objects(objects), word_anchor(b'k', &entry[..3])));
+            return Ok(unfinished(Listed::Objects(objects), word_anchor(b'k', &entry[..3]).into_vec()));
         }
         if !KeyTree::advance(mem, at)? {
             break;
@@ -136,14 +170,15 @@ fn list_objects(mem: &impl Mem, cont: &ContState, request: &Request<'_>) -> Resu
     Ok(finished(Listed::Objects(objects)))
 }
 
-fn key_anchor_behind(order: KeyOrder, words: Words, key: &[u8], off: u64) -> Vec<u8> {
+/// The anchor behind a key, by its words in the tree and the offset of its record.
+pub(crate) fn key_anchor_behind(order: KeyOrder, words: Words, key: &[u8], off: u64) -> Anchor {
     if order != KeyOrder::Lexical {
         return word_anchor(b'k', &words);
     }
     if key.len() < ANCHOR_BYTES {
-        return [b"l", key].concat();
+        return [b"l", key].concat().into();
     }
-    [b"L", &key[..PREFIX_BYTES], &xxh3_128(key).to_le_bytes(), &off.to_le_bytes()].concat()
+    [b"L", &key[..PREFIX_BYTES], &xxh3_128(key).to_le_bytes(), &off.to_le_bytes()].concat().into()
 }
 
 /// The anchor at which a listing of dkeys, or of the akeys of `dkey`, begins at a key, or behind it once it is gone;
@@ -174,12 +209,12 @@ pub(crate) fn key_anchor(
     };
     let probe = probe(order, key)?;
     if order != KeyOrder::Lexical {
-        return Ok(Some(word_anchor(b'K', &probe.words)));
+        return Ok(Some(word_anchor(b'K', &probe.words).into_vec()));
     }
     let hint = record::look_up(mem, root, order, key, &probe)?;
     let mut anchor = key_anchor_behind(order, probe.words, key, hint);
     anchor[0] = if anchor[0] == b'l' { b'm' } else { b'M' };
-    Ok(Some(anchor))
+    Ok(Some(anchor.into_vec()))
 }
 
 /// The first key behind the anchor.
@@ -225,46 +260,49 @@ fn resume_long(mem: &impl Mem, root: u64, anchor: &[u8], at_key: bool) -> Result
     KeyTree::seek(mem, root, &begin)
 }
 
-fn list_keys(
+/// Lists the keys of a tree that exist. `take` gets each with its words and record, and may end the list in front of it.
+///
+/// # Errors
+/// `INVAL`: the anchor; `DF_INVAL`; those of both closures.
+pub(crate) fn list_keys(
     mem: &impl Mem,
     root: u64,
     order: KeyOrder,
     request: &Request<'_>,
     exists: impl Fn(&Record) -> Result<bool>,
-) -> Result<ObjListReply> {
-    let Some(mut cursor) = resume(mem, root, order, request.anchor)? else {
-        return Ok(finished(Listed::Keys(Keys::default())));
-    };
+    mut take: impl FnMut(&[u8], Words, Record) -> Result<bool>,
+) -> Result<Part> {
+    let Some(mut cursor) = resume(mem, root, order, request.anchor)? else { return Ok(Part::default()) };
     let expected = (request.limit as usize).min(KEYS_EXPECTED);
-    let (mut keys, mut passed, mut too_long) = (Keys::with_capacity(expected, 8 * expected), 0, None);
+    let (mut keys, mut passed, mut left_out) = (Keys::with_capacity(expected, 8 * expected), 0, None);
     // Of the last key that was looked at.
     let mut behind = None;
-    let whole = KeyTree::visit(mem, &mut cursor, |entry: [u64; 4]| {
-        let off = entry[3];
-        if exists(&Record::read(mem, off)?)? {
+    let whole = KeyTree::visit(mem, &mut cursor, |[a, b, c, off]: [u64; 4]| {
+        let record = Record::read(mem, off)?;
+        if exists(&record)? {
             let key = record::key_bytes(mem, off)?;
             let len = key.len() as u64;
-            if keys.bytes().len() as u64 + len > request.room_bytes {
-                too_long = Some(len);
+            if keys.bytes().len() as u64 + len > request.room_bytes || !take(key, [a, b, c], record)? {
+                left_out = Some(len);
                 return Ok(false);
             }
             keys.push(key);
         } else {
             passed += 1;
         }
-        behind = Some(entry);
+        behind = Some(([a, b, c], off));
         Ok(keys.len() < request.limit as usize && passed < PASSED_LIMIT)
     })?;
     // Who got all need not ask again to hear so.
-    if whole || too_long.is_none() && !KeyTree::advance(mem, &mut cursor)? {
-        return Ok(finished(Listed::Keys(keys)));
+    if whole || left_out.is_none() && !KeyTree::advance(mem, &mut cursor)? {
+        return Ok(Part { keys, ..Part::default() });
     }
     let anchor = match behind {
-        Some([a, b, c, off]) => key_anchor_behind(order, [a, b, c], record::key_bytes(mem, off)?, off),
+        Some((words, off)) => key_anchor_behind(order, words, record::key_bytes(mem, off)?, off).into_vec(),
         None => request.anchor.to_vec(),
     };
-    let key_bytes_needed = too_long.filter(|_| keys.is_empty()).unwrap_or(0);
-    Ok(ObjListReply { key_bytes_needed, ..unfinished(Listed::Keys(keys), anchor) })
+    let key_bytes_needed = left_out.filter(|_| keys.is_empty()).unwrap_or(0);
+    Ok(Part { keys, anchor: Some(anchor), key_bytes_needed })
 }
 
 fn list_recxs(
@@ -310,5 +348,5 @@ fn list_recxs(
     if !more || (descending && next == 0) {
         return Ok(finished(entries));
     }
-    Ok(unfinished(entries, word_anchor(tag, &[next])))
+    Ok(unfinished(entries, word_anchor(tag, &[next]).into_vec()))
 }

@@ -3,7 +3,7 @@
 use super::{config, put, single};
 use crate::VosPool;
 use daos_common::wire::object::{ListKind, Listed, anchor_between};
-use daos_common::{ObjectId, UnitOid};
+use daos_common::{Der, Iod, IodKind, ObjectId, Recx, UnitOid};
 use uuid::Uuid;
 
 /// Aim: in every order of keys, short and long, a listing from a key's anchor begins with it, and with the next one
@@ -70,4 +70,27 @@ fn the_last_key_ends_a_listing() {
         let Listed::Keys(keys) = reply.entries else { panic!("not keys") };
         assert_eq!((keys.len(), reply.eof), (limit.min(100) as usize, limit >= 100));
     }
+}
+
+/// Aim: rows end in front of a dkey that can't be fetched, which fails the next call; and they end when they have many places.
+#[test]
+fn rows_end_early() {
+    let dir = tempfile::tempdir().unwrap();
+    let pool = VosPool::create(&config(&dir.path().join("vos-0"), 16 << 20)).unwrap();
+    let cont = pool.container(Uuid::nil(), true).unwrap();
+    let oid = UnitOid { oid: ObjectId { lo: 5, hi: 0 }.with_class(4, 0x0100_0001), shard: 0, layout: 0 };
+    let array = |size, extents: u64| {
+        let recxs = (0..extents).map(|number| Recx { idx: 2 * number, nr: 1 }).collect();
+        [Iod { kind: IodKind::Array, recxs, ..single(&[0; 8], size) }]
+    };
+    for (number, size) in [(1u64, 1), (2, 1), (3, 1), (4, 2)] {
+        put(&cont, oid, 3, &number.to_le_bytes(), &array(size, 1), &b"vv"[..size as usize]).unwrap();
+    }
+    let rows = cont.rows(oid, 9, &[], 10, &array(1, 1)).unwrap();
+    assert_eq!((rows.dkeys.len(), rows.anchors.len(), rows.data.iods.len()), (3, 3, 3));
+    let failed = cont.rows(oid, 9, &rows.next.unwrap(), 10, &array(1, 1));
+    assert_eq!(failed.err().map(|error| error.code()), Some(Der::INVAL));
+    let rows = cont.rows(oid, 9, &[], 10, &array(0, 600)).unwrap();
+    assert_eq!((rows.dkeys.len(), rows.next.is_some()), (2, true));
+    assert_eq!(cont.rows(oid, 9, &[], 10, &[]).unwrap().dkeys.len(), 4);
 }

@@ -413,6 +413,35 @@ impl Run {
             }
             KeyOrder::Hashed => {}
         }
+        if !akeys {
+            self.rows(oid, epoch, &keys);
+        }
+    }
+
+    /// Rows, in portions that end at random, are the listed `dkeys` with what fetches give.
+    fn rows(&mut self, oid: UnitOid, epoch: Epoch, dkeys: &[Key]) {
+        let iods: Vec<Iod> = self.iods(oid).into_iter().map(|iod| Iod { size: 0, ..iod }).collect();
+        let (mut next, mut dkeys) = (Some(Vec::new()), dkeys.iter());
+        while let Some(anchor) = next {
+            let rows = self.cont.rows(oid, epoch, &anchor, self.rng.random_range(1..5), &iods).unwrap();
+            assert_eq!(rows.data.iods.len(), rows.dkeys.len() * iods.len());
+            next = rows.next;
+            for ((dkey, behind), row) in
+                rows.dkeys.iter().zip(rows.anchors.iter()).zip(rows.data.iods.chunks(iods.len()))
+            {
+                assert_eq!(Some(dkey), dkeys.next().map(|dkey| &dkey[..]));
+                let fetch = self.cont.fetch(oid, epoch, dkey, 0, &iods).unwrap();
+                assert_eq!(row, fetch.iods);
+                for place in row.iter().flat_map(|fetched| &fetched.places) {
+                    assert_eq!(self.read(&rows.data, *place), self.read(&fetch, *place));
+                }
+                if self.rng.random_bool(0.2) {
+                    next = Some(behind.to_vec());
+                    break;
+                }
+            }
+        }
+        assert_eq!(dkeys.next(), None);
     }
 
     fn list_recxs(&mut self) {
