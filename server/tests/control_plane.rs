@@ -204,6 +204,38 @@ async fn pools() {
     host.stop().await;
 }
 
+/// Aim: a pool that is made anew under the UUID of a half destroyed one stays, though the service was about to finish that.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pool_made_anew_stays() {
+    let dir = tempfile::tempdir().unwrap();
+    let (config, listener) = configure(dir.path(), 1, None).await;
+    let host = Host::start(config, listener).await;
+    host.wait(MemberState::Joined).await;
+    let (mut mgmt, mut other) = (host.mgmt().await, host.mgmt().await);
+    let pool = |label: &str| PoolCreateReq { uuid: label.repeat(32), ..create(label) };
+    host.script.lock().unwrap().destroy_status = Der::UNREACH.rc();
+    for label in ["a", "b"] {
+        mgmt.pool_create(pool(label)).await.unwrap();
+        mgmt.pool_destroy(PoolDestroyReq { id: label.into(), ..Default::default() }).await.unwrap_err();
+    }
+
+    let gate = host.script.lock().unwrap().destroy_gate.clone();
+    let closed = gate.lock().await;
+    host.script.lock().unwrap().destroy_status = 0;
+    host.script.lock().unwrap().calls.clear();
+    until("the service to go on with a", || host.script.lock().unwrap().calls.contains(&Method::PoolDestroy)).await;
+    let anew = tokio::spawn(async move { other.pool_create(pool("b")).await.unwrap().into_inner().status });
+    // For the request to arrive.
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    drop(closed);
+    assert_eq!(anew.await.unwrap(), 0);
+    // It comes behind whatever the service does about b.
+    mgmt.pool_create(pool("c")).await.unwrap();
+    let pools = mgmt.list_pools(ListPoolsReq::default()).await.unwrap().into_inner().pools;
+    assert!(pools.iter().any(|pool| pool.label == "b" && pool.state == "Ready"), "{pools:?}");
+    host.stop().await;
+}
+
 /// Aim: nothing works before format, and says so; format is refused where it would destroy something.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn format() {

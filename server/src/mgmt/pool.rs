@@ -284,7 +284,7 @@ impl Mgmt {
         };
         let begun = |pool: &&PoolService| pool.state == PoolState::Destroying && !pool.ranks.iter().any(is_down);
         for pool in state.pools.values().filter(begun) {
-            if let Err(error) = self.pool_destroy(self.destroy_request(pool.uuid, Vec::new())).await {
+            if let Err(error) = self.finish_destroy(pool.uuid).await {
                 tracing::debug!("pool {} is not wholly destroyed yet: {error}", pool.uuid);
             }
         }
@@ -292,6 +292,16 @@ impl Mgmt {
             if let Err(error) = self.clear_leftovers(*pool, left_on).await {
                 tracing::debug!("ranks still have a part of pool {pool}: {error}");
             }
+        }
+    }
+
+    async fn finish_destroy(&self, pool: Uuid) -> Result<()> {
+        let _one_at_a_time = self.server.pool_serial.lock().await;
+        self.refuse_while_checking()?;
+        // While this waited, one may have been made anew under that UUID.
+        match self.system()?.state().pools.get(&pool).filter(|pool| pool.state == PoolState::Destroying) {
+            Some(pool) => Error::from_status(self.clear_away(pool).await?.status, "destroying it"),
+            None => Ok(()),
         }
     }
 

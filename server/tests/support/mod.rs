@@ -29,6 +29,8 @@ pub struct Script {
     /// Of the last question about devices.
     pub mem_ratio: f32,
     pub destroy_status: i32,
+    /// While it is locked, no destruction is answered.
+    pub destroy_gate: Arc<tokio::sync::Mutex<()>>,
     pub containers: usize,
     pub last_create: Option<PoolCreateReq>,
 }
@@ -44,8 +46,15 @@ impl AsyncHandler for FakeEngine {
     }
 
     async fn call(&self, _peer: Peer, method: Method, body: Vec<u8>) -> Reply {
+        let gate = {
+            let mut script = self.script.lock().unwrap();
+            script.calls.push(method);
+            Arc::clone(&script.destroy_gate)
+        };
+        if method == Method::PoolDestroy {
+            drop(gate.lock().await);
+        }
         let mut script = self.script.lock().unwrap();
-        script.calls.push(method);
         Ok(match method {
             Method::SetRank | Method::SetUp | Method::PrepShutdown => DaosResp { status: 0 }.encode_to_vec(),
             Method::GroupUpdate => {
