@@ -16,7 +16,7 @@ use daos_proto::tonic::{Code, Status, body::Body, transport::Channel};
 use http_body_util::{BodyExt, Full};
 use protox::prost::Message;
 use protox::prost_reflect::{DynamicMessage, Value};
-use requests::{CONTAINER, Door, LABEL, Target, VICTIM, targets};
+use requests::{CONTAINER, Door, LABEL, STRAY, Target, targets};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketAddrUnix, SocketType};
 use std::io::{BufRead, BufReader, Write};
@@ -212,7 +212,7 @@ impl World {
 
     /// Removes the victim; if the management service doesn't know it, at the engine.
     fn without_victim(&self) {
-        for (method, id) in [("/mgmt.MgmtSvc/PoolDestroy", LABEL), ("MGMT_POOL_DESTROY", VICTIM)] {
+        for (method, id) in [("/mgmt.MgmtSvc/PoolDestroy", LABEL), ("MGMT_POOL_DESTROY", STRAY)] {
             let request = PoolDestroyReq { id: id.into(), force: true, recursive: true, ..Default::default() };
             if self.call(self.target(method), &request.encode_to_vec()).is_ok() {
                 return;
@@ -498,7 +498,12 @@ fn call_well(world: &World, target: &Target) -> Option<String> {
     match (world.try_call(target, &target.good()), refused) {
         (Ok(_), None) => None,
         (Err((der, _)), Some((_, code, _))) if der.name() == *code => None,
-        (answer, _) => Some(format!("{}: {:?}", target.name, answer.map(drop))),
+        (answer, _) => {
+            // An engine's answer has a code, and only its log the reason.
+            let logs = logs(world.system.dir());
+            let logged = logs.lines().rfind(|line| line.contains(&target.name)).unwrap_or_default();
+            Some(format!("{}: {:?} {logged:.500}", target.name, answer.map(drop)))
+        }
     }
 }
 

@@ -24,7 +24,7 @@ const LOOK: Duration = Duration::from_millis(20);
 ///
 /// # Errors
 /// `INVAL`: UUID, ranks, sizes, fault domains, properties or ACL; `OOG`: a rank that isn't in the group; `NOSPACE`;
-/// what a rank says. Nothing is left of the pool then.
+/// `CANCELED`: it is destroyed meanwhile; what a rank says. Nothing is left of the pool then.
 pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Result<mgmt::PoolCreateResp> {
     let pool = parse(&request.uuid)?;
     if service.rank() == Rank::NONE {

@@ -281,13 +281,22 @@ impl PoolService {
     /// Founds the service of a new pool; what is there already stays.
     ///
     /// # Errors
-    /// `INVAL`: a property; `TIMEDOUT`: too few of the other replicas answer; `NOSPACE`, `IO`.
+    /// `INVAL`: a property; `TIMEDOUT`: too few of the other replicas answer; `CANCELED`: the pool is destroyed meanwhile; `NOSPACE`,
+    /// `IO`.
     pub async fn found(self: &Rc<Self>, service: &Rc<Service>, creation: Creation) -> Result<()> {
+        self.try_to_found(service, creation).await.map_err(|error| match self.replica.failure() {
+            Some(failure) => Der::IO.err(failure),
+            None if self.replica.is_stopped() => Der::CANCELED.err("another request destroys it"),
+            None => error,
+        })
+    }
+
+    async fn try_to_found(self: &Rc<Self>, service: &Rc<Service>, creation: Creation) -> Result<()> {
         let Creation { pool, mut map, props, service_ranks, created } = creation;
         map.make_at(created);
         self.replica.found(&service_ranks).await?;
         let began = service.runtime.now();
-        while !self.replica.leads() {
+        while !self.replica.leads() && !self.replica.has_ended() {
             if service.runtime.now().duration_since(began) > service.timeout {
                 return Err(Der::TIMEDOUT.err(format!("ranks {service_ranks:?} don't agree on a leader")));
             }

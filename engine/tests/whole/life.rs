@@ -7,6 +7,9 @@ use daos_common::{Der, Iod, IodKind};
 use daos_engine::engine::Engine;
 use daos_engine::storage::Storage;
 use daos_fabric::Endpoint;
+use daos_proto::drpc::{Client, Method};
+use daos_proto::mgmt::{PoolCreateReq, PoolCreateResp, PoolDestroyReq, PoolDestroyResp};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use uuid::Uuid;
 
@@ -79,4 +82,26 @@ fn damaged_store() {
     std::fs::write(scm.join(POOL.to_string()).join("rdb-pool"), b"nonsense").unwrap();
     world.start();
     assert_eq!(code(world.connect("alice@", 2)), Der::DF_INVAL);
+}
+
+/// Aim: a pool that is destroyed while it is being made is not taken for a failure of the media, and nobody waits for its leader.
+#[test]
+fn destroyed_while_made() {
+    let world = World::new();
+    let create = PoolCreateReq { uuid: POOL.to_string(), tier_bytes: vec![64 << 20], ..Default::default() };
+    let destroy = PoolDestroyReq { id: POOL.to_string(), force: true, ..Default::default() };
+    let (mut client, done) = (Client::connect(&world.listener).unwrap(), AtomicBool::new(false));
+    let mut outcomes: Vec<i32> = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !done.load(Ordering::Relaxed) {
+                let _: PoolDestroyResp = client.call_message(Method::PoolDestroy, &destroy).unwrap();
+            }
+        });
+        let outcomes = (0..10).map(|_| world.drpc::<PoolCreateResp>(Method::PoolCreate, &create).status).collect();
+        done.store(true, Ordering::Relaxed);
+        outcomes
+    });
+    outcomes.retain(|status| ![0, Der::CANCELED.rc()].contains(status));
+    assert_eq!(outcomes, [0; 0]);
+    world.create_pool(0);
 }

@@ -91,7 +91,7 @@ pub struct World {
     _server: Server,
     ready: Receiver<srv::NotifyReadyReq>,
     pub uris: Vec<String>,
-    listener: PathBuf,
+    pub listener: PathBuf,
     nvme: Option<PathBuf>,
     /// Of the next start.
     pub aggregation_gap: Duration,

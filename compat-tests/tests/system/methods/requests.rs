@@ -14,7 +14,9 @@ use protox::prost_reflect::{
 use std::collections::HashMap;
 
 /// The pool that is there to be maltreated.
-pub const VICTIM: &str = "0b5e55ed-0000-4000-8000-000000000001";
+const VICTIM: &str = "0b5e55ed-0000-4000-8000-000000000001";
+/// Its UUID where an engine is told to make it. The management service has what it has destroyed removed once more, at any time.
+pub const STRAY: &str = "0b5e55ed-0000-4000-8000-000000000002";
 /// Its label.
 pub const LABEL: &str = "victim";
 /// Its container, where it needs one.
@@ -106,7 +108,7 @@ impl Target {
     pub fn good(&self) -> Vec<u8> {
         let Some(request) = &self.request else { return Vec::new() };
         let mut made = DynamicMessage::decode(request.clone(), &self.particulars()[..]).expect("its request");
-        complete(&mut made);
+        complete(&mut made, if self.method == Some(Method::PoolCreate) { STRAY } else { VICTIM });
         made.encode_to_vec()
     }
 
@@ -171,10 +173,10 @@ impl Target {
 }
 
 /// Fills in ids of the pool, and a set of ranks that aren't there.
-fn complete(message: &mut DynamicMessage) {
+fn complete(message: &mut DynamicMessage, pool: &str) {
     for field in message.descriptor().fields().filter(|field| !field.is_list() && field.kind() == Kind::String) {
         let value = match field.name() {
-            "id" | "pool_id" | "uuid" | "pool" | "poolUUID" => VICTIM,
+            "id" | "pool_id" | "uuid" | "pool" | "poolUUID" => pool,
             "label" => LABEL,
             "ranks" => "7",
             _ => continue,

@@ -81,6 +81,7 @@ pub struct Replica {
     heard: Cell<Instant>,
     /// Rung when a turn ends.
     over: Notify,
+    is_stopped: Cell<bool>,
 }
 
 /// What a replica has.
@@ -140,7 +141,8 @@ impl Replica {
         let raft = driver.within(Raft::new(rank.0, Arc::new(config), network.clone(), log, machine.clone())).await;
         let raft = raft.map_err(|error| Der::IO.err(error.to_string()))?;
         let (work, heard, over) = (RefCell::default(), Cell::new(service.runtime.now()), Notify::new());
-        let own = Rc::new(Replica { pool, raft, driver, machine, store, work, network, heard, over });
+        let is_stopped = Cell::new(false);
+        let own = Rc::new(Replica { pool, raft, driver, machine, store, work, network, heard, over, is_stopped });
         service.runtime.spawn(Replica::hold_back(Rc::downgrade(&own), service.runtime.clone())).detach();
         Ok(own)
     }
@@ -315,6 +317,11 @@ impl Replica {
         self.raft.metrics().borrow().running_state.is_err()
     }
 
+    /// Whether [`Replica::stop`] was called; it may not have ended yet.
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.get()
+    }
+
     /// Why it has ended, unless it was stopped.
     pub fn failure(&self) -> Option<String> {
         match &self.raft.metrics().borrow().running_state {
@@ -442,6 +449,7 @@ impl Replica {
 
     /// Ends it; its store can be opened anew then.
     pub async fn stop(&self) {
+        self.is_stopped.set(true);
         self.lose();
         // A task that panicked has ended, too.
         let _ = self.driver.within(self.raft.shutdown()).await;
