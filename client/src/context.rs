@@ -188,7 +188,15 @@ pub fn spawn<T: 'static, F: Future<Output = T> + 'static>(
     })
 }
 
+// Every function of the C API has instances of this, so the work is in functions that are not generic.
 fn with_thread_context<T>(work: impl FnOnce(&Rc<Context>) -> T) -> Result<T> {
+    let context = take_thread_context()?;
+    let result = work(&context);
+    return_thread_context(context);
+    Ok(result)
+}
+
+fn take_thread_context() -> Result<Rc<Context>> {
     let mut held = THREAD.try_with(|slot| slot.0.borrow_mut().take()).ok().flatten();
     if held.as_ref().is_some_and(|context| !context.is_current())
         && let Some(stale) = held.take()
@@ -196,16 +204,17 @@ fn with_thread_context<T>(work: impl FnOnce(&Rc<Context>) -> T) -> Result<T> {
         discard(stale);
     }
     // Empty also while this thread is inside another call of ours (a completion callback): that one gets its own.
-    let context = match held {
-        Some(context) => context,
-        None => Context::open(process::system()?)?,
-    };
-    let result = work(&context);
+    match held {
+        Some(context) => Ok(context),
+        None => Context::open(process::system()?),
+    }
+}
+
+fn return_thread_context(context: Rc<Context>) {
     let _ = THREAD.try_with(|slot| {
         let previous = slot.0.borrow_mut().replace(context);
         previous.map(discard)
     });
-    Ok(result)
 }
 
 /// Closes the calling thread's context; others close when their threads next use or leave the library.
@@ -290,6 +299,15 @@ impl<S: 'static> SharedContext<S> {
     /// `UNINIT`: the context belongs to the parent of this process, or the library was finalised. `BUSY`: this
     /// thread is inside already.
     pub fn enter<R>(&self, work: impl FnOnce(&Rc<Context>, &Rc<S>) -> R) -> Result<R> {
+        let guard = self.lock()?;
+        // Also when `work` panics: the lock is then poisoned, which is ignored, and the holder must not stay.
+        let _leave = OnDrop(&self.holder);
+        let inner = guard.get();
+        Ok(work(&inner.context, &inner.state))
+    }
+
+    /// Takes the lock, and notes this thread as its holder.
+    fn lock(&self) -> Result<MutexGuard<'_, Confined<Inner<S>>>> {
         if !self.is_current() {
             return Err(Der::UNINIT.err("the event queue was made before the library was (re)initialised"));
         }
@@ -308,10 +326,7 @@ impl<S: 'static> SharedContext<S> {
             }
         };
         self.holder.store(this_thread(), Ordering::Relaxed);
-        // Also when `work` panics: the lock is then poisoned, which is ignored, and the holder must not stay.
-        let _leave = OnDrop(&self.holder);
-        let inner = guard.get();
-        Ok(work(&inner.context, &inner.state))
+        Ok(guard)
     }
 
     /// Drives the context until `done`, which runs under the lock, says so or `timeout` passed (`None`: no limit); at

@@ -24,6 +24,7 @@ pub mod planted;
 pub mod pool_map;
 pub mod props;
 pub mod size;
+pub mod stored;
 pub mod telemetry;
 pub mod uns;
 pub mod wire;

@@ -461,3 +461,9 @@ fn odd_classes() {
     assert_eq!(code(80), Ok(3));
     assert_eq!(code(SX), Ok(6));
 }
+
+/// Aim: this version of the format has fixtures.
+#[test]
+fn stored_format() {
+    daos_formats::Format::new("placement", super::LAYOUT_VERSION).check();
+}

@@ -9,17 +9,17 @@ use crate::cores::{self, Cores};
 use crate::drpc::client::ServerClient;
 use crate::drpc::listener;
 use crate::environment::{self, Environment};
-use crate::faults;
-use crate::mailbox::Remote;
-use crate::service::contact::Contact;
 use crate::service::{self, Service, ServiceReady, ServiceSetup};
-use crate::storage::Storage;
-use crate::target::{self, Target, TargetReady, TargetSetup};
-use crate::telemetry::{Counters, Telemetry};
-use crate::tier::Tiers;
 use crate::watch::{Event, Signals};
 use daos_common::hlc::Clock;
 use daos_common::{Der, Error, Result};
+use daos_datapath::contact::Contact;
+use daos_datapath::faults;
+use daos_datapath::mailbox::Remote;
+use daos_datapath::storage::Storage;
+use daos_datapath::target::{self, Target, TargetReady, TargetSetup};
+use daos_datapath::telemetry::{Counters, Telemetry};
+use daos_datapath::tier::Tiers;
 use daos_fabric::FabricConfig;
 use daos_proto::drpc::Server;
 use daos_vos::Durability;
@@ -241,7 +241,7 @@ impl Engine {
     /// Logs the counters of every thread.
     pub fn report(&self) {
         for (name, counters) in &self.counters {
-            tracing::error!(target: "daos_engine::telemetry", "telemetry {name}: {counters}");
+            tracing::error!(target: "daos_datapath::telemetry", "telemetry {name}: {counters}");
         }
     }
 
@@ -273,7 +273,7 @@ impl Engine {
 fn introduce(service: &Remote<Service>, targets: Vec<TargetReady>) -> Result<()> {
     for target in &targets {
         let service = service.clone();
-        target.remote.post(move |target| async move { target.set_service(service) })?;
+        target.remote.post(move |target| async move { service::link::connect(&target, service) })?;
     }
     service.ask_blocking(move |service| async move {
         service.set_targets(targets);

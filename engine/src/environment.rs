@@ -1,7 +1,8 @@
 //! What the environment decides: fabric, timeout, and what a commit survives.
 
 use crate::service::swim::Timing;
-use daos_common::{Der, Result};
+use daos_common::Result;
+use daos_datapath::variables::{number, text};
 use daos_fabric::FabricConfig;
 use daos_vos::Durability;
 use std::path::Path;
@@ -66,23 +67,6 @@ fn swim_timing() -> Result<Timing> {
         time("SWIM_PING_TIMEOUT", default.ping_timeout)?,
         time("SWIM_SUSPECT_TIMEOUT", default.suspicion)?,
     ))
-}
-
-/// An environment variable's text, if it is set and not empty.
-pub fn text(name: &str) -> Option<String> {
-    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
-}
-
-/// An environment variable's number, if it is set and not empty.
-///
-/// # Errors
-/// `INVAL`: not a number, or above `max`.
-pub fn number(name: &str, max: u64) -> Result<Option<u64>> {
-    let Some(value) = text(name) else { return Ok(None) };
-    match value.parse::<u64>() {
-        Ok(number) if number <= max => Ok(Some(number)),
-        _ => Err(Der::INVAL.err(format!("environment variable {name}={value}: expected a number from 0 to {max}"))),
-    }
 }
 
 /// What a commit has to survive on `storage`.

@@ -3,8 +3,8 @@
 //! `D_LOG_FILE` names the file (standard error without it), `D_LOG_MASK` is `LEVEL[,FACILITY=LEVEL...]`. A line reads
 //! `MM/DD-HH:MM:SS.cc HOST DAOS[PID/THREAD] FACILITY LEVEL MESSAGE`.
 
-use crate::environment;
 use daos_common::{Der, Result};
+use daos_datapath::variables;
 use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::sync::OnceLock;
@@ -21,14 +21,15 @@ const DEFAULT_MASK: &str = "INFO";
 /// Upstream's log facilities and the modules that stand for them here; the last of a module's is shown.
 const FACILITIES: &[(&str, &str)] = &[
     ("server", "daos_engine"),
+    ("server", "daos_datapath"),
     ("mgmt", "daos_engine::service"),
     ("drpc", "daos_engine::drpc"),
     ("pool", "daos_engine::pool"),
     ("container", "daos_engine::pool::cont"),
     ("cont", "daos_engine::pool::cont"),
     ("rdb", "daos_engine::pool::store"),
-    ("obj", "daos_engine::object"),
-    ("object", "daos_engine::object"),
+    ("obj", "daos_datapath::object"),
+    ("object", "daos_datapath::object"),
     ("bio", "daos_blob"),
     ("vos", "daos_vos"),
     ("rpc", "daos_fabric"),
@@ -43,10 +44,10 @@ static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 /// # Errors
 /// `INVAL`: a mask that isn't one, or a log was started before; what opening the file says.
 pub fn start() -> Result<()> {
-    let mask = environment::text("D_LOG_MASK").unwrap_or_else(|| DEFAULT_MASK.to_owned());
+    let mask = variables::text("D_LOG_MASK").unwrap_or_else(|| DEFAULT_MASK.to_owned());
     let (filter, handle) = reload::Layer::new(parse_mask(&mask)?);
     let layer = tracing_subscriber::fmt::layer().event_format(Line::new());
-    let started = match environment::text("D_LOG_FILE") {
+    let started = match variables::text("D_LOG_FILE") {
         Some(path) => {
             let file = open(&path)?;
             tracing_subscriber::registry()
@@ -69,7 +70,7 @@ pub fn start() -> Result<()> {
 /// # Errors
 /// `INVAL`: not a mask. `UNINIT`: no log was started.
 pub fn set_mask(mask: &str) -> Result<()> {
-    let initial = || environment::text("D_LOG_MASK").unwrap_or_else(|| DEFAULT_MASK.to_owned());
+    let initial = || variables::text("D_LOG_MASK").unwrap_or_else(|| DEFAULT_MASK.to_owned());
     let mask = if mask.trim().is_empty() { initial() } else { mask.to_owned() };
     let filter = parse_mask(&mask)?;
     let handle = FILTER.get().ok_or_else(|| Der::UNINIT.err("no log was started"))?;
@@ -98,7 +99,7 @@ impl std::io::Write for Output {
 }
 
 fn open(path: &str) -> Result<File> {
-    let path = match environment::text("D_LOG_FILE_APPEND_PID") {
+    let path = match variables::text("D_LOG_FILE_APPEND_PID") {
         Some(flag) if flag != "0" => format!("{path}.{}", std::process::id()),
         _ => path.to_owned(),
     };
@@ -217,6 +218,7 @@ mod tests {
         assert_eq!(parse_mask("LOUD").unwrap_err().code(), Der::INVAL);
         assert_eq!(facility("daos_engine::pool::cont"), "cont");
         assert_eq!(facility("daos_engine::cli"), "server");
+        assert_eq!((facility("daos_datapath::dtx"), facility("daos_datapath::object::fetch")), ("server", "object"));
     }
 
     /// Aim: days convert to dates, leap day included.

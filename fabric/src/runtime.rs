@@ -115,6 +115,12 @@ impl Runtime {
     where
         F::Output: 'static,
     {
+        self.spawn_boxed(Box::pin(future))
+    }
+
+    /// As [`Runtime::spawn`], without a further allocation. The executor only sees this one type of future: it would otherwise be
+    /// compiled for each, some thousand lines every time.
+    pub fn spawn_boxed<T: 'static>(&self, future: Pin<Box<dyn Future<Output = T>>>) -> async_executor::Task<T> {
         self.inner.executor.borrow().spawn(future)
     }
 
@@ -170,8 +176,7 @@ impl Runtime {
     /// Its messages wait as after [`Runtime::start`].
     pub fn launch<F: Future<Output = ()> + 'static>(&self, work: impl FnOnce() -> F) {
         if !self.inner.launched.has_room() {
-            // Small, since it is moved a few times more.
-            self.spawn(Box::pin(work())).detach();
+            self.spawn(work()).detach();
             return self.start();
         }
         self.inner.endpoint.gather(true);
@@ -189,8 +194,12 @@ impl Runtime {
     ///
     /// Not to be called from within a task of this runtime.
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
+        self.drive(pin!(future))
+    }
+
+    /// The loop of [`Runtime::block_on`], compiled once for each type of result instead of each future.
+    fn drive<T>(&self, mut future: Pin<&mut dyn Future<Output = T>>) -> T {
         let inner = &*self.inner;
-        let mut future = pin!(future);
         let mut context = Context::from_waker(&inner.waker);
         // The future has not been polled: that is a wake.
         let mut due = true;

@@ -45,7 +45,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(oh, "oh") }?;
             let view = view(th)?;
@@ -69,7 +69,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let (place, cell) = unsafe { (Out::required(oh, "oh")?, Out::required(cell_size, "cell_size")?) };
             // SAFETY: the contract of `c`.
@@ -116,7 +116,7 @@ daos_export::export! { Der;
 
     fn daos_array_destroy(oh: daos_handle_t, th: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (array, view) = (ARRAYS.get(oh.cookie)?, view(th)?);
             Ok(move |context| async move { array.object().punch(&context, view, 0).await })
         })
@@ -173,7 +173,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let ranges = unsafe { ranges(iod) }?;
             let (array, view) = (ARRAYS.get(oh.cookie)?, view(th)?);
@@ -225,7 +225,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (array, view) = (ARRAYS.get(oh.cookie)?, view(th)?);
             Ok(move |context| async move { array.set_size(&context, view, size).await })
         })
@@ -339,7 +339,7 @@ daos_export::export_undeclared! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(found, "found") }?;
             let (array, view) = (ARRAYS.get(oh.cookie)?, view(th)?);

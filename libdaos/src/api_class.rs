@@ -79,7 +79,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let given = unsafe { Out::required(attr, "attr") }?.get();
             let (container, attributes) = (CONTAINERS.get(coh.cookie)?, take_attributes(&given)?);
@@ -94,7 +94,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(attr, "attr") }?;
             let container = CONTAINERS.get(coh.cookie)?;
@@ -113,7 +113,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let (list, place) = unsafe { (Out::required(list, "list")?, Out::required(anchor, "anchor")?) };
             let (container, given) = (CONTAINERS.get(coh.cookie)?, list.get());

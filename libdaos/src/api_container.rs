@@ -41,7 +41,7 @@ unsafe fn create(
     ev: *mut daos_event_t,
 ) -> c_int {
     // SAFETY: the contract of this function.
-    unsafe { Call::on(ev) }.run(|| {
+    unsafe { Call::on(ev) }.run_boxed(|| {
         let pool = POOLS.get(poh.cookie)?;
         // SAFETY: the contract of this function.
         let mut props = unsafe { props::take(cont_prop) }?;
@@ -82,7 +82,7 @@ pub(crate) unsafe fn create_as(
 
 /// Changes properties of an open container.
 fn set_props(coh: daos_handle_t, call: Call, props: impl FnOnce() -> Result<Vec<Prop>>) -> c_int {
-    call.run(|| {
+    call.run_boxed(|| {
         let (container, props) = (CONTAINERS.get(coh.cookie)?, props()?);
         Ok(move |context| async move { container.set_props(&context, props).await })
     })
@@ -121,7 +121,7 @@ fn known_here(owners: Vec<Prop>) -> Result<Vec<Prop>> {
 
 /// Reads a container's ACL, changes it and writes it back.
 fn change_acl(coh: daos_handle_t, call: Call, change: impl FnOnce() -> Result<AclChange>) -> c_int {
-    call.run(|| {
+    call.run_boxed(|| {
         let (container, change) = (CONTAINERS.get(coh.cookie)?, change()?);
         Ok(move |context| async move {
             let now = container.query(&context).await?;
@@ -183,7 +183,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let (place, cont) = unsafe { (Out::required(coh, "coh")?, name(cont, "container")?) };
             // SAFETY: the contract of `c`.
@@ -204,7 +204,7 @@ daos_export::export! { Der;
 
     fn daos_cont_close(coh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             Ok(move |context| async move {
                 container.close(&context).await?;
@@ -220,7 +220,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let cont = label::parse_name(&unsafe { name(cont, "container") }?)?;
             let pool = POOLS.get(poh.cookie)?;
@@ -235,7 +235,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::optional(info_place) };
@@ -272,7 +272,7 @@ daos_export::export! { Der;
 
     fn daos_cont_get_acl(coh: daos_handle_t, acl_prop: *mut *mut daos_prop_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(acl_prop, "acl_prop") }?;
@@ -354,7 +354,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(oid, "oid") }?;

@@ -57,7 +57,7 @@ daos_export::export! { Der;
 
     fn daos_kv_destroy(oh: daos_handle_t, th: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (object, view) = (KEY_VALUES.get(oh.cookie)?, view(th)?);
             Ok(move |context| async move { object.punch(&context, view, 0).await })
         })
@@ -150,7 +150,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (object, view) = (KEY_VALUES.get(oh.cookie)?, view(th)?);
             // SAFETY: the contract of `c`.
             Ok(list_dkeys(object, view, unsafe { KeyPlaces::new(nr, kds, sgl, anchor, KEY_TYPE_DKEY) }?))

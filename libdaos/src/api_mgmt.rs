@@ -47,7 +47,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let count = unsafe { Out::required(npools, "npools") }?;
             if !group.is_null() {
@@ -95,7 +95,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             unsafe { check_system(grp) }?;
             let rank = (rank != d_rank_t::MAX).then_some(Rank(rank));
@@ -111,7 +111,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             unsafe { check_system(group) }?;
             // SAFETY: the contract of `c`.

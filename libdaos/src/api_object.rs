@@ -241,7 +241,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (object, view) = (OBJECTS.get(oh.cookie)?, view(th)?);
             // SAFETY: the contract of `c`.
             let dkey = unsafe { key(dkey, "dkey") }?;
@@ -281,7 +281,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (object, view) = (OBJECTS.get(oh.cookie)?, view(th)?);
             // SAFETY: the contract of `c`.
             let dkey = unsafe { key(dkey, "dkey") }?;
@@ -309,7 +309,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (object, view) = (OBJECTS.get(oh.cookie)?, view(th)?);
             // SAFETY: the contract of `c`.
             let (dkey, akey) = unsafe { (key(dkey, "dkey")?, key(akey, "akey")?) };
@@ -390,7 +390,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (object, view) = (OBJECTS.get(oh.cookie)?, view(th)?);
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(epoch, "epoch") }?;

@@ -152,7 +152,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let object = OBJECTS.get(oh.cookie)?;
             view(th)?;
             // SAFETY: the contract of `c`.

@@ -334,7 +334,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // The object knows its container; a handle is checked if there is one.
             if coh.cookie != 0 {
                 CONTAINERS.get(coh.cookie)?;

@@ -76,7 +76,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             // SAFETY: the contract of `c`.
             let (pool, place) = unsafe { (name(pool, "pool")?, Out::required(poh, "poh")?) };
             let system = match sys.is_null() {
@@ -101,7 +101,7 @@ daos_export::export! { Der;
 
     fn daos_pool_disconnect(poh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let pool = POOLS.get(poh.cookie)?;
             Ok(move |context| async move {
                 pool.disconnect(&context).await?;
@@ -133,7 +133,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let pool = POOLS.get(poh.cookie)?;
             // SAFETY: the contract of `c`.
             let (info, ranks) = unsafe { (Out::optional(info), Out::optional(ranks)) };
@@ -163,7 +163,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let pool = POOLS.get(poh.cookie)?;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(info, "info") }?;
@@ -194,7 +194,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let pool = POOLS.get(poh.cookie)?;
             // SAFETY: the contract of `c`.
             let count = unsafe { Out::required(ncont, "ncont") }?;

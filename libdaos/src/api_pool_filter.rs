@@ -134,7 +134,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let pool = POOLS.get(poh.cookie)?;
             // SAFETY: the contract of `c`.
             let (count, (parts, any)) = unsafe { (Out::required(ncont, "ncont")?, take_filter(filter)?) };
@@ -158,7 +158,7 @@ daos_export::export! { Der;
 
     fn daos_pool_stop_svc(poh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let pool = POOLS.get(poh.cookie)?;
             Ok(move |context| async move { pool.stop_service(&context).await })
         })

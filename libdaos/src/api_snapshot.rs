@@ -41,7 +41,7 @@ unsafe fn create_snap(
     ev: *mut daos_event_t,
 ) -> c_int {
     // SAFETY: the contract of this function.
-    unsafe { Call::on(ev) }.run(|| {
+    unsafe { Call::on(ev) }.run_boxed(|| {
         let container = CONTAINERS.get(coh.cookie)?;
         // SAFETY: the contract of this function.
         let (place, name) = unsafe { (Out::required(epoch, "epoch")?, snapshot_name(name)?) };
@@ -105,7 +105,7 @@ where
     F: Fn(&OitEntry) -> Result<bool> + 'static,
 {
     // SAFETY: the contract of this function.
-    unsafe { Call::on(ev) }.run(|| {
+    unsafe { Call::on(ev) }.run_boxed(|| {
         let (table, chosen) = (OBJECTS.get(oh.cookie)?, chosen?);
         // SAFETY: the contract of this function.
         let (count, anchor) = unsafe { (Out::required(oids_nr, "oids_nr")?, Out::required(anchor, "anchor")?) };
@@ -181,7 +181,7 @@ daos_export::export! { Der;
 
     fn daos_cont_destroy_snap(coh: daos_handle_t, epr: daos_epoch_range_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             if epr.epr_lo > epr.epr_hi {
                 return Err(Der::INVAL.err("an epoch range that ends before it begins"));
@@ -202,7 +202,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             // SAFETY: the contract of `c`.
             let (count, anchor) = unsafe { (Out::required(nr, "nr")?, Out::optional(anchor)) };
@@ -231,7 +231,7 @@ daos_export::export! { Der;
 
     fn daos_cont_aggregate(coh: daos_handle_t, epoch: daos_epoch_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             Ok(move |context| async move { container.aggregate(&context, epoch).await })
         })
@@ -239,7 +239,7 @@ daos_export::export! { Der;
 
     fn daos_cont_rollback(coh: daos_handle_t, epoch: daos_epoch_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             Ok(move |context| async move { container.rollback(&context, epoch).await })
         })
@@ -247,7 +247,7 @@ daos_export::export! { Der;
 
     fn daos_cont_subscribe(coh: daos_handle_t, epoch: *mut daos_epoch_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(epoch, "epoch") }?;
@@ -265,7 +265,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             Ok(move |context| async move { container.create_oit(&context, epoch).await.map(drop) })
         })
@@ -273,7 +273,7 @@ daos_export::export! { Der;
 
     fn daos_cont_snap_oit_destroy(coh: daos_handle_t, oh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let (container, table) = (CONTAINERS.get(coh.cookie)?, OBJECTS.get(oh.cookie)?);
             table.check_oit()?;
             Ok(move |context| async move { container.destroy_oit(&context, table.oid().lo).await })
@@ -287,7 +287,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let container = CONTAINERS.get(coh.cookie)?;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(oh, "oh") }?;
@@ -350,7 +350,7 @@ daos_export::export! { Der;
         ev: *mut daos_event_t,
     ) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let table = OBJECTS.get(oh.cookie)?;
             // SAFETY: valid for reads by the contract, if it is there.
             let mark = match unsafe { marker.as_ref() } {

@@ -57,7 +57,7 @@ daos_export::export! { Der;
 
     fn daos_tx_restart(th: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.run(|| {
+        unsafe { Call::on(ev) }.run_boxed(|| {
             let transaction = TRANSACTIONS.get(th.cookie)?;
             Ok(move |context| async move { transaction.restart(&context).await })
         })

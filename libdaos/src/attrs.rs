@@ -56,7 +56,7 @@ pub(crate) unsafe fn list<T: HasAttributes>(
     ev: *mut daos_event_t,
 ) -> c_int {
     // SAFETY: the contract of this function.
-    unsafe { Call::on(ev) }.run(|| {
+    unsafe { Call::on(ev) }.run_boxed(|| {
         let owner = T::HANDLES.get(handle.cookie)?;
         // SAFETY: the contract of this function.
         let place = unsafe { NamePlace::new(buffer, size) }?;
@@ -80,7 +80,7 @@ pub(crate) unsafe fn get<T: HasAttributes>(
     ev: *mut daos_event_t,
 ) -> c_int {
     // SAFETY: the contract of this function.
-    unsafe { Call::on(ev) }.run(|| {
+    unsafe { Call::on(ev) }.run_boxed(|| {
         let owner = T::HANDLES.get(handle.cookie)?;
         // SAFETY: the contract of this function.
         let names = unsafe { names(count, c_names) }?;
@@ -106,7 +106,7 @@ pub(crate) unsafe fn set<T: HasAttributes>(
     ev: *mut daos_event_t,
 ) -> c_int {
     // SAFETY: the contract of this function.
-    unsafe { Call::on(ev) }.run(|| {
+    unsafe { Call::on(ev) }.run_boxed(|| {
         let owner = T::HANDLES.get(handle.cookie)?;
         // SAFETY: the contract of this function.
         let action = unsafe { set_action(count, c_names, values, sizes) }?;
@@ -125,7 +125,7 @@ pub(crate) unsafe fn delete<T: HasAttributes>(
     ev: *mut daos_event_t,
 ) -> c_int {
     // SAFETY: the contract of this function.
-    unsafe { Call::on(ev) }.run(|| {
+    unsafe { Call::on(ev) }.run_boxed(|| {
         let owner = T::HANDLES.get(handle.cookie)?;
         // SAFETY: the contract of this function.
         let names = unsafe { names(count, c_names) }?;

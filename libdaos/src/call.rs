@@ -11,7 +11,11 @@ use daos_common::{Der, Error, Result};
 use daos_sys::daos_event_t;
 use std::ffi::c_int;
 use std::future::Future;
+use std::pin::Pin;
 use std::rc::Rc;
+
+/// The work of any call.
+type Work = Box<dyn FnOnce(Rc<Context>) -> Pin<Box<dyn Future<Output = Result<()>>>>>;
 
 /// A call with its event, if it has one.
 pub(crate) struct Call(Event);
@@ -26,6 +30,8 @@ impl Call {
     }
 
     /// Runs work that talks to the system. `prepare` checks arguments and gives the work.
+    ///
+    /// Each use compiles all three ways of running it anew, so that none allocates: this is for the hot path only.
     pub(crate) fn run<M, F>(self, prepare: impl FnOnce() -> Result<M>) -> c_int
     where
         M: FnOnce(Rc<Context>) -> F + 'static,
@@ -45,12 +51,28 @@ impl Call {
         )
     }
 
+    /// As [`Call::run`], for two more allocations and far less code.
+    pub(crate) fn run_boxed<M, F>(self, prepare: impl FnOnce() -> Result<M>) -> c_int
+    where
+        M: FnOnce(Rc<Context>) -> F + 'static,
+        F: Future<Output = Result<()>> + 'static,
+    {
+        let boxed = |make: M| -> Work { Box::new(|context| Box::pin(make(context))) };
+        let mut prepare = Some(prepare);
+        self.run_erased(&mut || prepare.take().expect("it is prepared once")().map(boxed))
+    }
+
+    #[inline(never)]
+    fn run_erased(self, prepare: &mut dyn FnMut() -> Result<Work>) -> c_int {
+        self.run(prepare)
+    }
+
     /// Runs work that is done at once.
     pub(crate) fn finish(self, work: impl FnOnce() -> Result<()>) -> c_int {
         if self.0.is_null() {
             return answer(work());
         }
-        self.run(|| work().map(|()| |_| async { Ok(()) }))
+        self.run_boxed(|| work().map(|()| |_| async { Ok(()) }))
     }
 }
 

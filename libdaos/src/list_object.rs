@@ -70,7 +70,7 @@ impl Places {
 /// The contract of [`crate::c`], for what the record points to and the event.
 pub(crate) unsafe fn list_object(a: &daos_obj_list_obj_t, ev: *mut daos_event_t) -> c_int {
     // SAFETY: the contract of this function.
-    unsafe { Call::on(ev) }.run(|| {
+    unsafe { Call::on(ev) }.run_boxed(|| {
         let (object, view) = (OBJECTS.get(a.oh.cookie)?, view(a.th)?);
         // SAFETY: the contract of this function.
         let (count, list) = unsafe { (Out::required(a.nr, "nr")?, SgList::new(a.sgl)?) };

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes target/dist, what is installed and measured, after `cargo build --release`: the same programs and libraries, but those of the
+# Makes target/dist, what is installed and measured, after `cargo build --profile optimised`: the same programs and libraries, but those of the
 # data path are optimised as a whole, and by a profile of a short run of training.c.
 # It takes the llvm-profdata of the compiler's LLVM: rustup's (component llvm-tools), or Debian's, which is installed.
 set -euo pipefail
@@ -17,7 +17,7 @@ if [ ! -x "$profdata" ]; then
     }
 fi
 
-# build FOLDER FLAG CARGO_ARGUMENT...: the release in FOLDER, with the data path compiled anew. Both builds name the same packages:
+# build FOLDER FLAG CARGO_ARGUMENT...: the optimised build in FOLDER, with the data path compiled anew. Both builds name the same packages:
 # their features are part of the names by which a profile knows functions. With --target the flag doesn't reach build scripts.
 build() {
     local folder=$1 flag=$2
@@ -28,7 +28,7 @@ build() {
     RUSTFLAGS="${RUSTFLAGS:-} $flag" cargo build --profile dist --target "$host" --target-dir "$cargo" \
         -p daos-engine -p libdaos -p libdfs -p daos-bench "$@"
     mkdir -p "$folder"
-    find target/release "$cargo/$host/dist" -maxdepth 1 -type f -executable -exec ln -f {} "$folder" \;
+    find target/optimised "$cargo/$host/dist" -maxdepth 1 -type f -executable -exec ln -f {} "$folder" \;
 }
 
 build "$work/counting" "-Cprofile-generate=$work/counts" --lib --bin daos_engine

@@ -147,4 +147,10 @@ mod tests {
         std::fs::write(Superblock::path(dir.path()), text.replace("version: 1", "version: 9")).unwrap();
         assert_eq!(Superblock::read(dir.path(), "sys").unwrap_err().code(), Der::DF_INCOMPT);
     }
+
+    /// Aim: what is stored changes only with a new version and its fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("superblock", VERSION).record::<Superblock>(FILE).check();
+    }
 }

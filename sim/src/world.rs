@@ -5,14 +5,14 @@ use crate::played::Played;
 use daos_common::hlc::Clock;
 use daos_common::pool_map::Wanted;
 use daos_common::{Der, Result};
+use daos_datapath::contact::Contact;
+use daos_datapath::storage::Storage;
+use daos_datapath::target::{self, Target, TargetReady, TargetSetup};
+use daos_datapath::telemetry::Telemetry;
 use daos_engine::drpc::client::{Caller, ServerClient};
 use daos_engine::drpc::mgmt as calls;
-use daos_engine::service::contact::Contact;
 use daos_engine::service::swim::Timing;
 use daos_engine::service::{self, Service, ServiceSetup};
-use daos_engine::storage::Storage;
-use daos_engine::target::{self, Target, TargetReady, TargetSetup};
-use daos_engine::telemetry::Telemetry;
 use daos_fabric::{MemoryConfig, MemoryNetwork, Runtime};
 use daos_proto::drpc::{Listener, Method, Server};
 use daos_proto::{Message, mgmt};
@@ -305,7 +305,7 @@ impl World {
             names.push(format!("rank{rank}-target{index}-life{number}"));
             let opened = target::Opened::new(setup, self.network.open(&names[index as usize + 1])?)?;
             opened.serving.into_iter().for_each(daos_fabric::Task::detach);
-            opened.target.set_service(remote.clone());
+            service::link::connect(&opened.target, remote.clone());
             ready.push(TargetReady { uri: opened.target.runtime.endpoint().uri(), remote: opened.remote });
             targets.push(opened.target);
         }

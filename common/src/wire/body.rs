@@ -11,6 +11,8 @@
 //!
 //! When a version can't keep to that, it raises [`OLDEST`], and older peers are refused. The feature `next` makes a build that
 //! stands for the next version: all that it encodes has grown by a byte. `make mixed` runs it beside this one.
+//!
+//! Nothing that is stored may be read with [`decode`], since stored records outlive [`OLDEST`]: see [`crate::stored`].
 
 use crate::{Der, Error, Result};
 use postcard::de_flavors::{Flavor, Slice};
@@ -32,9 +34,9 @@ const USUAL_BYTES: usize = 128;
 
 /// What a body is followed by in the next version.
 #[cfg(feature = "next")]
-type Grown = u8;
+pub(crate) type Grown = u8;
 #[cfg(not(feature = "next"))]
-type Grown = ();
+pub(crate) type Grown = ();
 
 /// Encodes a body.
 ///
@@ -135,17 +137,28 @@ pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
 
 fn decode_since<'a, T: Deserialize<'a>>(oldest: u16, bytes: &'a [u8]) -> Result<T> {
     let bad = |why: &dyn std::fmt::Display| Error::new(Der::PROTO, format!("malformed message: {why}"));
+    decode_versioned::<T, Grown>(oldest, VERSION, bytes, bad)
+}
+
+/// Decodes a version byte, a `T` and an `End`, for a reader of version `own` that understands those since `oldest`.
+#[inline]
+pub(crate) fn decode_versioned<'a, T: Deserialize<'a>, End: Deserialize<'a>>(
+    oldest: u16,
+    own: u16,
+    bytes: &'a [u8],
+    bad: impl Fn(&dyn std::fmt::Display) -> Error,
+) -> Result<T> {
     let Some((version, bytes)) = bytes.split_first() else { return Err(bad(&"it is empty")) };
     if *version < oldest as u8 {
         return Err(bad(&format_args!("version {version} isn't understood any more")));
     }
-    let is_older = *version < VERSION as u8;
+    let is_older = *version < own as u8;
     let flavor = Grows { bytes: Slice::new(bytes), zeros: if is_older { GROWN_MAX_BYTES } else { 0 } };
     let mut deserializer = postcard::Deserializer::from_flavor(flavor);
-    let (body, _) = <(T, Grown)>::deserialize(&mut deserializer).map_err(|error| bad(&error))?;
+    let (body, _) = <(T, End)>::deserialize(&mut deserializer).map_err(|error| bad(&error))?;
     match deserializer.finalize().map_err(|error| bad(&error))?.len() {
         0 => Ok(body),
-        rest if *version > VERSION as u8 && rest <= GROWN_MAX_BYTES => Ok(body),
+        rest if *version > own as u8 && rest <= GROWN_MAX_BYTES => Ok(body),
         rest => Err(bad(&format_args!("{rest} stray bytes"))),
     }
 }

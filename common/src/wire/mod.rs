@@ -19,6 +19,7 @@ pub mod pipeline;
 pub mod pool;
 pub mod tx;
 
+pub(crate) use body::{Grown, decode_versioned};
 pub use body::{OLDEST, ShortBody, VERSION, decode, encode, encode_behind, encode_short, pool_of};
 pub use keys::Keys;
 

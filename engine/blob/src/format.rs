@@ -174,4 +174,10 @@ mod tests {
         assert_eq!(Superblock::plan(1 << 20).unwrap_err().code(), Der::NOSPACE);
         assert_eq!(Superblock::decode(&[0; 4096]).unwrap_err().code(), Der::DF_INVAL);
     }
+
+    /// Aim: this version of the format has fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("blob", super::VERSION).check();
+    }
 }

@@ -87,4 +87,10 @@ mod tests {
         }
         assert!(Superblock::decode(&block[..70]).is_err() && Superblock::decode(&[]).is_err());
     }
+
+    /// Aim: this version of the format has fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("journal", super::VERSION).check();
+    }
 }

@@ -1,9 +1,9 @@
 //! The engine's dRPC socket: each call is handed to the service thread, which answers it.
 
 use super::mgmt;
-use crate::mailbox::Remote;
 use crate::service::Service;
 use daos_common::{Der, Result};
+use daos_datapath::mailbox::Remote;
 use daos_proto::drpc::{Handler, Listener, Method, Module, Peer, Reply, Server, Status};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -31,9 +31,7 @@ pub use props::Creation;
 pub use query::TargetSpaces;
 pub use successors::{replicas_wanted, spread};
 
-use crate::clock;
 use crate::service::{Service, encode};
-use crate::telemetry::ServiceOps;
 use daos_common::acl::{Acl, Ownership, User};
 use daos_common::checksum::Scheme;
 use daos_common::planted::{self, Bug};
@@ -43,6 +41,8 @@ use daos_common::wire::fill::TargetFill;
 use daos_common::wire::pool::{HandleCheckReply, HandleCheckRequest, HandleRevokeRequest, PoolMapReply, Prop};
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Rank, Result, flags};
+use daos_datapath::clock;
+use daos_datapath::telemetry::ServiceOps;
 use daos_vos::Durability;
 use futures_channel::oneshot;
 use replica::Replica;

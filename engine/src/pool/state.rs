@@ -1,6 +1,6 @@
 //! What a pool service knows, as records, and the changes of it.
 //!
-//! | key | value (postcard) |
+//! | key | value (`daos_common::stored`) |
 //! |---|---|
 //! | `meta` | [`Meta`] |
 //! | `map` | the pool map |
@@ -19,7 +19,7 @@ use daos_common::placement::Spread;
 use daos_common::pool_map::{DomainKind, PoolMap};
 use daos_common::props::{co, number};
 use daos_common::wire::pool::Prop;
-use daos_common::{Der, Epoch, ObjectId, Rank, Result, wire};
+use daos_common::{Der, Epoch, ObjectId, Rank, Result, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -166,14 +166,14 @@ impl Change {
     /// `MISC`: not encodable.
     pub fn record(&self) -> Result<Write> {
         fn value<T: Serialize>(value: &Option<T>) -> Result<Option<Vec<u8>>> {
-            value.as_ref().map(wire::encode).transpose()
+            value.as_ref().map(stored::encode).transpose()
         }
         // A raw attribute may be empty, and an empty record is one that is gone: one byte goes in front.
         let raw = |value: &Option<Vec<u8>>| value.as_ref().map(|value| [&[1], value.as_slice()].concat());
         Ok(match self {
-            Change::Meta(meta) => (b"meta".to_vec(), Some(wire::encode(meta)?)),
-            Change::Map(map) => (b"map".to_vec(), Some(wire::encode(map)?)),
-            Change::Props(props) => (b"prop".to_vec(), Some(wire::encode(props)?)),
+            Change::Meta(meta) => (b"meta".to_vec(), Some(stored::encode(meta)?)),
+            Change::Map(map) => (b"map".to_vec(), Some(stored::encode(map)?)),
+            Change::Props(props) => (b"prop".to_vec(), Some(stored::encode(props)?)),
             Change::Handle(uuid, handle) => (key(b"h/", uuid, ""), value(handle)?),
             Change::Cont(uuid, cont) => (key(b"c/", uuid, ""), value(cont)?),
             Change::ContHandle(uuid, handle) => (key(b"o/", uuid, ""), value(handle)?),
@@ -190,9 +190,9 @@ impl Change {
         let damaged = |_| Der::DF_INVAL.err(format!("record {:?} is damaged", String::from_utf8_lossy(key)));
         let raw = || value.get(1..).unwrap_or_default().to_vec();
         match key {
-            b"meta" => wire::decode(value).map(Change::Meta).map_err(damaged),
-            b"map" => wire::decode(value).map(Change::Map).map_err(damaged),
-            b"prop" => wire::decode(value).map(Change::Props).map_err(damaged),
+            b"meta" => stored::decode(value).map(Change::Meta).map_err(damaged),
+            b"map" => stored::decode(value).map(Change::Map).map_err(damaged),
+            b"prop" => stored::decode(value).map(Change::Props).map_err(damaged),
             _ => {
                 let (kind, rest) = key.split_at_checked(2).ok_or(()).map_err(|()| damaged(Der::DF_INVAL.into()))?;
                 if kind == b"a/" {
@@ -202,9 +202,11 @@ impl Change {
                     rest.split_first_chunk::<16>().ok_or(()).map_err(|()| damaged(Der::DF_INVAL.into()))?;
                 let uuid = Uuid::from_bytes(*uuid);
                 match kind {
-                    b"h/" => wire::decode(value).map(|handle| Change::Handle(uuid, Some(handle))).map_err(damaged),
-                    b"c/" => wire::decode(value).map(|cont| Change::Cont(uuid, Some(cont))).map_err(damaged),
-                    b"o/" => wire::decode(value).map(|handle| Change::ContHandle(uuid, Some(handle))).map_err(damaged),
+                    b"h/" => stored::decode(value).map(|handle| Change::Handle(uuid, Some(handle))).map_err(damaged),
+                    b"c/" => stored::decode(value).map(|cont| Change::Cont(uuid, Some(cont))).map_err(damaged),
+                    b"o/" => {
+                        stored::decode(value).map(|handle| Change::ContHandle(uuid, Some(handle))).map_err(damaged)
+                    }
                     b"x/" => Ok(Change::ContAttr(uuid, String::from_utf8_lossy(name).into_owned(), Some(raw()))),
                     _ => Err(damaged(Der::DF_INVAL.into())),
                 }
@@ -328,10 +330,36 @@ mod tests {
         assert_eq!(State::default().newest_time(), 0);
         let mut old = records.clone();
         let meta = Meta { format: 1, pool: uuid, service_ranks: Vec::new(), created: 4 };
-        old.insert(b"meta".to_vec(), wire::encode(&meta).unwrap());
+        old.insert(b"meta".to_vec(), stored::encode(&meta).unwrap());
         old.insert(b"c/short".to_vec(), vec![1]);
         assert_eq!(State::from_records(&old).unwrap_err().code(), Der::DF_INCOMPT);
         records.insert(b"c/short".to_vec(), vec![1]);
         assert_eq!(State::from_records(&records).unwrap_err().code(), Der::DF_INVAL);
+    }
+
+    /// Aim: what is stored changes only with a new version and its fixtures.
+    #[test]
+    fn stored_format() {
+        use crate::pool::replica::{Types, machine::Applied};
+        use daos_common::pool_map::{ComponentState, Spared, Wanted};
+        daos_formats::Format::new("pool-service", FORMAT_VERSION)
+            .variants::<ComponentState>()
+            .variants::<DomainKind>()
+            .variants::<Spared>()
+            .variants::<Wanted>()
+            .variants::<PropValue>()
+            .variants::<openraft::EntryPayload<Types>>()
+            .record::<Meta>("meta")
+            .record::<PoolMap>("map")
+            .record::<Vec<Prop>>("prop")
+            .record::<PoolHandle>("h/")
+            .record::<Container>("c/")
+            .record::<ContHandle>("o/")
+            .record::<Rank>("r/rank")
+            .record::<openraft::Vote<u32>>("r/vote")
+            .record::<openraft::LogId<u32>>("r/purged")
+            .record::<openraft::Entry<Types>>("r/entry/")
+            .record::<Applied>("r/applied")
+            .check();
     }
 }

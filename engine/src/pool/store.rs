@@ -263,7 +263,7 @@ fn single(key: &[u8], size: u64) -> Iod {
 }
 
 fn size_bytes() -> Result<u64> {
-    let mib = crate::environment::number("DAOS_MD_CAP", MAX_MIB)?.unwrap_or(daos_common::POOL_SERVICE_MIB);
+    let mib = daos_datapath::variables::number("DAOS_MD_CAP", MAX_MIB)?.unwrap_or(daos_common::POOL_SERVICE_MIB);
     Ok(mib.max(MIN_MIB) << 20)
 }
 

@@ -4,11 +4,11 @@
 
 use super::Service;
 use crate::pool::PoolService;
-use crate::storage::Storage;
 use daos_common::wire::Opcode;
 use daos_common::wire::mgmt::{ForwardReply, ForwardRequest, TargetDestroyRequest};
 use daos_common::wire::pool::ContTargetDestroyRequest;
 use daos_common::{Der, Error, Rank, Result};
+use daos_datapath::storage::Storage;
 use daos_proto::Message;
 use daos_proto::chk::{LookReq, LookResp, MendReq, PoolLook, RankLook, ServiceLook, mend_req::Deed};
 use daos_proto::drpc::Method;

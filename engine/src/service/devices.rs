@@ -2,10 +2,10 @@
 
 use super::Service;
 use crate::drpc::notify::{DEVICE_REPLACE, DEVICE_SET_FAULTY, SEVERITY_ERROR, SEVERITY_NOTICE};
-use crate::telemetry::DeviceMetrics;
-use crate::tier::Tiers;
-use crate::tier::devices::DeviceInfo;
 use daos_common::{Der, Result};
+use daos_datapath::telemetry::DeviceMetrics;
+use daos_datapath::tier::Tiers;
+use daos_datapath::tier::devices::DeviceInfo;
 use daos_fabric::Runtime;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;

@@ -7,10 +7,10 @@
 //! [`swim`]: super::swim
 
 use super::Service;
-use super::contact::Contact;
 use super::swim::{Swim, Timing, Verdict};
 use daos_common::wire::mgmt::{GroupVersion, SwimMessage};
 use daos_common::{Der, Rank, Result};
+use daos_datapath::contact::Contact;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

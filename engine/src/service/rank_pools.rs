@@ -2,8 +2,6 @@
 
 use super::Service;
 use crate::pool::PoolService;
-use crate::storage::{PoolRecord, Storage};
-use crate::target::Target;
 use daos_blob::{BlobId, Kind};
 use daos_common::wire::Opcode;
 use daos_common::wire::history::{ContHistory, ContHistoryRequest, ContTargetReply, ContTargetRequest};
@@ -13,6 +11,8 @@ use daos_common::wire::pool::{
     TargetDamagedRequest, TargetSpaceReply, TargetSpaceRequest,
 };
 use daos_common::{Der, Error, Rank, Result};
+use daos_datapath::storage::{PoolRecord, Storage};
+use daos_datapath::target::Target;
 use daos_vos::PoolConfig;
 use futures_channel::oneshot;
 use futures_util::future::join_all;
@@ -53,7 +53,7 @@ impl Service {
         if let Some(tier) = self.tier.borrow().as_ref() {
             tier.delete(|pool| self.storage.has(pool));
         }
-        if crate::environment::text("DAOS_START_POOLS")
+        if daos_datapath::variables::text("DAOS_START_POOLS")
             .is_some_and(|value| ["0", "false", "no"].contains(&value.as_str()))
         {
             tracing::warn!("pools are not started (DAOS_START_POOLS)");

@@ -2,9 +2,9 @@
 
 use super::Service;
 use crate::pool::PoolService;
-use crate::storage::Storage;
 use daos_common::wire::pool::ReplicasRequest;
 use daos_common::{Error, Result};
+use daos_datapath::storage::Storage;
 use std::path::Path;
 use std::rc::Rc;
 use uuid::Uuid;

@@ -9,7 +9,7 @@ use daos_common::wire::pipeline::{ObjPipelineReply, ObjPipelineRequest};
 use daos_common::wire::pool::ContHandleRequest;
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Iod, IodKind, Recx, Result, flags, hlc};
-use daos_engine::storage::Storage;
+use daos_datapath::storage::Storage;
 use daos_fabric::Access;
 use daos_vos::{Durability, VosPool};
 use rand::{Rng, SeedableRng, rngs::StdRng};
@@ -433,7 +433,7 @@ fn refusals() {
     fetch(&world, other, "d", vec![single("v", 1)], vec![1]).unwrap();
 }
 
-/// Aim: figures of the engine alone, over loopback, from one client thread; `cargo test --release -- --ignored figures`.
+/// Aim: figures of the engine alone, over loopback, from one client thread; `cargo test --profile optimised -- --ignored figures`.
 #[test]
 #[ignore = "a measurement; needs an idle machine and a release build"]
 fn figures() {

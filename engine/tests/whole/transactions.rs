@@ -14,7 +14,7 @@ use daos_common::wire::tx::{
 };
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Iod, IodKind, OperationId, Rank, Result, flags, hlc};
-use daos_engine::storage::Storage;
+use daos_datapath::storage::Storage;
 use daos_fabric::Access;
 use daos_vos::{Aggregation, Durability, VosPool};
 use uuid::Uuid;

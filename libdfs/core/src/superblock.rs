@@ -141,3 +141,13 @@ pub fn open(object: &Object, tx: sys::daos_handle_t) -> Result<Attributes> {
 
 /// No transaction (`DAOS_TX_NONE`).
 pub const NO_TX: sys::daos_handle_t = sys::daos_handle_t { cookie: 0 };
+
+#[cfg(test)]
+mod tests {
+    /// Aim: this version of the format has fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("dfs-layout", super::LAYOUT_VERSION).check();
+        daos_formats::Format::new("dfs-superblock", super::SB_VERSION).check();
+    }
+}

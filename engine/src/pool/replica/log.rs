@@ -2,7 +2,7 @@
 
 use super::{Types, damaged, storage_error};
 use crate::pool::store::{Store, Write};
-use daos_common::{Error, Result, wire};
+use daos_common::{Error, Result, stored};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{Entry, ErrorSubject, ErrorVerb, LogId, LogState, OptionalSend, RaftLogReader, StorageError, Vote};
 use std::cell::RefCell;
@@ -45,11 +45,11 @@ impl Log {
         for (key, value) in records {
             match key.strip_prefix(ENTRY) {
                 Some(_) => {
-                    let entry: Entry<Types> = wire::decode(value).map_err(|_| damaged(key))?;
+                    let entry: Entry<Types> = stored::decode(value).map_err(|_| damaged(key))?;
                     kept.entries.insert(entry.log_id.index, entry);
                 }
-                None if key == VOTE => kept.vote = Some(wire::decode(value).map_err(|_| damaged(key))?),
-                None if key == PURGED => kept.purged = Some(wire::decode(value).map_err(|_| damaged(key))?),
+                None if key == VOTE => kept.vote = Some(stored::decode(value).map_err(|_| damaged(key))?),
+                None if key == PURGED => kept.purged = Some(stored::decode(value).map_err(|_| damaged(key))?),
                 None => {}
             }
         }
@@ -96,7 +96,7 @@ impl Log {
 }
 
 fn record<T: serde::Serialize>(key: &[u8], value: &T) -> Result<Write> {
-    Ok((key.to_vec(), Some(wire::encode(value)?)))
+    Ok((key.to_vec(), Some(stored::encode(value)?)))
 }
 
 fn failed(error: Error) -> StorageError<u32> {

@@ -5,7 +5,7 @@
 
 use super::{Types, damaged, storage_error};
 use crate::pool::store::{Store, Write};
-use daos_common::{Result, wire};
+use daos_common::{Result, stored, wire};
 use openraft::storage::RaftStateMachine;
 use openraft::{
     EmptyNode, Entry, EntryPayload, ErrorSubject, ErrorVerb, LogId, Membership, OptionalSend, RaftSnapshotBuilder,
@@ -34,7 +34,7 @@ pub struct Proposal {
 
 /// How far the log has been applied.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Applied {
+pub(in crate::pool) struct Applied {
     log: Option<LogId<u32>>,
     membership: StoredMembership<u32, EmptyNode>,
     /// Number of proposals that took effect.
@@ -63,7 +63,7 @@ impl Machine {
     /// `DF_INVAL`: the note of what was applied is damaged.
     pub fn open(store: Rc<Store>, records: &Records) -> Result<Machine> {
         let applied = match records.get(APPLIED) {
-            Some(value) => wire::decode(value).map_err(|_| damaged(APPLIED))?,
+            Some(value) => stored::decode(value).map_err(|_| damaged(APPLIED))?,
             None => Applied::default(),
         };
         Ok(Machine { store, applied: Rc::new(RefCell::new(applied)), snapshot: Rc::default() })
@@ -100,7 +100,7 @@ impl Machine {
             }
             outcomes.push(fits);
         }
-        writes.insert(APPLIED.to_vec(), Some(wire::encode(&applied)?));
+        writes.insert(APPLIED.to_vec(), Some(stored::encode(&applied)?));
         self.store.commit(&writes.into_iter().collect::<Vec<_>>())?;
         self.applied.replace(applied);
         Ok(outcomes)
@@ -115,7 +115,7 @@ impl Machine {
         self.carry_out(entries.into_iter().filter(|entry| Some(entry.log_id) > known))?;
         let mut applied = self.applied.borrow_mut();
         applied.membership = StoredMembership::new(applied.log, Membership::new(vec![BTreeSet::from([rank])], ()));
-        writes.push((APPLIED.to_vec(), Some(wire::encode(&*applied)?)));
+        writes.push((APPLIED.to_vec(), Some(stored::encode(&*applied)?)));
         self.store.commit(&writes)
     }
 
@@ -136,7 +136,7 @@ impl Machine {
         let applied = Applied { log: meta.last_log_id, membership: meta.last_membership.clone(), version };
         let own = self.store.load()?.into_iter().filter(|(key, _)| key.starts_with(OWN));
         records.extend(own);
-        records.insert(APPLIED.to_vec(), wire::encode(&applied)?);
+        records.insert(APPLIED.to_vec(), stored::encode(&applied)?);
         self.store.rewrite(records)?;
         self.applied.replace(applied);
         Ok(())

@@ -15,7 +15,7 @@ pub mod runtime;
 
 use super::store::{Store, Write};
 use crate::service::Service;
-use daos_common::{Der, Error, Rank, Result, wire};
+use daos_common::{Der, Error, Rank, Result, stored, wire};
 use daos_fabric::Runtime;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
@@ -113,7 +113,7 @@ impl Replica {
     /// # Errors
     /// `MISC`.
     pub fn first_records(rank: Rank) -> Result<Vec<Write>> {
-        Ok(vec![(RANK.to_vec(), Some(wire::encode(&rank)?))])
+        Ok(vec![(RANK.to_vec(), Some(stored::encode(&rank)?))])
     }
 
     /// Takes up a replica.
@@ -459,7 +459,7 @@ impl Replica {
 
 fn rank_of(records: &Records) -> Result<Rank> {
     match records.get(RANK) {
-        Some(value) => wire::decode(value).map_err(|_| damaged(RANK)),
+        Some(value) => stored::decode(value).map_err(|_| damaged(RANK)),
         None => Err(Der::DF_INVAL.err("the store doesn't say which rank's replica it is")),
     }
 }

@@ -11,10 +11,10 @@
 #[cfg(test)]
 mod tests;
 
-use super::contact::{Answers, Contact};
 use daos_common::wire::mgmt::{GroupMember, GroupVersion, SwimMessage};
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Rank, Result};
+use daos_datapath::contact::{Answers, Contact};
 use daos_fabric::{Request, Runtime};
 use foca::{
     AccumulatingRuntime, Config, Foca, Identity, Member, NoCustomBroadcast, OwnedNotification, PeriodicParams,

@@ -210,4 +210,10 @@ mod tests {
         let error = Layout::decode(made_on_2026_11_24, 16 << 20).map(|_| ()).unwrap_err();
         assert!(error.code() == Der::DF_INCOMPT && error.message().contains("format 1,"), "{error}");
     }
+
+    /// Aim: this version of the format has fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("vos", super::VERSION).check();
+    }
 }

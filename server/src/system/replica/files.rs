@@ -413,3 +413,25 @@ fn checksum(parts: &[&[u8]]) -> u64 {
     parts.iter().for_each(|part| digest.update(part));
     digest.finalize()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::MemberState;
+    use crate::system::replica::Types;
+    use crate::system::state::{Change, PoolState};
+
+    /// Aim: what is stored changes only with a new version and its fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("system-database", SCHEMA)
+            .variants::<MemberState>()
+            .variants::<PoolState>()
+            .variants::<Change>()
+            .variants::<openraft::EntryPayload<Types>>()
+            .record::<Header>("header")
+            .record::<Image>("snapshot")
+            .record::<Record>("log")
+            .check();
+    }
+}

@@ -21,7 +21,7 @@ use super::Target;
 use super::restore::Restore;
 use super::share::{Opened, Share};
 use crate::budget::Budget;
-use crate::environment;
+use crate::variables;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::{LAYOUT_VERSION, ShardPlace};
 use daos_common::planted::{self, Bug};
@@ -153,7 +153,7 @@ async fn attempt(
     if map.stopped {
         return Some((Ok(()), changed));
     }
-    let part = environment::number("DAOS_REBUILD_SHARE", 100).unwrap_or_else(|error| {
+    let part = variables::number("DAOS_REBUILD_SHARE", 100).unwrap_or_else(|error| {
         tracing::warn!("{error}; {PART} is taken");
         None
     });
@@ -239,7 +239,7 @@ impl Filling<'_> {
         }
         let told = TargetFilledRequest { pool, fill: self.as_told(done), stranded };
         moment!(AllFilled, self.own.rank);
-        let heard = self.target.ask_service(move |service| async move { service.target_filled(told).await }).await;
+        let heard = self.target.service()?.target_filled(told).await;
         moment!(FilledTold, self.own.rank);
         if heard.is_err() {
             // Others may have come back since, who have more.
@@ -258,8 +258,7 @@ impl Filling<'_> {
     /// How many shards are here for which no other domain is left.
     async fn stranded(&self) -> Result<u64> {
         let pool = self.share.pool;
-        let plan: FillPlanReply =
-            self.target.ask_service(move |service| async move { service.fill_plan(pool, None).await }).await?;
+        let plan: FillPlanReply = self.target.service()?.fill_plan(pool, None).await?;
         let mut stranded = 0;
         for cont in &plan.containers {
             let Some(opened) = self.share.existing(cont.cont)? else { continue };
@@ -286,8 +285,7 @@ impl Filling<'_> {
         let (pool, fill) = (self.share.pool, Some(self.as_told(done)));
         // First what is here, then what there should be: none that was made since is dropped.
         let here = self.share.store()?.vos.containers()?;
-        let plan: FillPlanReply =
-            self.target.ask_service(move |service| async move { service.fill_plan(pool, fill).await }).await?;
+        let plan: FillPlanReply = self.target.service()?.fill_plan(pool, fill).await?;
         for cont in here.into_iter().filter(|cont| plan.containers.iter().all(|it| it.cont != *cont)) {
             self.target.destroy_container(pool, cont).await?;
         }

@@ -1,7 +1,7 @@
 //! Faults that tests inject (`daos_debug_set_params`), with the numbers and the rules of the original. Only an engine that
 //! was started with `DAOS_FAULT_INJECTION=1` takes them. Cost on the data path: one relaxed load.
 
-use crate::environment;
+use crate::variables;
 use daos_common::{Der, Result};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -37,7 +37,7 @@ static TIMES: AtomicU64 = AtomicU64::new(0);
 /// # Errors
 /// `NO_PERM`: the engine does not inject faults; `INVAL`: an unknown parameter.
 pub fn set(key: u32, value: u64, extra: u64) -> Result<()> {
-    if environment::text("DAOS_FAULT_INJECTION").as_deref() != Some("1") {
+    if variables::text("DAOS_FAULT_INJECTION").as_deref() != Some("1") {
         return Err(Der::NO_PERM.err("the engine was started without DAOS_FAULT_INJECTION=1"));
     }
     match key {
@@ -55,7 +55,7 @@ pub fn set(key: u32, value: u64, extra: u64) -> Result<()> {
 
 /// Has devices fail when they are told to, if this engine injects faults.
 pub fn reach_devices() {
-    if environment::text("DAOS_FAULT_INJECTION").as_deref() == Some("1") {
+    if variables::text("DAOS_FAULT_INJECTION").as_deref() == Some("1") {
         daos_blob::intercept(|writes, answer| {
             if answer <= 0 || !strikes(if writes { NVME_WRITE_ERR } else { NVME_READ_ERR }) {
                 return answer;

@@ -305,4 +305,10 @@ mod tests {
         assert_eq!(error.code(), Der::NONEXIST);
         assert!(error.message().contains("/nonexistent/daos"));
     }
+
+    /// Aim: what is stored changes only with a new version and its fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("pool-record", RECORD_VERSION).record::<PoolRecord>(RECORD).check();
+    }
 }

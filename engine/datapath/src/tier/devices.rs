@@ -222,4 +222,10 @@ mod tests {
         std::fs::write(dir.path().join(MARKS), "{").unwrap();
         assert_eq!(Tiers::open(&conf).err().map(|error| error.code()), Some(Der::DF_INVAL));
     }
+
+    /// Aim: what is stored changes only with a new version and its fixtures. The file has no version field: that is version 1.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("device-marks", 1u8).record::<super::Marks>(super::MARKS).check();
+    }
 }

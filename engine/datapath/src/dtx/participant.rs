@@ -16,7 +16,7 @@ use crate::target::share::{Opened, Share};
 use daos_common::planted::{self, Bug};
 use daos_common::wire;
 use daos_common::wire::tx::{TxDecideRequest, TxEpochReply, TxOutcome, TxPart, TxPrepareRequest, TxStatusRequest};
-use daos_common::{Der, Epoch, Result, moment};
+use daos_common::{Der, Epoch, Result, moment, stored};
 use daos_fabric::{Incoming, Task};
 use daos_vos::{Decision, TxState};
 use futures_util::future::select;
@@ -70,7 +70,7 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
             operation: header.operation,
         };
         let body = PreparedBody { promise, part: changed.as_deref().unwrap_or(encoded) };
-        let encoded = wire::encode(&body);
+        let encoded = stored::encode(&body);
         let promise = body.promise;
         let vos = &session.opened.vos;
         let kept = encoded.and_then(|body| vos.prepare_with(header.tx, epoch, &body, &part.writes, &mut far));
@@ -199,7 +199,7 @@ impl Prepared {
             true => Kept::Led { others: participants.filter(|other| *other != own).chain([leader]).collect() },
             false => Kept::Followed { leader, participants: participants.collect(), map_version: *map_version },
         };
-        let body = wire::encode(&kept)?;
+        let body = stored::encode(&kept)?;
         let decision = Decision { tx, epoch, operation: *operation, body: Some(&body), found_at };
         opened.vos.commit_decided(&decision, &self.part.writes)?;
         tracing::debug!("transaction {tx} is committed at epoch {epoch} on target {} of rank {}", own.target, own.rank);

@@ -19,7 +19,7 @@ use daos_common::wire::tx::{
     TxPart, TxPartPlace, TxParty, TxPrepareRequest, TxStatusReply, TxStatusRequest, TxTarget, split_parts,
 };
 use daos_common::wire::{self, Opcode};
-use daos_common::{Der, Epoch, Error, Result, moment};
+use daos_common::{Der, Epoch, Error, Result, moment, stored};
 use daos_fabric::Incoming;
 use daos_vos::{Decision, FarSpace, Known, TxState};
 use futures_channel::oneshot;
@@ -372,7 +372,7 @@ fn decide(
         }
     }
     target.clock.merge(epoch)?;
-    let body = wire::encode(&Kept::Led { others: others.to_vec() })?;
+    let body = stored::encode(&Kept::Led { others: others.to_vec() })?;
     let decision = Decision { tx: header.tx, epoch, operation: header.operation, body: Some(&body), found_at: 0 };
     session.opened.vos.validate_and_decide(&decision, (0, &[]), &own.writes, far)
 }

@@ -354,3 +354,25 @@ fn check_part(part: &TxPart) -> Result<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Kept, PreparedBody};
+    use daos_common::wire::tx::{Premise, ReadScope, TxPart, TxWrite};
+    use daos_common::{IodKind, checksum, stored};
+
+    /// Aim: what is stored changes only with a new version and its fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("dtx", stored::VERSION)
+            .variants::<IodKind>()
+            .variants::<checksum::Kind>()
+            .variants::<Premise>()
+            .variants::<ReadScope>()
+            .variants::<TxWrite>()
+            .record::<PreparedBody>("prepared")
+            .record::<TxPart>("part")
+            .record::<Kept>("committed")
+            .check();
+    }
+}

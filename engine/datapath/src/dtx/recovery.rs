@@ -8,8 +8,8 @@ use super::leader::{News, deliver};
 use super::{Kept, Prepared, PreparedBody, participant};
 use crate::target::Target;
 use crate::target::share::{Opened, Share};
-use daos_common::wire::{self, tx::TxOutcome};
-use daos_common::{Der, Error, Result};
+use daos_common::wire::tx::TxOutcome;
+use daos_common::{Der, Error, Result, stored};
 use daos_vos::{TxEntry, TxState};
 use std::cell::Cell;
 use std::rc::Rc;
@@ -39,8 +39,8 @@ fn take_up(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, 
     let damaged = |error: Error| Der::DF_INVAL.err(format!("entry of transaction {}: {error}", entry.tx));
     match entry.state {
         TxState::Prepared => {
-            let PreparedBody { promise, part } = wire::decode(&entry.body).map_err(damaged)?;
-            let part = wire::decode(part).map_err(damaged)?;
+            let PreparedBody { promise, part } = stored::decode(&entry.body).map_err(damaged)?;
+            let part = stored::decode_message(part).map_err(damaged)?;
             let leader = promise.leader.target;
             tracing::info!(
                 "transaction {} is prepared; its leader is target {} of rank {}",
@@ -53,7 +53,7 @@ fn take_up(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, 
             let prepared = Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, _watch };
             opened.dtx.prepared.borrow_mut().insert(entry.tx, Rc::new(prepared));
         }
-        TxState::Committed => match wire::decode(&entry.body).map_err(damaged)? {
+        TxState::Committed => match stored::decode(&entry.body).map_err(damaged)? {
             Kept::Led { others } => {
                 // It may have been found without its leader.
                 let (outcome, found_at) = (TxOutcome::Committed(entry.epoch), target.clock.now());

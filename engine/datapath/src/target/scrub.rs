@@ -13,9 +13,9 @@
 
 use super::Target;
 use super::share::Share;
-use crate::environment;
 use crate::object::read::{Run, Source};
 use crate::telemetry::Scrubs;
+use crate::variables;
 use daos_common::wire::pool::{ScrubMode, ScrubReply};
 use daos_common::{Der, Result};
 use daos_fabric::Runtime;
@@ -62,7 +62,7 @@ enum End {
 
 /// Scrubs a share as long as it is open.
 pub fn run_in_background(target: &Rc<Target>, share: &Rc<Share>) {
-    if environment::text("DAOS_CSUM_SCRUB_DISABLED").is_some_and(|value| value != "0") {
+    if variables::text("DAOS_CSUM_SCRUB_DISABLED").is_some_and(|value| value != "0") {
         return;
     }
     let scrubber = Scrubber {

@@ -20,13 +20,13 @@ pub mod source;
 
 use crate::budget::Budget;
 use crate::clock;
+use crate::contact::Contact;
 use crate::dtx;
 use crate::dtx::peers::Peers;
 use crate::mailbox::{Inbox, Remote, mailbox};
 use crate::object::Counts;
 use crate::object::read::yield_now;
-use crate::service::Service;
-use crate::service::contact::Contact;
+use crate::service_link::ServiceLink;
 use crate::telemetry::{Counters, Metrics, Requests, Traffic};
 use crate::tier::Tiers;
 use daos_blob::{BlobId, Kind, Ring};
@@ -35,7 +35,7 @@ use daos_common::wire::Opcode;
 use daos_common::wire::pool::{FillProgress, TierSpace};
 use daos_common::wire::tx::TxTarget;
 use daos_common::{Der, Error, Rank, Result};
-use daos_fabric::{Endpoint, FabricConfig, Incoming, Poller, RemoteWaker, Runtime, Task};
+use daos_fabric::{Endpoint, FabricConfig, Incoming, Poller, Runtime, Task};
 use daos_vos::{Durability, PoolConfig, VosPool};
 use futures_channel::oneshot;
 use futures_util::poll;
@@ -44,7 +44,6 @@ use operations::Operations;
 use rustc_hash::FxHashMap;
 use share::Share;
 use std::cell::{Cell, OnceCell, RefCell};
-use std::future::Future;
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
@@ -128,7 +127,6 @@ pub struct Target {
     pub waiting: dtx::Places,
     /// Transactions under way that this target leads.
     pub leading: dtx::Places,
-    home: RemoteWaker,
     requests: Rc<Budget>,
     /// Requests so far that were of use to clients, not to targets that are filled.
     served: Cell<u64>,
@@ -139,7 +137,7 @@ pub struct Target {
     /// Whether block devices keep the metadata.
     journaled: bool,
     contact: Arc<Contact>,
-    service: OnceCell<Remote<Service>>,
+    service: OnceCell<Box<dyn ServiceLink>>,
     rank: Cell<Rank>,
     shares: RefCell<FxHashMap<Uuid, Rc<Share>>>,
     stop: RefCell<Option<oneshot::Sender<()>>>,
@@ -229,7 +227,6 @@ fn open(setup: TargetSetup, endpoint: Endpoint) -> Result<Parts> {
     let (stop, stopped) = oneshot::channel();
     let target = Rc::new(Target {
         index: setup.index,
-        home: runtime.remote_waker(),
         runtime,
         clock: setup.clock,
         counters: setup.counters,
@@ -281,7 +278,7 @@ async fn accept(target: Rc<Target>) {
         };
         match poll!(request.as_mut()) {
             Poll::Ready(()) => place = Some(request),
-            Poll::Pending => target.runtime.spawn(request).detach(),
+            Poll::Pending => target.runtime.spawn_boxed(request).detach(),
         }
         in_a_row += 1;
         if in_a_row == REQUESTS_PER_TURN {
@@ -357,7 +354,7 @@ impl Target {
     }
 
     /// Gives the target the way to its service thread; the first call counts.
-    pub fn set_service(&self, service: Remote<Service>) {
+    pub fn set_service(&self, service: Box<dyn ServiceLink>) {
         let _ = self.service.set(service);
     }
 
@@ -380,21 +377,15 @@ impl Target {
     /// # Errors
     /// `NO_HDL`: there is no such handle; what reaching the pool service says.
     pub async fn check_handle(&self, pool: Uuid, handle: Uuid) -> Result<daos_common::wire::pool::HandleCheckReply> {
-        self.ask_service(move |service| async move { service.check_handle(pool, handle).await }).await
+        self.service()?.check_handle(pool, handle).await
     }
 
-    /// Has the service thread do something.
+    /// The way to the service thread.
     ///
     /// # Errors
-    /// `INPROGRESS`: the engine is starting; what `job` says.
-    pub async fn ask_service<R, F, Fut>(&self, job: F) -> Result<R>
-    where
-        R: Send + 'static,
-        F: FnOnce(Rc<Service>) -> Fut + Send + 'static,
-        Fut: Future<Output = Result<R>> + 'static,
-    {
-        let service = self.service.get().ok_or_else(|| Der::INPROGRESS.err("the engine is starting"))?;
-        service.ask(&self.home, job).await
+    /// `INPROGRESS`: the engine is starting.
+    fn service(&self) -> Result<&dyn ServiceLink> {
+        self.service.get().map(Box::as_ref).ok_or_else(|| Der::INPROGRESS.err("the engine is starting"))
     }
 
     /// A share and what a container handle allows on it.
@@ -423,7 +414,7 @@ impl Target {
     /// `BAD_TARGET`: it is for another; `INPROGRESS`: the engine is starting.
     pub async fn check_addressee(&self, to: TxTarget) -> Result<()> {
         if self.rank.get() == Rank::NONE {
-            self.rank.set(self.ask_service(|service| async move { Ok(service.rank()) }).await?);
+            self.rank.set(self.service()?.rank().await?);
         }
         if self.rank.get() == Rank::NONE {
             return Err(Der::INPROGRESS.err("the engine has not joined the system yet"));
@@ -439,32 +430,32 @@ impl Target {
     /// # Errors
     /// What the rank or reaching it says; `OOG`: it is not in the group map.
     pub async fn context_uris(&self, rank: Rank) -> Result<Vec<String>> {
-        self.ask_service(move |service| async move { service.context_uris(rank).await }).await
+        self.service()?.context_uris(rank).await
     }
 
     /// Asks the service thread which epochs of a container are still needed.
     ///
     /// # Errors
-    /// As [`Service::fetch_history`].
+    /// As [`ServiceLink::fetch_history`].
     pub async fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Result<daos_common::wire::history::ContHistory> {
-        self.ask_service(move |service| async move { service.fetch_history(pool, cont).await }).await
+        self.service()?.fetch_history(pool, cont).await
     }
 
     /// Asks the service thread how a pool's data is to be scrubbed.
     ///
     /// # Errors
-    /// As [`Service::scrub_settings`].
+    /// As [`ServiceLink::scrub_settings`].
     pub async fn scrub_settings(&self, pool: Uuid) -> Result<daos_common::wire::pool::ScrubReply> {
-        self.ask_service(move |service| async move { service.scrub_settings(pool).await }).await
+        self.service()?.scrub_settings(pool).await
     }
 
     /// Has the pool service told that this target damages data.
     ///
     /// # Errors
-    /// As [`Service::report_damaged`].
+    /// As [`ServiceLink::report_damaged`].
     pub async fn report_damaged(&self, pool: Uuid) -> Result<()> {
         let target = self.index;
-        self.ask_service(move |service| async move { service.report_damaged(pool, target).await }).await
+        self.service()?.report_damaged(pool, target).await
     }
 
     /// The shares that are in service.

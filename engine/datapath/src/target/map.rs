@@ -5,11 +5,10 @@
 //!
 //! That is not enough for reads: an engine that was cut off, and its clients with it, may not know that the others went on
 //! without it. So what is read of a pool on several ranks is answered only in contact with the others
-//! ([`crate::service::contact`]), and with a map that the pool service has confirmed since that began.
+//! ([`crate::contact`]), and with a map that the pool service has confirmed since that began.
 
 use super::Target;
 use super::share::Share;
-use crate::service::Service;
 use daos_common::placement::{Placer, Spread};
 use daos_common::planted::{self, Bug};
 use daos_common::pool_map::{self, ComponentState, PoolMap};
@@ -123,10 +122,7 @@ impl Target {
         if share.map.version() >= version.max(1) {
             return Ok(());
         }
-        let pool = share.pool;
-        let ask =
-            move |service: Rc<Service>| async move { Ok((service.rank(), service.pool_map(pool, version).await?)) };
-        let (rank, map) = self.ask_service(ask).await?;
+        let (rank, map) = self.service()?.pool_map(share.pool, version).await?;
         self.set_rank(rank);
         self.learn_map(share, map)
     }
@@ -151,7 +147,7 @@ impl Target {
         // The share keeps this, so this must not keep the share.
         let (target, pool, share) = (self.clone(), share.pool, Rc::downgrade(share));
         let ask = async move {
-            let map = target.ask_service(move |service| async move { service.newest_pool_map(pool).await }).await?;
+            let map = target.service()?.newest_pool_map(pool).await?;
             let share = share.upgrade().ok_or_else(|| Der::NONEXIST.err(format!("pool {pool} has no share here")))?;
             target.learn_map(&share, map)?;
             share.map.confirmed.set(Some(spell));

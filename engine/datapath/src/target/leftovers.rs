@@ -61,8 +61,7 @@ async fn attempt(target: &Weak<Target>, share: &Weak<Share>) -> Option<Result<()
 
 async fn drop_all(target: &Rc<Target>, share: &Rc<Share>, map: &PoolMap) -> Result<()> {
     let pool = share.pool;
-    let plan: FillPlanReply =
-        target.ask_service(move |service| async move { service.fill_plan(pool, None).await }).await?;
+    let plan: FillPlanReply = target.service()?.fill_plan(pool, None).await?;
     let mut count = 0;
     for cont in &plan.containers {
         let Some(opened) = share.existing(cont.cont)? else { continue };

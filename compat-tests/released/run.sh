@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# run.sh STAGE: the two compatibility promises. What earlier releases stored opens whole, and what they offered is still there.
+# run.sh STAGE NAME: adds the stored systems and the interfaces of STAGE as the release NAME.
+set -euo pipefail
+stage=$(realpath "$1")
+here=$(realpath "$(dirname "$0")")
+"$here/../../scripts/install.sh" fuse3 procps xz-utils golang-go
+python=$("$here/../consumers/build.sh" pydaos "$stage")/bin/python
+export PATH=$stage/bin:$PATH LD_LIBRARY_PATH=$stage/lib PKG_CONFIG_PATH=$stage/lib/pkgconfig PYTHONDONTWRITEBYTECODE=1
+
+if [ $# -gt 1 ]; then
+    "$python" "$here/systems.py" record "$stage" "$2"
+    "$python" "$here/interfaces.py" record "$stage"
+    exit
+fi
+"$python" "$here/interfaces.py" check "$stage"
+[ -e /dev/fuse ] || exec "$here/../../scripts/cannot-run.sh" "the stored systems" "this machine has no /dev/fuse"
+"$python" "$here/systems.py" check "$stage"

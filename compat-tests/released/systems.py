@@ -1,0 +1,132 @@
+"""systems.py check STAGE | record STAGE NAME: what a release has stored opens whole with the programs in STAGE.
+
+`systems/NAME/*.tar.xz` are directories of `daos_server dev --dir`, written by that release, each with the manifest of
+`contents.py`. `record` adds those of a new release; it never replaces any.
+"""
+
+import contextlib
+import os
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+ON_SSD = ["--engines", "3", "--md-on-ssd"]
+#: Options of `daos_server dev`, by system.
+SYSTEMS = {"one-in-memory": [], "three-on-ssd": ON_SSD, "three-killed": ON_SSD}
+#: What the engines of a killed system have to log when it is opened: else the fixture doesn't test recovery.
+RECOVERY = ["replayed the metadata log", "is prepared"]
+#: What a start writes anew, and what only tells about the host that it ran on.
+NOT_KEPT = ["log", "run", "lock", "daos_agent.yml", "daos_control.yml", "daos_nvme.conf"]
+#: Limit of each step, on a loaded machine.
+TIMEOUT_S = 300
+
+
+class System:
+    """A running `daos_server dev`."""
+
+    def __init__(self, directory: Path, server: subprocess.Popen[str]) -> None:
+        self.directory = directory
+        self.server = server
+        self.environment = dict(os.environ)
+        assert server.stdout is not None
+        said = ""
+        for line in server.stdout:
+            said += line
+            if line.startswith("export "):
+                name, value = shlex.split(line)[1].split("=", 1)
+                self.environment[name] = value
+            if line.startswith("# Ctrl-C"):
+                return
+        raise AssertionError(f"the system did not start:\n{said}")
+
+    def processes(self, program: str) -> list[int]:
+        found = subprocess.run(["pgrep", "-f", f"{program} .*{self.directory}"], capture_output=True, check=False)
+        return [int(word) for word in found.stdout.split()]
+
+    def contents(self, action: str) -> None:
+        processes = [str(process) for process in (self.server.pid, *self.processes("daos_engine"))]
+        command = [sys.executable, str(HERE / "contents.py"), action, str(self.directory / "manifest.json"), *processes]
+        result = subprocess.run(command, env=self.environment, timeout=TIMEOUT_S, check=False)
+        assert result.returncode == 0, f"contents.py {action} failed; the engines' logs end with:\n{self.logs()[-3000:]}"
+
+    def logs(self) -> str:
+        return "".join(log.read_text(errors="replace") for log in sorted(self.directory.glob("log/engine*.log")))
+
+
+@contextlib.contextmanager
+def running(stage: Path, directory: Path, options: list[str]) -> Iterator[System]:
+    command = [str(stage / "bin/daos_server"), "dev", "--dir", str(directory), "--log-mask", "INFO", *options]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as server:
+        try:
+            system = System(directory, server)
+            yield system
+        finally:
+            server.send_signal(signal.SIGCONT)
+            server.terminate()
+            server.wait(TIMEOUT_S)
+            # A killed server leaves its agent behind.
+            subprocess.run(["pkill", "-KILL", "-f", f"daos_agent .*{directory}"], check=False)
+
+
+def record(stage: Path, name: str, archive: Path) -> None:
+    with tempfile.TemporaryDirectory() as temporary:
+        directory, copy = Path(temporary).resolve() / "system", Path(temporary) / "copy"
+        with running(stage, directory, [*SYSTEMS[name], "--size", "256M"]) as system:
+            system.contents("write")
+            if name.endswith("killed"):
+                system.contents("interrupt")
+        if "--md-on-ssd" in SYSTEMS[name]:
+            for memory in directory.glob("scm*"):
+                shutil.rmtree(memory)
+        excluded = [f"--exclude={pattern}" for pattern in NOT_KEPT]
+        owner = ["--owner=0", "--group=0", "--numeric-owner"]
+        # The engines allocate their files whole; in the copy their zeros are holes.
+        subprocess.run(["cp", "-a", "--sparse=always", directory, copy], check=True)
+        subprocess.run(["tar", "-cJf", archive, "--sparse", *owner, *excluded, "-C", copy, "."], check=True)
+
+
+def check(stage: Path, archive: Path) -> None:
+    with tempfile.TemporaryDirectory() as temporary:
+        directory = Path(temporary).resolve()
+        subprocess.run(["tar", "-xf", archive, "-C", directory], check=True)
+        with running(stage, directory, []) as system:
+            system.contents("check")
+            missing = [words for words in RECOVERY if "killed" in archive.name and words not in system.logs()]
+            assert not missing, f"no engine has logged {missing}"
+        # A migration must leave what opens again.
+        with running(stage, directory, []) as system:
+            system.contents("check")
+    print(f"released: {archive.parent.name}/{archive.name} is whole", flush=True)
+
+
+def add_release(stage: Path, release: Path) -> None:
+    if release.exists():
+        sys.exit(f"{release} exists, and fixtures are never replaced: choose another NAME")
+    with tempfile.TemporaryDirectory() as temporary:
+        made = Path(temporary) / release.name
+        made.mkdir()
+        for name in SYSTEMS:
+            record(stage, name, made / f"{name}.tar.xz")
+            check(stage, made / f"{name}.tar.xz")
+        shutil.copytree(made, release)
+
+
+def main() -> None:
+    action, stage = sys.argv[1], Path(sys.argv[2]).resolve()
+    if action == "record":
+        add_release(stage, HERE / "systems" / sys.argv[3])
+        return
+    archives = sorted(HERE.glob("systems/*/*.tar.xz"))
+    assert len(archives) >= len(SYSTEMS), "stored systems are missing"
+    for archive in archives:
+        check(stage, archive)
+
+
+if __name__ == "__main__":
+    main()

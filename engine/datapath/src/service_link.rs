@@ -1,0 +1,49 @@
+//! What a target asks of its engine's service thread, which talks to the pool services and knows the group map.
+//!
+//! None of it is needed for each request: the target keeps the answers.
+
+use daos_common::pool_map::PoolMap;
+use daos_common::wire::fill::{FillPlanReply, TargetFill, TargetFilledRequest};
+use daos_common::wire::history::ContHistory;
+use daos_common::wire::pool::{HandleCheckReply, ScrubReply};
+use daos_common::{Rank, Result};
+use futures_util::future::LocalBoxFuture;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// An answer of the service thread, awaited on the target's thread. Errors are those of the pool service or of reaching it, or
+/// `SHUTDOWN` when the thread has ended.
+pub type Answer<'a, T> = LocalBoxFuture<'a, Result<T>>;
+
+/// The service thread, as one target reaches it.
+pub trait ServiceLink {
+    /// The engine's rank; `Rank::NONE` until it has joined.
+    fn rank(&self) -> Answer<'_, Rank>;
+
+    /// URIs of a rank's contexts; `OOG` if it is not in the group map.
+    fn context_uris(&self, rank: Rank) -> Answer<'_, Vec<String>>;
+
+    /// What a container handle allows; `NO_HDL` if there is no such handle.
+    fn check_handle(&self, pool: Uuid, handle: Uuid) -> Answer<'_, HandleCheckReply>;
+
+    /// Which epochs of a container are still needed.
+    fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Answer<'_, ContHistory>;
+
+    /// The engine's rank, and a pool map of at least this version.
+    fn pool_map(&self, pool: Uuid, version: u32) -> Answer<'_, (Rank, Arc<PoolMap>)>;
+
+    /// The pool map that the pool service has now.
+    fn newest_pool_map(&self, pool: Uuid) -> Answer<'_, Arc<PoolMap>>;
+
+    /// The containers that a rebuild has to cover; `fill` reports its progress.
+    fn fill_plan(&self, pool: Uuid, fill: Option<TargetFill>) -> Answer<'_, FillPlanReply>;
+
+    /// Reports that the target has finished a rebuild.
+    fn target_filled(&self, told: TargetFilledRequest) -> Answer<'_, ()>;
+
+    /// How a pool's data is to be scrubbed.
+    fn scrub_settings(&self, pool: Uuid) -> Answer<'_, ScrubReply>;
+
+    /// Reports that a target of this engine damages data.
+    fn report_damaged(&self, pool: Uuid, target: u32) -> Answer<'_, ()>;
+}

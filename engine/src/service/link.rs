@@ -1,0 +1,77 @@
+//! The service thread's side of [`ServiceLink`]: each question of a target is a job in its mailbox.
+
+use super::Service;
+use daos_common::Rank;
+use daos_common::pool_map::PoolMap;
+use daos_common::wire::fill::{FillPlanReply, TargetFill, TargetFilledRequest};
+use daos_common::wire::history::ContHistory;
+use daos_common::wire::pool::{HandleCheckReply, ScrubReply};
+use daos_datapath::mailbox::Remote;
+use daos_datapath::service_link::{Answer, ServiceLink};
+use daos_datapath::target::Target;
+use daos_fabric::RemoteWaker;
+use std::rc::Rc;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// Connects a target to its service thread. To be called on the target's thread.
+pub fn connect(target: &Target, service: Remote<Service>) {
+    target.set_service(Box::new(Link { service, home: target.runtime.remote_waker() }));
+}
+
+struct Link {
+    service: Remote<Service>,
+    /// Wakes the target's thread.
+    home: RemoteWaker,
+}
+
+impl Link {
+    fn ask<R: Send + 'static, Job: Future<Output = daos_common::Result<R>> + 'static>(
+        &self,
+        job: impl FnOnce(Rc<Service>) -> Job + Send + 'static,
+    ) -> Answer<'_, R> {
+        Box::pin(self.service.ask(&self.home, job))
+    }
+}
+
+impl ServiceLink for Link {
+    fn rank(&self) -> Answer<'_, Rank> {
+        self.ask(|service| async move { Ok(service.rank()) })
+    }
+
+    fn context_uris(&self, rank: Rank) -> Answer<'_, Vec<String>> {
+        self.ask(move |service| async move { service.context_uris(rank).await })
+    }
+
+    fn check_handle(&self, pool: Uuid, handle: Uuid) -> Answer<'_, HandleCheckReply> {
+        self.ask(move |service| async move { service.check_handle(pool, handle).await })
+    }
+
+    fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Answer<'_, ContHistory> {
+        self.ask(move |service| async move { service.fetch_history(pool, cont).await })
+    }
+
+    fn pool_map(&self, pool: Uuid, version: u32) -> Answer<'_, (Rank, Arc<PoolMap>)> {
+        self.ask(move |service| async move { Ok((service.rank(), service.pool_map(pool, version).await?)) })
+    }
+
+    fn newest_pool_map(&self, pool: Uuid) -> Answer<'_, Arc<PoolMap>> {
+        self.ask(move |service| async move { service.newest_pool_map(pool).await })
+    }
+
+    fn fill_plan(&self, pool: Uuid, fill: Option<TargetFill>) -> Answer<'_, FillPlanReply> {
+        self.ask(move |service| async move { service.fill_plan(pool, fill).await })
+    }
+
+    fn target_filled(&self, told: TargetFilledRequest) -> Answer<'_, ()> {
+        self.ask(move |service| async move { service.target_filled(told).await })
+    }
+
+    fn scrub_settings(&self, pool: Uuid) -> Answer<'_, ScrubReply> {
+        self.ask(move |service| async move { service.scrub_settings(pool).await })
+    }
+
+    fn report_damaged(&self, pool: Uuid, target: u32) -> Answer<'_, ()> {
+        self.ask(move |service| async move { service.report_damaged(pool, target).await })
+    }
+}
