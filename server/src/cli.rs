@@ -265,6 +265,12 @@ pub enum ConfigCommand {
         #[arg(long, hide = true)]
         skip_prep: bool,
     },
+    /// Check a configuration file without starting anything, and tell whether it keeps data over a reboot.
+    Validate {
+        /// Configuration file [default: /etc/daos/daos_server.yml].
+        #[arg(short = 'o', long)]
+        config: Option<PathBuf>,
+    },
 }
 
 /// Flags of `start`. Those that a file can set too win over the file.

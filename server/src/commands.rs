@@ -58,6 +58,13 @@ fn start(cli: &Cli, args: &StartArgs) -> Result<()> {
     }
     config.control_log_json |= cli.json_logging;
     log::start(&config, cli.syslog)?;
+    for warning in config.durability_warnings() {
+        tracing::warn!("{warning}");
+        // Whoever starts the server must see this, wherever the log goes and whatever its mask is.
+        if cli.syslog || config.control_log_file.is_some() || !tracing::enabled!(tracing::Level::WARN) {
+            eprintln!("WARNING: daos_server: {warning}");
+        }
+    }
     runtime()?.block_on(serve(config))
 }
 

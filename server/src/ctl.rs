@@ -8,6 +8,7 @@ use crate::system::{MemberState, ranks};
 use crate::{network, storage, support};
 use daos_cli::hardware::{Machine, Pmem};
 use daos_common::{Der, Error, Result};
+use daos_proto::control::WARNING_PREFIX;
 use daos_proto::control::status::status_of;
 use daos_proto::ctl::ctl_svc_server::CtlSvc;
 use daos_proto::ctl::*;
@@ -195,7 +196,7 @@ impl Ctl {
         done
     }
 
-    /// Formats one engine's storage; the answer is a note for the administrator.
+    /// Formats one engine's storage; the answer is notes for the administrator, one on each line.
     fn format_one(&self, instance: &Instance, request: &StorageFormatReq) -> Result<String> {
         let holds_system = instance.index == 0 && self.server.is_replica;
         if request.replace && holds_system && self.server.config.replicas.len() == 1 {
@@ -216,7 +217,9 @@ impl Ctl {
         instance.forget();
         instance.storage_formatted();
         instance.start();
-        Ok(formatted.note)
+        let warning = self.server.config.durability_warning(instance.index);
+        let lines = [formatted.note, warning.map(|text| format!("{WARNING_PREFIX}{text}")).unwrap_or_default()];
+        Ok(lines.join("\n").trim().to_string())
     }
 
     async fn scan(&self, request: &StorageScanReq) -> StorageScanResp {

@@ -4,7 +4,7 @@ use crate::cli::{
     CertsCommand, Command, ConfigCommand, ConfigFile, NetworkCommand, NvmeCommand, ScmCommand, SupportCommand,
 };
 use crate::config::TierClass;
-use crate::{certs, config, network, storage, support};
+use crate::{certs, config, network, storage, support, validate};
 use daos_cli::generate::{self, Hardware, Interface};
 use daos_cli::hardware::{Machine, Nvme, Pmem};
 use daos_cli::support::{Collect, LogKinds, archive};
@@ -47,6 +47,7 @@ pub fn run(command: Command) -> Result<Outcome> {
             let json = serde_json::to_value(&made).map_err(|error| Der::MISC.err(error.to_string()))?;
             Ok(Outcome::new(json, made.to_yaml()?))
         }
+        Command::Config(ConfigCommand::Validate { config }) => validate::run(config.as_deref(), &machine),
         Command::Certs(CertsCommand::Generate { dir }) => generate_certificates(&dir),
         Command::Start(_) | Command::Dev(_) | Command::Ms(_) => Err(Der::MISC.err("this command needs a runtime")),
     }
@@ -231,27 +232,46 @@ mod tests {
         assert!(ran("daos_server dump-topology").unwrap().text.contains("NUMA Node 0"));
     }
 
-    /// Aim: a configuration that is generated can be read, with the values of this host.
+    /// Aim: a generated configuration can be read, and keeps data over a reboot on any hardware, unless memory alone was asked
+    /// for. Then it says so.
     #[test]
     fn generated_configurations_load() {
         let dir = tempfile::tempdir().unwrap();
         let interface =
             Interface { provider: "ofi+tcp".into(), device: "eth7".into(), numa_node: 0, priority: 0, class: 1 };
+        let plain = Hardware { interfaces: vec![interface], nodes: 1, cores_per_node: 8, ..Hardware::default() };
         let nvme = vec![("0000:81:00.0".to_string(), 0), ("0000:82:00.0".to_string(), 0)];
-        let hardware = Hardware { interfaces: vec![interface], nodes: 1, cores_per_node: 8, nvme, pmem: Vec::new() };
-        let options = ["-c ethernet -t", "-c ethernet -t -s -r a:7,b:7,c:7", "-c ethernet -t -m /var/daos"];
-        for options in options {
+        let with_nvme = Hardware { nvme, ..plain.clone() };
+        let with_pmem = Hardware { pmem: vec![("pmem0".into(), 0)], ..with_nvme.clone() };
+        for (hardware, options, classes) in [
+            (&plain, "", "ram file"),
+            (&plain, "-t", "ram file"),
+            (&plain, "--disks /dev/sdb", "ram kdev"),
+            (&plain, "-t -s -r a:7,b:7,c:7", "ram"),
+            (&with_nvme, "", "ram file"),
+            (&with_nvme, "-c ethernet -t", "ram nvme nvme"),
+            (&with_nvme, "-c ethernet -t -m /var/daos", "ram nvme nvme"),
+            (&with_pmem, "", "dcpm nvme"),
+            (&with_pmem, "-s", "dcpm"),
+            (&with_pmem, "--file-size 50", "dcpm file"),
+        ] {
             let line = format!("daos_server config generate {options}");
             let Command::Config(ConfigCommand::Generate { wanted, .. }) =
-                Cli::try_parse_from(line.split(' ')).unwrap().command
+                Cli::try_parse_from(line.split_whitespace()).unwrap().command
             else {
                 panic!("{line}")
             };
             let path = dir.path().join("daos_server.yml");
-            std::fs::write(&path, generate::generate(&wanted, &hardware, true).unwrap().to_yaml().unwrap()).unwrap();
+            let text = generate::generate(&wanted, hardware, true).unwrap().to_yaml().unwrap();
+            std::fs::write(&path, &text).unwrap();
             let config = config::load(&path).unwrap_or_else(|error| panic!("{options}: {error}"));
-            assert_eq!((config.engines.len(), config.engines[0].fabric_iface.as_str()), (1, "eth7"), "{options}");
-            assert!(config.transport.allow_insecure);
+            let [engine] = &config.engines[..] else { panic!("one engine expected: {text}") };
+            assert!(config.transport.allow_insecure && engine.fabric_iface == "eth7", "{text}");
+            let tiers = std::iter::once(engine.scm.class).chain(engine.bdevs.iter().map(|tier| tier.class));
+            assert_eq!(tiers.map(TierClass::name).collect::<Vec<_>>().join(" "), classes, "{text}");
+            let is_volatile = classes == "ram";
+            assert_eq!(config.durability_warning(0).is_some(), is_volatile, "{text}");
+            assert_eq!(text.contains("memory only"), is_volatile, "{text}");
         }
     }
 }

@@ -46,4 +46,5 @@ pub mod support;
 pub mod sys;
 pub mod system;
 pub mod telemetry;
+mod validate;
 mod version;

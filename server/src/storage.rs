@@ -91,7 +91,10 @@ pub fn format(config: &ServerConfig, index: usize, reformat: bool) -> Result<For
     }
     let devices = || engine.bdevs.iter().flat_map(|tier| tier.devices.iter().map(|device| (tier.class, device)));
     for (class, device) in devices() {
-        check_device(class, device, reformat)?;
+        check_device(class, device)?;
+        if class == TierClass::Kdev && !reformat {
+            check_blank(device)?;
+        }
     }
     let note = prepare_mount(engine)?;
     clear(mount, reformat)?;
@@ -182,7 +185,11 @@ pub fn prepare_memory(config: &ServerConfig, engine: &EngineConfig) -> Result<()
 /// How much of a block device is looked at, and blanked when it is formatted anew. The engine lays out blank ones.
 const FRONT_BYTES: usize = 1 << 20;
 
-fn check_device(class: TierClass, device: &str, reformat: bool) -> Result<()> {
+/// Checks that an entry of `bdev_list` can be a device of its class.
+///
+/// # Errors
+/// `INVAL`: it is of another kind; `NONEXIST`: it, or the directory of a file, isn't there.
+pub fn check_device(class: TierClass, device: &str) -> Result<()> {
     let path = Path::new(device);
     if class == TierClass::Nvme {
         // Only the engine can reach it. DOMAIN:BUS:DEVICE.FUNCTION
@@ -193,14 +200,8 @@ fn check_device(class: TierClass, device: &str, reformat: bool) -> Result<()> {
     }
     if class == TierClass::Kdev {
         let place = |error: std::io::Error| Error::from(error).at(format!("bdev_list: {device}"));
-        let mut file = std::fs::File::open(path).map_err(place)?;
-        if !std::os::unix::fs::FileTypeExt::is_block_device(&file.metadata().map_err(place)?.file_type()) {
+        if !std::os::unix::fs::FileTypeExt::is_block_device(&path.metadata().map_err(place)?.file_type()) {
             return Err(Der::INVAL.err(format!("bdev_list: {device} is no block device; class file is for files")));
-        }
-        let mut front = vec![0; FRONT_BYTES];
-        let got = std::io::Read::read(&mut file, &mut front).map_err(place)?;
-        if !reformat && front[..got].iter().any(|byte| *byte != 0) {
-            return Err(Der::BUSY.err(format!("{device} holds data; format with --force (destroys it)")));
         }
         return Ok(());
     }
@@ -208,6 +209,16 @@ fn check_device(class: TierClass, device: &str, reformat: bool) -> Result<()> {
         _ if !path.is_absolute() => Err(Der::INVAL.err(format!("bdev_list: {device} is not an absolute path"))),
         Some(dir) if dir.is_dir() => Ok(()),
         _ => Err(Der::NONEXIST.err(format!("bdev_list: the directory of {device} doesn't exist; make it"))),
+    }
+}
+
+fn check_blank(device: &str) -> Result<()> {
+    let mut front = vec![0; FRONT_BYTES];
+    let got = std::fs::File::open(device).and_then(|mut file| std::io::Read::read(&mut file, &mut front));
+    let got = got.map_err(|error| Error::from(error).at(format!("bdev_list: {device}")))?;
+    match front[..got].iter().all(|byte| *byte == 0) {
+        true => Ok(()),
+        false => Err(Der::BUSY.err(format!("{device} holds data; format with --force (destroys it)"))),
     }
 }
 

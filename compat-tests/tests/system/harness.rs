@@ -15,13 +15,20 @@ const LOG_LINES: usize = 20;
 
 /// The staged programs, libraries and headers.
 pub fn stage() -> PathBuf {
-    let stage = std::env::var_os("DAOS_STAGE").expect("DAOS_STAGE is not set: run the system tests with `make unit`");
+    let stage = std::env::var_os("DAOS_STAGE").expect("DAOS_STAGE is not set: run the system tests with `make system`");
     PathBuf::from(stage)
 }
 
 /// The tree.
 pub fn tree() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().expect("the tree is there")
+}
+
+/// Says why a test can't run on this machine. Under `CI=true` that fails it.
+pub fn cannot_run(reason: &str) {
+    let test = std::thread::current().name().unwrap_or("a test").to_owned();
+    let said = Command::new(tree().join("scripts/cannot-run.sh")).args([&test, reason]).status();
+    assert!(said.expect("the script runs").success(), "{reason}");
 }
 
 /// Compiles a C program against the staged headers and libraries.

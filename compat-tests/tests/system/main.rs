@@ -1,6 +1,6 @@
 //! System tests: real daemons started by `daos_server dev`, real clients, from the staged programs and libraries.
 //!
-//! `make unit` sets DAOS_STAGE to the stage; without it the tests say so and fail.
+//! `make system` sets DAOS_STAGE to the stage; without it the tests say so and fail.
 
 mod access;
 mod administration;
@@ -33,6 +33,7 @@ mod objects;
 mod pil4dfs;
 mod preload;
 mod programs;
+mod reboot;
 mod replicas;
 mod serial;
 mod service;

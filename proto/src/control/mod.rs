@@ -38,6 +38,8 @@ pub const DEFAULT_PORT: u16 = 10001;
 pub const COMPONENT_KEY: &str = "x-daos-component";
 /// Metadata key: the version of the caller.
 pub const VERSION_KEY: &str = "x-daos-version";
+/// Starts a line of `ResponseState.info` that the administrator has to see, although the operation succeeded.
+pub const WARNING_PREFIX: &str = "WARNING: ";
 /// How long a host has to accept a connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a host that is busy with a call has to show that it is alive, and how long it may take for that.

@@ -3,6 +3,7 @@
 //! [`load`] gives a [`ServerConfig`] in which every value is final: engines hold what they inherit from the server
 //! level, replica addresses have their port. `yaml` knows the shape of the file, `resolve` the rules.
 
+mod durability;
 mod resolve;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -516,6 +516,11 @@ fn announce(args: &DevArgs, site: &Site, settings: &Settings, environment: &Envi
         text.push_str(&format!("export {}='{value}'\n", name.to_string_lossy()));
     }
     text.push_str(&format!("# Administration: dmg -o {}\n", site.path("daos_control.yml").display()));
+    text.push_str(match (site.keeps, settings.md_on_ssd) {
+        (false, _) => "# All data is removed at the end; --dir DIR --md-on-ssd keeps it, also over a reboot.\n",
+        (true, false) => "# Without --md-on-ssd, metadata is never flushed: a power failure may lose the pool.\n",
+        (true, true) => "",
+    });
     text.push_str(&format!("# Logs: {}\n# Ctrl-C ends it.\n", site.path("log").display()));
     // The reader may have gone away; the system runs on.
     use std::io::Write;

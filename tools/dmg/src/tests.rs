@@ -190,8 +190,12 @@ async fn configuration_for_hosts() {
         assert!(made.text.contains(part), "{part}: {}", made.text);
     }
     assert_eq!(made.json["engines"][0]["fabric_iface"], "eth3");
-    let lacking = parse_group::<Config>("generate -c ethernet -t").run(&context).await.unwrap_err();
-    assert!(lacking.message().contains("--scm-only"), "{lacking}");
+    assert!(made.text.contains("memory only"), "{}", made.text);
+    let durable = parse_group::<Config>("generate").run(&context).await.unwrap();
+    assert_eq!(durable.json["engines"][0]["storage"][1]["bdev_list"][0], "/var/daos/data0");
+    assert_eq!(durable.json["control_metadata"]["path"], "/var/daos");
+    let lacking = parse_group::<Config>("generate -s").run(&context).await.unwrap_err();
+    assert!(lacking.message().contains("--use-tmpfs-scm"), "{lacking}");
 }
 
 /// Aim: an engine that couldn't change its masks is named, and makes the command fail.

@@ -5,6 +5,7 @@ use clap::Args;
 use daos_cli::{Outcome, Table};
 use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
+use daos_proto::control::WARNING_PREFIX;
 use daos_proto::ctl::{
     FormatNvmeReq, FormatScmReq, ResponseState, ResponseStatus, ScanNvmeReq, ScanScmReq, StorageFormatReq,
     StorageFormatResp, StorageScanReq, StorageScanResp,
@@ -234,7 +235,16 @@ fn format_text(hosts: &ByHost<StorageFormatResp>, verbose: bool) -> String {
             table.row([host.clone(), what, "formatted".into()]);
         }
     }
-    error_lines(hosts) + &if table.is_empty() { String::new() } else { table.render() }
+    let mut text = error_lines(hosts) + &if table.is_empty() { String::new() } else { table.render() };
+    for (host, answer) in &hosts.answers {
+        text.extend(format_warnings(answer).map(|warning| format!("{WARNING_PREFIX}{host}: {warning}\n")));
+    }
+    text
+}
+
+fn format_warnings(answer: &StorageFormatResp) -> impl Iterator<Item = &str> {
+    let states = answer.mrets.iter().filter_map(|result| result.state.as_ref());
+    states.flat_map(|state| state.info.lines()).filter_map(|line| line.strip_prefix(WARNING_PREFIX))
 }
 
 fn format_json(answer: &StorageFormatResp) -> Value {
@@ -250,7 +260,7 @@ fn format_json(answer: &StorageFormatResp) -> Value {
         .iter()
         .map(|result| json!({ "pci_addr": result.pci_addr, "result": state_text(&result.state) }))
         .collect();
-    json!({ "scm_mounts": mounts, "nvme_devices": devices })
+    json!({ "scm_mounts": mounts, "nvme_devices": devices, "warnings": format_warnings(answer).collect::<Vec<_>>() })
 }
 
 /// Hosts that failed, as a table in front of what others answered.

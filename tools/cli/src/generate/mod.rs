@@ -1,18 +1,21 @@
 //! `config generate` of dmg and daos_server: a daos_server.yml for hosts with the hardware that a scan found.
 //!
 //! An engine for each NUMA node, or so many as are asked for, each with the network interface, the persistent memory and the
-//! SSDs near it. Of the providers that reach enough nodes the best one is taken.
+//! SSDs near it (`storage`). Of the providers that reach enough nodes the best one is taken.
 //!
 //! | cores of a node, less 2 for services | targets | helpers |
 //! |---|---|---|
 //! | c, without SSDs | c, at most 16 | 0 |
 //! | c, with s SSDs | as many for each SSD as 80 % of c allow, or the lesser of c and s | a quarter of the targets |
 
+mod storage;
+
 use clap::{Args, ValueEnum};
 use daos_common::{Der, Result};
 use daos_proto::ctl::FabricInterface;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use storage::{Plan, Tier};
 
 /// Fabric port of the first engine, and between two engines.
 const FABRIC_PORT: u16 = 31416;
@@ -42,19 +45,25 @@ pub struct Wanted {
     /// Number of engines on each host; without, one for each NUMA node
     #[arg(short = 'e', long, value_name = "COUNT")]
     num_engines: Option<u32>,
-    /// Without SSDs
+    /// Without SSDs or files; with --use-tmpfs-scm, a reboot then loses all data
     #[arg(short = 's', long)]
     scm_only: bool,
-    /// Kind of network
-    #[arg(short = 'c', long, value_enum, default_value = "infiniband")]
-    net_class: NetClass,
+    /// Block devices to take instead of NVMe SSDs, e.g. /dev/sdb,/dev/sdc; formatting erases them
+    #[arg(long, value_delimiter = ',', value_name = "DEVICES", conflicts_with_all = ["scm_only", "file_size"])]
+    disks: Vec<String>,
+    /// Keep each engine's data in a file of this size instead of NVMe SSDs [default: 4 for each target, at least 16]
+    #[arg(long, value_name = "GB", value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "scm_only")]
+    file_size: Option<u64>,
+    /// Kind of network [default: infiniband if the host has any, else ethernet]
+    #[arg(short = 'c', long, value_enum)]
+    net_class: Option<NetClass>,
     /// Fabric provider, e.g. ofi+tcp; without, the best one
     #[arg(short = 'p', long, value_name = "PROVIDER")]
     net_provider: Option<String>,
-    /// Memory instead of persistent memory
+    /// Memory instead of persistent memory, with the NVMe SSDs that there are
     #[arg(short = 't', long)]
     use_tmpfs_scm: bool,
-    /// Directory that outlives a restart: metadata is kept on the SSDs then (with --use-tmpfs-scm)
+    /// Directory on a disk for control metadata and data files, without persistent memory [default: /var/daos]
     #[arg(short = 'm', long, value_name = "DIR")]
     control_metadata_path: Option<String>,
     /// Fabric port of each engine, e.g. 20000,21000
@@ -103,6 +112,8 @@ pub struct Hardware {
 /// The file.
 #[derive(Serialize, Debug)]
 pub struct ServerFile {
+    #[serde(skip)]
+    comment: Option<&'static str>,
     port: u16,
     mgmt_svc_replicas: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -125,24 +136,14 @@ struct Engine {
     storage: Vec<Tier>,
 }
 
-#[derive(Serialize, Debug, Default)]
-struct Tier {
-    class: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    scm_mount: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    scm_list: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    bdev_list: Vec<String>,
-}
-
 impl ServerFile {
     /// Its text.
     ///
     /// # Errors
     /// `MISC`: it can't be written as YAML.
     pub fn to_yaml(&self) -> Result<String> {
-        serde_saphyr::to_string(self).map_err(|error| Der::MISC.err(format!("daos_server.yml: {error}")))
+        let keys = serde_saphyr::to_string(self).map_err(|error| Der::MISC.err(format!("daos_server.yml: {error}")))?;
+        Ok(self.comment.map(|comment| format!("# {comment}\n")).unwrap_or_default() + &keys)
     }
 }
 
@@ -151,56 +152,30 @@ impl ServerFile {
 /// # Errors
 /// `INVAL`: wishes that exclude each other; `NONEXIST`: hardware that is missing, with the option that does without it.
 pub fn generate(wanted: &Wanted, hardware: &Hardware, insecure: bool) -> Result<ServerFile> {
-    if wanted.control_metadata_path.is_some() && (!wanted.use_tmpfs_scm || wanted.scm_only) {
-        return Err(
-            Der::INVAL.err("--control-metadata-path is for metadata on SSD: it takes --use-tmpfs-scm, and SSDs")
-        );
-    }
     let count = wanted.num_engines.filter(|count| *count > 0).unwrap_or(hardware.nodes.max(1)) as usize;
+    let plan = Plan::new(wanted, hardware, count)?;
     let (port, replicas) = replicas(wanted)?;
-    let nodes = nodes_with_storage(wanted, hardware, count)?;
-    let (provider, chosen) = choose_interfaces(wanted, hardware, &nodes, count)?;
+    let (provider, chosen) = choose_interfaces(wanted, hardware, &plan.nodes()?, count)?;
     let ports = fabric_ports(wanted, count)?;
-    let ssds_of = |node: u32| near(&hardware.nvme, node);
-    let ssds = chosen.iter().map(|it| ssds_of(it.numa_node).len()).min().filter(|_| !wanted.scm_only).unwrap_or(0);
+    let ssds = plan.ssds(chosen.iter().map(|interface| interface.numa_node));
     let (targets, nr_xs_helpers) = threads(hardware.cores_per_node, ssds as u32);
-    let engine = |(index, interface): (usize, &Interface)| {
-        let node = interface.numa_node;
-        let scm_mount = Some(format!("/mnt/daos{index}"));
-        let mut storage = vec![match wanted.use_tmpfs_scm {
-            true => Tier { class: "ram", scm_mount, ..Tier::default() },
-            false => {
-                let scm_list = near(&hardware.pmem, node).into_iter().take(1).map(|name| format!("/dev/{name}"));
-                Tier { class: "dcpm", scm_mount, scm_list: scm_list.collect(), ..Tier::default() }
-            }
-        }];
-        let mut devices = ssds_of(node);
-        devices.truncate(ssds);
-        let rest = match (wanted.control_metadata_path.is_some(), ssds) {
-            (false, _) | (_, 0 | 1) => Vec::new(),
-            // The log has SSDs of its own.
-            (true, 2..=5) => devices.split_off(1),
-            (true, _) => devices.split_off(2),
-        };
-        let tiers = [devices, rest].into_iter().filter(|devices| !devices.is_empty());
-        storage.extend(tiers.map(|bdev_list| Tier { class: "nvme", bdev_list, ..Tier::default() }));
-        Engine {
-            targets,
-            nr_xs_helpers,
-            pinned_numa_node: node,
-            fabric_iface: interface.device.clone(),
-            fabric_iface_port: ports[index],
-            log_file: format!("/var/log/daos/daos_engine.{index}.log"),
-            storage,
-        }
+    let engine = |(index, interface): (usize, &Interface)| Engine {
+        targets,
+        nr_xs_helpers,
+        pinned_numa_node: interface.numa_node,
+        fabric_iface: interface.device.clone(),
+        fabric_iface_port: ports[index],
+        log_file: format!("/var/log/daos/daos_engine.{index}.log"),
+        storage: plan.tiers(index, interface.numa_node, ssds, targets),
     };
     Ok(ServerFile {
+        comment: plan.comment(),
         port,
         mgmt_svc_replicas: replicas,
         transport_config: insecure.then(|| BTreeMap::from([("allow_insecure", true)])),
         provider,
         control_log_file: "/var/log/daos/daos_server.log",
-        control_metadata: wanted.control_metadata_path.clone().map(|path| BTreeMap::from([("path", path)])),
+        control_metadata: plan.control_metadata().map(|path| BTreeMap::from([("path", path.to_string())])),
         engines: chosen.iter().enumerate().map(engine).collect(),
     })
 }
@@ -229,30 +204,6 @@ fn replicas(wanted: &Wanted) -> Result<(u16, Vec<String>)> {
     }
 }
 
-/// The nodes that have the storage that is wanted.
-fn nodes_with_storage(wanted: &Wanted, hardware: &Hardware, count: usize) -> Result<Vec<u32>> {
-    let all = || 0..hardware.nodes.max(1);
-    let with = |devices: &[(String, u32)], what: &str, remedy: &str| {
-        let nodes: Vec<u32> = all().filter(|node| !near(devices, *node).is_empty()).collect();
-        match nodes.len() >= count {
-            true => Ok(nodes),
-            false => Err(Der::NONEXIST.err(format!(
-                "{count} engines are wanted, and {} NUMA nodes have {what}: {remedy}, or want fewer with --num-engines",
-                nodes.len()
-            ))),
-        }
-    };
-    let scm = match wanted.use_tmpfs_scm {
-        true => all().collect(),
-        false => with(&hardware.pmem, "persistent memory", "take memory with --use-tmpfs-scm")?,
-    };
-    let ssd = match wanted.scm_only {
-        true => all().collect(),
-        false => with(&hardware.nvme, "NVMe SSDs", "do without with --scm-only")?,
-    };
-    Ok(scm.into_iter().filter(|node| ssd.contains(node)).collect())
-}
-
 /// The provider that reaches enough of `nodes` best, and the interface of each engine in the order of their nodes.
 fn choose_interfaces(
     wanted: &Wanted,
@@ -260,10 +211,12 @@ fn choose_interfaces(
     nodes: &[u32],
     count: usize,
 ) -> Result<(String, Vec<Interface>)> {
+    let has_infiniband = hardware.interfaces.iter().any(|it| it.class == NetClass::Infiniband as u32);
+    let class = wanted.net_class.unwrap_or(if has_infiniband { NetClass::Infiniband } else { NetClass::Ethernet });
     let mut best: BTreeMap<&str, BTreeMap<u32, &Interface>> = BTreeMap::new();
     let fits = |it: &&Interface| {
         let provider = wanted.net_provider.as_ref().is_none_or(|provider| *provider == it.provider);
-        provider && it.class == wanted.net_class as u32 && nodes.contains(&it.numa_node)
+        provider && it.class == class as u32 && nodes.contains(&it.numa_node)
     };
     for interface in hardware.interfaces.iter().filter(fits) {
         let of_node = best.entry(&interface.provider).or_default().entry(interface.numa_node).or_insert(interface);
@@ -286,7 +239,7 @@ fn choose_interfaces(
         let there =
             hardware.interfaces.iter().map(|it| format!("{} with {} (class {})", it.device, it.provider, it.class));
         let there: Vec<String> = there.collect();
-        let class = format!("{:?}", wanted.net_class).to_lowercase();
+        let class = format!("{class:?}").to_lowercase();
         Der::NONEXIST.err(format!(
             "{count} NUMA nodes with storage and a network interface of class {class} are wanted; there are {}; \
              --net-class and --net-provider choose others, --num-engines fewer",
@@ -372,6 +325,16 @@ mod tests {
         assert_eq!((threads(2, 0), threads(40, 0), threads(6, 8)), ((1, 0), (16, 0), (4, 0)));
     }
 
+    /// Aim: named disks are dealt out evenly, and take the place of the NVMe SSDs, as a file does.
+    #[test]
+    fn disks_and_files() {
+        let disks = made("-c ethernet -t --disks /dev/sdb,/dev/sdc").unwrap();
+        assert_eq!(disks.matches("class: kdev").count(), 2, "{disks}");
+        let files = made("-e 1 -t -m /srv/daos --file-size 100").unwrap();
+        assert!(files.contains("/srv/daos/data0") && files.contains("bdev_size: 100"), "{files}");
+        assert!(!disks.contains("nvme") && !files.contains("nvme"), "{disks}{files}");
+    }
+
     /// Aim: what is missing is named with the option that does without it.
     #[test]
     fn refusals() {
@@ -383,6 +346,9 @@ mod tests {
             ("-e 1 -r a:1,b:2,c:1", "same port"),
             ("-e 1 -m /x", "--use-tmpfs-scm"),
             ("-c ethernet -f 1", "2 ports"),
+            ("-c ethernet --disks /dev/sdb", "shared evenly"),
+            ("-e 1 --disks /dev/sdb,/dev/sdb", "twice"),
+            ("-e 1 --disks sdb", "absolute"),
         ] {
             let error = made(options).unwrap_err();
             assert!(error.message().contains(part), "{options:?}: {error}");

@@ -1,0 +1,41 @@
+//! Whether a configuration keeps its pools over a reboot.
+//!
+//! The same warnings are given by `daos_server start`, `daos_server config validate` and `dmg storage format`.
+
+use super::{BdevRole, EngineConfig, ServerConfig, TierClass};
+use std::path::Path;
+
+/// `f_type` of tmpfs and of ramfs.
+const MEMORY_FILE_SYSTEMS: [u32; 2] = [0x0102_1994, 0x8584_58f6];
+
+impl ServerConfig {
+    /// A warning for each engine that would lose its pools in a reboot.
+    pub fn durability_warnings(&self) -> Vec<String> {
+        (0..self.engines.len()).filter_map(|index| self.durability_warning(index)).collect()
+    }
+
+    /// The warning for engine `index`, with cause and remedy; `None` if its pools survive a reboot.
+    pub fn durability_warning(&self, index: usize) -> Option<String> {
+        let cause = self.why_volatile(self.engines.get(index)?)?;
+        Some(format!("engine {index} keeps data in memory only, so a reboot or power failure loses its pools: {cause}"))
+    }
+
+    fn why_volatile(&self, engine: &EngineConfig) -> Option<String> {
+        let has_metadata_on_ssd = engine.bdevs.iter().any(|tier| tier.roles.contains(&BdevRole::Meta));
+        if engine.scm.class == TierClass::Ram && !has_metadata_on_ssd {
+            let remedy = "set control_metadata.path, and give it a tier of class file, kdev or nvme";
+            return Some(format!("its metadata is in class ram alone; before formatting, {remedy}"));
+        }
+        let control = self.control_metadata.iter().map(|metadata| ("control_metadata.path", metadata.path.as_path()));
+        let files = engine.bdevs.iter().filter(|tier| tier.class == TierClass::File).flat_map(|tier| &tier.devices);
+        let mut paths = control.chain(files.map(|file| ("bdev_list", Path::new(file))));
+        let (key, path) = paths.find(|(_, path)| is_in_memory(path))?;
+        Some(format!("{key} {} is on a tmpfs; choose a place on a disk", path.display()))
+    }
+}
+
+/// Whether a path is in a file system in memory, or will be when it is created.
+fn is_in_memory(path: &Path) -> bool {
+    let found = path.ancestors().find_map(|existing| rustix::fs::statfs(existing).ok());
+    found.is_some_and(|stat| MEMORY_FILE_SYSTEMS.contains(&(stat.f_type as u32)))
+}
