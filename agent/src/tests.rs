@@ -14,7 +14,6 @@ use daos_proto::{Message, control, tonic};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 use tonic::{Request, Response, Status};
 use uuid::Uuid;
 
@@ -113,9 +112,17 @@ async fn misdirected() {
     let nowhere = tempfile::tempdir().unwrap();
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let (_, mut client) = start_agent(&nowhere, configuration("tank", &closed)).await;
-    let begin = Instant::now();
     assert_eq!(attach(&mut client, "tank").await.status, Der::UNREACH.rc());
-    assert!(begin.elapsed() < Duration::from_secs(2));
+
+    // Only an election is waited for: a host that hangs up is not asked again.
+    let (hangs_up, folder) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
+    let (_, mut client) =
+        start_agent(&folder, configuration("tank", &hangs_up.local_addr().unwrap().to_string())).await;
+    let (accepted, connections) = std::sync::mpsc::channel();
+    std::thread::spawn(move || hangs_up.incoming().try_for_each(|_connection| accepted.send(())));
+    assert_eq!(attach(&mut client, "tank").await.status, Der::UNREACH.rc());
+    // The gRPC channel may reconnect once by itself.
+    assert!((1..=2).contains(&connections.try_iter().count()));
 }
 
 /// Aim: the credential is of the calling process, whatever it says.

@@ -41,6 +41,10 @@ properties(void)
 	CHECK(merged != NULL && merged->dpp_nr == 5);
 	CHECK(((d_rank_list_t *)daos_prop_entry_get(merged, DAOS_PROP_PO_SVC_LIST)->dpe_val_ptr)->rl_ranks[1] == 2);
 	daos_prop_free(merged);
+	CHECK(daos_prop_merge2(prop, NULL, &merged) == -DER_INVAL);
+	CHECK(daos_prop_merge2(prop, copy, &merged) == 0 && merged->dpp_nr == 5);
+	CHECK(daos_prop_entry_get(merged, DAOS_PROP_PO_SPACE_RB)->dpe_val == 5);
+	daos_prop_free(merged);
 	daos_prop_free(copy);
 	daos_prop_free(prop);
 	CHECK(daos_prop_from_str("nonsense", 8, &prop) == -DER_INVAL);

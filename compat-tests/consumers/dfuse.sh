@@ -6,8 +6,7 @@ set -euo pipefail
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 if [ ! -e /dev/fuse ]; then
-    echo "dfuse: skipped: this machine has no /dev/fuse"
-    exit 0
+    exec "$here/../../scripts/cannot-run.sh" dfuse "this machine has no /dev/fuse"
 fi
 pjdfstest=$("$here/build.sh" pjdfstest "$stage")
 speedtest=

@@ -5,6 +5,8 @@ mod common;
 use common::{Server, open, request};
 use daos_common::{Der, Error};
 use daos_fabric::Request;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Aim: body and payload come back unchanged, at every length around the limits of a message.
@@ -53,21 +55,30 @@ fn errors_travel() {
 /// Aim: a call that is not answered ends at its time, and its late answer disturbs nothing.
 #[test]
 fn timeout_and_late_reply() {
-    let server = Server::start(|runtime, incoming| async move {
-        if incoming.opcode == 1 {
-            runtime.sleep(Duration::from_millis(150)).await;
+    let has_timed_out = Arc::new(AtomicBool::new(false));
+    let may_answer = has_timed_out.clone();
+    let server = Server::start(move |runtime, incoming| {
+        let may_answer = may_answer.clone();
+        async move {
+            while incoming.opcode == 1 && !may_answer.load(Ordering::Relaxed) {
+                runtime.sleep(Duration::from_millis(1)).await;
+            }
+            incoming.reply(b"late", &[]);
         }
-        incoming.reply(b"late", &[]);
     });
     let runtime = open();
     let endpoint = runtime.endpoint();
     let peer = endpoint.peer(&server.uri).unwrap();
+    runtime.block_on(endpoint.call(&peer, request(2, b"", &[]))).unwrap();
     let start = Instant::now();
     let slow = Request { timeout: Duration::from_millis(50), ..request(1, b"", &[]) };
     let error = runtime.block_on(endpoint.call(&peer, slow)).err().unwrap();
     assert_eq!(error.code(), Der::TIMEDOUT);
-    assert!(start.elapsed() >= Duration::from_millis(50) && start.elapsed() < Duration::from_millis(140));
-    runtime.block_on(runtime.sleep(Duration::from_millis(150)));
+    assert!(start.elapsed() >= Duration::from_millis(50));
+    has_timed_out.store(true, Ordering::Relaxed);
+    while endpoint.statistics().stale == 0 {
+        runtime.wait(Duration::from_secs(1));
+    }
     assert_eq!(endpoint.statistics().stale, 1);
     assert!(runtime.block_on(endpoint.call(&peer, request(2, b"", &[]))).is_ok());
 }

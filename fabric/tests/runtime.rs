@@ -84,27 +84,25 @@ fn sleeping_for_no_time_lets_messages_in() {
 fn wakes_from_another_thread() {
     let runtime = open();
     let waker = runtime.remote_waker();
-    let (send, receive) = std::sync::mpsc::channel::<Instant>();
+    let (send, receive) = std::sync::mpsc::channel();
+    let (acknowledge, acknowledged) = std::sync::mpsc::channel();
     let thread = std::thread::spawn(move || {
         for round in 0..300u64 {
             std::thread::sleep(Duration::from_micros(round * 7 % 400));
-            if send.send(Instant::now()).is_err() {
-                return;
-            }
+            send.send(()).unwrap();
             waker.wake();
+            // No later wake makes up for a lost one: the runtime would sleep for ever.
+            acknowledged.recv_timeout(Duration::from_secs(60)).expect("the wake was lost");
         }
     });
-    let mut slowest = Duration::ZERO;
     for _ in 0..300 {
-        let sent = runtime.block_on(std::future::poll_fn(|_| match receive.try_recv() {
-            Ok(sent) => std::task::Poll::Ready(sent),
+        runtime.block_on(std::future::poll_fn(|_| match receive.try_recv() {
+            Ok(()) => std::task::Poll::Ready(()),
             Err(_) => std::task::Poll::Pending,
         }));
-        slowest = slowest.max(sent.elapsed());
+        acknowledge.send(()).unwrap();
     }
     thread.join().unwrap();
-    println!("slowest wake: {slowest:?}");
-    assert!(slowest < Duration::from_secs(1));
 }
 
 /// Aim: cancelled tasks are dropped with what they hold, be it their runtime, and the runtime serves on.
@@ -150,9 +148,9 @@ fn task_woken_from_another_thread() {
                 waker.wake();
             }
         });
-        let start = Instant::now();
-        runtime.block_on(task);
-        assert!(start.elapsed() < Duration::from_secs(1));
+        while !task.is_finished() {
+            assert!(runtime.wait(Duration::from_secs(60)), "the wake was lost");
+        }
         thread.join().unwrap();
     }
 }
@@ -273,10 +271,9 @@ fn poller_wakes() {
         std::io::Write::write_all(&mut write, b"x").unwrap();
         write
     });
-    let start = Instant::now();
     while pipe.taken.get() == 0 {
-        assert!(start.elapsed() < Duration::from_secs(5));
-        runtime.wait(Duration::from_secs(2));
+        // Longer than any test may take: only the descriptor ends this sleep.
+        assert!(runtime.wait(Duration::from_secs(3600)));
     }
     drop(thread.join().unwrap());
 }

@@ -7,6 +7,15 @@ import uuid
 import pytest
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport():
+    """Under CI=true a test that is skipped has failed."""
+    report = yield
+    if report.skipped and not hasattr(report, "wasxfail") and os.environ.get("CI") == "true":
+        report.outcome, report.longrepr = "failed", f"NOT RUN: {report.longrepr[2]}"
+    return report
+
+
 @pytest.fixture(scope="session")
 def pool():
     """Label of a pool."""

@@ -15,7 +15,7 @@ use daos_server::system::MemberState;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use support::{Host, configure, until};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -211,9 +211,9 @@ async fn silent_connections() {
     for _ in 0..300 {
         silent.push(TcpStream::connect(&host.address).await.unwrap());
     }
-    let began = Instant::now();
     assert_eq!(ask(&host.address, &caller(&certs, Component::Admin)).await.code(), Der::NO_SERVICE);
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    // The answer did not wait until they were cut off.
+    assert_eq!(silent[299].try_read(&mut [0]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
     let end = tokio::time::timeout(Duration::from_secs(20), silent[0].read(&mut [0])).await;
     assert!(matches!(end, Ok(Ok(0) | Err(_))), "{end:?}");
     drop(silent);

@@ -1,7 +1,7 @@
 //! Aim: `daos_server dev` with the real engine, agent and tools: exit codes, signals, nothing left behind, data found
 //! again.
 //!
-//! Untested when the other programs haven't been built beside daos_server; each test says so then.
+//! The other programs have to be built beside daos_server, as `make system` does.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -11,17 +11,6 @@ use std::time::{Duration, Instant};
 
 const SERVER: &str = env!("CARGO_BIN_EXE_daos_server");
 const LIMIT: Duration = Duration::from_secs(60);
-
-/// Whether the rest of the system is there.
-fn complete() -> bool {
-    let bin = Path::new(SERVER).parent().unwrap();
-    let missing: Vec<_> =
-        ["daos_engine", "daos_agent", "daos"].into_iter().filter(|name| !bin.join(name).exists()).collect();
-    if !missing.is_empty() {
-        eprintln!("not tested: {} not built in {}", missing.join(", "), bin.display());
-    }
-    missing.is_empty()
-}
 
 /// `daos_server dev` with a small memory tier and a temporary directory of its own.
 fn dev(temp: &Path, rest: &[&str]) -> Command {
@@ -75,9 +64,6 @@ fn memory_dir(pid: u32) -> PathBuf {
 /// Aim: a command sees the variables; its code comes back; its orphans and the system's files don't stay.
 #[test]
 fn command_and_exit_code() {
-    if !complete() {
-        return;
-    }
     let temp = tempfile::tempdir().unwrap();
     let script = "test -S \"$DAOS_AGENT_DRPC_DIR/daos_agent.sock\" || exit 90; test \"$DAOS_POOL/$DAOS_CONT\" = dev/dev || \
                   exit 91; command -v daos >/dev/null || exit 92; (setsid sleep 987 &) ; exit 7";
@@ -91,9 +77,6 @@ fn command_and_exit_code() {
 /// Aim: a command that a signal ends gives 128 and its number; a program that isn't there is named.
 #[test]
 fn signals_and_missing_programs() {
-    if !complete() {
-        return;
-    }
     let temp = tempfile::tempdir().unwrap();
     let status = wait(&mut dev(temp.path(), &["--", "sh", "-c", "kill -KILL $$"]).spawn().unwrap());
     assert_eq!(status.code(), Some(137));
@@ -105,9 +88,6 @@ fn signals_and_missing_programs() {
 /// Aim: SIGTERM in the middle of a command ends everything and leaves nothing.
 #[test]
 fn terminated_in_the_middle() {
-    if !complete() {
-        return;
-    }
     let temp = tempfile::tempdir().unwrap();
     let mut child = dev(temp.path(), &["--", "sh", "-c", "echo up; sleep 986; true"])
         .stdin(Stdio::null())
@@ -127,9 +107,6 @@ fn terminated_in_the_middle() {
 /// Aim: a kept system is found again, with its pool, also when it was killed; it can't run twice.
 #[test]
 fn kept_system_comes_back() {
-    if !complete() {
-        return;
-    }
     let temp = tempfile::tempdir().unwrap();
     let dir = temp.path().join("system");
     let place = dir.to_str().unwrap();

@@ -414,7 +414,7 @@ fn handles_of_the_dead() {
     let died = Instant::now();
     while bob.does("connect exclusive tank") != "ok" {
         // The agent looks every 3 seconds.
-        assert!(died.elapsed() < Duration::from_secs(20), "the pool is still taken");
+        assert!(died.elapsed() < LIMIT, "the pool is still taken");
         std::thread::sleep(Duration::from_millis(100));
     }
     println!("free after {:?}", died.elapsed());

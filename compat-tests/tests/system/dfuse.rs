@@ -1,8 +1,8 @@
 //! Containers mounted by dfuse: what POSIX programs rely on, through one mount and between two.
 //!
-//! Where the machine has no /dev/fuse these tests say so and do nothing.
+//! Where the machine has no /dev/fuse these tests say so, and fail under `CI=true`.
 
-use crate::harness::{System, kill, processes, text};
+use crate::harness::{System, cannot_run, kill, processes, text};
 use std::ffi::CString;
 use std::fs::{self, File, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -69,7 +69,7 @@ fn c_path(path: &Path) -> CString {
 pub fn there_is_fuse() -> bool {
     let there = Path::new("/dev/fuse").exists();
     if !there {
-        println!("skipped: this machine has no /dev/fuse");
+        cannot_run("this machine has no /dev/fuse");
     }
     there
 }

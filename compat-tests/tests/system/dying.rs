@@ -7,7 +7,7 @@ use crate::harness::{compile, text, tree};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Clients in `make unit`.
+/// Clients in `make system`.
 const DEATHS: &str = "40";
 
 /// Aim: each of their transactions is whole or absent, their keys are soon free again, and nothing of them is left: no

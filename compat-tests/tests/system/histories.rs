@@ -1,7 +1,7 @@
 //! Transactions of several processes and threads over the targets of two engines that are killed meanwhile: money is
 //! neither made nor lost, and some order explains what everybody saw.
 //!
-//! DAOS_TX_SECONDS makes it longer than the few seconds that it takes in `make unit`; DAOS_TX_SEED repeats the choices of
+//! DAOS_TX_SECONDS makes it longer than the few seconds that it takes in `make system`; DAOS_TX_SEED repeats the choices of
 //! a run, though not its timing.
 
 use crate::engines::{Engines, LIBRARIES};

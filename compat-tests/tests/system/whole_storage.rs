@@ -1,15 +1,14 @@
 //! Pools that take all there is, on memory that is mounted for them.
 
 use crate::engines::Engines;
+use crate::harness::cannot_run;
 use std::process::Command;
 
 /// Aim: `--size 100%` is what really fits on a tmpfs, with and without huge pages, also when another pool has its part.
 #[test]
 fn whole_storage() {
-    // SAFETY: a plain system call.
-    if unsafe { libc::geteuid() } != 0 {
-        println!("not run: only root mounts a tmpfs");
-        return;
+    if !rustix::process::geteuid().is_root() {
+        return cannot_run("only root mounts a tmpfs");
     }
     for huge in ["never", "always"] {
         let system = Engines::start_on(2, |folder| {

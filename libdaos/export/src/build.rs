@@ -183,7 +183,7 @@ fn functions_at_depth_one(block: &str) -> Vec<String> {
 }
 
 /// The source with comments, strings and character literals blanked out.
-fn without_comments_and_strings(source: &str) -> String {
+pub fn without_comments_and_strings(source: &str) -> String {
     let text: Vec<char> = source.chars().collect();
     let mut out = String::with_capacity(source.len());
     let mut at = 0;
