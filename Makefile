@@ -1,111 +1,148 @@
-# make test   everything that must hold: format, lints, unit and system tests, ABI, real consumers
-# make demo   a system from nothing, a C program and fio on it (KEEP=1 leaves it running)
-# make packages  Debian packages under target/packages; PROFILE=dist for those that are installed
-# make quickstart  all commands in docs as they stand, on a clean Debian with the packages
-# make containers  all commands in docs/containers.md: an image, and a system on a real Kubernetes of one node (five minutes; not part of
-#             make test)
-# make install PROFILE=dist  all that packages have, to PREFIX=/usr/local, with DESTDIR before it
-# make vol    HDF5 and h5py on HDF5's own file and through ROMIO's DAOS driver; VOL_DAOS=/path/to/built/connector: on HDF5's
-#             DAOS connector, its own test programs included (builds HDF5 once: some minutes; not part of make test)
-# make io500  phases like those of IO500 by IOR=/path/to/its/sources: a table, and target/io500.svg; IO500="--ranks 4 --seconds 30"
-# make adios2 ADIOS2's DAOS engine: its tests on 1 and 2 ranks (builds ADIOS2 once: some minutes; not part of make test)
-# make parquet  Parquet files in a container through the crate object_store (builds Arrow once: some minutes; not part of make test)
-# make crates  the Rust API packed for publishing, and its examples built from that elsewhere (some minutes; not part of make test)
-# make sim    whole systems under faults in a simulator; SEEDS=1000, FIRST=1
-# make sim-crossings  every fault of a list at every moment of another: EVERY=1 for all 780 (four minutes)
-# make sim-planted  whether the simulator finds bugs that are planted on purpose
-# make faults real engines killed, stopped, cut off while clients check what they read; ROUNDS=100, SEED=1, FAULTS="--help"
-# make mixed  a system of two versions that are upgraded host by host: this one and a build that stands for the next; FAULTS
-# make sim-growth  what a start, a join and a pool cost in messages, from 8 to 512 engines; ENGINES=8,16,32
-# make bench  figures beside their limits, to target/bench/results.json; PARTS="objects kv": only those
-# make counts instructions of operations on the hot path against a table; RENEW=1 writes it anew
+# make demo       builds DAOS, starts a system from nothing, runs a C program and fio on it; KEEP=1 leaves it running
+# make stage      programs, libraries, headers and pkgconfig files in target/stage
+#                 PROFILE=release: the data path optimised, in target/stage-release. PROFILE=dist: what is installed and measured
+# make packages   Debian packages in target/packages; PROFILE=dist for those that are installed
+# make install    all that the packages have, to PREFIX=/usr/local, with DESTDIR before it; PROFILE=dist
+#
+# make check      format, lints, unit tests: some minutes
+# make test       that, system tests, short simulator runs, the ABI, compatibility with releases, the main consumers
+# make test-long  all other tests: hours
+# make fixtures NAME=release  records stored systems, formats and interfaces that later versions have to keep
+#
+# make bench      figures beside their limits, to target/bench/results.json; PARTS="objects kv": only those
 # make bench-table  the last figures into the table of BENCHMARKS.md
 # make bench-rooms  more figures of placement, store, data tier and metadata log, each alone
-# make abi    the C ABI against its tables
-# make tsan   eight threads on the libraries under ThreadSanitizer
-# make memcheck  every C function with wrong arguments, and all C test programs, under valgrind: errors and leaks
-# make stage  bin, lib, include and pkgconfig under target/stage (PROFILE=release: target/stage-release).
-#             PROFILE=dist is what is installed and measured: the data path optimised by a profile, which takes longer
+# make io500 IOR=sources  phases like those of IO500: a table, and target/io500.svg; IO500="--ranks 4 --seconds 30"
+#
+# docs/contributing.md has the parts of each tier, which are targets too, and their settings.
 
 PROFILE ?= dev
 PACKAGES = $(CURDIR)/target/packages
 # Of docs, those with commands, in their order.
 PAGES = quickstart programs monitoring
 STAGE = $(CURDIR)/target/stage$(if $(filter dev,$(PROFILE)),,-$(PROFILE))
-# The folder of cargo's output, and what is built: with `dist` nothing that only serves development.
+# The directory of cargo's output, and the profile that cargo builds first: `dist` is made from `optimised`.
 BUILT = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
-WORKSPACE = --workspace $(if $(filter dist,$(PROFILE)),--exclude daos-sim --exclude daos-counts --exclude daos-compat-tests \
-	--exclude daos-object-store)
+CARGO_PROFILE = $(PROFILE:dist=optimised)
+# Crates that only serve tests. `dev` builds them and the tests with the rest: with another selection, dependencies have other
+# features, and half of the workspace is compiled twice.
+TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-object-store daos-sim
+WORKSPACE = --workspace $(if $(filter dev,$(PROFILE)),--lib --bins --tests,$(TEST_CRATES:%=--exclude %))
+NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CARGO_PROFILE)
+SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
-.PHONY: help setup build stage test lint unit abi tsan mixed sim sim-crossings sim-planted sim-growth faults memcheck \
-	consumers vol io500 adios2 parquet crates demo install packages quickstart containers bench bench-rooms bench-table \
-	counts clean
+# What `make test-long` runs.
+LONG = consumers-long counts sim sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+	crates parquet vol adios2
+
+.PHONY: help setup build stage harness check test test-long lint unit system abi released fixtures consumers io500 demo install \
+	packages bench bench-rooms bench-table clean $(LONG)
+
+# Each step keeps all cores busy by itself.
+.NOTPARALLEL:
 
 help:
-	@sed -n 's/^# //p' Makefile
+	@sed -n '/^$$/q; s/^# \?//p' Makefile
 
 setup:
 	@scripts/setup.sh
 
-build: setup
-	scripts/libfabric.sh target/$(BUILT:dist=release)
-	cargo build $(WORKSPACE) --profile $(PROFILE:dist=release)
+build:
+	@scripts/setup.sh build
+	@scripts/libfabric.sh target/$(BUILT:dist=optimised)
+	cargo build $(WORKSPACE) --profile $(CARGO_PROFILE)
 	$(if $(filter dist,$(PROFILE)),packaging/dist/build.sh)
 
 stage: build
 	@packaging/stage.sh $(STAGE) $(BUILT)
 
-lint: setup
+# The stage, and the programs that test it.
+harness: setup stage
+	$(if $(filter dev,$(PROFILE)),,cargo build --workspace --profile $(CARGO_PROFILE))
+
+check: lint unit
+	@echo "make check: all passed"
+
+test: check system abi released consumers
+	@echo "make test: all passed"
+
+test-long:
+	@$(MAKE) --no-print-directory --keep-going $(LONG)
+	@echo "make test-long: all passed"
+
+lint: harness
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets -- -D warnings
-	cargo check -q --manifest-path fuzz/Cargo.toml --target-dir target/fuzz
+	scripts/lint.sh $(STAGE)
 
-# Unit and system tests; the latter use the staged programs and libraries. Those of the fabric run with the system's libfabric, too.
-unit: stage
-	DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(PROFILE) --no-fail-fast
-	DAOS_LIBFABRIC=libfabric.so.1 cargo nextest run --workspace --cargo-profile $(PROFILE) -E 'package(daos-fabric)'
+# .config/nextest.toml says which tests belong to which tier.
+unit: harness
+	$(NEXTEST) --profile unit
 
-abi: stage
-	@cargo run -q --profile $(PROFILE) -p daos-compat-tests --bin abi-check -- --stage $(STAGE)
+# Tests of the fabric run with the system's libfabric, too.
+system: harness
+	$(NEXTEST) --profile system
+	DAOS_LIBFABRIC=libfabric.so.1 $(NEXTEST) -E 'package(daos-fabric)'
 
-# Wants a nightly toolchain with rust-src; not part of `make test`.
+abi: harness
+	@target/$(BUILT:dist=optimised)/abi-check --stage $(STAGE)
+
+released: setup stage
+	compat-tests/released/run.sh $(STAGE)
+
+fixtures: harness
+	compat-tests/released/run.sh $(STAGE) $(or $(NAME),$(error NAME has to name the release or format version: NAME=vos-9))
+	DAOS_RECORD_FORMATS=$(NAME) $(NEXTEST) stored_format
+
+fuzz: setup
+	fuzz/run.sh $(or $(FUZZ_SECONDS),120)
+
+soak: setup
+	@$(MAKE) --no-print-directory harness PROFILE=optimised
+	scripts/soak.sh $(CURDIR)/target/stage-optimised
+
 tsan: stage
 	compat-tests/tsan/run.sh $(STAGE)
 
 sim: setup
-	cargo run -q --release -p daos-sim -- --seeds $(or $(SEEDS),1000) --first $(or $(FIRST),1)
+	$(SIM) --seeds $(or $(SEEDS),1000) --first $(or $(FIRST),1)
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
-faults: stage
-	@DAOS_STAGE=$(STAGE) LD_LIBRARY_PATH=$(STAGE)/lib target/$(BUILT)/faults \
+faults: harness
+	@DAOS_STAGE=$(STAGE) LD_LIBRARY_PATH=$(STAGE)/lib target/$(BUILT:dist=optimised)/faults \
 		--rounds $(or $(ROUNDS),100) $(if $(SEED),--seed $(SEED)) $(FAULTS)
 
 mixed: setup
 	scripts/libfabric.sh target/$(BUILT)
-	cargo build --workspace --profile $(PROFILE) --features daos-proto/next
+	cargo build $(WORKSPACE) --profile $(PROFILE) --features daos-proto/next
 	packaging/stage.sh $(STAGE)-next $(BUILT)
 	@$(MAKE) --no-print-directory faults ROUNDS=$(or $(ROUNDS),10) FAULTS="--beside $(STAGE)-next $(FAULTS)"
 
 sim-crossings: setup
-	cargo run -q --release -p daos-sim --features planted -- crossings --every $(or $(EVERY),4)
+	$(SIM) crossings --every $(or $(EVERY),1)
 
 sim-planted: setup
-	cargo run -q --release -p daos-sim --features planted -- --planted --seeds $(or $(SEEDS),2000)
+	$(SIM) --planted --seeds $(or $(SEEDS),2000)
 
 sim-growth: setup
-	cargo run -q --release -p daos-sim -- growth --engines $(or $(ENGINES),8,16,32,64,128,256,512)
+	$(SIM) growth --engines $(or $(ENGINES),8,16,32,64,128,256,512)
 
-memcheck: stage
+memcheck: harness
 	DAOS_STAGE=$(STAGE) compat-tests/valgrind.sh memcheck tests
 
 consumers: stage
 	compat-tests/consumers/fio.sh $(STAGE)
-	compat-tests/consumers/romio.sh $(STAGE)
-	compat-tests/consumers/mpi.sh $(STAGE)
 	compat-tests/consumers/pil4dfs.sh $(STAGE)
 	compat-tests/consumers/dfuse.sh $(STAGE)
 	compat-tests/consumers/pydaos.sh $(STAGE)
 	compat-tests/consumers/go.sh $(STAGE)
+
+consumers-long: stage
+	compat-tests/consumers/romio.sh $(STAGE)
+	compat-tests/consumers/mpi.sh $(STAGE)
+	FILES=10000 compat-tests/consumers/pil4dfs.sh $(STAGE)
+	LONG=1 compat-tests/consumers/dfuse.sh $(STAGE)
+	LONG=1 compat-tests/consumers/pydaos.sh $(STAGE)
 	compat-tests/consumers/page.sh $(STAGE)
 	compat-tests/consumers/grafana.sh
 
@@ -130,15 +167,8 @@ parquet: stage
 crates: stage
 	compat-tests/consumers/crates.sh $(STAGE)
 
-test: lint unit counts sim-planted sim-crossings abi consumers quickstart
-	@echo "make test: all passed"
-
 demo:
-	@$(MAKE) --no-print-directory PROFILE=release demo-run
-
-.PHONY: demo-run
-demo-run: stage
-	@demo/run.sh $(STAGE)
+	@demo/make.sh
 
 install: build
 	packaging/install.sh $(BUILT)
@@ -175,7 +205,7 @@ bench-rooms: setup
 	TMPDIR=$(CURDIR)/target/bench cargo bench -q -p daos-journal --bench journal
 
 counts: setup
-	@cargo run -q --release -p daos-counts -- tools/counts/counts.tsv $(if $(RENEW),--renew)
+	@cargo run -q --profile optimised -p daos-counts -- tools/counts/counts.tsv $(if $(RENEW),--renew)
 
 clean:
 	cargo clean

@@ -12,7 +12,7 @@ build() {
     cd "$work/sources"
     [ -x configure ] || ./autogen.sh
     # Nothing that needs another library, hooks into the program's allocator, or looks for plug-ins.
-    ./configure --enable-only --enable-tcp --enable-static --disable-shared --with-pic \
+    ./configure --enable-only --enable-tcp --enable-static --disable-shared --with-pic --disable-dependency-tracking \
         --without-{dlopen,uring,cuda,ze,rocr,neuron,synapseai,gdrcopy,lttng} \
         --disable-{xpmem,kdreg2,memhooks-monitor,uffd-monitor}
     make -j"$(nproc)" src/libfabric.la

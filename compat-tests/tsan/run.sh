@@ -2,7 +2,7 @@
 # The libraries and a C program under ThreadSanitizer, against a running system: run.sh STAGE [SOURCE.c]
 #   STAGE    a stage of the ordinary build: daos_server, headers
 #   SOURCE   default: compat-tests/c/eight_threads.c
-# Wants a nightly toolchain with rust-src (rustup component add rust-src --toolchain nightly) and clang. The standard
+# Wants the standard library's sources (rustup component add rust-src) and clang. The standard
 # library is built instrumented as well: its locks are futexes, which helgrind and drd do not see.
 set -eu
 
@@ -14,7 +14,10 @@ target=${TSAN_TARGET_DIR:-$top/target/tsan}
 triple=$(rustc -vV | sed -n 's/^host: //p')
 
 cd "$top"
-RUSTFLAGS="-Zsanitizer=thread" cargo +nightly build -Zbuild-std --target "$triple" --target-dir "$target" \
+sysroot=$(rustc --print sysroot)
+[ -d "$sysroot/lib/rustlib/src/rust/library" ] || rustup component add rust-src ||
+    exec scripts/cannot-run.sh tsan "the toolchain has no rust-src, and rustup could not add it"
+RUSTC_BOOTSTRAP=1 RUSTFLAGS="-Zsanitizer=thread" cargo build -Zbuild-std --target "$triple" --target-dir "$target" \
     -p libdaos -p libdaos-common -p libgurt
 built=$target/$triple/debug
 library=$target/lib
@@ -26,7 +29,7 @@ ln -sf libdaos.so.2 "$library/libdaos.so"
 ln -sf libgurt.so.4 "$library/libgurt.so"
 
 # The sanitizer's runtime is the program's; the libraries take it from there.
-runtime=$(ls "$(rustc +nightly --print sysroot)/lib/rustlib/$triple/lib/"librustc-*_rt.tsan.a)
+runtime=$(ls "$sysroot/lib/rustlib/$triple/lib/"librustc-*_rt.tsan.a)
 program=$target/$(basename "$source" .c)
 clang -g -O1 -fsanitize=thread -c -I "$stage/include" "$source" -o "$program.o"
 clang "$program.o" -o "$program" -rdynamic -Wl,--whole-archive "$runtime" -Wl,--no-whole-archive \

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# make.sh: `make demo`. Says what it is about to do, builds target/stage-release and fio, and runs the demo.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+stage=$PWD/target/stage-release
+
+cat <<'TXT'
+make demo: builds DAOS, starts a system from nothing, and runs a C program and fio on it.
+The first time this takes about 5 minutes on two cores (8 minutes of processor time) and 6 GB of disk; after that, seconds.
+It installs missing Debian packages with apt, and downloads crates and the sources of libfabric and fio.
+TXT
+step() { printf '\n[%s/4, %d:%02d] %s\n' "$1" $((SECONDS / 60)) $((SECONDS % 60)) "$2"; }
+
+step 1 "Debian packages"
+scripts/setup.sh build
+step 2 "DAOS: libfabric, then about 300 crates"
+make --no-print-directory stage PROFILE=release
+step 3 "fio with its DFS engine"
+compat-tests/consumers/build.sh fio "$stage" >/dev/null
+step 4 "the demo"
+exec demo/run.sh "$stage"
