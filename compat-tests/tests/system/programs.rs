@@ -42,3 +42,16 @@ fn short_looks_leave_the_core_to_others() {
     let output = system.command(&program).arg(engine).output().expect("it runs");
     assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
 }
+
+/// Aim: the first program of the README compiles and runs as it stands there.
+#[test]
+fn the_readme_program_runs() {
+    let system = System::start_in_memory(&[]);
+    let readme = std::fs::read_to_string(tree().join("README.md")).expect("a README");
+    let (code, _) = readme.split_once("```c\n").and_then(|(_, rest)| rest.split_once("```")).expect("a program");
+    let source = system.dir().join("hello.c");
+    std::fs::write(&source, code).expect("written");
+    let program = compile(&source, &["dfs", "daos"], system.dir());
+    let runs = || system.command(&program).status().expect("it runs").success();
+    assert!(runs() && !runs(), "the directory is made once");
+}
