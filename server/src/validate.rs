@@ -3,22 +3,29 @@
 //! What `daos_server start` would refuse on any host is an error. What this host lacks is only a warning, since the file may be
 //! meant for another host, or for this one after it has been set up.
 
-use crate::config::{self, EngineConfig, ServerConfig};
+use crate::config::{self, EngineConfig, ServerConfig, TierClass};
 use crate::{storage, sys};
 use daos_cli::Outcome;
 use daos_cli::hardware::Machine;
-use daos_common::Result;
 use daos_common::size::print_size_decimal;
+use daos_common::{Der, Result};
 use daos_proto::control::Caller;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// Checks `file`, or the default one. A `fault_cb` in it is run, as at a start.
 ///
 /// # Errors
-/// As [`config::find`] and [`config::load`].
+/// As [`config::find`] and [`config::load`]; `INVAL`: an entry of `bdev_list` is no absolute path, or no PCI address.
 pub fn run(file: Option<&Path>, machine: &Machine) -> Result<Outcome> {
     let config = config::load(&config::find(file)?)?;
+    // Only a kernel device has to be looked at to know that its name is wrong.
+    let named = config.engines.iter().flat_map(devices).filter(|(class, _)| *class != TierClass::Kdev);
+    let mut errors = named.filter_map(|(class, device)| storage::check_device(class, device).err());
+    if let Some(error) = errors.find(|error| error.code() == Der::INVAL) {
+        return Err(error.at(config.path.display()));
+    }
     let mut warnings = config.durability_warnings();
     let is_durable = warnings.is_empty() && !config.engines.is_empty();
     warnings.extend(host_warnings(&config, machine));
@@ -59,9 +66,22 @@ fn host_warnings(config: &ServerConfig, machine: &Machine) -> Vec<String> {
 
 fn engine_warnings(engine: &EngineConfig) -> Vec<String> {
     let interface = missing_interface(&engine.fabric_iface).map(|problem| format!("fabric_iface {problem}"));
-    let devices = engine.bdevs.iter().flat_map(|tier| tier.devices.iter().map(|device| (tier.class, device)));
-    let errors = devices.filter_map(|(class, device)| storage::check_device(class, device).err());
-    interface.into_iter().chain(errors.map(|error| error.message().to_string())).collect()
+    let errors = devices(engine).filter_map(|(class, device)| storage::check_device(class, device).err());
+    let errors = errors.map(|error| error.message().to_string());
+    interface.into_iter().chain(missing_provider(&engine.provider)).chain(errors).collect()
+}
+
+fn devices(engine: &EngineConfig) -> impl Iterator<Item = (TierClass, &String)> {
+    engine.bdevs.iter().flat_map(|tier| tier.devices.iter().map(|device| (tier.class, device)))
+}
+
+fn missing_provider(provider: &str) -> Option<String> {
+    // Without the utility provider that may be layered on it.
+    let core = |name: &str| name.split(';').next().unwrap_or_default().to_string();
+    let offers = daos_fabric::offers().unwrap_or_default();
+    let known: BTreeSet<String> = offers.iter().map(|offer| core(&offer.provider)).collect();
+    let list = || Vec::from_iter(known.iter().map(String::as_str)).join(", ");
+    (!known.contains(&core(provider))).then(|| format!("this host has no provider {provider:?}; it has: {}", list()))
 }
 
 fn missing_interface(name: &str) -> Option<String> {
@@ -73,7 +93,6 @@ fn missing_interface(name: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use daos_common::Der;
 
     const ENGINE: &str = "transport_config: {allow_insecure: true}\nprovider: ofi+tcp\nengines:\n- targets: 1\n  \
                           fabric_iface: lo\n  fabric_iface_port: 31316\n  storage:\n  - class: ram\n    \
@@ -113,12 +132,16 @@ mod tests {
     fn errors_and_warnings() {
         let error = validated(&ENGINE.replace("targets", "tragets")).unwrap_err();
         assert!(error.code() == Der::INVAL && error.message().contains("line 4"), "{error}");
+        let error = validated(&on_file("/var/daos", "data0")).unwrap_err();
+        assert!(error.message().contains("data0 is not an absolute path"), "{error}");
         let foreign = on_file("/var/daos", "/nowhere/data0")
+            .replace("ofi+tcp", "ofi+tpc")
             .replace("iface: lo", "iface: nosuch0")
             .replace("allow_insecure: true", "ca_cert: /nowhere/ca.crt")
             .replace("/mnt/daos0\n", "/mnt/daos0\n    scm_size: 1000000\n");
         let said = validated(&foreign).unwrap().text;
-        for part in ["\"nosuch0\"", "/nowhere/data0", "/nowhere/ca.crt", "scm_size adds up"] {
+        for part in ["\"nosuch0\"", "no provider \"ofi+tpc\"", "/nowhere/data0", "/nowhere/ca.crt", "scm_size adds up"]
+        {
             assert!(said.contains(part), "{part}: {said}");
         }
     }
