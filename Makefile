@@ -24,10 +24,11 @@ STAGE = $(CURDIR)/target/stage$(if $(filter dev,$(PROFILE)),,-$(PROFILE))
 # The directory of cargo's output, and the profile that cargo builds first: `dist` is made from `optimised`.
 BUILT = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 CARGO_PROFILE = $(PROFILE:dist=optimised)
-# Crates that only serve tests. `dev` builds them and the tests with the rest: with another selection, dependencies have other
-# features, and half of the workspace is compiled twice.
+# Crates that only serve tests. Where tests follow, all is built at once: with another selection, dependencies have other features,
+# and half of the workspace is compiled twice.
 TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-object-store daos-sim
-WORKSPACE = --workspace $(if $(filter dev,$(PROFILE)),--lib --bins --tests,$(TEST_CRATES:%=--exclude %))
+WITH_TESTS = --workspace --lib --bins --tests
+WORKSPACE = $(if $(filter dev,$(PROFILE)),$(WITH_TESTS),--workspace $(TEST_CRATES:%=--exclude %))
 NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CARGO_PROFILE)
 SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
@@ -57,8 +58,8 @@ stage: build
 	@packaging/stage.sh $(STAGE) $(BUILT)
 
 # The stage, and the programs that test it.
+harness: WORKSPACE = $(WITH_TESTS)
 harness: setup stage
-	$(if $(filter dev,$(PROFILE)),,cargo build --workspace --profile $(CARGO_PROFILE))
 
 check: lint unit
 	@echo "make check: all passed"
@@ -81,8 +82,10 @@ unit: harness
 
 # Tests of the fabric run with the system's libfabric, too.
 system: harness
+	@rm -f target/not-run.txt
 	$(NEXTEST) --profile system
 	DAOS_LIBFABRIC=libfabric.so.1 $(NEXTEST) -E 'package(daos-fabric)'
+	@[ ! -e target/not-run.txt ] || cat target/not-run.txt
 
 abi: harness
 	@target/$(BUILT:dist=optimised)/abi-check --stage $(STAGE)

@@ -12,7 +12,8 @@ build() {
     cd "$work/sources"
     [ -x configure ] || ./autogen.sh
     # Nothing that needs another library, hooks into the program's allocator, or looks for plug-ins.
-    ./configure --enable-only --enable-tcp --enable-static --disable-shared --with-pic --disable-dependency-tracking \
+    # With sh instead of bash, configure and libtool take a fifth less time.
+    CONFIG_SHELL=/bin/sh /bin/sh ./configure --enable-only --enable-tcp --enable-static --disable-shared --with-pic --disable-dependency-tracking \
         --without-{dlopen,uring,cuda,ze,rocr,neuron,synapseai,gdrcopy,lttng} \
         --disable-{xpmem,kdreg2,memhooks-monitor,uffd-monitor}
     make -j"$(nproc)" src/libfabric.la
