@@ -112,6 +112,7 @@ systemd-sysusers daos-client.conf
 %{_libdir}/libdaos.so.*
 %{_libdir}/libdfs.so
 %{_libdir}/libduns.so
+%{_libdir}/libioil.so
 %{_libdir}/libpil4dfs.so
 %{_libdir}/daos/API_VERSION
 %{_prefix}/lib/systemd/system/daos_agent.service

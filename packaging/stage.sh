@@ -50,6 +50,7 @@ library daos_common
 library daos_fabric
 library dfs
 library duns
+library ioil
 library pil4dfs
 echo $api_version > "$prefix/$lib/daos/API_VERSION"
 echo $package_version > "$prefix/$lib/daos/VERSION"

@@ -59,6 +59,28 @@ impl Array {
         cell_bytes: u64,
         chunk_cells: u64,
     ) -> Result<Array> {
+        Array::open_with(cont, oid, tx, mode.bits(), cell_bytes, chunk_cells)
+    }
+
+    /// Opens an array of bytes as a file: once it has been punched, writes fail with `NONEXIST` instead of making it anew. That holds
+    /// until aggregation drops the punch.
+    ///
+    /// # Errors
+    /// As [`Array::open_with_attr`].
+    pub fn open_file(cont: ContRef, oid: ObjectId, mode: ObjectMode, chunk_bytes: u64) -> Result<Array> {
+        /// In no header: `OPEN_NEVER_PUNCHED` of the client.
+        const NEVER_PUNCHED: u32 = 1 << 29;
+        Array::open_with(cont, oid, sys::daos_handle_t { cookie: 0 }, mode.bits() | NEVER_PUNCHED, 1, chunk_bytes)
+    }
+
+    fn open_with(
+        cont: ContRef,
+        oid: ObjectId,
+        tx: sys::daos_handle_t,
+        mode: u32,
+        cell_bytes: u64,
+        chunk_cells: u64,
+    ) -> Result<Array> {
         let mut handle = sys::daos_handle_t { cookie: 0 };
         // SAFETY: `handle` is live.
         let rc = unsafe {
@@ -66,7 +88,7 @@ impl Array {
                 cont.raw(),
                 sys::daos_obj_id_t { lo: oid.lo, hi: oid.hi },
                 tx,
-                mode.bits(),
+                mode,
                 cell_bytes,
                 chunk_cells,
                 &mut handle,

@@ -31,6 +31,8 @@ unsafe extern "C" {
 
 /// In no header: `OPEN_LIST_AHEAD` of the client.
 const LIST_AHEAD: u32 = 1 << 31;
+/// In no header: `OPEN_KEYS_EPOCH` of the client.
+const KEYS_EPOCH: u32 = 1 << 30;
 
 /// What a transaction takes a dkey to hold, without reading it.
 #[derive(Clone, Copy, Debug)]
@@ -145,12 +147,12 @@ impl Object {
     }
 
     /// As [`Object::open`], for listings as POSIX has them of directories: they take fewer messages, and may miss what others change
-    /// while they go on.
+    /// while they go on. [`Object::max_epoch`] is that of the last creation or punch of a dkey.
     ///
     /// # Errors
     /// As [`Object::open`].
     pub fn open_directory(cont: ContRef, oid: ObjectId, mode: ObjectMode) -> Result<Object> {
-        Object::open_with(cont, oid, mode.bits() | LIST_AHEAD)
+        Object::open_with(cont, oid, mode.bits() | LIST_AHEAD | KEYS_EPOCH)
     }
 
     fn open_with(cont: ContRef, oid: ObjectId, mode: u32) -> Result<Object> {

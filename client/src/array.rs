@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::io::Fetched;
 use crate::keys::{Anchor, GET_DKEY, GET_MAX, GET_RECX, KeyList};
 use crate::memory::UserMemory;
-use crate::object::Object;
+use crate::object::{OPEN_NEVER_PUNCHED, Object};
 use crate::view::View;
 use daos_common::wire::object::ObjQueryKeyReply;
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
@@ -45,6 +45,9 @@ pub const TYPE_ARRAY_BYTE: u8 = 13;
 const TINY_RANGE_CELLS: u64 = 16;
 /// Tiny ranges that one call may have (`DAOS_ARRAY_LIST_IO_LIMIT`).
 const TINY_RANGES_MAX: usize = 16 * 1024;
+
+/// Reads in a row of an array that shrinks during each.
+const READ_TRIES: u32 = 4;
 
 /// An open array.
 pub struct Array {
@@ -82,6 +85,13 @@ pub struct ArrayStat {
     pub max_epoch: Epoch,
     /// Cells that hold data; 0 where nobody asked for them.
     pub stored: u64,
+}
+
+/// What happened to the size of an array during a read.
+enum Size {
+    Steady,
+    /// It was cut or removed: what was found before that would look like the end of a shorter array.
+    Shrunk,
 }
 
 /// What of an operation falls in one chunk.
@@ -201,7 +211,9 @@ impl Array {
         *self.last_end() = None;
         let mut updates = parts.into_iter().map(|part| async move {
             let iod = self.iod(part.recxs, record_bytes);
-            self.object.update(context, view, 0, dkey_of(part.dkey), smallvec![iod], &[part.memory]).await
+            self.object
+                .update(context, view, self.conditions(), dkey_of(part.dkey), smallvec![iod], &[part.memory])
+                .await
         });
         if updates.len() == 1
             && let Some(only) = updates.next()
@@ -225,11 +237,28 @@ impl Array {
     ) -> Result<ReadCount> {
         let view = &view.into();
         self.check_lengths(ranges, memory)?;
+        let mut tries_left = READ_TRIES;
+        loop {
+            tries_left -= 1;
+            match self.read_once(context, view, ranges, memory).await? {
+                (_, Size::Shrunk) if tries_left > 0 => {}
+                (count, _) => return Ok(count),
+            }
+        }
+    }
+
+    async fn read_once(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        ranges: &[Range],
+        memory: &UserMemory,
+    ) -> Result<(ReadCount, Size)> {
         let parts = self.split(ranges, Some(memory))?;
         let wanted = ranges.iter().map(|range| range.cells).sum();
         if self.object.oid().type_byte() != TYPE_ARRAY_BYTE {
             self.fetch(context, view, &parts).await?;
-            return Ok(ReadCount { read: wanted, short: 0 });
+            return Ok((ReadCount { read: wanted, short: 0 }, Size::Steady));
         }
         let end = ranges.iter().filter(|range| range.cells > 0).map(|range| range.index + range.cells).max();
         let before = self.last_end().filter(|_| matches!(view, View::Newest));
@@ -251,9 +280,10 @@ impl Array {
                 (0, false)
             }
             // With a gap it may be of the time before the array was cut.
-            Some(size) if !has_gap(size) => (size, false),
+            Some(size) if !has_gap(size) && seen <= Some(size) => (size, false),
             _ => self.stat(context, view).await.map(|stat| (stat.size, before == Some((stat.size, stat.max_epoch))))?,
         };
+        let change = if end > seen && seen > Some(size) { Size::Shrunk } else { Size::Steady };
         let size = size.max(seen.unwrap_or(0));
         if matches!(view, View::Newest) && !is_unchanged && has_gap(size) {
             let early = parts.iter().zip(&mut found).filter(|(part, found)| self.ends_early(part, found, size));
@@ -265,7 +295,7 @@ impl Array {
             self.zero_holes(part, found, size);
         }
         let short = ranges.iter().map(|range| (range.index + range.cells).saturating_sub(size).min(range.cells)).sum();
-        Ok(ReadCount { read: wanted - short, short })
+        Ok((ReadCount { read: wanted - short, short }, change))
     }
 
     async fn fetch(&self, context: &Rc<Context>, view: &View, parts: &[ChunkPart]) -> Result<Vec<Fetched>> {
@@ -396,7 +426,7 @@ impl Array {
         let mut cell = vec![0u8; self.cell_bytes as usize];
         let memory = [UserMemory::of_buffer(&mut cell)];
         let iod = self.iod(vec![Recx { idx: last_cell, nr: 1 }], self.cell_bytes);
-        self.object.update(context, view, 0, dkey_of(last_dkey), smallvec![iod], &memory).await
+        self.object.update(context, view, self.conditions(), dkey_of(last_dkey), smallvec![iod], &memory).await
     }
 
     /// Removes from a chunk what lies behind the array's new end. Where that is nothing, the cell behind the chunk is
@@ -415,7 +445,7 @@ impl Array {
             return self.object.punch_dkey(context, view, 0, dkey_of(dkey).into()).await;
         }
         let iod = self.iod(vec![Recx { idx: from, nr: (chunk - from).max(1) }], 0);
-        self.object.update(context, view, 0, dkey_of(dkey), smallvec![iod], &[]).await
+        self.object.update(context, view, self.conditions(), dkey_of(dkey), smallvec![iod], &[]).await
     }
 
     /// The first cell at or behind `index` that holds data, if there is one. Two messages in a row at most.
@@ -469,6 +499,11 @@ impl Array {
         let found = self.object.fetch(context, view, 0, dkey_of(dkey), smallvec![iod], &[]).await?;
         // A fetch of sizes names the akey's record size, also for a hole: only present data counts.
         Ok(found.first().is_some_and(|found| found.size > 0 && !found.present.is_empty()))
+    }
+
+    /// The conditions of every update.
+    fn conditions(&self) -> u64 {
+        if self.object.mode() & OPEN_NEVER_PUNCHED != 0 { flags::COND_NEVER_PUNCHED } else { 0 }
     }
 
     fn iod(&self, recxs: Vec<Recx>, size: u64) -> Iod {

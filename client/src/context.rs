@@ -15,7 +15,7 @@ use rustc_hash::FxHashMap;
 use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::mem::ManuallyDrop;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
@@ -133,6 +133,9 @@ struct ThreadSlot(RefCell<Option<Rc<Context>>>);
 
 thread_local! {
     static THREAD: ThreadSlot = const { ThreadSlot(RefCell::new(None)) };
+    /// Takes its place once it is destroyed, for `atexit` handlers and later destructors: a context lasts while it has tasks, so
+    /// whoever waits for one of them finds the context that drives it.
+    static LATE: Cell<ManuallyDrop<Weak<Context>>> = const { Cell::new(ManuallyDrop::new(Weak::new())) };
 }
 
 impl Drop for ThreadSlot {
@@ -197,7 +200,8 @@ fn with_thread_context<T>(work: impl FnOnce(&Rc<Context>) -> T) -> Result<T> {
 }
 
 fn take_thread_context() -> Result<Rc<Context>> {
-    let mut held = THREAD.try_with(|slot| slot.0.borrow_mut().take()).ok().flatten();
+    let mut held =
+        THREAD.try_with(|slot| slot.0.borrow_mut().take()).unwrap_or_else(|_| replace_late(Weak::new()).upgrade());
     if held.as_ref().is_some_and(|context| !context.is_current())
         && let Some(stale) = held.take()
     {
@@ -211,10 +215,15 @@ fn take_thread_context() -> Result<Rc<Context>> {
 }
 
 fn return_thread_context(context: Rc<Context>) {
-    let _ = THREAD.try_with(|slot| {
-        let previous = slot.0.borrow_mut().replace(context);
-        previous.map(discard)
-    });
+    match THREAD.try_with(|slot| slot.0.borrow_mut().replace(context.clone())) {
+        Ok(previous) => previous.into_iter().for_each(discard),
+        Err(_) if Rc::strong_count(&context) > 1 => drop(replace_late(Rc::downgrade(&context))),
+        Err(_) => {}
+    }
+}
+
+fn replace_late(context: Weak<Context>) -> Weak<Context> {
+    ManuallyDrop::into_inner(LATE.replace(ManuallyDrop::new(context)))
 }
 
 /// Closes the calling thread's context; others close when their threads next use or leave the library.

@@ -1,7 +1,7 @@
 //! Punches, listings and key queries.
 
 use crate::context::Context;
-use crate::object::{Object, Route, ShardRequest};
+use crate::object::{OPEN_NEVER_PUNCHED, Object, Route, ShardRequest};
 use crate::onward::Onward;
 use crate::operation::Operation;
 use crate::transaction::{Change, Transaction};
@@ -15,6 +15,7 @@ use daos_common::wire::tx::{Premise, ReadScope};
 use daos_common::wire::{Keys, Opcode, decode, encode};
 use daos_common::{Der, IodKind, Key, Recx, Result, flags};
 use futures_util::StreamExt;
+use smallvec::SmallVec;
 use std::rc::Rc;
 
 /// Requests of one operation under way at once.
@@ -463,17 +464,14 @@ impl Object {
         }
         let queries = (0..groups).map(|group| self.query_group(context, view, Route::Group(group), ask));
         let mut replies = futures_util::stream::iter(queries).buffer_unordered(CONCURRENT_SHARDS);
-        let mut best = ObjQueryKeyReply { dkey: None, akey: None, recx: None, max_epoch: 0, records: 0 };
+        let mut found = SmallVec::<[_; 4]>::new();
         while let Some(reply) = replies.next().await {
-            let reply = reply?;
-            let (max_epoch, records) =
-                (best.max_epoch.max(reply.max_epoch), best.records.saturating_add(reply.records));
-            if is_better(&reply, &best, what) {
-                best = reply;
-            }
-            (best.max_epoch, best.records) = (max_epoch, records);
+            found.push(reply?);
         }
-        Ok(best)
+        if self.mode() & OPEN_NEVER_PUNCHED != 0 {
+            drop_answers_before_punch(&mut found);
+        }
+        Ok(merged(found, what))
     }
 
     async fn query_group(
@@ -523,6 +521,28 @@ struct Ask<'a> {
     count: bool,
 }
 
+/// Drops the answers that groups of a file gave before a punch that another group has seen: half of a removed file would look like a
+/// shorter one. Files are punched by transactions, so the epoch is the same in all groups.
+fn drop_answers_before_punch(replies: &mut SmallVec<[ObjQueryKeyReply; 4]>) {
+    let punched_at = replies.iter().map(|reply| reply.punched_at).max().unwrap_or(0);
+    replies.retain(|reply| reply.max_epoch >= punched_at);
+}
+
+/// The answer for an object by those of its groups.
+fn merged(replies: SmallVec<[ObjQueryKeyReply; 4]>, what: u64) -> ObjQueryKeyReply {
+    let newest = |of: fn(&ObjQueryKeyReply) -> u64| replies.iter().map(of).max().unwrap_or(0);
+    let (max_epoch, punched_at) = (newest(|reply| reply.max_epoch), newest(|reply| reply.punched_at));
+    let keys_age = max_epoch - newest(|reply| reply.max_epoch.saturating_sub(reply.keys_age));
+    let (mut best, mut records) = (ObjQueryKeyReply::default(), 0u64);
+    for reply in replies {
+        records = records.saturating_add(reply.records);
+        if is_better(&reply, &best, what) {
+            best = reply;
+        }
+    }
+    ObjQueryKeyReply { max_epoch, records, keys_age, punched_at, ..best }
+}
+
 /// Whether a shard's answer beats the best so far: by dkey, then akey, then extent.
 fn is_better(reply: &ObjQueryKeyReply, best: &ObjQueryKeyReply, what: u64) -> bool {
     let integer = |key: &Option<Vec<u8>>| -> Option<u64> {
@@ -549,7 +569,7 @@ mod tests {
 
     fn reply(dkey: Option<u64>, idx: Option<u64>) -> ObjQueryKeyReply {
         let dkey = dkey.map(|dkey| dkey.to_le_bytes().to_vec());
-        ObjQueryKeyReply { dkey, akey: None, recx: idx.map(|idx| Recx { idx, nr: 1 }), max_epoch: 0, records: 0 }
+        ObjQueryKeyReply { dkey, recx: idx.map(|idx| Recx { idx, nr: 1 }), ..ObjQueryKeyReply::default() }
     }
 
     /// Aim: shards without an answer never win; the largest and the smallest dkey do, as numbers and not as bytes.
@@ -560,5 +580,19 @@ mod tests {
         assert!(is_better(&large, &small, max) && !is_better(&small, &large, max));
         assert!(is_better(&small, &large, min) && !is_better(&large, &small, min));
         assert!(!is_better(&none, &small, min) && is_better(&small, &none, min));
+    }
+
+    /// Aim: a group's answer from before a punch of the object doesn't count, and the newest change of keys is that of any group.
+    #[test]
+    fn answers_around_a_punch() {
+        let before = ObjQueryKeyReply { max_epoch: 5, records: 9, ..reply(Some(1), Some(8)) };
+        let punched = ObjQueryKeyReply { max_epoch: 7, punched_at: 7, ..reply(None, None) };
+        let what = GET_MAX | GET_DKEY | GET_RECX;
+        let mut replies = [before.clone(), punched.clone()].into_iter().collect();
+        drop_answers_before_punch(&mut replies);
+        assert_eq!(merged(replies, what), punched);
+        let updated = ObjQueryKeyReply { max_epoch: 20, keys_age: 18, ..reply(None, None) };
+        let both = merged([before, updated].into_iter().collect(), what);
+        assert_eq!((both.max_epoch, both.keys_age, both.records), (20, 15, 9));
     }
 }

@@ -34,6 +34,10 @@ pub const OPEN_RW: u32 = 1 << 2;
 pub const OPEN_EXCLUSIVE: u32 = 1 << 3;
 /// Listings of its dkeys may miss what others change while they go on, and take fewer messages. For libdfs: in no header.
 pub const OPEN_LIST_AHEAD: u32 = 1 << 31;
+/// In no header, for directories of libdfs: the object's newest epoch is the one at which a dkey was last created or punched.
+pub const OPEN_KEYS_EPOCH: u32 = 1 << 30;
+/// In no header, for files of libdfs: writes to the array fail with NONEXIST once it has been punched.
+pub const OPEN_NEVER_PUNCHED: u32 = 1 << 29;
 
 /// Property number of the redundancy level (`DAOS_PROP_CO_REDUN_LVL`).
 const PROP_REDUNDANCY_LEVEL: u32 = 0x1008;

@@ -222,7 +222,7 @@ impl Object {
         dkey: Key,
         akeys: Akeys,
     ) -> Result<()> {
-        if transaction.is_none() && flags & flags::COND_MASK != 0 {
+        if transaction.is_none() && flags & flags::COND_ON_KEYS != 0 {
             return self.update_as_transaction(context, flags, &dkey, akeys).await;
         }
         let limits = Limits::of_updates(self, route, &akeys.iods)?;

@@ -16,16 +16,21 @@ pub const COND_AKEY_UPDATE: u64 = 1 << 5;
 pub const COND_AKEY_FETCH: u64 = 1 << 6;
 /// The akey conditions stand in each iod's `flags` (`DAOS_COND_PER_AKEY`).
 pub const COND_PER_AKEY: u64 = 1 << 7;
-/// Update unless the object was ever punched, else NONEXIST. Not in the C API: libdfs has it so that nothing comes to stand
-/// in a directory that was removed. It holds until aggregation drops the punch.
+/// Update unless the object was ever punched, else NONEXIST. Not in the C API: libdfs has it so that nothing is written
+/// to a file or directory that was removed. It holds until aggregation drops the punch.
 pub const COND_NEVER_PUNCHED: u64 = 1 << 8;
 /// Every conditional bit.
 pub const COND_MASK: u64 = (1 << 9) - 1;
+/// The conditions about a dkey or its akeys, which make updates of one dkey depend on each other.
+pub const COND_ON_KEYS: u64 = COND_MASK & !COND_NEVER_PUNCHED;
 
 /// On the wire only: a read of a transaction. No change gets its epoch or an earlier one afterwards, whatever crashes.
 pub const IN_TRANSACTION: u64 = 1 << 32;
 /// A fetch is about records whose data the shard has; others are holes. Between our clients and engines only.
 pub const HERE: u64 = 1 << 33;
+/// On the wire only: a small update in a transaction that punches something. Like the punch, it may use the space that a full
+/// target keeps for removals.
+pub const WITH_PUNCH: u64 = 1 << 34;
 
 /// Pool or container opened for reading (`DAOS_PC_RO`, `DAOS_COO_RO`).
 pub const OPEN_RO: u64 = 1 << 0;

@@ -419,7 +419,11 @@ static void attributes(dfs_obj_t *dir)
 	OK(dfs_setxattr(dfs, file, "user.one", "first", 5, 0));
 	IS(dfs_setxattr(dfs, file, "user.one", "x", 1, XATTR_CREATE), EEXIST);
 	IS(dfs_setxattr(dfs, file, "user.two", "x", 1, XATTR_REPLACE), ENODATA);
-	IS(dfs_setxattr(dfs, file, "user.two", "", 0, 0), ENOTSUP);
+	OK(dfs_setxattr(dfs, file, "user.two", "", 0, 0));
+	size = sizeof(value);
+	OK(dfs_getxattr(dfs, file, "user.two", value, &size));
+	HOLDS(size == 0);
+	OK(dfs_removexattr(dfs, file, "user.two"));
 	OK(dfs_setxattr(dfs, file, "user.two", "second", 6, XATTR_CREATE));
 	size = 0;
 	OK(dfs_getxattr(dfs, file, "user.two", NULL, &size));

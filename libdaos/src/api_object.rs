@@ -395,7 +395,9 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(epoch, "epoch") }?;
             Ok(move |context| async move {
-                place.set(object.query_key(&context, view, 0, Vec::new(), Vec::new()).await?.max_epoch);
+                let found = object.query_key(&context, view, 0, Vec::new(), Vec::new()).await?;
+                let age = if object.mode() & daos_client::object::OPEN_KEYS_EPOCH != 0 { found.keys_age } else { 0 };
+                place.set(found.max_epoch.saturating_sub(age));
                 Ok(())
             })
         })

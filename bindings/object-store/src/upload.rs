@@ -96,7 +96,7 @@ impl Draft {
     /// As [`change::place`].
     pub fn place(&self, condition: &Condition) -> Result<PutResult> {
         let epoch = self.file.file()?.max_epoch(NO_TX)?;
-        change::place(&self.session, (&self.uploads, &self.file.name), &self.path, condition)?;
+        change::place(&self.session, (&self.uploads, &self.file.location().name), &self.path, condition)?;
         self.placed.store(true, Ordering::Relaxed);
         let e_tag = Some(tag(self.file.oid, epoch));
         Ok(PutResult { e_tag, version: None, extensions: Default::default() })
@@ -112,7 +112,7 @@ impl Drop for Draft {
     fn drop(&mut self) {
         if !*self.placed.get_mut() {
             // What stays is found by `remove_abandoned`.
-            let _ = names::remove(self.session.dfs(), &self.uploads, &self.file.name, false);
+            let _ = names::remove(self.session.dfs(), &self.uploads, &self.file.location().name, false);
         }
     }
 }

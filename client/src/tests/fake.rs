@@ -353,6 +353,7 @@ impl Fake {
             recx,
             max_epoch: self.updates.get(),
             records,
+            ..ObjQueryKeyReply::default()
         }
     }
 }

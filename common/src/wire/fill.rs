@@ -168,6 +168,8 @@ pub struct FillObjectReply {
     pub until: Epoch,
     /// Versions up to this epoch are merged.
     pub aggregated_to: Epoch,
+    /// When a dkey of the source's shard was last created or punched; 0 if that isn't known.
+    pub keys_changed: Epoch,
 }
 
 /// Asks a shard of an erasure-coded object for records of an array, to make those of another from.

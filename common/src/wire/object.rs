@@ -270,7 +270,7 @@ pub struct ObjQueryKeyRequest {
 }
 
 /// Answer to a key query.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ObjQueryKeyReply {
     /// The dkey; `None` when nothing matches.
     pub dkey: Option<Vec<u8>>,
@@ -282,6 +282,10 @@ pub struct ObjQueryKeyReply {
     pub max_epoch: Epoch,
     /// Records that were asked to be counted: those that a read would find, without holes.
     pub records: u64,
+    /// How long before `max_epoch` a dkey was last created or punched. 0 except in objects of the type of directories.
+    pub keys_age: Epoch,
+    /// Epoch of the newest punch of the whole shard; 0 if there is none.
+    pub punched_at: Epoch,
 }
 
 /// Asks where a listing of dkeys (without `akey`), or of the akeys of `dkey`, is to begin so that it begins at a key.

@@ -117,20 +117,26 @@ main(int argc, char **argv)
 	MARKED("read of the next hole", dfs_read(dfs, file, &sgl, 2 * sizeof(data), &size, NULL));
 	MARKED("get_size", dfs_get_size(dfs, file, &size));
 	MARKED("open", dfs_open(dfs, dir, "file", S_IFREG, O_RDWR, 0, 0, NULL, &found));
+	MARKED("-", dfs_release(found));
 	MARKED("lookup /dir/file", dfs_lookup(dfs, "/dir/file", O_RDWR, &found, NULL, NULL));
+	MARKED("-", dfs_release(found));
 	MARKED("stat", dfs_stat(dfs, dir, "file", &stbuf));
 	MARKED("lookup with stat", dfs_lookup(dfs, "/dir/file", O_RDWR, &found, NULL, &stbuf));
+	MARKED("-", dfs_release(found));
 	MARKED("lookup_rel with stat", dfs_lookup_rel(dfs, dir, "file", O_RDWR, &found, NULL, &stbuf));
+	MARKED("-", dfs_release(found));
 	MARKED("stat of a directory", dfs_stat(dfs, NULL, "other", &stbuf));
 	MARKED("ostat of a directory", dfs_ostat(dfs, dir, &stbuf));
 	MARKED("ostat", dfs_ostat(dfs, file, &stbuf));
 	MARKED("osetattr", dfs_osetattr(dfs, file, &stbuf, DFS_SET_ATTR_MODE | DFS_SET_ATTR_MTIME));
+	MARKED("-", dfs_release(file));
 	MARKED("rename", dfs_move(dfs, dir, "file", dir, "renamed", NULL));
 	MARKED("unlink", dfs_remove(dfs, dir, "renamed", false, NULL));
 	MARKED("rmdir", dfs_remove(dfs, NULL, "other", false, NULL));
 	for (int i = 0; i < ENTRIES; i++) {
 		snprintf(name, sizeof(name), "entry%d", i);
 		MARKED("-", dfs_open(dfs, dir, name, S_IFREG | 0644, create, 0, 0, NULL, &found));
+		MARKED("-", dfs_release(found));
 	}
 	MARKED("readdir", list(dfs, dir, false));
 	MARKED("readdir in steps", list_in_steps(dfs, dir));

@@ -27,13 +27,13 @@ pub fn run() {
     // Far behind: few chunks of many.
     write(&dfs, &file, 5000 * CHUNK, 7);
     holds(&dfs, &file, 1527);
-    io::punch(&dfs, &file, 100, 200).expect("a hole");
+    daos_dfs::size::punch(&dfs, &file, 100, 200).expect("a hole");
     holds(&dfs, &file, 1327);
     // A long file without holes, and one hole of whole chunks.
     let full = create(&dfs, &dfs.root, "full");
     write(&dfs, &full, 0, 12 * CHUNK + 5);
     holds(&dfs, &full, 12 * CHUNK + 5);
-    io::punch(&dfs, &full, 2 * CHUNK, 3 * CHUNK).expect("a hole");
+    daos_dfs::size::punch(&dfs, &full, 2 * CHUNK, 3 * CHUNK).expect("a hole");
     holds(&dfs, &full, 9 * CHUNK + 5);
     let after = of_pool(&dfs).expect("the pool's space");
     assert!(after.free < before.free && after.total == before.total, "{before:?} {after:?}");

@@ -181,3 +181,29 @@ fn paths_of_containers() {
     let list = daos(&["cont", "list", "dev"]);
     assert!(!list.contains("home") && !list.contains("again"), "{list}");
 }
+
+/// Aim: what `cp -a` keeps comes back from a container: owners with their set-id bits, the sticky bit, hard links, special files, old
+/// times. Holes cost nothing: reading these terabytes would not end in time.
+#[test]
+fn as_cp_keeps_it() {
+    const MAKE: &str =
+        "mkdir -p tree/d && cd tree && echo x >tool && chown 1234:99 tool d && chmod 6755 tool && chmod 1777 d &&
+        ln tool d/second && ln tool third && ln -s tool link && chown -h 7:7 link && ln -P link d/link && mkfifo fifo &&
+        mknod null c 1 3 && truncate -s 1T image && echo end >>image && truncate -s 2T image && touch -d 1960-01-01 d";
+    const SHOW: &str = r"find . -printf '%p %y %m %U:%G %n %T@ %l\n' -type f -printf '%p %s\n' | sort; stat -c %t:%T null;
+        dd if=image skip=1T count=4 iflag=skip_bytes,count_bytes status=none; [ $(stat -c %b image) -lt 100 ]";
+    let system = System::start_in_memory(&[]);
+    let directory = tempfile::tempdir().expect("a directory");
+    let shell = |script: &str| {
+        let output = Command::new("sh").args(["-c", script]).current_dir(directory.path()).output().expect("it runs");
+        assert!(output.status.success(), "{script}: {}", text(&output.stderr));
+        text(&output.stdout)
+    };
+    shell(MAKE);
+    // The second time, everything is there.
+    for _ in 0..2 {
+        daos(&system, directory.path(), &["fs", "copy", "-s", "tree", "-d", "daos://dev/kept"]);
+    }
+    daos(&system, directory.path(), &["fs", "copy", "-s", "daos://dev/kept/tree", "-d", "back"]);
+    assert_eq!(shell(&format!("cd back; {SHOW}")), shell(&format!("cd tree; {SHOW}")));
+}

@@ -29,19 +29,20 @@ impl Mount {
         Mount::at(system, folder, &[&[pool.as_str(), cont], options].concat())
     }
 
-    fn at(system: &System, folder: PathBuf, arguments: &[&str]) -> Mount {
+    /// Mounts what the arguments say on a directory.
+    pub fn at(system: &System, folder: PathBuf, arguments: &[&str]) -> Mount {
         let mut command = system.command(crate::harness::stage().join("bin/dfuse"));
         let output = command.arg(&folder).args(arguments).output().expect("dfuse runs");
         assert!(output.status.success(), "dfuse: {}", text(&output.stderr));
         Mount { folder }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.folder.join(name)
     }
 
     /// The process that serves it.
-    fn process(&self) -> i32 {
+    pub fn process(&self) -> i32 {
         let found = processes("dfuse", &self.folder.to_string_lossy());
         assert_eq!(found.len(), 1, "one dfuse serves {}", self.folder.display());
         found[0]
@@ -74,7 +75,7 @@ pub fn there_is_fuse() -> bool {
     there
 }
 
-fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
+pub fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
     let started = Instant::now();
     while !done() {
         assert!(started.elapsed() < LIMIT, "{what} did not happen");
@@ -83,7 +84,7 @@ fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
 }
 
 /// The errno of a failed system call that returned `rc`; 0 if it did not fail.
-fn errno(rc: i32) -> i32 {
+pub fn errno(rc: i32) -> i32 {
     if rc == 0 { 0 } else { std::io::Error::last_os_error().raw_os_error().unwrap_or(0) }
 }
 
@@ -261,9 +262,11 @@ fn mounts_end() {
         text(&output.stderr)
     };
     let (pool, place) = (&system.environment["DAOS_POOL"], system.dir().to_string_lossy().into_owned());
+    assert!(dfuse(&[&place]).contains("socket of daos_agent"));
+    let place = format!("{place}/signal");
     assert!(dfuse(&[&place, pool, "nowhere"]).contains("nowhere"));
     assert!(dfuse(&["/nowhere", pool, "x"]).contains("/nowhere"));
-    assert!(dfuse(&[&place]).contains("container link"));
+    assert!(dfuse(&[&place, "--path", &place]).contains("container link"));
 }
 
 /// Aim: `daos filesystem query` tells what a mount has in memory, and `evict` has it forget a file until that is used again.

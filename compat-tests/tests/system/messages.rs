@@ -50,7 +50,8 @@ const COSTS: [(&str, [(u32, u32); 2]); 44] = [
     ("read", [(1, 1), (1, 1)]),
     // The data; the size. Both at the same time once the end has been seen.
     ("read over the end", [(3, 2), (3, 2)]),
-    ("read at the end", [(3, 1), (3, 1)]),
+    // Then the entry: a removed file would look the same.
+    ("read at the end", [(4, 2), (4, 2)]),
     // No data; the size; still no data, unless the file is as it was before.
     ("read of a hole", [(4, 3), (4, 3)]),
     ("read of the next hole", [(3, 2), (3, 2)]),

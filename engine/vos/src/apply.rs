@@ -13,7 +13,7 @@ use crate::store::{ContState, Tier};
 use crate::tx::{Room, Run, Tx};
 use crate::update::{Punch, Written, check_conditions, check_iods, insert, locate};
 use crate::{FarSpace, VosCont};
-use daos_common::flags::COND_MASK;
+use daos_common::flags::{COND_MASK, WITH_PUNCH};
 use daos_common::wire::tx::{TxWrite, with_data};
 use daos_common::{Der, Epoch, Iod, Result};
 use std::collections::VecDeque;
@@ -33,6 +33,11 @@ pub(crate) enum Aim {
 }
 
 impl VosCont {
+    /// Whether removals have used up half of the space that is kept for them: aggregation has to free what they removed.
+    pub fn is_short_of_removal_space(&self) -> bool {
+        self.inner.state.borrow().is_short_of_removal_space()
+    }
+
     /// Carries out all writes at `epoch`, in order, or none of them; durable when this returns.
     ///
     /// The data goes to the first tier whatever its size.
@@ -52,10 +57,20 @@ impl VosCont {
     pub fn apply_with(&self, epoch: Epoch, writes: &[TxWrite], far: &mut FarSpace) -> Result<()> {
         self.cont.check_alive()?;
         let mut state = self.inner.state.borrow_mut();
-        let mut tx = Tx::begin(&mut state, Room::Ordinary)?;
+        let mut tx = Tx::begin(&mut state, room_for(writes))?;
         write_all(&mut tx, &self.cont, epoch, writes, &mut far.runs, Aim::Write)?;
         tx.commit()
     }
+}
+
+/// Whether the writes are a removal: punches, and the small updates that go with them.
+pub fn is_removal(writes: &[TxWrite]) -> bool {
+    writes.iter().all(|write| !matches!(write, TxWrite::Update { flags, .. } if flags & WITH_PUNCH == 0))
+}
+
+/// The space that a transaction of these writes may take. One that only reads here may be a part of a removal, too.
+pub(crate) fn room_for(writes: &[TxWrite]) -> Room {
+    if is_removal(writes) { Room::Punch } else { Room::Ordinary }
 }
 
 /// Puts all writes into a transaction, which takes over the runs of `far` that they have data in.

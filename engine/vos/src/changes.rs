@@ -11,12 +11,11 @@ use crate::VosCont;
 use crate::arena::{Arena, Mem};
 use crate::extent;
 use crate::premise;
-use crate::record::{self, Record, look_up, probe};
+use crate::record::{Record, look_up, probe};
 use crate::store::ContState;
 use crate::transactions::{cont_tail, set_aggregated_to};
 use crate::tree::KeyTree;
 use crate::tx::{Room, Tx};
-use crate::update::note_epoch;
 use daos_common::wire::tx::{ReadScope, TxRead};
 use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
 
@@ -62,24 +61,6 @@ impl VosCont {
     pub fn aggregated_to(&self) -> Result<Epoch> {
         self.cont.check_alive()?;
         aggregated_to(&self.inner.state.borrow().arena, &self.cont)
-    }
-
-    /// Has an object count as changed at `epoch` at least, if it is here: of what was changed last where it was copied from, nothing
-    /// may have been left to be copied.
-    ///
-    /// # Errors
-    /// `DF_INVAL`.
-    pub fn count_as_changed(&self, oid: UnitOid, epoch: Epoch) -> Result<()> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        let object = record::find_object(&state.arena, self.cont.record, oid)?;
-        if object == 0 || Record::read(&state.arena, object)?.extra >= epoch {
-            return Ok(());
-        }
-        let mut tx = Tx::begin(&mut state, Room::Kept)?;
-        tx.touch(oid, None);
-        note_epoch(&mut tx, object, epoch)?;
-        tx.commit()
     }
 
     /// Notes that versions were written here which aggregation had merged elsewhere, up to `epoch`.

@@ -23,7 +23,7 @@ use crate::tree::{ExtentEntry, ExtentTree, Probe};
 use crate::tx::{Run, Tx};
 use daos_common::{Der, Epoch, Result};
 use smallvec::SmallVec;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 /// The place of data that is on other targets: no offset, and below what a seal leaves room for.
 const ELSEWHERE: u64 = seal::LIMIT - 1;
@@ -516,6 +516,29 @@ pub(crate) fn newest(mem: &impl Mem, root: u64, range: Range<u64>, best: Epoch) 
         }
     }
     Ok(best)
+}
+
+/// The first and last of `epochs` that an extent has. Visits every leaf that is not older than all of them.
+pub(crate) fn span(mem: &impl Mem, root: u64, epochs: &RangeInclusive<Epoch>) -> Result<Option<(Epoch, Epoch)>> {
+    if root == 0 {
+        return Ok(None);
+    }
+    let mut found: Option<(Epoch, Epoch)> = None;
+    let (level, entries) = ExtentTree::node_entries(mem, root)?;
+    for entry in entries {
+        let more = match entry? {
+            ExtentEntry::Inner { newest, .. } if newest < *epochs.start() => None,
+            ExtentEntry::Inner { child, .. } if ExtentTree::node(mem, child)?.1 >= level => {
+                return Err(damaged("an extent tree's levels do not fall"));
+            }
+            ExtentEntry::Inner { child, .. } => span(mem, child, epochs)?,
+            ExtentEntry::Leaf { epoch, .. } => epochs.contains(&epoch).then_some((epoch, epoch)),
+        };
+        if let Some((first, last)) = more {
+            found = Some(found.map_or((first, last), |found| (found.0.min(first), found.1.max(last))));
+        }
+    }
+    Ok(found)
 }
 
 /// The highest end, at most `below`, of the extents that begin below `below`; 0 if there are none.

@@ -42,6 +42,7 @@ mod space_map;
 mod store;
 mod sums;
 mod sweep;
+mod times;
 mod transactions;
 mod tree;
 mod tx;
@@ -49,6 +50,7 @@ mod update;
 mod versions;
 
 pub use aggregate::Aggregation;
+pub use apply::is_removal;
 pub use check::{CheckReport, Counts, Fault, Finding, TreePlace};
 pub use checks::{Checks, Chunk};
 pub use count::Count;
@@ -62,6 +64,7 @@ pub use operations::Known;
 pub use query::{GET_AKEY, GET_DKEY, GET_MAX, GET_MIN, GET_RECX};
 pub use rows::Rows;
 pub use scrub::{Scrub, Scrubbed, Summed};
+pub use times::Times;
 pub use transactions::{Decision, TxEntry, TxState};
 pub use versions::{Change, Changes, Versions};
 

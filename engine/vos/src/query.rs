@@ -51,13 +51,14 @@ pub(crate) fn query_key(
     check(&ask)?;
     let state = inner.state.borrow();
     let mem = &state.arena;
-    let mut reply = ObjQueryKeyReply { dkey: None, akey: None, recx: None, max_epoch: 0, records: 0 };
+    let mut reply = ObjQueryKeyReply::default();
     let off = cont.find_object(mem, oid)?;
     if off == 0 {
         return Ok(reply);
     }
     let object = Record::read(mem, off)?;
-    reply.max_epoch = object.extra;
+    let floor = punched(mem, &object, epoch, Version::default())?;
+    (reply.max_epoch, reply.keys_age, reply.punched_at) = (object.extra, object.head, floor.epoch);
     if !ask.has(GET_MAX | GET_MIN) {
         return Ok(reply);
     }
@@ -68,7 +69,6 @@ pub(crate) fn query_key(
         }
         return Ok(reply);
     }
-    let floor = punched(mem, &object, epoch, Version::default())?;
     let from = if dkey.is_empty() { None } else { Some(record::probe(KeyOrder::Integer, dkey)?) };
     each_key(mem, &ask, object.root, from.as_ref(), |record, key| {
         let below = punched(mem, record, epoch, floor)?;

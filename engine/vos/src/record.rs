@@ -2,7 +2,7 @@
 //!
 //! | word | container | object | dkey | akey |
 //! |---|---|---|---|---|
-//! | 0 | UUID | 0 | key bytes, check | key bytes (32 bits), kind (16): 0 none yet, 1 single, 2 array; check (16) |
+//! | 0 | UUID | word 3 minus the epoch of the last change to the set of dkeys (`times`) | key bytes, check | key bytes (32 bits), kind (16): 0 none yet, 1 single, 2 array; check (16) |
 //! | 1 | UUID | punches | punches | punches |
 //! | 2 | objects | dkeys | akeys | values or extents |
 //! | 3 | next destroyed container | newest epoch written | its object, or 0 | record size of an array |

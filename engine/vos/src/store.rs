@@ -243,6 +243,11 @@ impl State {
         }
     }
 
+    /// Whether half of what is kept for punches is used.
+    pub(crate) fn is_short_of_removal_space(&self) -> bool {
+        self.space.free_units() < self.kept(Room::Ordinary).midpoint(self.kept(Room::Punch))
+    }
+
     /// Holds runs that are reserved for a prepared transaction of a container.
     pub(crate) fn promise(&mut self, cont: u64, tx: Uuid, promise: Promise) {
         self.release(cont, tx);

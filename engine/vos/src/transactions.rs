@@ -31,7 +31,7 @@
 //! between, takes it from what is kept for punches; if that is not enough, the entry stays, and the commit can be
 //! tried again.
 
-use crate::apply::{Aim, write_all};
+use crate::apply::{Aim, room_for, write_all};
 use crate::arena::{Mem, UNIT, damaged, word};
 use crate::changes::{aggregated_to, validate};
 use crate::operations;
@@ -132,14 +132,14 @@ impl VosCont {
             };
         }
         check_epoch(&state.arena, &self.cont, epoch)?;
-        let mut trial = Tx::begin(&mut state, Room::Ordinary)?;
+        let mut trial = Tx::begin(&mut state, room_for(writes))?;
         let mut data: Vec<Run> = far.runs.iter().copied().collect();
         write_all(&mut trial, &self.cont, epoch, writes, &mut far.runs, Aim::Try)?;
         data.truncate(data.len() - far.runs.len());
         let runs = Promise { room: room(trial.hold()?, &data), data };
         state.promise(self.cont.record, tx, runs.clone());
         let kept = (|| {
-            let mut change = Tx::begin(&mut state, Room::Ordinary)?;
+            let mut change = Tx::begin(&mut state, room_for(writes))?;
             change.touch_nothing();
             change.note_epoch(epoch);
             for run in runs.data.iter().filter(|run| run.tier == Tier::Arena) {
@@ -258,7 +258,7 @@ impl VosCont {
         }
         check_epoch(&state.arena, &self.cont, epoch)?;
         validate(&state.arena, &self.cont, reads.0, reads.1)?;
-        let room = if before.is_some() { Room::Kept } else { Room::Ordinary };
+        let room = if before.is_some() { Room::Kept } else { room_for(writes) };
         let released = state.release_room(self.cont.record, tx);
         released.data.iter().rev().for_each(|run| far.runs.push_front(*run));
         let done = (|| {

@@ -10,6 +10,7 @@ use crate::record::{
 };
 use crate::store::{ContState, Inner, Lists, State, Tier};
 use crate::sums::{self, Given};
+use crate::times;
 use crate::tree::{Cursor, Probe};
 use crate::tx::{Room, Run, Tx};
 use daos_common::checksum::Sums;
@@ -408,32 +409,37 @@ pub(crate) fn insert(
     let sums = written.sums.map(Given::new);
     let mut data = Stored { places: written.places.iter(), sums, elsewhere: written.elsewhere };
     change_object(tx, object, version.epoch, |tx, object| {
+        let (before, mut changes_keys) = (*object, !times::tracks_keys(oid));
         change_key(tx, Parent::Object(object), (oid.oid.dkey_order(), dkey), looked, |tx, dkey| {
+            changes_keys = changes_keys || times::is_new_dkey(tx, &before, dkey, version.epoch)?;
             written.iods.iter().zip(version.seq..).try_for_each(|(iod, seq)| {
                 change_key(tx, Parent::Dkey(dkey), (oid.oid.akey_order(), &iod.akey), None, |tx, akey| {
                     put_iod(tx, akey, Version { seq, ..version }, iod, &mut data)
                 })
             })
-        })
+        })?;
+        Ok(changes_keys)
     })
 }
 
 /// Notes an epoch that is written at: in the store and in the object's record.
 pub(crate) fn note_epoch(tx: &mut Tx<'_>, object: u64, epoch: Epoch) -> Result<()> {
-    change_object(tx, object, epoch, |_, _| Ok(()))
+    change_object(tx, object, epoch, |_, _| Ok(true))
 }
 
-/// Has `change` write to an object at an epoch, which the store and the object's record take note of.
+/// Has `change` write to an object at an epoch, which the store and the object's record take note of. It says whether it changed
+/// the set of dkeys.
 fn change_object(
     tx: &mut Tx<'_>,
     object: u64,
     epoch: Epoch,
-    change: impl FnOnce(&mut Tx<'_>, &mut Record) -> Result<()>,
+    change: impl FnOnce(&mut Tx<'_>, &mut Record) -> Result<bool>,
 ) -> Result<()> {
     tx.note_epoch(epoch);
     record::change(tx, object, |tx, object| {
-        object.extra = object.extra.max(epoch);
-        change(tx, object)
+        let changes_keys = change(tx, object)?;
+        object.note_write(epoch, changes_keys);
+        Ok(())
     })
 }
 
@@ -604,13 +610,14 @@ impl<K: AsRef<[u8]>> Punch<'_, K> {
         change_object(tx, object, version.epoch, |tx, object| {
             if self.dkeys.is_empty() {
                 tx.touch(self.oid, None);
-                return record::add_punch(tx, object, version);
+                return record::add_punch(tx, object, version).map(|()| true);
             }
             self.dkeys.iter().try_for_each(|dkey| {
                 tx.touch(self.oid, Some(dkey.as_ref()));
                 let key = (self.oid.oid.dkey_order(), dkey.as_ref());
                 change_key(tx, Parent::Object(object), key, None, |tx, dkey| self.insert_in(tx, dkey, version))
-            })
+            })?;
+            Ok(self.akeys.is_empty() || !times::tracks_keys(self.oid))
         })
     }
 

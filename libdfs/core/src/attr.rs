@@ -1,17 +1,19 @@
 //! Attributes: stat, access, chmod, chown, times, size.
 //!
-//! A file's and a directory's last change is the newest epoch of its object; the inode's mtime counts only when it was
-//! set by hand since (its `object_hlc` still equals that epoch). atime is not kept and shows the later of the others.
+//! A file's last change is the newest epoch of its object, a directory's the newest at which an entry was made or removed. The inode's
+//! mtime counts only when it was set by hand since (its `object_hlc` is not before that epoch). atime is not kept and shows the later
+//! of the others.
 
 use crate::entry::{self, Inode, Time, check_name, offset};
 use crate::errno::{Errno, Result};
-use crate::links::{self, Home};
+use crate::links::{self, Home, change_at_home};
 use crate::lookup;
 use crate::mount::Dfs;
 use crate::node::{Node, NodeKind};
 use crate::series::is_as_made;
+use crate::size;
 use crate::superblock::NO_TX;
-use daos_api::{Array, ArrayStat, Object, ObjectMode};
+use daos_api::{Array, ArrayStat, Extent, Object, ObjectMode, UpdateValue};
 use daos_common::ObjectId;
 use daos_common::oclass::ObjectClass;
 use daos_sys as sys;
@@ -43,6 +45,13 @@ pub struct Stat {
     pub object_epoch: u64,
 }
 
+impl Stat {
+    /// Whether these are the attributes that a removed file shows, too: see [`confirmed`].
+    pub fn may_be_of_removed_file(&self) -> bool {
+        self.mode & libc::S_IFMT == libc::S_IFREG && self.size == 0 && self.object_epoch != 0
+    }
+}
+
 /// What `dfs_osetattr` changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Change {
@@ -56,6 +65,8 @@ pub struct Change {
     pub uid: Option<u32>,
     /// Group.
     pub gid: Option<u32>,
+    /// The inode gets a new ctime even if nothing else changes.
+    pub touch: bool,
 }
 
 /// Size that a directory shows: that of an entry in memory upstream.
@@ -68,14 +79,34 @@ const DIRECTORY_BYTES: u64 = 128;
 /// EINVAL: no name and not the root; ENOENT, ENOTDIR.
 pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
     let (object, name) = place(dfs, parent, name)?;
-    let read = || links::fetch(dfs, object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT));
-    let known = dfs.expected.get(parent.oid, name);
-    let (inode, told) = ask_beside(dfs, known.as_ref().map(|known| &known.inode), read);
-    let inode = inode.inspect_err(|_| dfs.expected.forget(parent.oid, name))?;
-    if !known.is_some_and(|known| known.is_exact && known.inode == inode) {
-        dfs.expected.note(parent.oid, name, &inode);
+    let look = || {
+        let read = || links::fetch(dfs, object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT));
+        let known = dfs.expected.get(parent.oid, name);
+        let (inode, told) = ask_beside(dfs, known.as_ref().map(|known| &known.inode), read);
+        let inode = inode.inspect_err(|_| dfs.expected.forget(parent.oid, name))?;
+        if !known.is_some_and(|known| known.is_exact && known.inode == inode) {
+            dfs.expected.note(parent.oid, name, &inode);
+        }
+        Ok((inode.oid, of_told(dfs, Some(parent.oid), &inode, told, None)?))
+    };
+    Ok(confirmed(look, |oid| *oid)?.1)
+}
+
+/// What `look` finds under a name, with its attributes. A file that is removed between the reading of its entry and of its size looks
+/// like one that was truncated to nothing, so that answer counts only when the next look finds the same file.
+///
+/// # Errors
+/// What `look` says.
+pub fn confirmed<T>(mut look: impl FnMut() -> Result<(T, Stat)>, oid: impl Fn(&T) -> ObjectId) -> Result<(T, Stat)> {
+    let mut found = look()?;
+    while found.1.may_be_of_removed_file() {
+        let again = look()?;
+        if oid(&again.0) == oid(&found.0) {
+            break;
+        }
+        found = again;
     }
-    of_told(dfs, Some(parent.oid), &inode, told, None)
+    Ok(found)
 }
 
 /// What an object has told before it was sure that an entry names it.
@@ -126,13 +157,18 @@ pub(crate) fn of_told(
     Ok(stat)
 }
 
-/// Stats an open node by its entry, which must still be the same object.
+/// Stats an open node, wherever its entry is now.
 ///
 /// # Errors
-/// ENOENT: removed or replaced.
+/// ENOENT: removed or replaced, and not held ([`crate::held`]).
 pub fn stat_node(dfs: &Dfs, node: &Node) -> Result<Stat> {
-    let ((_, inode), told) = ask_node_beside(dfs, node, || Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly))?;
-    complete(dfs, &inode, told)
+    let find = || Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly);
+    let ((_, inode), told) = ask_node_beside(dfs, node, find)?;
+    let stat = complete(dfs, &inode, told)?;
+    if stat.may_be_of_removed_file() {
+        find()?;
+    }
+    Ok(stat)
 }
 
 /// Does `work`, and meanwhile asks an open node for its size and time.
@@ -191,12 +227,12 @@ pub fn of_inodes(dfs: &Dfs, tx: sys::daos_handle_t, inodes: &[Inode]) -> Result<
 }
 
 fn open_directory(dfs: &Dfs, inode: &Inode) -> Result<Object> {
-    Ok(Object::open(dfs.cont, inode.oid, ObjectMode::ReadOnly)?)
+    Ok(Object::open_directory(dfs.cont, inode.oid, ObjectMode::ReadOnly)?)
 }
 
 fn open_file(dfs: &Dfs, inode: &Inode) -> Result<Array> {
     let chunk_bytes = if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes };
-    Ok(Array::open_with_attr(dfs.cont, inode.oid, dfs.tx, ObjectMode::ReadOnly, 1, chunk_bytes)?)
+    Ok(Array::open_file(dfs.cont, inode.oid, ObjectMode::ReadOnly, chunk_bytes)?)
 }
 
 fn of_directory(max_epoch: u64) -> ArrayStat {
@@ -204,7 +240,7 @@ fn of_directory(max_epoch: u64) -> ArrayStat {
 }
 
 /// The attributes by an inode and what its object told.
-fn complete(dfs: &Dfs, inode: &Inode, told: ArrayStat) -> Result<Stat> {
+pub(crate) fn complete(dfs: &Dfs, inode: &Inode, told: ArrayStat) -> Result<Stat> {
     let (mode, links, uid, gid, size) = (inode.mode, inode.links(), inode.uid, inode.gid, told.size);
     let mut stat = Stat { mode, links, uid, gid, size, mtime: inode.mtime, ctime: inode.ctime, ..Stat::default() };
     match inode.kind() {
@@ -231,7 +267,7 @@ pub fn of_new(dfs: &Dfs, inode: &Inode) -> Stat {
         _ => (0, if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes }),
     };
     let device = if inode.is_special() { inode.chunk_bytes } else { 0 };
-    Stat { mode, links: 1, uid, gid, size, device, block_bytes, mtime, ctime, ..Stat::default() }
+    Stat { mode, links: inode.links(), uid, gid, size, device, block_bytes, mtime, ctime, ..Stat::default() }
 }
 
 fn merge_times(stat: &mut Stat, inode: &Inode, object_epoch: u64) {
@@ -241,7 +277,7 @@ fn merge_times(stat: &mut Stat, inode: &Inode, object_epoch: u64) {
     }
     let changed = Time::from_hlc(object_epoch);
     stat.ctime = inode.ctime.max(changed);
-    if Time::from_hlc(inode.object_hlc) != changed {
+    if inode.object_hlc < object_epoch {
         stat.mtime = changed;
     }
 }
@@ -301,7 +337,7 @@ pub fn chmod(dfs: &Dfs, parent: &Node, name: Option<&[u8]>, mode: u32) -> Result
     if mode & libc::S_ISVTX != 0 {
         return Errno::err(libc::ENOTSUP);
     }
-    change_entry(dfs, parent, name, true, |inode, fields| {
+    change_entry(dfs, parent, name, true, &|inode, fields| {
         if mode & libc::S_IFMT != 0 && mode & libc::S_IFMT != inode.kind() {
             return Errno::err(libc::EINVAL);
         }
@@ -317,7 +353,7 @@ pub fn chmod(dfs: &Dfs, parent: &Node, name: Option<&[u8]>, mode: u32) -> Result
 pub fn chown(dfs: &Dfs, parent: &Node, name: Option<&[u8]>, uid: u32, gid: u32, open_flags: i32) -> Result<()> {
     dfs.check_writable()?;
     let follow = open_flags & libc::O_NOFOLLOW == 0;
-    change_entry(dfs, parent, name, follow, |_, fields| {
+    change_entry(dfs, parent, name, follow, &|_, fields| {
         if uid != u32::MAX {
             fields.push((offset::UID, uid.to_ne_bytes().to_vec()));
         }
@@ -364,41 +400,36 @@ fn apply(dfs: &Dfs, node: &Node, change: Change, asks_object: bool) -> Result<St
         return Errno::err(libc::EINVAL);
     }
     let find = || Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite);
-    let ((home, mut inode), told) = match change.size {
+    let (found, told) = match change.size {
         None if asks_object => ask_node_beside(dfs, node, find)?,
         None => (find()?, ArrayStat::default()),
         Some(size) => {
             let found = find()?;
             let NodeKind::File(_) = &node.kind else { return Errno::err(libc::EIO) };
-            node.file()?.set_size(NO_TX, size)?;
+            size::truncate(dfs, node, size)?;
             (found, node.file()?.stat(dfs.tx)?)
         }
     };
-    let mut fields = Vec::new();
-    if let Some(mode) = change.mode {
-        inode.mode = mode;
-        fields.push((offset::MODE, mode.to_ne_bytes().to_vec()));
+    let Change { mode, mtime, uid, gid, touch, .. } = change;
+    if mode.or(uid).or(gid).is_none() && mtime.is_none() && !touch {
+        return complete(dfs, &found.1, told);
     }
-    if let Some(uid) = change.uid {
-        inode.uid = uid;
-        fields.push((offset::UID, uid.to_ne_bytes().to_vec()));
-    }
-    if let Some(gid) = change.gid {
-        inode.gid = gid;
-        fields.push((offset::GID, gid.to_ne_bytes().to_vec()));
-    }
-    let mut stat = complete(dfs, &inode, told)?;
-    if let Some(mtime) = change.mtime {
-        (stat.mtime, inode.mtime, inode.object_hlc) = (mtime, mtime, stat.object_epoch);
-        fields.push((offset::MTIME, mtime.seconds.to_ne_bytes().to_vec()));
-        fields.push((offset::MTIME_NS, mtime.nanos.to_ne_bytes().to_vec()));
-        fields.push((offset::HLC, stat.object_epoch.to_ne_bytes().to_vec()));
-    }
-    if let Some(now) = write_fields(&home, fields)? {
-        (stat.ctime, inode.ctime) = (now, now);
-    }
-    dfs.expected.note(node.parent_oid, &node.name, &inode);
-    Ok(stat)
+    let inode = change_at_home(dfs, node, found, |tx, home, before| {
+        let mut inode = before.clone();
+        (inode.mode, inode.uid, inode.gid) =
+            (mode.unwrap_or(inode.mode), uid.unwrap_or(inode.uid), gid.unwrap_or(inode.gid));
+        if let Some(mtime) = mtime {
+            (inode.mtime, inode.object_hlc) = (mtime, told.max_epoch);
+        }
+        inode.ctime = Time::now();
+        let bytes = inode.pack();
+        // The id stays as it was written: its epoch says when the entry was made.
+        let (mode, rest) = (&bytes[..offset::OID as usize], &bytes[offset::MTIME as usize..]);
+        write_fields(tx, home, &[(offset::MODE, mode), (offset::MTIME, rest)]).map(|()| inode)
+    })?;
+    let location = node.location();
+    dfs.expected.note(location.parent, &location.name, &inode);
+    complete(dfs, &inode, told)
 }
 
 /// Sets what new entries of a directory inherit: chunk size or class; 0 for the container's.
@@ -408,7 +439,6 @@ fn apply(dfs: &Dfs, node: &Node, change: Change, asks_object: bool) -> Result<St
 pub fn set_inherited(dfs: &Dfs, node: &Node, chunk_bytes: Option<u64>, class: Option<u32>) -> Result<()> {
     dfs.check_writable()?;
     let directory = node.directory().map_err(|_| Errno(libc::ENOTSUP))?;
-    let home = Home::known(dfs, node, ObjectMode::ReadWrite)?;
     let mut fields = Vec::new();
     if let Some(chunk_bytes) = chunk_bytes {
         fields.push((offset::CHUNK, chunk_bytes.to_ne_bytes().to_vec()));
@@ -419,8 +449,8 @@ pub fn set_inherited(dfs: &Dfs, node: &Node, chunk_bytes: Option<u64>, class: Op
         }
         fields.push((offset::CLASS, class.to_ne_bytes().to_vec()));
     }
-    dfs.expected.doubt(node.parent_oid, &node.name);
-    write_fields(&home, fields)?;
+    let found = Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite)?;
+    change_at_home(dfs, node, found, |tx, home, _| write_with_ctime(tx, home, &fields))?;
     directory.inherit(class, chunk_bytes);
     if node.oid == dfs.root.oid {
         dfs.root.directory()?.inherit(class, chunk_bytes);
@@ -428,37 +458,50 @@ pub fn set_inherited(dfs: &Dfs, node: &Node, chunk_bytes: Option<u64>, class: Op
     Ok(())
 }
 
+/// Fields of an inode: offset and bytes.
+type Fields = Vec<(u64, Vec<u8>)>;
+
+/// Changes the fields that `make` gives in what has a name; of a symlink's target if it is to `follow`.
 fn change_entry(
     dfs: &Dfs,
     parent: &Node,
     name: Option<&[u8]>,
     follow: bool,
-    make: impl FnOnce(&Inode, &mut Vec<(u64, Vec<u8>)>) -> Result<()>,
+    make: &dyn Fn(&Inode, &mut Fields) -> Result<()>,
 ) -> Result<()> {
     let (object, name) = place(dfs, parent, name)?;
-    let (inode, target) = entry::fetch_following(object, NO_TX, name)?.ok_or(Errno(libc::ENOENT))?;
-    let mut fields = Vec::new();
-    if inode.kind() == libc::S_IFLNK && follow {
+    let above = if name == b"/" { dfs.super_oid } else { parent.oid };
+    let (entry, target) = entry::fetch_following(object, NO_TX, name)?.ok_or(Errno(libc::ENOENT))?;
+    let (node, inode) = if entry.kind() == libc::S_IFLNK && follow {
         let found = lookup::follow(dfs, parent, &target, libc::O_RDWR)?;
-        make(&found.inode, &mut fields)?;
-        return write_fields(&Home::known(dfs, &found.node, ObjectMode::ReadWrite)?, fields).map(drop);
-    }
-    make(&inode, &mut fields)?;
-    dfs.expected.doubt(parent.oid, name);
-    write_fields(&Home::of_entry(dfs, object, name, &inode)?, fields).map(drop)
+        (found.node, found.inode)
+    } else {
+        let inode = links::resolve(dfs, NO_TX, entry)?.ok_or(Errno(libc::ENOENT))?;
+        (Node::from_inode(dfs, above, name, &inode, target, libc::O_RDWR)?, inode)
+    };
+    let found = (Home::known(dfs, &node, ObjectMode::ReadWrite)?, inode);
+    change_at_home(dfs, &node, found, |tx, home, inode| {
+        let mut fields = Vec::new();
+        make(inode, &mut fields)?;
+        write_with_ctime(tx, home, &fields)
+    })
 }
 
-/// Writes changed fields with a new ctime, which it gives; nothing when nothing changed.
-fn write_fields(home: &Home<'_>, mut fields: Vec<(u64, Vec<u8>)>) -> Result<Option<Time>> {
+/// Writes changed fields with a new ctime; nothing when nothing changed.
+fn write_with_ctime(tx: sys::daos_handle_t, home: &Home, fields: &Fields) -> Result<()> {
     if fields.is_empty() {
-        return Ok(None);
+        return Ok(());
     }
     let now = Time::now();
-    fields.push((offset::CTIME, now.seconds.to_ne_bytes().to_vec()));
-    fields.push((offset::CTIME_NS, now.nanos.to_ne_bytes().to_vec()));
-    let borrowed: Vec<(u64, &[u8])> = fields.iter().map(|(at, bytes)| (*at, &bytes[..])).collect();
-    entry::update_fields(home.object(), NO_TX, home.dkey(), &borrowed)?;
-    Ok(Some(now))
+    let (seconds, nanos) = (now.seconds.to_ne_bytes(), now.nanos.to_ne_bytes());
+    let ctime = [(offset::CTIME, &seconds[..]), (offset::CTIME_NS, &nanos[..])];
+    write_fields(tx, home, &fields.iter().map(|(at, bytes)| (*at, &bytes[..])).chain(ctime).collect::<Vec<_>>())
+}
+
+/// Writes fields of an inode that the transaction has read or presumed.
+pub(crate) fn write_fields(tx: sys::daos_handle_t, home: &Home, fields: &[(u64, &[u8])]) -> Result<()> {
+    let extents: Vec<_> = fields.iter().map(|(index, bytes)| Extent { index: *index, bytes: *bytes }).collect();
+    Ok(home.object().update(tx, 0, home.dkey(), &[(entry::INODE, UpdateValue::Bytes(&extents))])?)
 }
 
 /// Object and dkey of an entry; without a name those of the root.
@@ -469,7 +512,7 @@ pub fn place<'a>(dfs: &'a Dfs, parent: &'a Node, name: Option<&'a [u8]>) -> Resu
             check_name(name)?;
             Ok((&directory.object, name))
         }
-        None if parent.name == b"/" => Ok((&dfs.super_object, b"/")),
+        None if parent.oid == dfs.root.oid => Ok((&dfs.super_object, b"/")),
         None => Errno::err(libc::EINVAL),
     }
 }

@@ -123,6 +123,9 @@ impl Check<'_> {
         let dfs = self.dfs;
         walk(dfs, NO_TX, top, &mut |_, inode| {
             self.found.entries += 1;
+            if inode.has_location_record() {
+                self.mark(dfs.lock_table_oid(inode.oid))?;
+            }
             if let Some(shared) = inode.shared() {
                 let (_, count) = self.names.entry(shared).or_insert_with(|| (inode.clone(), 0));
                 *count += 1;
@@ -174,6 +177,11 @@ impl Check<'_> {
                 return Ok(());
             }
             if let Some(inode) = links::shared_inode_in(check.dfs, oid)? {
+                if inode.kind() == libc::S_IFLNK {
+                    // No data is lost with it.
+                    check.mark(oid)?;
+                    return Ok(Object::open(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?);
+                }
                 check.mark(oid)?;
                 inodes.insert(inode.oid, inode);
                 return Ok(());

@@ -22,11 +22,13 @@ pub const QUERY: u32 = number(READ | WRITE, 0xcb, USAGE_BYTES);
 pub const EVICT: u32 = number(READ, 0xcc, USAGE_BYTES);
 /// Asks for no statistics.
 pub const NO_STATISTICS: u32 = number(READ, 0xcd, 0);
+/// Asks for the user and group that run dfuse: two u32.
+pub const USER: u32 = number(READ, 0xca, 8);
 
-const WRITE: u32 = 1;
-const READ: u32 = 2;
+pub(crate) const WRITE: u32 = 1;
+pub(crate) const READ: u32 = 2;
 
-const fn number(direction: u32, command: u32, bytes: usize) -> u32 {
+pub(crate) const fn number(direction: u32, command: u32, bytes: usize) -> u32 {
     direction << 30 | (bytes as u32) << 16 | 0xa3 << 8 | command
 }
 

@@ -5,7 +5,7 @@
 
 use crate::attr::{self, Stat};
 use crate::entry::{Inode, NAME_MAX};
-use crate::errno::Result;
+use crate::errno::{Errno, Result};
 use crate::filter::{EVERYTHING, list};
 use crate::links;
 use crate::mount::Dfs;
@@ -68,7 +68,12 @@ pub fn read_with_stats(dfs: &Dfs, node: &Node, anchor: &mut Anchor, limit: usize
                 inodes.push(inode);
             }
         }
-        entries.extend(names.into_iter().zip(attr::of_inodes(dfs, dfs.tx, &inodes)?));
+        for (name, stat) in names.into_iter().zip(attr::of_inodes(dfs, dfs.tx, &inodes)?) {
+            match if stat.may_be_of_removed_file() { attr::stat(dfs, node, Some(&name)) } else { Ok(stat) } {
+                Err(Errno(libc::ENOENT)) => {}
+                stat => entries.push((name, stat?)),
+            }
+        }
     }
     Ok(entries)
 }

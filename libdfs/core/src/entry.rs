@@ -8,13 +8,13 @@
 //! | 4 | u64 ×2 | object id, low then high |
 //! | 20 | u64 | mtime, seconds |
 //! | 28 | u64 | ctime, seconds |
-//! | 36 | u64 | chunk size in bytes (of the file, or default in the directory); number of a device |
-//! | 44 | u32 | object class (default in the directory) |
+//! | 36 | u64 | chunk size in bytes (of the file, or default in the directory); number of a device; of a symlink with several names, where their shared inode is |
+//! | 44 | u32 | of a directory the default object class; else 1 if the entry has a location record ([`crate::location`]) |
 //! | 48 | u64 | mtime, nanoseconds |
 //! | 56 | u64 | ctime, nanoseconds |
 //! | 64 | u32 | uid |
 //! | 68 | u32 | gid |
-//! | 72 | u64 | length of a symlink's target; of a file with several names, where their shared inode is ([`crate::links`]) |
+//! | 72 | u64 | length of a symlink's target; of a file with several names, where their shared inode is ([`crate::links`]); of a directory 1 if it has a location record |
 //! | 80 | u64 | HLC of the object when mtime was set by hand |
 //!
 //! akey `DFS_SLINK` holds a symlink's target without NUL; akeys `x:NAME` hold extended attributes; akey `DFS_SHARED` is
@@ -47,6 +47,8 @@ pub const XATTR_PREFIX: &[u8] = b"x:";
 pub mod offset {
     /// mode
     pub const MODE: u64 = 0;
+    /// object id
+    pub const OID: u64 = 4;
     /// mtime, seconds
     pub const MTIME: u64 = 20;
     /// ctime, seconds
@@ -130,13 +132,37 @@ impl Inode {
 
     /// The object with the inode that all names of a file share; `None` for anything with one name.
     pub fn shared(&self) -> Option<ObjectId> {
-        let several = (self.kind() == libc::S_IFREG || self.is_special()) && self.link_bytes != 0;
-        several.then_some(ObjectId { lo: self.oid.lo, hi: self.link_bytes })
+        let hi = match self.kind() {
+            libc::S_IFLNK => self.chunk_bytes,
+            _ if self.kind() == libc::S_IFREG || self.is_special() => self.link_bytes,
+            _ => 0,
+        };
+        (hi != 0).then_some(ObjectId { lo: self.oid.lo, hi })
     }
 
-    /// Number of names. A file's entry doesn't know it, its shared inode does.
+    /// Sets where the shared inode is; the offset of the field that says so.
+    pub fn share(&mut self, shared: ObjectId) -> u64 {
+        if self.kind() == libc::S_IFLNK {
+            self.chunk_bytes = shared.hi;
+            return offset::CHUNK;
+        }
+        self.link_bytes = shared.hi;
+        offset::SHARED
+    }
+
+    /// Of an entry: whether a move has left a location record, which has to go with the entry.
+    pub fn has_location_record(&self) -> bool {
+        if self.kind() == libc::S_IFDIR { self.link_bytes != 0 } else { self.class != 0 }
+    }
+
+    /// Of an entry: notes that it has a location record.
+    pub fn note_location_record(&mut self) {
+        if self.kind() == libc::S_IFDIR { self.link_bytes = 1 } else { self.class = 1 }
+    }
+
+    /// Number of names. A file's entry doesn't know it, its shared inode does: 0 if it is only open.
     pub fn links(&self) -> u32 {
-        if self.shared().is_some() { self.class.max(1) } else { 1 }
+        if self.shared().is_some() { self.class } else { 1 }
     }
 
     /// The stored form.

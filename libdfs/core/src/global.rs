@@ -111,14 +111,15 @@ pub fn pack_node(dfs: &Dfs, node: &Node) -> Result<[u8; BYTES]> {
         NodeKind::Directory(directory) => (directory.chunk_bytes(), directory.class()),
         NodeKind::Symlink(_) | NodeKind::Special => return Errno::err(libc::EINVAL),
     };
-    let mut bytes = head(MAGIC_NODE, dfs.cont_uuid, node.oid, node.parent_oid);
+    let location = node.location();
+    let mut bytes = head(MAGIC_NODE, dfs.cont_uuid, node.oid, location.parent);
     put(&mut bytes, 56, &chunk_bytes.to_le_bytes());
     put(&mut bytes, 64, &node.shared().map_or(0, |oid| oid.hi).to_le_bytes());
     put(&mut bytes, 72, &node.mode.to_le_bytes());
     put(&mut bytes, 76, &node.flags.to_le_bytes());
     put(&mut bytes, 80, &class.to_le_bytes());
-    put(&mut bytes, 88, &(node.name.len() as u32).to_le_bytes());
-    put(&mut bytes, 96, &node.name);
+    put(&mut bytes, 88, &(location.name.len() as u32).to_le_bytes());
+    put(&mut bytes, 96, &location.name);
     Ok(bytes)
 }
 

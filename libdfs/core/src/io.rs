@@ -5,13 +5,15 @@
 
 use crate::errno::{Errno, Result};
 use crate::mount::Dfs;
-use crate::node::Node;
+use crate::node::{Node, Tracked};
+use crate::removed::{self, stale};
 use crate::superblock::NO_TX;
 use crate::transact::{ZERO_COPY, in_transaction};
-use daos_api::Array;
+use daos_api::{Array, ObjectMode};
 use daos_common::Der;
 use daos_sys as sys;
 use std::ffi::c_void;
+use std::sync::Arc;
 
 /// Direction of a transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,6 +30,8 @@ struct Transfer {
     read_size: *mut sys::daos_size_t,
     /// The scatter-gather list.
     list: List,
+    /// Of a read with an event: what it takes to check an empty answer. The mount outlives its calls.
+    source: Option<(*const Dfs, Arc<Tracked>, u64)>,
 }
 
 /// A scatter-gather list.
@@ -67,7 +71,7 @@ impl OneBuffer {
 /// `list`, its iovs and buffers, `read_size` and `event` are valid until the call returns, or the event completes.
 ///
 /// # Errors
-/// EINVAL: not a file; EPERM: opened for writing only.
+/// EINVAL: not a file; EPERM: opened for writing only; ESTALE: another client has removed it ([`crate::removed`]).
 pub unsafe fn read(
     dfs: &Dfs,
     node: &Node,
@@ -175,7 +179,11 @@ fn one_range(offset: u64, bytes: u64) -> Result<Vec<sys::daos_range_t>> {
 
 fn check_writes(dfs: &Dfs, node: &Node) -> Result<()> {
     dfs.check_writable()?;
-    if node.flags & libc::O_ACCMODE == libc::O_RDONLY { Errno::err(libc::EPERM) } else { Ok(()) }
+    if node.flags & libc::O_ACCMODE == libc::O_RDONLY {
+        return Errno::err(libc::EPERM);
+    }
+    node.file()?;
+    removed::check_before_write(dfs, node)
 }
 
 /// Writes `ranges` from the list.
@@ -229,11 +237,8 @@ const APPEND_MAX_BYTES: u64 = 16 << 20;
 /// # Errors
 /// EINVAL: not a file; EPERM: read-only mount, or opened for reading only; EFBIG: the file would be too long; ENOSPC.
 pub unsafe fn append(dfs: &Dfs, node: &Node, list: *mut sys::d_sg_list_t) -> Result<u64> {
-    dfs.check_writable()?;
     let array = node.file()?;
-    if node.flags & libc::O_ACCMODE == libc::O_RDONLY {
-        return Errno::err(libc::EPERM);
-    }
+    check_writes(dfs, node)?;
     // SAFETY: the caller's promise.
     let Some(bytes) = unsafe { whole_range(list, 0) }?.first().map(|range| range.rg_len) else {
         return Ok(array.size(NO_TX)?);
@@ -250,7 +255,8 @@ pub unsafe fn append(dfs: &Dfs, node: &Node, list: *mut sys::d_sg_list_t) -> Res
         // SAFETY: the caller's promise, or locals; either outlives the commit.
         unsafe { write_range(array, tx, offset + skipped, taken, first) }?;
         Ok(offset)
-    })?;
+    })
+    .map_err(stale)?;
     if !whole {
         // SAFETY: the caller's promise.
         unsafe { write_range(array, NO_TX, offset, bytes, list) }?;
@@ -301,72 +307,6 @@ pub unsafe fn whole_range(list: *mut sys::d_sg_list_t, offset: u64) -> Result<Ve
     Ok(if bytes == 0 { Vec::new() } else { vec![sys::daos_range_t { rg_idx: offset, rg_len: bytes }] })
 }
 
-/// Punches a range; one that reaches the end or beyond cuts the file, and one behind the end does nothing. A length of
-/// 2^64-1 sets the size to `offset`, which may also be larger than it was.
-///
-/// # Errors
-/// EINVAL, EPERM; what the array gives.
-pub fn punch(dfs: &Dfs, node: &Node, offset: u64, length: u64) -> Result<()> {
-    dfs.check_writable()?;
-    let array = node.file()?;
-    if node.flags & libc::O_ACCMODE == libc::O_RDONLY {
-        return Errno::err(libc::EPERM);
-    }
-    if length == u64::MAX {
-        return Ok(array.set_size(NO_TX, offset)?);
-    }
-    let size = array.size(NO_TX)?;
-    if offset >= size {
-        return Ok(());
-    }
-    let end = offset.saturating_add(length);
-    if end >= size {
-        return Ok(array.set_size(NO_TX, offset)?);
-    }
-    Ok(array.punch(NO_TX, offset, length)?)
-}
-
-/// Where data (`SEEK_DATA`) or a hole (`SEEK_HOLE`) begins at or behind an offset, as lseek(2): behind the last byte is a
-/// hole.
-///
-/// # Errors
-/// ENXIO: the file ends before the offset, or it holds no data behind it; EINVAL: not a file, or another `whence`.
-pub fn seek(dfs: &Dfs, node: &Node, offset: u64, whence: i32) -> Result<u64> {
-    let array = node.file()?;
-    let none = Errno(libc::ENXIO);
-    match whence {
-        libc::SEEK_DATA => match array.next_data(dfs.tx, offset) {
-            Err(error) if error.code() == Der::NONEXIST => Err(none),
-            found => Ok(found?),
-        },
-        libc::SEEK_HOLE => match array.next_hole(dfs.tx, offset)? {
-            here if here == offset && offset >= array.size(dfs.tx)? => Err(none),
-            found => Ok(found),
-        },
-        _ => Errno::err(libc::EINVAL),
-    }
-}
-
-/// Makes a range read as zeros; the file keeps its size. Three messages at most.
-///
-/// # Errors
-/// As [`punch`].
-pub fn punch_hole(dfs: &Dfs, node: &Node, offset: u64, length: u64) -> Result<()> {
-    dfs.check_writable()?;
-    let array = node.file()?;
-    let size = array.size(NO_TX)?;
-    let end = offset.saturating_add(length).min(size);
-    if offset >= end {
-        return Ok(());
-    }
-    if end == size {
-        // The size is where the last written byte is: one stays.
-        write_at(dfs, node, end - 1, &[0])?;
-    }
-    let hole = end - offset - u64::from(end == size);
-    if hole == 0 { Ok(()) } else { Ok(array.punch(NO_TX, offset, hole)?) }
-}
-
 /// Starts a transfer; without an event, ends it too.
 ///
 /// # Safety
@@ -381,7 +321,8 @@ unsafe fn transfer(
     event: *mut sys::daos_event_t,
 ) -> Result<()> {
     let array = node.file()?.raw();
-    let tx = if direction == Direction::Read { dfs.tx } else { NO_TX };
+    let past = node.tracked.liveness.past();
+    let tx = if direction == Direction::Read { past.unwrap_or(dfs.tx) } else { NO_TX };
     let mut transfer = Box::new(Transfer {
         iod: sys::daos_array_iod_t {
             arr_nr: ranges.len() as u64,
@@ -392,6 +333,7 @@ unsafe fn transfer(
         ranges,
         read_size,
         list,
+        source: None,
     });
     transfer.iod.arr_rgs = transfer.ranges.as_mut_ptr();
     let list = transfer.list.raw();
@@ -406,10 +348,20 @@ unsafe fn transfer(
     };
     if event.is_null() {
         let rc = launch(&mut transfer.iod);
-        daos_api::check(rc, "file transfer")?;
+        match daos_api::check(rc, "file transfer") {
+            Err(error) if past.is_some() || direction == Direction::Write => return Err(stale(error.into())),
+            done => done?,
+        }
+        if direction == Direction::Read && past.is_none() && transfer.found_nothing() {
+            // SAFETY: the caller's promise.
+            unsafe { transfer.check_empty(dfs, &node.tracked, node.file()?.chunk_cells()?) }?;
+        }
         // SAFETY: the caller's pointer, or NULL for a write.
         unsafe { transfer.tell() };
         return Ok(());
+    }
+    if direction == Direction::Read && past.is_none() {
+        transfer.source = Some((dfs, node.tracked.clone(), node.file()?.chunk_cells()?));
     }
     let raw = Box::into_raw(transfer);
     // SAFETY: the event is the caller's and initialised; `complete` takes the box back once.
@@ -428,6 +380,24 @@ unsafe fn transfer(
 }
 
 impl Transfer {
+    /// Whether a read that asked for bytes got none.
+    fn found_nothing(&self) -> bool {
+        self.iod.arr_nr_read == 0 && self.ranges.iter().any(|range| range.rg_len > 0)
+    }
+
+    /// After a read that found nothing: fails if the file was removed, and reads its last contents if it was replaced.
+    ///
+    /// # Safety
+    /// The list and its buffers are valid.
+    unsafe fn check_empty(&mut self, dfs: &Dfs, file: &Tracked, chunk_bytes: u64) -> Result<()> {
+        let Some(past) = removed::check_empty(dfs, file, chunk_bytes)? else { return Ok(()) };
+        let array = Array::open_file(dfs.cont, file.oid, ObjectMode::ReadOnly, chunk_bytes)?;
+        // SAFETY: the descriptor is ours, the list the caller's promise, and the call blocks.
+        let rc =
+            unsafe { sys::daos_array_read(array.raw(), past, &mut self.iod, self.list.raw(), std::ptr::null_mut()) };
+        daos_api::check(rc, "reading a replaced file").map_err(|error| stale(error.into()))
+    }
+
     /// Tells the caller how much was read.
     ///
     /// # Safety
@@ -443,11 +413,18 @@ impl Transfer {
 /// Completion of an event: tells what was read and frees the transfer.
 unsafe extern "C" fn complete(arg: *mut c_void, _event: *mut sys::daos_event_t, rc: i32) -> i32 {
     // SAFETY: `arg` is the box that `transfer` gave away, and completions run once.
-    let transfer = unsafe { Box::from_raw(arg.cast::<Transfer>()) };
-    if rc == 0 {
-        // SAFETY: the caller keeps `read_size` valid until completion.
-        unsafe { transfer.tell() };
+    let mut transfer = unsafe { Box::from_raw(arg.cast::<Transfer>()) };
+    if rc != 0 {
+        return 0;
     }
+    if let Some((dfs, file, chunk_bytes)) = transfer.source.take().filter(|_| transfer.found_nothing())
+        // SAFETY: the caller keeps the mount and the list valid until completion.
+        && let Err(Errno(errno)) = unsafe { transfer.check_empty(&*dfs, &file, chunk_bytes) }
+    {
+        return errno;
+    }
+    // SAFETY: the caller keeps `read_size` valid until completion.
+    unsafe { transfer.tell() };
     0
 }
 

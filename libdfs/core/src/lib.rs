@@ -5,22 +5,25 @@
 //! messages its calls cost. No call uses what it remembers without asking whether it still holds: every call sees what other
 //! clients did before it.
 
-mod ancestry;
+pub mod ancestry;
 pub mod attr;
 pub mod check;
 pub mod cont;
 pub mod dfuse;
 pub mod dir;
+pub mod direct;
 pub mod entry;
 pub mod errno;
 mod expected;
 pub mod filter;
 pub mod global;
-mod held;
+pub mod held;
 pub mod hints;
 pub mod info;
 pub mod io;
 pub mod links;
+pub mod listing;
+pub mod location;
 pub mod locks;
 pub mod lookup;
 pub mod mount;
@@ -28,8 +31,10 @@ pub mod names;
 pub mod node;
 pub mod paths;
 pub mod reader;
+pub mod removed;
 pub mod repair;
 mod series;
+pub mod size;
 pub mod space;
 pub mod superblock;
 mod survey;

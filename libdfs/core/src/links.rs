@@ -3,96 +3,152 @@
 //! A file has one name until [`link`] gives it a second. Then what belongs to the file and not to a name moves out of the
 //! entry into the *shared inode*: permissions, owner, times, extended attributes and the number of names. It is laid out
 //! as an entry is, under dkey `inode` of an object of its own, which has the file's number and a directory's type. Each
-//! entry of the file keeps type, permissions of that day, object, and at [`offset::SHARED`] the high half of that object's
-//! id; the low half is the file's. It stays so when one name is left.
+//! entry of the file keeps type, permissions of that day, object, a symlink's target, and the high half of that object's
+//! id ([`Inode::share`]); the low half is the file's. It stays so when one name is left. An open file without a name has a
+//! shared inode too ([`crate::held`]).
 //!
 //! Cost: nothing for files with one name; one message more for others, where attributes are read or changed. Linking
-//! and unlinking such files are transactions in every mount. In a relaxed mount a file's first `link` is not protected
-//! against a removal or a change of attributes of its only name at the same moment.
+//! and unlinking such files are transactions.
 
-use crate::entry::{self, Inode, Time, check_name, offset};
+use crate::entry::{self, Inode, Time, Xattr, check_name, offset};
 use crate::errno::{Errno, Result};
+use crate::held::Removal;
+use crate::location::{self, Location};
 use crate::mount::Dfs;
-use crate::node::Node;
-use crate::transact::in_transaction;
-use daos_api::{Extent, Object, ObjectMode, UpdateValue};
-use daos_common::{ObjectId, flags};
+use crate::node::{Node, NodeKind, Tracked};
+use crate::transact::{at_one_moment, in_transaction, presuming};
+use daos_api::{Extent, Object, ObjectMode, Presumed, UpdateValue};
+use daos_common::flags;
 use daos_sys as sys;
 
 /// dkey of a shared inode.
-const SHARED_INODE: &[u8] = b"inode";
+pub(crate) const SHARED_INODE: &[u8] = b"inode";
 
 /// Object and dkey where the attributes of a file, directory or symlink are: its entry or its shared inode.
-pub struct Home<'a> {
-    object: Held<'a>,
-    dkey: &'a [u8],
+pub struct Home {
+    object: Object,
+    location: Location,
     shared: bool,
 }
 
-enum Held<'a> {
-    Own(Object),
-    Callers(&'a Object),
-}
-
-impl<'a> Home<'a> {
-    /// That of an entry that was just read from `directory`.
+impl Home {
+    /// That of an open node as far as the node knows: another mount may have renamed or linked the file since.
     ///
     /// # Errors
     /// What opening gives.
-    pub fn of_entry(dfs: &Dfs, directory: &'a Object, name: &'a [u8], inode: &Inode) -> Result<Home<'a>> {
-        Ok(match inode.shared() {
-            Some(oid) => {
-                let object = Held::Own(Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?);
-                Home { object, dkey: SHARED_INODE, shared: true }
-            }
-            None => Home { object: Held::Callers(directory), dkey: name, shared: false },
-        })
+    pub fn known(dfs: &Dfs, node: &Node, mode: ObjectMode) -> Result<Home> {
+        Home::last_seen(dfs, &node.tracked, mode)
     }
 
-    /// That of an open node as far as the node knows: another mount may have given the file its second name since.
+    /// The shared inode of an entry, if it has one.
     ///
     /// # Errors
     /// What opening gives.
-    pub fn known(dfs: &Dfs, node: &'a Node, mode: ObjectMode) -> Result<Home<'a>> {
-        let (oid, dkey, shared) = match node.shared() {
-            Some(oid) => (oid, SHARED_INODE, true),
-            None => (node.parent_oid, &node.name[..], false),
+    pub fn shared_by(dfs: &Dfs, entry: &Inode) -> Result<Option<Home>> {
+        let open = |oid| Home::open(dfs, Location::new(oid, SHARED_INODE), true, ObjectMode::ReadWrite);
+        entry.shared().map(open).transpose()
+    }
+
+    /// That of an open node, with the inode in it. One message, unless the node was renamed or linked since it was last found.
+    ///
+    /// # Errors
+    /// ENOENT: removed or replaced.
+    pub fn find(dfs: &Dfs, tx: sys::daos_handle_t, node: &Node, mode: ObjectMode) -> Result<(Home, Inode)> {
+        Home::find_tracked(dfs, tx, &node.tracked, mode)
+    }
+
+    pub(crate) fn find_tracked(
+        dfs: &Dfs,
+        tx: sys::daos_handle_t,
+        node: &Tracked,
+        mode: ObjectMode,
+    ) -> Result<(Home, Inode)> {
+        let found = match Home::last_seen(dfs, node, mode)?.read(dfs, tx, node, mode)? {
+            None if node.shared.get().is_none() => at_one_moment(dfs, tx, |tx| Home::search(dfs, tx, node, mode))?,
+            found => found,
         };
-        Ok(Home { object: Held::Own(Object::open(dfs.cont, oid, mode)?), dkey, shared })
+        found.ok_or(Errno(libc::ENOENT))
     }
 
-    /// That of an open node, with the inode in it.
-    ///
-    /// # Errors
-    /// ENOENT: removed, or another object has the name.
-    pub fn find(dfs: &Dfs, tx: sys::daos_handle_t, node: &'a Node, mode: ObjectMode) -> Result<(Home<'a>, Inode)> {
-        loop {
-            let home = Home::known(dfs, node, mode)?;
-            let inode = entry::fetch(home.object(), tx, home.dkey)?.filter(|inode| inode.oid == node.oid);
-            let inode = inode.ok_or(Errno(libc::ENOENT))?;
-            if home.shared || inode.shared().is_none() {
-                return Ok((home, inode));
-            }
-            node.learn_shared(&inode);
+    /// Looks in every place where the attributes can be. All reads are of one moment, so a miss means that the node is gone.
+    fn search(dfs: &Dfs, tx: sys::daos_handle_t, node: &Tracked, mode: ObjectMode) -> Result<Option<(Home, Inode)>> {
+        let last_seen = node.location().clone();
+        let location = location::read(dfs, tx, node.oid)?.into_iter().next().unwrap_or(last_seen);
+        if let Some(found) = Home::open(dfs, location.clone(), false, mode)?.read(dfs, tx, node, mode)? {
+            dfs.seen.follow(node.oid, location.parent, &location.name);
+            *node.location() = location;
+            return Ok(Some(found));
         }
+        // A directory's own object may have this id, and an entry of this name; but that has no such object.
+        let shared = dfs.shared_inode_oid(node.oid);
+        let found = Home::open(dfs, Location::new(shared, SHARED_INODE), true, mode)?.read(dfs, tx, node, mode)?;
+        Ok(found.inspect(|_| _ = node.shared.set(shared)))
+    }
+
+    /// Reads the inode here, or in the shared inode that an entry here names; `None` if it isn't the node's.
+    fn read(
+        self,
+        dfs: &Dfs,
+        tx: sys::daos_handle_t,
+        node: &Tracked,
+        mode: ObjectMode,
+    ) -> Result<Option<(Home, Inode)>> {
+        match entry::fetch(&self.object, tx, self.dkey())?.filter(|inode| inode.oid == node.oid) {
+            Some(entry)
+                if !self.shared
+                    && let Some(shared) = entry.shared() =>
+            {
+                node.shared.get_or_init(|| shared);
+                Home::last_seen(dfs, node, mode)?.read(dfs, tx, node, mode)
+            }
+            found => Ok(found.map(|inode| (self, inode))),
+        }
+    }
+
+    fn last_seen(dfs: &Dfs, node: &Tracked, mode: ObjectMode) -> Result<Home> {
+        let shared = node.shared.get();
+        let location = shared.map_or_else(|| node.location().clone(), |oid| Location::new(*oid, SHARED_INODE));
+        Home::open(dfs, location, shared.is_some(), mode)
+    }
+
+    fn open(dfs: &Dfs, location: Location, shared: bool, mode: ObjectMode) -> Result<Home> {
+        Ok(Home { object: Object::open(dfs.cont, location.parent, mode)?, location, shared })
     }
 
     /// The object.
     pub fn object(&self) -> &Object {
-        match &self.object {
-            Held::Own(object) => object,
-            Held::Callers(object) => object,
-        }
+        &self.object
     }
 
     /// The dkey.
-    pub fn dkey(&self) -> &'a [u8] {
-        self.dkey
+    pub fn dkey(&self) -> &[u8] {
+        &self.location.name
     }
+}
 
-    /// Whether it is a shared inode.
-    pub fn is_shared(&self) -> bool {
-        self.shared
+/// Has `work` change the attributes of a node in a transaction that commits only while they are the node's: another file may take its
+/// name at any time. `found` is what [`Home::find`] has just given. One round trip, unless the inode changes meanwhile.
+///
+/// # Errors
+/// ENOENT: removed or replaced; what `work` says.
+pub(crate) fn change_at_home<T>(
+    dfs: &Dfs,
+    node: &Node,
+    found: (Home, Inode),
+    work: impl Fn(sys::daos_handle_t, &Home, &Inode) -> Result<T>,
+) -> Result<T> {
+    let (home, inode) = found;
+    dfs.expected.doubt(home.location.parent, home.dkey());
+    let presume = |tx, inode: &Inode| {
+        home.object.presume(tx, home.dkey(), Presumed::Has(entry::INODE, &inode.pack()))?;
+        work(tx, &home, inode)
+    };
+    match presuming(dfs, inode, presume, |_, inode| inode.clone())? {
+        Some(done) => Ok(done),
+        None => in_transaction(dfs, 0, |tx| {
+            let (home, inode) = Home::find(dfs, tx, node, ObjectMode::ReadWrite)?;
+            work(tx, &home, &inode)
+        }),
     }
 }
 
@@ -118,99 +174,125 @@ pub fn resolve(dfs: &Dfs, tx: sys::daos_handle_t, inode: Inode) -> Result<Option
     }
 }
 
-/// Gives an open file one more name.
+/// Gives an open file, symlink or special file one more name.
 ///
 /// # Errors
-/// EPERM: a directory or symlink, or a read-only mount; EEXIST: the name is taken; EMLINK; ENOENT: the file is gone; EINVAL,
+/// EPERM: a directory, or a read-only mount; EEXIST: the name is taken; EMLINK; ENOENT: the file has no name any more; EINVAL,
 /// ENOTDIR.
 pub fn link(dfs: &Dfs, node: &Node, new_parent: &Node, new_name: &[u8]) -> Result<()> {
+    add_name(dfs, node, (new_parent, new_name), 1)
+}
+
+/// As [`link`], also of a file that has no name ([`crate::node::make_unnamed`]).
+///
+/// # Errors
+/// As [`link`].
+pub fn link_unnamed(dfs: &Dfs, node: &Node, new_parent: &Node, new_name: &[u8]) -> Result<()> {
+    add_name(dfs, node, (new_parent, new_name), 0)
+}
+
+fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), links_min: u32) -> Result<()> {
     dfs.check_writable()?;
     let directory = new_parent.directory()?;
     check_name(new_name)?;
-    if [libc::S_IFDIR, libc::S_IFLNK].contains(&(node.mode & libc::S_IFMT)) {
-        return Errno::err(libc::EPERM);
-    }
+    let target = match &node.kind {
+        NodeKind::Directory(_) => return Errno::err(libc::EPERM),
+        NodeKind::Symlink(target) => &target[..],
+        NodeKind::File(_) | NodeKind::Special => &[],
+    };
     let inode = in_transaction(dfs, 0, |tx| {
         let (home, mut inode) = Home::find(dfs, tx, node, ObjectMode::ReadWrite)?;
-        inode.ctime = Time::now();
+        if inode.links() < links_min {
+            return Errno::err(libc::ENOENT);
+        }
+        (inode.class, inode.ctime) = (inode.links().checked_add(1).ok_or(Errno(libc::EMLINK))?, Time::now());
         if home.shared {
-            inode.class = inode.class.checked_add(1).ok_or(Errno(libc::EMLINK))?;
             store_links(home.object(), tx, &inode)?;
         } else {
-            share(dfs, tx, &home, &mut inode)?;
+            share(dfs, tx, &home, &mut inode, target)?;
         }
         let entry = Inode { class: 0, ..inode.clone() };
-        entry::insert(&directory.object, tx, new_name, flags::COND_DKEY_INSERT, &entry, b"", &[])?;
+        entry::insert(&directory.object, tx, new_name, flags::COND_DKEY_INSERT, &entry, target, &[])?;
         Ok(inode)
     })?;
     node.learn_shared(&inode);
-    dfs.expected.doubt(node.parent_oid, &node.name);
+    let Location { parent, name } = node.location();
+    dfs.expected.doubt(parent, &name);
     Ok(())
 }
 
-/// Moves what belongs to the file out of its only entry; the inode then counts two names.
-fn share(dfs: &Dfs, tx: sys::daos_handle_t, home: &Home<'_>, inode: &mut Inode) -> Result<()> {
-    let oid = dfs.shared_inode_oid(inode.oid);
-    (inode.link_bytes, inode.class) = (oid.hi, 2);
-    let xattrs = entry::fetch_xattrs(home.object(), tx, home.dkey)?;
-    let shared = Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?;
-    entry::insert(&shared, tx, SHARED_INODE, 0, inode, b"", &xattrs)?;
+/// Moves what belongs to the file out of its only entry.
+fn share(dfs: &Dfs, tx: sys::daos_handle_t, home: &Home, inode: &mut Inode, target: &[u8]) -> Result<()> {
+    let xattrs = entry::fetch_xattrs(home.object(), tx, home.dkey())?;
+    let index = store_shared(dfs, tx, inode, target, &xattrs)?;
     for (akey, _) in &xattrs {
-        home.object().punch_akey(tx, 0, home.dkey, akey)?;
+        home.object().punch_akey(tx, 0, home.dkey(), akey)?;
     }
-    let place = oid.hi.to_ne_bytes();
-    let field = [Extent { index: offset::SHARED, bytes: &place[..] }];
+    let place = dfs.shared_inode_oid(inode.oid).hi.to_ne_bytes();
+    let field = [Extent { index, bytes: &place[..] }];
     let akeys = [(entry::INODE, UpdateValue::Bytes(&field)), entry::SHARED_MARK];
-    Ok(home.object().update(tx, 0, home.dkey, &akeys)?)
+    Ok(home.object().update(tx, 0, home.dkey(), &akeys)?)
 }
 
-/// What is to be done about a file's object once the change that took its last name has happened.
+/// Writes a new shared inode, whose `class` is its number of names. Gives the offset of the field by which an entry names it.
+pub(crate) fn store_shared(
+    dfs: &Dfs,
+    tx: sys::daos_handle_t,
+    inode: &mut Inode,
+    target: &[u8],
+    xattrs: &[Xattr],
+) -> Result<u64> {
+    let oid = dfs.shared_inode_oid(inode.oid);
+    let field = inode.share(oid);
+    entry::insert(&Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?, tx, SHARED_INODE, 0, inode, target, xattrs)?;
+    Ok(field)
+}
+
+/// What is left to do when the change that took a name has been committed.
 #[must_use]
-pub enum Leftover {
-    /// Nothing: it has other names, or is gone.
-    None,
-    /// The file is open here: [`Dfs::leave_nameless`].
-    Open(ObjectId),
-}
+#[derive(Default)]
+pub(crate) struct Released(Option<Removal>);
 
-impl Leftover {
+impl Released {
     /// Does it.
-    ///
-    /// # Errors
-    /// What punching gives.
-    pub fn settle(self, dfs: &Dfs) -> Result<()> {
-        match self {
-            Leftover::None => Ok(()),
-            Leftover::Open(oid) => dfs.leave_nameless(oid),
+    pub fn settle(self, dfs: &Dfs) {
+        if let Some(Removal::Open(hold)) = &self.0 {
+            hold.mark_orphan(dfs);
         }
     }
 }
 
-/// Takes an entry's name away from its file, and with the last one the file's object, unless the file is open here. The
-/// entry itself is the caller's to punch, in the same transaction.
+/// Takes the name of an entry of `directory` away from its file. With the last name the file goes, or becomes an orphan if it is open
+/// ([`crate::held`]). The entry itself is the caller's to punch, in the same transaction.
 ///
 /// # Errors
 /// What the object calls give.
-pub fn release(dfs: &Dfs, tx: sys::daos_handle_t, inode: &Inode) -> Result<Leftover> {
-    if inode.kind() == libc::S_IFLNK {
-        return Ok(Leftover::None);
-    }
-    if let Some(oid) = inode.shared() {
-        let shared = Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?;
-        match entry::fetch(&shared, tx, SHARED_INODE)? {
-            Some(mut left) if left.class > 1 => {
-                (left.class, left.ctime) = (left.class - 1, Time::now());
-                store_links(&shared, tx, &left)?;
-                return Ok(Leftover::None);
-            }
-            _ => shared.punch(tx, 0)?,
+pub(crate) fn release(
+    dfs: &Dfs,
+    tx: sys::daos_handle_t,
+    (directory, name): (&Object, &[u8]),
+    entry: &Inode,
+) -> Result<Released> {
+    location::remove(dfs, tx, entry)?;
+    let shared = Home::shared_by(dfs, entry)?;
+    let left = shared.as_ref().map(|home| entry::fetch(&home.object, tx, SHARED_INODE)).transpose()?.flatten();
+    let left = left.map(|inode| Inode { class: inode.class.saturating_sub(1), ctime: Time::now(), ..inode });
+    let is_last = left.as_ref().is_none_or(|left| left.class == 0);
+    let removal = (is_last && entry.kind() == libc::S_IFREG).then(|| dfs.held.begin_removal(entry.oid));
+    let stays = !is_last || matches!(removal, Some(Removal::Open(_) | Removal::OpenElsewhere));
+    match (&shared, left) {
+        (Some(home), Some(left)) if stays => store_links(&home.object, tx, &left)?,
+        (Some(home), _) => home.object.punch(tx, 0)?,
+        (None, _) if stays => {
+            let mut orphan = Inode { class: 0, ctime: Time::now(), ..entry.clone() };
+            store_shared(dfs, tx, &mut orphan, b"", &entry::fetch_xattrs(directory, tx, name)?)?;
         }
+        (None, _) => {}
     }
-    if dfs.held.has(inode.oid) {
-        return Ok(Leftover::Open(inode.oid));
+    if !stays && entry.kind() != libc::S_IFLNK {
+        Object::open(dfs.cont, entry.oid, ObjectMode::ReadWrite)?.punch(tx, 0)?;
     }
-    Object::open(dfs.cont, inode.oid, ObjectMode::ReadWrite)?.punch(tx, 0)?;
-    Ok(Leftover::None)
+    Ok(Released(removal))
 }
 
 /// The shared inode in an object, if it is such an object.
@@ -232,8 +314,23 @@ pub fn set_count(dfs: &Dfs, entry: &Inode, count: u32) -> Result<()> {
     in_transaction(dfs, 0, |tx| {
         let mut inode = entry::fetch(&object, tx, SHARED_INODE)?.unwrap_or_else(|| entry.clone());
         inode.class = count;
-        entry::insert(&object, tx, SHARED_INODE, 0, &inode, b"", &[])
+        let bytes = inode.pack();
+        let whole = [Extent { index: 0, bytes: &bytes[..] }];
+        let akeys = [(entry::INODE, UpdateValue::Bytes(&whole)), entry::SHARED_MARK];
+        Ok(object.update(tx, flags::COND_NEVER_PUNCHED, SHARED_INODE, &akeys)?)
     })
+}
+
+/// Gives the shared inode of an entry, if it has one, the entry's ctime.
+pub(crate) fn touch_shared(dfs: &Dfs, tx: sys::daos_handle_t, entry: &Inode) -> Result<()> {
+    let Some(home) = Home::shared_by(dfs, entry)? else { return Ok(()) };
+    let (seconds, nanos) = (entry.ctime.seconds.to_ne_bytes(), entry.ctime.nanos.to_ne_bytes());
+    match entry::update_fields(&home.object, tx, SHARED_INODE, &[(offset::CTIME, &seconds), (offset::CTIME_NS, &nanos)])
+    {
+        // The checker finds such a name; it can be moved meanwhile.
+        Err(Errno(libc::ENOENT)) => Ok(()),
+        done => done,
+    }
 }
 
 /// Writes number of names and ctime of a shared inode that was read in the same transaction.

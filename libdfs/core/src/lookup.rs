@@ -38,12 +38,17 @@ pub fn lookup_with_stat(dfs: &Dfs, path: &[u8], flags: i32) -> Result<(Found, St
     with_stat(dfs, flags, |reader| by_path(dfs, path, flags, reader))
 }
 
-fn with_stat(dfs: &Dfs, flags: i32, find: impl FnOnce(&mut Reader) -> Result<Found>) -> Result<(Found, Stat)> {
-    // The size before truncating is of no use.
-    let mut reader = if flags & libc::O_TRUNC == 0 { Reader::for_stat() } else { Reader::default() };
-    let found = find(&mut reader)?;
-    let stat = reader.stat(dfs, &found.inode, Some(&found.node))?;
-    Ok((found, stat))
+fn with_stat(dfs: &Dfs, flags: i32, find: impl Fn(&mut Reader) -> Result<Found>) -> Result<(Found, Stat)> {
+    let look = |mut reader: Reader| {
+        let found = find(&mut reader)?;
+        let stat = reader.stat(dfs, &found.inode, Some(&found.node))?;
+        Ok((found, stat))
+    };
+    // The size before truncating is of no use, and a second look would truncate again.
+    if flags & libc::O_TRUNC != 0 {
+        return look(Reader::default());
+    }
+    attr::confirmed(|| look(Reader::for_stat()), |found| found.inode.oid)
 }
 
 fn by_path(dfs: &Dfs, path: &[u8], flags: i32, reader: &mut Reader) -> Result<Found> {
@@ -97,7 +102,7 @@ pub fn lookup_in_with_stat(dfs: &Dfs, parent: &Node, name: &[u8], flags: i32) ->
 ///
 /// # Errors
 /// ENOTDIR; what reading gives.
-pub fn lookup_each(dfs: &Dfs, parent: &Node, names: &[&[u8]], flags: i32) -> Result<Vec<Option<(Node, Stat)>>> {
+pub fn lookup_each(dfs: &Dfs, parent: &Node, names: &[&[u8]], flags: i32) -> Result<Vec<Option<(Found, Stat)>>> {
     let directory = &parent.directory()?.object;
     let places: Vec<_> = names.iter().map(|name| (directory, *name)).collect();
     let (mut nodes, mut inodes) = (Vec::with_capacity(names.len()), Vec::with_capacity(names.len()));
@@ -109,14 +114,22 @@ pub fn lookup_each(dfs: &Dfs, parent: &Node, names: &[&[u8]], flags: i32) -> Res
         if let Some((inode, target)) = found
             && let Some(inode) = links::resolve(dfs, dfs.tx, inode)?
         {
-            nodes.push(Some(Node::from_inode(dfs, parent.oid, name, &inode, target, flags)?));
+            let node = Node::from_inode(dfs, parent.oid, name, &inode, target, flags)?;
+            nodes.push(Some(Found { node, inode: inode.clone() }));
             inodes.push(inode);
         } else {
             nodes.push(None);
         }
     }
     let mut stats = attr::of_inodes(dfs, dfs.tx, &inodes)?.into_iter();
-    Ok(nodes.into_iter().map(|node| Some((node?, stats.next()?))).collect())
+    let confirm = |(name, node): (&&[u8], Option<Found>)| match node.and_then(|node| Some((node, stats.next()?))) {
+        Some((_, stat)) if stat.may_be_of_removed_file() => match lookup_in_with_stat(dfs, parent, name, flags) {
+            Err(Errno(libc::ENOENT)) => Ok(None),
+            found => found.map(Some),
+        },
+        found => Ok(found),
+    };
+    names.iter().zip(nodes).map(confirm).collect()
 }
 
 fn by_name(dfs: &Dfs, parent: &Node, name: &[u8], flags: i32, reader: &mut Reader) -> Result<Found> {

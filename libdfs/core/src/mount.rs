@@ -6,6 +6,7 @@ use crate::errno::{Errno, Result};
 use crate::expected::Expected;
 use crate::held::Held;
 use crate::hints;
+use crate::location::Location;
 use crate::names::Wariness;
 use crate::node::{Directory, Node, NodeKind};
 use crate::series::Series;
@@ -16,7 +17,7 @@ use daos_common::ObjectId;
 use daos_common::ids::EPOCH_MAX;
 use daos_sys as sys;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use uuid::Uuid;
 
 /// Property numbers (`DAOS_PROP_CO_*`).
@@ -96,7 +97,7 @@ pub struct Dfs {
     /// Whether moves presume what was never seen.
     pub(crate) wariness: Wariness,
     /// Open files that stay when their last name goes.
-    pub(crate) held: Held,
+    pub(crate) held: Arc<Held>,
     numbers: Mutex<OidNumbers>,
 }
 
@@ -176,15 +177,8 @@ impl Dfs {
         let writable = mode == ObjectMode::ReadWrite && epoch == EPOCH_MAX;
         let super_object = Object::open(cont, super_oid, mode)?;
         let root_object = Object::open_directory(cont, root_oid, mode)?;
-        let root = Node {
-            oid: root_oid,
-            parent_oid: super_oid,
-            name: b"/".to_vec(),
-            mode: libc::S_IFDIR | 0o755,
-            flags,
-            kind: NodeKind::Directory(Directory::new(root_object, 0, 0)),
-            shared: OnceLock::new(),
-        };
+        let kind = NodeKind::Directory(Directory::new(root_object, 0, 0));
+        let root = Node::new(root_oid, Location::new(super_oid, b"/"), libc::S_IFDIR | 0o755, flags, kind);
         let tx = if epoch == EPOCH_MAX { NO_TX } else { open_snapshot(cont, epoch)? };
         Ok(Dfs {
             pool,
@@ -208,7 +202,7 @@ impl Dfs {
             series: Series::default(),
             survey: Survey::default(),
             wariness: Wariness::default(),
-            held: Held::default(),
+            held: Held::new(cont),
             numbers: Mutex::default(),
         })
     }
@@ -265,7 +259,7 @@ impl Dfs {
         self.beside(file, TYPE_DIRECTORY)
     }
 
-    /// The id of the object with the locks of a file or directory ([`crate::locks`]).
+    /// The id of the object with the locks of a file or directory ([`crate::locks`]) and its location record ([`crate::location`]).
     pub fn lock_table_oid(&self, file: ObjectId) -> ObjectId {
         self.beside(file, TYPE_LOCKS)
     }
@@ -298,6 +292,7 @@ impl Dfs {
 
 impl Drop for Dfs {
     fn drop(&mut self) {
+        self.held.destroy_orphans();
         if self.tx.cookie != 0 {
             // SAFETY: the transaction handle is ours.
             unsafe { sys::daos_tx_close(self.tx, std::ptr::null_mut()) };
@@ -403,7 +398,7 @@ fn find_snapshot(cont: ContRef, name: &str) -> Result<u64> {
     found.map(|snapshot| snapshot.epoch).ok_or(Errno(libc::ENOENT))
 }
 
-fn open_snapshot(cont: ContRef, epoch: u64) -> Result<sys::daos_handle_t> {
+pub(crate) fn open_snapshot(cont: ContRef, epoch: u64) -> Result<sys::daos_handle_t> {
     let mut tx = NO_TX;
     // SAFETY: `tx` is live.
     let rc = unsafe { sys::daos_tx_open_snap(cont.raw(), epoch, &mut tx, std::ptr::null_mut()) };

@@ -18,8 +18,9 @@ use crate::entry::{self, INODE, Inode, Xattr, check_name};
 use crate::errno::{Errno, Result};
 use crate::expected::Known;
 use crate::filter::{EVERYTHING, list};
-pub use crate::links::link;
-use crate::links::{self, Leftover};
+use crate::links::{self, Released};
+pub use crate::links::{link, link_unnamed};
+use crate::location::{self, Location};
 use crate::mount::{Dfs, Ids};
 use crate::node::{Node, new_directory_inode};
 use crate::superblock::NO_TX;
@@ -95,7 +96,7 @@ fn remove_entry(
     seen: Option<Inode>,
     check: impl Fn(&Inode) -> Result<()>,
 ) -> Result<Removed> {
-    let remove = |tx, inode: &Inode| -> Result<Option<Leftover>> {
+    let remove = |tx, inode: &Inode| -> Result<Option<Released>> {
         check(inode)?;
         if inode.kind() == libc::S_IFDIR {
             let object = Object::open(dfs.cont, inode.oid, ObjectMode::ReadWrite)?;
@@ -105,7 +106,7 @@ fn remove_entry(
         }
         // What was read or presumed needs no condition: the commit checks it.
         directory.punch_dkey(tx, 0, name)?;
-        links::release(dfs, tx, inode).map(Some)
+        links::release(dfs, tx, (directory, name), inode).map(Some)
     };
     if let Some(inode) = seen {
         let presume = |tx, inode: &Inode| {
@@ -113,18 +114,18 @@ fn remove_entry(
             Ok((inode.oid, remove(tx, inode)?.ok_or(Errno(libc::ENOTEMPTY))?))
         };
         let correct = |tx, inode: &Inode| entry::found_instead(directory, tx, name).unwrap_or_else(|| inode.clone());
-        if let Some((oid, leftover)) = presuming(dfs, inode, presume, correct)? {
-            return leftover.settle(dfs).map(|()| Removed::Whole(oid));
+        if let Some((oid, released)) = presuming(dfs, inode, presume, correct)? {
+            released.settle(dfs);
+            return Ok(Removed::Whole(oid));
         }
     }
-    let (oid, leftover) = in_transaction(dfs, 0, |tx| {
+    let (oid, released) = in_transaction(dfs, 0, |tx| {
         let inode = entry::fetch(directory, tx, name)?.ok_or(Errno(libc::ENOENT))?;
         Ok((inode.oid, remove(tx, &inode)?))
     })?;
-    match leftover {
-        Some(leftover) => leftover.settle(dfs).map(|()| Removed::Whole(oid)),
-        None => Ok(Removed::Not(oid)),
-    }
+    let Some(released) = released else { return Ok(Removed::Not(oid)) };
+    released.settle(dfs);
+    Ok(Removed::Whole(oid))
 }
 
 /// What a rename did.
@@ -171,7 +172,8 @@ pub fn rename_if(
     check_name(name)?;
     check_name(new_name)?;
     let new_above = (parent.oid != new_parent.oid).then_some(new_parent.oid);
-    let way = Way { dfs, from: (&from.object, name), to: (&to.object, new_name), new_above };
+    let way =
+        Way { dfs, from: (&from.object, name), to: (&to.object, new_name), new_parent: new_parent.oid, new_above };
     let presumed = match (dfs.expected.take(parent.oid, name), dfs.expected.take(new_parent.oid, new_name)) {
         (Some(Known { inode, is_exact: true }), replaced @ (None | Some(Known { is_exact: true, .. }))) => {
             way.take_presuming(inode, replaced.map(|known| known.inode), &check)?
@@ -188,11 +190,11 @@ pub fn rename_if(
         }
         _ => None,
     };
-    let (Entries { inode, replaced, .. }, leftover) = match presumed {
+    let (Entries { inode, replaced, .. }, released) = match presumed {
         Some(done) => done,
         None => in_transaction_beside(dfs, |tx| way.take(tx, way.read(tx)?, &check))?,
     };
-    leftover.settle(dfs)?;
+    released.settle(dfs);
     dfs.seen.follow(inode.oid, new_parent.oid, new_name);
     dfs.expected.note(new_parent.oid, new_name, &inode);
     Ok(Renamed { moved: inode.oid, replaced: replaced.map(|replaced| replaced.oid) })
@@ -221,6 +223,7 @@ struct Way<'a> {
     dfs: &'a Dfs,
     from: (&'a Object, &'a [u8]),
     to: (&'a Object, &'a [u8]),
+    new_parent: ObjectId,
     /// The new directory, if it is another.
     new_above: Option<ObjectId>,
 }
@@ -255,7 +258,7 @@ impl Way<'_> {
         inode: Inode,
         replaced: Option<Inode>,
         check: impl Fn(sys::daos_handle_t, &Inode, Option<&Inode>) -> Result<()>,
-    ) -> Result<Option<(Entries, Leftover)>> {
+    ) -> Result<Option<(Entries, Released)>> {
         let found = |(directory, name), tx| entry::found_instead(directory, tx, name);
         presuming(
             self.dfs,
@@ -273,8 +276,8 @@ impl Way<'_> {
         tx: sys::daos_handle_t,
         Entries { mut inode, xattrs, replaced }: Entries,
         check: impl Fn(sys::daos_handle_t, &Inode, Option<&Inode>) -> Result<()>,
-    ) -> Result<(Entries, Leftover)> {
-        let Way { dfs, from: (from, name), to: (to, new_name), new_above } = *self;
+    ) -> Result<(Entries, Released)> {
+        let Way { dfs, from: (from, name), to: (to, new_name), new_parent, new_above } = *self;
         check(tx, &inode, replaced.as_ref())?;
         if let Some(new_above) = new_above
             && inode.kind() == libc::S_IFDIR
@@ -283,24 +286,26 @@ impl Way<'_> {
         }
         if let Some(replaced) = &replaced {
             if replaced.oid == inode.oid {
-                return Ok((Entries { inode, xattrs, replaced: None }, Leftover::None));
+                return Ok((Entries { inode, xattrs, replaced: None }, Released::default()));
             }
             check_replaceable(dfs, tx, &inode, replaced)?;
         }
         let target = entry::fetch_target(from, tx, name, &inode)?;
         inode.ctime = entry::Time::now();
+        links::touch_shared(dfs, tx, &inode)?;
         // What was read needs no condition: the commit checks it. The replaced name goes first, so that none of its attributes is
         // left under the new one.
         if replaced.is_some() {
             to.punch_dkey(tx, 0, new_name)?;
         }
-        entry::insert(to, tx, new_name, 0, &inode, &target, &xattrs)?;
         from.punch_dkey(tx, 0, name)?;
-        let leftover = match &replaced {
-            Some(replaced) => links::release(dfs, tx, replaced)?,
-            None => Leftover::None,
+        location::record(dfs, tx, &mut inode, Location::new(new_parent, new_name))?;
+        entry::insert(to, tx, new_name, 0, &inode, &target, &xattrs)?;
+        let released = match &replaced {
+            Some(replaced) => links::release(dfs, tx, (to, new_name), replaced)?,
+            None => Released::default(),
         };
-        Ok((Entries { inode, xattrs, replaced }, leftover))
+        Ok((Entries { inode, xattrs, replaced }, released))
     }
 }
 
@@ -332,6 +337,9 @@ pub fn exchange(dfs: &Dfs, parent: &Node, name: &[u8], other_parent: &Node, othe
         let second_target = entry::fetch_target(&other.object, tx, other_name, &second)?;
         [first.ctime, second.ctime] = [entry::Time::now(); 2];
         one.object.punch_dkey(tx, 0, name)?;
+        location::record(dfs, tx, &mut first, Location::new(other_parent.oid, other_name))?;
+        location::record(dfs, tx, &mut second, Location::new(parent.oid, name))?;
+        [&first, &second].into_iter().try_for_each(|inode| links::touch_shared(dfs, tx, inode))?;
         entry::insert(&one.object, tx, name, 0, &second, &second_target, &second_xattrs)?;
         other.object.punch_dkey(tx, 0, other_name)?;
         entry::insert(&other.object, tx, other_name, 0, &first, &first_target, &first_xattrs)?;

@@ -2,13 +2,16 @@
 
 use crate::entry::{self, Inode, NAME_MAX, PATH_MAX, check_name};
 use crate::errno::{Errno, Result};
+use crate::held::Hold;
 use crate::links;
+use crate::location::Location;
 use crate::mount::{Dfs, Ids, TYPE_FILE, access_mode, new_inode};
+use crate::removed::Liveness;
 use crate::superblock::NO_TX;
 use daos_api::{Array, ContRef, Object, ObjectMode};
 use daos_common::{ObjectId, flags};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// An open directory.
 #[derive(Debug)]
@@ -99,18 +102,31 @@ pub enum NodeKind {
 pub struct Node {
     /// Its object.
     pub oid: ObjectId,
-    /// Object of the directory it was found in.
-    pub parent_oid: ObjectId,
-    /// Its name there.
-    pub name: Vec<u8>,
     /// Type and permissions when it was opened.
     pub mode: u32,
     /// Open flags.
     pub flags: i32,
     /// What it is.
     pub kind: NodeKind,
+    pub(crate) tracked: Arc<Tracked>,
+    _hold: Option<Hold>,
+}
+
+/// What a node learns about itself while it is open. A read with an event shares it, since the node may be released first.
+#[derive(Debug)]
+pub(crate) struct Tracked {
+    pub oid: ObjectId,
+    /// Where its entry was last seen.
+    location: Mutex<Location>,
     /// The object with the inode that it shares with other names, once that is known.
-    pub(crate) shared: OnceLock<ObjectId>,
+    pub shared: OnceLock<ObjectId>,
+    pub liveness: Liveness,
+}
+
+impl Tracked {
+    pub fn location(&self) -> MutexGuard<'_, Location> {
+        self.location.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// What `dfs_open` is asked for.
@@ -131,6 +147,29 @@ pub struct OpenRequest<'a> {
 }
 
 impl Node {
+    /// A node of these parts.
+    pub(crate) fn new(oid: ObjectId, location: Location, mode: u32, flags: i32, kind: NodeKind) -> Node {
+        let tracked =
+            Tracked { oid, location: Mutex::new(location), shared: OnceLock::new(), liveness: Liveness::now() };
+        Node { oid, mode, flags, kind, tracked: Arc::new(tracked), _hold: None }
+    }
+
+    /// The same node, which keeps a file's data while it lives ([`crate::held`]).
+    #[must_use]
+    pub fn held(self, dfs: &Dfs) -> Node {
+        Node { _hold: matches!(self.kind, NodeKind::File(_)).then(|| dfs.hold(self.oid)), ..self }
+    }
+
+    /// Where its entry was last seen.
+    pub fn location(&self) -> Location {
+        self.tracked.location().clone()
+    }
+
+    /// Notes where its entry is now.
+    pub fn set_location(&self, location: Location) {
+        *self.tracked.location() = location;
+    }
+
     /// The directory, or ENOTDIR.
     ///
     /// # Errors
@@ -153,7 +192,7 @@ impl Node {
         if let Some(array) = array.get() {
             return Ok(array);
         }
-        let opened = Array::open_with_attr(*cont, self.oid, NO_TX, *mode, 1, *chunk_bytes)?;
+        let opened = Array::open_file(*cont, self.oid, *mode, *chunk_bytes)?;
         Ok(array.get_or_init(|| opened))
     }
 
@@ -180,15 +219,7 @@ impl Node {
             _ if inode.is_special() => NodeKind::Special,
             _ => return Errno::err(libc::EINVAL),
         };
-        let node = Node {
-            oid: inode.oid,
-            parent_oid: parent,
-            name: name.to_vec(),
-            mode: inode.mode,
-            flags: open_flags,
-            kind,
-            shared: OnceLock::new(),
-        };
+        let node = Node::new(inode.oid, Location::new(parent, name), inode.mode, open_flags, kind);
         node.learn_shared(inode);
         if inode.kind() == libc::S_IFREG && inode.oid.type_byte() != TYPE_FILE {
             // A damaged entry is refused at once.
@@ -199,22 +230,28 @@ impl Node {
 
     /// The object with the inode that all names of the file share, if the file is known to have had several.
     pub fn shared(&self) -> Option<ObjectId> {
-        self.shared.get().copied()
+        self.tracked.shared.get().copied()
     }
 
     /// Remembers where the shared inode is: it never moves.
     pub fn learn_shared(&self, inode: &Inode) {
         if let Some(oid) = inode.shared() {
-            self.shared.get_or_init(|| oid);
+            self.tracked.shared.get_or_init(|| oid);
+        }
+    }
+
+    /// Takes over what a newer handle of the same node knows: its shared inode, and what a directory hands down.
+    pub fn learn_from(&self, newer: &Node) {
+        newer.shared().into_iter().for_each(|shared| _ = self.tracked.shared.set(shared));
+        if let (NodeKind::Directory(own), NodeKind::Directory(newer)) = (&self.kind, &newer.kind) {
+            own.inherit(Some(newer.class()), Some(newer.chunk_bytes()));
         }
     }
 
     /// Makes it known that the entry is now in the directory where `source` was found, under `name` if that is new.
-    pub fn follow(&mut self, source: &Node, name: Option<&[u8]>) {
-        self.parent_oid = source.parent_oid;
-        if let Some(name) = name {
-            self.name = name[..name.len().min(NAME_MAX)].to_vec();
-        }
+    pub fn follow(&self, source: &Node, name: Option<&[u8]>) {
+        let name = name.map_or_else(|| self.location().name, |name| name[..name.len().min(NAME_MAX)].to_vec());
+        self.set_location(Location { parent: source.location().parent, name });
     }
 
     /// A second handle on the same node, with flags of its own.
@@ -231,15 +268,10 @@ impl Node {
             NodeKind::Symlink(target) => NodeKind::Symlink(target.clone()),
             NodeKind::Special => NodeKind::Special,
         };
-        Ok(Node {
-            oid: self.oid,
-            parent_oid: self.parent_oid,
-            name: self.name.clone(),
-            mode: self.mode,
-            flags: open_flags,
-            kind,
-            shared: self.shared.clone(),
-        })
+        let node = Node::new(self.oid, self.location(), self.mode, open_flags, kind);
+        node.tracked.liveness.take_from(&self.tracked.liveness);
+        node.learn_from(self);
+        Ok(node)
     }
 }
 
@@ -273,10 +305,7 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
     let directory = parent.directory()?;
     let kind = request.mode & libc::S_IFMT;
     let inode = if kind == libc::S_IFREG {
-        let class = first_set([request.class, directory.class(), dfs.attributes.file_class]);
-        let mut inode = new_inode(request.mode, dfs.new_file_oid(class)?, request.owner);
-        inode.chunk_bytes = first_set([request.chunk_bytes, directory.chunk_bytes(), dfs.attributes.chunk_bytes]);
-        inode
+        new_file_inode(dfs, directory, request.mode, (request.class, request.chunk_bytes), request.owner)?
     } else {
         new_directory_inode(dfs, directory, request.mode, request.class, request.owner)?
     };
@@ -310,6 +339,27 @@ fn open_existing(dfs: &Dfs, parent: &Node, name: &[u8], kind: u32, open_flags: i
         node.file()?.set_size(NO_TX, 0)?;
     }
     Ok((node, inode))
+}
+
+/// Makes a file without a name (O_TMPFILE), as `parent` would have it. It is an orphan ([`crate::held`]) that the caller has to mark
+/// or destroy; [`links::link_unnamed`] gives it a name.
+///
+/// # Errors
+/// EPERM: read-only mount; ENOTDIR.
+pub fn make_unnamed(dfs: &Dfs, parent: &Node, mode: u32, owner: Ids) -> Result<(Node, Inode)> {
+    dfs.check_writable()?;
+    let mut inode = new_file_inode(dfs, parent.directory()?, libc::S_IFREG | mode & !libc::S_IFMT, (0, 0), owner)?;
+    links::store_shared(dfs, NO_TX, &mut inode, b"", &[])?;
+    let name = format!("#{}", inode.oid);
+    Ok((Node::from_inode(dfs, parent.oid, name.as_bytes(), &inode, Vec::new(), libc::O_RDWR)?, inode))
+}
+
+/// The inode of a new file in `parent`, with the class and chunk size given, or for 0 those that it hands down.
+fn new_file_inode(dfs: &Dfs, parent: &Directory, mode: u32, wanted: (u32, u64), owner: Ids) -> Result<Inode> {
+    let class = first_set([wanted.0, parent.class(), dfs.attributes.file_class]);
+    let mut inode = new_inode(mode, dfs.new_file_oid(class)?, owner);
+    inode.chunk_bytes = first_set([wanted.1, parent.chunk_bytes(), dfs.attributes.chunk_bytes]);
+    Ok(inode)
 }
 
 /// Makes a FIFO, a socket or a device of this number. Upstream's libdfs refuses such entries; mounts want them.

@@ -55,7 +55,7 @@ impl PathFs {
                 if node.oid == self.root.oid {
                     return Ok((self.root.clone(), None));
                 }
-                Ok((self.directory(&[&above[..], b"/../.."].concat())?, Some(node.name.clone())))
+                Ok((self.directory(&[&above[..], b"/../.."].concat())?, Some(node.location().name)))
             }
             Some(name) => Ok((self.directory(&above)?, Some(name.to_vec()))),
         }
@@ -92,7 +92,8 @@ impl PathFs {
                 if target.oid == self.root.oid {
                     return act(&self.root, None);
                 }
-                let above = Inode { mode: libc::S_IFDIR, oid: target.parent_oid, ..Inode::default() };
+                let target = target.location();
+                let above = Inode { mode: libc::S_IFDIR, oid: target.parent, ..Inode::default() };
                 let above = Node::from_inode(&self.dfs, above.oid, b"", &above, Vec::new(), self.root.flags)?;
                 act(&above, Some(&target.name))
             }

@@ -93,8 +93,7 @@ pub fn fix_chunk_size(dfs: &Dfs, parent: &Node, name: &[u8], chunk_bytes: u64) -
 fn write(dfs: &Dfs, directory: &Object, name: &[u8], inode: &Inode, field: (u64, &[u8])) -> Result<()> {
     dfs.check_writable()?;
     entry::update_fields(directory, NO_TX, name, &[field])?;
-    let home = Home::of_entry(dfs, directory, name, inode)?;
-    if home.is_shared() {
+    if let Some(home) = Home::shared_by(dfs, inode)? {
         entry::update_fields(home.object(), NO_TX, home.dkey(), &[field])?;
     }
     Ok(())

@@ -3,6 +3,7 @@
 use crate::errno::{Errno, Result};
 use crate::mount::Dfs;
 use crate::superblock::NO_TX;
+use daos_api::ContRef;
 use daos_sys as sys;
 use std::ptr::null_mut;
 
@@ -26,7 +27,7 @@ impl View {
     /// # Errors
     /// EINVAL: the container was closed.
     pub fn open(dfs: &Dfs) -> Result<View> {
-        Ok(View(Open::new(dfs, READ_ONLY)?))
+        Ok(View(Open::new(dfs.cont, READ_ONLY)?))
     }
 
     /// The transaction to read in.
@@ -50,10 +51,10 @@ impl View {
 struct Open(sys::daos_handle_t);
 
 impl Open {
-    fn new(dfs: &Dfs, tx_flags: u64) -> Result<Open> {
+    fn new(cont: ContRef, tx_flags: u64) -> Result<Open> {
         let mut handle = NO_TX;
         // SAFETY: `handle` is live.
-        let rc = unsafe { sys::daos_tx_open(dfs.cont.raw(), &mut handle, tx_flags, null_mut()) };
+        let rc = unsafe { sys::daos_tx_open(cont.raw(), &mut handle, tx_flags, null_mut()) };
         daos_api::check(rc, "daos_tx_open")?;
         Ok(Open(handle))
     }
@@ -76,8 +77,40 @@ impl Drop for Open {
 ///
 /// # Errors
 /// What `work` says; then nothing of it has happened. What the commit says.
-pub fn in_transaction<T>(dfs: &Dfs, tx_flags: u64, mut work: impl FnMut(sys::daos_handle_t) -> Result<T>) -> Result<T> {
-    let open = Open::new(dfs, tx_flags)?;
+pub fn in_transaction<T>(dfs: &Dfs, tx_flags: u64, work: impl FnMut(sys::daos_handle_t) -> Result<T>) -> Result<T> {
+    in_container(dfs.cont, tx_flags, work)
+}
+
+/// Runs `work`, which only reads, on the state of one moment; in `tx` if that is a transaction or snapshot.
+///
+/// # Errors
+/// What `work` says.
+pub fn at_one_moment<T>(
+    dfs: &Dfs,
+    tx: sys::daos_handle_t,
+    mut work: impl FnMut(sys::daos_handle_t) -> Result<T>,
+) -> Result<T> {
+    if tx.cookie != NO_TX.cookie {
+        return work(tx);
+    }
+    loop {
+        match work(View::open(dfs)?.tx()) {
+            Err(Errno(libc::ERESTART)) => {}
+            done => return done,
+        }
+    }
+}
+
+/// As [`in_transaction`], without a mount.
+///
+/// # Errors
+/// As [`in_transaction`].
+pub fn in_container<T>(
+    cont: ContRef,
+    tx_flags: u64,
+    mut work: impl FnMut(sys::daos_handle_t) -> Result<T>,
+) -> Result<T> {
+    let open = Open::new(cont, tx_flags)?;
     loop {
         match work(open.0).and_then(|result| open.commit().map(|()| result)) {
             Err(Errno(libc::ERESTART)) => {
@@ -117,7 +150,7 @@ pub fn presuming<P: PartialEq, T>(
 ) -> Result<Option<T>> {
     let (mut presumed, mut correct) = (presumed, Some(correct));
     loop {
-        let open = Open::new(dfs, 0)?;
+        let open = Open::new(dfs.cont, 0)?;
         let Ok(result) = work(open.0, &presumed) else { return Ok(None) };
         match open.commit() {
             Err(Errno(libc::ERESTART)) => {}

@@ -103,6 +103,7 @@ pub(super) fn change_from(stat: &libc::stat, flags: c_int) -> Result<Change> {
         size: wanted(SIZE).then_some(stat.st_size as u64),
         uid: wanted(UID).then_some(stat.st_uid),
         gid: wanted(GID).then_some(stat.st_gid),
+        touch: false,
     })
 }
 

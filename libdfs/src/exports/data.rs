@@ -97,7 +97,7 @@ export! { Errno;
         guard(|| {
             not_null(size)?;
             // SAFETY: the caller's promise.
-            unsafe { store(size, open_node(obj)?.file()?.size(mount(dfs)?.tx)?) };
+            unsafe { store(size, daos_dfs::size::of(mount(dfs)?, open_node(obj)?)?) };
             Ok(())
         })
     }
@@ -136,7 +136,7 @@ export! { Errno;
         len: sys::daos_size_t,
     ) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe { io::punch(mount(dfs)?, open_node(obj)?, offset, len) })
+        guard(|| unsafe { daos_dfs::size::punch(mount(dfs)?, open_node(obj)?, offset, len) })
     }
 }
 

@@ -95,8 +95,8 @@ fn not_null<T>(pointer: *const T) -> Result<()> {
 }
 
 /// A new node for the caller.
-fn give(node: Node) -> *mut sys::dfs_obj_t {
-    Box::into_raw(Box::new(node)).cast()
+fn give(dfs: &Dfs, node: Node) -> *mut sys::dfs_obj_t {
+    Box::into_raw(Box::new(node.held(dfs))).cast()
 }
 
 fn c_oid(oid: ObjectId) -> sys::daos_obj_id_t {

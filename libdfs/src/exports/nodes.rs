@@ -5,7 +5,7 @@ use super::{
     c_oid, give, global_bytes, guard, mount, not_null, open_node, optional_text, parent_of, store, store_global, text,
 };
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::Ids;
+use daos_dfs::mount::{Dfs, Ids};
 use daos_dfs::node::{self, Node, NodeKind, OpenRequest};
 use daos_dfs::{attr, global, lookup};
 use daos_export::export;
@@ -33,7 +33,7 @@ export! { Errno;
         guard(|| {
             not_null(obj)?;
             // SAFETY: the caller's promise.
-            unsafe { store(obj, give(global::unpack_node(mount(dfs)?, flags, global_bytes(&glob)?)?)) };
+            unsafe { store(obj, give(mount(dfs)?, global::unpack_node(mount(dfs)?, flags, global_bytes(&glob)?)?)) };
             Ok(())
         })
     }
@@ -54,7 +54,7 @@ export! { Errno;
             unsafe {
                 let (dfs, path) = (mount(dfs)?, text(path)?);
                 let with_stat = || lookup::lookup_with_stat(dfs, path, flags);
-                store_found(|| lookup::lookup(dfs, path, flags), with_stat, obj, mode, stbuf)
+                store_found(dfs, || lookup::lookup(dfs, path, flags), with_stat, obj, mode, stbuf)
             }
         })
     }
@@ -77,7 +77,7 @@ export! { Errno;
                 let dfs = mount(dfs)?;
                 let (parent, name) = (parent_of(dfs, parent)?, text(name)?);
                 let with_stat = || lookup::lookup_in_with_stat(dfs, parent, name, flags);
-                store_found(|| lookup::lookup_in(dfs, parent, name, flags), with_stat, obj, mode, stbuf)
+                store_found(dfs, || lookup::lookup_in(dfs, parent, name, flags), with_stat, obj, mode, stbuf)
             }
         })
     }
@@ -88,6 +88,7 @@ export! { Errno;
 /// # Safety
 /// `obj` is valid for a write; `mode` and `stbuf` are, or NULL.
 unsafe fn store_found(
+    dfs: &Dfs,
     alone: impl FnOnce() -> Result<lookup::Found>,
     with_stat: impl FnOnce() -> Result<(lookup::Found, attr::Stat)>,
     obj: *mut *mut sys::dfs_obj_t,
@@ -102,7 +103,7 @@ unsafe fn store_found(
         if let Some(stat) = stat {
             store_stat(stbuf, &stat);
         }
-        store(obj, give(found.node));
+        store(obj, give(dfs, found.node));
     }
     Ok(())
 }
@@ -133,7 +134,7 @@ export! { Errno;
                     owner: Ids::of_process(),
                 };
                 let (opened, _) = node::open(mounted, parent_of(mounted, parent)?, text(name)?, request)?;
-                store(obj, give(opened));
+                store(obj, give(mounted, opened));
             }
             Ok(())
         })
@@ -153,7 +154,7 @@ export! { Errno;
                 return Errno::err(libc::ENOTSUP);
             }
             // SAFETY: the caller's promise.
-            unsafe { store(new_obj, give(open_node(obj)?.duplicate(mount(dfs)?, flags)?)) };
+            unsafe { store(new_obj, give(mount(dfs)?, open_node(obj)?.duplicate(mount(dfs)?, flags)?)) };
             Ok(())
         })
     }
@@ -275,11 +276,10 @@ export! { Errno;
         name: *const c_char,
     ) -> c_int {
         guard(|| {
-            // SAFETY: the caller's promise, who makes no other call on `obj` meanwhile.
+            // SAFETY: the caller's promise.
             unsafe {
                 let source = open_node(src_obj)?;
-                let node = obj.cast::<Node>().as_mut().ok_or(Errno(libc::EINVAL))?;
-                node.follow(source, optional_text(name));
+                open_node(obj)?.follow(source, optional_text(name));
             }
             Ok(())
         })

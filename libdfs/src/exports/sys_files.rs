@@ -30,7 +30,7 @@ export! { Errno;
             let (fs, path, target) = unsafe { (paths(dfs_sys)?, text(path)?, optional_text(value)) };
             let request = OpenRequest { mode, flags, class: cid, chunk_bytes: chunk_size, target, owner: Ids::of_process() };
             // SAFETY: checked above.
-            unsafe { store(obj, give(open(fs, path, request)?)) };
+            unsafe { store(obj, give(fs.dfs(), open(fs, path, request)?)) };
             Ok(())
         })
     }
@@ -168,7 +168,7 @@ export! { Errno;
         guard(|| {
             // SAFETY: the caller's promise.
             let (fs, path) = unsafe { (paths(dfs_sys)?, text(path)?) };
-            io::punch(fs.dfs(), &fs.lookup(path, libc::O_RDWR)?.node, offset, len)
+            daos_dfs::size::punch(fs.dfs(), &fs.lookup(path, libc::O_RDWR)?.node, offset, len)
         })
     }
 }

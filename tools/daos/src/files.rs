@@ -7,9 +7,10 @@ use daos_dfs::errno::Errno;
 use daos_dfs::mount::Ids;
 use daos_dfs::node::{self, Node, NodeKind, OpenRequest};
 use daos_dfs::paths::PathFs;
-use daos_dfs::{dir, entry, io, lookup, names, xattr};
+use daos_dfs::{dir, entry, io, links, lookup, names, size, xattr};
 use daos_tool::copy::tree::{Attributes, Directory, Entry, File, Kind, Time};
-use std::io::{Error, Result};
+use std::any::Any;
+use std::io::{Error, ErrorKind, Result};
 use std::sync::Arc;
 
 /// Entries listed at a time.
@@ -60,10 +61,11 @@ pub fn entry_of(stat: &Stat) -> Entry {
         libc::S_IFDIR => Kind::Directory,
         libc::S_IFREG => Kind::File,
         libc::S_IFLNK => Kind::Symlink,
-        _ => Kind::Other,
+        kind => Kind::Special(kind, stat.device),
     };
     let mtime = Time { seconds: stat.mtime.seconds as i64, nanos: stat.mtime.nanos as u32 };
-    Entry { kind, mode: stat.mode & 0o7777, bytes: stat.size, mtime }
+    let (owner, links, bytes) = ((stat.uid, stat.gid), stat.links.into(), stat.size);
+    Entry { kind, mode: stat.mode & 0o7777, owner, links, bytes, is_sparse: stat.blocks * 512 < bytes, mtime }
 }
 
 impl Directory for Open {
@@ -106,16 +108,33 @@ impl Directory for Open {
     }
 
     fn target(&self, name: &[u8]) -> Result<Vec<u8>> {
-        let flags = libc::O_RDONLY | libc::O_NOFOLLOW;
-        match lookup::lookup_in(self.fs.dfs(), &self.node, name, flags).map_err(failure)?.node.kind {
+        match self.look_up(name)?.kind {
             NodeKind::Symlink(target) => Ok(target),
             _ => Err(failure(Errno(libc::EINVAL))),
         }
     }
 
-    fn symlink(&self, name: &[u8], target: &[u8], mtime: Time) -> Result<()> {
+    fn symlink(&self, name: &[u8], target: &[u8], entry: &Entry) -> Result<()> {
         let made = Open::open(self, name, libc::S_IFLNK, CREATE | libc::O_EXCL, Some(target))?;
-        made.set(Change { mtime: Some(time(mtime)), ..Change::default() })
+        made.set_like(entry)
+    }
+
+    fn make_special(&self, name: &[u8], entry: &Entry) -> Result<()> {
+        let Kind::Special(kind, device) = entry.kind else { return Err(ErrorKind::InvalidInput.into()) };
+        if matches!(kind, libc::S_IFCHR | libc::S_IFBLK) && !rustix::process::geteuid().is_root() {
+            return Err(failure(Errno(libc::EPERM)));
+        }
+        let made = node::make_special(self.fs.dfs(), &self.node, name, kind, device, Ids::of_process());
+        Open { fs: self.fs.clone(), node: Arc::new(made.map_err(failure)?.0) }.set_like(entry)
+    }
+
+    fn identity(&self, name: &[u8]) -> Result<(u64, u64)> {
+        self.look_up(name).map(|node| (node.oid.hi, node.oid.lo))
+    }
+
+    fn hard_link(&self, name: &[u8], (directory, first): (&dyn Directory, &[u8])) -> Result<()> {
+        let directory: &Open = (directory as &dyn Any).downcast_ref().ok_or(ErrorKind::CrossesDevices)?;
+        links::link(self.fs.dfs(), &directory.look_up(first)?, &self.node, name).map_err(failure)
     }
 
     fn remove(&self, name: &[u8]) -> Result<()> {
@@ -126,6 +145,13 @@ impl Directory for Open {
 impl File for Open {
     fn read_at(&self, offset: u64, room: &mut [u8]) -> Result<usize> {
         io::read_at(self.fs.dfs(), &self.node, offset, room).map_err(failure)
+    }
+
+    fn next_data(&self, offset: u64) -> Result<Option<u64>> {
+        match size::seek(self.fs.dfs(), &self.node, offset, libc::SEEK_DATA) {
+            Err(Errno(libc::ENXIO)) => Ok(None),
+            found => found.map(Some).map_err(failure),
+        }
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<()> {
@@ -139,7 +165,12 @@ impl File for Open {
 
 impl Open {
     fn set(&self, change: Change) -> Result<()> {
-        attr::set(self.fs.dfs(), &self.node, change).map(drop).map_err(failure)
+        attr::change_only(self.fs.dfs(), &self.node, change).map_err(failure)
+    }
+
+    fn look_up(&self, name: &[u8]) -> Result<Node> {
+        let found = lookup::lookup_in(self.fs.dfs(), &self.node, name, libc::O_RDONLY | libc::O_NOFOLLOW);
+        Ok(found.map_err(failure)?.node)
     }
 }
 
@@ -167,13 +198,21 @@ impl Attributes for Open {
         xattr::remove(self.fs.dfs(), &self.node, name).map_err(failure)
     }
 
-    fn set_mode_and_time(&self, mode: u32, mtime: Time) -> Result<()> {
-        let mode = Some(self.node.mode & libc::S_IFMT | mode);
-        self.set(Change { mode, mtime: Some(time(mtime)), ..Change::default() })
+    fn set_like(&self, entry: &Entry) -> Result<()> {
+        let owner = allowed_owner(entry.owner)?;
+        let mode = Some(self.node.mode & libc::S_IFMT | entry.mode_for(owner));
+        // Seconds before 1970 are stored in two's complement.
+        let mtime = Some(entry::Time { seconds: entry.mtime.seconds as u64, nanos: entry.mtime.nanos.into() });
+        self.set(Change { mode, mtime, uid: Some(owner.0), gid: Some(owner.1), ..Change::default() })
     }
 }
 
-/// A time as inodes keep it; what was before 1970 becomes 1970.
-fn time(time: Time) -> entry::Time {
-    entry::Time { seconds: u64::try_from(time.seconds).unwrap_or(0), nanos: time.nanos.into() }
+/// The user and group that chown(2) would let this process give to its file, as close to the wanted ones as it can.
+fn allowed_owner(wanted: (u32, u32)) -> Result<(u32, u32)> {
+    let (user, group) = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+    if user == 0 || wanted == (user, group) {
+        return Ok(wanted);
+    }
+    let is_member = rustix::process::getgroups()?.iter().any(|group| group.as_raw() == wanted.1);
+    Ok((user, if is_member { wanted.1 } else { group }))
 }

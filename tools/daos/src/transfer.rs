@@ -83,8 +83,8 @@ impl Tool {
         let unsupported = counts.unsupported.load(Ordering::Relaxed);
         let failure = (unsupported > 0 && !ignore_unsupported).then(|| {
             Der::NOTSUPPORTED.err(format!(
-                "the copy is complete, but of {unsupported} entries something could not be kept: mode bits, extended \
-                 attributes, or devices and the like as a whole; --ignore-unsupported takes that for success"
+                "the copy is complete, but of {unsupported} entries something could not be kept: extended attributes, \
+                 hard links, or devices as a whole; --ignore-unsupported takes that for success"
             ))
         });
         Ok(outcome.with_failure(failure))

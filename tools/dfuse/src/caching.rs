@@ -19,12 +19,12 @@ const FOREVER: Duration = Duration::from_secs(365 * 86_400);
 /// How long each kind of thing is cached; zero: not at all.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Caching {
-    /// Attributes of files and folders.
+    /// Attributes of files and directories.
     pub attributes: Duration,
     /// Names of files.
     pub names: Duration,
-    /// Names of folders.
-    pub folder_names: Duration,
+    /// Names of directories.
+    pub directory_names: Duration,
     /// Names that aren't there.
     pub missing_names: Duration,
     /// Contents of files, from one opening to the next.
@@ -38,18 +38,19 @@ impl Caching {
     pub const NONE: Caching = Caching {
         attributes: Duration::ZERO,
         names: Duration::ZERO,
-        folder_names: Duration::ZERO,
+        directory_names: Duration::ZERO,
         missing_names: Duration::ZERO,
         data: Duration::ZERO,
         data_while_open: false,
     };
 
-    /// For containers without attributes.
+    /// For containers without attributes. Missing names are not cached, so that a file can be opened as soon as another client has
+    /// closed it.
     pub const DEFAULT: Caching = Caching {
         attributes: Duration::from_secs(1),
         names: Duration::from_secs(1),
-        folder_names: Duration::from_secs(5),
-        missing_names: Duration::from_secs(1),
+        directory_names: Duration::from_secs(5),
+        missing_names: Duration::ZERO,
         data: Duration::from_secs(600),
         data_while_open: false,
     };
@@ -88,11 +89,11 @@ impl Caching {
                 Duration::ZERO
             })),
         };
-        let (attributes, names, folder_names, missing_names) = (time(0), time(1), time(2), time(3));
+        let (attributes, names, directory_names, missing_names) = (time(0), time(1), time(2), time(3));
         let mut caching = Caching {
             attributes: attributes.unwrap_or_default(),
             names: names.unwrap_or_default(),
-            folder_names: folder_names.or(names).unwrap_or_default(),
+            directory_names: directory_names.or(names).unwrap_or_default(),
             missing_names: missing_names.unwrap_or_default(),
             ..Caching::NONE
         };
@@ -136,12 +137,12 @@ mod tests {
         (Caching::read(&values, |_, _| complaints += 1), complaints)
     }
 
-    /// Aim: without attributes the default; with one of them the others are off, but names of folders follow those of files.
+    /// Aim: without attributes the default; with one of them the others are off, but names of directories follow those of files.
     #[test]
     fn attributes() {
         assert_eq!(read([""; 6]), (Caching::DEFAULT, 0));
         let (caching, _) = read(["", "2m", "", "", "", ""]);
-        assert_eq!((caching.names, caching.folder_names), (Duration::from_secs(120), Duration::from_secs(120)));
+        assert_eq!((caching.names, caching.directory_names), (Duration::from_secs(120), Duration::from_secs(120)));
         assert_eq!((caching.attributes, caching.any_data()), (Duration::ZERO, false));
         assert_eq!(read(["1d\0", "", "", "", "", ""]).0.attributes, Duration::from_secs(86_400));
         assert!(read(["", "", "", "", "otoc", ""]).0.any_data());

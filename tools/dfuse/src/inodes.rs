@@ -1,43 +1,68 @@
-//! The files, folders and symlinks that the kernel knows, by inode number.
+//! The files, directories and symlinks that the kernel knows, by inode number.
 //!
 //! The number comes from the object's id, so that it is the same in all mounts; if two ids ever give one number, the later
-//! takes the next free one. An inode is kept as long as the kernel refers to it: it counts, we count down.
+//! takes the next free one. An inode is kept as long as the kernel refers to it: it counts, we count down. A container stays open
+//! as long as one of its inodes is kept.
 
+use crate::lease::Leases;
+use crate::volume::Volume;
 use daos_common::ObjectId;
 use daos_dfs::attr::Stat;
-use daos_dfs::node::Node;
+use daos_dfs::location::Location;
+use daos_dfs::node::{Node, NodeKind};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
-use std::time::Instant;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 /// Number of the root.
 pub const ROOT: u64 = 1;
+/// Numbers below this are those of the root and of [`crate::catalog`].
+pub const FIRST_OF_CONTAINERS: u64 = 1 << 24;
 
-/// A file, folder or symlink that the kernel knows.
+/// A file, directory or symlink that the kernel knows.
 pub struct Inode {
     /// Its number.
     pub number: u64,
-    /// Its object.
-    pub oid: ObjectId,
-    node: RwLock<Arc<Node>>,
+    /// It is closed before its container.
+    pub node: Node,
+    /// Its container.
+    pub volume: Arc<Volume>,
+    /// Who writes to it without the kernel.
+    pub leases: Leases,
     known: Mutex<Known>,
 }
 
-/// What was last seen of an inode.
+/// What was last seen of an inode, and what the kernel was told.
 #[derive(Clone, Debug)]
 pub struct Known {
     /// Attributes.
     pub stat: Stat,
     /// Last change of the contents when the kernel began to cache them, and when that was looked at.
     pub cached: Option<(u64, Instant)>,
+    /// The name under which the kernel has it, and whether it was known to have others.
+    pub told: (Location, bool),
+    /// Threads that were sent back to look it up again, since another client has moved or removed it.
+    pub sent_back: Vec<u32>,
+    /// What this mount has done to its name.
+    pub standing: Standing,
+    /// Open handles.
+    pub opens: usize,
+}
+
+/// What a mount has done to the name of an inode.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Standing {
+    /// Nothing.
+    Named,
+    /// It has tried to remove or replace it, perhaps with success.
+    MaybeRemoved,
+    /// It has made the directory a link to a container, whose root takes its place.
+    Superseded,
+    /// The directory is a link to a container that can't be opened. It can only be removed.
+    BrokenLink,
 }
 
 impl Inode {
-    /// The open node, with the name that it has now as far as this mount knows.
-    pub fn node(&self) -> Arc<Node> {
-        self.node.read().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
     /// The attributes that were last seen.
     pub fn stat(&self) -> Stat {
         self.known().stat.clone()
@@ -48,23 +73,51 @@ impl Inode {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the node of a newer look-up, if the name is another.
-    pub fn rename(&self, node: Node) {
-        let mut current = self.node.write().unwrap_or_else(PoisonError::into_inner);
-        if (current.parent_oid, &current.name, current.shared()) != (node.parent_oid, &node.name, node.shared()) {
-            *current = Arc::new(node);
+    /// Whether it is the root directory of its container.
+    pub fn is_container_root(&self) -> bool {
+        self.node.oid == self.volume.dfs.root.oid
+    }
+
+    /// Whether it is a directory.
+    pub fn is_directory(&self) -> bool {
+        matches!(self.node.kind, NodeKind::Directory(_))
+    }
+
+    /// Notes that the kernel has it under this name now.
+    pub fn moved_to(&self, location: Location) {
+        self.node.set_location(location.clone());
+        let mut known = self.known();
+        (known.told, known.sent_back) = ((location, self.node.shared().is_some()), Vec::new());
+    }
+
+    /// How long the kernel may rely on its attributes.
+    pub fn attribute_timeout(&self) -> Duration {
+        if self.leases.has_writers() { Duration::ZERO } else { self.volume.caching.attributes }
+    }
+
+    /// How long the kernel may rely on its name. Of a file with several, nothing would tell which of them has gone.
+    pub fn name_timeout(&self) -> Duration {
+        let caching = &self.volume.caching;
+        match self.known().standing {
+            Standing::BrokenLink => Duration::ZERO,
+            _ if self.node.shared().is_some() => Duration::ZERO,
+            _ if self.is_directory() => caching.directory_names,
+            _ => caching.names,
         }
     }
 }
 
+/// Inodes with the kernel's references to them.
+type Table = HashMap<u64, (Arc<Inode>, u64)>;
+
 /// All inodes that the kernel knows.
-pub struct Inodes(Mutex<HashMap<u64, (Arc<Inode>, u64)>>);
+#[derive(Default)]
+pub struct Inodes(Mutex<Table>);
 
 impl Inodes {
-    /// The root alone.
-    pub fn new(root: Node, stat: Stat) -> Inodes {
-        let inode = new_inode(ROOT, root, stat);
-        Inodes(Mutex::new(HashMap::from([(ROOT, (inode, 1))])))
+    /// Makes a container's root the mount's.
+    pub fn set_root(&self, volume: &Arc<Volume>, root: Node, stat: Stat) {
+        self.table().insert(ROOT, (new_inode(ROOT, volume, root, stat), 1));
     }
 
     /// The inode of a number that the kernel has.
@@ -73,24 +126,23 @@ impl Inodes {
     }
 
     /// Notes that the kernel is told of a node once more.
-    pub fn remember(&self, node: Node, stat: Stat) -> Arc<Inode> {
+    pub fn remember(&self, volume: &Arc<Volume>, node: Node, stat: Stat) -> Arc<Inode> {
         let mut table = self.table();
-        let number = number_in(&table, node.oid);
-        match table.get_mut(&number) {
-            Some((inode, references)) => {
-                *references += 1;
-                let inode = inode.clone();
-                drop(table);
-                inode.known().stat = stat;
-                inode.rename(node);
-                inode
-            }
-            None => {
-                let inode = new_inode(number, node, stat);
-                table.insert(number, (inode.clone(), 1));
-                inode
-            }
-        }
+        let number = number_in(&table, volume, node.oid);
+        let Some((inode, references)) = table.get_mut(&number) else {
+            let inode = new_inode(number, volume, node, stat);
+            table.insert(number, (inode.clone(), 1));
+            return inode;
+        };
+        *references += 1;
+        let inode = inode.clone();
+        drop(table);
+        inode.node.learn_from(&node);
+        inode.moved_to(node.location());
+        let mut known = inode.known();
+        (known.stat, known.standing) = (stat, Standing::Named);
+        drop(known);
+        inode
     }
 
     /// Notes that the kernel forgot so many of its references.
@@ -102,52 +154,57 @@ impl Inodes {
             *left = left.saturating_sub(references);
             if *left == 0 {
                 let gone = table.remove(&number);
-                // Closing an object takes other locks.
+                // Closing an object takes other locks, and closing a container messages.
                 drop(table);
                 drop(gone);
             }
         }
     }
 
+    /// Drops the inodes of a container without waiting for the kernel to forget them, unless one of them is open.
+    pub fn drop_volume(&self, volume: &Arc<Volume>) {
+        let mut table = self.table();
+        let is_in_it = |inode: &Inode| Arc::ptr_eq(&inode.volume, volume);
+        if !table.values().any(|(inode, _)| is_in_it(inode) && inode.known().opens > 0) {
+            table.retain(|_, (inode, _)| !is_in_it(inode));
+        }
+    }
+
     /// The inode of an object, if the kernel knows it.
-    pub fn find(&self, oid: ObjectId) -> Option<Arc<Inode>> {
+    pub fn find(&self, volume: &Arc<Volume>, oid: ObjectId) -> Option<Arc<Inode>> {
         let table = self.table();
-        table.get(&number_in(&table, oid)).map(|(inode, _)| inode.clone())
+        table.get(&number_in(&table, volume, oid)).map(|(inode, _)| inode.clone())
     }
 
-    /// How many there are.
-    pub fn count(&self) -> u64 {
-        self.table().len() as u64
-    }
-
-    /// Those whose names are in a folder.
-    pub fn below(&self, folder: ObjectId) -> Vec<Arc<Inode>> {
-        let all: Vec<Arc<Inode>> = self.table().values().map(|(inode, _)| inode.clone()).collect();
-        all.into_iter().filter(|inode| inode.number != ROOT && inode.node().parent_oid == folder).collect()
+    /// All of them.
+    pub fn all(&self) -> Vec<Arc<Inode>> {
+        self.table().values().map(|(inode, _)| inode.clone()).collect()
     }
 
     /// The number that an object has, or would get now.
-    pub fn number(&self, oid: ObjectId) -> u64 {
-        number_in(&self.table(), oid)
+    pub fn number(&self, volume: &Arc<Volume>, oid: ObjectId) -> u64 {
+        number_in(&self.table(), volume, oid)
     }
 
-    fn table(&self) -> MutexGuard<'_, HashMap<u64, (Arc<Inode>, u64)>> {
+    fn table(&self) -> MutexGuard<'_, Table> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn new_inode(number: u64, node: Node, stat: Stat) -> Arc<Inode> {
-    let (oid, known) = (node.oid, Mutex::new(Known { stat, cached: None }));
-    Arc::new(Inode { number, oid, node: RwLock::new(Arc::new(node)), known })
+fn new_inode(number: u64, volume: &Arc<Volume>, node: Node, stat: Stat) -> Arc<Inode> {
+    let told = (node.location(), node.shared().is_some());
+    let known = Known { stat, cached: None, told, sent_back: Vec::new(), standing: Standing::Named, opens: 0 };
+    Arc::new(Inode { number, node, volume: volume.clone(), leases: Leases::default(), known: Mutex::new(known) })
 }
 
-fn number_in(table: &HashMap<u64, (Arc<Inode>, u64)>, oid: ObjectId) -> u64 {
-    if table.get(&ROOT).is_some_and(|(root, _)| root.oid == oid) {
+fn number_in(table: &Table, volume: &Arc<Volume>, oid: ObjectId) -> u64 {
+    let is_it = |inode: &Inode| inode.node.oid == oid && Arc::ptr_eq(&inode.volume, volume);
+    if table.get(&ROOT).is_some_and(|(root, _)| is_it(root)) {
         return ROOT;
     }
     // The low half is a small number that few objects share, the lower 32 bits of the high half tell those apart.
-    let mut number = oid.lo ^ (oid.hi << 32);
-    while number <= ROOT || table.get(&number).is_some_and(|(other, _)| other.oid != oid) {
+    let mut number = oid.lo ^ (oid.hi << 32) ^ volume.salt;
+    while number < FIRST_OF_CONTAINERS || table.get(&number).is_some_and(|(other, _)| !is_it(other)) {
         number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     }
     number

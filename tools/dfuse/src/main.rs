@@ -1,38 +1,46 @@
-//! dfuse: mounts a POSIX container as a file system of this machine.
+//! dfuse: mounts a POSIX container, a pool or a whole system as a file system of this machine.
 //!
-//! Requests come from the kernel through `fuser` ([`service`]) and are carried out by `daos_dfs` ([`volume`]); nothing of a
-//! container is kept here but what the kernel was told for a time ([`caching`]).
+//! Requests come from the kernel through `fuser` ([`service`]) and are carried out by `daos_dfs` ([`tree`], [`files`]); nothing of a
+//! container is kept here but what the kernel was told for a time ([`caching`], [`revalidate`]). `docs/files.md` has the guarantees.
 #![forbid(unsafe_code)]
 
 mod background;
 mod caching;
+mod catalog;
+mod convert;
+mod files;
+mod handles;
 mod inodes;
-mod listing;
-mod memory;
+mod ioctl;
+mod lease;
+mod links;
+mod lock_flags;
+mod locks;
 mod options;
+mod readdir;
+mod revalidate;
 mod service;
+mod tree;
 mod volume;
-mod waiting;
 
-use caching::Caching;
+use catalog::Catalog;
 use daos_common::{Der, Error, Result};
-use daos_dfs::cont;
 use daos_dfs::errno::Errno;
-use daos_dfs::mount::{Dfs, Moment};
-use daos_dfs::superblock::{Attributes, MODE_BALANCED};
+use daos_dfs::mount::Moment;
 use daos_dfs::uns;
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
-use memory::Memory;
+use ioctl::Kernel;
+use locks::LockDesk;
 use nix::sys::signal::{SigSet, Signal};
-use options::Options;
+use options::{Options, Wanted};
 use service::{Manner, Service};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
-use volume::Volume;
-use waiting::LockDesk;
+use tree::Tree;
+use volume::{Access, Volume};
 
 /// Version of the library's interface that this is built for.
 const API_VERSION: &str = "2.8.0";
@@ -68,83 +76,87 @@ fn serve(options: &Options) -> Result<()> {
     }
     let mountpoint = check_mountpoint(&options.mountpoint()?)?;
     check_device(Path::new("/dev/fuse"))?;
-    let (pool, container) = match options.names()? {
-        Some(names) => names,
-        None => names_at(options.path.as_deref().unwrap_or(&mountpoint))?,
+    let wanted = match options.wanted()? {
+        Wanted::System => wanted_at(options, &mountpoint)?,
+        named => named,
     };
     daos_api::init()?;
-    let dfs =
-        connect(options, &pool, &container).map_err(|error| error.at(format!("container {container} of {pool}")))?;
-    let served = serve_container(options, dfs, &mountpoint, signals);
+    let served = open(options, &wanted).and_then(|opened| serve_tree(options, opened, &mountpoint, signals));
     daos_api::fini()?;
     served
 }
 
-/// Pool and container that a path stands for.
-fn names_at(path: &Path) -> Result<(String, String)> {
-    let itself = uns::Options { no_reverse_lookup: true, ..uns::Options::default() };
+/// The container that `--path` or else the mount point stands for; the whole system for a plain mount point.
+fn wanted_at(options: &Options, mountpoint: &Path) -> Result<Wanted> {
+    let (path, itself) =
+        (options.path.as_deref().unwrap_or(mountpoint), uns::Options { no_reverse_lookup: true, ..Default::default() });
     match uns::resolve(path, itself) {
-        Ok(found) if !found.cont.is_empty() => Ok((found.pool, found.cont)),
-        Err(Errno(number)) if number != libc::ENODATA => Err(of_errno(Errno(number)).at(path.display())),
-        _ => Err(Der::INVAL.err(format!(
-            "no pool and container were given, and {} stands for none (daos container link makes it so)",
-            path.display()
-        ))),
+        Ok(found) if found.cont.is_empty() => Ok(Wanted::Pool(found.pool)),
+        Ok(found) => Ok(Wanted::Container(found.pool, found.cont)),
+        Err(Errno(libc::ENODATA | libc::ENOTSUP)) if options.path.is_none() => Ok(Wanted::System),
+        Err(Errno(libc::ENODATA)) => {
+            Err(Der::INVAL.err(format!("{} stands for no container (daos container link makes it so)", path.display())))
+        }
+        Err(errno) => Err(of_errno(errno).at(path.display())),
     }
 }
 
-fn serve_container(options: &Options, dfs: Box<Dfs>, mountpoint: &Path, signals: SigSet) -> Result<()> {
-    let caching = if options.disable_caching { Caching::NONE } else { Caching::of_container(dfs.cont)? };
-    let manner = Manner { write_back: options.write_back(), shared_locks: dfs.writable && !options.enable_local_flock };
-    let volume = Arc::new(Volume::new(dfs, caching).map_err(of_errno)?);
-    let desk = Arc::new(LockDesk::default());
-    let memory = Memory::default();
-    let service = Service::new(volume.clone(), desk.clone(), manner, memory.clone());
-    let mut session =
-        Session::new(service, mountpoint, &config(options)?).map_err(|error| explain(&error, options, mountpoint))?;
-    memory.reach_kernel(session.notifier());
-    let unmounter = session.unmount_callable();
-    let place = mountpoint.to_owned();
-    std::thread::Builder::new()
-        .name("dfuse-signals".into())
-        .spawn(move || end_by_signal(signals, unmounter, &place))?;
-    let keeper = waiting::start(desk.clone(), volume.clone())?;
-    if options.detached {
-        background::ready()?;
-    }
-    let ran = session.run();
-    desk.close(&volume);
-    let _ = keeper.join();
-    if let Some(volume) = Arc::into_inner(volume) {
-        cont::disconnect(volume.dfs);
-    }
-    Ok(ran?)
-}
-
-/// Connects and mounts; a container whose changes must be transactions is mounted so.
-fn connect(options: &Options, pool: &str, container: &str) -> Result<Box<Dfs>> {
-    let access = if options.read_only() { libc::O_RDONLY } else { libc::O_RDWR };
+/// Connects to what is to be mounted; whether it can be changed.
+fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
+    let (system, read_only) = (options.sys_name.clone(), options.read_only());
+    let access = Access { system, read_only, disable_caching: options.disable_caching };
     let moment = match (options.snap_epoch, &options.snap) {
         (Some(epoch), _) => Moment::Epoch(epoch),
         (None, Some(name)) => Moment::Name(name),
         (None, None) => Moment::Newest,
     };
-    let mount = |flags| {
-        let system = options.sys_name.as_deref();
-        cont::connect(pool, system, container, flags, moment, &Attributes::default(), daos_api::PropList::new())
+    let catalog = match wanted {
+        Wanted::Container(pool, container) => {
+            let failed = |errno| of_errno(errno).at(format!("container {container} of {pool}"));
+            let volume = Volume::open(&access, (pool, container), moment, 0).map_err(failed)?;
+            let is_writable = volume.dfs.writable;
+            return Ok((Tree::of_container(access, volume).map_err(failed)?, is_writable));
+        }
+        _ if !matches!(moment, Moment::Newest) => {
+            return Err(Der::INVAL.err("a snapshot belongs to one container: name the pool and the container"));
+        }
+        Wanted::Pool(pool) => {
+            Catalog::new(access.system.as_deref(), Some(pool)).map_err(|error| error.at(format!("pool {pool}")))?
+        }
+        Wanted::System => Catalog::new(access.system.as_deref(), None)?,
     };
-    let dfs = match mount(access) {
-        Err(Errno(libc::EPERM)) => mount(access | MODE_BALANCED as i32),
-        mounted => mounted,
-    };
-    dfs.map(Box::new).map_err(of_errno)
+    Ok((Tree::of_catalog(access, catalog), !read_only))
 }
 
-fn config(options: &Options) -> Result<Config> {
+fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: &Path, signals: SigSet) -> Result<()> {
+    let manner = Manner { write_back: options.write_back(), shared_locks: is_writable && !options.enable_local_flock };
+    let (desk, kernel) = (Arc::new(LockDesk::default()), Kernel::default());
+    let service = Service::new(tree, desk.clone(), manner, kernel.clone());
+    let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
+        .map_err(|error| explain(&error, options, mountpoint))?;
+    kernel.connect(session.notifier());
+    let unmounter = session.unmount_callable();
+    let place = mountpoint.to_owned();
+    std::thread::Builder::new()
+        .name("dfuse-signals".into())
+        .spawn(move || end_by_signal(signals, unmounter, &place))?;
+    let keeper = locks::start(desk.clone())?;
+    if options.detached {
+        background::ready()?;
+    }
+    // The containers are closed when the session drops the service.
+    let ran = session.run();
+    desk.close();
+    let _ = keeper.join();
+    Ok(ran?)
+}
+
+fn config(options: &Options, is_writable: bool) -> Result<Config> {
     let mut config = Config::default();
-    config.mount_options =
-        vec![MountOption::FSName("dfuse".into()), MountOption::Subtype("daos".into()), MountOption::DefaultPermissions];
-    if options.read_only() {
+    // `MountOption::Subtype` reaches the kernel only through fusermount3, not when root mounts.
+    let subtype = MountOption::CUSTOM("subtype=daos".into());
+    config.mount_options = vec![MountOption::FSName("dfuse".into()), subtype, MountOption::DefaultPermissions];
+    if !is_writable {
         config.mount_options.push(MountOption::RO);
     }
     config.acl = if options.multi_user() { SessionACL::All } else { SessionACL::Owner };
@@ -171,6 +183,11 @@ fn end_by_signal(signals: SigSet, mut unmounter: SessionUnmounter, mountpoint: &
 fn check_mountpoint(path: &Path) -> Result<PathBuf> {
     let place = || format!("mount point {}", path.display());
     match path.canonicalize().and_then(|path| Ok((path.metadata()?.is_dir(), path))) {
+        // dfuse would wait for itself, and could not even be killed.
+        Ok((true, path)) if agent_directory().is_some_and(|agent| agent.starts_with(&path)) => {
+            Err(Der::INVAL
+                .err(format!("{} holds the socket of daos_agent, which dfuse needs: mount elsewhere", place())))
+        }
         Ok((true, path)) => Ok(path),
         Ok((false, _)) => Err(Der::NOTDIR.err(place())),
         Err(error) if error.raw_os_error() == Some(libc::ENOTCONN) => Err(Der::BUSY.err(format!(
@@ -180,6 +197,11 @@ fn check_mountpoint(path: &Path) -> Result<PathBuf> {
         ))),
         Err(error) => Err(Error::from(error).at(place())),
     }
+}
+
+fn agent_directory() -> Option<PathBuf> {
+    let named = std::env::var_os("DAOS_AGENT_DRPC_DIR").filter(|directory| !directory.is_empty());
+    Path::new(named.as_deref().unwrap_or("/var/run/daos_agent".as_ref())).canonicalize().ok()
 }
 
 fn check_device(device: &Path) -> Result<()> {

@@ -14,7 +14,8 @@ const THREADS_MIN: usize = 4;
 /// Returns when the mount is ready, and serves it in the background until `fusermount3 -u MOUNTPOINT` or SIGTERM.
 ///
 /// Pool and container are given as arguments, as options, in `-o pool=P,container=C`, or by the attribute `user.daos` of the
-/// mount point or of --path.
+/// mount point or of --path. Without a container the mount shows the pool's containers, and without a pool all pools: each by its
+/// UUID, with its label as a symlink.
 ///
 /// Caching is controlled by attributes of the container (`daos container set-attr`): dfuse-attr-time, dfuse-dentry-time,
 /// dfuse-dentry-dir-time, dfuse-ndentry-time (seconds, or a number with s, m, h or d), dfuse-data-cache (on, off, otoc or a
@@ -88,6 +89,17 @@ pub struct Options {
     pub version: bool,
 }
 
+/// What is to be mounted, by labels or UUIDs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Wanted {
+    /// All pools.
+    System,
+    /// All containers of a pool.
+    Pool(String),
+    /// A container of a pool.
+    Container(String, String),
+}
+
 fn parse_epoch(text: &str) -> std::result::Result<u64, std::num::ParseIntError> {
     match text.strip_prefix("0x") {
         Some(digits) => u64::from_str_radix(digits, 16),
@@ -115,19 +127,17 @@ impl Options {
         (mountpoint, pool, cont)
     }
 
-    /// Pool and container as given on the command line.
+    /// What the command line names.
     ///
     /// # Errors
-    /// INVAL: one without the other.
-    pub fn names(&self) -> Result<Option<(String, String)>> {
+    /// INVAL: a container without its pool.
+    pub fn wanted(&self) -> Result<Wanted> {
         let (_, pool, cont) = self.given();
         match (pool, cont) {
-            (Some(pool), Some(cont)) => Ok(Some((pool, cont))),
-            (None, None) => Ok(None),
+            (Some(pool), Some(cont)) => Ok(Wanted::Container(pool, cont)),
+            (Some(pool), None) => Ok(Wanted::Pool(pool)),
+            (None, None) => Ok(Wanted::System),
             (None, Some(cont)) => Err(Der::INVAL.err(format!("container {cont} was given without its pool"))),
-            (Some(pool), None) => Err(Der::INVAL.err(format!(
-                "pool {pool} was given without a container: this version mounts one container at a time"
-            ))),
         }
     }
 
@@ -192,11 +202,12 @@ mod tests {
         ] {
             let options = parse(line);
             assert_eq!(options.mountpoint().unwrap(), PathBuf::from("/mnt"), "{line}");
-            assert_eq!(options.names().unwrap(), Some(("tank".into(), "cont".into())), "{line}");
+            assert_eq!(options.wanted().unwrap(), Wanted::Container("tank".into(), "cont".into()), "{line}");
             assert!(!options.read_only() && !options.multi_user());
         }
-        assert_eq!(parse("dfuse /mnt").names().unwrap(), None);
-        assert!(parse("dfuse /mnt --container c").names().is_err());
+        assert_eq!(parse("dfuse /mnt").wanted().unwrap(), Wanted::System);
+        assert_eq!(parse("dfuse -m /mnt --pool tank").wanted().unwrap(), Wanted::Pool("tank".into()));
+        assert!(parse("dfuse /mnt --container c").wanted().is_err());
         assert!(parse("dfuse").mountpoint().is_err());
     }
 

@@ -1,51 +1,51 @@
-//! Requests of the kernel, answered by a [`Volume`] and a [`LockDesk`].
+//! Requests of the kernel, taken apart and answered.
 //!
 //! Any number of threads answer at a time; each waits for its own messages. Data of writes goes from the kernel's buffer to
 //! the engines as it is; reads are made into a buffer that the thread keeps.
 
+use crate::catalog::{Catalog, Found, Item};
+use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
+use crate::files::{self, without_privileges};
+use crate::handles::{Handle, Handles};
 use crate::inodes::Inode;
-use crate::listing::Listing;
-use crate::memory::Memory;
-use crate::volume::{Content, Volume, without_privileges};
-use crate::waiting::LockDesk;
+use crate::ioctl::{Ioctls, Kernel, Question};
+use crate::lock_flags::is_flock;
+use crate::locks::{FLOCK_BYTE, LockDesk};
+use crate::readdir::{self, Name};
+use crate::tree::{Content, Tree};
 use daos_dfs::attr::{Change, Stat};
 use daos_dfs::entry::{self, Time};
-use daos_dfs::errno;
-use daos_dfs::io;
 use daos_dfs::locks::Lock;
 use daos_dfs::mount::Ids;
 use daos_dfs::node::NodeKind;
+use daos_dfs::removed::stale;
+use daos_dfs::space::PoolSpace;
+use daos_dfs::{errno, io, size, xattr};
 use fuser::{
-    Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags,
-    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite,
-    ReplyXattr, Request, TimeOrNow, WriteFlags,
+    Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig,
+    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus,
+    ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request,
+    TimeOrNow, WriteFlags,
 };
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::io::Result as IoResult;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
-/// Largest read or write that the kernel sends.
-const TRANSFER_MAX: u32 = 1 << 20;
-/// Entries that are looked up for one answer with attributes: as many as a page has room for.
-const LOOKED_UP: usize = 25;
 /// Requests that the kernel sends ahead of programs.
 const BACKGROUND: u16 = 64;
-/// Unit of the pool's space.
-const SPACE_UNIT: u64 = 4096;
-/// Handle of files: all that counts is in the inode and in the flags of each request.
+/// How long the kernel may rely on pools and their labels.
+const CATALOG_TIME: Duration = Duration::from_secs(5);
+/// Handle of the catalog's directories, which need none.
 const NO_HANDLE: FileHandle = FileHandle(0);
 const GENERATION: Generation = Generation(0);
 
 thread_local! {
     /// Where reads go.
-    static ROOM: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
 /// How locks and writes are kept.
@@ -59,12 +59,11 @@ pub struct Manner {
 
 /// The file system as `fuser` calls it.
 pub struct Service {
-    volume: Arc<Volume>,
+    tree: Arc<Tree>,
+    handles: Arc<Handles>,
     desk: Arc<LockDesk>,
+    ioctls: Ioctls,
     manner: Manner,
-    memory: Memory,
-    listings: Mutex<HashMap<u64, Arc<Mutex<Listing>>>>,
-    next_listing: AtomicU64,
 }
 
 /// The value, or the error as the answer.
@@ -78,46 +77,66 @@ macro_rules! answered {
 }
 
 impl Service {
-    /// A service of a volume.
-    pub fn new(volume: Arc<Volume>, desk: Arc<LockDesk>, manner: Manner, memory: Memory) -> Service {
-        Service { volume, desk, manner, memory, listings: Mutex::default(), next_listing: AtomicU64::new(1) }
+    /// A service of a tree.
+    pub fn new(tree: Tree, desk: Arc<LockDesk>, manner: Manner, kernel: Kernel) -> Service {
+        let (tree, handles) = (Arc::new(tree), Arc::<Handles>::default());
+        let ioctls = Ioctls { tree: tree.clone(), handles: handles.clone(), kernel, write_back: manner.write_back };
+        Service { tree, handles, desk, ioctls, manner }
     }
 
-    fn reply_entry(&self, inode: &Inode, reply: ReplyEntry) {
-        let stat = inode.stat();
-        let names = self.name_time(&stat);
-        reply.entry_with_ttls(
-            &self.volume.caching.attributes,
-            &names,
-            &self.attributes(inode.number, &stat),
+    fn in_catalog(&self, number: INodeNo) -> Option<(&Catalog, Item)> {
+        self.tree.catalog.as_ref().and_then(|catalog| Some((catalog, catalog.item(number.0)?)))
+    }
+
+    fn lookup_in_catalog(&self, catalog: &Catalog, parent: INodeNo, name: &[u8], reply: ReplyEntry) {
+        match answered!(reply, catalog.lookup(parent.0, name)) {
+            Found::Container(pool, container) => {
+                let uuids = (&pool.to_string()[..], &container.to_string()[..]);
+                self.reply_entry(self.tree.enter((parent.0, name), Default::default(), uuids), reply);
+            }
+            Found::Item(number) => {
+                let stat = catalog.item(number).map(|item| catalog.stat(&item)).unwrap_or_default();
+                reply.entry(&CATALOG_TIME, &convert::attributes(number, &stat), GENERATION);
+            }
+        }
+    }
+
+    fn reply_entry(&self, found: errno::Result<Arc<Inode>>, reply: ReplyEntry) {
+        let inode = answered!(reply, found);
+        reply.entry_with_ttls(&inode.attribute_timeout(), &inode.name_timeout(), &self.attributes(&inode), GENERATION);
+    }
+
+    fn reply_created(&self, handle: Handle, flags: i32, reply: ReplyCreate) {
+        let inode = handle.inode.clone();
+        let (handle, timeout) = (self.handles.insert(handle), inode.attribute_timeout().min(inode.name_timeout()));
+        reply.created(
+            &timeout,
+            &self.attributes(&inode),
             GENERATION,
+            FileHandle(handle),
+            files::cache_flags(&inode, flags),
         );
     }
 
     /// What the kernel is told. Where it collects writes, files seem to have no holes: programs must not skip what has not come
     /// here yet.
-    fn attributes(&self, number: u64, stat: &Stat) -> FileAttr {
-        let mut told = attributes(number, stat);
+    fn attributes(&self, inode: &Inode) -> FileAttr {
+        let mut told = convert::attributes(inode.number, &inode.stat());
         if self.manner.write_back {
             told.blocks = told.blocks.max(told.size.div_ceil(512));
         }
         told
     }
 
-    fn name_time(&self, stat: &Stat) -> Duration {
-        let caching = &self.volume.caching;
-        if stat.mode & libc::S_IFMT == libc::S_IFDIR { caching.folder_names } else { caching.names }
-    }
-
-    fn listing(&self, handle: FileHandle) -> errno::Result<Arc<Mutex<Listing>>> {
-        locked(&self.listings).get(&handle.0).cloned().ok_or(errno::Errno(libc::EBADF))
-    }
-
-    fn release_locks(&self, number: INodeNo, owner: LockOwner) -> errno::Result<()> {
-        match self.volume.inodes.get(number.0) {
-            Some(inode) => self.desk.release(&self.volume, inode.oid, owner.0, 0, u64::MAX),
-            None => Ok(()),
-        }
+    fn make(
+        &self,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        owner: Owner,
+        content: Content<'_>,
+    ) -> errno::Result<Arc<Inode>> {
+        self.tree.make(&*self.tree.directory(parent.0)?, name.as_bytes(), mode, ids(owner), content)
     }
 }
 
@@ -146,34 +165,42 @@ impl Filesystem for Service {
         Ok(())
     }
 
-    fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let parent = answered!(reply, self.volume.inode(parent.0));
-        let missing = self.volume.caching.missing_names;
-        match self.volume.lookup(&parent, name.as_bytes()) {
-            Err(errno::Errno(libc::ENOENT)) if !missing.is_zero() => {
-                // An entry without a number: the kernel remembers that there is nothing.
-                reply.entry_with_ttls(&missing, &missing, &self.attributes(0, &Stat::default()), GENERATION);
-            }
-            found => {
-                let inode = answered!(reply, found);
-                self.reply_entry(&inode, reply);
-            }
+    fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        if let Some((catalog, _)) = self.in_catalog(parent) {
+            return self.lookup_in_catalog(catalog, parent, name.as_bytes(), reply);
         }
+        let parent = answered!(reply, self.tree.directory(parent.0));
+        let (found, missing) =
+            (self.tree.lookup(request.pid(), &parent, name.as_bytes()), parent.volume.caching.missing_names);
+        if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
+            return self.reply_entry(found, reply);
+        }
+        self.tree.retries.finished(request.pid());
+        if missing.is_zero() {
+            return reply.error(Errno::ENOENT);
+        }
+        // An entry without a number: the kernel remembers that there is nothing.
+        reply.entry_with_ttls(&missing, &missing, &convert::attributes(0, &Stat::default()), GENERATION);
     }
 
     fn forget(&self, _: &Request, number: INodeNo, references: u64) {
-        self.volume.inodes.forget(number.0, references);
+        self.tree.inodes.forget(number.0, references);
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        let stat = answered!(reply, self.volume.stat(&inode));
-        reply.attr(&self.volume.caching.attributes, &self.attributes(number.0, &stat));
+        if let Some((catalog, item)) = self.in_catalog(number) {
+            return reply.attr(&CATALOG_TIME, &convert::attributes(number.0, &catalog.stat(&item)));
+        }
+        let inode = answered!(reply, self.tree.inode(number.0));
+        // Before the attributes are read: a writer that closes in between may have changed them.
+        let timeout = inode.attribute_timeout();
+        answered!(reply, files::stat(&inode));
+        reply.attr(&timeout.min(inode.attribute_timeout()), &self.attributes(&inode));
     }
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         mode: Option<u32>,
         uid: Option<u32>,
@@ -182,7 +209,7 @@ impl Filesystem for Service {
         _: Option<TimeOrNow>,
         mtime: Option<TimeOrNow>,
         _: Option<SystemTime>,
-        _: Option<FileHandle>,
+        handle: Option<FileHandle>,
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<SystemTime>,
@@ -190,7 +217,12 @@ impl Filesystem for Service {
         drop_privileges: bool,
         reply: ReplyAttr,
     ) {
-        let inode = answered!(reply, self.volume.inode(number.0));
+        let inode = answered!(reply, self.tree.inode(number.0));
+        if size.is_some() && handle.is_none() {
+            // truncate(2) or O_TRUNC, by a name.
+            answered!(reply, files::revalidate(&self.tree, request.pid(), &inode));
+        }
+        self.tree.retries.finished(request.pid());
         let now = inode.stat().mode;
         let mut mode = mode.map(|mode| (now & libc::S_IFMT) | (mode & !libc::S_IFMT));
         if drop_privileges && without_privileges(mode.unwrap_or(now)) != mode.unwrap_or(now) {
@@ -200,13 +232,15 @@ impl Filesystem for Service {
             TimeOrNow::SpecificTime(time) => stored_time(time),
             TimeOrNow::Now => Time::now(),
         });
-        let stat = answered!(reply, self.volume.change(&inode, Change { mode, mtime, size, uid, gid }));
-        reply.attr(&self.volume.caching.attributes, &self.attributes(number.0, &stat));
+        answered!(reply, files::change(&inode, Change { mode, mtime, size, uid, gid, touch: size.is_none() }));
+        reply.attr(&inode.attribute_timeout(), &self.attributes(&inode));
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        match &inode.node().kind {
+        if let Some((_, Item::Label(_, _, uuid))) = self.in_catalog(number) {
+            return reply.data(uuid.to_string().as_bytes());
+        }
+        match &answered!(reply, self.tree.inode(number.0)).node.kind {
             NodeKind::Symlink(target) => reply.data(target),
             _ => reply.error(Errno::EINVAL),
         }
@@ -223,42 +257,35 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let parent = answered!(reply, self.volume.inode(parent.0));
-        let content = Content::Device(device);
-        let inode = answered!(reply, self.volume.make(&parent, name.as_bytes(), mode, ids(owner), content));
-        self.reply_entry(&inode, reply);
+        self.reply_entry(self.make(parent, name, mode, owner, Content::Device(device)), reply);
     }
 
     fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, owner: Owner, reply: ReplyEntry) {
-        let parent = answered!(reply, self.volume.inode(parent.0));
-        let mode = libc::S_IFDIR | (mode & !libc::S_IFMT);
-        let inode = answered!(reply, self.volume.make(&parent, name.as_bytes(), mode, ids(owner), Content::None));
-        self.reply_entry(&inode, reply);
+        self.reply_entry(self.make(parent, name, libc::S_IFDIR | (mode & !libc::S_IFMT), owner, Content::None), reply);
     }
 
     fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, target: &Path, owner: Owner, reply: ReplyEntry) {
-        let parent = answered!(reply, self.volume.inode(parent.0));
         let target = Content::Target(target.as_os_str().as_bytes());
-        let mode = libc::S_IFLNK | 0o777;
-        let inode = answered!(reply, self.volume.make(&parent, name.as_bytes(), mode, ids(owner), target));
-        self.reply_entry(&inode, reply);
+        self.reply_entry(self.make(parent, name, libc::S_IFLNK | 0o777, owner, target), reply);
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let parent = answered!(reply, self.volume.inode(parent.0));
-        answered!(reply, self.volume.remove(&parent, name.as_bytes(), false));
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let parent = answered!(reply, self.tree.directory(parent.0));
+        answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
+        answered!(reply, self.tree.remove(&parent, name.as_bytes(), false));
         reply.ok();
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let parent = answered!(reply, self.volume.inode(parent.0));
-        answered!(reply, self.volume.remove(&parent, name.as_bytes(), true));
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let parent = answered!(reply, self.tree.directory(parent.0));
+        answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
+        answered!(reply, self.tree.remove(&parent, name.as_bytes(), true));
         reply.ok();
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         new_parent: INodeNo,
@@ -267,28 +294,35 @@ impl Filesystem for Service {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let parent = answered!(reply, self.volume.inode(parent.0));
-        let new_parent = answered!(reply, self.volume.inode(new_parent.0));
-        answered!(reply, self.volume.rename((&parent, name.as_bytes()), (&new_parent, new_name.as_bytes()), flags));
+        let parent = answered!(reply, self.tree.directory(parent.0));
+        let new_parent = answered!(reply, self.tree.directory(new_parent.0));
+        // The kernel has just looked up the new name, which has checked its directory.
+        if parent.number != new_parent.number {
+            answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
+        }
+        answered!(reply, self.tree.rename((&parent, name.as_bytes()), (&new_parent, new_name.as_bytes()), flags));
         reply.ok();
     }
 
     fn link(&self, _: &Request, number: INodeNo, new_parent: INodeNo, new_name: &OsStr, reply: ReplyEntry) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        let new_parent = answered!(reply, self.volume.inode(new_parent.0));
-        let inode = answered!(reply, self.volume.link(&inode, &new_parent, new_name.as_bytes()));
-        self.reply_entry(&inode, reply);
+        let inode = answered!(reply, self.tree.inode(number.0));
+        let new_parent = answered!(reply, self.tree.directory(new_parent.0));
+        self.reply_entry(self.tree.link(&inode, &new_parent, new_name.as_bytes()), reply);
     }
 
-    fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        self.memory.opened();
-        reply.opened(NO_HANDLE, self.volume.open(&inode, flags.0));
+    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
+        let handle = Handle::new(answered!(reply, self.tree.inode(number.0)), flags.0);
+        let inode = handle.inode.clone();
+        if answered!(reply, files::revalidate(&self.tree, request.pid(), &inode)) {
+            self.ioctls.kernel.drop_attributes(&inode);
+        }
+        self.tree.retries.finished(request.pid());
+        reply.opened(FileHandle(self.handles.insert(handle)), files::cache_flags(&inode, flags.0));
     }
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -298,47 +332,60 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let parent = answered!(reply, self.volume.inode(parent.0));
-        let inode = answered!(reply, self.volume.create(&parent, name.as_bytes(), mode, flags, ids(owner)));
-        let open = self.volume.open(&inode, flags);
-        self.memory.opened();
-        let stat = inode.stat();
-        reply.created(
-            &self.volume.caching.attributes,
-            &self.attributes(inode.number, &stat),
-            GENERATION,
-            NO_HANDLE,
-            open,
+        let parent = answered!(reply, self.tree.directory(parent.0));
+        let inode = answered!(
+            reply,
+            files::create(&self.tree, request.pid(), (&parent, name.as_bytes()), (mode, flags), ids(owner))
         );
+        self.reply_created(Handle::new(inode, flags), flags, reply);
+    }
+
+    fn tmpfile(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        mode: u32,
+        _: u32,
+        flags: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        let parent = answered!(reply, self.tree.directory(parent.0));
+        let inode = answered!(reply, self.tree.make_unnamed(&parent, mode, ids(owner)));
+        // The kernel takes one link away itself.
+        inode.known().stat.links = 1;
+        self.reply_created(files::open_unnamed(inode, flags), flags, reply);
     }
 
     fn read(
         &self,
         _: &Request,
-        number: INodeNo,
-        _: FileHandle,
+        _: INodeNo,
+        handle: FileHandle,
         offset: u64,
         size: u32,
         _: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        ROOM.with_borrow_mut(|room| {
-            let size = size as usize;
-            if room.len() < size {
-                room.resize(size, 0);
+        let handle = answered!(reply, self.handles.get(handle.0));
+        let (inode, size) = (&handle.inode, size as usize);
+        let _io = inode.leases.begin_kernel_io(handle.role());
+        BUFFER.with_borrow_mut(|buffer| {
+            if buffer.len() < size {
+                buffer.resize(size, 0);
             }
-            let got = answered!(reply, io::read_at(&self.volume.dfs, &inode.node(), offset, &mut room[..size]));
-            reply.data(&room[..got]);
+            let got = answered!(reply, io::read_at(&inode.volume.dfs, &inode.node, offset, &mut buffer[..size]));
+            reply.data(&buffer[..got]);
         });
     }
 
     fn write(
         &self,
         _: &Request,
-        number: INodeNo,
-        _: FileHandle,
+        _: INodeNo,
+        handle: FileHandle,
         offset: u64,
         data: &[u8],
         how: WriteFlags,
@@ -346,27 +393,30 @@ impl Filesystem for Service {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
-            answered!(reply, self.volume.drop_privileges(&inode));
+        let handle = answered!(reply, self.handles.get(handle.0));
+        let (inode, dfs) = (&handle.inode, &handle.inode.volume.dfs);
+        let _io = inode.leases.begin_kernel_io(handle.role());
+        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) && answered!(reply, files::drop_privileges(inode)) {
+            self.ioctls.kernel.drop_attributes(inode);
         }
-        let (dfs, node) = (&self.volume.dfs, inode.node());
         if flags.0 & libc::O_APPEND != 0 && !how.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            answered!(reply, io::append_bytes(dfs, &node, data));
+            answered!(reply, io::append_bytes(dfs, &inode.node, data));
         } else {
-            answered!(reply, io::write_at(dfs, &node, offset, data));
+            answered!(reply, io::write_at(dfs, &inode.node, offset, data));
         }
         reply.written(data.len() as u32);
     }
 
-    fn flush(&self, _: &Request, number: INodeNo, _: FileHandle, owner: LockOwner, reply: ReplyEmpty) {
+    fn flush(&self, _: &Request, _: INodeNo, handle: FileHandle, owner: LockOwner, reply: ReplyEmpty) {
         // An update is durable when it is acknowledged: what a closing does is to give back locks.
-        answered!(reply, self.release_locks(number, owner));
+        let inode = answered!(reply, self.handles.get(handle.0)).inode.clone();
+        answered!(reply, self.desk.flush(&inode, handle.0, owner.0));
         reply.ok();
     }
 
     fn fsync(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        // There is nothing to do, and by this answer the kernel stops asking; programs see success.
+        // There is nothing to do, and by this answer the kernel stops asking; programs see success. The interception libraries call
+        // fdatasync before each read, and rely on that being quick.
         reply.error(Errno::ENOSYS);
     }
 
@@ -378,47 +428,38 @@ impl Filesystem for Service {
     fn release(
         &self,
         _: &Request,
-        number: INodeNo,
-        _: FileHandle,
+        _: INodeNo,
+        handle: FileHandle,
         _: OpenFlags,
-        owner: Option<LockOwner>,
+        _: Option<LockOwner>,
         _: bool,
         reply: ReplyEmpty,
     ) {
-        self.memory.closed();
-        let inode = answered!(reply, self.volume.inode(number.0));
-        if let Some(owner) = owner {
-            answered!(reply, self.release_locks(number, owner));
+        if let Some(closed) = self.handles.remove(handle.0) {
+            answered!(reply, self.desk.release(&closed.inode, handle.0));
         }
-        answered!(reply, self.volume.close(&inode));
         reply.ok();
     }
 
-    fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        answered!(reply, self.volume.inode(number.0));
-        self.memory.opened();
-        let handle = self.next_listing.fetch_add(1, Ordering::Relaxed);
-        locked(&self.listings).insert(handle, Arc::default());
-        reply.opened(FileHandle(handle), FopenFlags::empty());
+    fn opendir(&self, request: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+        if self.in_catalog(number).is_some() {
+            return reply.opened(NO_HANDLE, FopenFlags::empty());
+        }
+        let inode = answered!(reply, self.tree.directory(number.0));
+        answered!(reply, self.tree.checking_directory(request.pid(), &inode, || Ok(())));
+        self.tree.retries.finished(request.pid());
+        reply.opened(FileHandle(self.handles.insert(Handle::new(inode, flags.0))), FopenFlags::empty());
     }
 
     fn readdir(&self, _: &Request, number: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        let listing = answered!(reply, self.listing(handle));
-        let node = inode.node();
-        let above = self.volume.inodes.number(node.parent_oid);
-        for (at, name, number) in [(0, ".", number.0), (1, "..", above)] {
-            if offset <= at && reply.add(INodeNo(number), at + 1, FileType::Directory, name) {
-                return reply.ok();
-            }
-        }
-        let mut listing = locked(&listing);
-        for (behind, name, found) in answered!(reply, listing.from(&self.volume.dfs, &node, offset)) {
-            let number = self.volume.inodes.number(found.oid);
-            if reply.add(INodeNo(number), behind, file_type(found.mode), OsStr::from_bytes(name)) {
-                break;
-            }
-        }
+        let add = &mut |it: Name<'_>| {
+            !reply.add(INodeNo(it.number), it.behind, file_type(it.mode), OsStr::from_bytes(it.name))
+        };
+        let listed = match self.in_catalog(number) {
+            Some((catalog, _)) => readdir::of_catalog(catalog, number.0, offset, add),
+            None => self.handles.get(handle.0).and_then(|handle| readdir::names(&self.tree, &handle, offset, add)),
+        };
+        answered!(reply, listed);
         reply.ok();
     }
 
@@ -430,67 +471,46 @@ impl Filesystem for Service {
         offset: u64,
         mut reply: ReplyDirectoryPlus,
     ) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        let listing = answered!(reply, self.listing(handle));
-        let node = inode.node();
-        let time = self.volume.caching.attributes.min(self.volume.caching.names);
-        let stat = inode.stat();
-        for (at, name) in [(0, "."), (1, "..")] {
-            // The kernel takes no references to these two.
-            let own = self.attributes(number.0, &stat);
-            if offset <= at && reply.add(number, at + 1, name, &Duration::ZERO, &own, GENERATION) {
-                return reply.ok();
-            }
-        }
-        let mut listing = locked(&listing);
-        let mut position = offset;
-        // An empty answer would end the listing, also where only some names in a row are gone.
-        let there = loop {
-            let listed = answered!(reply, listing.from(&self.volume.dfs, &node, position));
-            let (behind, names): (Vec<u64>, Vec<&[u8]>) =
-                listed.into_iter().take(LOOKED_UP).map(|(behind, name, _)| (behind, name)).unzip();
-            // The kernel trusts these for a while, so they are read now.
-            let found = answered!(reply, self.volume.lookup_each(&node, &names));
-            match behind.last() {
-                Some(last) if found.iter().all(Option::is_none) => position = *last,
-                _ => break behind.into_iter().zip(found).filter_map(|(behind, found)| Some((behind, found?))),
-            }
+        let add = &mut |it: Name<'_>| {
+            // For attributes without a number the kernel takes no reference.
+            let only_named = || (Duration::ZERO, convert::attributes(0, &Stat { mode: it.mode, ..Stat::default() }));
+            let looked_up =
+                |inode: &Inode| (inode.attribute_timeout().min(inode.name_timeout()), self.attributes(inode));
+            let (timeout, attributes) = it.inode.map_or_else(only_named, looked_up);
+            !reply.add(INodeNo(it.number), it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, GENERATION)
         };
-        for (behind, (node, stat)) in there {
-            let name = node.name.clone();
-            let found = self.volume.inodes.remember(node, stat);
-            let own = self.attributes(found.number, &found.stat());
-            if reply.add(INodeNo(found.number), behind, OsStr::from_bytes(&name), &time, &own, GENERATION) {
-                self.volume.inodes.forget(found.number, 1);
-                break;
-            }
-        }
+        let listed = match self.in_catalog(number) {
+            Some((catalog, _)) => readdir::of_catalog(catalog, number.0, offset, add),
+            None => self.handles.get(handle.0).and_then(|it| readdir::names_with_inodes(&self.tree, &it, offset, add)),
+        };
+        answered!(reply, listed);
         reply.ok();
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.memory.closed();
-        locked(&self.listings).remove(&handle.0);
+        self.handles.remove(handle.0);
         reply.ok();
     }
 
     fn ioctl(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         _: IoctlFlags,
         command: u32,
         data: &[u8],
         _: u32,
         reply: ReplyIoctl,
     ) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        self.memory.answer(&self.volume, inode, command, data, reply);
+        self.ioctls.answer(&Question { number: number.0, handle: handle.0, uid: request.uid(), command, data }, reply);
     }
 
-    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let space = answered!(reply, self.volume.space());
+    fn statfs(&self, _: &Request, number: INodeNo, reply: ReplyStatfs) {
+        let space = match self.in_catalog(number) {
+            Some(_) => PoolSpace::default(),
+            None => answered!(reply, self.tree.inode(number.0).and_then(|inode| inode.volume.space())),
+        };
         let (total, free) = (space.total / SPACE_UNIT, space.free / SPACE_UNIT);
         let available = space.available / SPACE_UNIT;
         // The number of files has no limit of its own.
@@ -498,28 +518,33 @@ impl Filesystem for Service {
     }
 
     fn setxattr(&self, _: &Request, number: INodeNo, name: &OsStr, value: &[u8], how: i32, _: u32, reply: ReplyEmpty) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        answered!(reply, self.volume.set_xattr(&inode, name.as_bytes(), value, how));
+        let inode = answered!(reply, self.tree.inode(number.0));
+        answered!(reply, files::set_xattr(&inode, name.as_bytes(), value, how));
         reply.ok();
     }
 
     fn getxattr(&self, _: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        // Without room the caller asks for the size alone.
+        if self.in_catalog(number).is_some() {
+            return reply.error(Errno::NO_XATTR);
+        }
+        let inode = answered!(reply, self.tree.inode(number.0));
+        // Without a buffer the caller asks for the size alone.
         let limit = if size == 0 { entry::XATTR_MAX } else { size as usize };
-        let value = answered!(reply, self.volume.xattr(&inode, name.as_bytes(), limit));
+        let value = answered!(reply, files::xattr(&inode, name.as_bytes(), limit));
         reply_bytes(&value, size, reply);
     }
 
     fn listxattr(&self, _: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        let names = answered!(reply, daos_dfs::xattr::list(&self.volume.dfs, &inode.node()));
+        let names = match self.in_catalog(number) {
+            Some(_) => Vec::new(),
+            None => answered!(reply, self.tree.inode(number.0).and_then(|inode| files::xattr_names(&inode))),
+        };
         reply_bytes(&names, size, reply);
     }
 
     fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        answered!(reply, daos_dfs::xattr::remove(&self.volume.dfs, &inode.node(), name.as_bytes()));
+        let inode = answered!(reply, self.tree.inode(number.0));
+        answered!(reply, xattr::remove(&inode.volume.dfs, &inode.node, name.as_bytes()).map_err(stale));
         reply.ok();
     }
 
@@ -535,13 +560,13 @@ impl Filesystem for Service {
         pid: u32,
         reply: ReplyLock,
     ) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        let wanted = lock(owner, start, end, kind, pid);
-        match answered!(reply, self.desk.blocker(&self.volume, inode.oid, &wanted)) {
+        let inode = answered!(reply, self.tree.inode(number.0));
+        match answered!(reply, self.desk.blocker(&inode, &lock(owner, (start, end), kind, pid))) {
             Some(found) => {
                 let kind = if found.lock.exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
-                let last = if found.lock.last == u64::MAX { i64::MAX as u64 } else { found.lock.last };
-                reply.locked(found.lock.first, last, kind, found.lock.pid);
+                // The number of a process elsewhere would name another one here.
+                let pid = if found.ours { found.lock.pid } else { 0 };
+                reply.locked(found.lock.first, found.lock.last.min(i64::MAX as u64), kind, pid);
             }
             None => reply.locked(start, end, libc::F_UNLCK, 0),
         }
@@ -551,7 +576,7 @@ impl Filesystem for Service {
         &self,
         request: &Request,
         number: INodeNo,
-        _: FileHandle,
+        handle: FileHandle,
         owner: LockOwner,
         start: u64,
         end: u64,
@@ -560,14 +585,15 @@ impl Filesystem for Service {
         wait: bool,
         reply: ReplyEmpty,
     ) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        let wanted = lock(owner, start, end, kind, pid);
+        let inode = answered!(reply, self.tree.inode(number.0));
+        let range = if is_flock(request, handle.0, owner.0) { (FLOCK_BYTE, FLOCK_BYTE) } else { (start, end) };
+        let wanted = lock(owner, range, kind, pid);
         if kind == libc::F_UNLCK {
-            answered!(reply, self.desk.release(&self.volume, inode.oid, owner.0, wanted.first, wanted.last));
+            answered!(reply, self.desk.unlock(&inode, owner.0, wanted.first, wanted.last));
         } else if wait {
-            return self.desk.lock(&self.volume, inode.oid, wanted, request.pid(), reply);
+            return self.desk.lock(inode, handle.0, wanted, request.pid(), reply);
         } else {
-            answered!(reply, self.desk.try_lock(&self.volume, inode.oid, wanted));
+            answered!(reply, self.desk.try_lock(&inode, handle.0, wanted));
         }
         reply.ok();
     }
@@ -582,8 +608,8 @@ impl Filesystem for Service {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let inode = answered!(reply, self.volume.inode(number.0));
-        answered!(reply, self.volume.allocate(&inode, offset, length, mode));
+        let inode = answered!(reply, self.tree.inode(number.0));
+        answered!(reply, size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length));
         reply.ok();
     }
 
@@ -592,102 +618,25 @@ impl Filesystem for Service {
             // The kernel then takes files for ones without holes, as `attributes` does.
             return reply.error(Errno::ENOSYS);
         }
-        let inode = answered!(reply, self.volume.inode(number.0));
+        let inode = answered!(reply, self.tree.inode(number.0));
         let Ok(offset) = u64::try_from(offset) else { return reply.error(Errno::ENXIO) };
-        let found = answered!(reply, io::seek(&self.volume.dfs, &inode.node(), offset, whence));
+        let found = answered!(reply, size::seek(&inode.volume.dfs, &inode.node, offset, whence));
         reply.offset(found as i64);
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn ids(owner: Owner) -> Ids {
     Ids { uid: owner.uid, gid: owner.gid }
 }
 
-/// A range up to the largest offset is one without end.
-fn lock(owner: LockOwner, first: u64, last: u64, kind: i32, pid: u32) -> Lock {
-    let last = if last >= i64::MAX as u64 { u64::MAX } else { last };
+fn lock(owner: LockOwner, (first, last): (u64, u64), kind: i32, pid: u32) -> Lock {
     Lock { owner: owner.0, first, last, exclusive: kind == libc::F_WRLCK, pid }
 }
 
-fn reply_bytes(bytes: &[u8], room: u32, reply: ReplyXattr) {
-    match room as usize {
+fn reply_bytes(bytes: &[u8], capacity: u32, reply: ReplyXattr) {
+    match capacity as usize {
         0 => reply.size(bytes.len() as u32),
-        room if room < bytes.len() => reply.error(Errno::ERANGE),
+        capacity if capacity < bytes.len() => reply.error(Errno::ERANGE),
         _ => reply.data(bytes),
-    }
-}
-
-fn attributes(number: u64, stat: &Stat) -> FileAttr {
-    let (mtime, ctime) = (shown_time(stat.mtime), shown_time(stat.ctime));
-    FileAttr {
-        ino: INodeNo(number),
-        size: stat.size,
-        blocks: stat.blocks,
-        // Not kept, as upstream.
-        atime: mtime.max(ctime),
-        mtime,
-        ctime,
-        crtime: UNIX_EPOCH,
-        kind: file_type(stat.mode),
-        perm: (stat.mode & !libc::S_IFMT) as u16,
-        nlink: stat.links,
-        uid: stat.uid,
-        gid: stat.gid,
-        rdev: stat.device as u32,
-        blksize: u32::try_from(stat.block_bytes).unwrap_or(TRANSFER_MAX).max(SPACE_UNIT as u32),
-        flags: 0,
-    }
-}
-
-fn file_type(mode: u32) -> FileType {
-    match mode & libc::S_IFMT {
-        libc::S_IFDIR => FileType::Directory,
-        libc::S_IFLNK => FileType::Symlink,
-        libc::S_IFIFO => FileType::NamedPipe,
-        libc::S_IFSOCK => FileType::Socket,
-        libc::S_IFCHR => FileType::CharDevice,
-        libc::S_IFBLK => FileType::BlockDevice,
-        _ => FileType::RegularFile,
-    }
-}
-
-/// Times before 1970 are stored as negative seconds in two's complement.
-fn stored_time(time: SystemTime) -> Time {
-    match time.duration_since(UNIX_EPOCH) {
-        Ok(since) => Time { seconds: since.as_secs(), nanos: since.subsec_nanos().into() },
-        Err(before) => {
-            let (before, nanos) = (before.duration().as_secs(), before.duration().subsec_nanos());
-            let (seconds, nanos) = if nanos == 0 { (before, 0) } else { (before + 1, 1_000_000_000 - nanos) };
-            Time { seconds: seconds.wrapping_neg(), nanos: nanos.into() }
-        }
-    }
-}
-
-fn shown_time(time: Time) -> SystemTime {
-    let nanos = Duration::from_nanos(time.nanos);
-    let shown = match i64::try_from(time.seconds) {
-        Ok(seconds) => UNIX_EPOCH.checked_add(Duration::from_secs(seconds as u64)),
-        Err(_) => UNIX_EPOCH.checked_sub(Duration::from_secs(time.seconds.wrapping_neg())),
-    };
-    shown.and_then(|seconds| seconds.checked_add(nanos)).unwrap_or(UNIX_EPOCH)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Aim: a time reads back as it was stored, before and after 1970; nonsense on the media is no panic.
-    #[test]
-    fn times() {
-        let day = Duration::new(86_400, 250_000_000);
-        for time in [UNIX_EPOCH + day, UNIX_EPOCH, UNIX_EPOCH - day, UNIX_EPOCH - Duration::from_secs(1)] {
-            assert_eq!(shown_time(stored_time(time)), time);
-        }
-        shown_time(Time { seconds: 1 << 63, nanos: u64::MAX });
-        shown_time(Time { seconds: i64::MAX as u64, nanos: u64::MAX });
     }
 }

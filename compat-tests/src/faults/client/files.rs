@@ -150,7 +150,7 @@ impl<'a> Files<'a> {
                 Err(error) => errors.push(error),
             }
         }
-        let directory = String::from_utf8_lossy(&self.directory.name);
+        let directory = String::from_utf8_lossy(&self.directory.location().name).into_owned();
         wrong(format!("/{directory}/{name}: {}", errors.join("; or ")));
     }
 
@@ -183,7 +183,10 @@ impl<'a> Files<'a> {
             let allowed = self.ledger.allowed(&place);
             if !allowed.iter().any(|state| state.is_some() == is_listed) {
                 let said = if is_listed { "is listed, but was removed" } else { "isn't listed" };
-                wrong(format!("readdir of /{}: {name} {said}", String::from_utf8_lossy(&self.directory.name)));
+                wrong(format!(
+                    "readdir of /{}: {name} {said}",
+                    String::from_utf8_lossy(&self.directory.location().name)
+                ));
             }
         }
     }

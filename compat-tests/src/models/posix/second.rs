@@ -62,7 +62,9 @@ impl Second {
                 let end = file.file()?.size(self.dfs.tx)?;
                 return io::append_bytes(&self.dfs, &file, &data(end, *length)).map(Seen::Size);
             }
-            Operation::Hole { at, offset, length } => io::punch_hole(&self.dfs, &self.file(at)?, *offset, *length)?,
+            Operation::Hole { at, offset, length } => {
+                daos_dfs::size::punch_hole(&self.dfs, &self.file(at)?, *offset, *length)?
+            }
             other => unreachable!("{other:?} is in the C API"),
         }
         Ok(Seen::Done)

@@ -83,6 +83,7 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
                 return Err(Der::TX_RESTART.err("the pool map has changed since the transaction read"));
             }
             session.check_sums(target, &own)?;
+            session.make_space_for_removal(target, &own).await;
             let mut far = session.move_far(target, header, &mut own).await?;
             let _room = session.share.store()?.admit(payload.len() as u64 + far.arena_bytes()).await?;
             let may_join = || others.iter().all(|(to, _)| target.knows_to_speak(*to, JOINS_SINCE));

@@ -329,7 +329,9 @@ fn claims(part: &TxPart) -> Claims<'_> {
     for write in &part.writes {
         match write {
             TxWrite::Update { oid, dkey, flags, iods, .. } => match &iods[..] {
-                [Iod { kind: IodKind::Array, akey, size: size @ 1.., recxs, .. }] if flags & flags::COND_MASK == 0 => {
+                [Iod { kind: IodKind::Array, akey, size: size @ 1.., recxs, .. }]
+                    if flags & flags::COND_ON_KEYS == 0 =>
+                {
                     add(oid, Some(&dkey[..]), Some((&akey[..], *size, &recxs[..])));
                 }
                 _ => add(oid, Some(dkey), None),

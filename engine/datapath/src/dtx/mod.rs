@@ -144,6 +144,17 @@ struct Session {
 }
 
 impl Session {
+    /// On a full target, frees what earlier removals left before their reserved space runs out.
+    async fn make_space_for_removal(&self, target: &Rc<Target>, part: &TxPart) {
+        /// Well within the time that a leader waits for a participant.
+        const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+        const WANTED_BYTES: u64 = 64 << 10;
+        if self.opened.vos.is_short_of_removal_space() && daos_vos::is_removal(&part.writes) {
+            let deadline = std::time::Instant::now() + TIMEOUT;
+            Box::pin(crate::target::aggregation::relieve(target, &self.share, WANTED_BYTES, deadline)).await;
+        }
+    }
+
     async fn open(target: &Rc<Target>, header: &TxHeader, part: &TxPart) -> Result<Session> {
         let (share, grant) = target.grant(header.pool, header.cont_handle).await?;
         target.ensure_map(&share, header.map_version).await?;

@@ -47,6 +47,7 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
     let (mut far, mut _room) = (session.opened.vos.far_space(), None);
     if dtx.prepared(header.tx).is_none() {
         session.check_sums(target, &part)?;
+        session.make_space_for_removal(target, &part).await;
         far = session.move_far(target, header, &mut part).await?;
         _room = session.share.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
         session.until_free(target, header, |locks| locks.blocks(&part)).await?;

@@ -3,7 +3,7 @@
 use super::{Scope, Session, check_key, count, decode};
 use crate::target::Target;
 use daos_common::wire::object::{ListKind, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListRequest, ObjQueryKeyRequest};
-use daos_common::{Der, Result, wire};
+use daos_common::{Der, Result, flags, wire};
 use daos_fabric::Incoming;
 use std::rc::Rc;
 
@@ -72,6 +72,11 @@ pub async fn query_key(target: &Rc<Target>, incoming: &Incoming) -> Result<wire:
     let scope = if whole { Scope::Object } else { Scope::Dkey(&request.dkey) };
     let (epoch, _) = session.read_epoch(target, &request.header, scope).await?;
     let mut reply = session.cont.query_key(session.oid, epoch, request.what, &request.dkey, &request.akey)?;
+    let is_snapshot = request.header.epoch == epoch && request.header.flags & flags::IN_TRANSACTION == 0;
+    if is_snapshot && reply.max_epoch > epoch && (request.what == 0 || request.count) {
+        let (written, keys_changed) = session.cont.times_at(session.oid, epoch)?;
+        (reply.max_epoch, reply.keys_age) = (written, written.saturating_sub(keys_changed));
+    }
     // Of a small file most shards were never written.
     if request.count && reply.max_epoch != 0 {
         reply.records = count::records(target, &session, epoch, &request.akey).await?;

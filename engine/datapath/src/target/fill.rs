@@ -35,7 +35,7 @@ use daos_common::wire::tx::{TxTarget, TxWrite};
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, OperationId, Result, UnitOid, moment};
 use daos_erasure::Stripes;
-use daos_vos::Discard;
+use daos_vos::{Discard, Times};
 use futures_channel::oneshot;
 use futures_util::future::{join, select, try_join_all};
 use futures_util::stream::{self, StreamExt};
@@ -462,17 +462,18 @@ impl Filling<'_> {
                 }
                 None => {
                     moment!(ObjectFilled, self.own.rank, source.rank);
-                    return self.finish(opened, &made_of(cont, entry)?, changed).await;
+                    let times = Times { changed, keys_changed: answer.keys_changed, until };
+                    return self.finish(opened, &made_of(cont, entry)?, times).await;
                 }
             }
         }
     }
 
-    /// Notes that all of some objects is here, which were changed at `changed`; without room for that they are filled again if need be.
-    async fn finish(&self, opened: &Opened, objects: &[UnitOid], changed: Epoch) -> Result<()> {
+    /// Notes that all of some objects is here, with their source's `times`; without room for that they are filled again if need be.
+    async fn finish(&self, opened: &Opened, objects: &[UnitOid], times: Times) -> Result<()> {
         let _room = self.share.store()?.admit(0).await?;
         // This target may be the next source.
-        objects.iter().try_for_each(|oid| opened.vos.count_as_changed(*oid, changed))?;
+        objects.iter().try_for_each(|oid| opened.vos.take_times(*oid, times))?;
         // By a newer map they may be on their way out already.
         if self.share.map.version() != self.map.version {
             return Ok(());

@@ -111,7 +111,8 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
     pass.used = target.runtime.now();
     let pass = if more { share.passes.put(pass) } else { 0 };
     let aggregated_to = opened.vos.aggregated_to()?;
-    let mut answer = wire::encode(&FillObjectReply { pass, until, aggregated_to })?;
+    let keys_changed = opened.vos.keys_changed(request.oid)?;
+    let mut answer = wire::encode(&FillObjectReply { pass, until, aggregated_to, keys_changed })?;
     let body_len = answer.len();
     let data = changes.iter().flat_map(|change| &change.writes).map(|write| match write {
         TxWrite::Update { data, .. } => data.len(),

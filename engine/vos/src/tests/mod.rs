@@ -18,6 +18,7 @@ mod metadata;
 mod model;
 mod operations;
 mod soak;
+mod times;
 mod transactions;
 mod trees;
 mod versions;

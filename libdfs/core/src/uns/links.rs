@@ -23,8 +23,6 @@ use uuid::Uuid;
 pub const POSIX: u32 = 1;
 /// Magic number of FUSE in `statfs`.
 const FUSE_MAGIC: i64 = 0x6573_5546;
-/// `DFUSE_IOCTL_DFUSE_USER`: an `_IOR` of number 0xca, type 0xa3, with a user and a group id.
-const IOCTL_DFUSE_USER: libc::c_ulong = 2 << 30 | 8 << 16 | 0xa3 << 8 | 0xca;
 
 /// A container to create.
 pub struct Wanted {
@@ -185,7 +183,7 @@ fn dfuse_user(path: &Path) -> Result<Option<u32>> {
     let mut ids = [0u32; 2];
     // SAFETY: the request writes two ids. Another file system over FUSE refuses it.
     let is_dfuse = info.f_type as i64 == FUSE_MAGIC
-        && unsafe { libc::ioctl(above.as_raw_fd(), IOCTL_DFUSE_USER as _, ids.as_mut_ptr()) } == 0;
+        && unsafe { libc::ioctl(above.as_raw_fd(), crate::dfuse::USER as _, ids.as_mut_ptr()) } == 0;
     Ok(is_dfuse.then_some(ids[0]))
 }
 

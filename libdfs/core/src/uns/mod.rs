@@ -6,5 +6,5 @@
 mod links;
 mod resolve;
 
-pub use links::{Wanted, create, create_container, destroy, link, pool_uuid};
+pub use links::{POSIX, Wanted, create, create_container, destroy, link, pool_uuid};
 pub use resolve::{Options, Resolved, above, parse_attribute, resolve, resolve_below};

@@ -1,6 +1,8 @@
 //! The threads that copy, and what they share.
 
-use super::tree::{Attributes, Directory, Entry, File, Kind};
+use super::contents::Contents;
+use super::hard_links::{HardLinks, Made};
+use super::tree::{Attributes, Directory, Entry, Kind, clear};
 use super::{LINK_TO_CONTAINER, MARK};
 use std::io::{Error, ErrorKind, Result};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -10,12 +12,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 const BLOCK_BYTES: usize = 4 << 20;
 /// Bytes of a file that are one piece of work; fewer for the unit tests, so that small files have several.
 const PIECE_BYTES: u64 = if cfg!(test) { 1 << 20 } else { 64 << 20 };
-/// Zeros in runs of this length at least are not written.
-const HOLE_BYTES: usize = 64 << 10;
 /// Files that wait at most: a thread that lists a directory copies further ones itself.
 const WAITING_MAX: usize = 4096;
-/// The mode bit that a POSIX container can't have (`S_ISVTX`).
-const STICKY: u32 = 0o1000;
 
 /// What was copied, counted while it goes on.
 #[derive(Debug, Default)]
@@ -30,7 +28,7 @@ pub struct Counts {
     pub bytes: AtomicU64,
     /// Of the files, those that were there already.
     pub there: AtomicU64,
-    /// Entries that the destination can't have as they are: sticky bits, extended attributes, devices and the like.
+    /// Entries that the destination can't have as they are: extended attributes, hard links, devices.
     pub unsupported: AtomicU64,
 }
 
@@ -61,21 +59,21 @@ struct Single {
 /// A file that is copied in pieces.
 struct Large {
     single: Single,
-    from: Box<dyn File>,
-    to: Box<dyn File>,
-    /// Pieces that aren't done.
+    contents: Contents,
+    /// Pieces that are queued or being copied.
     open: AtomicUsize,
 }
 
 enum Work {
     Single(Single),
-    /// Bytes from this offset on.
+    /// The first data from this offset on. Whoever takes it queues the next piece.
     Piece(Arc<Large>, u64),
 }
 
 /// What the threads share.
 struct Copy<'a> {
     counts: &'a Counts,
+    hard_links: HardLinks,
     queue: Mutex<Queue>,
     changed: Condvar,
 }
@@ -127,7 +125,7 @@ pub fn copy_file(
 }
 
 fn run(queue: Queue, threads: usize, counts: &Counts) -> Result<()> {
-    let copy = Copy { counts, queue: Mutex::new(queue), changed: Condvar::new() };
+    let copy = Copy { counts, hard_links: HardLinks::default(), queue: Mutex::new(queue), changed: Condvar::new() };
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| copy.help());
@@ -184,11 +182,7 @@ impl Copy<'_> {
                     let single = Single { folder: folder.clone(), name, new_name: None, entry };
                     self.copy_or_queue(single, block)
                 }
-                Kind::Symlink => self.link(folder, &name, &entry),
-                Kind::Other => {
-                    count(&self.counts.unsupported, 1);
-                    Ok(())
-                }
+                Kind::Symlink | Kind::Special(..) => self.copy_without_contents(folder, &name, &entry),
             };
             done.map_err(|error| placed(error, &path))
         };
@@ -207,20 +201,31 @@ impl Copy<'_> {
         Ok(())
     }
 
-    fn link(&self, folder: &Folder, name: &[u8], entry: &Entry) -> Result<()> {
-        let target = folder.from.target(name)?;
-        let there = if folder.fresh { None } else { folder.to.entry(name)? };
-        match there.map(|there| there.kind) {
-            Some(Kind::Directory) => return Err(ErrorKind::IsADirectory.into()),
-            Some(Kind::Symlink) if folder.to.target(name)? == target => {}
-            Some(Kind::Other) => return Err(taken()),
-            Some(_) => {
-                folder.to.remove(name)?;
-                folder.to.symlink(name, &target, entry.mtime)?;
+    /// Copies a symlink or a special file.
+    fn copy_without_contents(&self, folder: &Folder, name: &[u8], entry: &Entry) -> Result<()> {
+        let copy = || {
+            let target = if entry.kind == Kind::Symlink { Some(folder.from.target(name)?) } else { None };
+            let there = if folder.fresh { None } else { folder.to.entry(name)? };
+            match (there, &target) {
+                (Some(there), None) if there.kind == entry.kind && is_copy_of(&there, entry) => return Ok(()),
+                (Some(there), None) if there.kind == entry.kind => folder.to.remove(name)?,
+                (Some(there), Some(target)) if is_copy_of(&there, entry) && folder.to.target(name)? == *target => {
+                    return Ok(());
+                }
+                _ => clear(&*folder.to, name, there.as_ref())?,
             }
-            None => folder.to.symlink(name, &target, entry.mtime)?,
+            match target {
+                Some(target) => folder.to.symlink(name, &target, entry),
+                None => folder.to.make_special(name, entry),
+            }
+        };
+        match self.hard_links.make(entry, (&*folder.from, name), (&folder.to, name), copy) {
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) && entry.kind != Kind::Symlink => {
+                count(&self.counts.unsupported, 1);
+            }
+            made => count(&self.counts.unsupported, matches!(made?, Made::CopyInsteadOfLink(())).into()),
         }
-        count(&self.counts.links, 1);
+        count(&self.counts.links, (entry.kind == Kind::Symlink).into());
         Ok(())
     }
 
@@ -243,67 +248,60 @@ impl Copy<'_> {
 
     fn begin(&self, single: Single, block: &mut [u8]) -> Result<()> {
         let (folder, name) = (&single.folder, single.new_name.as_ref().unwrap_or(&single.name));
-        let there = if folder.fresh { None } else { folder.to.entry(name)? };
-        match there {
-            Some(there) if there == (Entry { mode: single.entry.mode & !STICKY, ..single.entry }) => {
-                count(&self.counts.there, 1);
-                count(&self.counts.files, 1);
-                count(&self.counts.bytes, there.bytes);
-                return self.leave(folder);
+        let open = || {
+            let there = if folder.fresh { None } else { folder.to.entry(name)? };
+            match there {
+                Some(there) if is_copy_of(&there, &single.entry) => {
+                    count(&self.counts.there, 1);
+                    count(&self.counts.bytes, there.bytes);
+                    return Ok(None);
+                }
+                // Written in place, a set-id file would run the new contents with the old owner's rights.
+                Some(there) if there.kind == Kind::File && there.mode & (libc::S_ISUID | libc::S_ISGID) == 0 => {}
+                _ => clear(&*folder.to, name, there.as_ref())?,
             }
-            Some(Entry { kind: Kind::Symlink, .. }) => folder.to.remove(name)?,
-            // The superuser could replace /dev/null.
-            Some(Entry { kind: Kind::Other, .. }) => return Err(taken()),
-            _ => {}
-        }
-        let (from, to) = (folder.from.open(&single.name)?, folder.to.create(name)?);
-        if single.entry.bytes <= PIECE_BYTES {
-            self.copy_bytes((&*from, &*to), 0, u64::MAX, block)?;
-            return self.end(&single, &*from, &*to);
-        }
-        let pieces = single.entry.bytes.div_ceil(PIECE_BYTES) as usize;
-        let open = AtomicUsize::new(pieces);
-        let large = Arc::new(Large { single, from, to, open });
-        let pieces = (0..pieces as u64).rev().map(|piece| Work::Piece(large.clone(), piece * PIECE_BYTES));
-        self.lock().files.extend(pieces);
-        self.changed.notify_all();
-        Ok(())
-    }
-
-    fn copy_piece(&self, large: &Large, offset: u64, block: &mut [u8]) -> Result<()> {
-        let (from, to, single) = (&*large.from, &*large.to, &large.single);
-        let done = self.copy_bytes((from, to), offset, offset + PIECE_BYTES, block).and_then(|()| {
-            let last = large.open.fetch_sub(1, Ordering::AcqRel) == 1;
-            if last { self.end(single, from, to) } else { Ok(()) }
-        });
-        done.map_err(|error| placed(error, &single.folder.path_of(&single.name)))
-    }
-
-    /// Copies bytes from `offset` to `end` or the end of the file. Holes stay holes; one at the file's end sets its size.
-    fn copy_bytes(&self, (from, to): (&dyn File, &dyn File), offset: u64, end: u64, block: &mut [u8]) -> Result<()> {
-        let (mut at, mut written) = (offset, offset);
-        while at < end {
-            let room = block.len().min(usize::try_from(end - at).unwrap_or(usize::MAX));
-            let read = from.read_at(at, &mut block[..room])?;
-            for (start, bytes) in data_runs(&block[..read]) {
-                to.write_at(at + start as u64, bytes)?;
-                written = at + (start + bytes.len()) as u64;
-            }
-            at += read as u64;
-            count(&self.counts.bytes, read as u64);
-            if read < room {
-                break;
-            }
-        }
-        // Another piece may have written beyond: a file is only ever made longer here.
-        if written < at && end == u64::MAX { to.set_bytes(at) } else { Ok(()) }
-    }
-
-    fn end(&self, single: &Single, from: &dyn File, to: &dyn File) -> Result<()> {
+            let (from, to) = (folder.from.open(&single.name)?, folder.to.create(name)?);
+            Ok(Some(Contents { from, to, is_sparse: single.entry.is_sparse }))
+        };
+        let made = self.hard_links.make(&single.entry, (&*folder.from, &single.name), (&folder.to, name), open)?;
+        count(&self.counts.unsupported, matches!(made, Made::CopyInsteadOfLink(_)).into());
+        let (Made::Copy(Some(contents)) | Made::CopyInsteadOfLink(Some(contents))) = made else {
+            count(&self.counts.files, 1);
+            return self.leave(folder);
+        };
         if single.entry.bytes > PIECE_BYTES {
-            to.set_bytes(single.entry.bytes)?;
+            return self.copy_next_data(&Arc::new(Large { single, contents, open: AtomicUsize::new(1) }), 0, block);
         }
-        self.give_attributes(from, to, &single.entry)?;
+        contents.copy(0..u64::MAX, block, &self.counts.bytes)?;
+        self.end(&single, &contents)
+    }
+
+    fn copy_piece(&self, large: &Arc<Large>, offset: u64, block: &mut [u8]) -> Result<()> {
+        let done = self.copy_next_data(large, offset, block);
+        done.map_err(|error| placed(error, &large.single.folder.path_of(&large.single.name)))
+    }
+
+    fn copy_next_data(&self, large: &Arc<Large>, offset: u64, block: &mut [u8]) -> Result<()> {
+        let Large { single, contents, open } = &**large;
+        let size = single.entry.bytes;
+        let start = contents.next_data(offset)?.unwrap_or(size).min(size);
+        let end = size.min(start.saturating_add(PIECE_BYTES));
+        count(&self.counts.bytes, start - offset);
+        if end < size {
+            open.fetch_add(1, Ordering::Relaxed);
+            self.lock().files.push(Work::Piece(large.clone(), end));
+            self.changed.notify_one();
+        }
+        contents.copy(start..end, block, &self.counts.bytes)?;
+        if open.fetch_sub(1, Ordering::AcqRel) > 1 {
+            return Ok(());
+        }
+        contents.to.set_bytes(size)?;
+        self.end(single, contents)
+    }
+
+    fn end(&self, single: &Single, contents: &Contents) -> Result<()> {
+        self.give_attributes(&*contents.from, &*contents.to, &single.entry)?;
         count(&self.counts.files, 1);
         self.leave(&single.folder)
     }
@@ -328,7 +326,7 @@ impl Copy<'_> {
     }
 
     fn give_attributes(&self, from: &dyn Attributes, to: &dyn Attributes, entry: &Entry) -> Result<()> {
-        let mut unsupported = entry.mode & STICKY != 0;
+        let mut unsupported = false;
         for (name, value) in from.xattrs()? {
             if name == LINK_TO_CONTAINER || name == MARK {
                 continue;
@@ -341,7 +339,7 @@ impl Copy<'_> {
             }
         }
         count(&self.counts.unsupported, unsupported.into());
-        to.set_mode_and_time(entry.mode & !STICKY, entry.mtime)
+        to.set_like(entry)
     }
 }
 
@@ -363,24 +361,17 @@ pub fn open_or_make(above: &dyn Directory, name: &[u8], fresh: bool) -> Result<(
     }
     let opened = above.directory(name)?;
     if there.mode & 0o300 != 0o300 {
-        opened.set_mode_and_time(there.mode | 0o700, there.mtime)?;
+        opened.set_like(&Entry { mode: there.mode | 0o700, ..there })?;
     }
     Ok((opened, false))
 }
 
-/// The parts of a block that aren't holes, with their places.
-fn data_runs(block: &[u8]) -> Vec<(usize, &[u8])> {
-    let mut runs: Vec<(usize, usize)> = Vec::new();
-    for (index, part) in block.chunks(HOLE_BYTES).enumerate() {
-        let start = index * HOLE_BYTES;
-        let is_hole = part.chunks(64).all(|bytes| bytes == &[0; 64][..bytes.len()]);
-        match runs.last_mut() {
-            _ if is_hole => {}
-            Some((_, end)) if *end == start => *end += part.len(),
-            _ => runs.push((start, start + part.len())),
-        }
-    }
-    runs.into_iter().map(|(start, end)| (start, &block[start..end])).collect()
+/// Whether what is `there` has all that a copy of an entry gets last.
+fn is_copy_of(there: &Entry, entry: &Entry) -> bool {
+    let has_owner = there.owner == entry.owner || !rustix::process::geteuid().is_root();
+    has_owner
+        && (there.kind, there.bytes, there.mtime, there.mode)
+            == (entry.kind, entry.bytes, entry.mtime, entry.mode_for(there.owner))
 }
 
 fn count(counter: &AtomicU64, number: u64) {
@@ -393,12 +384,4 @@ fn placed(error: Error, path: &[u8]) -> Error {
         return error;
     }
     Error::new(error.kind(), format!("{}: {error}", String::from_utf8_lossy(path)))
-}
-
-/// The error of a copy to where a device, a pipe or a socket is.
-fn taken() -> Error {
-    std::io::Error::new(
-        ErrorKind::AlreadyExists,
-        "a device, pipe or socket is there, and a copy doesn't take its place",
-    )
 }

@@ -1,5 +1,5 @@
-//! Copying trees of files between file systems and POSIX containers: modes, times of change, symlinks, extended attributes
-//! and holes are kept; owners are those who copy, and files with several names become several files.
+//! Copying trees of files between file systems and POSIX containers, as `cp -a` does: owners (or else no set-id bits), modes,
+//! modification times, symlinks, hard links, special files, the user's extended attributes and holes are kept.
 //!
 //! Work is a queue of directories, files and pieces of large files, for any number of threads. What is finished gets its
 //! time of change last, so that a file that has the source's size and time is a whole one: a copy that was interrupted
@@ -8,7 +8,9 @@
 //! Cost of a small file from an empty start: four calls to the source (entry, opening, attributes, data) and four to the
 //! destination (making, data, attributes, time).
 
+mod contents;
 mod engine;
+mod hard_links;
 pub mod posix;
 pub mod tree;
 

@@ -1,7 +1,8 @@
 //! A tree of this machine's file systems.
 
 use super::tree::{Attributes, Directory, Entry, File, Kind, Time};
-use rustix::fs::{AtFlags, CWD, Mode, OFlags, Timespec, Timestamps, UTIME_OMIT, XattrFlags};
+use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, SeekFrom, Timespec, Timestamps, UTIME_OMIT, XattrFlags};
+use std::any::Any;
 use std::fs::{self, Metadata};
 use std::io::{ErrorKind, Result};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -35,10 +36,11 @@ pub fn entry_of(found: &Metadata) -> Entry {
         kind if kind.is_dir() => Kind::Directory,
         kind if kind.is_file() => Kind::File,
         kind if kind.is_symlink() => Kind::Symlink,
-        _ => Kind::Other,
+        _ => Kind::Special(found.mode() & libc::S_IFMT, found.rdev()),
     };
     let mtime = Time { seconds: found.mtime(), nanos: found.mtime_nsec() as u32 };
-    Entry { kind, mode: found.mode() & 0o7777, bytes: found.len(), mtime }
+    let (owner, links, bytes) = ((found.uid(), found.gid()), found.nlink(), found.len());
+    Entry { kind, mode: found.mode() & 0o7777, owner, links, bytes, is_sparse: found.blocks() * 512 < bytes, mtime }
 }
 
 impl Directory for PosixDirectory {
@@ -87,10 +89,27 @@ impl Directory for PosixDirectory {
         Ok(fs::read_link(self.at(name))?.into_os_string().into_vec())
     }
 
-    fn symlink(&self, name: &[u8], target: &[u8], mtime: Time) -> Result<()> {
+    fn symlink(&self, name: &[u8], target: &[u8], entry: &Entry) -> Result<()> {
         let path = self.at(name);
         std::os::unix::fs::symlink(std::ffi::OsStr::from_bytes(target), &path)?;
-        Ok(rustix::fs::utimensat(CWD, &path, &times(mtime), AtFlags::SYMLINK_NOFOLLOW)?)
+        set_owner(entry, |user, group| std::os::unix::fs::lchown(&path, user, group))?;
+        Ok(rustix::fs::utimensat(CWD, &path, &times(entry.mtime), AtFlags::SYMLINK_NOFOLLOW)?)
+    }
+
+    fn make_special(&self, name: &[u8], entry: &Entry) -> Result<()> {
+        let Kind::Special(kind, device) = entry.kind else { return Err(ErrorKind::InvalidInput.into()) };
+        let path = self.at(name);
+        rustix::fs::mknodat(CWD, &path, FileType::from_raw_mode(kind), Mode::empty(), device)?;
+        set_path_like(&path, entry)
+    }
+
+    fn identity(&self, name: &[u8]) -> Result<(u64, u64)> {
+        fs::symlink_metadata(self.at(name)).map(|found| (found.dev(), found.ino()))
+    }
+
+    fn hard_link(&self, name: &[u8], (directory, first): (&dyn Directory, &[u8])) -> Result<()> {
+        let directory: &PosixDirectory = (directory as &dyn Any).downcast_ref().ok_or(ErrorKind::CrossesDevices)?;
+        fs::hard_link(directory.at(first), self.at(name))
     }
 
     fn remove(&self, name: &[u8]) -> Result<()> {
@@ -119,6 +138,14 @@ impl File for fs::File {
         Ok(read)
     }
 
+    fn next_data(&self, offset: u64) -> Result<Option<u64>> {
+        match rustix::fs::seek(self, SeekFrom::Data(offset)) {
+            Err(rustix::io::Errno::NXIO) => Ok(None),
+            Err(rustix::io::Errno::INVAL | rustix::io::Errno::NOTSUP) => Ok(Some(offset)),
+            found => Ok(Some(found?)),
+        }
+    }
+
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<()> {
         self.write_all_at(bytes, offset)
     }
@@ -141,9 +168,10 @@ impl Attributes for fs::File {
         Ok(rustix::fs::fremovexattr(self, name)?)
     }
 
-    fn set_mode_and_time(&self, mode: u32, mtime: Time) -> Result<()> {
-        self.set_permissions(fs::Permissions::from_mode(mode))?;
-        Ok(rustix::fs::futimens(self, &times(mtime))?)
+    fn set_like(&self, entry: &Entry) -> Result<()> {
+        set_owner(entry, |user, group| std::os::unix::fs::fchown(self, user, group))?;
+        self.set_permissions(fs::Permissions::from_mode(entry.mode_for(entry_of(&self.metadata()?).owner)))?;
+        Ok(rustix::fs::futimens(self, &times(entry.mtime))?)
     }
 }
 
@@ -161,10 +189,27 @@ impl Attributes for PosixDirectory {
         Ok(rustix::fs::removexattr(&self.0, name)?)
     }
 
-    fn set_mode_and_time(&self, mode: u32, mtime: Time) -> Result<()> {
-        fs::set_permissions(&self.0, fs::Permissions::from_mode(mode))?;
-        Ok(rustix::fs::utimensat(CWD, &self.0, &times(mtime), AtFlags::empty())?)
+    fn set_like(&self, entry: &Entry) -> Result<()> {
+        set_path_like(&self.0, entry)
     }
+}
+
+fn set_path_like(path: &Path, entry: &Entry) -> Result<()> {
+    set_owner(entry, |user, group| std::os::unix::fs::chown(path, user, group))?;
+    fs::set_permissions(path, fs::Permissions::from_mode(entry.mode_for(entry_of(&fs::metadata(path)?).owner)))?;
+    Ok(rustix::fs::utimensat(CWD, path, &times(entry.mtime), AtFlags::empty())?)
+}
+
+/// Sets user and group; if that isn't allowed, the group alone; if that isn't either, nothing.
+fn set_owner(entry: &Entry, chown: impl Fn(Option<u32>, Option<u32>) -> Result<()>) -> Result<()> {
+    for user in [Some(entry.owner.0), None] {
+        match chown(user, Some(entry.owner.1)) {
+            // EINVAL: the id has no mapping in this user namespace.
+            Err(error) if matches!(error.raw_os_error(), Some(libc::EPERM | libc::EINVAL | libc::ENOTSUP)) => {}
+            done => return done,
+        }
+    }
+    Ok(())
 }
 
 fn times(mtime: Time) -> Timestamps {

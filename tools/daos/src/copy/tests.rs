@@ -1,7 +1,7 @@
 //! The engine between two folders of this machine.
 
 use super::posix::PosixDirectory;
-use super::tree::Attributes;
+use super::tree::{Attributes, Entry};
 use super::{Counts, copy_directory, copy_file};
 use std::fs::{self, File, FileTimes, Permissions};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -142,4 +142,25 @@ fn what_is_no_file_stays() {
     let copied = copy_file((open(), b"file".to_vec()), (open(), b"socket".to_vec()), 2, &Counts::default());
     assert!(copied.unwrap_err().to_string().contains("socket"));
     assert!(std::os::unix::net::UnixStream::connect(&socket).is_ok());
+}
+
+/// Aim: a user who can't keep a file's owner doesn't get its set-id bits.
+#[test]
+fn set_id_bits_stay_with_their_owner() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = PosixDirectory::open(directory.path().to_path_buf()).unwrap().create(b"tool").unwrap();
+    let found = || super::posix::entry_of(&fs::metadata(directory.path().join("tool")).unwrap());
+    let own = Entry { mode: 0o6755, ..found() };
+    file.set_like(&own).unwrap();
+    assert_eq!(found().mode, 0o6755);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            // Capabilities belong to a thread.
+            let mut sets = rustix::thread::capabilities(None).unwrap();
+            sets.effective.remove(rustix::thread::CapabilitySet::CHOWN);
+            rustix::thread::set_capabilities(None, sets).unwrap();
+            file.set_like(&Entry { owner: (own.owner.0 + 1, own.owner.1), ..own }).unwrap();
+        });
+    });
+    assert_eq!((found().mode, found().owner), (0o755, own.owner));
 }

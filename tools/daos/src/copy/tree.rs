@@ -3,7 +3,8 @@
 //!
 //! Errors carry an errno value. Names are any bytes but `/` and NUL.
 
-use std::io::Result;
+use std::any::Any;
+use std::io::{Error, ErrorKind, Result};
 use std::sync::Arc;
 
 /// What an entry is.
@@ -15,8 +16,8 @@ pub enum Kind {
     File,
     /// Symlink.
     Symlink,
-    /// A device, socket or pipe: not copied.
-    Other,
+    /// A device, socket or FIFO: its `S_IFMT` bits, and a device's number.
+    Special(u32, u64),
 }
 
 /// An entry as a directory shows it; of a symlink the link itself.
@@ -26,10 +27,23 @@ pub struct Entry {
     pub kind: Kind,
     /// Permission bits.
     pub mode: u32,
+    /// User and group.
+    pub owner: (u32, u32),
+    /// Number of its names.
+    pub links: u64,
     /// Bytes of a file.
     pub bytes: u64,
+    /// The file has holes.
+    pub is_sparse: bool,
     /// Last change of the contents.
     pub mtime: Time,
+}
+
+impl Entry {
+    /// The permission bits of a copy that belongs to `owner`: a set-id bit never passes to another user or group.
+    pub fn mode_for(&self, owner: (u32, u32)) -> u32 {
+        if owner == self.owner { self.mode } else { self.mode & !(libc::S_ISUID | libc::S_ISGID) }
+    }
 }
 
 /// A time since 1970.
@@ -61,11 +75,12 @@ pub trait Attributes: Send + Sync {
     /// ENODATA: it has none such.
     fn remove_xattr(&self, name: &[u8]) -> Result<()>;
 
-    /// Sets permissions and time; nothing may be written afterwards, or the time is lost.
+    /// Sets the entry's user and group as far as the process may, then [`Entry::mode_for`] the result, and the time. Nothing
+    /// may be written afterwards, or the time is lost.
     ///
     /// # Errors
     /// What setting them gives.
-    fn set_mode_and_time(&self, mode: u32, mtime: Time) -> Result<()>;
+    fn set_like(&self, entry: &Entry) -> Result<()>;
 }
 
 /// An open file.
@@ -75,6 +90,12 @@ pub trait File: Attributes {
     /// # Errors
     /// What reading gives.
     fn read_at(&self, offset: u64, room: &mut [u8]) -> Result<usize>;
+
+    /// The first offset from this one on that may hold data; `None` if only a hole follows.
+    ///
+    /// # Errors
+    /// What reading gives.
+    fn next_data(&self, offset: u64) -> Result<Option<u64>>;
 
     /// Writes all bytes.
     ///
@@ -90,7 +111,7 @@ pub trait File: Attributes {
 }
 
 /// An open directory.
-pub trait Directory: Attributes {
+pub trait Directory: Attributes + Any {
     /// The directory's own entry.
     ///
     /// # Errors
@@ -139,15 +160,49 @@ pub trait Directory: Attributes {
     /// EINVAL: no symlink.
     fn target(&self, name: &[u8]) -> Result<Vec<u8>>;
 
-    /// Makes a symlink.
+    /// Makes a symlink with the owner and time of an entry.
     ///
     /// # Errors
     /// EEXIST.
-    fn symlink(&self, name: &[u8], target: &[u8], mtime: Time) -> Result<()>;
+    fn symlink(&self, name: &[u8], target: &[u8], entry: &Entry) -> Result<()>;
+
+    /// Makes the device, socket or FIFO that an entry describes.
+    ///
+    /// # Errors
+    /// EEXIST; EPERM: only root makes devices.
+    fn make_special(&self, name: &[u8], entry: &Entry) -> Result<()>;
+
+    /// What all names of one file have in common, and no other file of the tree has.
+    ///
+    /// # Errors
+    /// ENOENT.
+    fn identity(&self, name: &[u8]) -> Result<(u64, u64)>;
+
+    /// Makes a hard link to what has a name in a directory of the same tree.
+    ///
+    /// # Errors
+    /// EEXIST, EMLINK, EXDEV; EPERM: the file system has no hard links.
+    fn hard_link(&self, name: &[u8], to: (&dyn Directory, &[u8])) -> Result<()>;
 
     /// Removes a file or symlink.
     ///
     /// # Errors
     /// ENOENT, EACCES.
     fn remove(&self, name: &[u8]) -> Result<()>;
+}
+
+/// Removes the file or symlink that is `there` under a name, so that something else can take the name.
+///
+/// # Errors
+/// A directory or a special file is there: the superuser could replace /dev/null.
+pub fn clear(directory: &dyn Directory, name: &[u8], there: Option<&Entry>) -> Result<()> {
+    match there.map(|there| there.kind) {
+        None => Ok(()),
+        Some(Kind::File | Kind::Symlink) => directory.remove(name),
+        Some(Kind::Directory) => Err(ErrorKind::IsADirectory.into()),
+        Some(Kind::Special(..)) => Err(Error::new(
+            ErrorKind::AlreadyExists,
+            "a device, pipe or socket is there, and a copy doesn't take its place",
+        )),
+    }
 }

@@ -1,0 +1,307 @@
+//! Whole process trees on a container, against the same on a local file system: every result and errno, and the files in the end.
+//!
+//! Two worlds of processes get the same seeded operations in turn. In one, `box` is the container; in the other, a mount of a local
+//! directory. `TREES_SEEDS` (2), `TREES_FIRST` (1) and `TREES_STEPS` (700) set the runs. `TREES_WORKER` and `TREES_LIBRARIES` name
+//! another build of the worker and of the libraries (`consumers/glibc.sh`).
+
+mod generate;
+mod world;
+
+use crate::dfuse::{Mount, there_is_fuse};
+use crate::harness::{System, compile, stage, text, tree};
+use generate::{Generator, Mix, STRANGER};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use world::{Operation, World};
+
+/// The user and group `nobody`.
+const NOBODY: u32 = 65_534;
+/// Operations that a failure shows.
+const SHOWN: usize = 60;
+
+/// How the workers reach the container.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Setup {
+    Dfuse,
+    /// A library over a mount.
+    Preloaded(&'static str),
+    /// libpil4dfs without a mount.
+    Standalone,
+    /// Two mounts, by whether they cache.
+    TwoMounts(bool),
+}
+
+/// A system, and the programs where every user can run them.
+struct Bench {
+    system: System,
+    directory: tempfile::TempDir,
+    worker: String,
+}
+
+/// A local directory, mounted elsewhere until this drops.
+struct Bound(PathBuf);
+
+impl Drop for Bound {
+    fn drop(&mut self) {
+        let _ = rustix::mount::unmount(&self.0, rustix::mount::UnmountFlags::DETACH);
+    }
+}
+
+impl Bench {
+    fn new() -> Bench {
+        let system = System::start_in_memory(&["--size", "512M"]);
+        let directory = tempfile::Builder::new().prefix("trees").tempdir_in("/tmp").expect("a directory");
+        for path in [directory.path(), system.dir(), Path::new(&system.environment["DAOS_AGENT_DRPC_DIR"])] {
+            fs::set_permissions(path, Permissions::from_mode(0o755)).expect("permissions");
+        }
+        let libraries = std::env::var_os("TREES_LIBRARIES").map_or(stage().join("lib"), PathBuf::from);
+        for entry in fs::read_dir(libraries).expect("the libraries").flatten() {
+            let (from, to) = (entry.path().canonicalize().expect("a file"), directory.path().join(entry.file_name()));
+            if entry.file_name().to_string_lossy().contains(".so") && fs::hard_link(&from, &to).is_err() {
+                fs::copy(from, to).expect("a copy");
+            }
+        }
+        let compiled =
+            || compile(&tree().join("compat-tests/c/trees/worker.c"), &[], directory.path()).display().to_string();
+        let bench = Bench { worker: std::env::var("TREES_WORKER").unwrap_or_else(|_| compiled()), system, directory };
+        bench.tool("dmg", &["pool", "update-acl", "dev", "-e", "A::nobody@:rw"]);
+        bench
+    }
+
+    fn tool(&self, name: &str, arguments: &[&str]) {
+        let output = self.system.tool(name, arguments);
+        assert!(output.status.success(), "{name} {arguments:?}: {}{}", text(&output.stdout), text(&output.stderr));
+    }
+
+    fn mount(&self, point: PathBuf, container: &str, options: &[&str]) -> Mount {
+        Mount::at(&self.system, point, &[&["dev", container, "--multi-user"], options].concat())
+    }
+
+    fn shell(&self, user: u32) -> Command {
+        let mut shell = self.system.command("/bin/sh");
+        shell.uid(user).gid(user).env("TREES_WORKER", &self.worker).env("LD_LIBRARY_PATH", self.directory.path());
+        shell.env("PATH", "/usr/bin:/bin").env("D_IL_NO_BYPASS", "1").env("D_IL_ENFORCE_EXEC_ENV", "0");
+        shell
+    }
+
+    fn run(&self, setup: Setup, user: u32, seed: u64) {
+        let name = format!("run-{user}-{seed}");
+        self.tool("daos", &["container", "create", "dev", &name, "--type", "POSIX"]);
+        self.tool("daos", &["container", "update-acl", "dev", &name, "-e", "A::nobody@:rwdtTa"]);
+        let run = self.directory.path().join(&name);
+        // Names of one length: symlinks hold them.
+        let (local, daos, plain, check) = (run.join("ext4"), run.join("daos"), run.join("plain"), run.join("check"));
+        let below = [&local, &daos].map(|top| ["box", "twin", "local"].map(|name| top.join(name)));
+        below.iter().flatten().chain([&plain, &check]).for_each(|path| fs::create_dir_all(path).expect("a directory"));
+        let _check = self.mount(check.clone(), &name, &["--disable-caching"]);
+        for path in [&plain, &check, &local.join("local"), &daos.join("local")] {
+            fs::set_permissions(path, Permissions::from_mode(0o777)).expect("permissions");
+        }
+        let _bound = ["box", "twin"].map(|name| {
+            rustix::mount::mount_bind(&plain, local.join(name)).expect("root can mount");
+            Bound(local.join(name))
+        });
+        let options: &[&str] = if setup == Setup::TwoMounts(false) { &["--disable-caching"] } else { &[] };
+        let (mut shell, twin) = (self.shell(user), matches!(setup, Setup::TwoMounts(_)));
+        let library = |name: &str| self.directory.path().join(name).display().to_string();
+        let libraries = match setup {
+            Setup::Preloaded(name) => vec![library(name), library(name), "-".to_owned()],
+            Setup::Standalone => vec![library("libpil4dfs.so")],
+            _ => vec!["-".to_owned()],
+        };
+        shell.envs(libraries.first().filter(|first| *first != "-").map(|first| ("LD_PRELOAD", first)));
+        let mut mounts = Vec::new();
+        if setup == Setup::Standalone {
+            shell.env("D_IL_MOUNT_POINT", daos.join("box")).env("D_IL_POOL", "dev").env("D_IL_CONTAINER", &name);
+        } else {
+            mounts.push(self.mount(daos.join("box"), &name, options));
+            mounts.extend(twin.then(|| self.mount(daos.join("twin"), &name, options)));
+        }
+        let (locks, whole_files) = (setup != Setup::Standalone, setup == Setup::TwoMounts(true));
+        let mix = Mix { locks, mappings: !twin, stores: seed % 2 == 1, twin, whole_files };
+        let generator = Generator { random: StdRng::seed_from_u64(seed), mix, libraries };
+        let (reference, subject) = (World::start(&local, self.shell(user)), World::start(&daos, shell));
+        let title = format!("{setup:?}, user {user}, seed {seed}");
+        Pair { reference, subject, setup, title: title.clone(), history: Vec::new() }.play(generator);
+        let hidden = fs::read_dir(daos.join("box")).expect("a directory").count();
+        assert!(setup != Setup::Standalone || hidden == 0, "{title}: files went to the directory itself");
+        assert_eq!(files(&check, &daos), files(&plain, &local), "{title}: the container in the end");
+        assert_eq!(
+            files(&daos.join("local"), &daos),
+            files(&local.join("local"), &local),
+            "{title}: local files in the end"
+        );
+    }
+}
+
+/// The two worlds of a run.
+struct Pair {
+    reference: World,
+    subject: World,
+    setup: Setup,
+    title: String,
+    history: Vec<String>,
+}
+
+impl Pair {
+    fn play(mut self, mut generator: Generator) {
+        let (enter, mut was_attached) = (Operation::new("chdir", &[], &["$/box"]), false);
+        self.both(0, &enter);
+        for _ in 0..setting("TREES_STEPS", 700) {
+            let worker = generator.random.random_range(0..self.reference.workers());
+            let operation = generator.next(self.reference.workers());
+            if matches!(operation.name, "exec" | "exit") {
+                was_attached |= self.is_attached(worker);
+            }
+            if self.is_comparable(worker, &operation) {
+                self.both(worker, &operation);
+            }
+            if matches!(operation.name, "chdir" | "fchdir" | "rename") && !generator.mix.twin {
+                let directory = self.both(worker, &Operation::new("getcwd", &[], &[]));
+                if !directory.starts_with("0 $/box") && !directory.starts_with("0 $/local") {
+                    self.both(worker, &enter);
+                }
+            }
+        }
+        while self.reference.workers() > 0 {
+            was_attached |= self.is_attached(0);
+            self.both(0, &Operation::new("exit", &[1], &[]));
+        }
+        assert_eq!(
+            was_attached,
+            matches!(self.setup, Setup::Preloaded(_) | Setup::Standalone),
+            "{}: use of libdaos",
+            self.title
+        );
+        assert_eq!(self.subject.errors(), "", "{}", self.title);
+    }
+
+    fn is_attached(&mut self, worker: usize) -> bool {
+        self.subject.ask(worker, &Operation::new("attached", &[], &[])) == "1"
+    }
+
+    /// Leaves out what POSIX leaves to the file system, and what the consistency contract excepts.
+    fn is_comparable(&mut self, worker: usize, operation: &Operation) -> bool {
+        let Operation { name, numbers: [first, second, ..], paths } = operation;
+        let mut ask = |name, paths: &[&str]| self.reference.ask(worker, &Operation::new(name, &[*first], paths));
+        let removed = match *name {
+            // Offsets in directories differ; their locks are the kernel's alone.
+            "seek" | "flock" | "lock" | "testlock" => return ask("kind", &[]) != "directory",
+            "unlink" => &paths[0],
+            "rename" if *second == 0 => &paths[1],
+            _ => return true,
+        };
+        // What another client removes is gone, also for those who have it open.
+        let inode = ask("inode", &[removed]).parse().expect("a number");
+        self.setup != Setup::TwoMounts(false) || !self.reference.holds(inode)
+    }
+
+    /// Does something in both worlds; the answer that both give.
+    fn both(&mut self, worker: usize, operation: &Operation) -> String {
+        let without_library = || Operation::new("exec", &[], &[]);
+        let expected =
+            self.reference.ask(worker, &if operation.name == "exec" { without_library() } else { operation.clone() });
+        let got = self.subject.ask(worker, operation);
+        let Operation { name, numbers, paths } = operation;
+        self.history.push(format!("{worker}: {name} {numbers:?} {} -> {expected}", paths.join(" ")));
+        // Without a mount, a program that isn't intercepted gets errors in the place of the container's files.
+        let is_refused = self.setup == Setup::Standalone
+            && (*name, numbers[1]) == ("run", STRANGER)
+            && got.matches('|').count() == 1
+            && got.split('|').zip(expected.split('|')).all(|(got, expected)| got == expected || got.contains("errno"));
+        if got != expected && !is_refused {
+            let shown = setting("TREES_SHOWN", SHOWN as u64) as usize;
+            let last = self.history[self.history.len().saturating_sub(shown)..].join("\n");
+            panic!(
+                "{}, step {}:\n{last}\nbut on DAOS: {got}\n{}",
+                self.title,
+                self.history.len(),
+                self.subject.errors()
+            );
+        }
+        expected
+    }
+}
+
+/// Everything below a directory of the world at `top`, by path.
+fn files(directory: &Path, top: &Path) -> BTreeMap<PathBuf, String> {
+    let mut all = BTreeMap::new();
+    for entry in fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry")) {
+        let (path, found) = (entry.path(), entry.metadata().expect("its attributes"));
+        let contents = if found.is_dir() {
+            all.extend(
+                files(&path, top).into_iter().map(|(below, what)| (Path::new(&entry.file_name()).join(below), what)),
+            );
+            String::new()
+        } else if found.is_symlink() {
+            fs::read_link(&path).expect("a symlink").to_string_lossy().replace(&*top.to_string_lossy(), "$")
+        } else {
+            let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(fs::read(&path).expect("a file"));
+            format!("{} links, {} bytes, hash {hash:x}", found.nlink(), found.len())
+        };
+        // Older times were set by hand.
+        let time = (found.mtime() < 1_500_000_000).then(|| (found.mtime(), found.mtime_nsec()));
+        all.insert(
+            entry.file_name().into(),
+            format!("{:o} {}:{} {time:?} {contents}", found.mode(), found.uid(), found.gid()),
+        );
+    }
+    all
+}
+
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |value| value.parse().expect("a number"))
+}
+
+fn compare(setup: Setup) {
+    if there_is_fuse() {
+        let (bench, first) = (Bench::new(), setting("TREES_FIRST", 1));
+        for seed in first..first + setting("TREES_SEEDS", 2) {
+            bench.run(setup, 0, seed);
+            bench.run(setup, NOBODY, seed + 1000);
+        }
+    }
+}
+
+/// Aim: processes on a dfuse mount can't tell it from a local file system.
+#[test]
+fn on_dfuse() {
+    compare(Setup::Dfuse);
+}
+
+/// Aim: nor can they when some of them have libioil.
+#[test]
+fn with_libioil() {
+    compare(Setup::Preloaded("libioil.so"));
+}
+
+/// Aim: nor when some have libpil4dfs.
+#[test]
+fn with_libpil4dfs() {
+    compare(Setup::Preloaded("libpil4dfs.so"));
+}
+
+/// Aim: nor with libpil4dfs and no mount, locks aside; a program without the library gets the truth or an error.
+#[test]
+fn with_libpil4dfs_alone() {
+    compare(Setup::Standalone);
+}
+
+/// Aim: two mounts that cache nothing are one file system, with one set of locks.
+#[test]
+fn on_two_mounts() {
+    compare(Setup::TwoMounts(false));
+}
+
+/// Aim: with default caching, whoever opens a file on one mount gets what was last closed or renamed on the other.
+#[test]
+fn on_two_caching_mounts() {
+    compare(Setup::TwoMounts(true));
+}

@@ -1,0 +1,140 @@
+//! Permissions, as Linux checks them for a process without other capabilities than root's.
+//!
+//! They keep programs right, and protect nothing: the container's ACL does that. A directory's permissions are remembered for
+//! [`REMEMBERED_FOR`], as dfuse's are, or until a process of the session changes any.
+
+use super::connection::Connection;
+use super::session;
+use crate::hook::raw;
+use crate::process::locked;
+use daos_api::ObjectMode;
+use daos_common::ObjectId;
+use daos_dfs::entry::Inode;
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::links::Home;
+use daos_dfs::mount::Ids;
+use daos_dfs::node::Node;
+use rustc_hash::FxHashMap;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{LazyLock, Mutex};
+use std::time::{Duration, Instant};
+
+const REMEMBERED_FOR: Duration = Duration::from_secs(1);
+/// Directories that are remembered; with one more, none.
+const REMEMBERED_MAX: usize = 256;
+
+/// Inodes of directories, each with when it was read and [`session::Tables::permission_changes`] before that.
+static DIRECTORIES: LazyLock<Mutex<FxHashMap<ObjectId, (Inode, Instant, u32)>>> = LazyLock::new(Mutex::default);
+
+/// The inode of a directory that a path starts at.
+///
+/// # Errors
+/// ENOENT: it was removed.
+pub fn inode_of(connection: &Connection, directory: &Node) -> Result<Inode> {
+    let changes = session::tables().permission_changes.load(SeqCst);
+    let is_good = |(_, since, before): &&(Inode, Instant, u32)| *before == changes && since.elapsed() < REMEMBERED_FOR;
+    if let Some((inode, ..)) = locked(&DIRECTORIES).get(&directory.oid).filter(is_good) {
+        return Ok(inode.clone());
+    }
+    let (_, inode) = Home::find(&connection.dfs, connection.dfs.tx, directory, ObjectMode::ReadOnly)?;
+    remember(&inode, changes);
+    Ok(inode)
+}
+
+/// Remembers a directory's inode, which was read after the session's count of `changes`.
+pub fn remember(inode: &Inode, changes: u32) {
+    let mut directories = locked(&DIRECTORIES);
+    if directories.len() >= REMEMBERED_MAX {
+        directories.clear();
+    }
+    directories.insert(inode.oid, (inode.clone(), Instant::now(), changes));
+}
+
+/// Has every process of the session read the permissions of directories again.
+pub fn note_change() {
+    session::tables().permission_changes.fetch_add(1, SeqCst);
+}
+
+/// Who calls.
+#[derive(Clone, Copy, Debug)]
+pub struct User(pub Ids);
+
+impl User {
+    /// By the effective ids.
+    pub fn effective() -> User {
+        User(Ids::of_process())
+    }
+
+    /// By the real ids, for `access`.
+    pub fn real() -> User {
+        let id = |number| raw::numbers(number, 0, 0, 0) as u32;
+        User(Ids { uid: id(libc::SYS_getuid), gid: id(libc::SYS_getgid) })
+    }
+
+    /// Whether it may do everything.
+    pub fn is_root(self) -> bool {
+        self.0.uid == 0
+    }
+
+    /// Whether it may do what an inode's owner may.
+    pub fn owns(self, inode: &Inode) -> bool {
+        self.is_root() || self.0.uid == inode.uid
+    }
+
+    /// Whether it is in a group, or root.
+    pub fn is_in(self, gid: u32) -> bool {
+        if self.is_root() || self.0.gid == gid {
+            return true;
+        }
+        let mut groups = vec![0u32; raw::numbers(libc::SYS_getgroups, 0, 0, 0).max(0) as usize];
+        // SAFETY: there is space for as many groups as said.
+        let found = unsafe {
+            raw::call(libc::SYS_getgroups, [groups.len() as u64, raw::address(groups.as_mut_ptr()), 0, 0, 0, 0])
+        };
+        groups.iter().take(found.max(0) as usize).any(|group| *group == gid)
+    }
+
+    /// Checks `R_OK`, `W_OK` and `X_OK`. Root may all but run what nobody may run.
+    ///
+    /// # Errors
+    /// EACCES.
+    pub fn check(self, inode: &Inode, wanted: i32) -> Result<()> {
+        let allowed = match () {
+            () if self.is_root() => 0o6 | u32::from(inode.mode & 0o111 != 0 || inode.kind() == libc::S_IFDIR),
+            () if self.0.uid == inode.uid => inode.mode >> 6,
+            () if self.is_in(inode.gid) => inode.mode >> 3,
+            () => inode.mode,
+        };
+        if wanted as u32 & !allowed & 0o7 == 0 { Ok(()) } else { Errno::err(libc::EACCES) }
+    }
+
+    /// Checks that an entry may be taken out of a directory.
+    ///
+    /// # Errors
+    /// EACCES; EPERM: the directory is sticky.
+    pub fn check_removal(self, directory: &Inode, entry: &Inode) -> Result<()> {
+        self.check(directory, libc::W_OK | libc::X_OK)?;
+        let is_allowed = directory.mode & libc::S_ISVTX == 0 || self.owns(directory) || self.owns(entry);
+        if is_allowed { Ok(()) } else { Errno::err(libc::EPERM) }
+    }
+
+    /// Mode and owner of a new entry of a directory, with `umask` applied.
+    pub fn new_entry(self, directory: &Inode, mut mode: u32, umask: u32) -> (u32, Ids) {
+        let mut owner = self.0;
+        if directory.mode & libc::S_ISGID != 0 {
+            owner.gid = directory.gid;
+            if mode & libc::S_IFMT == libc::S_IFDIR {
+                mode |= libc::S_ISGID;
+            } else if mode & libc::S_IXGRP != 0 && !self.is_in(owner.gid) {
+                mode &= !libc::S_ISGID;
+            }
+        }
+        (mode & !umask, owner)
+    }
+
+    /// A file's mode without the set-id bits that a write or a change of owner by this user takes away.
+    pub fn without_set_id(self, inode: &Inode) -> u32 {
+        let drops_group = inode.mode & libc::S_IXGRP != 0 || !self.is_in(inode.gid);
+        inode.mode & !(libc::S_ISUID | if drops_group { libc::S_ISGID } else { 0 })
+    }
+}

@@ -1,0 +1,229 @@
+//! What requests about one inode mean: its attributes, opening it, and how the kernel may cache its contents.
+
+use crate::handles::Handle;
+use crate::inodes::{Inode, Standing};
+use crate::links;
+use crate::revalidate::has_moved;
+use crate::tree::{Content, Tree};
+use daos_dfs::attr::{self, Change, Stat};
+use daos_dfs::entry::{self, Time};
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::mount::Ids;
+use daos_dfs::node::NodeKind;
+use daos_dfs::removed::{self, stale};
+use daos_dfs::xattr;
+use fuser::FopenFlags;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Prefix of attributes that the kernel would make access control lists of.
+const ACL_PREFIX: &[u8] = b"system.posix_acl_";
+
+/// The attributes as they are now. What this mount has removed keeps its last ones, and so does a file that another client has
+/// replaced, while it can be read.
+///
+/// # Errors
+/// ESTALE: another client has removed it.
+pub fn stat(inode: &Inode) -> Result<Stat> {
+    let (dfs, node) = (&inode.volume.dfs, &inode.node);
+    let stat = match attr::stat_node(dfs, node) {
+        Err(Errno(libc::ENOENT)) if is_removed_here(inode) => Stat { links: 0, ..inode.stat() },
+        Err(Errno(libc::ENOENT)) if matches!(node.kind, NodeKind::File(_)) => removed::stat_replaced(dfs, node)?,
+        stat => stat.map_err(stale)?,
+    };
+    inode.known().stat = stat.clone();
+    Ok(stat)
+}
+
+/// Whether a missing inode was removed by this mount. An open file is never missing then, so it is another client's doing.
+fn is_removed_here(inode: &Inode) -> bool {
+    let known = inode.known();
+    known.standing == Standing::MaybeRemoved && (known.opens == 0 || inode.is_directory())
+}
+
+/// Changes attributes; what they are afterwards.
+///
+/// # Errors
+/// EPERM; ESTALE: another client has removed or replaced it.
+pub fn change(inode: &Inode, change: Change) -> Result<Stat> {
+    let stat = match attr::change(&inode.volume.dfs, &inode.node, change) {
+        // A removed directory or FIFO has nothing but what is remembered here.
+        Err(Errno(libc::ENOENT)) if is_removed_here(inode) && change.size.is_none() => {
+            let last = inode.stat();
+            let (mode, mtime) = (change.mode.unwrap_or(last.mode), change.mtime.unwrap_or(last.mtime));
+            let (uid, gid) = (change.uid.unwrap_or(last.uid), change.gid.unwrap_or(last.gid));
+            Stat { mode, uid, gid, mtime, ctime: Time::now(), links: 0, ..last }
+        }
+        stat => stat.map_err(stale)?,
+    };
+    inode.known().stat = stat.clone();
+    Ok(stat)
+}
+
+/// Takes the set-user-id and set-group-id bits away, as a write by another user does; whether it had any.
+///
+/// # Errors
+/// As [`change`].
+pub fn drop_privileges(inode: &Inode) -> Result<bool> {
+    let mode = inode.stat().mode;
+    match without_privileges(mode) {
+        same if same == mode => Ok(false),
+        mode => change(inode, Change { mode: Some(mode), ..Change::default() }).map(|_| true),
+    }
+}
+
+/// The mode without set-user-id, and without set-group-id where that isn't the mark of a mandatory lock.
+pub fn without_privileges(mode: u32) -> u32 {
+    if mode & libc::S_IFMT == libc::S_IFDIR {
+        return mode;
+    }
+    let group = if mode & libc::S_IXGRP != 0 { libc::S_ISGID } else { 0 };
+    mode & !(libc::S_ISUID | group)
+}
+
+/// Reads the attributes of a file that a thread has come to by a cached name, and sends it back if that name is stale. Whether they
+/// differ from those that the kernel has.
+///
+/// # Errors
+/// ESTALE.
+pub fn revalidate(tree: &Tree, thread: u32, inode: &Inode) -> Result<bool> {
+    let (before, caching) = (inode.known().clone(), &inode.volume.caching);
+    if caching.names.is_zero() && caching.attributes.is_zero() && before.standing == Standing::Named {
+        // The kernel has just looked it up.
+        return Ok(false);
+    }
+    let read = || attr::stat_node(&inode.volume.dfs, &inode.node);
+    let parent = tree.inodes.find(&inode.volume, before.told.0.parent).filter(|_| inode.node.shared().is_none());
+    match parent.map_or_else(read, |parent| tree.checking_directory(thread, &parent, read)) {
+        Err(Errno(libc::ENOENT)) => {
+            tree.retries.send_back(thread, inode)?;
+            // It was replaced again since the second lookup: this call may see it as it was.
+            stat(inode).map_err(|_| Errno(libc::ENOENT))?;
+        }
+        now => {
+            inode.known().stat = now?;
+            if has_moved(inode) {
+                tree.retries.send_back(thread, inode)?;
+            }
+        }
+    }
+    Ok(inode.stat() != before.stat)
+}
+
+/// How the kernel may cache the contents of a file that is being opened with `flags`, and whose attributes were just read.
+pub fn cache_flags(inode: &Inode, flags: i32) -> FopenFlags {
+    let caching = &inode.volume.caching;
+    // An append goes where the file ends when it arrives, which the page cache can't know.
+    if !caching.any_data() || flags & libc::O_APPEND != 0 {
+        return FopenFlags::FOPEN_DIRECT_IO | FopenFlags::FOPEN_PARALLEL_DIRECT_WRITES;
+    }
+    if caching.data_while_open {
+        return FopenFlags::empty();
+    }
+    // The epoch is never later than the first page that is cached from now on: if it is still the object's newest at another opening,
+    // nothing has changed since.
+    let mut known = inode.known();
+    let newest = known.stat.object_epoch;
+    if known.cached.is_some_and(|(epoch, since)| epoch == newest && since.elapsed() < caching.data) {
+        return FopenFlags::FOPEN_KEEP_CACHE;
+    }
+    known.cached = Some((newest, Instant::now()));
+    FopenFlags::empty()
+}
+
+/// Makes a file with a mode, or finds the one that another client has just made if the `O_*` flags allow. The kernel gets a reference.
+///
+/// # Errors
+/// As [`Tree::make`]; ESTALE: the kernel has to look the name up again, and check what is there.
+pub fn create(
+    tree: &Tree,
+    thread: u32,
+    at: (&Inode, &[u8]),
+    (mode, flags): (u32, i32),
+    owner: Ids,
+) -> Result<Arc<Inode>> {
+    let (parent, name) = at;
+    loop {
+        match tree.make(parent, name, libc::S_IFREG | (mode & !libc::S_IFMT), owner, Content::None) {
+            Err(Errno(libc::EEXIST)) if flags & libc::O_EXCL == 0 => {}
+            made => return made,
+        }
+        let found = match tree.lookup(thread, parent, name) {
+            Err(Errno(libc::ENOENT)) => continue,
+            found => found?,
+        };
+        // The kernel checks no permissions on what it believes to have made.
+        let stat = found.stat();
+        let is_own = owner.uid == 0 || (stat.uid == owner.uid && stat.mode & 0o600 == 0o600);
+        let opened = match found.node.kind {
+            NodeKind::File(_) if is_own && flags & libc::O_TRUNC != 0 => {
+                change(&found, Change { size: Some(0), ..Change::default() }).map(drop)
+            }
+            NodeKind::File(_) if is_own => Ok(()),
+            _ => Errno::err(libc::ESTALE),
+        };
+        if opened.is_err() {
+            tree.inodes.forget(found.number, 1);
+        }
+        return opened.map(|()| found);
+    }
+}
+
+/// Opens a file that was made without a name: it goes when it is closed, unless it has got one.
+pub fn open_unnamed(inode: Arc<Inode>, flags: i32) -> Handle {
+    let handle = Handle::new(inode, flags);
+    handle.hold.iter().for_each(|hold| hold.mark_orphan(&handle.inode.volume.dfs));
+    handle
+}
+
+/// An extended attribute.
+///
+/// # Errors
+/// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: an access control list.
+pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
+    if inode.is_container_root() && name == links::XATTR {
+        return Ok(inode.volume.link_value().into_bytes());
+    }
+    if name.starts_with(ACL_PREFIX) {
+        return Errno::err(libc::EOPNOTSUPP);
+    }
+    let mut value = vec![0; limit.min(entry::XATTR_MAX)];
+    let size = xattr::get(&inode.volume.dfs, &inode.node, name, &mut value).map_err(|error| no_xattr(inode, error))?;
+    value.truncate(size);
+    Ok(value)
+}
+
+/// The names of the extended attributes.
+///
+/// # Errors
+/// ESTALE.
+pub fn xattr_names(inode: &Inode) -> Result<Vec<u8>> {
+    match xattr::list(&inode.volume.dfs, &inode.node).map_err(|error| no_xattr(inode, error)) {
+        Err(Errno(libc::ENODATA)) => Ok(Vec::new()),
+        names => names,
+    }
+}
+
+fn no_xattr(inode: &Inode, error: Errno) -> Errno {
+    if error == Errno(libc::ENOENT) && is_removed_here(inode) { Errno(libc::ENODATA) } else { stale(error) }
+}
+
+/// Sets an extended attribute; `user.daos` makes a directory a link to a container.
+///
+/// # Errors
+/// As setxattr(2) and [`links::check_new`]; EPERM: `user.daos` of a container's root.
+pub fn set_xattr(inode: &Inode, name: &[u8], value: &[u8], how: i32) -> Result<()> {
+    let is_link = name == links::XATTR && inode.is_directory();
+    if name.starts_with(ACL_PREFIX) {
+        return Errno::err(libc::EOPNOTSUPP);
+    } else if is_link && inode.is_container_root() {
+        return Errno::err(libc::EPERM);
+    } else if is_link {
+        links::check_new(&inode.volume, &inode.node, value)?;
+    }
+    xattr::set(&inode.volume.dfs, &inode.node, name, value, how).map_err(stale)?;
+    if is_link {
+        inode.known().standing = Standing::Superseded;
+    }
+    Ok(())
+}

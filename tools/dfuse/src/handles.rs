@@ -1,0 +1,96 @@
+//! Open files and directories, by the handle numbers that the kernel has.
+
+use crate::inodes::Inode;
+use crate::lease::Role;
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::held::Hold;
+use daos_dfs::listing::Listing;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// One opening of a file or directory.
+pub struct Handle {
+    /// Keeps a file's data if this mount removes it. Dropped before the container.
+    pub hold: Option<Hold>,
+    /// Where a directory's reader is.
+    pub listing: Mutex<Listing>,
+    /// What is open.
+    pub inode: Arc<Inode>,
+    /// It was opened for writing.
+    pub is_writable: bool,
+    role: Mutex<Role>,
+}
+
+impl Handle {
+    /// Opens an inode with these `O_*` flags.
+    pub fn new(inode: Arc<Inode>, flags: i32) -> Handle {
+        let hold = (!inode.is_directory()).then(|| inode.volume.dfs.hold(inode.node.oid));
+        inode.known().opens += 1;
+        inode.leases.opened();
+        let is_writable = flags & libc::O_ACCMODE != libc::O_RDONLY;
+        Handle { hold, listing: Mutex::default(), inode, is_writable, role: Mutex::new(Role::Watcher) }
+    }
+
+    /// What it has to do with leases.
+    pub fn role(&self) -> Role {
+        *locked(&self.role)
+    }
+
+    /// Gives it another role, unless it is mapped; the one that it had.
+    pub fn take_role(&self, wanted: Role) -> Role {
+        let mut role = locked(&self.role);
+        let before = *role;
+        if before != wanted && before != Role::Mapper {
+            *role = wanted;
+            self.inode.leases.change_role(before, wanted);
+        }
+        before
+    }
+}
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        self.inode.known().opens -= 1;
+        self.inode.leases.closed(self.role());
+    }
+}
+
+/// All handles.
+#[derive(Default)]
+pub struct Handles {
+    open: Mutex<HashMap<u64, Arc<Handle>>>,
+    last: AtomicU64,
+}
+
+impl Handles {
+    /// Gives a handle its number, which is never 0.
+    pub fn insert(&self, handle: Handle) -> u64 {
+        let number = self.last.fetch_add(1, Ordering::Relaxed) + 1;
+        locked(&self.open).insert(number, Arc::new(handle));
+        number
+    }
+
+    /// The handle of a number.
+    ///
+    /// # Errors
+    /// EBADF.
+    pub fn get(&self, number: u64) -> Result<Arc<Handle>> {
+        locked(&self.open).get(&number).cloned().ok_or(Errno(libc::EBADF))
+    }
+
+    /// Takes a handle out; it is closed when it is dropped.
+    pub fn remove(&self, number: u64) -> Option<Arc<Handle>> {
+        locked(&self.open).remove(&number)
+    }
+
+    /// How many there are.
+    pub fn count(&self) -> u64 {
+        locked(&self.open).len() as u64
+    }
+}
+
+/// A lock, whatever a panic left.
+pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

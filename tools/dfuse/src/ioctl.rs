@@ -1,0 +1,178 @@
+//! The ioctls of a mount: its memory, for `daos filesystem query` and `evict` ([`daos_dfs::dfuse`]), and direct I/O for the
+//! interception libraries ([`daos_dfs::direct`]).
+
+use crate::handles::{Handle, Handles};
+use crate::inodes::{Inode, ROOT};
+use crate::lease::Role;
+use crate::tree::Tree;
+use daos_dfs::dfuse::{EVICT, NO_STATISTICS, QUERY, USER, Usage};
+use daos_dfs::direct::{self, Description, Lease};
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::mount::Ids;
+use daos_dfs::removed;
+use fuser::{INodeNo, Notifier, ReplyIoctl};
+use std::collections::HashSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::sync::{Arc, OnceLock};
+
+/// The way to have the kernel forget; there is one from the start of the session on.
+#[derive(Clone, Default)]
+pub struct Kernel(Arc<OnceLock<Notifier>>);
+
+impl Kernel {
+    /// Notes the way.
+    pub fn connect(&self, notifier: Notifier) {
+        let _ = self.0.set(notifier);
+    }
+
+    /// Has it forget an inode's attributes. That never waits.
+    pub fn drop_attributes(&self, inode: &Inode) {
+        // Fails for what the kernel has forgotten already.
+        let _ = self.0.get().map(|kernel| kernel.inval_inode(INodeNo(inode.number), -1, 0));
+    }
+
+    /// Has it forget an inode's attributes and pages. That waits for requests about them.
+    fn drop_pages(&self, inode: &Inode) -> bool {
+        self.0.get().is_some_and(|kernel| kernel.inval_inode(INodeNo(inode.number), 0, 0).is_ok())
+    }
+
+    fn drop_name(&self, parent: u64, name: &[u8]) {
+        let _ = self.0.get().map(|kernel| kernel.inval_entry(INodeNo(parent), OsStr::from_bytes(name)));
+    }
+}
+
+/// What ioctls are answered from.
+#[derive(Clone)]
+pub struct Ioctls {
+    /// The mount.
+    pub tree: Arc<Tree>,
+    /// Its open files.
+    pub handles: Arc<Handles>,
+    /// Its kernel.
+    pub kernel: Kernel,
+    /// The kernel collects writes, and takes no size from anybody else.
+    pub write_back: bool,
+}
+
+/// An ioctl.
+pub struct Question<'a> {
+    /// The inode that it is about.
+    pub number: u64,
+    /// The handle that it came by.
+    pub handle: u64,
+    /// Who asks.
+    pub uid: Option<u32>,
+    /// Its number.
+    pub command: u32,
+    /// What came with it.
+    pub data: &'a [u8],
+}
+
+impl Ioctls {
+    /// Answers one.
+    pub fn answer(&self, question: &Question<'_>, reply: ReplyIoctl) {
+        let own = self.clone();
+        match (question.command, self.handles.get(question.handle)) {
+            (EVICT, _) => {
+                let number = question.number;
+                in_thread(move || send(own.evict(number), reply));
+            }
+            (command @ (direct::LEASE | direct::LEASE_AFTER_WRITE), Ok(handle)) => {
+                let may_wait = handle.inode.leases.is_cached();
+                let work = move || reply.ioctl(own.lease(&handle, command == direct::LEASE_AFTER_WRITE) as i32, &[]);
+                if may_wait { in_thread(work) } else { work() }
+            }
+            (_, handle) => send(self.tell(question, handle), reply),
+        }
+    }
+
+    /// The result and the data of an ioctl that never waits for the kernel.
+    fn tell(&self, question: &Question<'_>, handle: Result<Arc<Handle>>) -> Result<(i32, Vec<u8>)> {
+        let (own, invalid) = (Ids::of_process(), Errno(libc::EINVAL));
+        let data = match question.command {
+            QUERY => self.usage(Usage::from_bytes(question.data.try_into().map_err(|_| invalid)?).inode),
+            NO_STATISTICS => Vec::new(),
+            USER => [own.uid, own.gid].map(u32::to_ne_bytes).concat(),
+            direct::DESCRIBE => self.describe(&handle?.inode)?.to_bytes().to_vec(),
+            direct::MAPPED => handle.map(|handle| handle.take_role(Role::Mapper)).map(|_| Vec::new())?,
+            direct::HANDLES if question.uid != Some(own.uid) => return Errno::err(libc::EPERM),
+            direct::HANDLES => {
+                let (offset, handle) = (u64::from_ne_bytes(*question.data.first_chunk().ok_or(invalid)?), handle?);
+                let rest = handle.inode.volume.global_handles()?.get(offset as usize..).ok_or(invalid)?;
+                let part = &rest[..rest.len().min(direct::HANDLES_BYTES)];
+                return Ok((part.len() as i32, part.to_vec()));
+            }
+            _ => return Errno::err(libc::ENOTTY),
+        };
+        Ok((0, data))
+    }
+
+    fn describe(&self, inode: &Inode) -> Result<Description> {
+        let volume = &inode.volume;
+        Ok(Description {
+            connection: volume.id,
+            epoch: volume.dfs.epoch,
+            oid: inode.node.oid,
+            chunk_bytes: inode.node.file()?.chunk_cells()?,
+            pool: volume.pool,
+            container: volume.dfs.cont_uuid,
+            system: self.tree.links.system().to_owned(),
+        })
+    }
+
+    fn lease(&self, handle: &Handle, after_write: bool) -> Lease {
+        let inode = &handle.inode;
+        if self.write_back
+            || !handle.is_writable
+            || removed::check_before_write(&inode.volume.dfs, &inode.node).is_err()
+        {
+            return Lease::Refused;
+        }
+        let role = handle.take_role(Role::Writer);
+        if role == Role::Watcher {
+            self.kernel.drop_attributes(inode);
+        }
+        let lease = inode.leases.grant(after_write, || self.kernel.drop_pages(inode));
+        if role == Role::Mapper { Lease::Refused } else { lease }
+    }
+
+    fn usage(&self, inode: u64) -> Vec<u8> {
+        let all = self.tree.inodes.all();
+        let volumes: HashSet<_> = all.iter().map(|inode| (inode.volume.pool, inode.volume.dfs.cont_uuid)).collect();
+        let usage = Usage {
+            inodes: all.len() as u64,
+            open_files: self.handles.count(),
+            pools: volumes.iter().map(|(pool, _)| pool).collect::<HashSet<_>>().len() as u64,
+            containers: volumes.len() as u64,
+            inode,
+            is_resident: inode != 0 && self.tree.inodes.get(inode).is_some(),
+        };
+        usage.to_bytes().to_vec()
+    }
+
+    /// Has the kernel forget an inode with its pages and all below it; of the root, which it can't forget, all that is in it.
+    fn evict(&self, number: u64) -> Result<(i32, Vec<u8>)> {
+        for inode in self.tree.inodes.all() {
+            let (parent, name) = self.tree.name_of(&inode);
+            if inode.number != ROOT && (inode.number == number || (number == ROOT && parent == ROOT)) {
+                self.kernel.drop_pages(&inode);
+                self.kernel.drop_name(parent, &name);
+            }
+        }
+        Ok((0, self.usage(0)))
+    }
+}
+
+fn send(answer: Result<(i32, Vec<u8>)>, reply: ReplyIoctl) {
+    match answer {
+        Ok((result, data)) => reply.ioctl(result, &data),
+        Err(Errno(errno)) => reply.error(fuser::Errno::from_i32(errno)),
+    }
+}
+
+/// For work that waits for the kernel, which may have to wait for requests that the serving threads answer. Without a thread the reply
+/// is dropped, which answers with an error.
+fn in_thread(work: impl FnOnce() + Send + 'static) {
+    let _ = std::thread::Builder::new().name("dfuse-invalidate".into()).spawn(work);
+}

@@ -1,0 +1,116 @@
+//! Container links: directories with the attribute `user.daos`, in whose place the mount shows the root of another container.
+//!
+//! A link is followed only while its directory is empty, so that it never hides a file. Each link has a connection of its own, which
+//! lasts until the kernel has forgotten everything below it.
+//!
+//! Cost: one more round trip to look up a directory whose inode was changed since it was made.
+
+use crate::handles::locked;
+use crate::volume::{Access, Volume};
+use daos_common::ObjectId;
+use daos_dfs::entry::{self, Inode};
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::mount::Moment;
+use daos_dfs::node::Node;
+use daos_dfs::uns::{self, Resolved};
+use daos_dfs::xattr;
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Arc, Mutex, Weak};
+
+/// Name of the attribute (`DUNS_XATTR_NAME`).
+pub const XATTR: &[u8] = b"user.daos";
+/// More than the longest value of it.
+const VALUE_MAX_BYTES: usize = 256;
+
+/// What a container is reached by: a link's directory in the container with this salt, or the catalog's zeros.
+pub type Way = (u64, ObjectId);
+
+/// The containers that a mount has opened beside its own.
+pub struct Links {
+    access: Access,
+    open: Mutex<HashMap<Way, Vec<Weak<Volume>>>>,
+}
+
+impl Links {
+    /// None yet.
+    pub fn new(access: Access) -> Links {
+        Links { access, open: Mutex::default() }
+    }
+
+    /// The name of the system; empty for the agent's.
+    pub fn system(&self) -> &str {
+        self.access.system.as_deref().unwrap_or_default()
+    }
+
+    /// The container with these UUIDs, opened unless it is open by this way.
+    ///
+    /// # Errors
+    /// As [`Volume::open`].
+    pub fn open(&self, way: Way, pool: &str, container: &str) -> Result<Arc<Volume>> {
+        let is_it = |volume: &Arc<Volume>| volume.dfs.cont_uuid.to_string().eq_ignore_ascii_case(container);
+        if let Some(volume) = self.reached_by(way).into_iter().find(is_it) {
+            return Ok(volume);
+        }
+        let mut salt = DefaultHasher::new();
+        (way.0, way.1.lo, way.1.hi, container).hash(&mut salt);
+        let opened = Arc::new(Volume::open(&self.access, (pool, container), Moment::Newest, salt.finish())?);
+        let mut open = locked(&self.open);
+        open.retain(|_, volumes| volumes.iter().any(|volume| volume.strong_count() > 0));
+        let volumes = open.entry(way).or_default();
+        volumes.retain(|volume| volume.strong_count() > 0);
+        // Another thread may have been quicker.
+        Ok(volumes.iter().filter_map(Weak::upgrade).find(is_it).unwrap_or_else(|| {
+            volumes.push(Arc::downgrade(&opened));
+            opened
+        }))
+    }
+
+    /// The containers that are open by a way.
+    pub fn reached_by(&self, way: Way) -> Vec<Arc<Volume>> {
+        locked(&self.open).get(&way).into_iter().flatten().filter_map(Weak::upgrade).collect()
+    }
+}
+
+/// Whether a directory with this inode can be a link at all: setting an attribute changes the ctime.
+pub fn may_be_link(inode: &Inode) -> bool {
+    inode.kind() == libc::S_IFDIR && inode.ctime != inode.mtime
+}
+
+/// The POSIX container that a directory is a link to, if it is one.
+///
+/// # Errors
+/// What reading gives.
+pub fn target_of(volume: &Volume, directory: &Node) -> Result<Option<Resolved>> {
+    let mut value = [0; VALUE_MAX_BYTES];
+    let target = match xattr::get(&volume.dfs, directory, XATTR, &mut value) {
+        Err(Errno(libc::ENODATA | libc::ERANGE)) => return Ok(None),
+        length => parse(&value[..length?]),
+    };
+    if target.is_some() && !is_empty(volume, directory)? {
+        let name = directory.location().name;
+        eprintln!(
+            "dfuse: the container link \"{}\" holds files: it is followed once they are moved out",
+            name.escape_ascii()
+        );
+        return Ok(None);
+    }
+    Ok(target)
+}
+
+/// Checks that a directory can become a link with this value.
+///
+/// # Errors
+/// EINVAL: it names no POSIX container; ENOTEMPTY.
+pub fn check_new(volume: &Volume, directory: &Node, value: &[u8]) -> Result<()> {
+    parse(value).ok_or(Errno(libc::EINVAL))?;
+    if is_empty(volume, directory)? { Ok(()) } else { Errno::err(libc::ENOTEMPTY) }
+}
+
+fn parse(value: &[u8]) -> Option<Resolved> {
+    uns::parse_attribute(value).ok().filter(|target| target.layout == Some(uns::POSIX))
+}
+
+fn is_empty(volume: &Volume, directory: &Node) -> Result<bool> {
+    entry::is_empty(&directory.directory()?.object, volume.dfs.tx)
+}

@@ -1,0 +1,351 @@
+//! Locks that other mounts see, and the programs that wait for them.
+//!
+//! | kind | owner | ends with | stored range |
+//! |---|---|---|---|
+//! | `F_SETLK` | the process | its first close of the file (FLUSH) | within 0 to 2⁶³-1 |
+//! | `F_OFD_SETLK` | the open file description | its last close (RELEASE) | the same |
+//! | `flock` | the open file description | its last close (RELEASE) | the byte 2⁶⁴-1, so it never meets the others |
+//!
+//! One thread asks again for every waiting program: soon at first, then every [`PAUSE_MAX`], and at once when a lock of the
+//! same file is given back here. It also keeps the lease of the locks that are held. The kernel tells a file system through
+//! `fuser` nothing of signals, so the thread looks itself whether one is pending for a waiting program, which else could not
+//! even be killed. Without locks the thread sleeps.
+
+use crate::inodes::Inode;
+use crate::volume::Volume;
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::locks::{Blocker, Lease, Lock, RENEW_EVERY};
+use fuser::ReplyEmpty;
+use std::collections::HashMap;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+/// The range of every lock of flock(2).
+pub const FLOCK_BYTE: u64 = u64::MAX;
+
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// How long after a close its RELEASE is waited for. The kernel sends that behind the program's back, which may have asked for the
+/// lock again by then.
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// The locks of a mount.
+#[derive(Default)]
+pub struct LockDesk {
+    queue: Mutex<Queue>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct Queue {
+    waits: Vec<Wait>,
+    /// Containers in which locks may be held, so their lease is kept.
+    holding: Vec<Weak<Volume>>,
+    /// Who has asked for locks, by inode number.
+    holders: HashMap<u64, Vec<Holder>>,
+    closed: bool,
+}
+
+/// An owner that has asked for locks through a handle.
+struct Holder {
+    handle: u64,
+    owner: u64,
+    /// When a descriptor of the handle was last closed.
+    flushed: Option<Instant>,
+    /// Its locks are being given back.
+    is_released: bool,
+}
+
+struct Wait {
+    inode: Arc<Inode>,
+    lock: Lock,
+    reply: ReplyEmpty,
+    /// The thread that waits.
+    thread: u32,
+    /// Owner of the lock in the way, if it is held through this mount.
+    behind: Option<u64>,
+    pause: Duration,
+    due: Instant,
+}
+
+impl LockDesk {
+    /// Takes a lock through a handle, or answers EAGAIN.
+    ///
+    /// # Errors
+    /// EAGAIN; ENOLCK: a container that is open for reading only.
+    pub fn try_lock(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<()> {
+        match self.past_releases(inode, || self.acquire(inode, handle, lock))? {
+            None => Ok(()),
+            Some(_) => Errno::err(libc::EAGAIN),
+        }
+    }
+
+    /// Takes a lock and answers when it has it. EDEADLK if programs of this mount would wait for each other for ever.
+    pub fn lock(&self, inode: Arc<Inode>, handle: u64, lock: Lock, thread: u32, reply: ReplyEmpty) {
+        let blocker = match self.acquire(&inode, handle, lock) {
+            Ok(None) => return reply.ok(),
+            Ok(Some(blocker)) => blocker,
+            Err(error) => return reply.error(fuser::Errno::from_i32(error.0)),
+        };
+        let mut queue = self.queue();
+        let behind = behind(&blocker);
+        if lock.first != FLOCK_BYTE && queue.would_wait_for_itself(lock.owner, behind) {
+            return reply.error(fuser::Errno::EDEADLK);
+        }
+        let due = Instant::now() + PAUSE_MIN;
+        queue.waits.push(Wait { inode, lock, reply, thread, behind, pause: PAUSE_MIN, due });
+        self.changed.notify_all();
+    }
+
+    /// The lock that is in the way of another.
+    ///
+    /// # Errors
+    /// What reading the locks gives.
+    pub fn blocker(&self, inode: &Inode, lock: &Lock) -> Result<Option<Blocker>> {
+        self.past_releases(inode, || inode.volume.locks.blocker(&inode.volume.dfs, inode.node.oid, lock))
+    }
+
+    /// Gives back an owner's locks from `first` to `last`.
+    ///
+    /// # Errors
+    /// What changing the locks gives.
+    pub fn unlock(&self, inode: &Inode, owner: u64, first: u64, last: u64) -> Result<()> {
+        inode.volume.locks.release(&inode.volume.dfs, inode.node.oid, owner, first, last)?;
+        let mut queue = self.queue();
+        let mut wake = false;
+        for wait in queue.waits.iter_mut().filter(|wait| wait.inode.number == inode.number) {
+            (wait.due, wait.pause, wake) = (Instant::now(), PAUSE_MIN, true);
+        }
+        if wake {
+            self.changed.notify_all();
+        }
+        Ok(())
+    }
+
+    /// A process has closed a descriptor of a handle: its own locks on the file end.
+    ///
+    /// # Errors
+    /// As [`LockDesk::unlock`].
+    pub fn flush(&self, inode: &Inode, handle: u64, process: u64) -> Result<()> {
+        let mut queue = self.queue();
+        let Some(holders) = queue.holders.get_mut(&inode.number) else { return Ok(()) };
+        holders.iter_mut().filter(|it| it.handle == handle).for_each(|it| it.flushed = Some(Instant::now()));
+        drop(queue);
+        self.unlock(inode, process, 0, u64::MAX)?;
+        self.queue().forget_holders(inode, |holder| holder.owner == process);
+        Ok(())
+    }
+
+    /// A handle was closed for good: the locks of its open file description end.
+    ///
+    /// # Errors
+    /// As [`LockDesk::unlock`].
+    pub fn release(&self, inode: &Inode, handle: u64) -> Result<()> {
+        let mut queue = self.queue();
+        let Some(holders) = queue.holders.get_mut(&inode.number) else { return Ok(()) };
+        let mut owners = Vec::new();
+        for holder in holders.iter_mut().filter(|holder| holder.handle == handle) {
+            holder.is_released = true;
+            owners.push(holder.owner);
+        }
+        drop(queue);
+        let unlocked = owners.into_iter().try_for_each(|owner| self.unlock(inode, owner, 0, u64::MAX));
+        self.queue().forget_holders(inode, |holder| holder.handle == handle);
+        unlocked
+    }
+
+    /// What the thread does, until [`LockDesk::close`].
+    pub fn serve(&self) {
+        let mut renew_at = Instant::now();
+        let mut queue = self.queue();
+        while !queue.closed {
+            let now = Instant::now();
+            if !queue.holding.is_empty() && now >= renew_at {
+                let volumes: Vec<_> = queue.holding.iter().filter_map(Weak::upgrade).collect();
+                drop(queue);
+                volumes.into_iter().for_each(|volume| renew(&volume));
+                renew_at = now + RENEW_EVERY;
+                queue = self.queue();
+                if queue.holders.is_empty() {
+                    queue.holding.clear();
+                }
+                continue;
+            }
+            if let Some(at) = queue.waits.iter().position(|wait| wait.due <= now) {
+                let wait = queue.waits.swap_remove(at);
+                drop(queue);
+                let again = ask_again(wait);
+                queue = self.queue();
+                queue.waits.extend(again);
+                continue;
+            }
+            let renewal = (!queue.holding.is_empty()).then_some(renew_at);
+            let next = queue.waits.iter().map(|wait| wait.due).chain(renewal).min();
+            queue = match next {
+                Some(next) => {
+                    let pause = next.saturating_duration_since(now);
+                    self.changed.wait_timeout(queue, pause).unwrap_or_else(PoisonError::into_inner).0
+                }
+                None => self.changed.wait(queue).unwrap_or_else(PoisonError::into_inner),
+            };
+        }
+    }
+
+    /// Ends [`LockDesk::serve`].
+    pub fn close(&self) {
+        let mut queue = self.queue();
+        queue.closed = true;
+        queue.waits.clear();
+        drop(queue);
+        self.changed.notify_all();
+    }
+
+    fn acquire(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<Option<Blocker>> {
+        let (volume, mut queue) = (&inode.volume, self.queue());
+        if !volume.dfs.writable {
+            return Errno::err(libc::ENOLCK);
+        }
+        let holders = queue.holders.entry(inode.number).or_default();
+        if !holders.iter().any(|holder| (holder.handle, holder.owner) == (handle, lock.owner)) {
+            holders.push(Holder { handle, owner: lock.owner, flushed: None, is_released: false });
+        }
+        if !queue.holding.iter().any(|known| std::ptr::eq(known.as_ptr(), Arc::as_ptr(volume))) {
+            queue.holding.push(Arc::downgrade(volume));
+            self.changed.notify_all();
+        }
+        drop(queue);
+        let blocker = volume.locks.acquire(&volume.dfs, inode.node.oid, lock)?;
+        if blocker.is_some() && lock.first == FLOCK_BYTE {
+            // As on Linux, a conversion that fails has given up the old lock: else two of them would wait for each other.
+            self.unlock(inode, lock.owner, FLOCK_BYTE, FLOCK_BYTE)?;
+        }
+        Ok(blocker)
+    }
+
+    /// What `ask` finds in the way, once locks that were just closed here have been given back.
+    fn past_releases(&self, inode: &Inode, ask: impl Fn() -> Result<Option<Blocker>>) -> Result<Option<Blocker>> {
+        let mut waited_for = Vec::new();
+        loop {
+            let blocker = ask()?;
+            let Some(owner) = blocker.as_ref().and_then(behind).filter(|owner| !waited_for.contains(owner)) else {
+                return Ok(blocker);
+            };
+            let is_ending = |holder: &Holder| {
+                holder.is_released || holder.flushed.is_some_and(|flushed| flushed.elapsed() < RELEASE_TIMEOUT)
+            };
+            let (holder, since) = (|| self.queue().holder(inode, owner, is_ending), Instant::now());
+            while holder() == Some(true) && since.elapsed() < RENEW_EVERY {
+                std::thread::sleep(PAUSE_MIN);
+            }
+            if holder().is_some() {
+                return Ok(blocker);
+            }
+            waited_for.push(owner);
+        }
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Keeps the lease of a container's locks.
+fn renew(volume: &Volume) {
+    match volume.locks.renew(&volume.dfs) {
+        Ok(Lease::Lapsed) => eprintln!("dfuse: out of touch for too long: other clients may have got locks held here"),
+        Ok(Lease::Kept) => {}
+        Err(Errno(errno)) => eprintln!("dfuse: keeping locks: {}", std::io::Error::from_raw_os_error(errno)),
+    }
+}
+
+/// Asks for a lock again; the wait, if it goes on.
+fn ask_again(mut wait: Wait) -> Option<Wait> {
+    if has_signal(wait.thread) {
+        wait.reply.error(fuser::Errno::EINTR);
+        return None;
+    }
+    let volume = &wait.inode.volume;
+    match volume.locks.acquire(&volume.dfs, wait.inode.node.oid, wait.lock) {
+        Ok(None) => wait.reply.ok(),
+        Ok(Some(blocker)) => {
+            wait.behind = behind(&blocker);
+            wait.pause = (wait.pause * 2).min(PAUSE_MAX);
+            wait.due = Instant::now() + wait.pause;
+            return Some(wait);
+        }
+        Err(error) => wait.reply.error(fuser::Errno::from_i32(error.0)),
+    }
+    None
+}
+
+impl Queue {
+    /// What `look` says of an owner of locks on an inode, if it is one.
+    fn holder<T>(&self, inode: &Inode, owner: u64, look: impl Fn(&Holder) -> T) -> Option<T> {
+        self.holders.get(&inode.number)?.iter().find(|holder| holder.owner == owner).map(look)
+    }
+
+    fn forget_holders(&mut self, inode: &Inode, is_gone: impl Fn(&Holder) -> bool) {
+        let Some(holders) = self.holders.get_mut(&inode.number) else { return };
+        holders.retain(|holder| !is_gone(holder));
+        if holders.is_empty() {
+            self.holders.remove(&inode.number);
+        }
+    }
+
+    /// Whether the chain of those who wait for each other leads from `behind` back to `owner`.
+    fn would_wait_for_itself(&self, owner: u64, mut behind: Option<u64>) -> bool {
+        for _ in 0..=self.waits.len() {
+            let Some(next) = behind else { return false };
+            if next == owner {
+                return true;
+            }
+            behind = self.waits.iter().find(|wait| wait.lock.owner == next).and_then(|wait| wait.behind);
+        }
+        false
+    }
+}
+
+fn behind(blocker: &Blocker) -> Option<u64> {
+    blocker.ours.then_some(blocker.lock.owner)
+}
+
+/// Whether a signal waits to be handled by a thread: pending for it or its process, neither blocked nor ignored. `false`
+/// where the thread can't be seen, as from another PID namespace.
+fn has_signal(thread: u32) -> bool {
+    std::fs::read_to_string(format!("/proc/{thread}/status")).is_ok_and(|status| signal_pending(&status))
+}
+
+fn signal_pending(status: &str) -> bool {
+    let mask = |name: &str| {
+        let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+        line.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok()).unwrap_or(0)
+    };
+    (mask("SigPnd") | mask("ShdPnd")) & !(mask("SigBlk") | mask("SigIgn")) != 0
+}
+
+/// Starts the thread.
+///
+/// # Errors
+/// What starting gives.
+pub fn start(desk: Arc<LockDesk>) -> std::io::Result<std::thread::JoinHandle<()>> {
+    std::thread::Builder::new().name("dfuse-locks".into()).spawn(move || desk.serve())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: a pending signal counts unless the thread blocks or ignores it.
+    #[test]
+    fn signals() {
+        let status = |pending: &str, shared: &str, blocked: &str, ignored: &str| {
+            format!("Name:\tx\nSigPnd:\t{pending}\nShdPnd:\t{shared}\nSigBlk:\t{blocked}\nSigIgn:\t{ignored}\n")
+        };
+        assert!(signal_pending(&status("0000000000000100", "0", "0", "0")));
+        assert!(signal_pending(&status("0", "0000000000004000", "0000000000010000", "0")));
+        assert!(!signal_pending(&status("0", "4000", "4000", "0")));
+        assert!(!signal_pending(&status("4000", "0", "0", "4000")));
+        assert!(!signal_pending(""));
+        assert!(!has_signal(std::process::id()));
+    }
+}

@@ -1,0 +1,119 @@
+//! Reading a directory for the kernel: `.` and `..`, then the entries from a position on ([`daos_dfs::listing`]).
+
+use crate::catalog::{Catalog, Found};
+use crate::handles::{Handle, locked};
+use crate::inodes::{FIRST_OF_CONTAINERS, Inode, ROOT};
+use crate::tree::Tree;
+use daos_dfs::errno::Result;
+use daos_dfs::listing::Listing;
+use daos_dfs::lookup;
+use std::sync::Arc;
+
+/// Position of the first entry.
+const FIRST: u64 = 2;
+/// Entries that are looked up for one answer with attributes: as many as a page has room for.
+const LOOKED_UP: usize = 25;
+
+/// One name of an answer.
+pub struct Name<'a> {
+    /// The name.
+    pub name: &'a [u8],
+    /// The position behind it.
+    pub behind: u64,
+    /// Its inode number.
+    pub number: u64,
+    /// Its type.
+    pub mode: u32,
+    /// Its inode, if that was looked up: the kernel gets a reference if it takes the name.
+    pub inode: Option<&'a Inode>,
+}
+
+/// Takes a name into the answer; `false` when that is full.
+pub type Add<'a> = dyn FnMut(Name<'_>) -> bool + 'a;
+
+/// Lists names from a position on.
+///
+/// # Errors
+/// What listing gives.
+pub fn names(tree: &Tree, handle: &Handle, position: u64, add: &mut Add<'_>) -> Result<()> {
+    let Handle { inode: directory, .. } = handle;
+    let Some(mut listing) = begin(tree, handle, position, add) else { return Ok(()) };
+    for (behind, (name, entry)) in
+        listing.from(&directory.volume.dfs, &directory.node, position.saturating_sub(FIRST))?
+    {
+        let number = tree.inodes.number(&directory.volume, entry.oid);
+        if !add(Name { name, behind: behind + FIRST, number, mode: entry.mode, inode: None }) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// As [`names`], with their inodes as they are now: the kernel trusts them for a while.
+///
+/// # Errors
+/// What listing and looking up give.
+pub fn names_with_inodes(tree: &Tree, handle: &Handle, position: u64, add: &mut Add<'_>) -> Result<()> {
+    let (directory, volume) = (&handle.inode, &handle.inode.volume);
+    let Some(mut listing) = begin(tree, handle, position, add) else { return Ok(()) };
+    let mut position = position.saturating_sub(FIRST);
+    // An empty answer would end the listing, also where only some names in a row are gone.
+    let there = loop {
+        let listed = listing.from(&volume.dfs, &directory.node, position)?;
+        let (behind, names): (Vec<u64>, Vec<&[u8]>) =
+            listed.into_iter().take(LOOKED_UP).map(|(behind, (name, _))| (behind, &name[..])).unzip();
+        let found = lookup::lookup_each(&volume.dfs, &directory.node, &names, volume.open_flags() | libc::O_NOFOLLOW)?;
+        match behind.last() {
+            Some(last) if found.iter().all(Option::is_none) => position = *last,
+            _ => break behind.into_iter().zip(found).filter_map(|(behind, found)| Some((behind, found?))),
+        }
+    };
+    for (behind, (found, stat)) in there {
+        let (name, mode) = (found.node.location().name, stat.mode);
+        let number = tree.inodes.number(volume, found.node.oid);
+        // What can't be looked up now is only named: an error would lose the references that the answer holds.
+        let inode = tree.remember(directory, found, stat).ok();
+        let number = inode.as_ref().map_or(number, |inode| inode.number);
+        if !add(Name { name: &name, behind: behind + FIRST, number, mode, inode: inode.as_deref() }) {
+            inode.iter().for_each(|inode: &Arc<Inode>| tree.inodes.forget(inode.number, 1));
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Lists a directory of the catalog from a position on.
+///
+/// # Errors
+/// What asking for pools or containers gives.
+pub fn of_catalog(catalog: &Catalog, directory: u64, position: u64, add: &mut Add<'_>) -> Result<()> {
+    let listed = catalog.list(directory)?;
+    let entries = listed.iter().map(|(name, found)| match found {
+        Found::Item(number) => (&name[..], *number, catalog.item(*number).map_or(0, |item| catalog.stat(&item).mode)),
+        // Its number is known once it is open.
+        Found::Container(..) => (&name[..], FIRST_OF_CONTAINERS - 1, libc::S_IFDIR),
+    });
+    let all = [(".", directory, libc::S_IFDIR), ("..", ROOT, libc::S_IFDIR)].into_iter().chain(entries);
+    let mut from_there = all.zip(1..).skip(position as usize);
+    from_there
+        .all(|((name, number, mode), behind)| add(Name { name: name.as_bytes(), behind, number, mode, inode: None }));
+    Ok(())
+}
+
+/// Adds the dots that are wanted; the handle's listing, begun anew at position 0, unless the answer is full.
+fn begin<'a>(
+    tree: &Tree,
+    handle: &'a Handle,
+    position: u64,
+    add: &mut Add<'_>,
+) -> Option<std::sync::MutexGuard<'a, Listing>> {
+    let mut listing = locked(&handle.listing);
+    if position == 0 {
+        *listing = Listing::default();
+    }
+    let dots = [(1, &b"."[..], handle.inode.number), (2, b"..", tree.name_of(&handle.inode).0)];
+    let mut wanted = dots.into_iter().filter(|(behind, ..)| *behind > position);
+    wanted
+        .all(|(behind, name, number)| add(Name { name, behind, number, mode: libc::S_IFDIR, inode: None }))
+        .then_some(listing)
+}

@@ -1,0 +1,308 @@
+//! The mounted tree as the kernel sees it: inodes, and names in directories. What each request about them means is here; how requests
+//! and answers travel is [`crate::service`]'s.
+
+use crate::catalog::Catalog;
+use crate::handles::locked;
+use crate::inodes::{Inode, Inodes, Standing};
+use crate::links::{self, Links, Way};
+use crate::revalidate::{Retries, has_moved};
+use crate::volume::{Access, Volume};
+use daos_common::ObjectId;
+use daos_dfs::attr::{self, Stat};
+use daos_dfs::entry::{self, NAME_MAX};
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::links::Home;
+use daos_dfs::location::Location;
+use daos_dfs::mount::Ids;
+use daos_dfs::node::{self, Node, OpenRequest};
+use daos_dfs::removed::stale;
+use daos_dfs::superblock::NO_TX;
+use daos_dfs::{lookup, names};
+use fuser::RenameFlags;
+use std::sync::Arc;
+
+/// What a new entry holds from the start.
+#[derive(Clone, Copy)]
+pub enum Content<'a> {
+    /// Nothing.
+    None,
+    /// A symlink's target.
+    Target(&'a [u8]),
+    /// The number of a device; 0 for a FIFO or socket.
+    Device(u32),
+}
+
+/// A mount.
+pub struct Tree {
+    /// What the kernel knows.
+    pub inodes: Inodes,
+    /// The top of a mount without a container.
+    pub catalog: Option<Catalog>,
+    /// The containers beside the mounted one.
+    pub links: Links,
+    /// Who was sent back for a stale name.
+    pub retries: Retries,
+}
+
+impl Tree {
+    /// The mount of a container.
+    ///
+    /// # Errors
+    /// What looking at its root gives.
+    pub fn of_container(access: Access, volume: Volume) -> Result<Tree> {
+        let tree =
+            Tree { inodes: Inodes::default(), catalog: None, links: Links::new(access), retries: Retries::default() };
+        let (root, stat) = root_of(&volume)?;
+        tree.inodes.set_root(&Arc::new(volume), root, stat);
+        Ok(tree)
+    }
+
+    /// The mount of a pool or of all pools.
+    pub fn of_catalog(access: Access, catalog: Catalog) -> Tree {
+        Tree {
+            inodes: Inodes::default(),
+            catalog: Some(catalog),
+            links: Links::new(access),
+            retries: Retries::default(),
+        }
+    }
+
+    /// The inode of a number.
+    ///
+    /// # Errors
+    /// ESTALE: it isn't what its name leads to any more; ENOTSUP: an item of the catalog.
+    pub fn inode(&self, number: u64) -> Result<Arc<Inode>> {
+        match self.inodes.get(number) {
+            Some(inode) if inode.known().standing != Standing::Superseded => Ok(inode),
+            None if self.catalog.as_ref().is_some_and(|catalog| catalog.item(number).is_some()) => {
+                Errno::err(libc::ENOTSUP)
+            }
+            _ => Errno::err(libc::ESTALE),
+        }
+    }
+
+    /// The inode of a directory whose entries are wanted.
+    ///
+    /// # Errors
+    /// ENOLINK: a link to a container that can't be opened; as [`Tree::inode`].
+    pub fn directory(&self, number: u64) -> Result<Arc<Inode>> {
+        let inode = self.inode(number)?;
+        let is_broken = inode.known().standing == Standing::BrokenLink;
+        if is_broken { Errno::err(libc::ENOLINK) } else { Ok(inode) }
+    }
+
+    /// The number of the directory in which the kernel has an inode, and its name there.
+    pub fn name_of(&self, inode: &Inode) -> (u64, Vec<u8>) {
+        if inode.is_container_root() {
+            let (parent, name) = locked(&inode.volume.entered_at).clone();
+            return (if parent == 0 { inode.number } else { parent }, name);
+        }
+        let Location { parent, name } = inode.known().told.0.clone();
+        (self.inodes.number(&inode.volume, parent), name)
+    }
+
+    /// Does `work` in a directory, and meanwhile reads its entry: a thread that may have come by a stale name is sent back.
+    ///
+    /// # Errors
+    /// ESTALE; what `work` says.
+    pub fn checking_directory<T>(&self, thread: u32, directory: &Inode, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        let (dfs, node) = (&directory.volume.dfs, &directory.node);
+        if directory.is_container_root() || directory.volume.caching.directory_names.is_zero() {
+            return work();
+        }
+        let home = Home::known(dfs, node, daos_api::ObjectMode::ReadOnly)?;
+        let (done, entry) = entry::fetch_beside(home.object(), dfs.tx, home.dkey(), work);
+        if entry?.is_none_or(|entry| entry.oid != node.oid) {
+            // Finds where it is now, for the next time; it may be nowhere.
+            let _ = Home::find(dfs, dfs.tx, node, daos_api::ObjectMode::ReadOnly);
+            self.retries.send_back(thread, directory)?;
+        } else if has_moved(directory) {
+            self.retries.send_back(thread, directory)?;
+        }
+        done
+    }
+
+    /// Looks up a name. The kernel gets one more reference to what it finds.
+    ///
+    /// # Errors
+    /// ENOENT, ENAMETOOLONG; ESTALE: the directory has moved.
+    pub fn lookup(&self, thread: u32, parent: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
+        check_length(name)?;
+        let volume = &parent.volume;
+        let look =
+            || lookup::lookup_in_with_stat(&volume.dfs, &parent.node, name, volume.open_flags() | libc::O_NOFOLLOW);
+        let (found, stat) = self.checking_directory(thread, parent, look)?;
+        self.remember(parent, found, stat)
+    }
+
+    /// Gives the kernel a reference to a node that was found, or to the root of the container that it is a link to.
+    ///
+    /// # Errors
+    /// What reading a link gives.
+    pub fn remember(&self, parent: &Inode, found: lookup::Found, stat: Stat) -> Result<Arc<Inode>> {
+        let (volume, node) = (&parent.volume, found.node);
+        let target = if links::may_be_link(&found.inode) { links::target_of(volume, &node)? } else { None };
+        let Some(target) = target else { return Ok(self.inodes.remember(volume, node, stat)) };
+        let name = node.location().name;
+        self.enter((parent.number, &name), (volume.salt, node.oid), (&target.pool, &target.cont)).or_else(
+            |Errno(errno)| {
+                let error = std::io::Error::from_raw_os_error(errno);
+                eprintln!(
+                    "dfuse: container {} of the link \"{}\" can't be opened: {error}",
+                    target.cont,
+                    name.escape_ascii()
+                );
+                let inode = self.inodes.remember(volume, node, stat);
+                inode.known().standing = Standing::BrokenLink;
+                Ok(inode)
+            },
+        )
+    }
+
+    /// Gives the kernel a reference to the root of a container, under a name in a directory.
+    ///
+    /// # Errors
+    /// What opening it gives.
+    pub fn enter(&self, at: (u64, &[u8]), way: Way, (pool, container): (&str, &str)) -> Result<Arc<Inode>> {
+        let volume = self.links.open(way, pool, container)?;
+        *locked(&volume.entered_at) = (at.0, at.1.to_vec());
+        // It may have been destroyed, or its handle evicted: then the next try connects anew.
+        let (root, stat) = root_of(&volume).inspect_err(|_| self.inodes.drop_volume(&volume))?;
+        Ok(self.inodes.remember(&volume, root, stat))
+    }
+
+    /// Makes a file, directory, symlink, FIFO, socket or device; `mode` says which. The kernel gets a reference to it.
+    ///
+    /// # Errors
+    /// EEXIST, ENOSPC, ENAMETOOLONG.
+    pub fn make(&self, parent: &Inode, name: &[u8], mode: u32, owner: Ids, content: Content<'_>) -> Result<Arc<Inode>> {
+        check_length(name)?;
+        let (volume, (mode, owner)) = (&parent.volume, inherited(parent, mode, owner));
+        let (node, inode) = match content {
+            Content::Device(number) if ![libc::S_IFREG, libc::S_IFDIR].contains(&(mode & libc::S_IFMT)) => {
+                node::make_special(&volume.dfs, &parent.node, name, mode, number.into(), owner)?
+            }
+            _ => {
+                let target = if let Content::Target(target) = content { Some(target) } else { None };
+                let flags = volume.open_flags() | libc::O_CREAT | libc::O_EXCL;
+                let request = OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target, owner };
+                node::open(&volume.dfs, &parent.node, name, request)?
+            }
+        };
+        Ok(self.inodes.remember(volume, node, attr::of_new(&volume.dfs, &inode)))
+    }
+
+    /// Makes a file without a name. The kernel gets a reference to it.
+    ///
+    /// # Errors
+    /// ENOSPC.
+    pub fn make_unnamed(&self, parent: &Inode, mode: u32, owner: Ids) -> Result<Arc<Inode>> {
+        let (volume, (mode, owner)) = (&parent.volume, inherited(parent, mode, owner));
+        let (node, inode) = node::make_unnamed(&volume.dfs, &parent.node, mode, owner)?;
+        Ok(self.inodes.remember(volume, node, attr::of_new(&volume.dfs, &inode)))
+    }
+
+    /// Removes a name: of a directory, or of anything else.
+    ///
+    /// # Errors
+    /// ENOENT, ENOTEMPTY; ENOTDIR, EISDIR: it is of the other kind.
+    pub fn remove(&self, parent: &Inode, name: &[u8], directory: bool) -> Result<()> {
+        check_length(name)?;
+        let volume = &parent.volume;
+        let oid = names::remove_if(&volume.dfs, &parent.node, name, false, |inode| {
+            self.may_lose_name(volume, inode.oid);
+            match inode.kind() == libc::S_IFDIR {
+                is_directory if is_directory == directory => Ok(()),
+                true => Errno::err(libc::EISDIR),
+                false => Errno::err(libc::ENOTDIR),
+            }
+        })?;
+        // A container whose link is removed is about to be destroyed, which an open handle would prevent.
+        self.links.reached_by((volume.salt, oid)).iter().for_each(|linked| self.inodes.drop_volume(linked));
+        Ok(())
+    }
+
+    fn may_lose_name(&self, volume: &Arc<Volume>, oid: ObjectId) {
+        if let Some(inode) = self.inodes.find(volume, oid) {
+            inode.known().standing = Standing::MaybeRemoved;
+        }
+    }
+
+    /// Renames, as renameat2(2).
+    ///
+    /// # Errors
+    /// EEXIST, ENOENT, ENOTEMPTY, EISDIR; EXDEV: to another container; EINVAL: flags that DAOS can't do.
+    pub fn rename(&self, from: (&Inode, &[u8]), to: (&Inode, &[u8]), flags: RenameFlags) -> Result<()> {
+        check_length(from.1)?;
+        check_length(to.1)?;
+        let volume = same_volume(from.0, to.0)?;
+        let (old, new) = ((&from.0.node, from.1), (&to.0.node, to.1));
+        if flags == RenameFlags::RENAME_EXCHANGE {
+            names::exchange(&volume.dfs, old.0, old.1, new.0, new.1)?;
+            for (parent, name) in [old, new] {
+                if let Some(inode) = entry::fetch(&parent.directory()?.object, NO_TX, name)? {
+                    self.moved(volume, inode.oid, parent, name);
+                }
+            }
+            return Ok(());
+        }
+        if !flags.is_empty() && flags != RenameFlags::RENAME_NOREPLACE {
+            return Errno::err(libc::EINVAL);
+        }
+        let renamed = names::rename_if(&volume.dfs, old, new, |_, moved, replaced| match replaced {
+            Some(_) if !flags.is_empty() => Errno::err(libc::EEXIST),
+            Some(there) if there.kind() == libc::S_IFDIR && moved.kind() != libc::S_IFDIR => Errno::err(libc::EISDIR),
+            // The link's directory is empty, whatever its container holds.
+            Some(there) if !self.links.reached_by((volume.salt, there.oid)).is_empty() => Errno::err(libc::EBUSY),
+            _ => {
+                replaced.into_iter().for_each(|there| self.may_lose_name(volume, there.oid));
+                Ok(())
+            }
+        })?;
+        self.moved(volume, renamed.moved, new.0, new.1);
+        Ok(())
+    }
+
+    fn moved(&self, volume: &Arc<Volume>, oid: ObjectId, parent: &Node, name: &[u8]) {
+        if let Some(inode) = self.inodes.find(volume, oid) {
+            inode.moved_to(Location::new(parent.oid, name));
+        }
+    }
+
+    /// Gives a file one more name; the kernel has checked that it may get one. It gets a reference.
+    ///
+    /// # Errors
+    /// EEXIST; EPERM: a directory; EXDEV: in another container; ENOENT.
+    pub fn link(&self, inode: &Inode, parent: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
+        check_length(name)?;
+        let (volume, node) = (same_volume(inode, parent)?, &inode.node);
+        names::link_unnamed(&volume.dfs, node, &parent.node, name)?;
+        let (stat, linked) =
+            (attr::stat_node(&volume.dfs, node).map_err(stale)?, node.duplicate(&volume.dfs, node.flags)?);
+        linked.set_location(Location::new(parent.node.oid, name));
+        Ok(self.inodes.remember(volume, linked, stat))
+    }
+}
+
+fn root_of(volume: &Volume) -> Result<(Node, Stat)> {
+    let root = lookup::lookup(&volume.dfs, b"/", volume.open_flags())?;
+    let stat = attr::of_inode(&volume.dfs, &root.inode, Some(&root.node))?;
+    Ok((root.node, stat))
+}
+
+fn same_volume<'a>(one: &'a Inode, other: &Inode) -> Result<&'a Arc<Volume>> {
+    if Arc::ptr_eq(&one.volume, &other.volume) { Ok(&one.volume) } else { Errno::err(libc::EXDEV) }
+}
+
+/// Mode and owner of a new entry: a set-group-id directory hands down its group, and to directories that bit.
+fn inherited(parent: &Inode, mode: u32, owner: Ids) -> (u32, Ids) {
+    let above = parent.stat();
+    if above.mode & libc::S_ISGID == 0 {
+        return (mode, owner);
+    }
+    (if mode & libc::S_IFMT == libc::S_IFDIR { mode | libc::S_ISGID } else { mode }, Ids { gid: above.gid, ..owner })
+}
+
+fn check_length(name: &[u8]) -> Result<()> {
+    if name.len() > NAME_MAX { Errno::err(libc::ENAMETOOLONG) } else { Ok(()) }
+}
