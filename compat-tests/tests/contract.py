@@ -12,6 +12,7 @@ import os
 import stat
 import struct
 import sys
+import time
 import traceback
 
 HERE, THERE = sys.argv[1:3]
@@ -69,6 +70,21 @@ def close_to_open(here, there):
 
 
 @check
+def directory_made_anew(here, there):
+    # The second time, the file's name has timed out here and the directory's has not.
+    for pause in 0, 1.2, 0:
+        os.mkdir(there + "/out")
+        put(there + "/out/file", b"%f" % pause)
+        time.sleep(pause)
+        same(get(here + "/out/file"), b"%f" % pause)
+        os.unlink(there + "/out/file")
+        os.rmdir(there + "/out")
+    os.mkdir(there + "/out")
+    os.mkdir(here + "/out/below")
+    same(os.listdir(there + "/out"), ["below"])
+
+
+@check
 def replaced_file_is_old_or_new(here, there):
     def publish():
         for turn in range(150):
@@ -100,6 +116,8 @@ def open_files_survive_renames(here, there):
     os.fchmod(log, 0o600)
     same((os.fstat(log).st_size, os.pread(log, 9, 0)), (6, b"onetwo"))
     os.close(log)
+    os.mkdir("first")
+    os.rmdir("first")
     put("result", b"x")
     os.chmod(".", 0o700)
     same(os.listdir("."), ["result"])

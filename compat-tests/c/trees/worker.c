@@ -214,7 +214,7 @@ on_processes(void)
 	} else if (IS("together")) {
 		write_together(a, b);
 	} else if (IS("run")) {
-		const char *commands[] = {"exec cat", "exec sort", "exec seq 300", "read -r line; echo \"$line\" >>a; cat a",
+		const char *commands[] = {"exec cat", "exec sort", "exec seq 300", "dd bs=50 count=1 >>a; echo end >>a; cat a",
 					  "LD_PRELOAD= D_IL_ENFORCE_EXEC_ENV=0 exec $TREES_WORKER --stranger"};
 
 		run(commands[b], a, b == 2 ? 1 : 0);
@@ -344,13 +344,16 @@ on_descriptors(void)
 	} else if (IS("ftruncate")) {
 		result(ftruncate(a, c));
 	} else if (IS("fallocate")) {
-		result(fallocate(a, d, c, b));
+		/* File systems differ in whether one that changes nothing moves the time. */
+		if (result(fallocate(a, d, c, b)))
+			futimens(a, NULL);
 	} else if (IS("fsync")) {
 		result(fsync(a));
 	} else if (IS("fstat")) {
 		result_of_stat(fstat(a, &found), &found);
 	} else if (IS("kind")) {
-		say("%s", fstat(a, &found) != 0 ? "closed" : S_ISDIR(found.st_mode) ? "directory" : "file");
+		if (fstat(a, &found) == 0)
+			say("%s", S_ISDIR(found.st_mode) ? "directory" : fcntl(a, F_GETFL) & O_APPEND ? "appending" : "file");
 	} else if (IS("fchmod")) {
 		result(fchmod(a, b));
 	} else if (IS("dup")) {

@@ -126,7 +126,11 @@ fn variables_of_libioil() {
     let mount = Mount::new(&system, "mount", &[]);
     fs::write(mount.path("in"), [7; 3000]).expect("written");
     let copy = |variables: &str| {
-        run(shell(&system, "libioil.so"), &format!("{variables} dd if=mount/in of=mount/out bs=1000 status=none")).1
+        run(
+            shell(&system, "libioil.so"),
+            &format!("rm -f mount/out; {variables} dd if=mount/in of=mount/out bs=1000 status=none"),
+        )
+        .1
     };
     for variables in ["D_IL_REPORT=2", "D_IL_REPORT=2 D_IL_MAX_EQ=1"] {
         let report = copy(variables);

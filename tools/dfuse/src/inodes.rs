@@ -41,6 +41,12 @@ pub struct Known {
     pub cached: Option<(u64, Instant)>,
     /// The name under which the kernel has it, and whether it was known to have others.
     pub told: (Location, bool),
+    /// When that name times out.
+    pub name_until: Instant,
+    /// Until when the kernel may still have a file under an earlier name, too.
+    pub old_name_until: Option<Instant>,
+    /// A lookup has told the kernel that this name is no longer its.
+    pub is_name_lost: bool,
     /// Threads that were sent back to look it up again, since another client has moved or removed it.
     pub sent_back: Vec<u32>,
     /// What this mount has done to its name.
@@ -88,6 +94,20 @@ impl Inode {
         self.node.set_location(location.clone());
         let mut known = self.known();
         (known.told, known.sent_back) = ((location, self.node.shared().is_some()), Vec::new());
+        known.is_name_lost = false;
+    }
+
+    /// Whether the kernel has it under this name, as far as known.
+    pub fn is_told_as(&self, name: &Location) -> bool {
+        let known = self.known();
+        known.told.0 == *name && !known.is_name_lost
+    }
+
+    /// Whether the kernel may have a file that has one name, this one, under another.
+    pub fn has_other_name(&self, name: &Location) -> bool {
+        let known = self.known();
+        let until = if known.told.0 == *name { known.old_name_until } else { Some(known.name_until) };
+        !self.is_directory() && self.node.shared().is_none() && until.is_some_and(|until| Instant::now() < until)
     }
 
     /// How long the kernel may rely on its attributes.
@@ -138,8 +158,15 @@ impl Inodes {
         let inode = inode.clone();
         drop(table);
         inode.node.learn_from(&node);
-        inode.moved_to(node.location());
+        let (location, (told, was_shared)) = (node.location(), inode.known().told.clone());
+        // Of a directory the kernel keeps one name, and none of a file that was known to have several.
+        let keeps_old_name = !inode.is_directory() && !was_shared && (told != location || node.shared().is_some());
+        inode.moved_to(location);
         let mut known = inode.known();
+        if keeps_old_name {
+            known.old_name_until = Some(known.name_until);
+        }
+        known.name_until = name_end(volume);
         (known.stat, known.standing) = (stat, Standing::Named);
         drop(known);
         inode
@@ -176,6 +203,17 @@ impl Inodes {
         table.get(&number_in(&table, volume, oid)).map(|(inode, _)| inode.clone())
     }
 
+    /// Notes that a name no longer leads to what the kernel may have under it; whether it may have had anything. Looks at all inodes.
+    pub fn lose_name(&self, volume: &Arc<Volume>, name: &Location) -> bool {
+        let had_it = |inode: &&Arc<Inode>| {
+            let mut known = inode.known();
+            Arc::ptr_eq(&inode.volume, volume)
+                && known.told.0 == *name
+                && !std::mem::replace(&mut known.is_name_lost, true)
+        };
+        self.all().iter().filter(had_it).count() > 0
+    }
+
     /// All of them.
     pub fn all(&self) -> Vec<Arc<Inode>> {
         self.table().values().map(|(inode, _)| inode.clone()).collect()
@@ -193,8 +231,24 @@ impl Inodes {
 
 fn new_inode(number: u64, volume: &Arc<Volume>, node: Node, stat: Stat) -> Arc<Inode> {
     let told = (node.location(), node.shared().is_some());
-    let known = Known { stat, cached: None, told, sent_back: Vec::new(), standing: Standing::Named, opens: 0 };
+    let known = Known {
+        stat,
+        cached: None,
+        told,
+        name_until: name_end(volume),
+        old_name_until: None,
+        is_name_lost: false,
+        sent_back: Vec::new(),
+        standing: Standing::Named,
+        opens: 0,
+    };
     Arc::new(Inode { number, node, volume: volume.clone(), leases: Leases::default(), known: Mutex::new(known) })
+}
+
+/// When a file's name that the kernel is told now has surely timed out there.
+fn name_end(volume: &Volume) -> Instant {
+    const DELAY: Duration = Duration::from_millis(50);
+    Instant::now() + if volume.caching.names.is_zero() { Duration::ZERO } else { volume.caching.names + DELAY }
 }
 
 fn number_in(table: &Table, volume: &Arc<Volume>, oid: ObjectId) -> u64 {

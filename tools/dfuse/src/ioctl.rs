@@ -3,6 +3,7 @@
 
 use crate::handles::{Handle, Handles};
 use crate::inodes::{Inode, ROOT};
+use crate::kernel::in_thread;
 use crate::lease::Role;
 use crate::tree::Tree;
 use daos_dfs::dfuse::{EVICT, NO_STATISTICS, QUERY, USER, Usage};
@@ -10,37 +11,9 @@ use daos_dfs::direct::{self, Description, Lease};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::mount::Ids;
 use daos_dfs::removed;
-use fuser::{INodeNo, Notifier, ReplyIoctl};
+use fuser::ReplyIoctl;
 use std::collections::HashSet;
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
-use std::sync::{Arc, OnceLock};
-
-/// The way to have the kernel forget; there is one from the start of the session on.
-#[derive(Clone, Default)]
-pub struct Kernel(Arc<OnceLock<Notifier>>);
-
-impl Kernel {
-    /// Notes the way.
-    pub fn connect(&self, notifier: Notifier) {
-        let _ = self.0.set(notifier);
-    }
-
-    /// Has it forget an inode's attributes. That never waits.
-    pub fn drop_attributes(&self, inode: &Inode) {
-        // Fails for what the kernel has forgotten already.
-        let _ = self.0.get().map(|kernel| kernel.inval_inode(INodeNo(inode.number), -1, 0));
-    }
-
-    /// Has it forget an inode's attributes and pages. That waits for requests about them.
-    fn drop_pages(&self, inode: &Inode) -> bool {
-        self.0.get().is_some_and(|kernel| kernel.inval_inode(INodeNo(inode.number), 0, 0).is_ok())
-    }
-
-    fn drop_name(&self, parent: u64, name: &[u8]) {
-        let _ = self.0.get().map(|kernel| kernel.inval_entry(INodeNo(parent), OsStr::from_bytes(name)));
-    }
-}
+use std::sync::Arc;
 
 /// What ioctls are answered from.
 #[derive(Clone)]
@@ -49,8 +22,6 @@ pub struct Ioctls {
     pub tree: Arc<Tree>,
     /// Its open files.
     pub handles: Arc<Handles>,
-    /// Its kernel.
-    pub kernel: Kernel,
     /// The kernel collects writes, and takes no size from anybody else.
     pub write_back: bool,
 }
@@ -131,9 +102,9 @@ impl Ioctls {
         }
         let role = handle.take_role(Role::Writer);
         if role == Role::Watcher {
-            self.kernel.drop_attributes(inode);
+            self.tree.kernel.drop_attributes(inode);
         }
-        let lease = inode.leases.grant(after_write, || self.kernel.drop_pages(inode));
+        let lease = inode.leases.grant(after_write, || self.tree.kernel.drop_pages(inode));
         if role == Role::Mapper { Lease::Refused } else { lease }
     }
 
@@ -156,8 +127,8 @@ impl Ioctls {
         for inode in self.tree.inodes.all() {
             let (parent, name) = self.tree.name_of(&inode);
             if inode.number != ROOT && (inode.number == number || (number == ROOT && parent == ROOT)) {
-                self.kernel.drop_pages(&inode);
-                self.kernel.drop_name(parent, &name);
+                self.tree.kernel.drop_pages(&inode);
+                self.tree.kernel.drop_name(parent, &name);
             }
         }
         Ok((0, self.usage(0)))
@@ -169,10 +140,4 @@ fn send(answer: Result<(i32, Vec<u8>)>, reply: ReplyIoctl) {
         Ok((result, data)) => reply.ioctl(result, &data),
         Err(Errno(errno)) => reply.error(fuser::Errno::from_i32(errno)),
     }
-}
-
-/// For work that waits for the kernel, which may have to wait for requests that the serving threads answer. Without a thread the reply
-/// is dropped, which answers with an error.
-fn in_thread(work: impl FnOnce() + Send + 'static) {
-    let _ = std::thread::Builder::new().name("dfuse-invalidate".into()).spawn(work);
 }

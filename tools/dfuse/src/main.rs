@@ -12,6 +12,7 @@ mod files;
 mod handles;
 mod inodes;
 mod ioctl;
+mod kernel;
 mod lease;
 mod links;
 mod lock_flags;
@@ -29,7 +30,6 @@ use daos_dfs::errno::Errno;
 use daos_dfs::mount::Moment;
 use daos_dfs::uns;
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
-use ioctl::Kernel;
 use locks::LockDesk;
 use nix::sys::signal::{SigSet, Signal};
 use options::{Options, Wanted};
@@ -130,8 +130,8 @@ fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
 
 fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: &Path, signals: SigSet) -> Result<()> {
     let manner = Manner { write_back: options.write_back(), shared_locks: is_writable && !options.enable_local_flock };
-    let (desk, kernel) = (Arc::new(LockDesk::default()), Kernel::default());
-    let service = Service::new(tree, desk.clone(), manner, kernel.clone());
+    let (desk, kernel) = (Arc::new(LockDesk::default()), tree.kernel.clone());
+    let service = Service::new(tree, desk.clone(), manner);
     let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
         .map_err(|error| explain(&error, options, mountpoint))?;
     kernel.connect(session.notifier());

@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 /// Position of the first entry.
 const FIRST: u64 = 2;
+/// Listed in the place of an inode number that isn't known. The kernel may "forget" it, so no inode has it.
+const UNKNOWN: u64 = FIRST_OF_CONTAINERS - 1;
 /// Entries that are looked up for one answer with attributes: as many as a page has room for.
 const LOOKED_UP: usize = 25;
 
@@ -70,10 +72,9 @@ pub fn names_with_inodes(tree: &Tree, handle: &Handle, position: u64, add: &mut 
     };
     for (behind, (found, stat)) in there {
         let (name, mode) = (found.node.location().name, stat.mode);
-        let number = tree.inodes.number(volume, found.node.oid);
         // What can't be looked up now is only named: an error would lose the references that the answer holds.
         let inode = tree.remember(directory, found, stat).ok();
-        let number = inode.as_ref().map_or(number, |inode| inode.number);
+        let number = inode.as_ref().map_or(UNKNOWN, |inode| inode.number);
         if !add(Name { name: &name, behind: behind + FIRST, number, mode, inode: inode.as_deref() }) {
             inode.iter().for_each(|inode: &Arc<Inode>| tree.inodes.forget(inode.number, 1));
             break;
@@ -91,7 +92,7 @@ pub fn of_catalog(catalog: &Catalog, directory: u64, position: u64, add: &mut Ad
     let entries = listed.iter().map(|(name, found)| match found {
         Found::Item(number) => (&name[..], *number, catalog.item(*number).map_or(0, |item| catalog.stat(&item).mode)),
         // Its number is known once it is open.
-        Found::Container(..) => (&name[..], FIRST_OF_CONTAINERS - 1, libc::S_IFDIR),
+        Found::Container(..) => (&name[..], UNKNOWN, libc::S_IFDIR),
     });
     let all = [(".", directory, libc::S_IFDIR), ("..", ROOT, libc::S_IFDIR)].into_iter().chain(entries);
     let mut from_there = all.zip(1..).skip(position as usize);

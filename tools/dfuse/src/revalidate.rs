@@ -1,8 +1,8 @@
 //! Revalidation: noticing that the kernel came to an inode by a name that another client has since moved, replaced or removed.
 //!
 //! The kernel can't be told that in time, but it looks a whole path up again when a request is answered with ESTALE: once in each system
-//! call. The request doesn't say whether it came by a name, or by a descriptor or working directory, which stay good. So each thread is
-//! sent back once for each such inode, and never twice in one call.
+//! call. The request doesn't say whether it came by a name, or by a descriptor or working directory, which stay good. So a thread is
+//! never sent back twice in one call; for a directory only once at all, and for a file in every call.
 
 use crate::handles::locked;
 use crate::inodes::Inode;
@@ -11,14 +11,26 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// How long a call that was sent back is taken to go on, unless its end is seen.
+/// How long after its last request a call that was sent back is taken to go on, unless its end is seen.
 const RETRY_TIME: Duration = Duration::from_millis(250);
-/// Threads that an inode remembers; those before may be sent back again.
+/// How long the inode that such a call has come to is remembered: the next request about it may have waited for an engine.
+const FOUND_TIME: Duration = Duration::from_secs(300);
+/// Threads that a directory remembers; those before may be sent back again.
 const SENT_BACK_MAX: usize = 256;
 
 /// The threads that were sent back in their current call.
 #[derive(Default)]
-pub struct Retries(Mutex<HashMap<u32, Instant>>);
+pub struct Retries(Mutex<HashMap<u32, Retry>>);
+
+#[derive(Clone)]
+struct Retry {
+    /// When it was last heard of.
+    since: Instant,
+    /// The inode that it has come to.
+    number: u64,
+    /// By [`system_call`].
+    call: Option<String>,
+}
 
 impl Retries {
     /// Sends a thread back to look up a stale inode again, unless it has been.
@@ -26,28 +38,97 @@ impl Retries {
     /// # Errors
     /// ESTALE, for the kernel.
     pub fn send_back(&self, thread: u32, inode: &Inode) -> Result<()> {
-        let (mut retrying, mut known) = (locked(&self.0), inode.known());
-        retrying.retain(|_, since| since.elapsed() < RETRY_TIME);
-        if known.sent_back.contains(&thread) || retrying.contains_key(&thread) {
+        if !self.is_due(thread, inode) {
             return Ok(());
         }
-        if known.sent_back.len() == SENT_BACK_MAX {
-            known.sent_back.clear();
+        if inode.is_directory() {
+            let mut known = inode.known();
+            if known.sent_back.len() == SENT_BACK_MAX {
+                known.sent_back.clear();
+            }
+            known.sent_back.push(thread);
         }
-        known.sent_back.push(thread);
-        retrying.insert(thread, Instant::now());
-        Errno::err(libc::ESTALE)
+        self.begin(thread, inode.number)
+    }
+
+    /// Whether a thread's call has been sent back.
+    pub fn is_retrying(&self, thread: u32) -> bool {
+        self.of(thread).is_some_and(|retry| retry.since.elapsed() < RETRY_TIME)
+    }
+
+    /// Whether [`Retries::send_back`] would send it back.
+    pub fn is_due(&self, thread: u32, inode: &Inode) -> bool {
+        match inode.is_directory() {
+            true => !self.is_retrying(thread) && !inode.known().sent_back.contains(&thread),
+            false => self.of(thread).is_none_or(|retry| retry.number != inode.number),
+        }
+    }
+
+    /// Notes what a thread has looked up: a call that was sent back comes there by fresh names.
+    pub fn found(&self, thread: u32, inode: &Inode) {
+        locked(&self.0).entry(thread).and_modify(|retry| (retry.since, retry.number) = (Instant::now(), inode.number));
     }
 
     /// Notes that a thread's call has come to its last request.
     pub fn finished(&self, thread: u32) {
         locked(&self.0).remove(&thread);
     }
+
+    /// Sends a thread back in any case; `number` is the inode that it has come to, or 0.
+    ///
+    /// # Errors
+    /// ESTALE, always.
+    pub fn begin(&self, thread: u32, number: u64) -> Result<()> {
+        let (call, mut retrying) = (system_call(thread), locked(&self.0));
+        retrying.retain(|_, retry| retry.since.elapsed() < FOUND_TIME);
+        retrying.insert(thread, Retry { since: Instant::now(), number, call });
+        Errno::err(libc::ESTALE)
+    }
+
+    /// A thread's retry, unless it is seen to be in another call by now.
+    fn of(&self, thread: u32) -> Option<Retry> {
+        let retry = locked(&self.0).get(&thread).cloned()?;
+        if retry.call.as_ref().is_some_and(|call| system_call(thread).is_some_and(|now| now != *call)) {
+            self.finished(thread);
+            return None;
+        }
+        Some(retry)
+    }
 }
 
-/// Whether an inode was last found somewhere else than where the kernel has it.
+/// Whether the kernel may have an inode under a name where it was not last found.
 pub fn has_moved(inode: &Inode) -> bool {
     let (location, is_shared) = (inode.node.location(), inode.node.shared().is_some());
     let known = inode.known();
-    known.stat.links == 0 || if is_shared { !known.told.1 } else { known.told.0 != location }
+    known.stat.links == 0
+        || known.old_name_until.is_some_and(|until| Instant::now() < until)
+        || if is_shared { !known.told.1 } else { known.told.0 != location }
+}
+
+/// Whether a thread's system call is one that the kernel repeats after ESTALE from the lookup of its last name; those that make a name
+/// are not. `None`: as [`system_call`].
+pub fn retries_lookups(thread: u32) -> Option<bool> {
+    const MAKERS: &[i64] = &[
+        libc::SYS_mkdirat,
+        libc::SYS_mknodat,
+        libc::SYS_symlinkat,
+        libc::SYS_linkat,
+        libc::SYS_bind,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_mkdir,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_mknod,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_symlink,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_link,
+    ];
+    Some(!MAKERS.contains(&system_call(thread)?.split(' ').next()?.parse().ok()?))
+}
+
+/// Number, arguments and place of the system call that a thread waits in. `None`: the thread can't be seen, or may not be traced.
+fn system_call(thread: u32) -> Option<String> {
+    let read = |_| std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok();
+    // It may not have gone to sleep yet.
+    (0..100).map_while(read).inspect(|_| std::thread::yield_now()).find(|call| !call.starts_with("running"))
 }

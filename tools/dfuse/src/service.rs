@@ -8,10 +8,11 @@ use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
 use crate::files::{self, without_privileges};
 use crate::handles::{Handle, Handles};
 use crate::inodes::Inode;
-use crate::ioctl::{Ioctls, Kernel, Question};
+use crate::ioctl::{Ioctls, Question};
 use crate::lock_flags::is_flock;
 use crate::locks::{FLOCK_BYTE, LockDesk};
 use crate::readdir::{self, Name};
+use crate::revalidate::has_moved;
 use crate::tree::{Content, Tree};
 use daos_dfs::attr::{Change, Stat};
 use daos_dfs::entry::{self, Time};
@@ -78,9 +79,9 @@ macro_rules! answered {
 
 impl Service {
     /// A service of a tree.
-    pub fn new(tree: Tree, desk: Arc<LockDesk>, manner: Manner, kernel: Kernel) -> Service {
+    pub fn new(tree: Tree, desk: Arc<LockDesk>, manner: Manner) -> Service {
         let (tree, handles) = (Arc::new(tree), Arc::<Handles>::default());
-        let ioctls = Ioctls { tree: tree.clone(), handles: handles.clone(), kernel, write_back: manner.write_back };
+        let ioctls = Ioctls { tree: tree.clone(), handles: handles.clone(), write_back: manner.write_back };
         Service { tree, handles, desk, ioctls, manner }
     }
 
@@ -130,13 +131,19 @@ impl Service {
 
     fn make(
         &self,
-        parent: INodeNo,
+        (request, parent): (&Request, INodeNo),
         name: &OsStr,
         mode: u32,
         owner: Owner,
         content: Content<'_>,
     ) -> errno::Result<Arc<Inode>> {
-        self.tree.make(&*self.tree.directory(parent.0)?, name.as_bytes(), mode, ids(owner), content)
+        self.tree.make(
+            &*self.tree.directory_to_fill(request.pid(), parent.0)?,
+            name.as_bytes(),
+            mode,
+            ids(owner),
+            content,
+        )
     }
 }
 
@@ -145,6 +152,7 @@ impl Filesystem for Service {
         let mut wanted = InitFlags::FUSE_AUTO_INVAL_DATA
             | InitFlags::FUSE_PARALLEL_DIROPS
             | InitFlags::FUSE_ASYNC_DIO
+            | InitFlags::FUSE_ATOMIC_O_TRUNC
             | InitFlags::FUSE_DO_READDIRPLUS
             | InitFlags::FUSE_READDIRPLUS_AUTO
             | InitFlags::FUSE_CACHE_SYMLINKS
@@ -175,7 +183,10 @@ impl Filesystem for Service {
         if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
             return self.reply_entry(found, reply);
         }
-        self.tree.retries.finished(request.pid());
+        // In a directory that has moved, the call may have been sent back and may go on to make the name.
+        if !has_moved(&parent) {
+            self.tree.retries.finished(request.pid());
+        }
         if missing.is_zero() {
             return reply.error(Errno::ENOENT);
         }
@@ -219,7 +230,7 @@ impl Filesystem for Service {
     ) {
         let inode = answered!(reply, self.tree.inode(number.0));
         if size.is_some() && handle.is_none() {
-            // truncate(2) or O_TRUNC, by a name.
+            // truncate(2), by a name.
             answered!(reply, files::revalidate(&self.tree, request.pid(), &inode));
         }
         self.tree.retries.finished(request.pid());
@@ -248,7 +259,7 @@ impl Filesystem for Service {
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -257,21 +268,42 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        self.reply_entry(self.make(parent, name, mode, owner, Content::Device(device)), reply);
+        self.reply_entry(self.make((request, parent), name, mode, owner, Content::Device(device)), reply);
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, owner: Owner, reply: ReplyEntry) {
-        self.reply_entry(self.make(parent, name, libc::S_IFDIR | (mode & !libc::S_IFMT), owner, Content::None), reply);
+    fn mkdir(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
+        self.reply_entry(
+            self.make((request, parent), name, libc::S_IFDIR | (mode & !libc::S_IFMT), owner, Content::None),
+            reply,
+        );
     }
 
-    fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, target: &Path, owner: Owner, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
         let target = Content::Target(target.as_os_str().as_bytes());
-        self.reply_entry(self.make(parent, name, libc::S_IFLNK | 0o777, owner, target), reply);
+        self.reply_entry(self.make((request, parent), name, libc::S_IFLNK | 0o777, owner, target), reply);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let parent = answered!(reply, self.tree.directory(parent.0));
         answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
+        self.tree.retries.finished(request.pid());
         answered!(reply, self.tree.remove(&parent, name.as_bytes(), false));
         reply.ok();
     }
@@ -279,6 +311,7 @@ impl Filesystem for Service {
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let parent = answered!(reply, self.tree.directory(parent.0));
         answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
+        self.tree.retries.finished(request.pid());
         answered!(reply, self.tree.remove(&parent, name.as_bytes(), true));
         reply.ok();
     }
@@ -296,27 +329,39 @@ impl Filesystem for Service {
     ) {
         let parent = answered!(reply, self.tree.directory(parent.0));
         let new_parent = answered!(reply, self.tree.directory(new_parent.0));
-        // The kernel has just looked up the new name, which has checked its directory.
-        if parent.number != new_parent.number {
-            answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
+        let check_new_parent = || match parent.number == new_parent.number {
+            true => Ok(()),
+            false => self.tree.checking_directory(request.pid(), &new_parent, || Ok(())),
+        };
+        answered!(reply, self.tree.checking_directory(request.pid(), &parent, check_new_parent));
+        let renamed =
+            self.tree.rename(request.pid(), (&parent, name.as_bytes()), (&new_parent, new_name.as_bytes()), flags);
+        if renamed != errno::Errno::err(libc::ESTALE) {
+            self.tree.retries.finished(request.pid());
         }
-        answered!(reply, self.tree.rename((&parent, name.as_bytes()), (&new_parent, new_name.as_bytes()), flags));
+        answered!(reply, renamed);
         reply.ok();
     }
 
-    fn link(&self, _: &Request, number: INodeNo, new_parent: INodeNo, new_name: &OsStr, reply: ReplyEntry) {
+    fn link(&self, request: &Request, number: INodeNo, new_parent: INodeNo, new_name: &OsStr, reply: ReplyEntry) {
         let inode = answered!(reply, self.tree.inode(number.0));
-        let new_parent = answered!(reply, self.tree.directory(new_parent.0));
+        let new_parent = answered!(reply, self.tree.directory_to_fill(request.pid(), new_parent.0));
         self.reply_entry(self.tree.link(&inode, &new_parent, new_name.as_bytes()), reply);
     }
 
-    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
+    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, drop_privileges: bool, reply: ReplyOpen) {
         let handle = Handle::new(answered!(reply, self.tree.inode(number.0)), flags.0);
         let inode = handle.inode.clone();
         if answered!(reply, files::revalidate(&self.tree, request.pid(), &inode)) {
-            self.ioctls.kernel.drop_attributes(&inode);
+            self.tree.kernel.drop_attributes(&inode);
         }
         self.tree.retries.finished(request.pid());
+        if flags.0 & libc::O_TRUNC != 0 {
+            if drop_privileges && answered!(reply, files::drop_privileges(&inode)) {
+                self.tree.kernel.drop_attributes(&inode);
+            }
+            answered!(reply, files::change(&inode, Change { size: Some(0), ..Change::default() }));
+        }
         reply.opened(FileHandle(self.handles.insert(handle)), files::cache_flags(&inode, flags.0));
     }
 
@@ -332,7 +377,7 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let parent = answered!(reply, self.tree.directory(parent.0));
+        let parent = answered!(reply, self.tree.directory_to_fill(request.pid(), parent.0));
         let inode = answered!(
             reply,
             files::create(&self.tree, request.pid(), (&parent, name.as_bytes()), (mode, flags), ids(owner))
@@ -397,7 +442,7 @@ impl Filesystem for Service {
         let (inode, dfs) = (&handle.inode, &handle.inode.volume.dfs);
         let _io = inode.leases.begin_kernel_io(handle.role());
         if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) && answered!(reply, files::drop_privileges(inode)) {
-            self.ioctls.kernel.drop_attributes(inode);
+            self.tree.kernel.drop_attributes(inode);
         }
         if flags.0 & libc::O_APPEND != 0 && !how.contains(WriteFlags::FUSE_WRITE_CACHE) {
             answered!(reply, io::append_bytes(dfs, &inode.node, data));
@@ -472,8 +517,9 @@ impl Filesystem for Service {
         mut reply: ReplyDirectoryPlus,
     ) {
         let add = &mut |it: Name<'_>| {
-            // For attributes without a number the kernel takes no reference.
-            let only_named = || (Duration::ZERO, convert::attributes(0, &Stat { mode: it.mode, ..Stat::default() }));
+            // The kernel lists a name with an impossible size, but doesn't link it. (Number 0 would hide it from programs.)
+            let impossible = Stat { mode: it.mode, size: u64::MAX, ..Stat::default() };
+            let only_named = || (Duration::ZERO, convert::attributes(it.number, &impossible));
             let looked_up =
                 |inode: &Inode| (inode.attribute_timeout().min(inode.name_timeout()), self.attributes(inode));
             let (timeout, attributes) = it.inode.map_or_else(only_named, looked_up);
@@ -600,7 +646,7 @@ impl Filesystem for Service {
 
     fn fallocate(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         _: FileHandle,
         offset: u64,
@@ -609,6 +655,10 @@ impl Filesystem for Service {
         reply: ReplyEmpty,
     ) {
         let inode = answered!(reply, self.tree.inode(number.0));
+        // The kernel leaves this to us, and doesn't say who may keep the bits.
+        if request.uid() != Some(0) && answered!(reply, files::drop_privileges(&inode)) {
+            self.tree.kernel.drop_attributes(&inode);
+        }
         answered!(reply, size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length));
         reply.ok();
     }

@@ -4,8 +4,9 @@
 use crate::catalog::Catalog;
 use crate::handles::locked;
 use crate::inodes::{Inode, Inodes, Standing};
+use crate::kernel::{Kernel, in_thread};
 use crate::links::{self, Links, Way};
-use crate::revalidate::{Retries, has_moved};
+use crate::revalidate::{Retries, has_moved, retries_lookups};
 use crate::volume::{Access, Volume};
 use daos_common::ObjectId;
 use daos_dfs::attr::{self, Stat};
@@ -42,6 +43,8 @@ pub struct Tree {
     pub links: Links,
     /// Who was sent back for a stale name.
     pub retries: Retries,
+    /// Its kernel.
+    pub kernel: Kernel,
 }
 
 impl Tree {
@@ -50,8 +53,13 @@ impl Tree {
     /// # Errors
     /// What looking at its root gives.
     pub fn of_container(access: Access, volume: Volume) -> Result<Tree> {
-        let tree =
-            Tree { inodes: Inodes::default(), catalog: None, links: Links::new(access), retries: Retries::default() };
+        let tree = Tree {
+            inodes: Inodes::default(),
+            catalog: None,
+            links: Links::new(access),
+            retries: Retries::default(),
+            kernel: Kernel::default(),
+        };
         let (root, stat) = root_of(&volume)?;
         tree.inodes.set_root(&Arc::new(volume), root, stat);
         Ok(tree)
@@ -64,6 +72,7 @@ impl Tree {
             catalog: Some(catalog),
             links: Links::new(access),
             retries: Retries::default(),
+            kernel: Kernel::default(),
         }
     }
 
@@ -106,20 +115,24 @@ impl Tree {
     /// # Errors
     /// ESTALE; what `work` says.
     pub fn checking_directory<T>(&self, thread: u32, directory: &Inode, work: impl FnOnce() -> Result<T>) -> Result<T> {
-        let (dfs, node) = (&directory.volume.dfs, &directory.node);
-        if directory.is_container_root() || directory.volume.caching.directory_names.is_zero() {
-            return work();
-        }
-        let home = Home::known(dfs, node, daos_api::ObjectMode::ReadOnly)?;
-        let (done, entry) = entry::fetch_beside(home.object(), dfs.tx, home.dkey(), work);
-        if entry?.is_none_or(|entry| entry.oid != node.oid) {
-            // Finds where it is now, for the next time; it may be nowhere.
-            let _ = Home::find(dfs, dfs.tx, node, daos_api::ObjectMode::ReadOnly);
-            self.retries.send_back(thread, directory)?;
-        } else if has_moved(directory) {
+        let (done, is_stale) = beside_directory_check(directory, work)?;
+        if is_stale {
             self.retries.send_back(thread, directory)?;
         }
         done
+    }
+
+    /// The inode of a directory in which a name is to be made. The lookup before has found out whether it has moved.
+    ///
+    /// # Errors
+    /// ESTALE: the thread is sent back; ENOENT: another client has removed it; as [`Tree::directory`].
+    pub fn directory_to_fill(&self, thread: u32, number: u64) -> Result<Arc<Inode>> {
+        let directory = self.directory(number)?;
+        if !directory.is_container_root() && has_moved(&directory) {
+            self.retries.send_back(thread, &directory)?;
+        }
+        self.retries.finished(thread);
+        if directory.stat().links == 0 { Errno::err(libc::ENOENT) } else { Ok(directory) }
     }
 
     /// Looks up a name. The kernel gets one more reference to what it finds.
@@ -131,8 +144,36 @@ impl Tree {
         let volume = &parent.volume;
         let look =
             || lookup::lookup_in_with_stat(&volume.dfs, &parent.node, name, volume.open_flags() | libc::O_NOFOLLOW);
-        let (found, stat) = self.checking_directory(thread, parent, look)?;
-        self.remember(parent, found, stat)
+        let (found, is_stale) = beside_directory_check(parent, look)?;
+        let (location, known) = (
+            Location::new(parent.node.oid, name),
+            found.as_ref().ok().and_then(|(found, _)| self.inodes.find(volume, found.node.oid)),
+        );
+        // The kernel swallows ESTALE when it only checks a name that it has, and then looks that up anew.
+        let may_be_check = || self.inodes.lose_name(volume, &location);
+        // Without knowing the call, an error is risked only where nothing could be made anyway.
+        let may_send_back = || retries_lookups(thread).unwrap_or_else(|| parent.stat().links == 0);
+        // Of a name that is good, the call's next request sends the thread back.
+        if is_stale && known.is_none() && self.retries.is_due(thread, parent) && may_send_back() && !may_be_check() {
+            self.retries.send_back(thread, parent)?;
+        }
+        // The kernel takes a rename between two names of one file for done, so it must not believe in a stale one.
+        let twice = known.filter(|known| {
+            known.has_other_name(&location)
+                && !self.retries.is_retrying(thread)
+                && retries_lookups(thread) != Some(false)
+        });
+        if let Some(known) = &twice {
+            if known.is_told_as(&location) && may_be_check() {
+                return Errno::err(libc::ESTALE);
+            } else if !may_be_check() {
+                self.retries.begin(thread, known.number)?;
+            }
+        }
+        let inode = found.and_then(|(found, stat)| self.remember(parent, found, stat))?;
+        inode.known().is_name_lost = twice.is_some();
+        self.retries.found(thread, &inode);
+        Ok(inode)
     }
 
     /// Gives the kernel a reference to a node that was found, or to the root of the container that it is a link to.
@@ -141,9 +182,16 @@ impl Tree {
     /// What reading a link gives.
     pub fn remember(&self, parent: &Inode, found: lookup::Found, stat: Stat) -> Result<Arc<Inode>> {
         let (volume, node) = (&parent.volume, found.node);
+        let location = node.location();
+        if let Some(moved) = self.inodes.find(volume, node.oid).filter(|known| known.has_other_name(&location))
+            && moved.known().told.0 != location
+        {
+            let (kernel, (old_parent, old_name)) = (self.kernel.clone(), self.name_of(&moved));
+            in_thread(move || kernel.drop_name(old_parent, &old_name));
+        }
         let target = if links::may_be_link(&found.inode) { links::target_of(volume, &node)? } else { None };
         let Some(target) = target else { return Ok(self.inodes.remember(volume, node, stat)) };
-        let name = node.location().name;
+        let name = location.name;
         self.enter((parent.number, &name), (volume.salt, node.oid), (&target.pool, &target.cont)).or_else(
             |Errno(errno)| {
                 let error = std::io::Error::from_raw_os_error(errno);
@@ -232,7 +280,7 @@ impl Tree {
     ///
     /// # Errors
     /// EEXIST, ENOENT, ENOTEMPTY, EISDIR; EXDEV: to another container; EINVAL: flags that DAOS can't do.
-    pub fn rename(&self, from: (&Inode, &[u8]), to: (&Inode, &[u8]), flags: RenameFlags) -> Result<()> {
+    pub fn rename(&self, thread: u32, from: (&Inode, &[u8]), to: (&Inode, &[u8]), flags: RenameFlags) -> Result<()> {
         check_length(from.1)?;
         check_length(to.1)?;
         let volume = same_volume(from.0, to.0)?;
@@ -249,7 +297,16 @@ impl Tree {
         if !flags.is_empty() && flags != RenameFlags::RENAME_NOREPLACE {
             return Errno::err(libc::EINVAL);
         }
+        let may_send_back = !self.retries.is_retrying(thread);
+        let is_known_there = |oid| {
+            let there = Location::new(old.0.oid, old.1);
+            self.inodes
+                .find(volume, oid)
+                .is_some_and(|inode| inode.node.shared().is_some() || inode.known().told.0 == there)
+        };
         let renamed = names::rename_if(&volume.dfs, old, new, |_, moved, replaced| match replaced {
+            // The kernel would give the new name to what it believes to have the old one.
+            _ if may_send_back && !is_known_there(moved.oid) => self.retries.begin(thread, 0),
             Some(_) if !flags.is_empty() => Errno::err(libc::EEXIST),
             Some(there) if there.kind() == libc::S_IFDIR && moved.kind() != libc::S_IFDIR => Errno::err(libc::EISDIR),
             // The link's directory is empty, whatever its container holds.
@@ -282,6 +339,22 @@ impl Tree {
         linked.set_location(Location::new(parent.node.oid, name));
         Ok(self.inodes.remember(volume, linked, stat))
     }
+}
+
+/// Does `work`, and meanwhile finds out whether a directory has left the name under which the kernel may have cached it.
+fn beside_directory_check<T>(directory: &Inode, work: impl FnOnce() -> T) -> Result<(T, bool)> {
+    let (dfs, node) = (&directory.volume.dfs, &directory.node);
+    if directory.is_container_root() || directory.volume.caching.directory_names.is_zero() {
+        return Ok((work(), false));
+    }
+    let home = Home::known(dfs, node, daos_api::ObjectMode::ReadOnly)?;
+    let (done, entry) = entry::fetch_beside(home.object(), dfs.tx, home.dkey(), work);
+    let is_gone = entry?.is_none_or(|entry| entry.oid != node.oid);
+    // Finds where it is now, for the next time.
+    if is_gone && Home::find(dfs, dfs.tx, node, daos_api::ObjectMode::ReadOnly).err() == Some(Errno(libc::ENOENT)) {
+        directory.known().stat.links = 0;
+    }
+    Ok((done, is_gone || has_moved(directory)))
 }
 
 fn root_of(volume: &Volume) -> Result<(Node, Stat)> {

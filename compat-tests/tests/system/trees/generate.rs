@@ -151,10 +151,11 @@ impl Generator {
         let transfer = |name, how: i64| Operation::new(name, &[fd, bytes, offset, how], &[]);
         let punch = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
         match self.up_to(32) {
-            0..7 => transfer("read", self.up_to(3)),
+            0..7 => Operation::new("read", &[fd, bytes + 1, offset, self.up_to(3)], &[]),
             7..15 => transfer("write", self.up_to(3)),
-            15 | 16 => transfer("aio", self.up_to(2)),
-            17 => Operation::new("sendfile", &[fd, bytes.min(4000), 0, self.descriptor()], &[]),
+            // These two go by the size that the kernel last heard of.
+            15 | 16 if !self.mix.twin => transfer("aio", self.up_to(2)),
+            17 if !self.mix.twin => Operation::new("sendfile", &[fd, bytes.min(4000), 0, self.descriptor()], &[]),
             18..21 => transfer("seek", self.up_to(3)),
             21 | 22 => transfer("ftruncate", 0),
             23 => transfer("fallocate", self.of(&[0, punch]).into()),
@@ -172,7 +173,12 @@ impl Generator {
         match self.up_to(4) {
             0 => Operation::new("flock", &[fd, self.of(&[libc::LOCK_SH, libc::LOCK_EX, libc::LOCK_UN]).into()], &[]),
             1 => Operation::new("testlock", &[fd, length, start, self.up_to(2)], &[]),
-            _ => Operation::new("lock", &[fd, length, start, self.up_to(6)], &[]),
+            // To two mounts one process is two owners, so there the descriptions own the locks.
+            _ => Operation::new(
+                "lock",
+                &[fd, length, start, self.up_to(3) + self.of(&[3, if self.mix.twin { 3 } else { 0 }])],
+                &[],
+            ),
         }
     }
 
@@ -190,6 +196,8 @@ impl Generator {
         let mount = self.of(&["$/box", "$/twin"]);
         let [path, other, directory] =
             [self.path(), self.path(), self.directory()].map(|path| path.replace("$/box", mount));
+        // A cached name that has changed between file and directory gives errors until it times out.
+        let [path, other] = [path, other].map(|path| path + ".file");
         let here = i64::from(libc::AT_FDCWD);
         match self.up_to(16) {
             0..5 => Operation::new("put", &[0, self.bytes(), self.up_to(26), self.up_to(2)], &[&path]),

@@ -19,6 +19,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Instant;
 use world::{Operation, World};
 
 /// The user and group `nobody`.
@@ -152,14 +153,14 @@ struct Pair {
 
 impl Pair {
     fn play(mut self, mut generator: Generator) {
-        let (enter, mut was_attached) = (Operation::new("chdir", &[], &["$/box"]), false);
+        let enter = Operation::new("chdir", &[], &["$/box"]);
         self.both(0, &enter);
+        self.both(0, &Operation::new("put", &[0, 100], &["$/box/first"]));
+        let has_libdaos = self.subject.ask(0, &Operation::new("attached", &[], &[])) == "1";
+        assert_eq!(has_libdaos, matches!(self.setup, Setup::Preloaded(_) | Setup::Standalone), "{}", self.title);
         for _ in 0..setting("TREES_STEPS", 700) {
             let worker = generator.random.random_range(0..self.reference.workers());
             let operation = generator.next(self.reference.workers());
-            if matches!(operation.name, "exec" | "exit") {
-                was_attached |= self.is_attached(worker);
-            }
             if self.is_comparable(worker, &operation) {
                 self.both(worker, &operation);
             }
@@ -171,29 +172,31 @@ impl Pair {
             }
         }
         while self.reference.workers() > 0 {
-            was_attached |= self.is_attached(0);
             self.both(0, &Operation::new("exit", &[1], &[]));
         }
-        assert_eq!(
-            was_attached,
-            matches!(self.setup, Setup::Preloaded(_) | Setup::Standalone),
-            "{}: use of libdaos",
-            self.title
-        );
-        assert_eq!(self.subject.errors(), "", "{}", self.title);
-    }
-
-    fn is_attached(&mut self, worker: usize) -> bool {
-        self.subject.ask(worker, &Operation::new("attached", &[], &[])) == "1"
+        // A directory that another mount has renamed has no path until it is looked up again.
+        let is_told = |line: &&str| !(generator.mix.twin && line.contains("getcwd"));
+        assert_eq!(self.subject.errors().lines().find(is_told), None, "{}", self.title);
     }
 
     /// Leaves out what POSIX leaves to the file system, and what the consistency contract excepts.
     fn is_comparable(&mut self, worker: usize, operation: &Operation) -> bool {
         let Operation { name, numbers: [first, second, ..], paths } = operation;
+        if self.setup == Setup::TwoMounts(false) && *name == "rename" {
+            // In a rename the kernel can't take note that another mount has moved a directory: ESTALE.
+            paths.iter().for_each(|path| drop(self.both(worker, &Operation::new("stat", &[*first, 1], &[path]))));
+        }
         let mut ask = |name, paths: &[&str]| self.reference.ask(worker, &Operation::new(name, &[*first], paths));
         let removed = match *name {
             // Offsets in directories differ; their locks are the kernel's alone.
             "seek" | "flock" | "lock" | "testlock" => return ask("kind", &[]) != "directory",
+            // After an append the offset is the end that this kernel last heard of.
+            "write" | "together" | "run"
+                if self.setup == Setup::TwoMounts(false) && ask("kind", &[]) == "appending" =>
+            {
+                self.both(worker, &Operation::new("fstat", &[*first], &[]));
+                return true;
+            }
             "unlink" => &paths[0],
             "rename" if *second == 0 => &paths[1],
             _ => return true,
@@ -208,8 +211,16 @@ impl Pair {
         let without_library = || Operation::new("exec", &[], &[]);
         let expected =
             self.reference.ask(worker, &if operation.name == "exec" { without_library() } else { operation.clone() });
-        let got = self.subject.ask(worker, operation);
+        let (mut got, asked) = (self.subject.ask(worker, operation), Instant::now());
         let Operation { name, numbers, paths } = operation;
+        // The kernel tells of the last close behind the program's back: another mount sees its locks a moment longer.
+        while got != expected
+            && self.setup == Setup::TwoMounts(false)
+            && name.ends_with("lock")
+            && asked.elapsed().as_secs() < 10
+        {
+            got = self.subject.ask(worker, operation);
+        }
         self.history.push(format!("{worker}: {name} {numbers:?} {} -> {expected}", paths.join(" ")));
         // Without a mount, a program that isn't intercepted gets errors in the place of the container's files.
         let is_refused = self.setup == Setup::Standalone

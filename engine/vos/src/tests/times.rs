@@ -1,6 +1,6 @@
 //! The two modification times of an object, against a model.
 
-use super::{config, object, put, single};
+use super::{array, config, object, put};
 use crate::VosPool;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -21,7 +21,7 @@ fn keys_have_their_own_time() {
             let (dkey, is_punch) = ([at as u8], exists[at] && random.random_bool(0.3));
             match is_punch {
                 true => cont.punch(oid, epoch, &[&dkey], &[], 0).unwrap(),
-                false => put(&cont, oid, epoch, &dkey, &[single(b"a", 1)], b"x").unwrap(),
+                false => put(&cont, oid, epoch, &dkey, &[array(b"inode", 1, 0, 1)], b"x").unwrap(),
             }
             keys_changed.push(if is_punch || !exists[at] { epoch } else { keys_changed[epoch as usize - 1] });
             exists[at] = !is_punch;

@@ -4,7 +4,7 @@
 use crate::calls::Transfer;
 use crate::hook::raw;
 use crate::process::{self, locked};
-use crate::{programs, report, settings};
+use crate::{report, settings};
 use daos_api::{Array, Container, ObjectMode, Pool};
 use daos_common::flags;
 use daos_common::ids::EPOCH_MAX;
@@ -46,7 +46,6 @@ pub fn open(fd: i32) -> Result<(&'static Connection, Array)> {
             let (container, error) = (description.container, std::io::Error::from_raw_os_error(*errno));
             report::say_once(format!("container {container} can't be opened ({error}): its files are left to dfuse"));
         });
-        programs::watch_thread();
         connections.push((key, made.ok().map(|made| &*Box::leak(Box::new(made)))));
         connections[connections.len() - 1].1
     });

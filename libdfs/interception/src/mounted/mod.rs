@@ -149,6 +149,7 @@ fn direct(fd: i32, stat: &libc::statx, transfer: &Transfer) -> Result<usize> {
         None => raw::checked(raw::seek(fd, wanted, libc::SEEK_CUR))? - wanted as u64,
     };
     let done = connection.transfer(array, transfer, offset);
+    programs::watch_thread();
     let missing = wanted - done.unwrap_or(0) as i64;
     if transfer.offset.is_none() && missing > 0 {
         raw::seek(fd, -missing, libc::SEEK_CUR);

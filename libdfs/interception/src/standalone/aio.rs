@@ -72,6 +72,7 @@ fn carry_out(name: Name, request: &Request) -> Result<u64> {
     let descriptor = Descriptor::of(name)?;
     let (is_write, is_vector) = match request.command {
         SYNC | SYNC_DATA => return cache::write_back_file(&descriptor.file).map(|()| 0),
+        READ | READ_VECTOR if descriptor.file.is_directory() => return Errno::err(libc::EINVAL),
         READ | WRITE => (request.command == WRITE, false),
         READ_VECTOR | WRITE_VECTOR => (request.command == WRITE_VECTOR, true),
         _ => return Errno::err(libc::EINVAL),

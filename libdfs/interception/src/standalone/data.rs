@@ -200,15 +200,17 @@ pub fn between(frame: &mut Frame) -> Outcome {
             Some(own) => Ok(!own.file.is_directory()),
             None => raw::stat(side.0, 0).map(|stat| u32::from(stat.stx_mode) & libc::S_IFMT == libc::S_IFREG),
         };
-        let flags = to.as_ref().map_or_else(|| raw::fcntl(sink.0, libc::F_GETFL, 0) as i32, Descriptor::flags);
-        if number == libc::SYS_splice || !is_file(source, &from)? || !is_file(sink, &to)? {
+        let flags_of = |side: Side, own: &Option<Descriptor>| match own {
+            Some(own) => Ok(own.flags()),
+            None => raw::checked(raw::fcntl(side.0, libc::F_GETFL, 0)).map(|flags| flags as i32),
+        };
+        let (reading, writing) = (flags_of(source, &from)?, flags_of(sink, &to)?);
+        if reading & libc::O_ACCMODE == libc::O_WRONLY || writing & libc::O_ACCMODE == libc::O_RDONLY {
+            return Errno::err(libc::EBADF);
+        } else if number == libc::SYS_splice || !is_file(source, &from)? || !is_file(sink, &to)? {
             return Errno::err(libc::EINVAL);
-        } else if flags & libc::O_ACCMODE == libc::O_RDONLY || flags & libc::O_APPEND != 0 {
-            return Errno::err(if number == libc::SYS_sendfile && flags & libc::O_ACCMODE != libc::O_RDONLY {
-                libc::EINVAL
-            } else {
-                libc::EBADF
-            });
+        } else if writing & libc::O_APPEND != 0 {
+            return Errno::err(if number == libc::SYS_sendfile { libc::EINVAL } else { libc::EBADF });
         }
         copy((source, from.as_ref()), (sink, to.as_ref()), bytes.min(COPY_BYTES))
             .map(|bytes| Outcome::Done(bytes as i64))

@@ -294,7 +294,16 @@ fn two_paths(frame: &mut Frame) -> Outcome {
         if process::is_borrower() {
             return report::refuse(libc::ENOTSUP, "renaming and linking between vfork and exec");
         }
-        let find = |(from, path, last)| walk::find_given(from, path, last);
+        let find = |(from, path, last)| -> Result<Place> {
+            let mut place = walk::find_given(from, path, last)?;
+            // What is wrong with the first path comes first, and EXDEV last.
+            match &mut place {
+                Place::Elsewhere(other) => check_outside(from, other.as_deref().unwrap_or(path), last)?,
+                Place::Here(spot) if last != Changed => drop(spot.entry()?),
+                Place::Here(_) => {}
+            }
+            Ok(place)
+        };
         let outside = match (find(both[0])?, find(both[1])?) {
             (Place::Here(old), Place::Here(new)) => {
                 report::count(number, 0);
@@ -304,7 +313,15 @@ fn two_paths(frame: &mut Frame) -> Outcome {
             (Place::Elsewhere(old), Place::Elsewhere(new)) => {
                 [old, new].map(|path| path.map(|path| [path, vec![0]].concat()))
             }
-            _ => return Errno::err(libc::EXDEV),
+            (_, new) => {
+                let is_taken = match new {
+                    Place::Here(mut spot) => is_link && spot.entry().is_ok(),
+                    Place::Elsewhere(path) => {
+                        is_link && check_outside(both[1].0, path.as_deref().unwrap_or(both[1].1), Itself).is_ok()
+                    }
+                };
+                return Errno::err(if is_taken { libc::EEXIST } else { libc::EXDEV });
+            }
         };
         for (path, at) in outside.iter().zip([1, 3]) {
             arguments[at] = path.as_ref().map_or(arguments[at], |path| raw::address(path.as_ptr()));
@@ -312,6 +329,20 @@ fn two_paths(frame: &mut Frame) -> Outcome {
         // SAFETY: C strings, and the caller's flags.
         Ok(Outcome::Done(unsafe { raw::call(if is_link { libc::SYS_linkat } else { libc::SYS_renameat2 }, arguments) }))
     })
+}
+
+/// What the kernel finds wrong with a path outside the container; with the way to its last name, if that is to be changed.
+fn check_outside(from: i32, path: &[u8], last: Last) -> Result<()> {
+    let named = path.iter().rposition(|byte| *byte != b'/').unwrap_or(0);
+    let path = match path[..named].iter().rposition(|byte| *byte == b'/') {
+        _ if last != Changed => [path, b"\0"].concat(),
+        slash => [&path[..slash.map_or(0, |at| at + 1)], b".\0"].concat(),
+    };
+    let flags = libc::AT_EMPTY_PATH | if last == Followed { 0 } else { libc::AT_SYMLINK_NOFOLLOW };
+    let mut stat = std::mem::MaybeUninit::<libc::stat>::uninit();
+    let arguments = [from as u64, raw::address(path.as_ptr()), raw::address(stat.as_mut_ptr()), flags as u64, 0, 0];
+    // SAFETY: a C string, and a buffer of the right size.
+    raw::checked(unsafe { raw::call(libc::SYS_newfstatat, arguments) }).map(drop)
 }
 
 /// A socket can't be bound to a name in the container: the kernel would make it in the directory underneath.

@@ -1,0 +1,40 @@
+//! Invalidating what the kernel has cached.
+
+use crate::inodes::Inode;
+use fuser::{INodeNo, Notifier};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::sync::{Arc, OnceLock};
+
+/// The way to have the kernel forget; there is one from the start of the session on.
+#[derive(Clone, Default)]
+pub struct Kernel(Arc<OnceLock<Notifier>>);
+
+impl Kernel {
+    /// Notes the way.
+    pub fn connect(&self, notifier: Notifier) {
+        let _ = self.0.set(notifier);
+    }
+
+    /// Has it forget an inode's attributes. That never waits.
+    pub fn drop_attributes(&self, inode: &Inode) {
+        // Fails for what the kernel has forgotten already.
+        let _ = self.0.get().map(|kernel| kernel.inval_inode(INodeNo(inode.number), -1, 0));
+    }
+
+    /// Has it forget an inode's attributes and pages. That waits for requests about them.
+    pub fn drop_pages(&self, inode: &Inode) -> bool {
+        self.0.get().is_some_and(|kernel| kernel.inval_inode(INodeNo(inode.number), 0, 0).is_ok())
+    }
+
+    /// Has it forget a name. That waits for calls that change the directory.
+    pub fn drop_name(&self, parent: u64, name: &[u8]) {
+        let _ = self.0.get().map(|kernel| kernel.inval_entry(INodeNo(parent), OsStr::from_bytes(name)));
+    }
+}
+
+/// For work that waits for the kernel, which may have to wait for requests that the serving threads answer. Without a thread a reply
+/// in it is dropped, which answers with an error.
+pub fn in_thread(work: impl FnOnce() + Send + 'static) {
+    let _ = std::thread::Builder::new().name("dfuse-invalidate".into()).spawn(work);
+}
