@@ -11,6 +11,7 @@
 #
 # make bench      figures beside their limits, to target/bench/results.json; PARTS="objects kv": only those
 # make bench-table  the last figures into the table of BENCHMARKS.md
+# make bench-interception  fio under the interception libraries, beside its dfs engine
 # make bench-rooms  more figures of placement, store, data tier and metadata log, each alone
 # make io500 IOR=sources  phases like those of IO500: a table, and target/io500.svg; IO500="--ranks 4 --seconds 30"
 #
@@ -34,10 +35,10 @@ SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
 # What `make test-long` runs.
 LONG = consumers-long counts sim sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2
+	crates parquet vol adios2 fsx glibc trees
 
 .PHONY: help setup build stage harness check test test-long lint unit system abi released fixtures consumers io500 demo install \
-	packages bench bench-rooms bench-table clean $(LONG)
+	packages bench bench-rooms bench-table bench-interception clean $(LONG)
 
 # Each step keeps all cores busy by itself.
 .NOTPARALLEL:
@@ -149,6 +150,16 @@ consumers-long: stage
 	compat-tests/consumers/page.sh $(STAGE)
 	compat-tests/consumers/grafana.sh
 
+fsx:
+	@$(MAKE) --no-print-directory stage PROFILE=release
+	compat-tests/consumers/fsx.sh $(CURDIR)/target/stage-release
+
+glibc: harness
+	compat-tests/consumers/glibc.sh $(STAGE)
+
+trees: harness
+	TREES_SEEDS=$(or $(SEEDS),50) TREES_FIRST=$(or $(FIRST),1) $(NEXTEST) --profile soak -E 'test(/^trees::/) & binary(system)'
+
 vol: stage
 	compat-tests/consumers/mpi.sh $(STAGE) HDF5
 	compat-tests/consumers/hdf5.sh $(STAGE) $(VOL_DAOS)
@@ -195,6 +206,10 @@ bench:
 .PHONY: bench-run
 bench-run: stage
 	@tools/bench/run.sh $(STAGE) $(PARTS)
+
+bench-interception:
+	@$(MAKE) --no-print-directory stage PROFILE=release
+	@tools/bench/interception.sh $(CURDIR)/target/stage-release
 
 bench-table:
 	@LD_LIBRARY_PATH=target/stage-dist/lib target/stage-dist/bin/daos_bench table --into BENCHMARKS.md

@@ -5,6 +5,9 @@
  *
  * Those with an event: NULL makes the call wait until it is done; else it returns at once, the result arrives in
  * ev->ev_error, and everything passed by pointer must stay until then.
+ *
+ * An open object follows its entry through renames. Once another mount has removed a file, reading and writing it give
+ * ESTALE. docs/files.md has the consistency contract.
  */
 #ifndef DAOS_INC_DAOS_FS_H
 #define DAOS_INC_DAOS_FS_H
@@ -822,7 +825,8 @@ int dfs_readx(dfs_t *dfs, dfs_obj_t *obj, dfs_iod_t *iod, d_sg_list_t *sgl, daos
 int dfs_release(dfs_obj_t *obj);
 
 /**
- * Removes an entry, and its object unless the file has other names.
+ * Removes an entry, and its object unless the file has other names. A file that is open in this mount keeps its data
+ * until its last dfs_release().
  *
  * \param[in] dfs  The mount.
  * \param[in] parent  Open directory; NULL: the root.
@@ -859,10 +863,10 @@ int dfs_set_prefix(dfs_t *dfs, const char *prefix);
  * \param[in] obj  Open object.
  * \param[in] name  Its name, a text of at most DFS_MAX_XATTR_NAME bytes.
  * \param[in] value  Its value.
- * \param[in] size  Bytes of it, 1 to DFS_MAX_XATTR_LEN.
+ * \param[in] size  Bytes of it, 0 to DFS_MAX_XATTR_LEN.
  * \param[in] flags  0; XATTR_CREATE: only if there is none; XATTR_REPLACE: only if there is one.
  * \return 0; EEXIST, ENODATA: as flags say; ENOENT: the entry is gone; EPERM: read-only mount; EINVAL: NULLs, too
- *     long; ENOTSUP: an empty value.
+ *     long.
  */
 int dfs_setxattr(dfs_t *dfs, dfs_obj_t *obj, const char *name, const void *value, daos_size_t size,
                  int flags);

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # libfabric.sh FOLDER: puts libdaos_fabric.so there, the libfabric of `ofi+tcp`; why there is one: fabric/src/ofi/library.rs.
 # It is Debian 13's source package without a changed line, or the release in the folder LIBFABRIC_SOURCES (2.0 or later), with the
-# provider tcp alone. It is built once, in target/libfabric: a minute.
+# provider tcp alone. It is built once, in target/libfabric (LIBFABRIC_WORK): a minute.
 set -euo pipefail
 folder=$(realpath -m "$1")
 cd "$(dirname "$0")/.."
-work=$PWD/target/libfabric
+work=${LIBFABRIC_WORK:-$PWD/target/libfabric}
 of=$({ cat scripts/libfabric.sh; echo "${LIBFABRIC_SOURCES:-}"; } | sha256sum)
 
 build() {
@@ -18,7 +18,7 @@ build() {
         --disable-{xpmem,kdreg2,memhooks-monitor,uffd-monitor}
     make -j"$(nproc)" src/libfabric.la
     # Under another name, and bound to itself: an MPI in the same process keeps the system's libfabric.
-    cc -shared -o ../libdaos_fabric.so -Wl,-soname,libdaos_fabric.so,-Bsymbolic,--version-script,libfabric.map \
+    "${CC:-cc}" -shared -o ../libdaos_fabric.so -Wl,-soname,libdaos_fabric.so,-Bsymbolic,--version-script,libfabric.map \
         -Wl,-z,defs,-z,relro,-z,now,--as-needed -Wl,--whole-archive src/.libs/libfabric.a -Wl,--no-whole-archive -latomic -pthread
 }
 

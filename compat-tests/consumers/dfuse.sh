@@ -14,7 +14,7 @@ speedtest=
 
 cat >"$stage/dfuse-jobs.sh" <<'SH'
 set -euo pipefail
-pjdfstest=$1 config=$2 speedtest=$3
+pjdfstest=$1 config=$2 speedtest=$3 library=$4
 if [ "${LONG:-0}" = 1 ]; then files=10000 commits=50 rows=100000 megabytes=256; else files=200 commits=3 rows=1000 megabytes=2; fi
 work=$(mktemp -d)
 chmod 755 "$work" # pjdfstest goes there as other users, too
@@ -42,6 +42,12 @@ if ! "$pjdfstest" -c "$config" -p "$mount" >"$work/pjdfstest.log" 2>&1; then
     exit 1
 fi
 step "pjdfstest, $(sed -n 's/\x1b\[[0-9;]*m//g; s/^Summary: //p' "$work/pjdfstest.log")"
+
+if ! LD_PRELOAD=$library "$pjdfstest" -c "$config" -p "$mount" >"$work/pjdfstest.log" 2>&1; then
+    grep -aE -A1 'FAILED|UNEXPECTEDLY|Summary' "$work/pjdfstest.log"
+    exit 1
+fi
+step "pjdfstest under libpil4dfs, $(sed -n 's/\x1b\[[0-9;]*m//g; s/^Summary: //p' "$work/pjdfstest.log")"
 
 # A tree there and back.
 mkdir "$work/tree" "$work/back" "$mount/tree"
@@ -195,5 +201,6 @@ done
 ! pgrep -f "dfuse .*$mount" >/dev/null
 step "unmounted"
 SH
-"$stage/bin/daos_server" dev -- bash "$stage/dfuse-jobs.sh" "$pjdfstest/pjdfstest" "$here/pjdfstest.toml" "$speedtest"
+"$stage/bin/daos_server" dev -- bash "$stage/dfuse-jobs.sh" "$pjdfstest/pjdfstest" "$here/pjdfstest.toml" "$speedtest" \
+    "$stage/lib/libpil4dfs.so"
 echo "dfuse: all passed"

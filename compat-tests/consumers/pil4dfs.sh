@@ -64,11 +64,11 @@ for job in "psync --thread=0 --numjobs=4 --rw=randwrite --bs=4k --size=2m" "psyn
 done
 took "fio"
 
-# The names of all cases come from a run on the local file system. Left out are bad pointers, which the library reads
-# and crashes on where the kernel says EFAULT, and paths of 4095 bytes, which take a second or two each.
+# The names of all cases come from a run on the local file system. Left out are paths of 4095 bytes, which take a
+# second or two each.
 plain() { sed 's/\x1b\[[0-9;]*m//g' "$1"; }
 "$pjdfstest" -c "$config" -p "$work" >"$work/pjdfstest.log" 2>&1 || true
-mapfile -t cases < <(plain "$work/pjdfstest.log" | grep -oE '^[a-z0-9_]+(::[a-z0-9_]+)+' | grep -vE 'efault|enametoolong_path')
+mapfile -t cases < <(plain "$work/pjdfstest.log" | grep -oE '^[a-z0-9_]+(::[a-z0-9_]+)+' | grep -vE enametoolong_path)
 [ "${#cases[@]}" -gt 300 ]
 if ! on "$pjdfstest" -c "$config" -p "$work/mount" "${cases[@]}" >"$work/pjdfstest.log" 2>&1; then
     plain "$work/pjdfstest.log" | grep -aE -A1 'FAILED|UNEXPECTEDLY|Summary'

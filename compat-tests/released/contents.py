@@ -10,7 +10,6 @@ import hashlib
 import json
 import os
 import random
-import re
 import signal
 import stat
 import subprocess
@@ -89,6 +88,8 @@ def before_snapshot(top: Path) -> None:
     (top / "symlink").symlink_to("a/1")
     (top / "hardlink").hardlink_to(top / "a/3901")
     os.setxattr(top / "a/1", "user.key", b"value")
+    os.setxattr(top / "a/1", "user.empty", b"")
+    os.link(top / "symlink", top / "a/symlink", follow_symlinks=False)
 
 
 def after_snapshot(top: Path) -> None:
@@ -113,11 +114,6 @@ def describe(top: Path) -> dict[str, str]:
             what = f"{status.st_mode:o} {status.st_nlink} {status.st_mtime_ns} {digest(path.read_bytes())} {attributes}"
         found[str(path.relative_to(top))] = what
     return found
-
-
-def without_times(described: dict[str, str]) -> dict[str, str]:
-    """In a snapshot, a file that was changed afterwards shows the time of that change: an object keeps only its latest."""
-    return {path: re.sub(r" \d{19} ", " ", what) for path, what in described.items()}
 
 
 def create_container(label: str, *options: str) -> None:
@@ -148,8 +144,6 @@ def check_files(files: Manifest) -> None:
         for view, options in (("live", []), ("snapshot", ["--snap", "first"])):
             with mounted(label, *options) as mount:
                 found, written = describe(mount), files[view]
-            if view == "snapshot":
-                found, written = without_times(found), without_times(written)
             difference = found.items() ^ written.items()
             assert not difference, f"container {label}, {view}: {sorted(difference)[:6]}"
         with mounted(label, "--disable-caching") as mount:

@@ -155,7 +155,7 @@ fn config(options: &Options, is_writable: bool) -> Result<Config> {
     let mut config = Config::default();
     // `MountOption::Subtype` reaches the kernel only through fusermount3, not when root mounts.
     let subtype = MountOption::CUSTOM("subtype=daos".into());
-    config.mount_options = vec![MountOption::FSName("dfuse".into()), subtype, MountOption::DefaultPermissions];
+    config.mount_options = vec![MountOption::FSName(options.source()), subtype, MountOption::DefaultPermissions];
     if !is_writable {
         config.mount_options.push(MountOption::RO);
     }

@@ -66,7 +66,7 @@ pub struct Options {
     /// Keep locks (flock, fcntl) on this machine: faster, but other mounts don't see them
     #[arg(long)]
     pub enable_local_flock: bool,
-    /// Options as mount(8) gives them: pool=, container=, ro, multi_user; others are ignored
+    /// Options as mount(8) gives them: pool=, container=, fsname=, ro, multi_user; others are ignored
     #[arg(short = 'o', long = "options", value_name = "LIST")]
     mount_options: Vec<String>,
     /// Let all users in; what they make belongs to them
@@ -139,6 +139,11 @@ impl Options {
             (None, None) => Ok(Wanted::System),
             (None, Some(cont)) => Err(Der::INVAL.err(format!("container {cont} was given without its pool"))),
         }
+    }
+
+    /// The source that the mount table shows.
+    pub fn source(&self) -> String {
+        self.mount_value("fsname").unwrap_or_else(|| "dfuse".to_owned())
     }
 
     /// Whether all users are let in.

@@ -79,7 +79,9 @@ impl Generator {
     }
 
     fn mode(&mut self) -> i64 {
-        self.of(&[0o755, 0o755, 0o755, 0o777, 0o777, 0o700, 0o644, 0o555, 0o311, 0o6755, 0o2775, 0o1777])
+        // A write drops only the set-id bits that its own mount has seen.
+        let [set_user, set_group] = if self.mix.twin { [0o755; 2] } else { [0o6755, 0o2775] };
+        self.of(&[0o755, 0o755, 0o755, 0o777, 0o777, 0o700, 0o644, 0o555, 0o311, set_user, set_group, 0o1777])
     }
 
     fn on_processes(&mut self, workers: usize) -> Operation {

@@ -63,6 +63,8 @@ pub struct Spot {
     pub dots: usize,
     /// The descriptor or working directory that is meant, with the former's flags.
     pub open: Option<(Arc<OpenFile>, i32)>,
+    /// The descriptor or working directory that the path began at.
+    start: Option<Arc<OpenFile>>,
     /// What stands there, as far as known; with the inode that counts.
     entry: Option<Entry>,
     reader: Reader,
@@ -89,7 +91,10 @@ pub fn find(mut reader: Reader, mut start: Start, path: &[u8], last: Last) -> Re
         let mut walk =
             Walk { connection, trail: vec![Step { node, inode: None }], reader, links, user: User::effective() };
         let left = match walk.follow(&path, last)? {
-            Ok(ending) => return Ok(Place::Here(walk.into_spot(ending, open.filter(|_| path.is_empty())))),
+            Ok(ending) => {
+                let start = open.as_ref().map(|(file, _)| file.clone());
+                return Ok(Place::Here(Spot { start, ..walk.into_spot(ending, open.filter(|_| path.is_empty())) }));
+            }
             Err(left) => left,
         };
         (reader, links) = (walk.reader, walk.links + 1);
@@ -209,7 +214,7 @@ impl Walk {
         let (connection, base) = (self.connection, self.trail.swap_remove(self.trail.len() - 1));
         // A shared inode is yet to be read.
         let entry = entry.filter(|entry| entry.as_ref().is_none_or(|(inode, _)| inode.shared().is_none()));
-        Spot { connection, base, name, wants_directory, dots, open, entry, reader: self.reader }
+        Spot { connection, base, name, wants_directory, dots, open, start: None, entry, reader: self.reader }
     }
 }
 
@@ -231,6 +236,7 @@ impl Spot {
             wants_directory: false,
             dots: 0,
             open,
+            start: Some(descriptor.file.clone()),
             entry: None,
             reader: Reader::default(),
         }
@@ -286,7 +292,7 @@ impl Spot {
         let unknown = || Inode { mode: node.mode, oid: node.oid, uid: own.uid, gid: own.gid, ..Inode::default() };
         match node.kind {
             NodeKind::File(_) => Errno::err(libc::ESTALE),
-            _ => Ok(self.open.as_ref().map_or_else(unknown, |(file, _)| file.inode.clone())),
+            _ => Ok(self.start.as_ref().filter(|file| file.node.oid == node.oid).map_or_else(unknown, |file| file.inode.clone())),
         }
     }
 
