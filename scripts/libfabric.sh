@@ -19,7 +19,7 @@ build() {
     make -j"$(nproc)" src/libfabric.la
     # Under another name, and bound to itself: an MPI in the same process keeps the system's libfabric.
     "${CC:-cc}" -shared -o ../libdaos_fabric.so -Wl,-soname,libdaos_fabric.so,-Bsymbolic,--version-script,libfabric.map \
-        -Wl,-z,defs,-z,relro,-z,now,--as-needed -Wl,--whole-archive src/.libs/libfabric.a -Wl,--no-whole-archive -latomic -pthread
+        -Wl,-z,defs,-z,relro,-z,now,--as-needed -Wl,--whole-archive src/.libs/libfabric.a -Wl,--no-whole-archive -latomic -lrt -ldl -pthread
 }
 
 if [ "$of" != "$(cat "$work/built.of" 2>/dev/null)" ]; then

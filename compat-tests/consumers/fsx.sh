@@ -8,7 +8,7 @@ if [ -z "${FSX:-}" ]; then
     [ -e /dev/fuse ] || exec "$here/../../scripts/cannot-run.sh" fsx "this machine has no /dev/fuse"
     root=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/fsx
     [ -x "$root/bin/fsx" ] || cargo install --quiet --locked --root "$root" fsx@0.3.2
-    FSX=$root/bin/fsx exec "$stage/bin/daos_server" dev --size 4G --data-size 0 -- "$0" "$stage"
+    FSX=$root/bin/fsx exec "$stage/bin/daos_server" dev --size 2G --data-size 0 -- "$0" "$stage"
 fi
 
 work=$(mktemp -d)
@@ -31,6 +31,8 @@ posix_fallocate = 1
 punch_hole = 1
 copy_file_range = 1
 END
+# Operations of one process. fsx never unmaps what it maps for reading, and the kernel allows 65,530 mappings.
+run=5000
 for way in ${WAYS:-dfuse libioil libpil4dfs alone}; do
     directory=$work/mount started=$SECONDS
     case $way in
@@ -41,7 +43,9 @@ for way in ${WAYS:-dfuse libioil libpil4dfs alone}; do
         ;;
     *) variables=("LD_PRELOAD=$stage/lib/$way.so") ;;
     esac
-    env "${variables[@]}" "$FSX" -f "$work/fsx.toml" -N "${OPERATIONS:-1000000}" -S "${SEED:-1}" -P "$work" "$directory/$way" \
-        >"$work/log" 2>&1 || { tail -n 30 "$work/log"; exit 1; }
-    echo "fsx: $way: ${OPERATIONS:-1000000} operations in $((SECONDS - started)) s"
+    for ((count = 0; count < ${OPERATIONS:-1000000}; count += run)); do
+        env "${variables[@]}" "$FSX" -f "$work/fsx.toml" -N "$run" -S $((${SEED:-1} + count)) -P "$work" "$directory/$way" \
+            >"$work/log" 2>&1 || { tail -n 30 "$work/log"; echo "fsx: $way failed with SEED=$((${SEED:-1} + count))"; exit 1; }
+    done
+    echo "fsx: $way: $count operations in $((SECONDS - started)) s"
 done

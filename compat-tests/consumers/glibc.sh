@@ -15,8 +15,11 @@ get() { # get DIRECTORY ARGUMENT...
 get compiler gcc_impl_linux-64 sysroot_linux-64=2.28 isa-l
 cc=$work/compiler/bin/x86_64-conda-linux-gnu-gcc
 
+# Of this machine's headers, only those of libfabric and libuuid.
+mkdir -p "$work/include"
+ln -sfn /usr/include/{rdma,uuid} "$work/include"
 CC=$cc LIBFABRIC_WORK=$work/libfabric scripts/libfabric.sh "$work/$triple/debug"
-CC_x86_64_unknown_linux_gnu=$cc CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER=$cc LIBRARY_PATH=$work/compiler/lib \
+CFLAGS_x86_64_unknown_linux_gnu=-I$work/include CC_x86_64_unknown_linux_gnu=$cc CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER=$cc LIBRARY_PATH=$work/compiler/lib \
     cargo build --quiet --target "$triple" --target-dir "$work" --package=lib{daos,daos-common,gurt,dfs,duns,ioil,pil4dfs}
 packaging/stage.sh "$work/stage" "$triple/debug" "$work"
 cp -L "$work"/compiler/lib/lib{gcc_s.so.1,isal.so.2} "$work/stage/lib"

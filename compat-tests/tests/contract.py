@@ -33,9 +33,9 @@ def get(path):
         return file.read()
 
 
-def attempt(call):
+def attempt(call, *arguments):
     try:
-        return call()
+        return call(*arguments)
     except OSError as error:
         return errno.errorcode[error.errno]
 
@@ -50,10 +50,10 @@ def in_child(work):
     if child == 0:
         try:
             work()
-        except BaseException:
+            os._exit(0)
+        finally:
             traceback.print_exc()
             os._exit(1)
-        os._exit(0)
     return lambda: same(os.waitpid(child, 0)[1], 0)
 
 
@@ -144,7 +144,7 @@ def removed_by_another_is_an_error(here, there):
     file = os.open(here + "/file", os.O_RDWR)
     os.unlink(there + "/file")
     for offset in 0, 2 << 20:
-        same(attempt(lambda: os.pread(file, 4096, offset)), "ESTALE")
+        same(attempt(os.pread, file, 4096, offset), "ESTALE")
     same(attempt(lambda: os.pwrite(file, b"lost", 0)), "ESTALE")
     same(attempt(lambda: os.ftruncate(file, 5)), "ESTALE")
 
@@ -268,13 +268,13 @@ def each_kind_of_lock_has_its_owner(here, there):
 
     def taken():
         with open(there + "/file", "r+b") as other:
-            return [kind for kind, lock in kinds.items() if kind != "ofd" and attempt(lambda: lock(other)) == "EAGAIN"]
+            return [kind for kind, lock in kinds.items() if kind != "ofd" and attempt(lock, other) == "EAGAIN"]
 
     put(here + "/file", b"")
     for kind, lock in kinds.items():
         file = os.open(here + "/file", os.O_RDWR)
         if "locks" not in sys.argv:
-            same(attempt(lambda: lock(file)), "ENOTSUP")
+            same(attempt(lock, file), "ENOTSUP")
             continue
         lock(file)
         held = ["flock" if kind == "flock" else "posix"]

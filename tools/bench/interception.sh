@@ -41,8 +41,8 @@ for job in "--rw=randread --bs=4k --time_based --runtime=1" "--rw=write --bs=1m 
             rm -f mount/file
             rate dfs --rw=write --bs=1m >/dev/null
             got=$(rate "$way" "${options[@]}")
-            [ "$way" != dfs ] || engine=$got
-            awk "BEGIN { printf \"%.2f\n\", \"$way\" == \"dfs\" ? $got : $got / $engine }" >>"$way.rates"
+            [ "$way" != dfs ] || of_engine=$got
+            awk "BEGIN { printf \"%.2f\n\", \"$way\" == \"dfs\" ? $got : $got / $of_engine }" >>"$way.rates"
         done
     done
     echo "${options[*]:0:2}: dfs engine $(median dfs.rates) op/s"

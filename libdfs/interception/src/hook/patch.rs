@@ -26,8 +26,11 @@ pub struct Library {
     functions: (usize, &'static [[i32; 2]]),
 }
 
+/// Jumps to stubs, each with its address.
+type Jumps = Vec<(usize, Vec<u8>)>;
+
 /// What is to be written.
-pub struct Patches(Vec<(Code<'static>, Vec<(usize, Vec<u8>)>)>);
+pub struct Patches(Vec<(Code<'static>, Jumps)>);
 
 /// Makes stubs for the system calls that may be `wanted`. Changes no code yet.
 ///
@@ -143,8 +146,8 @@ unsafe fn function_table(header: usize) -> &'static [[i32; 2]] {
     }
 }
 
-/// Writes the stubs of some sites to new memory; the jumps to them, each with its address.
-fn make_stubs(code: Code<'_>, sites: &[Site]) -> Option<Vec<(usize, Vec<u8>)>> {
+/// Writes the stubs of some sites to new memory.
+fn make_stubs(code: Code<'_>, sites: &[Site]) -> Option<Jumps> {
     let bytes = (GATE_BYTES + sites.len() * STUB_BYTES).next_multiple_of(PAGE);
     let stubs = memory_near(code, bytes)?;
     write(stubs, &(gate::gate as unsafe extern "C" fn() as usize).to_le_bytes());

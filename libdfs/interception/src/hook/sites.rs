@@ -238,8 +238,11 @@ mod tests {
 
     const AT: usize = 0x1000;
 
+    /// What a site moves, and its number.
+    type Found = (Range<usize>, Option<u32>);
+
     /// The sites of one function, of which number 202 isn't wanted.
-    fn sites(bytes: &[u8]) -> Result<Vec<(Range<usize>, Option<u32>)>, usize> {
+    fn sites(bytes: &[u8]) -> Result<Vec<Found>, usize> {
         let found = find(Code { bytes, address: AT }, |_| Some(AT..AT + bytes.len()), |number| number != 202)?;
         Ok(found.into_iter().map(|site| (site.moved.start - AT..site.moved.end - AT, site.number)).collect())
     }

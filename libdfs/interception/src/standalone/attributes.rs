@@ -288,9 +288,11 @@ fn extended(number: i64, after: &[u64], file: &OpenFile) -> Result<i64> {
         }
         (_, _, length) if length > XATTR_MAX => return Errno::err(libc::E2BIG),
         (_, _, 0) => &[][..],
-        // SAFETY: the caller's buffer has this length.
-        (_, address, length) => check_memory(address, length, false)
-            .map(|()| unsafe { std::slice::from_raw_parts(raw::pointer(address), length) })?,
+        (_, address, length) => {
+            check_memory(address, length, false)?;
+            // SAFETY: the caller's buffer has this length.
+            unsafe { std::slice::from_raw_parts(raw::pointer(address), length) }
+        }
     };
     xattr::set(dfs, node, name, value, after[3] as i32).map(|()| 0).map_err(stale)
 }

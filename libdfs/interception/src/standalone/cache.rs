@@ -121,6 +121,7 @@ fn lock_byte(fd: i32, index: usize, command: i32, kind: i32) -> Result<i32> {
 }
 
 /// The file of a cache, which is opened only if something has to be written.
+#[expect(clippy::large_enum_variant, reason = "there is one for a call, on the stack")]
 pub enum Source<'a> {
     /// The caller has it.
     Open(&'a OpenFile),

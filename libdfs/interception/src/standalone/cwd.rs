@@ -22,8 +22,11 @@ pub const VARIABLE: &str = "D_IL_DIRECTORY";
 
 /// Whether the process has one, for those who must not wait for a lock.
 static IS_OURS: AtomicBool = AtomicBool::new(false);
-/// The directory as it was last opened from a description.
-static OPENED: Mutex<Option<(Arc<[u8]>, Arc<OpenFile>)>> = Mutex::new(None);
+/// The directory as it was last opened.
+static OPENED: Mutex<Option<Described>> = Mutex::new(None);
+
+/// A description, and the directory that was opened from it.
+type Described = (Arc<[u8]>, Arc<OpenFile>);
 
 /// Whether the working directory may be in the container. Takes no lock and no memory.
 pub fn may_be_ours() -> bool {

@@ -15,8 +15,10 @@ use rustc_hash::FxHashMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 
-/// The files that this process has used, by slot.
-static FILES: LazyLock<Mutex<FxHashMap<usize, (Name, Arc<OpenFile>)>>> = LazyLock::new(Mutex::default);
+type BySlot = FxHashMap<usize, (Name, Arc<OpenFile>)>;
+
+/// The files that this process has used.
+static FILES: LazyLock<Mutex<BySlot>> = LazyLock::new(Mutex::default);
 
 /// An open file, directory, symlink or special file.
 pub struct OpenFile {

@@ -101,7 +101,8 @@ fn resolve<const BYTES: usize, T>(
             return Err(Stop::Outside);
         }
         let is_on_the_way = point.strip_prefix(done).is_some_and(|rest| rest[0] == b'/');
-        if !is_on_the_way && !(is_plain && way.left <= plain_until) && way.follow_link()? {
+        let is_no_link = is_on_the_way || is_plain && way.left <= plain_until;
+        if !is_no_link && way.follow_link()? {
             (links, plain_until) = (links + 1, 0);
             if links > LINKS_MAX {
                 return Err(Stop::Outside);

@@ -23,8 +23,10 @@ const REMEMBERED_FOR: Duration = Duration::from_secs(1);
 /// Directories that are remembered; with one more, none.
 const REMEMBERED_MAX: usize = 256;
 
-/// Inodes of directories, each with when it was read and [`session::Tables::permission_changes`] before that.
-static DIRECTORIES: LazyLock<Mutex<FxHashMap<ObjectId, (Inode, Instant, u32)>>> = LazyLock::new(Mutex::default);
+/// An inode, when it was read, and [`session::Tables::permission_changes`] before that.
+type Remembered = (Inode, Instant, u32);
+
+static DIRECTORIES: LazyLock<Mutex<FxHashMap<ObjectId, Remembered>>> = LazyLock::new(Mutex::default);
 
 /// The inode of a directory that a path starts at.
 ///

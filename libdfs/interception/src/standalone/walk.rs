@@ -292,7 +292,11 @@ impl Spot {
         let unknown = || Inode { mode: node.mode, oid: node.oid, uid: own.uid, gid: own.gid, ..Inode::default() };
         match node.kind {
             NodeKind::File(_) => Errno::err(libc::ESTALE),
-            _ => Ok(self.start.as_ref().filter(|file| file.node.oid == node.oid).map_or_else(unknown, |file| file.inode.clone())),
+            _ => Ok(self
+                .start
+                .as_ref()
+                .filter(|file| file.node.oid == node.oid)
+                .map_or_else(unknown, |file| file.inode.clone())),
         }
     }
 
