@@ -17,6 +17,8 @@ build() {
         --without-{dlopen,uring,cuda,ze,rocr,neuron,synapseai,gdrcopy,lttng} \
         --disable-{xpmem,kdreg2,memhooks-monitor,uffd-monitor}
     make -j"$(nproc)" src/libfabric.la
+    # Without its destructor: programs still write while they end, as other libraries and stdio flush their buffers.
+    objcopy --remove-section .fini_array src/.libs/libfabric.a
     # Under another name, and bound to itself: an MPI in the same process keeps the system's libfabric.
     "${CC:-cc}" -shared -o ../libdaos_fabric.so -Wl,-soname,libdaos_fabric.so,-Bsymbolic,--version-script,libfabric.map \
         -Wl,-z,defs,-z,relro,-z,now,--as-needed -Wl,--whole-archive src/.libs/libfabric.a -Wl,--no-whole-archive -latomic -lrt -ldl -pthread

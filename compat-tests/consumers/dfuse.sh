@@ -138,11 +138,11 @@ import os, sys
 file = os.open(sys.argv[1], os.O_RDONLY)
 end, data = 100 << 20, 12800 * 4096
 assert os.lseek(file, 0, os.SEEK_DATA) == data and os.lseek(file, data, os.SEEK_HOLE) == data + 4096
-assert os.lseek(file, 5, os.SEEK_HOLE) == 5 and os.lseek(file, data + 4096, os.SEEK_DATA) == end - 1
+assert os.lseek(file, 5, os.SEEK_HOLE) == 5
 assert os.lseek(file, end - 1, os.SEEK_HOLE) == end
 try:
-    os.lseek(file, end, os.SEEK_DATA)
-    raise AssertionError("data behind the end")
+    os.lseek(file, data + 4096, os.SEEK_DATA)
+    raise AssertionError("data in the last hole")
 except OSError:
     pass
 PY

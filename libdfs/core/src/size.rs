@@ -118,6 +118,8 @@ pub fn seek(dfs: &Dfs, node: &Node, offset: u64, whence: i32) -> Result<u64> {
     let find = |tx| match whence {
         libc::SEEK_DATA => match array.next_data(tx, offset) {
             Err(error) if error.code() == Der::NONEXIST => Ok(None),
+            // The zero that only gives the file its size is part of the hole before it.
+            Ok(found) if found > offset && is_last_zero(dfs, node, found)? => Ok(None),
             found => Ok(Some(found?)),
         },
         libc::SEEK_HOLE => match array.next_hole(tx, offset)? {
@@ -131,6 +133,11 @@ pub fn seek(dfs: &Dfs, node: &Node, offset: u64, whence: i32) -> Result<u64> {
     }
     let past = removed::check_empty(dfs, &node.tracked, array.chunk_cells()?)?;
     past.map(find).transpose().map_err(stale)?.flatten().ok_or(Errno(libc::ENXIO))
+}
+
+fn is_last_zero(dfs: &Dfs, node: &Node, offset: u64) -> Result<bool> {
+    let mut bytes = [1; 2];
+    Ok(crate::io::read_at(dfs, node, offset, &mut bytes)? == 1 && bytes[0] == 0)
 }
 
 fn writable<'a>(dfs: &Dfs, node: &'a Node) -> Result<&'a Array> {

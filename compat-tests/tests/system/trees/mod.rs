@@ -157,7 +157,13 @@ impl Pair {
         self.both(0, &enter);
         self.both(0, &Operation::new("put", &[0, 100], &["$/box/first"]));
         let has_libdaos = self.subject.ask(0, &Operation::new("attached", &[], &[])) == "1";
-        assert_eq!(has_libdaos, matches!(self.setup, Setup::Preloaded(_) | Setup::Standalone), "{}", self.title);
+        assert_eq!(
+            has_libdaos,
+            matches!(self.setup, Setup::Preloaded(_) | Setup::Standalone),
+            "{}: {}",
+            self.title,
+            self.subject.errors()
+        );
         for _ in 0..setting("TREES_STEPS", 700) {
             let worker = generator.random.random_range(0..self.reference.workers());
             let operation = generator.next(self.reference.workers());

@@ -420,7 +420,7 @@ fn node_name(whole: bool) -> String {
 /// The calling thread's numbers for a line: what the program tells, else the system's thread id and 0.
 fn caller() -> (u32, u64) {
     // SAFETY: no argument.
-    let (mut thread, mut unit) = (unsafe { libc::gettid() } as u32, 0);
+    let (mut thread, mut unit) = (unsafe { libc::syscall(libc::SYS_gettid) } as u32, 0);
     let callback = ID_CALLBACK.load(Ordering::Acquire);
     if callback != 0 {
         // SAFETY: a function of this type, stored by `set_id_callback`.

@@ -111,7 +111,9 @@ pub fn transfer(frame: &mut Frame, fd: i32, stat: &libc::statx) -> Outcome {
     }
     at_work(frame, |frame| {
         let done = Transfer::of(frame).ok().filter(|transfer| is_plain(transfer, flags, stat)).and_then(|transfer| {
-            let bytes = direct(fd, stat, &transfer).ok().filter(|bytes| *bytes > 0)?;
+            let done = direct(fd, stat, &transfer);
+            programs::watch_thread();
+            let bytes = done.ok().filter(|bytes| *bytes > 0)?;
             report::count(frame.call(), transfer.bytes);
             Some(bytes)
         });
@@ -149,7 +151,6 @@ fn direct(fd: i32, stat: &libc::statx, transfer: &Transfer) -> Result<usize> {
         None => raw::checked(raw::seek(fd, wanted, libc::SEEK_CUR))? - wanted as u64,
     };
     let done = connection.transfer(array, transfer, offset);
-    programs::watch_thread();
     let missing = wanted - done.unwrap_or(0) as i64;
     if transfer.offset.is_none() && missing > 0 {
         raw::seek(fd, -missing, libc::SEEK_CUR);
