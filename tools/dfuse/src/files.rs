@@ -60,16 +60,25 @@ pub fn change(inode: &Inode, change: Change) -> Result<Stat> {
     Ok(stat)
 }
 
-/// Takes the set-user-id and set-group-id bits away, as a write by another user does; whether it had any.
+/// Takes the set-user-id and set-group-id bits away, as a write by a thread of another user does; whether it had any.
 ///
 /// # Errors
 /// As [`change`].
-pub fn drop_privileges(inode: &Inode) -> Result<bool> {
-    let mode = inode.stat().mode;
-    match without_privileges(mode) {
+pub fn drop_privileges(thread: u32, inode: &Inode) -> Result<bool> {
+    let Stat { mode, gid, .. } = inode.stat();
+    let of_outsider = if mode & libc::S_ISGID != 0 && is_outside_group(thread, gid) { libc::S_ISGID } else { 0 };
+    match without_privileges(mode) & !of_outsider {
         same if same == mode => Ok(false),
         mode => change(inode, Change { mode: Some(mode), ..Change::default() }).map(|_| true),
     }
+}
+
+/// Whether a thread is known to be no member of a group.
+fn is_outside_group(thread: u32, group: u32) -> bool {
+    std::fs::read_to_string(format!("/proc/{thread}/status")).is_ok_and(|status| {
+        let lists = status.lines().filter_map(|line| line.strip_prefix("Gid:").or(line.strip_prefix("Groups:")));
+        lists.flat_map(str::split_ascii_whitespace).all(|number| number.parse() != Ok(group))
+    })
 }
 
 /// The mode without set-user-id, and without set-group-id where that isn't the mark of a mandatory lock.

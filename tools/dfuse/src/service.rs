@@ -357,7 +357,7 @@ impl Filesystem for Service {
         }
         self.tree.retries.finished(request.pid());
         if flags.0 & libc::O_TRUNC != 0 {
-            if drop_privileges && answered!(reply, files::drop_privileges(&inode)) {
+            if drop_privileges && answered!(reply, files::drop_privileges(request.pid(), &inode)) {
                 self.tree.kernel.drop_attributes(&inode);
             }
             answered!(reply, files::change(&inode, Change { size: Some(0), ..Change::default() }));
@@ -428,7 +428,7 @@ impl Filesystem for Service {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         _: INodeNo,
         handle: FileHandle,
         offset: u64,
@@ -441,7 +441,9 @@ impl Filesystem for Service {
         let handle = answered!(reply, self.handles.get(handle.0));
         let (inode, dfs) = (&handle.inode, &handle.inode.volume.dfs);
         let _io = inode.leases.begin_kernel_io(handle.role());
-        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) && answered!(reply, files::drop_privileges(inode)) {
+        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID)
+            && answered!(reply, files::drop_privileges(request.pid(), inode))
+        {
             self.tree.kernel.drop_attributes(inode);
         }
         if flags.0 & libc::O_APPEND != 0 && !how.contains(WriteFlags::FUSE_WRITE_CACHE) {
@@ -656,7 +658,7 @@ impl Filesystem for Service {
     ) {
         let inode = answered!(reply, self.tree.inode(number.0));
         // The kernel leaves this to us, and doesn't say who may keep the bits.
-        if request.uid() != Some(0) && answered!(reply, files::drop_privileges(&inode)) {
+        if request.uid() != Some(0) && answered!(reply, files::drop_privileges(request.pid(), &inode)) {
             self.tree.kernel.drop_attributes(&inode);
         }
         answered!(reply, size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length));
