@@ -277,7 +277,11 @@ fn two_paths(frame: &mut Frame) -> Outcome {
         (_, all) => all,
     };
     let (is_link, flags) = (matches!(number, libc::SYS_link | libc::SYS_linkat), arguments[4] as i32);
-    let (Some(old), Some(new)) = (path_at(arguments[1]), path_at(arguments[3])) else { return Outcome::Pass };
+    let Some(old) = path_at(arguments[1]) else { return Outcome::Pass };
+    let Some(new) = path_at(arguments[3]) else {
+        let refuse = |_, _: &[u8]| Outcome::failed(libc::EFAULT);
+        return outside::leads_in(arguments[0] as i32, old.to_bytes(), false, refuse).unwrap_or(Outcome::Pass);
+    };
     if new.is_empty() || (old.is_empty() && !(is_link && flags & libc::AT_EMPTY_PATH != 0)) {
         return Outcome::Pass;
     }
