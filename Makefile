@@ -110,6 +110,7 @@ tsan: stage
 
 sim: setup
 	$(SIM) --seeds $(or $(SEEDS),1000) --first $(or $(FIRST),1)
+	$(SIM) --seeds $(or $(SEEDS),1000) --first $(or $(FIRST),1) --lasting
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
 faults: harness

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # libfabric.sh FOLDER: puts libdaos_fabric.so there, the libfabric of `ofi+tcp`; why there is one: fabric/src/ofi/library.rs.
-# It is Debian 13's source package without a changed line, or the release in the folder LIBFABRIC_SOURCES (2.0 or later), with the
-# provider tcp alone. It is built once, in target/libfabric (LIBFABRIC_WORK): a minute.
+# It is Debian 13's source package, or the release in the folder LIBFABRIC_SOURCES (2.0 or later), with the provider tcp alone and one
+# line changed. It is built once, in target/libfabric (LIBFABRIC_WORK): a minute.
 set -euo pipefail
 folder=$(realpath -m "$1")
 cd "$(dirname "$0")/.."
@@ -10,6 +10,8 @@ of=$({ cat scripts/libfabric.sh; echo "${LIBFABRIC_SOURCES:-}"; } | sha256sum)
 
 build() {
     cd "$work/sources"
+    # Before 2.2, a connection that is closed without a word is kept for ever: after the end of its stream an older EAGAIN is in errno.
+    sed -i '/^xnet_recv_cm_msg(/,/^}/s/^\tret = ofi_recv_socket(/\terrno = 0;\n&/' prov/tcp/src/xnet_cm.c
     [ -x configure ] || ./autogen.sh
     # Nothing that needs another library, hooks into the program's allocator, or looks for plug-ins.
     # With sh instead of bash, configure and libtool take a fifth less time.

@@ -14,6 +14,7 @@ use daos_common::wire::pool::{
     ContSetPropRequest, ContSnapCreateRequest, ContSnapDestroyReply, ContSnapDestroyRequest, ContSnapListReply,
     ContSnapReply, Prop, PropValue, SnapshotEntry,
 };
+use daos_common::wire::tx::TxTarget;
 use daos_common::{Der, Epoch, ObjectId, Result};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -39,6 +40,8 @@ pub struct Container {
     /// Newest epoch at which a change through this handle is known to stand.
     seen: AtomicU64,
     changes: AtomicU64,
+    /// Targets whose clocks may be ahead ([`crate::uncertainty`]).
+    pub(crate) ahead: Shared<Vec<TxTarget>>,
     /// [`crate::oid::reserved_targets`] when it was opened.
     pub(crate) reserved_targets: u32,
     /// As `Pool::owned_at`.
@@ -59,7 +62,7 @@ impl Pool {
     /// # Errors
     /// `EXIST`: the label is taken; `NO_PERM`; `INVAL`: a property's value; as [`Pool::query`].
     pub async fn create_container(&self, context: &Rc<Context>, cont: Uuid, mut props: Vec<Prop>) -> Result<()> {
-        self.add_root(&mut props)?;
+        self.add_root(context, &mut props).await?;
         let body = ContCreateRequest { pool: self.uuid, handle: self.handle, cont, props };
         self.call(context, Opcode::ContCreate, &body).await
     }
@@ -105,6 +108,7 @@ impl Container {
             placer: Shared::new(None),
             seen: AtomicU64::new(0),
             changes: AtomicU64::new(0),
+            ahead: Shared::new(Vec::new()),
             reserved_targets: crate::oid::reserved_targets(),
             owned_at,
         }

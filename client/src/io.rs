@@ -78,6 +78,9 @@ impl Object {
     ) -> Result<()> {
         self.check_writable()?;
         check_update_flags(flags)?;
+        if self.must_exist.load(std::sync::atomic::Ordering::Relaxed) {
+            Box::pin(self.check_exists(context)).await?;
+        }
         let view = view.into();
         let akeys = Akeys::new(iods, memory, |iod, given| {
             let bytes = iod.data_bytes()?;
@@ -308,7 +311,7 @@ impl Object {
             copy = data.buffer()?;
         }
         let target = if scattered { &UserMemory::of_buffer(&mut copy) } else { data };
-        let scopes = fetch_scopes(flags, dkey, iods);
+        let scopes = ReadScope::of_fetch(flags, dkey, iods);
         // The answer of the first read may bring the transaction's epoch, if nothing of it is in the caller's memory before
         // it is known to count.
         let mut reading = match inline {
@@ -463,17 +466,6 @@ fn part_of(payload: &[u8], at: u64, bytes: u64) -> &[u8] {
     let start = usize::try_from(at).unwrap_or(usize::MAX).min(payload.len());
     let end = usize::try_from(at.saturating_add(bytes)).unwrap_or(usize::MAX).min(payload.len());
     &payload[start..end]
-}
-
-/// What a fetch reads.
-fn fetch_scopes<'a>(flags: u64, dkey: &'a [u8], iods: &'a [Iod]) -> impl Iterator<Item = ReadScope> + 'a {
-    let whole = (flags & flags::COND_DKEY_FETCH != 0).then(|| ReadScope::Dkey(dkey.to_vec()));
-    whole.into_iter().chain(iods.iter().map(move |iod| {
-        // Who asks for the record size, or whether the akey exists, reads all of it.
-        let conditions = (flags | iod.flags) & flags::COND_AKEY_FETCH;
-        let recxs = if iod.size == 0 || conditions != 0 { Vec::new() } else { iod.recxs.clone() };
-        ReadScope::Akey { dkey: dkey.to_vec(), akey: iod.akey.clone().into(), recxs }
-    }))
 }
 
 /// Bytes of the memory that a fetch of `iod` may fill.

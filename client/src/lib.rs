@@ -46,6 +46,7 @@ pub mod system;
 #[cfg(test)]
 mod tests;
 pub mod transaction;
+mod uncertainty;
 mod verify;
 pub mod view;
 

@@ -11,7 +11,7 @@ use crate::container::Container;
 use crate::context::Context;
 use crate::fork::Shared;
 use crate::rpc::{Retry, TargetRequest, is_passing};
-use daos_common::hash;
+use crate::view::View;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::{LAYOUT_VERSION, Layout, Placer, ShardPlace, Spread, dkey_hash};
 use daos_common::pool_map::DomainKind;
@@ -20,11 +20,13 @@ use daos_common::wire::Opcode;
 use daos_common::wire::object::ObjHeader;
 use daos_common::wire::tx::TxTarget;
 use daos_common::{Der, Epoch, Error, ObjectId, Result, UnitOid};
+use daos_common::{flags, hash};
 use daos_erasure::{Codec, Stripes};
 use daos_fabric::Reply;
 use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Opened for reading (`DAOS_OO_RO`).
 pub const OPEN_RO: u32 = 1 << 1;
@@ -54,6 +56,8 @@ pub struct Object {
     codec: Option<Codec>,
     /// Dkeys that a listing has yet to ask for.
     pub(crate) ahead: Shared<Option<Box<Ahead>>>,
+    /// It is written only if it was before, and that isn't known yet ([`Container::check_class`]).
+    pub(crate) must_exist: AtomicBool,
 }
 
 /// Which shard a request goes to.
@@ -94,9 +98,13 @@ impl Object {
     /// Opens an object; sends nothing.
     ///
     /// # Errors
-    /// `INVAL`: no such class, or the pool is too small for it.
+    /// `INVAL`: no such class, the pool is too small for it, or it is below the container's redundancy factor.
     pub fn open(container: &Arc<Container>, oid: ObjectId, mode: u32) -> Result<Arc<Object>> {
-        Ok(Object::at(container, oid, mode, place(container, oid)?))
+        // libdfs chooses the classes of new objects itself, and its old ones may be empty.
+        let must_exist = container.check_class(oid)? && mode & (OPEN_KEYS_EPOCH | OPEN_NEVER_PUNCHED) == 0;
+        let object = Object::at(container, oid, mode, place(container, oid)?);
+        object.must_exist.store(must_exist, Ordering::Relaxed);
+        Ok(object)
     }
 
     /// Opens one that was placed before, by any pool map.
@@ -110,6 +118,7 @@ impl Object {
             layout: Shared::new(layout),
             codec,
             ahead: Shared::new(None),
+            must_exist: AtomicBool::new(false),
         })
     }
 
@@ -172,6 +181,18 @@ impl Object {
             0 => Err(Der::NO_PERM.err(format!("object {} is open for reading only", self.oid))),
             _ => Ok(()),
         }
+    }
+
+    /// That an object whose class is below the container's redundancy factor isn't a new one.
+    ///
+    /// # Errors
+    /// `INVAL`: it is; as [`Object::query_key`].
+    pub(crate) async fn check_exists(&self, context: &Rc<Context>) -> Result<()> {
+        if self.query_key(context, View::Newest, 0, Vec::new(), Vec::new()).await?.max_epoch == 0 {
+            self.container.check_factor(self.oid)?;
+        }
+        self.must_exist.store(false, Ordering::Relaxed);
+        Ok(())
     }
 
     /// The hash that routes a dkey.
@@ -241,6 +262,9 @@ impl Object {
                 if self.container.pool.map_version() > layout.version {
                     continue;
                 }
+            }
+            if error.code() == Der::TX_RESTART && request.flags & flags::UNCERTAIN != 0 {
+                self.container.note_ahead(to);
             }
             if request.has_substitute {
                 return Err(error);

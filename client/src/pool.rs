@@ -252,7 +252,24 @@ impl Pool {
     /// # Errors
     /// `NO_HDL`: evicted; `UNREACH`; `TIMEDOUT`.
     pub async fn query(&self, context: &Rc<Context>, space: bool, props: Vec<u32>) -> Result<PoolQueryReply> {
-        let body = PoolQueryRequest { pool: self.uuid, handle: self.handle, space, props };
+        self.ask(context, PoolQueryRequest { pool: self.uuid, handle: self.handle, space, props, rebuild: false }).await
+    }
+
+    /// Whether it is on more than one engine.
+    pub(crate) fn has_several_ranks(&self) -> bool {
+        let map = self.map();
+        map.targets.first().map(|target| target.rank) != map.targets.last().map(|target| target.rank)
+    }
+
+    /// As [`Pool::query`], with how far the targets are with a rebuild.
+    ///
+    /// # Errors
+    /// As [`Pool::query`].
+    pub async fn query_rebuild(&self, context: &Rc<Context>, space: bool, props: Vec<u32>) -> Result<PoolQueryReply> {
+        self.ask(context, PoolQueryRequest { pool: self.uuid, handle: self.handle, space, props, rebuild: true }).await
+    }
+
+    async fn ask(&self, context: &Rc<Context>, body: PoolQueryRequest) -> Result<PoolQueryReply> {
         let reply: PoolQueryReply = self.call(context, Opcode::PoolQuery, &body).await?;
         self.learn_map(reply.map.clone());
         *self.service_ranks.write() = reply.service_ranks.clone();

@@ -72,6 +72,8 @@ pub(crate) struct Retry {
     unreachable: Option<(Instant, Duration)>,
     unreachable_limit: Duration,
     pause: Duration,
+    /// The endpoint's absence when it was last looked at.
+    absence: Duration,
 }
 
 impl Retry {
@@ -79,7 +81,15 @@ impl Retry {
         let limit = context.system().operation_timeout();
         let (began, paused) = (Instant::now(), Duration::ZERO);
         let unreachable_limit = UNREACHABLE_LIMIT;
-        Retry { began, limit, paused, unreachable: None, unreachable_limit, pause: FIRST_PAUSE }
+        Retry {
+            began,
+            limit,
+            paused,
+            unreachable: None,
+            unreachable_limit,
+            pause: FIRST_PAUSE,
+            absence: context.endpoint().absence(),
+        }
     }
 
     /// For an operation whose outcome matters more than an early answer: a rank that refuses connections may take all the
@@ -101,6 +111,7 @@ impl Retry {
 
     /// Waits before another attempt, or gives the error back because there must be none.
     pub(crate) async fn after(&mut self, context: &Rc<Context>, error: Error) -> Result<()> {
+        self.excuse_absence(context);
         if !self.allows(&error) {
             return Err(error);
         }
@@ -111,6 +122,7 @@ impl Retry {
     /// As [`Retry::after`], for as long as the operation has time: it waits for the pool to have a target in service again,
     /// which its service looks after.
     pub(crate) async fn patiently(&mut self, context: &Rc<Context>, error: Error) -> Result<()> {
+        self.excuse_absence(context);
         if self.spent() >= self.limit {
             return Err(error);
         }
@@ -120,9 +132,25 @@ impl Retry {
 
     async fn pause(&mut self, context: &Rc<Context>, error: &Error) {
         tracing::debug!("retrying in {:?}: {error}", self.pause);
+        let due = Instant::now() + self.pause + LONGEST_PAUSE;
         context.runtime().sleep(self.pause).await;
+        // Whether or not the endpoint has counted it.
+        self.excuse(Instant::now().saturating_duration_since(due));
+        self.absence = context.endpoint().absence();
         self.paused += self.pause;
         self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+    }
+
+    /// Time in which the program did not poll is none that the operation had.
+    fn excuse_absence(&mut self, context: &Context) {
+        let before = std::mem::replace(&mut self.absence, context.endpoint().absence());
+        self.excuse(self.absence - before);
+    }
+
+    fn excuse(&mut self, time: Duration) {
+        let now = Instant::now();
+        self.began = now.min(self.began + time);
+        self.unreachable.iter_mut().for_each(|(since, _)| *since = now.min(*since + time));
     }
 
     fn spent(&self) -> Duration {

@@ -1,6 +1,6 @@
 //! Transactions: what an application reads and writes between open and commit takes effect as one, at one epoch.
 //!
-//! They are serialisable. Every read is of one epoch, which the first target that is read from gives; a transaction does
+//! They are strictly serialisable. Every read is of one epoch, which the first target that is read from gives; a transaction does
 //! not see its own writes before it is committed. Writes stay in this process until the commit sends them, with the
 //! list of what was read, to the target of the first write, which leads the rest (`daos_common::wire::tx`). A commit
 //! that finds something read changed since is answered TX_RESTART: the transaction is restarted and its operations are
@@ -19,7 +19,8 @@
 //! | restarting | close |
 //!
 //! Anything else is NO_PERM. Cost: one message pair for each read and one for the commit; one more for the epoch, unless the
-//! first read is a fetch whose data comes in the message, which brings it. A commit of nothing but reads sends nothing.
+//! first read is a fetch whose data comes in the message, which brings it. A commit of nothing but reads sends a message for each
+//! redundancy group that was read ([`crate::uncertainty`]); none for a single read, or in a pool on one rank.
 
 use crate::container::Container;
 use crate::context::Context;
@@ -27,6 +28,7 @@ use crate::memory::UserMemory;
 use crate::object::{Object, Route, ShardRequest};
 use crate::operation::Operation;
 use crate::parity::{self, Parity};
+use crate::uncertainty;
 use daos_common::placement::Layout;
 use daos_common::wire::tx::{Peeked, ReadScope, TxEpochReply, TxEpochRequest};
 use daos_common::wire::{Opcode, decode, encode};
@@ -34,7 +36,7 @@ use daos_common::{Der, Epoch, Error, Iods, Key, ObjectId, Result, flags};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 /// Only reads (`DAOS_TF_RDONLY`).
@@ -51,6 +53,8 @@ pub(crate) const RESTARTS_MAX: usize = 32;
 const WRITES_MAX: usize = (1 << 16) - 1;
 /// Different things read in one transaction.
 const READS_MAX: usize = 1 << 20;
+/// So long after a transaction's first read, no clock is in its uncertainty window any more: three times the permitted skew.
+const WINDOW_CLOSED: Duration = Duration::from_secs(3);
 /// Longest pause of the second restart; each later one's is four times as long, up to [`LONGEST_PAUSE`].
 const FIRST_PAUSE: Duration = Duration::from_micros(16);
 const LONGEST_PAUSE: Duration = Duration::from_micros(1 << 20);
@@ -89,6 +93,8 @@ struct State {
     read_epoch: Epoch,
     /// Version of the pool map of the reads; 0 before the first.
     read_version: u32,
+    /// When the first read was begun, if reads have an uncertainty window.
+    uncertain_since: Option<Instant>,
     /// 0 until it is committed.
     commit_epoch: Epoch,
     reads: FxHashSet<Read>,
@@ -242,6 +248,7 @@ impl Transaction {
             status: Status::Open,
             read_epoch: fixed.unwrap_or(0),
             read_version: 0,
+            uncertain_since: None,
             commit_epoch: 0,
             reads: FxHashSet::default(),
             writes: Vec::new(),
@@ -315,11 +322,20 @@ impl Transaction {
             state.status = Status::Failed;
             return Err(Der::TX_RESTART.err("the pool map has changed since the transaction's first read"));
         }
+        if state.read_version == 0 {
+            state.uncertain_since = (self.fixed.is_none() && object.container().has_uncertainty()).then(Instant::now);
+        }
         state.read_version = version;
-        if self.fixed.is_none() && self.flags & READ_ONLY == 0 {
+        // A read after the window has closed needs no second check.
+        let is_checked_again = |since: Instant| since.elapsed() < WINDOW_CLOSED && state.reads.len() < READS_MAX / 2;
+        if self.flags & READ_ONLY == 0 || state.uncertain_since.is_some_and(is_checked_again) {
             state.add_reads(object, route, scopes)?;
         }
-        let flags = if self.fixed.is_some() { 0 } else { flags::IN_TRANSACTION };
+        let flags = match (self.fixed, state.uncertain_since) {
+            (Some(_), _) => 0,
+            (None, None) => flags::IN_TRANSACTION,
+            (None, Some(_)) => flags::IN_TRANSACTION | flags::UNCERTAIN,
+        };
         Ok(Reading { epoch: state.read_epoch, flags, of: Some((self.clone(), state.restarts)) })
     }
 
@@ -462,6 +478,9 @@ impl Transaction {
     pub async fn commit(&self, context: &Rc<Context>) -> Result<()> {
         let Some(mut committing) = self.state().begin_commit(self.fixed.is_some())? else { return Ok(()) };
         let outcome = match self.container.upgrade() {
+            Some(container) if committing.writes.is_empty() => {
+                Box::pin(uncertainty::validate(context, &container, &committing)).await.map(|()| committing.read_epoch)
+            }
             Some(container) => {
                 let operation = Operation::begin(context);
                 match parity::complete(context, &container, &mut committing).await {
@@ -523,6 +542,9 @@ impl Transaction {
         };
         if !pause.is_zero() {
             context.runtime().sleep(pause).await;
+        }
+        if let Some(container) = self.container.upgrade() {
+            Box::pin(container.catch_up_with_clocks(context)).await;
         }
         let mut state = self.state();
         (state.read_epoch, state.read_version) = (0, 0);
@@ -589,7 +611,8 @@ impl State {
             self.status = Status::Failed;
             return Err(Der::TX_RESTART.err("nobody checks what a transaction without writes presumes"));
         }
-        if self.writes.is_empty() || snapshot {
+        let is_certain = self.uncertain_since.is_none() || self.reads.len() < 2 || self.read_epoch == 0;
+        if (self.writes.is_empty() && is_certain) || snapshot {
             // All that it read was the state of one epoch: that is its place in the order.
             self.status = Status::Committed;
             self.clear();

@@ -32,6 +32,9 @@ pub const HERE: u64 = 1 << 33;
 /// target keeps for removals.
 pub const WITH_PUNCH: u64 = 1 << 34;
 
+/// On the wire only: a read of a transaction that is refused if what it reads has a version in the uncertainty window after its epoch.
+pub const UNCERTAIN: u64 = 1 << 35;
+
 /// Pool or container opened for reading (`DAOS_PC_RO`, `DAOS_COO_RO`).
 pub const OPEN_RO: u64 = 1 << 0;
 /// Opened for reading and writing (`DAOS_PC_RW`, `DAOS_COO_RW`).

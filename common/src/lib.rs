@@ -10,6 +10,7 @@ pub mod checksum;
 pub mod error;
 pub mod flags;
 pub mod hash;
+pub mod health;
 pub mod hlc;
 pub mod ids;
 pub mod iod;

@@ -38,8 +38,8 @@
 //! A shard whose target was given up keeps its number and gets a spare, too, as if all that were given up had been one after
 //! another: at each the shards that are there choose among the targets that had not been given up yet, hashed with its number
 //! ([`Target::spared_since`]). Whether a target is away at the moment plays no part, so that none that comes and goes moves
-//! anything. Without a spare domain the group stays degraded. An unprotected shard has a spare only if it was given away by a
-//! target that was there ([`Spared`]): nobody else has its data.
+//! anything. Without a spare domain the group stays degraded. An unprotected shard keeps waiting for its target, since nobody
+//! else has its data, unless that was drained or the loss is accepted ([`Spared`], [`crate::health`]).
 //!
 //! While shards move, because a target is given up, emptied or taken back, a shard has two places: one that is read and written,
 //! and another that is only written ([`Layout::moving`]), first the new one, then the old one (see `pool_map`'s changes). If the
@@ -130,6 +130,11 @@ impl Layout {
     pub fn places(&self, group: u32) -> impl Iterator<Item = &ShardPlace> {
         let size = self.group_size.max(1);
         self.group(group).iter().chain(self.moving.iter().filter(move |place| place.shard / size == group))
+    }
+
+    /// Whether enough shards of a group can be read to have its data.
+    pub fn can_read(&self, group: u32) -> bool {
+        self.group(group).iter().filter(|place| !place.failed && !place.rebuilding).count() >= self.needed as usize
     }
 
     /// The shards that hold a dkey.
@@ -313,6 +318,18 @@ impl Placer {
     /// # Errors
     /// As [`Placer::geometry`].
     pub fn layout(&self, oid: ObjectId) -> Result<Layout> {
+        self.place(oid, self.is_moving)
+    }
+
+    /// As [`Placer::layout`], without the places that shards are moving to or from.
+    ///
+    /// # Errors
+    /// As [`Placer::geometry`].
+    pub(crate) fn read_layout(&self, oid: ObjectId) -> Result<Layout> {
+        self.place(oid, false)
+    }
+
+    fn place(&self, oid: ObjectId, with_moves: bool) -> Result<Layout> {
         let (groups, group_size) = self.geometry(oid)?;
         let key = object_key(oid);
         // The geometry left room for every shard; an object that finds none anyway is refused.
@@ -327,7 +344,7 @@ impl Placer {
         if !self.troubled.is_empty() {
             let read = self.after_failures(&self.read, key, group_size, &homes, |spared| spared.read);
             self.mark_returning(&homes, &read, &mut layout);
-            if self.is_moving {
+            if with_moves {
                 // One with more groups than fitted before the pool grew was not there then.
                 let others = self.too.as_ref().map(|grid| grid.homes(key, groups, group_size));
                 if let Some(homes) = others.unwrap_or(Some(homes)) {
@@ -579,4 +596,4 @@ fn object_key(oid: ObjectId) -> u64 {
 
 #[cfg(test)]
 #[path = "placement_model.rs"]
-mod tests;
+pub(crate) mod tests;

@@ -1,23 +1,22 @@
 //! Aim: the promises of placement hold on random pools: determinism, distinct domains, balance, little movement.
 
 use super::*;
-use crate::Epoch;
 use crate::oclass::{S1, SX};
-use crate::pool_map::{RankPlace, Wanted};
+use crate::pool_map::RankPlace;
 use proptest::prelude::*;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
-fn pool(nodes: u32, ranks: u32, targets: u32) -> PoolMap {
+pub(crate) fn pool(nodes: u32, ranks: u32, targets: u32) -> PoolMap {
     let place = |rank| RankPlace { rank: Rank(rank), targets, fault_domain: format!("/n{}", rank / ranks) };
     PoolMap::from_ranks(1, &(0..nodes * ranks).map(place).collect::<Vec<_>>()).unwrap()
 }
 
-fn oid(lo: u64, class: u32) -> ObjectId {
+pub(crate) fn oid(lo: u64, class: u32) -> ObjectId {
     ObjectId { lo, hi: 0 }.with_class(0, class)
 }
 
 /// Adds a rank on a node of its own to a map of [`pool`] with one rank on each.
-fn extend(map: &mut PoolMap, targets: u32) -> Result<bool> {
+pub(crate) fn extend(map: &mut PoolMap, targets: u32) -> Result<bool> {
     let ranks = map.ranks().count() as u32 + 1;
     let nodes = (0..ranks).flat_map(|rank| [1, 2 + rank, 1]);
     map.extend(&[0, 2, 1, ranks].into_iter().chain(nodes).chain(0..ranks).collect::<Vec<_>>(), targets)
@@ -129,218 +128,6 @@ proptest! {
             }
         }
         prop_assert!(layout(&map).shards.iter().all(|shard| !shard.failed && !shard.rebuilding));
-    }
-}
-
-proptest! {
-    /// Aim: while targets are lost, excluded, given up, emptied, and come back, and others come, whoever is read by whatever map has
-    /// every write; and in the end all shards are home again.
-    #[test]
-    fn shards_move_safely(lo: u64, class in 0usize..5, steps in proptest::collection::vec((0u32..STEPS, 0u32..8), 1..100)) {
-        let mut pool = Moving::new(oid(lo, [0x0100_0003, 0x0800_0002, 0x0900_0002, 0x0800_0005, 0x0b00_0001][class]));
-        for (what, rank) in steps {
-            pool.take(what, rank);
-            pool.write();
-            pool.check()?;
-        }
-        for _ in 0..12 {
-            for (rank, what) in (0..8).flat_map(|rank| [HEAR, REINTEGRATE, FILL].map(|what| (rank, what))) {
-                pool.take(what, rank);
-                pool.check()?;
-            }
-            pool.write();
-        }
-        let layout = pool.layout(&pool.map);
-        prop_assert!(!pool.map.is_moving() && layout.moving.is_empty(), "{:?}", pool.map.targets);
-        let ranks = pool.map.ranks().count() as u32;
-        prop_assert_eq!(layout.shards, pool.layout(&self::pool(ranks, 1, 2)).shards);
-    }
-}
-
-const LOSE: u32 = 0;
-const RETURN: u32 = 1;
-const GIVE_UP: u32 = 2;
-const EXCLUDE: u32 = 3;
-const DRAIN: u32 = 4;
-const HEAR: u32 = 5;
-const REINTEGRATE: u32 = 6;
-const GET: u32 = 7;
-const TELL: u32 = 8;
-const FILL: u32 = 9;
-const FILL_ALL: u32 = 10;
-const EXTEND: u32 = 11;
-const STEPS: u32 = 14;
-/// Ranks that the pool has at first, and at most.
-const RANKS: (u32, usize) = (6, 8);
-
-/// A pool whose service moves shards, and one object in it, of whose writes each is a bit.
-struct Moving {
-    map: PoolMap,
-    oid: ObjectId,
-    /// Number of writes, and by group which of them it got.
-    writes: u32,
-    written: Vec<u128>,
-    /// By target and shard: the writes that are there.
-    content: HashMap<(u32, u32), u128>,
-    /// All maps so far with their layouts, and by rank the last that it knows.
-    maps: Vec<(u32, Layout)>,
-    known: [u32; RANKS.1],
-    /// By target: the moves, and its own loss, as of which it has all that it is to have; and what the service knows of the former.
-    got: HashMap<u32, (u32, u32)>,
-    filled: HashMap<u32, u32>,
-}
-
-impl Moving {
-    fn new(oid: ObjectId) -> Moving {
-        let map = pool(RANKS.0, 1, 2);
-        let layout = Placer::new(&map, DomainKind::Node).unwrap().layout(oid).unwrap();
-        let written = vec![0; layout.groups as usize];
-        let (maps, known) = (vec![(map.version, layout)], [map.version; RANKS.1]);
-        let (content, got, filled) = Default::default();
-        Moving { map, oid, writes: 0, written, content, maps, known, got, filled }
-    }
-
-    fn layout(&self, map: &PoolMap) -> Layout {
-        Placer::new(map, DomainKind::Node).unwrap().layout(self.oid).unwrap()
-    }
-
-    fn take(&mut self, what: u32, rank: u32) {
-        if what == EXTEND && self.map.ranks().count() < RANKS.1 {
-            let _ = extend(&mut self.map, 2);
-            return self.keep_map();
-        }
-        let Some(first) = self.map.targets_of(Rank(rank)).first().cloned() else { return };
-        let (number, rank) = (rank as usize, Rank(rank));
-        let (ids, now) = ([first.id, first.id + 1], Epoch::from(self.writes));
-        match what {
-            LOSE => {
-                self.map.lose_rank(rank, now).unwrap();
-                // One that is dead, or cut off, answers no more until it knows what has become of it.
-                self.known[number] = u32::MAX;
-            }
-            RETURN => self.take_back(rank),
-            GIVE_UP if first.state == ComponentState::Down && self.map.can_fill(DomainKind::Node) => {
-                drop(self.map.give_up(&ids))
-            }
-            EXCLUDE => {
-                let mut without = self.map.clone();
-                without.lose_rank(rank, now).unwrap();
-                if without.can_fill(DomainKind::Node) {
-                    self.map.want(&ids, Wanted::Excluded).unwrap();
-                }
-            }
-            DRAIN => drop(self.map.want(&ids, Wanted::Drained)),
-            HEAR => {
-                self.known[number] = self.map.version;
-                match first.wanted {
-                    Wanted::Excluded if first.state.takes_part() => drop(self.map.lose_rank(rank, now)),
-                    Wanted::Drained if first.state == ComponentState::UpIn => {
-                        drop(self.map.change_rank(rank, ComponentState::Drain));
-                    }
-                    _ => {}
-                }
-            }
-            REINTEGRATE => {
-                self.map.want(&ids, Wanted::In).unwrap();
-                if first.state == ComponentState::Drain {
-                    let _ = self.map.change_rank(rank, ComponentState::UpIn);
-                }
-                self.take_back(rank);
-            }
-            GET => ids.into_iter().for_each(|id| self.get(id)),
-            TELL => ids.into_iter().for_each(|id| self.tell(id)),
-            FILL => ids.into_iter().for_each(|id| {
-                self.get(id);
-                self.tell(id);
-            }),
-            FILL_ALL => (0..3).flat_map(|_| 0..8).for_each(|rank| self.take(FILL, rank)),
-            _ => {}
-        }
-        self.keep_map();
-    }
-
-    fn take_back(&mut self, rank: Rank) {
-        let back: Vec<_> = self.map.returning(rank).into_iter().map(|id| (id, ComponentState::Up)).collect();
-        self.map.change(&back).unwrap();
-    }
-
-    fn keep_map(&mut self) {
-        if self.maps.last().is_some_and(|(version, _)| *version < self.map.version) {
-            self.maps.push((self.map.version, self.layout(&self.map)));
-        }
-    }
-
-    /// A write to each group that has a leader, by the newest map.
-    fn write(&mut self) {
-        self.writes += 1;
-        let (layout, bit) = (self.layout(&self.map), 1 << self.writes);
-        for group in 0..layout.groups {
-            if layout.group(group).iter().any(|it| !it.failed && !it.rebuilding) {
-                self.written[group as usize] |= bit;
-                for place in layout.places(group).filter(|it| !it.failed) {
-                    *self.content.entry((place.target, place.shard)).or_default() |= bit;
-                    self.known[place.rank.0 as usize] = self.map.version;
-                }
-            }
-        }
-    }
-
-    /// Has a target get what it lacks.
-    fn get(&mut self, id: u32) {
-        let (own, layout) = (self.map.targets[id as usize].clone(), self.layout(&self.map));
-        if !own.state.takes_part() || own.wanted == Wanted::Excluded {
-            return;
-        }
-        self.known[own.rank.0 as usize] = self.map.version;
-        for group in 0..layout.groups {
-            // Without a source nobody knows that there is anything to fill.
-            let Some(source) = layout.group(group).iter().find(|it| !it.failed && !it.rebuilding) else { continue };
-            let all = self.content.get(&(source.target, source.shard)).copied().unwrap_or(0);
-            for place in layout.places(group).filter(|it| it.target == id && it.rebuilding) {
-                let content = self.content.entry((id, place.shard)).or_default();
-                *content =
-                    if place.blank { all } else { *content | (all >> (own.whole_until + 1) << (own.whole_until + 1)) };
-            }
-        }
-        self.got.insert(id, (self.map.moving_since, own.out_version));
-    }
-
-    /// Has the service take note that a target has got all.
-    fn tell(&mut self, id: u32) {
-        let (known, told) = (self.map.targets[id as usize].clone(), self.got.get(&id).copied());
-        let Some((since, _)) = told.filter(|told| known.state.takes_part() && told.1 == known.out_version) else {
-            return;
-        };
-        if since != self.map.moving_since {
-            return;
-        }
-        if known.state == ComponentState::Up && known.spared == Spared::None {
-            if self.map.lost_later(&known).is_some() {
-                return;
-            }
-            self.map.change(&[(id, ComponentState::UpIn)]).unwrap();
-            return self.keep_map();
-        }
-        self.filled.insert(id, since);
-        let awaited = |it: &&Target| if self.map.leaving { it.state.in_service() } else { it.state.takes_part() };
-        let all_done = self.map.targets.iter().filter(awaited).all(|it| self.filled.get(&it.id) == Some(&since));
-        let can_move = self.map.leaving || (self.map.can_fill(DomainKind::Node) && self.map.can_move_single());
-        if all_done && can_move {
-            self.map.move_on().unwrap();
-        }
-    }
-
-    /// Reads by all maps that clients may have.
-    fn check(&self) -> std::result::Result<(), TestCaseError> {
-        for (version, layout) in &self.maps {
-            for place in layout.shards.iter().filter(|it| !it.failed && !it.rebuilding) {
-                let content = self.content.get(&(place.target, place.shard)).copied().unwrap_or(0);
-                let all = self.written[(place.shard / layout.group_size) as usize];
-                let is_answered = *version == self.map.version || self.known[place.rank.0 as usize] <= *version;
-                prop_assert!(!is_answered || content == all, "{version}: {place:?}\n{:#?}", self.map.targets);
-            }
-        }
-        Ok(())
     }
 }
 

@@ -37,7 +37,7 @@ pub enum Bug {
     CommitNotFlushed,
     /// Shards that move aren't written where they are to be until they are read there.
     MovesNotWritten,
-    /// Two losses count as one: shards are where they are to be though nobody had some of them.
+    /// Groups that had too few shards for a rebuild aren't frozen: their empty spares are read.
     DoubleFaultCountedOnce,
     /// Shards are where they are to be when the first target has all of its own.
     FirstFilledIsAll,
@@ -55,11 +55,15 @@ pub enum Bug {
     OneSpeaksForAll,
     /// An engine that was restarted makes shards from old versions as if there were no snapshots.
     SnapshotsForgotten,
+    /// No rebuild begins or ends while two fault domains are away, whatever the redundancy factor.
+    OneFailureAtATime,
+    /// Transactions read at their epoch without an uncertainty window: they miss what an engine wrote whose clock is ahead.
+    NoUncertaintyWindow,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 23] = [
+    pub const ALL: [Bug; 25] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -83,6 +87,8 @@ impl Bug {
         Bug::InFlightMissed,
         Bug::OneSpeaksForAll,
         Bug::SnapshotsForgotten,
+        Bug::OneFailureAtATime,
+        Bug::NoUncertaintyWindow,
     ];
 
     /// Moments around which a fault shows it, where chance hardly finds it; none: any story may.
@@ -91,7 +97,6 @@ impl Bug {
             Bug::InFlightMissed => &[Moment::AllPrepared, Moment::Decided],
             Bug::OneSpeaksForAll => &[Moment::AllPrepared],
             Bug::SnapshotsForgotten => &[Moment::ObjectListed],
-            Bug::DoubleFaultCountedOnce => &[Moment::ObjectListed, Moment::VersionsFound, Moment::PartWritten],
             _ => &[],
         }
     }

@@ -6,6 +6,7 @@
 
 mod changes;
 mod extend;
+mod failures;
 
 use crate::{Der, Epoch, Error, Rank, Result, TargetIndex};
 use serde::{Deserialize, Serialize};
@@ -63,7 +64,7 @@ pub enum Spared {
     None,
     /// Those of groups with several shards, whose data the others have.
     Redundant,
-    /// All: it was there to give them away.
+    /// All: it was drained, or its unprotected shards were given up too.
     All,
     /// All: it was not there yet, and shards are where they would be without it.
     Absent,
@@ -224,6 +225,16 @@ impl Target {
         self.state.failed() && !self.spared.is_all()
     }
 
+    /// Whether it has failed, and is still where unprotected shards are to be, though others get the rest.
+    pub fn keeps_unprotected(&self) -> bool {
+        self.state.failed() && self.spared_too == Spared::Redundant
+    }
+
+    /// Whether it has failed, and no rebuild of its shards has begun.
+    pub fn awaits_rebuild(&self) -> bool {
+        self.state == ComponentState::Down && self.spared_too == Spared::None
+    }
+
     /// Whether it is to come back when its rank does.
     fn returns(&self) -> bool {
         let has_something = self.wanted == Wanted::Drained && !self.spared.is_all();
@@ -249,7 +260,7 @@ impl Target {
     }
 
     /// One that has all its shards since `version`, when it came in.
-    fn new(id: u32, rank: Rank, index: TargetIndex, version: u32) -> Target {
+    pub(crate) fn new(id: u32, rank: Rank, index: TargetIndex, version: u32) -> Target {
         Target {
             id,
             rank,

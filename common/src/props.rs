@@ -497,6 +497,12 @@ pub fn pack_status(state: u64, flags: u16, map_version: u32) -> u64 {
     (u64::from(flags) << 48) | ((state & 0xffff) << 32) | u64::from(map_version)
 }
 
+/// Flag of a container's status, never shown to programs: it has no object whose class is below its redundancy factor, and opens none.
+/// Containers of the first release lack it.
+pub const STATUS_ENFORCES_FACTOR: u16 = 1 << 8;
+/// Flag of a container's status, never shown to programs: somebody has accepted the failures up to its map version.
+pub const STATUS_ACCEPTED: u16 = 1 << 9;
+
 /// (state, flags, pool map version) of a container's status property.
 pub fn unpack_status(value: u64) -> (u64, u16, u32) {
     ((value >> 32) & 0xffff, (value >> 48) as u16, value as u32)

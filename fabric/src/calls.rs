@@ -175,6 +175,15 @@ impl Calls {
         late.into_iter().filter_map(|(id, error)| self.finish(id, Err(error))).collect()
     }
 
+    /// Moves the deadlines by a time that has just passed, or by the part of it in which each call waited.
+    pub(crate) fn extend(&mut self, time: Duration, now: Instant) {
+        for slot in &mut self.slots {
+            if let State::Waiting(waiting) = &mut slot.state {
+                waiting.deadline += time.min(now.saturating_duration_since(waiting.looked_at));
+            }
+        }
+    }
+
     /// Calls that have waited long, or long since they were last looked at.
     pub(crate) fn overdue(&mut self, now: Instant) -> Vec<Overdue> {
         if self.next_look.is_some_and(|next| now < next) {

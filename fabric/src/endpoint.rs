@@ -5,18 +5,19 @@
 use crate::buffer::{BUFFER_BYTES, Buffer};
 use crate::calls::{Call, Calls};
 use crate::face::{Access, Answer, Exposed, FabricConfig, Incoming, Reply, Request, Statistics};
+use crate::long::{Offered, check_length};
 use crate::message::{Content, Message};
 use crate::ofi::OfiTransport;
 use crate::peer::{Peer, PeerEntry, Waiting};
-use crate::rma::{AtEnd, Direction, Pulled, Rma, RmaTable};
+use crate::rma::{AtEnd, Direction, Rma, RmaTable};
+use crate::tending::ABSENCE_COUNTS;
 use crate::timers::earlier;
 use crate::transport::{Event, Transport};
-use crate::wire::{self, HEADER_BYTES, Header, MAX_MESSAGE_BYTES, MessageKind, UNKNOWN_CALL};
+use crate::wire::{HEADER_BYTES, Header, MessageKind, UNKNOWN_CALL};
 use daos_common::wire::object::BulkDesc;
 use daos_common::wire::{OLDEST, VERSION};
 use daos_common::{Der, Error, Result};
 use rustc_hash::FxHashSet;
-use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::future::Future;
@@ -28,8 +29,6 @@ use std::time::{Duration, Instant};
 
 /// How often sending to a stuck peer is tried.
 pub(crate) const RETRY_EVERY: Duration = Duration::from_millis(1);
-/// How long a message to be pulled stays available.
-const PULL_LIMIT: Duration = Duration::from_secs(120);
 /// With more buffers than this in use, received messages are copied out so that few small ones don't pin much memory.
 const COPY_OUT_ABOVE: usize = 1024;
 /// A provider may copy what is written while the call lasts. After so many bytes what has come is looked at before the next
@@ -38,14 +37,6 @@ pub(crate) const WRITTEN_PER_TURN: usize = 256 << 10;
 /// A provider may serve peers' reads only while it is polled. So it is polled after requests that offer so many bytes: else the data of
 /// a row of writes waits until the checksums of all are made, while the peer is idle and the data leaves the cache.
 const OFFERED_PER_LOOK: usize = 1 << 20;
-
-/// A message too long for a buffer, until its receiver has read it.
-struct Offered {
-    // Closed before the bytes go.
-    _registration: Box<dyn Any>,
-    _content: Vec<u8>,
-    until: Instant,
-}
 
 /// One endpoint: sends and receives requests, moves memory. Cheap to clone; not `Send`.
 #[derive(Clone)]
@@ -56,20 +47,28 @@ pub struct Endpoint {
 /// The state of an endpoint.
 pub(crate) struct Core {
     // Offers are registrations of the transport.
-    offers: RefCell<HashMap<u64, Offered>>,
-    next_offer: RefCell<u64>,
+    pub(crate) offers: RefCell<HashMap<u64, Offered>>,
+    pub(crate) next_offer: RefCell<u64>,
     pub(crate) calls: RefCell<Calls>,
     pub(crate) rma: RefCell<RmaTable>,
     incoming: RefCell<VecDeque<Queued>>,
     acceptors: RefCell<Vec<Waker>>,
     /// Requests are accepted here.
-    accepts: Cell<bool>,
+    pub(crate) accepts: Cell<bool>,
     /// Bytes written to peers' memory since the last look at what has come.
     pub(crate) written: Cell<usize>,
     /// Bytes opened for peers to read since then.
     offered: Cell<usize>,
     // Ordered, so that what is done for each peer is done in the same order in every run.
     pub(crate) peers: RefCell<BTreeMap<Vec<u8>, Rc<PeerEntry>>>,
+    /// Those that calls wait for, and maybe others.
+    pub(crate) called: RefCell<Vec<Rc<PeerEntry>>>,
+    /// When to look next for peers to forget; `None` while all are held by somebody.
+    pub(crate) next_forgetting: Cell<Option<Instant>>,
+    pub(crate) walk: RefCell<crate::peers::Walk>,
+    /// Time in which calls waited and nobody looked at the endpoint, and when calls last began to wait.
+    pub(crate) absence: Cell<Duration>,
+    pub(crate) waiting_since: Cell<Instant>,
     /// More is about to be sent.
     pub(crate) gathers: Cell<bool>,
     /// Those with an open pack, and maybe others.
@@ -116,6 +115,11 @@ impl Endpoint {
             written: Cell::new(0),
             offered: Cell::new(0),
             peers: RefCell::default(),
+            called: RefCell::default(),
+            next_forgetting: Cell::new(None),
+            walk: RefCell::default(),
+            absence: Cell::default(),
+            waiting_since: Cell::new(transport.now()),
             gathers: Cell::new(false),
             outgoing: RefCell::default(),
             stuck: RefCell::default(),
@@ -252,6 +256,16 @@ impl Endpoint {
         peer.entry.silence(self.core.now())
     }
 
+    /// How long in all calls have waited while nobody looked at this endpoint. That time doesn't count towards their timeouts.
+    pub fn absence(&self) -> Duration {
+        self.core.absence.get()
+    }
+
+    /// Number of peers that it knows.
+    pub fn peers(&self) -> usize {
+        self.core.peers.borrow().len()
+    }
+
     /// Ends the connections to a peer that has been given up, so that it writes no more to memory that was open to it. The
     /// provider needs a moment to notice. Others on its host may lose messages, too: their calls fail or are sent again.
     pub fn hang_up(&self, peer: &Peer) {
@@ -346,24 +360,12 @@ impl Core {
         self.accepts.get() && !self.incoming.borrow().is_empty()
     }
 
-    fn peer_at(&self, address: &[u8]) -> Result<Rc<PeerEntry>> {
-        if let Some(entry) = self.peers.borrow().get(address) {
-            return Ok(entry.clone());
-        }
-        let route = self.transport.route(address)?;
-        let uri = self.transport.format_uri(address);
-        let entry = Rc::new(PeerEntry::new(uri, address.to_vec(), route, self.now()));
-        self.peers.borrow_mut().insert(address.to_vec(), entry.clone());
-        Ok(entry)
-    }
-
     fn start_call(self: &Rc<Core>, peer: &Rc<PeerEntry>, request: &Request<'_>) -> Result<u64> {
         let now = self.now();
         let deadline = now.checked_add(request.timeout).unwrap_or(now + Duration::from_secs(86_400));
         let id = self.calls.borrow_mut().start(peer, request.opcode, now, deadline);
         if peer.calls.get() == 1 {
-            // Its silence counts from now.
-            peer.heard_at.set(now);
+            self.begin_waiting(peer, now);
         }
         let address_len = self.transport.address().len() as u8;
         let opcode = request.opcode;
@@ -424,7 +426,7 @@ impl Core {
         }
     }
 
-    fn header(&self, kind: MessageKind, id: u64, to: u64) -> Header {
+    pub(crate) fn header(&self, kind: MessageKind, id: u64, to: u64) -> Header {
         Header {
             kind,
             protocol: VERSION,
@@ -460,38 +462,6 @@ impl Core {
         self.send_offer(peer, header, whole, body.len())
     }
 
-    /// Sends a long message: its receiver reads the content.
-    fn send_offer(
-        self: &Rc<Core>,
-        peer: &Rc<PeerEntry>,
-        mut header: Header,
-        content: Vec<u8>,
-        body_len: usize,
-    ) -> Result<()> {
-        check_length(content.len())?;
-        (header.pull, header.body_len) = (true, body_len as u32);
-        header.payload_len = (content.len() - body_len) as u32;
-        let (region, offer) = self.offer(content)?;
-        self.post(peer, &header, &wire::encode_pull(&region, offer), &[]);
-        Ok(())
-    }
-
-    /// Keeps `content` for its receiver to read.
-    fn offer(&self, mut content: Vec<u8>) -> Result<(BulkDesc, u64)> {
-        // SAFETY: the content stays where it is, untouched, until the registration is dropped with the offer.
-        let (region, registration) =
-            unsafe { self.transport.expose(content.as_mut_ptr(), content.len(), Access::RemoteRead) }?;
-        let offer = {
-            let mut next = self.next_offer.borrow_mut();
-            *next += 1;
-            *next
-        };
-        let until = self.now() + PULL_LIMIT;
-        let offered = Offered { _registration: registration, _content: content, until };
-        self.offers.borrow_mut().insert(offer, offered);
-        Ok((region, offer))
-    }
-
     pub(crate) fn enqueue(&self, peer: &Rc<PeerEntry>, waiting: Waiting) {
         self.statistics.borrow_mut().delayed += 1;
         if !peer.is_stuck() {
@@ -501,11 +471,6 @@ impl Core {
             self.stuck.borrow_mut().push(peer.clone());
         }
         peer.waiting.borrow_mut().push_back(waiting);
-    }
-
-    /// Drops long messages that nobody has pulled in time.
-    pub(crate) fn drop_old_offers(&self, now: Instant) {
-        self.offers.borrow_mut().retain(|_, offered| offered.until > now);
     }
 
     /// Ends a call that waits.
@@ -524,7 +489,10 @@ impl Core {
         // That a message has gone out gives nobody anything to do.
         let mut happened = events.len();
         let now = self.now();
-        self.looked_at.set(now);
+        let before = self.looked_at.replace(now);
+        if now > before + ABSENCE_COUNTS {
+            self.excuse_absence(before, now);
+        }
         if !events.is_empty() {
             events.drain(..).for_each(|event| match event {
                 Event::Received(buffer) => self.received(buffer),
@@ -569,7 +537,7 @@ impl Core {
         let stuck = !self.stuck.borrow().is_empty();
         let busy = waiting > 0 || stuck || !self.offers.borrow().is_empty();
         let retry = stuck.then(|| self.now() + RETRY_EVERY);
-        earlier(earlier(sweep, busy.then_some(tend)), retry)
+        earlier(earlier(sweep, busy.then_some(tend)), earlier(retry, self.next_forgetting.get()))
     }
 
     fn received(self: &Rc<Core>, buffer: Buffer) {
@@ -671,7 +639,7 @@ impl Core {
         self.post(peer, &header, &[], &[]);
     }
 
-    fn deliver(self: &Rc<Core>, sender: Rc<PeerEntry>, header: Header, message: Message) {
+    pub(crate) fn deliver(self: &Rc<Core>, sender: Rc<PeerEntry>, header: Header, message: Message) {
         match header.kind {
             MessageKind::Reply => {
                 let result = match header.status {
@@ -714,65 +682,6 @@ impl Core {
             MessageKind::Alive => {}
         }
     }
-
-    /// Begins to read a message that was too long for a buffer.
-    fn start_pull(self: &Rc<Core>, sender: Rc<PeerEntry>, header: Header, content: &[u8]) {
-        let (region, release) = match wire::decode_pull(content) {
-            Some((region, release)) if region.len == header.content_len() as u64 => (region, release),
-            _ => {
-                self.statistics.borrow_mut().malformed += 1;
-                let error = Der::PROTO.err(format!("a malformed long message from {}", sender.uri));
-                return self.not_pulled(&header, error);
-            }
-        };
-        let mut content = Vec::new();
-        if content.try_reserve_exact(header.content_len()).is_err() {
-            let what = format!("no memory for a message of {} bytes from {}", header.content_len(), sender.uri);
-            tracing::warn!("{what}; it is dropped");
-            return self.not_pulled(&header, Der::NOMEM.err(what));
-        }
-        let memory = (content.as_mut_ptr(), header.content_len());
-        let at_end = AtEnd::Deliver(Box::new(Pulled { header: header.clone(), content, release }));
-        // SAFETY: the vector has room for that; its memory stays in place, untouched, in the operation until its end.
-        let started = unsafe { self.start_rma(&sender, &[region], 0, memory, Direction::Read, at_end) };
-        if let Err(error) = started {
-            self.not_pulled(&header, error);
-        }
-    }
-
-    /// Drops a long message. If it is a request, its sender finds out when it asks about it.
-    fn not_pulled(&self, header: &Header, error: Error) {
-        tracing::debug!(%error, "long message not read");
-        match header.kind {
-            MessageKind::Reply => self.end_call(header.id, error),
-            _ => drop(self.owed.borrow_mut().remove(&(header.from, header.id))),
-        }
-    }
-
-    /// A long message was read.
-    pub(crate) fn pulled(self: &Rc<Core>, sender: Rc<PeerEntry>, pulled: Pulled, error: Option<Error>) {
-        let Pulled { header, mut content, release } = pulled;
-        if let Some(error) = error {
-            return self.not_pulled(&header, error);
-        }
-        // SAFETY: it has room for as much, and all of that was read into it.
-        unsafe { content.set_len(header.content_len()) };
-        let from = Header {
-            address_len: self.transport.address().len() as u8,
-            ..self.header(MessageKind::Release, release, header.from)
-        };
-        self.post(&sender, &from, &[], &[]);
-        let body = header.body_len as usize;
-        self.deliver(sender, header, Message::owned(content, body));
-    }
-}
-
-fn check_length(content: usize) -> Result<()> {
-    if content > MAX_MESSAGE_BYTES {
-        let what = format!("a message of {content} bytes; the limit is {MAX_MESSAGE_BYTES}");
-        return Err(Error::new(Der::OVERFLOW, what));
-    }
-    Ok(())
 }
 
 /// Why a message is dropped.

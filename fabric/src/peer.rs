@@ -20,6 +20,20 @@ impl Peer {
         &self.entry.uri
     }
 
+    /// Tells it from the other peers of its endpoint, as long as it is held.
+    pub fn id(&self) -> usize {
+        Rc::as_ptr(&self.entry) as usize
+    }
+
+    /// How long reads and writes of its memory have been under way without any progress; 0 if there are none. Over TCP they move only
+    /// while the peer polls.
+    pub fn stall(&self, now: Instant) -> Duration {
+        match self.entry.transfers.get() {
+            0 => Duration::ZERO,
+            _ => now.saturating_duration_since(self.entry.moved_at.get()),
+        }
+    }
+
     /// The version of the protocol that it spoke when it was heard last; 0 before that.
     pub fn protocol(&self) -> u16 {
         self.entry.protocol.get()
@@ -62,7 +76,12 @@ pub(crate) struct PeerEntry {
     pub(crate) checked_at: Cell<Option<Instant>>,
     /// Calls of ours that it has not answered.
     pub(crate) calls: Cell<u32>,
+    /// It is in the endpoint's list of peers with calls.
+    pub(crate) is_called: Cell<bool>,
     pub(crate) heard_at: Cell<Instant>,
+    /// Reads and writes of its memory that are under way, and when the first began or a segment last ended.
+    pub(crate) transfers: Cell<u32>,
+    pub(crate) moved_at: Cell<Instant>,
     /// Nothing is sent to it until something is found at its address.
     pub(crate) held: Cell<bool>,
     /// When that was found last.
@@ -83,7 +102,10 @@ impl PeerEntry {
             retry_at: Cell::new(None),
             checked_at: Cell::new(None),
             calls: Cell::new(0),
+            is_called: Cell::new(false),
             heard_at: Cell::new(now),
+            transfers: Cell::new(0),
+            moved_at: Cell::new(now),
             held: Cell::new(false),
             found_at: Cell::new(now),
         }

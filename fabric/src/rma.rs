@@ -87,7 +87,8 @@ impl RmaTable {
 
     fn remove(&mut self, index: usize) -> Option<RmaOp> {
         let op = self.ops.get_mut(index)?.take();
-        if op.is_some() {
+        if let Some(op) = &op {
+            op.peer.transfers.set(op.peer.transfers.get() - 1);
             self.free.push(index);
         }
         op
@@ -148,6 +149,9 @@ impl Core {
         if direction == Direction::Write && len >= WRITTEN_PER_TURN {
             // What is ready to go doesn't wait for so much data.
             self.flush();
+        }
+        if peer.transfers.replace(peer.transfers.get() + 1) == 0 {
+            peer.moved_at.set(self.now());
         }
         let index = self.rma.borrow_mut().insert(op);
         self.statistics.borrow_mut().rma_bytes += len as u64;
@@ -213,7 +217,7 @@ impl Core {
             let Some(op) = table.get(index) else { return };
             op.in_flight = op.in_flight.saturating_sub(1);
             match result {
-                Ok(()) => op.peer.heard_at.set(self.looked_at.get()),
+                Ok(()) => [&op.peer.heard_at, &op.peer.moved_at].iter().for_each(|at| at.set(self.looked_at.get())),
                 Err(error) if op.error.is_none() => op.error = Some(error.at(&op.peer.uri)),
                 Err(_) => {}
             }

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 /// A peer that owes an answer, has been asked about it and has been silent for this long may be cut off.
 const HOLD_AFTER: Duration = Duration::from_secs(1);
 /// So much of a time in which nobody looked at the endpoint counts as silence of its peers.
-const ABSENCE_COUNTS: Duration = Duration::from_millis(250);
+pub(crate) const ABSENCE_COUNTS: Duration = Duration::from_millis(250);
 /// After this long without getting anything out to a peer, its address is checked.
 const CHECK_AFTER: Duration = Duration::from_millis(20);
 /// How often a stuck peer's address is checked again.
@@ -97,19 +97,41 @@ impl Core {
         let mut happened = late.len();
         late.into_iter().for_each(Waker::wake);
         if *self.next_tending.borrow() <= now {
-            self.excuse_peers(now);
             happened += self.tend_peers(now);
             self.drop_old_offers(now);
+            self.transport.tend();
             *self.next_tending.borrow_mut() = now + CHECK_AFTER;
+        }
+        if self.next_forgetting.get().is_some_and(|at| at <= now) {
+            self.forget_peers(now);
         }
         happened
     }
 
-    /// A program may compute for long while its operations are under way. Nobody asks about them then, and their data may not move.
-    fn excuse_peers(&self, now: Instant) {
-        let Some(absence) = (now - *self.next_tending.borrow()).checked_sub(ABSENCE_COUNTS) else { return };
-        for peer in self.peers.borrow().values().filter(|peer| peer.calls.get() > 0) {
+    /// Takes note of the first call that waits for a peer: its silence counts from now.
+    pub(crate) fn begin_waiting(&self, peer: &Rc<PeerEntry>, now: Instant) {
+        peer.heard_at.set(now);
+        if !peer.is_called.replace(true) {
+            self.called.borrow_mut().push(peer.clone());
+        }
+        if self.calls.borrow().waiting() == 1 {
+            self.waiting_since.set(now);
+        }
+    }
+
+    /// A program may compute for long while its operations are under way. Nobody asks about them then, and their data may not move: so
+    /// that time counts neither as silence of peers nor towards timeouts.
+    pub(crate) fn excuse_absence(&self, before: Instant, now: Instant) {
+        let absence = now.saturating_duration_since(before.max(self.waiting_since.get()) + ABSENCE_COUNTS);
+        if self.calls.borrow().waiting() == 0 || absence.is_zero() {
+            return;
+        }
+        self.absence.set(self.absence.get() + absence);
+        self.calls.borrow_mut().extend(absence, now);
+        self.extend_offers(absence);
+        for peer in self.called.borrow().iter() {
             peer.heard_at.set(now.min(peer.heard_at.get() + absence));
+            peer.stuck_since.set(peer.stuck_since.get().map(|since| now.min(since + absence)));
         }
     }
 
@@ -120,10 +142,14 @@ impl Core {
         for peer in stuck {
             gone += usize::from(self.tend_stuck(&peer, now));
         }
+        self.called.borrow_mut().retain(|peer| {
+            peer.is_called.set(peer.calls.get() > 0);
+            peer.is_called.get()
+        });
         if self.calls.borrow().waiting() == 0 {
             return gone;
         }
-        for peer in self.peers.borrow().values() {
+        for peer in self.called.borrow().iter() {
             let silence = peer.silence(now).min(now.saturating_duration_since(peer.found_at.get()));
             if silence >= HOLD_AFTER && self.transport.can_reach() && !peer.held.replace(true) {
                 self.transport.hurry(&peer.address);

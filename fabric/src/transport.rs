@@ -76,6 +76,8 @@ pub(crate) trait Transport {
     fn format_uri(&self, address: &[u8]) -> String;
     /// The route to an address.
     fn route(&self, address: &[u8]) -> Result<Route>;
+    /// Frees a route that isn't used any more.
+    fn forget(&self, _route: Route, _address: &[u8]) {}
     /// An empty buffer.
     fn buffer(&self) -> Buffer;
     /// Buffers in use by messages and operations.
@@ -115,6 +117,8 @@ pub(crate) trait Transport {
     }
     /// Has connections to a host that nothing is heard of come back soon after it does.
     fn hurry(&self, _address: &[u8]) {}
+    /// Does a bounded step of what [`Transport::hurry`] has begun.
+    fn tend(&self) {}
     /// Ends connections to a peer at once.
     fn hang_up(&self, _address: &[u8]) {}
     /// The time by which timeouts run.

@@ -291,3 +291,22 @@ fn traffic() {
     let long = long as u64;
     assert!((long..long + 1000).contains(&server_bytes) && (long..long + 1000).contains(&client_bytes));
 }
+
+/// Aim: a server forgets the clients that have gone, and serves one that it has forgotten like any other.
+#[test]
+fn idle_peers_are_forgotten() {
+    let network = MemoryNetwork::new(MemoryConfig::default());
+    let server = echo(&network, "server");
+    let ask = |runtime: &Runtime| {
+        let peer = runtime.endpoint().peer("memory://server").unwrap();
+        let call = runtime.endpoint().call(&peer, request(6, b"there?", &[]));
+        assert_eq!(network.block_on(&[runtime, &server], call).unwrap().unwrap().message.body(), b"there?");
+    };
+    let open = |number| Runtime::new(network.open(&format!("client{number}")).unwrap()).unwrap();
+    let clients: Vec<Runtime> = (0..100).map(open).collect();
+    clients.iter().for_each(ask);
+    assert_eq!(server.endpoint().peers(), 100);
+    network.block_on(&[&server], server.sleep(Duration::from_secs(20))).unwrap();
+    assert_eq!(server.endpoint().peers(), 0);
+    ask(&clients[7]);
+}

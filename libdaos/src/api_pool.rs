@@ -5,14 +5,16 @@ use crate::c::{Out, OutArray, give_global, take_global, text, text_array};
 use crate::call::{Call, answer};
 use crate::handles::POOLS;
 use crate::props;
-use daos_client::Pool;
+use daos_client::{Context, Pool};
 use daos_common::pool_map::{ComponentState, DomainKind, PoolMap};
-use daos_common::wire::pool::PoolQueryReply;
+use daos_common::wire::pool::{PoolQueryReply, RebuildState, RebuildStatus};
 use daos_common::{Der, Rank, Result, label};
-use daos_sys::{DPI_ENGINES_ENABLED, DPI_SPACE, DRS_NOT_STARTED};
+use daos_sys::{DAOS_RSF_DEGRADED, DPI_ENGINES_ENABLED, DPI_REBUILD_STATUS, DPI_SPACE};
+use daos_sys::{DRS_COMPLETED, DRS_IN_PROGRESS, DRS_NOT_STARTED, daos_rebuild_status};
 use daos_sys::{d_iov_t, d_rank_list_t, d_rank_t, daos_event_t, daos_handle_t, daos_pool_cont_info, daos_pool_info_t};
 use daos_sys::{daos_pool_space, daos_prop_t, daos_size_t, daos_space, daos_target_info_t};
 use std::ffi::{c_char, c_int, c_uint, c_void};
+use std::rc::Rc;
 
 /// Longest name of a system (`DAOS_SYS_NAME_MAX`).
 const SYSTEM_NAME_BYTES_MAX: usize = 15;
@@ -55,8 +57,42 @@ fn info_of(reply: &PoolQueryReply, bits: u64) -> daos_pool_info_t {
             ps_padding: 0,
         };
     }
-    info.pi_rebuild_st.__bindgen_anon_1.rs_state = DRS_NOT_STARTED as i32;
+    info.pi_rebuild_st = rebuild_status(&reply.rebuild);
     info
+}
+
+fn rebuild_status(rebuild: &RebuildStatus) -> daos_rebuild_status {
+    let (state, error) = match rebuild.state {
+        RebuildState::Idle => (DRS_NOT_STARTED, 0),
+        RebuildState::Busy => (DRS_IN_PROGRESS, 0),
+        RebuildState::Stopped => (DRS_NOT_STARTED, Der::OP_CANCELED.rc()),
+        RebuildState::Done => (DRS_COMPLETED, 0),
+    };
+    let mut status = daos_rebuild_status {
+        rs_version: rebuild.version,
+        rs_seconds: rebuild.seconds,
+        rs_errno: error,
+        rs_flags: if rebuild.degraded { DAOS_RSF_DEGRADED as u8 } else { 0 },
+        // Targets find their objects as they go: the total is an estimate until the end.
+        rs_toberb_obj_nr: match rebuild.done_permille {
+            0 => rebuild.objects,
+            done => rebuild.objects.saturating_mul(1000) / u64::from(done),
+        },
+        rs_obj_nr: rebuild.objects,
+        rs_rec_nr: rebuild.records,
+        ..daos_rebuild_status::default()
+    };
+    status.__bindgen_anon_1.rs_state = state as i32;
+    status
+}
+
+/// Asks the pool's service for what these bits of `daos_pool_info_t` name, and for properties.
+async fn query(pool: &Pool, context: &Rc<Context>, bits: u64, props: Vec<u32>) -> Result<PoolQueryReply> {
+    let space = bits & DPI_SPACE as u64 != 0;
+    match bits & DPI_REBUILD_STATUS as u64 {
+        0 => pool.query(context, space, props).await,
+        _ => pool.query_rebuild(context, space, props).await,
+    }
 }
 
 /// Ranks with targets in service, or the others.
@@ -90,7 +126,7 @@ daos_export::export! { Der;
                 let pool = Pool::connect(&context, &pool, &system, u64::from(flags)).await?;
                 if let Some(info) = info {
                     let bits = info.get().pi_bits;
-                    let reply = pool.query(&context, bits & DPI_SPACE as u64 != 0, Vec::new()).await?;
+                    let reply = query(&pool, &context, bits, Vec::new()).await?;
                     info.set(info_of(&reply, bits));
                 }
                 place.set(daos_handle_t { cookie: POOLS.insert(pool)? });
@@ -141,7 +177,7 @@ daos_export::export! { Der;
             let wanted = unsafe { props::take_numbers(pool_prop) }?;
             Ok(move |context| async move {
                 let bits = info.as_ref().map_or(0, |info| info.get().pi_bits);
-                let reply = pool.query(&context, bits & DPI_SPACE as u64 != 0, wanted).await?;
+                let reply = query(&pool, &context, bits, wanted).await?;
                 if let Some(ranks) = ranks {
                     let enabled = info.is_some() && bits & DPI_ENGINES_ENABLED as u64 != 0;
                     ranks.set(props::give_ranks(&ranks_of(&reply.map, enabled))?);

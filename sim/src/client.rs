@@ -6,13 +6,15 @@ use crate::world::{World, client_name};
 use daos_client::agent::Agent;
 use daos_client::object::OPEN_RW;
 use daos_client::system::System;
+use daos_client::transaction::READ_ONLY;
 use daos_client::{Container, Context, Object, Pool, Transaction, UserMemory, View};
 use daos_common::oclass::ObjectClass;
-use daos_common::props::co;
+use daos_common::props::{self, co};
 use daos_common::wire::pool::{ContName, Prop, PropValue};
 use daos_common::{Der, Epoch, Iod, IodKind, ObjectId, Recx, Result, flags};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::cell::RefCell;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +28,6 @@ pub const ACCOUNTS: u64 = 5;
 const CELL: u64 = 4096;
 /// [`Client::records`] of values two of which are staged.
 pub const LARGE: u64 = 3100;
-/// Steps of a client.
-const STEPS: u32 = 60;
 /// How often a transaction is restarted.
 const RESTARTS: u32 = 20;
 
@@ -71,18 +71,33 @@ fn value(object: &Object, key: u64, records: u64) -> (Vec<u8>, Vec<Iod>) {
 }
 
 impl Client {
-    /// Connects to a pool and opens objects of these classes.
+    /// Connects to a pool and opens objects of these classes, in a container whose redundancy factor is what both tolerate.
     ///
     /// # Errors
     /// What the system says.
     pub async fn connect(world: &World, pool: &str, number: u32, classes: [&str; 2]) -> Result<Client> {
+        let [first, second] = classes.map(|class| ObjectClass::from_name(class).map(ObjectClass::tolerated_failures));
+        Client::connect_to(world, pool, number, (Uuid::from_u128(7), first?.min(second?)), classes).await
+    }
+
+    /// As [`Client::connect`], in a container of this UUID and redundancy factor.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub async fn connect_to(
+        world: &World,
+        pool: &str,
+        number: u32,
+        (cont, factor): (Uuid, u32),
+        classes: [&str; 2],
+    ) -> Result<Client> {
         let system = Arc::new(System::attach(Agent::at(world.agent()), u64::from(number) + 1)?);
         let context = Context::over(system, world.network.open(&client_name(number))?)?;
         world.add_client(context.runtime().clone());
         let pool = Pool::connect(&context, pool, "", flags::OPEN_RW).await?;
-        let cont = Uuid::from_u128(7);
+        let factor = Prop { number: co::REDUN_FAC, value: PropValue::Number(factor.into()) };
         let cell = Prop { number: co::EC_CELL_SZ, value: PropValue::Number(CELL) };
-        pool.create_container(&context, cont, vec![cell]).await?;
+        pool.create_container(&context, cont, vec![cell, factor]).await?;
         let container = Container::open(&context, &pool, ContName::Uuid(cont), flags::OPEN_RW).await?.container;
         let open = |lo: u64, class: &str| {
             let oid = container.generate_oid(ObjectId { lo, hi: 0 }, 0, ObjectClass::from_name(class)?.id(), 0)?;
@@ -119,10 +134,28 @@ impl Client {
         self.read(&self.object, View::At(epoch), key).await
     }
 
-    /// Works on, with pauses, until it has done its steps.
-    pub async fn work(&self, world: &World, seed: u64, deeds: &RefCell<Deeds>) {
-        let mut random = StdRng::seed_from_u64(seed ^ u64::from(self.number) << 32);
-        for step in 0..STEPS {
+    /// Whether its container is unclean.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub async fn is_unclean(&self) -> Result<bool> {
+        let status = props::number(&self.container.query(&self.context).await?.props, co::STATUS);
+        Ok(props::unpack_status(status).0 == props::STATUS_UNCLEAN)
+    }
+
+    /// Sets its container healthy.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub async fn set_healthy(&self) -> Result<()> {
+        let value = PropValue::Number(props::pack_status(props::STATUS_HEALTHY, 0, 0));
+        self.container.set_props(&self.context, vec![Prop { number: co::STATUS, value }]).await
+    }
+
+    /// Works on, with pauses, until it has done some steps; no two of a story have the same number.
+    pub async fn work(&self, world: &World, seed: u64, steps: Range<u32>, deeds: &RefCell<Deeds>) {
+        let mut random = StdRng::seed_from_u64(seed ^ u64::from(self.number) << 32 ^ u64::from(steps.start) << 48);
+        for step in steps {
             // Much of what can go wrong does when a fault meets an operation under way.
             let to_fault = world.next_fault().saturating_sub(world.network.elapsed());
             let pause = match to_fault.is_zero() || random.random_bool(0.4) {
@@ -183,7 +216,9 @@ impl Client {
         deeds: &RefCell<Deeds>,
     ) -> bool {
         let called = world.network.elapsed();
-        let Ok(transaction) = Transaction::open(&self.container, 0) else { return false };
+        let Ok(transaction) = Transaction::open(&self.container, if writes.is_empty() { READ_ONLY } else { 0 }) else {
+            return false;
+        };
         let mut deal = Deal { client: self.number, number, called, answered: None, reads: Vec::new(), writes };
         for _ in 0..RESTARTS {
             deal.reads.clear();

@@ -171,7 +171,7 @@ impl Crossing {
             let snapshot = scene.prepare().await?;
             let (came, ()) = join(scene.cross(), scene.work()).await;
             moments::go_on();
-            take_all_in(&world, POOL).await;
+            take_all_in(&world, POOL, engines).await;
             outcome.violations = look_after(&world, &clients, &deeds).await;
             outcome.violations.extend(came.err().map(|error| error.to_string()));
             outcome.violations.extend(scene.look_at(&snapshot).await.err());

@@ -1,6 +1,5 @@
-//! Transactions of clients, and whether they could have happened one after another, those of each client in the order in which
-//! it did them (strong session serialisability). More isn't promised: a transaction reads at an epoch of the first target that it
-//! comes to, and that one's clock may be behind that of another client's.
+//! Transactions of clients, and whether they could have happened one after another, each after all that were acknowledged before it
+//! began (strict serialisability).
 //!
 //! Every transaction reads what it writes, and writes its own number; so each value tells who wrote it, and each writer which
 //! value it replaced. From that follows who comes before whom; there must be no circle.
@@ -51,8 +50,7 @@ pub fn check(deals: &[Deal]) -> Result<(), String> {
             }
             after[index].extend(successors.get(read).filter(|successor| **successor != index));
         }
-        let answered_by = |other: &Deal| other.answered.is_some_and(|answered| answered < deal.called);
-        let earlier = |other: &Deal| other.client == deal.client && answered_by(other);
+        let earlier = |other: &Deal| other.answered.is_some_and(|answered| answered < deal.called);
         deals.iter().enumerate().filter(|(_, other)| earlier(other)).for_each(|(other, _)| after[other].push(index));
     }
     match circle(&after) {
@@ -142,7 +140,14 @@ mod tests {
         let mut stale = [first.clone(), deal(2, (2, 3), &[(0, 1)], &[0]), deal(3, (4, 5), &[(0, 1)], &[])];
         assert!(check(&stale).is_err());
         stale[2].client = 1;
-        assert_eq!(check(&stale), Ok(()));
+        assert!(check(&stale).is_err());
+        // A long reader sees the later of two writes and misses the earlier one.
+        let reversed = [
+            deal(1, (1, 2), &[(0, 0)], &[0]),
+            deal(2, (3, 4), &[(1, 0)], &[1]),
+            deal(3, (0, 5), &[(0, 0), (1, 2)], &[]),
+        ];
+        assert!(check(&reversed).is_err());
         let torn =
             [first.clone(), deal(2, (2, 5), &[(0, 1), (1, 1)], &[0, 1]), deal(3, (3, 4), &[(0, 2), (1, 1)], &[])];
         assert!(check(&torn).is_err());

@@ -6,7 +6,7 @@ use daos_common::planted::{self, Bug};
 use daos_common::{Der, Result};
 use daos_sim::crossing::Crossing;
 use daos_sim::verdict::Outcome;
-use daos_sim::{growth, story};
+use daos_sim::{growth, losses, story};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -29,6 +29,9 @@ struct Options {
     /// Of a million messages, so many are lost while clients work; without this some under a third of the seeds
     #[arg(long)]
     lost: Option<u32>,
+    /// Runs in which ranks die for good, and the pool has to heal without them
+    #[arg(long, conflicts_with = "lost")]
+    lasting: bool,
     /// Plant one bug after another, or this one, and tell stories until it is found; at most `seeds` for each
     #[arg(long, value_name = "BUG", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     planted: Option<String>,
@@ -186,6 +189,11 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
         let mut crossings = Crossing::all().into_iter().filter(|it| bug.moments().contains(&it.moment()));
         return crossings.find_map(|it| Some((it.to_string(), found(it.tell_alone(Some(bug)))?)));
     }
+    if matches!(bug, Bug::OneFailureAtATime | Bug::DoubleFaultCountedOnce) {
+        let mut seeds = options.first..options.first + options.seeds;
+        return seeds
+            .find_map(|seed| Some((format!("--lasting, seed {seed}"), found(losses::tell_alone(seed, Some(bug)))?)));
+    }
     let known = RARELY_FOUND.iter().filter(|(rare, _)| *rare == bug).map(|(_, seed)| *seed);
     let mut seeds = known.chain(options.first..options.first + options.seeds);
     seeds.find_map(|seed| Some((format!("seed {seed}"), found(story::tell_alone(seed, options.lost, Some(bug)))?)))
@@ -193,7 +201,9 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
 
 /// Whether all was in order.
 fn tell(seed: u64, options: &Options) -> bool {
-    match story::tell_alone(seed, options.lost, None) {
+    let told =
+        if options.lasting { losses::tell_alone(seed, None) } else { story::tell_alone(seed, options.lost, None) };
+    match told {
         Ok(Outcome { answered, unanswered, faults, took, violations }) => {
             if options.verbose || !violations.is_empty() {
                 println!("seed {seed}: {answered} answered, {unanswered} not, {faults} faults, {took:?}");

@@ -4,7 +4,7 @@
 
 use crate::client::{ACCOUNTS, Client, Deeds, KEYS, LARGE};
 use crate::register::What;
-use crate::verdict::{Outcome, judge, look_after, look_at_replicas, take_all_in};
+use crate::verdict::{Outcome, clear_status, judge, look_after, look_at_replicas, take_all_in};
 use crate::world::{CLOCKS_APART, World};
 use daos_common::planted::{self, Bug};
 use daos_common::pool_map::Wanted;
@@ -17,6 +17,8 @@ use std::time::Duration;
 
 const POOL: &str = "tank";
 const CLIENTS: u32 = 3;
+/// Steps of a client.
+const STEPS: u32 = 60;
 /// How long the faults go on.
 const FAULTS: Duration = Duration::from_secs(60);
 /// How long a client that is cut off has to read what it can.
@@ -25,6 +27,8 @@ const ISLAND_READS: Duration = Duration::from_millis(500);
 const WITHOUT_WITHIN: Duration = Duration::from_secs(15);
 /// Within this others begin to get a rank's shards.
 const FILLING_WITHIN: Duration = Duration::from_secs(2);
+/// How long an administrator waits for all ranks, to set a container healthy again.
+const CLEARED_WITHIN: Duration = Duration::from_secs(3);
 /// So often, one rank after another.
 const AWAY: u64 = 3;
 /// Transactions of each client once a rank is away.
@@ -36,10 +40,22 @@ const WITHOUT: u32 = 4;
 /// # Errors
 /// As [`tell`]; `MISC`: it panicked.
 pub fn tell_alone(seed: u64, lost_per_million: Option<u32>, bug: Option<Bug>) -> Result<Outcome> {
+    alone(seed, bug, move || tell(seed, lost_per_million))
+}
+
+/// Runs a simulation in a thread of its own.
+///
+/// # Errors
+/// Its own; `MISC`: it panicked.
+pub(crate) fn alone(
+    seed: u64,
+    bug: Option<Bug>,
+    run: impl FnOnce() -> Result<Outcome> + Send + 'static,
+) -> Result<Outcome> {
     let told = std::thread::spawn(move || {
         crate::os::enter(seed);
         planted::plant(bug);
-        tell(seed, lost_per_million)
+        run()
     });
     told.join().unwrap_or_else(|_| Err(Der::MISC.err("panicked")))
 }
@@ -156,6 +172,8 @@ async fn harm(
                     while !world.want(POOL, rank, Wanted::In).await && is_missed {
                         world.sleep(Duration::from_secs(1)).await;
                     }
+                    // What goes wrong here is found in the end.
+                    let _ = clear_status(world, &clients[0], CLEARED_WITHIN).await;
                 }
             }
             0 => world.kill(rank),
@@ -238,12 +256,12 @@ pub fn tell(seed: u64, lost_per_million: Option<u32>) -> Result<Outcome> {
             clients.push(Client { records, ..Client::connect(&world, POOL, number, classes).await? });
         }
         world.network.lose(lost_per_million.unwrap_or(lost));
-        let work = join_all(clients.iter().map(|client| client.work(&world, seed, &deeds)));
+        let work = join_all(clients.iter().map(|client| client.work(&world, seed, 0..STEPS, &deeds)));
         let harm = harm(&world, &clients, (redundant, crosses), &deeds, &mut random);
         let (_, faults, ()) = futures_util::join!(work, harm, grow(&world, ranks, seed));
         outcome.faults = faults?;
         world.network.lose(0);
-        take_all_in(&world, POOL).await;
+        take_all_in(&world, POOL, engines).await;
         outcome.violations = look_after(&world, &clients, &deeds).await;
         if replicas > 1 && is_redundant(classes[1]) {
             for turn in 0..AWAY {

@@ -28,9 +28,9 @@ pub struct Outcome {
     pub violations: Vec<String>,
 }
 
-/// Has an administrator take all ranks in that were excluded or drained.
-pub(crate) async fn take_all_in(world: &World, pool: &str) {
-    for rank in 0..world.engines() {
+/// Has an administrator take all ranks of a pool in that were excluded or drained.
+pub(crate) async fn take_all_in(world: &World, pool: &str, ranks: u32) {
+    for rank in 0..ranks {
         let mut turns = 0;
         while !world.want(pool, rank, Wanted::In).await && turns < TAKEN_IN_WITHIN.as_secs() {
             world.sleep(Duration::from_secs(1)).await;
@@ -39,8 +39,36 @@ pub(crate) async fn take_all_in(world: &World, pool: &str) {
     }
 }
 
+/// Has an administrator set a container healthy that is unclean, once no rank is away: nothing may be lost by that.
+///
+/// # Errors
+/// Some still are after `within`; the system doesn't answer.
+pub(crate) async fn clear_status(world: &World, client: &Client, within: Duration) -> Result<(), String> {
+    let began = world.network.elapsed();
+    let failed = |error| format!("a container's status can't be cleared: {error}");
+    while client.is_unclean().await.map_err(failed)? {
+        let map = client.container.pool().query(&client.context, false, Vec::new()).await.map_err(failed)?.map;
+        if world.all_run() && map.targets.iter().all(|target| !target.state.failed()) {
+            return client.set_healthy().await.map_err(failed);
+        }
+        if world.network.elapsed() - began > within {
+            return Err("ranks don't come back to an unclean container".into());
+        }
+        world.sleep(Duration::from_millis(500)).await;
+    }
+    Ok(())
+}
+
 /// What must be so when all is well, and isn't.
 pub(crate) async fn look_after(world: &World, clients: &[Client], deeds: &RefCell<Deeds>) -> Vec<String> {
+    let mut violations = Vec::from_iter(clear_status(world, &clients[0], BACK_WITHIN).await.err());
+    violations.extend(look_at_data(world, clients, deeds).await);
+    violations.extend(look_at_replicas(world, &clients[0]).await.err());
+    violations
+}
+
+/// What clients can't do, or not soon enough.
+pub(crate) async fn look_at_data(world: &World, clients: &[Client], deeds: &RefCell<Deeds>) -> Vec<String> {
     let (began, mut violations) = (world.network.elapsed(), Vec::new());
     for key in 0..KEYS {
         if !clients[0].operate(world, key, What::Read(0), deeds).await {
@@ -48,7 +76,7 @@ pub(crate) async fn look_after(world: &World, clients: &[Client], deeds: &RefCel
         }
     }
     let accounts: Vec<u64> = (0..ACCOUNTS).collect();
-    if !clients[2].deal(world, u64::MAX, &accounts, Vec::new(), deeds).await {
+    if !clients[clients.len() - 1].deal(world, u64::MAX, &accounts, Vec::new(), deeds).await {
         violations.push("the keys of transactions can't be read though all is well".into());
     }
     let Client { context, container, .. } = &clients[1];
@@ -69,7 +97,6 @@ pub(crate) async fn look_after(world: &World, clients: &[Client], deeds: &RefCel
     if pause > BACK_WITHIN {
         violations.push(format!("the system was back only after {pause:?}"));
     }
-    violations.extend(look_at_replicas(world, &clients[0]).await.err());
     violations
 }
 
@@ -89,6 +116,11 @@ pub(crate) async fn look_at_replicas(world: &World, client: &Client) -> Result<(
         }
         world.sleep(Duration::from_millis(500)).await;
     }
+    verify(client).await
+}
+
+/// That all replicas and all parity of a client's objects agree.
+pub(crate) async fn verify(client: &Client) -> Result<(), String> {
     for object in [&client.object, &client.ledger] {
         object.verify(&client.context, 0).await.map_err(|error| format!("replicas aren't in order: {error}"))?;
     }

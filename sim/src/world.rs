@@ -3,7 +3,6 @@
 use crate::os;
 use crate::played::Played;
 use daos_common::hlc::Clock;
-use daos_common::pool_map::Wanted;
 use daos_common::{Der, Result};
 use daos_datapath::contact::Contact;
 use daos_datapath::storage::Storage;
@@ -18,7 +17,6 @@ use daos_proto::drpc::{Listener, Method, Server};
 use daos_proto::{Message, mgmt};
 use daos_vos::Durability;
 use futures_util::FutureExt;
-use futures_util::future::{Either, select};
 use rand::rngs::StdRng;
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -92,7 +90,7 @@ pub struct World {
     /// For whoever tells the story: sleeping, and the time.
     pub narrator: Runtime,
     directory: TempDir,
-    targets: u32,
+    pub(crate) targets: u32,
     pub(crate) played: Arc<Played>,
     seats: Vec<Seat>,
     pub(crate) map_version: Cell<u32>,
@@ -362,112 +360,10 @@ impl World {
         }
     }
 
-    /// Makes a pool of the first `ranks`, whose service has so many replicas.
-    ///
-    /// # Errors
-    /// What the engine says.
-    pub async fn create_pool(&self, label: &str, ranks: u32, replicas: u32) -> Result<()> {
-        self.create_pool_over(label, ranks, replicas, Vec::new()).await
-    }
-
-    /// As [`World::create_pool`], with the fault domains that daos_server would send.
-    pub(crate) async fn create_pool_over(
-        &self,
-        label: &str,
-        ranks: u32,
-        replicas: u32,
-        fault_domains: Vec<u32>,
-    ) -> Result<()> {
-        use mgmt::pool_property::Value;
-        let uuid = Uuid::new_v4();
-        let label_prop = mgmt::PoolProperty { number: 1, value: Some(Value::Strval(label.into())) };
-        let request = mgmt::PoolCreateReq {
-            uuid: uuid.to_string(),
-            user: "user@".into(),
-            user_group: "group@".into(),
-            properties: vec![label_prop],
-            num_ranks: ranks,
-            num_svc_reps: replicas,
-            ranks: (0..ranks).collect(),
-            fault_domains,
-            tier_bytes: self.tier_bytes(),
-            ..Default::default()
-        };
-        let Some(service) = self.service(0) else {
-            return Err(Der::NO_SERVICE.err("rank 0 isn't up"));
-        };
-        let answer = calls::call(&service, Method::PoolCreate, &request.encode_to_vec()).await;
-        let answer = answer.map_err(|status| Der::PROTO.err(status.as_str_name()))?;
-        let answer =
-            mgmt::PoolCreateResp::decode(answer.as_slice()).map_err(|error| Der::PROTO.err(error.to_string()))?;
-        daos_common::Error::from_status(answer.status, "creating the pool")?;
-        self.played.known().pools.insert(label.into(), (uuid, answer.svc_reps));
-        Ok(())
-    }
-
-    /// Bytes of a pool on each rank.
-    fn tier_bytes(&self) -> Vec<u64> {
-        vec![u64::from(self.targets) * (16 << 20), 0]
-    }
-
-    /// Has an administrator add a rank to a pool that all before it are in; whether the pool service does it.
-    pub async fn extend(&self, label: &str, rank: u32) -> bool {
-        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return false };
-        let hosts = (0..=rank).flat_map(|rank| [1, 2 + rank, 1]);
-        let request = mgmt::PoolExtendReq {
-            id: pool.to_string(),
-            ranks: vec![rank],
-            svc_ranks: (0..self.engines()).collect(),
-            tier_bytes: self.tier_bytes(),
-            fault_domains: [0, 2, 1, rank + 1].into_iter().chain(hosts).chain(0..=rank).collect(),
-            ..Default::default()
-        };
-        let answer = self.ask(Method::PoolExtend, &request.encode_to_vec()).await;
-        let status = answer.and_then(|answer| mgmt::PoolExtendResp::decode(answer.as_slice()).ok());
-        tracing::info!("pool {label} is to grow by rank {rank}: {status:?}");
-        status.is_some_and(|answer| answer.status == 0)
-    }
-
-    /// Has an administrator say what becomes of a rank of a pool; whether the pool service does it.
-    pub async fn want(&self, label: &str, rank: u32, wanted: Wanted) -> bool {
-        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return false };
-        let (id, svc_ranks) = (pool.to_string(), (0..self.engines()).collect());
-        let (method, request) = match wanted {
-            Wanted::Drained => {
-                let request = mgmt::PoolDrainReq { id, rank, svc_ranks, ..Default::default() };
-                (Method::PoolDrain, request.encode_to_vec())
-            }
-            Wanted::Excluded => {
-                let request = mgmt::PoolExcludeReq { id, rank, svc_ranks, ..Default::default() };
-                (Method::PoolExclude, request.encode_to_vec())
-            }
-            Wanted::In => {
-                let request = mgmt::PoolReintReq { id, rank, svc_ranks, ..Default::default() };
-                (Method::PoolReint, request.encode_to_vec())
-            }
-        };
-        let answer = self.ask(method, &request).await;
-        // All answers are a status alone.
-        let status = answer.and_then(|answer| mgmt::PoolExcludeResp::decode(answer.as_slice()).ok());
-        tracing::info!("pool {label}, rank {rank}: wanted {wanted:?}: {status:?}");
-        status.is_some_and(|answer| answer.status == 0)
-    }
-
-    /// Asks the first engine that runs; `None` if it doesn't answer.
-    async fn ask(&self, method: Method, request: &[u8]) -> Option<Vec<u8>> {
-        let service = (0..self.engines()).find_map(|rank| self.service(rank))?;
-        let call = calls::call(&service, method, request);
-        // One that is killed meanwhile never answers.
-        let lives = || self.seats.iter().any(|seat| seat.service().is_some_and(|other| Rc::ptr_eq(&other, &service)));
-        let ended = async {
-            while lives() {
-                self.sleep(Duration::from_millis(100)).await;
-            }
-        };
-        match select(pin!(call), pin!(ended)).await {
-            Either::Left((answer, _)) => answer.ok(),
-            Either::Right(_) => None,
-        }
+    /// Whether all engines run, hear the others and are in the system.
+    pub fn all_run(&self) -> bool {
+        let runs = |seat: &Seat| seat.life.borrow().is_some() && seat.hears();
+        self.seats.iter().all(runs) && self.played.known().members.len() == self.seats.len()
     }
 
     /// Waits until a rank is in the midst of getting a pool's shards; `None` if none is `within` this time.

@@ -23,6 +23,16 @@ fn stories() {
     }
 }
 
+/// Aim: with ranks that stay dead, all that can be whole again is, and every command of an administrator ends.
+#[test]
+fn lasting_losses() {
+    for seed in 1..=6 {
+        let outcome = daos_sim::losses::tell_alone(seed, None).expect("a world");
+        println!("seed {seed}: {outcome:?}");
+        assert!(outcome.violations.is_empty() && outcome.faults > 0, "seed {seed}");
+    }
+}
+
 /// Aim: the service of a new pool looks after its ranks from the start, not only when another replica has taken over.
 #[test]
 fn a_new_pool_goes_on_without_its_dead() {

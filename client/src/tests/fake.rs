@@ -160,9 +160,11 @@ impl Fake {
             Opcode::RankInfo => {
                 plain(encode(&RankInfoReply { rank: RANK, incarnation: 1, context_uris: uris.to_vec() })?)
             }
-            Opcode::PoolMapFetch => {
-                plain(encode(&PoolMapReply { pool: Uuid::from_u128(1), map: map(self.map_version.get()) })?)
-            }
+            Opcode::PoolMapFetch => plain(encode(&PoolMapReply {
+                pool: Uuid::from_u128(1),
+                map: map(self.map_version.get()),
+                health: Default::default(),
+            })?),
             Opcode::ObjUpdate => {
                 let update: ObjUpdateRequest = decode(body)?;
                 self.operations.borrow_mut().push(update.operation);

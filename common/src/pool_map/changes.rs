@@ -13,7 +13,6 @@
 //! excludes is first not read any more, and lost only when it knows.
 
 use super::{ComponentState, DomainKind, PoolMap, Spared, Target, Wanted};
-use crate::planted::{self, Bug};
 use crate::{Der, Epoch, Error, Rank, Result};
 use std::collections::{HashMap, HashSet};
 
@@ -79,10 +78,6 @@ impl PoolMap {
             if ids.contains(&target.id) {
                 target.spared_too = Spared::Redundant;
             }
-            // It can't have back what it gave away before this one is there.
-            if target.state == ComponentState::Up && target.spared.is_all() {
-                target.enter(ComponentState::Down, self.version, false);
-            }
             // What has not gone yet must not go to one that is given up.
             if target.spared == Spared::None && target.spared_too != Spared::None {
                 target.spared_since = self.version;
@@ -90,6 +85,35 @@ impl PoolMap {
         }
         self.end(before);
         Ok(true)
+    }
+
+    /// Gives spares also to the unprotected shards of all targets that were given up, as one change; whether anything changed. The
+    /// spares begin empty: see [`crate::health`] for what keeps that from being read as data.
+    ///
+    /// # Errors
+    /// `BUSY`: a move is about to end; `OVERFLOW`.
+    pub fn give_up_unprotected(&mut self) -> Result<bool> {
+        if self.leaving {
+            return Err(Error::new(Der::BUSY, "a rebuild is about to end"));
+        }
+        if !self.targets.iter().any(Target::keeps_unprotected) {
+            return Ok(false);
+        }
+        let before = self.begin()?;
+        self.targets.iter_mut().filter(|it| it.keeps_unprotected()).for_each(|it| it.spared_too = Spared::All);
+        self.end(before);
+        Ok(true)
+    }
+
+    /// Takes the next version and changes nothing else: for what is published with the map.
+    ///
+    /// # Errors
+    /// `OVERFLOW`.
+    pub fn next_version(&mut self) -> Result<()> {
+        let stopped = self.stopped;
+        self.begin()?;
+        self.stopped = stopped;
+        Ok(())
     }
 
     /// Takes note of what an administrator wants of targets; whether anything changed.
@@ -135,13 +159,7 @@ impl PoolMap {
 
     /// The targets of a rank that come back when it does, now.
     pub fn returning(&self, rank: Rank) -> Vec<u32> {
-        // What one gave away may be with another that is away, and nowhere else.
-        let is_waiting = self.targets.iter().any(Target::is_waited_for);
-        let is_free = |target: &Target| match target.spared {
-            Spared::None => true,
-            Spared::Redundant => !self.leaving,
-            Spared::All | Spared::Absent => !self.leaving && !is_waiting,
-        };
+        let is_free = |target: &Target| target.spared == Spared::None || !self.leaving;
         let returning = self.targets_of(rank).iter().filter(|target| target.returns() && is_free(target));
         returning.map(|target| target.id).collect()
     }
@@ -149,50 +167,6 @@ impl PoolMap {
     /// Whether shards are on their way to other targets.
     pub fn is_moving(&self) -> bool {
         self.leaving || self.targets.iter().any(Target::is_moving)
-    }
-
-    /// Whether of each group with several shards one target with all its data is in service, if no two of them are in one domain of
-    /// this level: then one domain may be away, whatever the classes of objects.
-    pub fn can_fill(&self, level: DomainKind) -> bool {
-        let domains = self.domains_at(level);
-        let with = |is: fn(&Target) -> bool| -> HashSet<usize> {
-            self.targets.iter().filter(|target| is(target)).map(|target| domains[&target.rank.0]).collect()
-        };
-        let away = with(|it| !it.is_read() && it.spared == Spared::None).len();
-        // Groups that are wider than that are in all of them.
-        let rest = with(|it| it.spared == Spared::None).len();
-        let has_groups = with(|_| true).len() > 1;
-        !has_groups || (away < 2 && away < rest) || planted::is(Bug::DoubleFaultCountedOnce)
-    }
-
-    /// Number of domains of a level with targets that are out since later than `accepted`, and whose shards others don't have yet: those of
-    /// groups with several (`in_groups`), or of any.
-    pub fn domains_missed(&self, level: DomainKind, in_groups: bool, accepted: u32) -> u32 {
-        let domains = self.domains_at(level);
-        let is_missed = |target: &&Target| match in_groups {
-            true => target.state.failed() && target.spared == Spared::None,
-            false => target.is_waited_for(),
-        };
-        let missed = self.targets.iter().filter(|target| target.out_version > accepted).filter(is_missed);
-        missed.map(|target| domains[&target.rank.0]).collect::<HashSet<_>>().len() as u32
-    }
-
-    /// Number of domains of a level that something can be read from.
-    pub fn domains_in_service(&self, level: DomainKind) -> u32 {
-        let domains = self.domains_at(level);
-        let read = self.targets.iter().filter(|target| target.is_read()).map(|target| domains[&target.rank.0]);
-        read.collect::<HashSet<_>>().len() as u32
-    }
-
-    /// Whether shards that are alone in their groups can move now: all that have them are there, and all that are to have them.
-    pub fn can_move_single(&self) -> bool {
-        let has = |is: fn(&Target) -> bool| self.targets.iter().any(is);
-        let given = has(|it| it.spared.is_all() || it.spared_too.is_all());
-        let returns = has(|it| it.state == ComponentState::Up && it.spared != Spared::None);
-        let away = has(Target::is_waited_for);
-        let waited_for = has(|it| it.state == ComponentState::Down && it.spared_too == Spared::None);
-        let can_go = has(|it| it.state.takes_part() && it.spared_too == Spared::None);
-        !given || (can_go && !waited_for && !(returns && away))
     }
 
     /// The next step of shards that move, when all targets that take part are ready for it. Whether there was one.
@@ -258,12 +232,6 @@ impl PoolMap {
         Ok(changed)
     }
 
-    /// A target that is away, and was written to when `other` wasn't: it may have what nobody else has.
-    pub fn lost_later(&self, other: &Target) -> Option<&Target> {
-        let is_away = |target: &&Target| target.state == ComponentState::Down;
-        self.targets.iter().filter(is_away).find(|target| target.recency() > other.recency())
-    }
-
     /// Takes note of when this version is made: about now.
     pub fn make_at(&mut self, now: Epoch) {
         let next = now.max(self.made_at.saturating_add(1));
@@ -316,7 +284,7 @@ impl PoolMap {
     fn leave_behind(&mut self) {
         let back: HashSet<(u32, u32)> =
             self.targets.iter().filter(|it| it.state == ComponentState::Up).map(Target::recency).collect();
-        for target in self.targets.iter_mut().filter(|it| it.state == ComponentState::Down) {
+        for target in self.targets.iter_mut().filter(|it| it.state.failed()) {
             if back.contains(&target.recency()) {
                 target.behind = self.version;
             }

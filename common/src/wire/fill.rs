@@ -76,6 +76,8 @@ pub struct TargetFilledRequest {
     pub fill: TargetFill,
     /// Shards that it is to give away, and that nobody can take: it keeps all it has then.
     pub stranded: u64,
+    /// Unclean containers that it has left out, because the outcome of a transaction in them can't be found. Since version 17.
+    pub skipped: Vec<Uuid>,
 }
 
 /// Asks a target which operations were carried out, so that one that is sent again to the asker has no effect twice.

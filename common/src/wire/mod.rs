@@ -122,6 +122,7 @@ opcodes! {
     TxDecide = 83, "Leader to participant: [`tx::TxDecideRequest`] → ().";
     TxStatus = 84, "Participant to leader, or to another: [`tx::TxStatusRequest`] → [`tx::TxStatusReply`].";
     TxKept = 85, "Participant to leader: [`tx::TxKeptRequest`] → [`tx::TxKeptReply`].";
+    TxValidate = 87, "Context of a target: [`tx::TxValidateRequest`] → (). Since version 17.";
     TxStage = 86, "Context of a target: [`tx::TxStageRequest`] → ().";
 }
 

@@ -1,6 +1,7 @@
 //! Pool and container messages, to context 0 of the pool service leader.
 
 use crate::checksum::Scheme;
+use crate::health::Health;
 use crate::pool_map::PoolMap;
 use crate::{Epoch, Rank};
 use serde::{Deserialize, Serialize};
@@ -66,6 +67,8 @@ pub struct PoolMapReply {
     pub pool: Uuid,
     /// The map.
     pub map: PoolMap,
+    /// What goes with this version of it; only engines are told. Since version 17.
+    pub health: Health,
 }
 
 /// Asks for a pool's map on an engine's behalf.
@@ -97,6 +100,8 @@ pub struct PoolQueryRequest {
     pub space: bool,
     /// Property numbers wanted; empty for none, `[u32::MAX]` for all.
     pub props: Vec<u32>,
+    /// Whether to ask the targets how far a rebuild is. Since version 17.
+    pub rebuild: bool,
 }
 
 /// Space of one storage tier, in bytes.
@@ -144,6 +149,43 @@ pub struct PoolQueryReply {
     pub handles: u32,
     /// Number of containers.
     pub containers: u32,
+    /// Its rebuild. Since version 17.
+    pub rebuild: RebuildStatus,
+}
+
+/// The rebuild of a pool that is under way, or its last one. Reintegration, drain and extension count as rebuilds.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct RebuildStatus {
+    /// What it is at.
+    pub state: RebuildState,
+    /// Version of the pool map that it works by, or ended with; 0 if there was none.
+    pub version: u32,
+    /// Whether some shards have fewer copies than their class says, and have not been rebuilt.
+    pub degraded: bool,
+    /// Objects that targets have rebuilt since their engines started it.
+    pub objects: u64,
+    /// Changes of them.
+    pub records: u64,
+    /// How long it took so far.
+    pub seconds: u32,
+    /// Of the slowest target: thousandths that are done.
+    pub done_permille: u32,
+    /// How long that one will take at its rate so far.
+    pub remaining_s: u32,
+}
+
+/// What a rebuild is at.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub enum RebuildState {
+    /// There never was one.
+    #[default]
+    Idle,
+    /// One is under way, or will begin by itself.
+    Busy,
+    /// An administrator has stopped it.
+    Stopped,
+    /// The last one has ended.
+    Done,
 }
 
 /// One container of a pool.

@@ -30,6 +30,12 @@
 //! erasure-coded group there have to be as many as it takes to read it: with fewer nothing is written, so that those who come back
 //! are read at once, and must have all there is (`placement`).
 //!
+//! Engines' clocks differ by up to [`crate::hlc::MAX_OFFSET`], so a version that is up to that much later than a transaction's epoch
+//! may have been acknowledged before it began. A read that finds one in this *uncertainty window* is answered TX_RESTART
+//! ([`crate::flags::UNCERTAIN`]). And a transaction without writes has its reads checked again at its commit ([`TxValidateRequest`]):
+//! else it could miss one write and see a later one that an engine with a slower clock has made. So transactions are strictly
+//! serialisable. A pool on one rank has one clock, and needs neither.
+//!
 //! A client that believes to know what a dkey holds may send that as a [`Premise`] instead of reading. It is locked and checked where
 //! a read would be, by its contents. An engine that doesn't know premises refuses its part, so that nothing happens; the client
 //! reads from then on. A leader that refuses tells what it has instead ([`Peek`]), so that the next try needs no read either.
@@ -45,7 +51,7 @@
 //! answer, one that was aborted is tried anew. Each try of the leader's has a number of its own, its `attempt`, that
 //! grows: an abort, or an answer "aborted", that is late undoes the attempt that it was meant for and no later one.
 
-use super::object::BulkDesc;
+use super::object::{BulkDesc, ObjHeader};
 use crate::checksum::Sums;
 use crate::{Der, Epoch, Iod, IodKind, Iods, Key, ObjectId, OperationId, Rank, Recx, Result, UnitOid};
 use serde::{Deserialize, Serialize};
@@ -89,6 +95,17 @@ pub enum ReadScope {
 }
 
 impl ReadScope {
+    /// What a fetch with these flags reads.
+    pub fn of_fetch<'a>(flags: u64, dkey: &'a [u8], iods: &'a [Iod]) -> impl Iterator<Item = ReadScope> + 'a {
+        let whole = (flags & crate::flags::COND_DKEY_FETCH != 0).then(|| ReadScope::Dkey(dkey.to_vec()));
+        whole.into_iter().chain(iods.iter().map(move |iod| {
+            // Who asks for the record size, or whether the akey exists, reads all of it.
+            let conditions = (flags | iod.flags) & crate::flags::COND_AKEY_FETCH;
+            let recxs = if iod.size == 0 || conditions != 0 { Vec::new() } else { iod.recxs.clone() };
+            ReadScope::Akey { dkey: dkey.to_vec(), akey: iod.akey.clone().into(), recxs }
+        }))
+    }
+
     /// Whether it was read at no epoch.
     pub fn is_presumed(&self) -> bool {
         matches!(self, ReadScope::Presumed { .. })
@@ -288,6 +305,15 @@ pub struct TxEpochRequest {
 pub struct TxEpochReply {
     /// To read at (TxEpoch), not earlier than this (TxPrepare).
     pub epoch: Epoch,
+}
+
+/// Asks a shard whether what a transaction without writes has read still has no version in its uncertainty window.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TxValidateRequest {
+    /// The shard, and the epoch of the reads.
+    pub header: ObjHeader,
+    /// What was read.
+    pub scopes: Vec<ReadScope>,
 }
 
 /// Has a target read the data of one update of its part, before the commit; from the client.

@@ -2,13 +2,12 @@
 //!
 //! None of it is needed for each request: the target keeps the answers.
 
-use daos_common::pool_map::PoolMap;
+use crate::target::map::Published;
 use daos_common::wire::fill::{FillPlanReply, TargetFill, TargetFilledRequest};
 use daos_common::wire::history::ContHistory;
 use daos_common::wire::pool::{HandleCheckReply, ScrubReply};
 use daos_common::{Rank, Result};
 use futures_util::future::LocalBoxFuture;
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// An answer of the service thread, awaited on the target's thread. Errors are those of the pool service or of reaching it, or
@@ -30,10 +29,10 @@ pub trait ServiceLink {
     fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Answer<'_, ContHistory>;
 
     /// The engine's rank, and a pool map of at least this version.
-    fn pool_map(&self, pool: Uuid, version: u32) -> Answer<'_, (Rank, Arc<PoolMap>)>;
+    fn pool_map(&self, pool: Uuid, version: u32) -> Answer<'_, (Rank, Published)>;
 
     /// The pool map that the pool service has now.
-    fn newest_pool_map(&self, pool: Uuid) -> Answer<'_, Arc<PoolMap>>;
+    fn newest_pool_map(&self, pool: Uuid) -> Answer<'_, Published>;
 
     /// The containers that a rebuild has to cover; `fill` reports its progress.
     fn fill_plan(&self, pool: Uuid, fill: Option<TargetFill>) -> Answer<'_, FillPlanReply>;

@@ -15,6 +15,14 @@ use uuid::Uuid;
 
 /// RAS event `engine_self_terminated`.
 const ENGINE_SELF_TERMINATED: u32 = 5;
+/// RAS event `pool_corruption_detected`.
+const POOL_CORRUPTION_DETECTED: u32 = 6;
+/// RAS event `pool_rebuild_started`.
+const POOL_REBUILD_STARTED: u32 = 7;
+/// RAS event `pool_rebuild_finished`.
+const POOL_REBUILD_FINISHED: u32 = 8;
+/// RAS event `pool_rebuild_failed`.
+const POOL_REBUILD_FAILED: u32 = 9;
 /// RAS event `pool_replicas_updated`.
 const POOL_REPS_UPDATE: u32 = 10;
 /// RAS event `pool_start_failed`.
@@ -67,6 +75,39 @@ impl Service {
     /// Reports a pool that this rank cannot serve, wholly or in part.
     pub fn report_pool_failure(self: &Rc<Self>, pool: Uuid, what: String) {
         self.report(RasEvent { pool_uuid: pool.to_string(), ..self.event(POOL_START_FAILED, SEVERITY_ERROR, what) });
+    }
+
+    /// Reports that a rebuild of a pool begins with a version of its map, and what for.
+    pub fn report_rebuild_started(self: &Rc<Self>, pool: Uuid, version: u32, purposes: &str) {
+        let what = format!("rebuild started, map version {version}: {purposes}");
+        self.report_of_pool(pool, POOL_REBUILD_STARTED, SEVERITY_NOTICE, &what);
+    }
+
+    /// Reports that it has ended.
+    pub fn report_rebuild_finished(self: &Rc<Self>, pool: Uuid, version: u32, purposes: &str) {
+        let what = format!("rebuild finished, map version {version}: {purposes}");
+        self.report_of_pool(pool, POOL_REBUILD_FINISHED, SEVERITY_NOTICE, &what);
+    }
+
+    /// Reports that it was given up.
+    pub fn report_rebuild_failed(self: &Rc<Self>, pool: Uuid, why: String) {
+        self.report_of_pool(pool, POOL_REBUILD_FAILED, SEVERITY_ERROR, &format!("rebuild failed: {why}"));
+    }
+
+    /// Reports that a container has become unclean.
+    pub fn report_unclean(self: &Rc<Self>, pool: Uuid, cont: Uuid) {
+        let what = daos_common::health::unclean(cont);
+        self.report_of_pool(pool, POOL_CORRUPTION_DETECTED, SEVERITY_ERROR, what.message());
+    }
+
+    /// Logs an event here, and sends it.
+    fn report_of_pool(self: &Rc<Self>, pool: Uuid, id: u32, severity: u32, what: &str) {
+        let what = format!("pool {pool}: {what}");
+        match severity {
+            SEVERITY_ERROR => tracing::error!("{what}"),
+            _ => tracing::info!("{what}"),
+        }
+        self.report(RasEvent { pool_uuid: pool.to_string(), ..self.event(id, severity, what) });
     }
 
     /// Reports which ranks have the replicas of a pool's service, since an index of its log.

@@ -6,7 +6,7 @@ use crate::pool::{Creation, PoolService, replicas_wanted, spread};
 use crate::service::Service;
 use daos_common::acl::{Acl, Entry, Ownership};
 use daos_common::label::check_label;
-use daos_common::pool_map::{PoolMap, RankPlace};
+use daos_common::pool_map::{DomainKind, PoolMap, RankPlace};
 use daos_common::props::{self, po};
 use daos_common::wire::Opcode;
 use daos_common::wire::mgmt::TargetCreateRequest;
@@ -67,7 +67,7 @@ async fn make(
     let (pool, service_ranks, created) = (shares.pool, shares.service_ranks.clone(), service.clock.now());
     let replica = service.replica(pool)?;
     replica.found(service, Creation { pool, map, props, service_ranks, created }).await?;
-    replica.push_map(service, replica.map());
+    replica.push_map(service);
     Ok(())
 }
 
@@ -178,6 +178,21 @@ fn properties(request: &mgmt::PoolCreateReq) -> Result<Vec<Prop>> {
     Creation::props(&asked, owner, &acl)
 }
 
+/// How many hosts may fail while most replicas of a service are left.
+fn hosts_survived(map: &PoolMap, replicas: &[Rank]) -> u32 {
+    let mut by_host = std::collections::BTreeMap::<u32, usize>::new();
+    for domain in map.domains.iter().filter(|it| it.kind == DomainKind::Rank && replicas.contains(&Rank(it.id))) {
+        *by_host.entry(domain.parent).or_default() += 1;
+    }
+    let mut counts: Vec<usize> = by_host.into_values().collect();
+    counts.sort_unstable_by(|a, b| b.cmp(a));
+    let lost = counts.into_iter().scan(0, |lost, count| {
+        *lost += count;
+        Some(*lost)
+    });
+    lost.take_while(|lost| 2 * lost < replicas.len()).count() as u32
+}
+
 fn answer(service: &Service, pool: &PoolService, request: &mgmt::PoolCreateReq) -> mgmt::PoolCreateResp {
     let numbers = |ranks: Vec<Rank>| ranks.into_iter().map(|rank| rank.0).collect();
     let mut tier_bytes = request.tier_bytes.clone();
@@ -192,6 +207,8 @@ fn answer(service: &Service, pool: &PoolService, request: &mgmt::PoolCreateReq) 
             false => tier_bytes[0],
         },
         tier_bytes,
+        rd_fac: Some(props::number(&pool.props(), po::REDUN_FAC) as u32),
+        svc_survives: Some(hosts_survived(&pool.map(), &pool.service_ranks())),
         md_on_ssd_active: service.tiers().is_ok_and(|tiers| tiers.keep_metadata()),
     }
 }

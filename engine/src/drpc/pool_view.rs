@@ -2,13 +2,13 @@
 
 use crate::pool::{PoolService, TargetSpaces};
 use crate::service::Service;
-use daos_common::pool_map::{ComponentState, PoolMap, Spared};
+use daos_common::pool_map::{ComponentState, PoolMap};
 use daos_common::props::{self, po};
-use daos_common::wire::pool::{PoolSpace, Prop, PropValue, TierSpace};
+use daos_common::wire::pool::{PoolSpace, Prop, PropValue, RebuildState, RebuildStatus, TierSpace};
 use daos_common::{Der, Rank, Result};
 use daos_proto::mgmt;
 use mgmt::pool_property::Value;
-use mgmt::pool_rebuild_status::State as RebuildState;
+use mgmt::pool_rebuild_status::State;
 use std::rc::Rc;
 
 /// `DPI_SPACE`.
@@ -37,31 +37,14 @@ pub async fn query(
     let disabled: Vec<Rank> = map.ranks().filter(|rank| !enabled.contains(rank)).collect();
     let in_service = map.targets.iter().filter(|target| target.state.in_service()).count() as u32;
     let total = map.targets.len() as u32;
-    // Targets that are back are being filled, and those that get shards of others.
-    let is_busy = map.is_filling() && !map.stopped;
+    let has_progress = asks(ASK_REBUILD) && pool.rebuild_status(&service).state != RebuildState::Idle;
     // Asking the ranks for their space also shows which of them are not up.
-    let asks_ranks = asks(ASK_SPACE | ASK_DEAD) || (asks(ASK_REBUILD) && is_busy);
-    let spaces = if asks_ranks { Some(pool.target_spaces(&service).await?) } else { None };
-    let space = spaces.as_ref().filter(|_| asks(ASK_SPACE)).map(TargetSpaces::sum);
-    let (dead, filled) = spaces.map(|spaces| (spaces.dead, spaces.filled)).unwrap_or_default();
-    // Which states these make together, clients find out themselves, and know no others.
-    let (state, derived_state, status) = match map.stopped {
-        true => (RebuildState::Idle, RebuildState::Stopped, Der::OP_CANCELED.rc()),
-        false if is_busy => (RebuildState::Busy, RebuildState::Busy, 0),
-        false => (RebuildState::Idle, RebuildState::Idle, 0),
+    let spaces = match asks(ASK_SPACE | ASK_DEAD) || has_progress {
+        true => pool.target_spaces(&service).await?,
+        false => TargetSpaces::default(),
     };
-    let (state, derived_state) = (state as i32, derived_state as i32);
-    let degraded = map.targets.iter().any(|target| !target.is_read() && target.spared == Spared::None);
-    let mut rebuild = mgmt::PoolRebuildStatus { state, derived_state, status, degraded, ..Default::default() };
-    for filled in &filled {
-        (rebuild.objects, rebuild.records) = (rebuild.objects + filled.objects, rebuild.records + filled.records);
-    }
-    let under_way = filled.iter().filter(|filled| (1..1000).contains(&filled.done_permille));
-    if is_busy && let Some(slowest) = under_way.min_by_key(|filled| filled.done_permille) {
-        let (done, left) = (u64::from(slowest.done_permille), 1000 - u64::from(slowest.done_permille));
-        rebuild.done_permille = slowest.done_permille;
-        rebuild.remaining_s = (slowest.elapsed_ms * left).div_ceil(done * 1000);
-    }
+    let space = asks(ASK_SPACE).then(|| spaces.sum());
+    let (rebuild, dead) = (rebuild_status(spaces.add_progress(pool.rebuild_status(&service))), spaces.dead);
     let version = props::number(&list, po::GLOBAL_VERSION) as u32;
     Ok(mgmt::PoolQueryResp {
         uuid: pool.pool().to_string(),
@@ -87,6 +70,26 @@ pub async fn query(
         self_heal_policy: if asks(ASK_SELF_HEAL) { self_heal(&list) } else { String::new() },
         ..Default::default()
     })
+}
+
+fn rebuild_status(status: RebuildStatus) -> mgmt::PoolRebuildStatus {
+    // Which states these make together, clients find out themselves, and know no others.
+    let (state, derived_state, code) = match status.state {
+        RebuildState::Idle => (State::Idle, State::Idle, 0),
+        RebuildState::Busy => (State::Busy, State::Busy, 0),
+        RebuildState::Stopped => (State::Idle, State::Stopped, Der::OP_CANCELED.rc()),
+        RebuildState::Done => (State::Done, State::Done, 0),
+    };
+    mgmt::PoolRebuildStatus {
+        state: state as i32,
+        derived_state: derived_state as i32,
+        status: code,
+        degraded: status.degraded,
+        objects: status.objects,
+        records: status.records,
+        done_permille: status.done_permille,
+        remaining_s: status.remaining_s.into(),
+    }
 }
 
 fn self_heal(list: &[Prop]) -> String {
@@ -178,11 +181,11 @@ fn target_info(
 
 /// POOL_SET_PROP.
 pub async fn set_prop(
-    _: Rc<Service>,
+    service: Rc<Service>,
     pool: Rc<PoolService>,
     request: mgmt::PoolSetPropReq,
 ) -> Result<mgmt::PoolSetPropResp> {
-    pool.set_props(&props_of(&request.properties)?)?;
+    pool.set_props(&service, &props_of(&request.properties)?).await?;
     Ok(mgmt::PoolSetPropResp::default())
 }
 

@@ -134,10 +134,10 @@ async fn try_once(service: &Rc<Service>, method: Method, body: &[u8], id: &str, 
         }
     }
     // A pool whose service is nowhere can still be cleared away; by force one whose replicas can't agree any more, as when
-    // others were deleted already.
+    // others were deleted already, or are down.
     let is_forced = || mgmt::PoolDestroyReq::decode(body).is_ok_and(|request| request.force);
-    if method == Method::PoolDestroy && (last.code() == Der::NONEXIST || last.code() == Der::NOTLEADER && is_forced()) {
-        destroy_everywhere(service, pool, service.group_ranks()).await?;
+    if method == Method::PoolDestroy && (last.code() == Der::NONEXIST || is_elsewhere(&last) && is_forced()) {
+        destroy_everywhere(service, pool, named(service.group_ranks(), ranks)).await?;
         return Ok(done(method, Ok(mgmt::PoolDestroyResp::default())));
     }
     Err(last)
@@ -210,10 +210,17 @@ async fn destroy(
         Err(error) if error.code() != Der::NOTLEADER || !request.force => return Err(error),
         _ => {}
     }
-    let (uuid, ranks) = (pool.pool(), pool.map().ranks().collect());
+    let (uuid, ranks) = (pool.pool(), named(pool.map().ranks().collect(), &request.svc_ranks));
     drop(pool);
     destroy_everywhere(&service, uuid, ranks).await?;
     Ok(mgmt::PoolDestroyResp::default())
+}
+
+/// Those of some ranks that a request to destroy a pool names, if it names any. daos_server names all that are up, and remembers the
+/// others.
+fn named(mut ranks: Vec<Rank>, up: &[u32]) -> Vec<Rank> {
+    ranks.retain(|rank| up.is_empty() || up.contains(&rank.0));
+    ranks
 }
 
 /// Deletes a pool's shares: this rank's, which may hold its service, last.

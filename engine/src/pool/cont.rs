@@ -2,11 +2,12 @@
 
 use super::cont_handle::visible;
 use super::state::{Change, ContHandle, Container};
+use super::status::Status;
 use super::{PoolService, props, user_of};
 use crate::service::Service;
 use daos_common::acl::{self, PoolAccess, perm};
 use daos_common::label::check_label;
-use daos_common::props::{CONTAINER, co, pack_status, unpack_status};
+use daos_common::props::{CONTAINER, co};
 use daos_common::wire::Opcode;
 use daos_common::wire::pool::{
     ContAllocOidsReply, ContAllocOidsRequest, ContCreateRequest, ContDestroyRequest, ContName, ContQueryReply,
@@ -43,7 +44,8 @@ impl PoolService {
         }
         let group = handle.groups.first().cloned().unwrap_or_default();
         let owner = acl::Ownership { user: handle.user.clone(), group };
-        let props = props::for_new_container(&request.props, &self.state.borrow().props, &owner)?;
+        let mut props = props::for_new_container(&request.props, &self.state.borrow().props, &owner)?;
+        Status::new(self.map_version()).set(&mut props);
         let label = props::label(&props, co::LABEL);
         self.check_label_free(label, None)?;
         let (now, next_oid) = (service.clock.now(), daos_common::props::number(&props, co::ALLOCED_OID));
@@ -191,7 +193,7 @@ impl PoolService {
     ///
     /// # Errors
     /// `NO_HDL`; `NO_PERM`: the handle, or a property that is fixed; `EXIST`: the label is taken; `INVAL`; `NOSPACE`.
-    pub fn cont_set_prop(&self, service: &Service, request: ContSetPropRequest) -> Result<()> {
+    pub async fn cont_set_prop(&self, service: &Rc<Service>, request: ContSetPropRequest) -> Result<()> {
         let (handle, mut cont) = self.opened(request.cont_handle)?;
         // libdfs learns the ids of its root objects only from the container that it has opened.
         let also = [co::ACL, co::OWNER, co::OWNER_GROUP, co::ROOTS];
@@ -208,14 +210,13 @@ impl PoolService {
             }
         }
         self.check_label_free(props::label(&request.props, co::LABEL), Some(handle.cont))?;
+        let status = Status::of(&cont);
         daos_common::props::merge(&mut cont.props, &request.props);
-        if let Some(PropValue::Number(status)) = daos_common::props::get(&request.props, co::STATUS) {
-            // If it is healthy by somebody's word, what is lost by now is accepted.
-            let value = PropValue::Number(pack_status(unpack_status(*status).0, 0, self.map_version()));
-            daos_common::props::merge(&mut cont.props, &[Prop { number: co::STATUS, value }]);
-        }
         cont.modify_time = service.clock.now();
-        self.change(vec![Change::Cont(handle.cont, Some(cont))])
+        match daos_common::props::get(&request.props, co::STATUS) {
+            Some(_) => self.set_status(service, (handle.cont, cont), status).await,
+            None => self.change(vec![Change::Cont(handle.cont, Some(cont))]),
+        }
     }
 
     /// Gives a container to another owner, on an administrator's word. Empty names stay as they are.

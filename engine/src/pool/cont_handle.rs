@@ -62,7 +62,7 @@ impl PoolService {
 
     fn open_reply(&self, cont_handle: Uuid) -> Result<ContOpenReply> {
         let (handle, cont) = self.opened(cont_handle)?;
-        let cont = self.with_health(cont);
+        let cont = self.with_health_and_flags(cont);
         Ok(ContOpenReply {
             cont: handle.cont,
             label: props::label(&cont.props, co::LABEL).to_owned(),

@@ -15,7 +15,9 @@ mod filter;
 mod handle;
 mod health;
 mod props;
+mod publish;
 mod query;
+mod rebuild;
 pub mod replica;
 mod rollback;
 mod scrub;
@@ -37,7 +39,6 @@ use daos_common::checksum::Scheme;
 use daos_common::planted::{self, Bug};
 use daos_common::pool_map::PoolMap;
 use daos_common::props::{co, po};
-use daos_common::wire::fill::TargetFill;
 use daos_common::wire::pool::{HandleCheckReply, HandleCheckRequest, HandleRevokeRequest, PoolMapReply, Prop};
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Rank, Result, flags};
@@ -47,7 +48,7 @@ use daos_vos::Durability;
 use futures_channel::oneshot;
 use replica::Replica;
 use serde::de::DeserializeOwned;
-use state::{Change, ContHandle, FORMAT_VERSION, Meta, PoolHandle, State};
+use state::{Change, ContHandle, FORMAT_WITHOUT_LOSSES, Meta, PoolHandle, State};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -70,8 +71,10 @@ pub struct PoolService {
     holds: RefCell<BTreeMap<Uuid, u32>>,
     /// Containers whose way back to a snapshot is being worked on.
     returning: RefCell<BTreeSet<Uuid>>,
-    /// What targets are filled with, and whether they have all of it.
-    fills: RefCell<BTreeMap<u32, (TargetFill, bool)>>,
+    /// What targets have reported of the rebuild.
+    fills: RefCell<BTreeMap<u32, rebuild::Report>>,
+    /// What the leader has seen of the ranks that are away.
+    absent: RefCell<health::Absent>,
     /// Dropped when the map changes: who looks after it waits for that.
     map_waits: RefCell<Option<oneshot::Sender<()>>>,
     /// Its metrics.
@@ -135,7 +138,8 @@ async fn execute_here(service: &Rc<Service>, opcode: Opcode, body: &[u8]) -> Res
         Opcode::PoolMapFetch => {
             let request: wire::pool::PoolHandleRequest = decode(body)?;
             let pool = service.pool(request.pool)?;
-            encode(pool.handle(request.handle).map(|_| PoolMapReply { pool: request.pool, map: pool.map() }))
+            let reply = PoolMapReply { pool: request.pool, map: pool.map(), health: Default::default() };
+            encode(pool.handle(request.handle).map(|_| reply))
         }
         Opcode::PoolTargetMap => {
             let request: wire::pool::TargetMapRequest = decode(body)?;
@@ -185,7 +189,7 @@ async fn execute_container(service: &Rc<Service>, opcode: Opcode, body: &[u8]) -
         }
         Opcode::ContSetProp => {
             let request: wire::pool::ContSetPropRequest = decode(body)?;
-            encode(service.pool(request.pool)?.cont_set_prop(service, request))
+            encode(service.pool(request.pool)?.cont_set_prop(service, request).await)
         }
         Opcode::ContAttr => {
             let request: wire::pool::AttrRequest = decode(body)?;
@@ -268,6 +272,7 @@ impl PoolService {
             holds: RefCell::default(),
             returning: RefCell::default(),
             fills: RefCell::default(),
+            absent: RefCell::default(),
             map_waits: RefCell::default(),
             operations: ServiceOps::new(&service.pool_metrics, pool),
         });
@@ -307,7 +312,7 @@ impl PoolService {
                 true => Ok(()),
                 false => {
                     self.change(vec![
-                        Change::Meta(Meta { format: FORMAT_VERSION, pool, service_ranks, created }),
+                        Change::Meta(Meta { format: FORMAT_WITHOUT_LOSSES, pool, service_ranks, created }),
                         Change::Map(map),
                         Change::Props(props),
                     ])?;
@@ -347,7 +352,7 @@ impl PoolService {
         self.replica.begin(version);
         if self.is_founded() {
             tracing::info!("pool {}: this rank leads its service", self.pool);
-            self.push_map(service, self.map());
+            self.push_map(service);
             self.resume(service);
             service.runtime.spawn(self.clone().watch_ranks(service.clone())).detach();
         }

@@ -2,12 +2,14 @@
 
 use super::PoolService;
 use super::state::Change;
+use crate::service::Service;
 use daos_common::acl::{Acl, Ownership};
 use daos_common::label::check_label;
 use daos_common::pool_map::PoolMap;
 use daos_common::props::{self, CONTAINER, POOL, Settable, co, po};
 use daos_common::wire::pool::{Prop, PropValue};
 use daos_common::{Der, Epoch, Rank, Result};
+use std::rc::Rc;
 use uuid::Uuid;
 
 /// What a pool service is made with.
@@ -100,8 +102,6 @@ pub fn for_new_container(asked: &[Prop], pool: &[Prop], owner: &Ownership) -> Re
     let owned = [(co::OWNER, &owner.user), (co::OWNER_GROUP, &owner.group)];
     let owned = owned.map(|(number, name)| Prop { number, value: PropValue::Text(name.clone()) });
     props::merge(&mut all, &owned);
-    let healthy = props::pack_status(props::STATUS_HEALTHY, 0, 0);
-    props::merge(&mut all, &[Prop { number: co::STATUS, value: PropValue::Number(healthy) }]);
     props::merge(&mut all, asked);
     Ok(all)
 }
@@ -143,14 +143,21 @@ impl PoolService {
     ///
     /// # Errors
     /// `INVAL`, `NO_PERM`: names the property; `NOSPACE`.
-    pub fn set_props(&self, changes: &[Prop]) -> Result<()> {
+    pub async fn set_props(&self, service: &Rc<Service>, changes: &[Prop]) -> Result<()> {
         check_changes(changes, POOL, &[])?;
         if let Some(PropValue::Text(label)) = props::get(changes, po::LABEL) {
             check_label(label)?;
         }
         let mut all = self.props();
         props::merge(&mut all, changes);
-        self.change(vec![Change::Props(all)])
+        let has_new_reserve = props::number(&all, po::SPACE_RB) != props::number(&self.props(), po::SPACE_RB);
+        if !has_new_reserve {
+            return self.change(vec![Change::Props(all)]);
+        }
+        // Targets get it with the map.
+        let mut map = self.map();
+        map.next_version()?;
+        self.publish(service, map, self.losses(), vec![Change::Props(all)]).await
     }
 
     /// The pool's ACL with its owner.

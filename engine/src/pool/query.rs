@@ -6,8 +6,8 @@ use daos_common::acl::perm;
 use daos_common::props::co;
 use daos_common::wire::Opcode;
 use daos_common::wire::pool::{
-    ContEntry, FillProgress, PoolListContReply, PoolQueryReply, PoolQueryRequest, PoolSpace, TargetSpaceReply,
-    TargetSpaceRequest, TierSpace,
+    ContEntry, FillProgress, PoolListContReply, PoolQueryReply, PoolQueryRequest, PoolSpace, RebuildState,
+    TargetSpaceReply, TargetSpaceRequest, TierSpace,
 };
 use daos_common::{Der, Error, Rank, Result};
 use std::rc::Rc;
@@ -55,10 +55,12 @@ impl PoolService {
         if !request.handle.is_nil() {
             self.handle(request.handle)?;
         }
-        let space = match request.space {
-            true => Some(self.space(service).await?),
-            false => None,
+        let has_progress = request.rebuild && self.rebuild_status(service).state != RebuildState::Idle;
+        let spaces = match request.space || has_progress {
+            true => self.target_spaces(service).await?,
+            false => TargetSpaces::default(),
         };
+        let (space, rebuild) = (request.space.then(|| spaces.sum()), spaces.add_progress(self.rebuild_status(service)));
         let state = self.state.borrow();
         Ok(PoolQueryReply {
             pool: self.pool,
@@ -69,6 +71,7 @@ impl PoolService {
             leader: service.rank(),
             service_ranks: self.service_ranks(),
             handles: state.handles.len() as u32,
+            rebuild,
             containers: state.conts.values().filter(|cont| !cont.destroying).count() as u32,
         })
     }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `meta` | [`Meta`] |
 //! | `map` | the pool map |
+//! | `losses` | frozen groups ([`Losses`]); since format 9 |
 //! | `prop` | pool properties |
 //! | `h/` + pool handle | [`PoolHandle`] |
 //! | `c/` + container | [`Container`] |
@@ -13,8 +14,12 @@
 //!
 //! UUIDs in keys are their 16 bytes. The state in memory is exactly what the records say: a [`Change`] is written, then
 //! applied.
+//!
+//! Format 8 is format 9 without `losses`. A pool has the older number until it first stores that record, so that replicas of the
+//! first release can lead it for as long as possible.
 
 use super::store::Write;
+use daos_common::health::Losses;
 use daos_common::placement::Spread;
 use daos_common::pool_map::{DomainKind, PoolMap};
 use daos_common::props::{co, number};
@@ -25,7 +30,9 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Version of the records.
-pub const FORMAT_VERSION: u32 = 8;
+pub const FORMAT_VERSION: u32 = 9;
+/// Version of the records of a pool that never had frozen groups.
+pub const FORMAT_WITHOUT_LOSSES: u32 = 8;
 
 /// What doesn't change.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -98,6 +105,11 @@ impl Container {
         Spread { level, founders: self.founders }
     }
 
+    /// How many fault domains may fail at once.
+    pub fn factor(&self) -> u32 {
+        u32::try_from(number(&self.props, co::REDUN_FAC)).unwrap_or(0)
+    }
+
     /// Epochs of the snapshots, ascending.
     pub fn snapshot_epochs(&self) -> Vec<Epoch> {
         self.snapshots.iter().map(|snapshot| snapshot.epoch).collect()
@@ -124,6 +136,8 @@ pub enum Change {
     Meta(Meta),
     /// A new map.
     Map(PoolMap),
+    /// All frozen groups.
+    Losses(Losses),
     /// All pool properties.
     Props(Vec<Prop>),
     /// A pool handle.
@@ -145,6 +159,8 @@ pub struct State {
     pub meta: Option<Meta>,
     /// The pool map.
     pub map: Option<PoolMap>,
+    /// Frozen groups.
+    pub losses: Losses,
     /// Pool properties, by number.
     pub props: Vec<Prop>,
     /// Open pool handles.
@@ -173,6 +189,7 @@ impl Change {
         Ok(match self {
             Change::Meta(meta) => (b"meta".to_vec(), Some(stored::encode(meta)?)),
             Change::Map(map) => (b"map".to_vec(), Some(stored::encode(map)?)),
+            Change::Losses(losses) => (b"losses".to_vec(), Some(stored::encode(losses)?)),
             Change::Props(props) => (b"prop".to_vec(), Some(stored::encode(props)?)),
             Change::Handle(uuid, handle) => (key(b"h/", uuid, ""), value(handle)?),
             Change::Cont(uuid, cont) => (key(b"c/", uuid, ""), value(cont)?),
@@ -192,6 +209,7 @@ impl Change {
         match key {
             b"meta" => stored::decode(value).map(Change::Meta).map_err(damaged),
             b"map" => stored::decode(value).map(Change::Map).map_err(damaged),
+            b"losses" => stored::decode(value).map(Change::Losses).map_err(damaged),
             b"prop" => stored::decode(value).map(Change::Props).map_err(damaged),
             _ => {
                 let (kind, rest) = key.split_at_checked(2).ok_or(()).map_err(|()| damaged(Der::DF_INVAL.into()))?;
@@ -230,7 +248,7 @@ impl State {
         // The version first: records of another one need not be readable.
         for (key, value) in records.iter().filter(|(key, _)| key.as_slice() == b"meta") {
             if let Change::Meta(meta) = Change::from_record(key, value)?
-                && meta.format != FORMAT_VERSION
+                && !(FORMAT_WITHOUT_LOSSES..=FORMAT_VERSION).contains(&meta.format)
             {
                 return Err(Der::DF_INCOMPT.err(format!("records of format {}, not {FORMAT_VERSION}", meta.format)));
             }
@@ -245,6 +263,11 @@ impl State {
             }
             _ => Err(Der::DF_INVAL.err("the records of the pool itself are missing")),
         }
+    }
+
+    /// The containers that aren't being destroyed.
+    pub fn live_conts(&self) -> impl Iterator<Item = (Uuid, &Container)> {
+        self.conts.iter().filter(|(_, cont)| !cont.destroying).map(|(uuid, cont)| (*uuid, cont))
     }
 
     /// The newest timestamp in the records; 0 without any.
@@ -266,6 +289,7 @@ impl State {
         match change {
             Change::Meta(meta) => self.meta = Some(meta),
             Change::Map(map) => self.map = Some(map),
+            Change::Losses(losses) => self.losses = losses,
             Change::Props(props) => self.props = props,
             Change::Handle(uuid, handle) => put(&mut self.handles, uuid, handle),
             Change::Cont(uuid, cont) => put(&mut self.conts, uuid, cont),
@@ -308,8 +332,11 @@ mod tests {
             rolling_back: None,
         };
         let cont_handle = ContHandle { cont: uuid, pool_handle: uuid, flags: 1, permissions: 3 };
+        let mut losses = Losses::default();
+        losses.freeze(&map, uuid, cont.spread(), daos_common::health::Scope::All);
         let changes = [
             Change::Meta(Meta { format: FORMAT_VERSION, pool: uuid, service_ranks: vec![Rank(0)], created: 4 }),
+            Change::Losses(losses),
             Change::Map(map),
             Change::Props(props),
             Change::Handle(uuid, Some(handle)),
@@ -347,10 +374,12 @@ mod tests {
             .variants::<DomainKind>()
             .variants::<Spared>()
             .variants::<Wanted>()
+            .variants::<daos_common::health::Scope>()
             .variants::<PropValue>()
             .variants::<openraft::EntryPayload<Types>>()
             .record::<Meta>("meta")
             .record::<PoolMap>("map")
+            .record::<Losses>("losses")
             .record::<Vec<Prop>>("prop")
             .record::<PoolHandle>("h/")
             .record::<Container>("c/")

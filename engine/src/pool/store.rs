@@ -2,16 +2,20 @@
 //!
 //! All records are akeys of one dkey of one object, because an update of one dkey is what VOS makes visible and durable
 //! as a whole: a transaction is one such update, a record that goes is one with an empty value. VOS keeps every
-//! version, and records here change often, so the store is rewritten into a new file when less than a quarter of it is
-//! free: only the newest versions go over, and a rename puts the new file in the old one's place.
+//! version, so each commit also does some steps of aggregation.
+//!
+//! This runs on the thread that answers SWIM, so nothing that happens regularly takes time in proportion to the store: aggregation goes
+//! by steps, and so does [`Store::load_by_steps`]. The store is rewritten into a new file only to install a snapshot, to grow, or when a
+//! record finds no space in a row.
 
-use daos_common::ids::EPOCH_MAX;
 use daos_common::wire::object::{ListKind, Listed};
 use daos_common::{Der, Epoch, Error, Iod, IodKind, ObjectId, Result, UnitOid};
-use daos_vos::{Durability, Place, PoolConfig, VosCont, VosPool};
+use daos_datapath::object::read::yield_now;
+use daos_vos::{Aggregation, Durability, Place, PoolConfig, VosCont, VosPool};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use uuid::Uuid;
 
 /// Smallest size.
@@ -28,6 +32,12 @@ const BATCH: usize = 128;
 /// Bytes that a record takes beside its key and value.
 const RECORD_BYTES: u64 = 256;
 
+/// Steps of aggregation with each commit, and one more for so many bytes of it: a pass ends long before the free space does.
+const STEPS: usize = 8;
+const BYTES_PER_STEP: u64 = 64;
+/// Most steps at once.
+const STEPS_MAX: usize = 2048;
+
 /// A record's new value; `None` removes it.
 pub type Write = (Vec<u8>, Option<Vec<u8>>);
 
@@ -38,6 +48,13 @@ pub struct Store {
     durability: Durability,
     open: RefCell<Option<(VosPool, VosCont)>>,
     epoch: Cell<Epoch>,
+    /// The pass of aggregation under way.
+    pass: RefCell<Option<Aggregation>>,
+    /// Bytes that were written since the last pass began, and the epoch that it went up to.
+    written: Cell<u64>,
+    aggregated: Cell<Epoch>,
+    /// Held by loads under way: no pass begins meanwhile.
+    loading: Rc<()>,
 }
 
 impl Store {
@@ -75,7 +92,17 @@ impl Store {
 
     fn closed(path: &Path, pool: Uuid, durability: Durability) -> Store {
         let (path, open) = (path.to_owned(), RefCell::new(None));
-        Store { path, pool, durability, open, epoch: Cell::new(0) }
+        Store {
+            path,
+            pool,
+            durability,
+            open,
+            epoch: Cell::new(0),
+            pass: RefCell::default(),
+            written: Cell::new(0),
+            aggregated: Cell::new(0),
+            loading: Rc::new(()),
+        }
     }
 
     /// Closes the store; changes fail from here on.
@@ -88,38 +115,64 @@ impl Store {
     /// # Errors
     /// `DF_INVAL`, `IO`: damaged.
     pub fn load(&self) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
-        let open = self.open.borrow();
-        let Some((vos, records)) = open.as_ref() else { return Err(self.lost()) };
         let (mut found, mut anchor) = (BTreeMap::new(), Vec::new());
-        loop {
-            let room = BATCH as u64 * 1024;
-            let listed = records.list(OBJECT, EPOCH_MAX, &ListKind::Akeys, DKEY, &anchor, BATCH as u32, room)?;
-            let Listed::Keys(keys) = listed.entries else {
-                return Err(Der::DF_INVAL.err(format!("{}: a list of keys gave something else", self.path.display())));
-            };
-            if keys.is_empty() && !listed.eof {
-                return Err(Der::DF_INVAL.err(format!("{}: a list of keys does not end", self.path.display())));
-            }
-            for key in keys.iter() {
-                if let Some(value) = self.read(vos, records, key)? {
-                    found.insert(key.to_vec(), value);
-                }
-            }
-            if listed.eof {
-                return Ok(found);
-            }
-            anchor = listed.anchor;
-        }
+        let store = self.opened()?;
+        while !self.load_from(&store, self.epoch.get(), &mut anchor, &mut found)? {}
+        Ok(found)
     }
 
-    fn read(&self, vos: &VosPool, records: &VosCont, key: &[u8]) -> Result<Option<Vec<u8>>> {
+    /// As [`Store::load`], of the records as they are at the call; other tasks run meanwhile.
+    ///
+    /// # Errors
+    /// As [`Store::load`]; `NOTLEADER`: the store was closed meanwhile.
+    pub async fn load_by_steps(&self) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
+        let (epoch, _loading) = (self.epoch.get(), self.loading.clone());
+        let (mut found, mut anchor, store) = (BTreeMap::new(), Vec::new(), self.opened()?);
+        while !self.load_from(&store, epoch, &mut anchor, &mut found)? {
+            yield_now().await;
+        }
+        Ok(found)
+    }
+
+    fn opened(&self) -> Result<(VosPool, VosCont)> {
+        self.open.borrow().clone().ok_or_else(|| self.lost())
+    }
+
+    /// Adds the next records; whether they were the last.
+    fn load_from(
+        &self,
+        (vos, records): &(VosPool, VosCont),
+        epoch: Epoch,
+        anchor: &mut Vec<u8>,
+        found: &mut BTreeMap<Vec<u8>, Vec<u8>>,
+    ) -> Result<bool> {
+        if self.open.borrow().is_none() {
+            return Err(self.lost());
+        }
+        let listed = records.list(OBJECT, epoch, &ListKind::Akeys, DKEY, anchor, BATCH as u32, BATCH as u64 * 1024)?;
+        let Listed::Keys(keys) = listed.entries else {
+            return Err(Der::DF_INVAL.err(format!("{}: a list of keys gave something else", self.path.display())));
+        };
+        if keys.is_empty() && !listed.eof {
+            return Err(Der::DF_INVAL.err(format!("{}: a list of keys does not end", self.path.display())));
+        }
+        for key in keys.iter() {
+            if let Some(value) = self.read(vos, records, epoch, key)? {
+                found.insert(key.to_vec(), value);
+            }
+        }
+        *anchor = listed.anchor;
+        Ok(listed.eof)
+    }
+
+    fn read(&self, vos: &VosPool, records: &VosCont, epoch: Epoch, key: &[u8]) -> Result<Option<Vec<u8>>> {
         let mut iods = [single(key, 0)];
-        let size = records.fetch(OBJECT, EPOCH_MAX, DKEY, 0, &iods)?.iods.first().map_or(0, |iod| iod.size);
+        let size = records.fetch(OBJECT, epoch, DKEY, 0, &iods)?.iods.first().map_or(0, |iod| iod.size);
         if size == 0 {
             return Ok(None);
         }
         iods[0].size = size;
-        let fetch = records.fetch(OBJECT, EPOCH_MAX, DKEY, 0, &iods)?;
+        let fetch = records.fetch(OBJECT, epoch, DKEY, 0, &iods)?;
         let mut value = Vec::new();
         for place in fetch.iods.iter().flat_map(|iod| &iod.places) {
             match place {
@@ -138,36 +191,61 @@ impl Store {
         if writes.is_empty() {
             return Ok(());
         }
-        if self.is_nearly_full() {
-            // A store that cannot be compacted still takes changes until it is full.
-            if let Err(error) = self.compact() {
-                tracing::error!("{}: cannot be compacted: {error}", self.path.display());
+        let (vos, records) = self.opened()?;
+        match self.write(&records, writes) {
+            Err(error) if error.code() == Der::NOSPACE => {
+                self.compact().and_then(|()| self.write(&self.opened()?.1, writes))
             }
+            written => written,
         }
-        let open = self.open.borrow();
-        let Some((_, records)) = open.as_ref() else { return Err(self.lost()) };
-        self.write(records, writes).map_err(|error| error.at(self.path.display()))
+        .map_err(|error| error.at(self.path.display()))?;
+        let bytes = bytes_of(writes);
+        self.written.set(self.written.get() + bytes);
+        let is_due = self.written.get() > vos.space().arena_free / 8;
+        if (is_due || self.pass.borrow().is_some())
+            && let Err(error) = self.aggregate((STEPS + (bytes / BYTES_PER_STEP) as usize).min(STEPS_MAX))
+        {
+            // The commit stands, and the store takes more until it is full.
+            tracing::error!("{}: aggregation failed: {error}", self.path.display());
+        }
+        Ok(())
     }
 
-    /// That a change finds room, with its entry in the log: a replica whose store is full is out of service.
+    /// Goes on with dropping old versions, for so many steps; whether none is left.
+    fn aggregate(&self, steps: usize) -> Result<bool> {
+        let (mut pass, epoch) = (self.pass.borrow_mut(), self.epoch.get());
+        if pass.is_none() && Rc::strong_count(&self.loading) == 1 && self.aggregated.replace(epoch) != epoch {
+            self.written.set(0);
+            *pass = Some(Aggregation::new(0..=epoch));
+        }
+        if let Some(under_way) = pass.as_mut()
+            && self.opened()?.1.aggregate(under_way, steps)?
+        {
+            *pass = None;
+        }
+        Ok(pass.is_none() && self.aggregated.get() == epoch)
+    }
+
+    /// That a change finds space, with its entry in the log: a replica whose store is full is out of service.
     ///
     /// # Errors
-    /// `NOSPACE`.
+    /// `NOSPACE`; `TX_BUSY`: old versions are still being dropped.
     pub fn check_room(&self, writes: &[Write]) -> Result<()> {
-        let bytes = |(key, value): &Write| RECORD_BYTES + (key.len() + value.as_ref().map_or(0, Vec::len)) as u64;
-        let needed: u64 = 2 * writes.iter().map(bytes).sum::<u64>();
-        let fits = |margin: u64| {
-            let open = self.open.borrow();
-            open.as_ref().is_none_or(|(vos, _)| vos.space().arena_free > vos.space().arena_total / margin + needed)
-        };
-        // What is compacted when it is written leaves more than there is now.
-        if fits(4) {
+        let needed = 2 * bytes_of(writes);
+        let space = || self.opened().map(|(vos, _)| vos.space());
+        let fits = || space().map_or(true, |space| space.arena_free > space.arena_total / 8 + needed);
+        if fits() {
             return Ok(());
         }
-        self.compact().map_err(|error| error.at(self.path.display()))?;
-        match fits(8) {
-            true => Ok(()),
-            false => {
+        let is_clean = self.aggregate(STEPS_MAX)?;
+        // `DAOS_MD_CAP` was raised.
+        if !fits() && std::fs::metadata(&self.path)?.len() < size_bytes()? {
+            self.compact().map_err(|error| error.at(self.path.display()))?;
+        }
+        match (fits(), is_clean) {
+            (true, _) => Ok(()),
+            (false, false) => Err(Der::TX_BUSY.err(format!("{}: old records are being dropped", self.path.display()))),
+            (false, true) => {
                 Err(Der::NOSPACE.err(format!("{}: no room for {needed} bytes (DAOS_MD_CAP)", self.path.display())))
             }
         }
@@ -190,14 +268,6 @@ impl Store {
         update.commit()?;
         self.epoch.set(epoch);
         Ok(())
-    }
-
-    fn is_nearly_full(&self) -> bool {
-        let open = self.open.borrow();
-        open.as_ref().is_some_and(|(vos, _)| {
-            let space = vos.space();
-            space.arena_free < space.arena_total / 4
-        })
     }
 
     /// Rewrites the newest versions into a new file.
@@ -250,12 +320,18 @@ impl Store {
             synced.map_err(|error| Error::from(error).at(parent.display()))?;
         }
         self.open.replace(Some(fresh));
+        self.pass.take();
         Ok(())
     }
 
     fn lost(&self) -> Error {
         Der::NOTLEADER.err(format!("{}: the service has stepped down", self.path.display()))
     }
+}
+
+/// About what records take in the store.
+fn bytes_of(writes: &[Write]) -> u64 {
+    writes.iter().map(|(key, value)| RECORD_BYTES + (key.len() + value.as_ref().map_or(0, Vec::len)) as u64).sum()
 }
 
 fn single(key: &[u8], size: u64) -> Iod {
@@ -273,6 +349,37 @@ mod tests {
 
     fn write(key: &str, value: Option<&str>) -> Write {
         (key.as_bytes().to_vec(), value.map(|value| value.as_bytes().to_vec()))
+    }
+
+    /// Aim: a store through which several times its size goes, in records that come and go, is never rewritten, and a load by steps
+    /// beside that has the records of its beginning.
+    #[test]
+    fn old_versions_go_by_steps() {
+        use futures_util::FutureExt;
+        use std::os::unix::fs::MetadataExt;
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("rdb-pool");
+        let first: Vec<Write> = (0..1000).map(|number| write(&format!("kept {number}"), Some("value"))).collect();
+        let store = Store::create(&path, Uuid::new_v4(), Durability::Process, &first).unwrap();
+        let (file, large) = (std::fs::File::open(&path).unwrap(), "x".repeat(100_000));
+        let mut loading = Box::pin(store.load_by_steps());
+        assert!(loading.as_mut().now_or_never().is_none());
+        store.commit(&first.iter().map(|(key, _)| (key.clone(), Some(b"other".to_vec()))).collect::<Vec<_>>()).unwrap();
+        let loaded = std::iter::repeat_with(|| loading.as_mut().now_or_never()).flatten().next().unwrap().unwrap();
+        assert!(loaded.len() == 1000 && loaded.values().all(|value| value == b"value"));
+        let free = || store.opened().unwrap().0.space().arena_free;
+        let before = free();
+        for turn in 0..4000 {
+            let come = (0..50).map(|number| write(&format!("entry {turn} {number}"), Some("v")));
+            let go = (0..50).map(|number| write(&format!("entry {} {number}", turn - 1), None));
+            let writes: Vec<Write> = come.chain(go).chain([write("map", Some(&large))]).collect();
+            store.check_room(&writes).unwrap();
+            store.commit(&writes).unwrap();
+        }
+        assert_eq!(file.metadata().unwrap().nlink(), 1);
+        while !store.aggregate(STEPS_MAX).unwrap() {}
+        assert!(before - free() < 1 << 20, "{} bytes more are used", before - free());
+        assert_eq!(store.load().unwrap().len(), 1051);
     }
 
     /// Aim: batches are whole, removals remove, all of it is there after reopening and after compaction.

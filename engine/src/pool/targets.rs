@@ -4,7 +4,7 @@ use super::PoolService;
 use crate::service::Service;
 use daos_common::oclass::{self, ObjectClass, Redundancy};
 use daos_common::placement::Placer;
-use daos_common::pool_map::{ComponentState, PoolMap, Spared, Target, Wanted};
+use daos_common::pool_map::{PoolMap, Target, Wanted};
 use daos_common::props::{co, number};
 use daos_common::{Der, Rank, Result};
 use std::future::Future;
@@ -21,7 +21,7 @@ impl PoolService {
     /// Takes targets of a rank out of service (none named: all), for as long as nobody takes them in again; others get their shards.
     ///
     /// # Errors
-    /// `NONEXIST`: the pool has no such target; `RF`: with them some data may have no copy in service, and it isn't forced;
+    /// `NONEXIST`: the pool has no such target; `RF`: too many fault domains would be away, and it isn't forced;
     /// `NOTLEADER`; `NOSPACE`.
     pub async fn exclude(&self, service: &Rc<Service>, rank: Rank, targets: &[u32], force: bool) -> Result<()> {
         let ids = self.without(service, rank, targets, Wanted::Excluded, force).await?;
@@ -53,16 +53,15 @@ impl PoolService {
         let ids = chosen(&map, rank, targets)?;
         let mut without = map.clone();
         without.lose(&ids, 0)?;
-        if !force && !self.can_read_files(&without)? {
+        if wanted == Wanted::Drained && !self.can_read_files(&without)? {
             return Err(Der::RF.err(format!(
-                "without rank {rank} fewer fault domains are left than erasure-coded files are read from; bring others back, or \
-                 force it"
+                "without rank {rank} fewer fault domains are left than erasure-coded files are read from; bring others back first"
             )));
         }
-        if !force && !self.can_fill(&without) {
+        if !force && without.version != map.version && !self.is_within_limit(&without) {
             return Err(Der::RF.err(format!(
-                "without rank {rank} some data may have no copy in service: others are away whose shards are still on their way; \
-                 wait for them (dmg pool query says when), bring them back, or force it"
+                "without rank {rank} more fault domains are away than the pool survives; wait for the rebuild of the others (dmg \
+                 pool query says when), bring them back, or force it"
             )));
         }
         if map.want(&ids, wanted)? {
@@ -95,7 +94,7 @@ impl PoolService {
         let ids = chosen(&map, rank, targets)?;
         service.check_up(rank)?;
         match map.want(&ids, Wanted::In)? {
-            true => self.change_map(service, map).await.map(drop),
+            true => self.change_map(service, map).await,
             false => Ok(()),
         }
     }
@@ -123,8 +122,12 @@ impl PoolService {
         make.await?;
         let mut map = self.map();
         ids.iter().for_each(|id| map.targets[*id as usize].whole_until = 0);
-        map.want(&ids, Wanted::In)?;
-        self.change_map(service, map).await?;
+        if !map.want(&ids, Wanted::In)? {
+            map.next_version()?;
+        }
+        let mut losses = self.losses();
+        losses.wipe(&ids);
+        self.publish(service, map, losses, Vec::new()).await?;
         tracing::warn!("pool {}: rank {rank} begins with empty storage; what had no other copy is lost", self.pool);
         Ok(())
     }
@@ -142,7 +145,7 @@ impl PoolService {
     pub async fn stop_rebuild(&self, service: &Rc<Service>) -> Result<()> {
         let mut map = self.map();
         match map.stop_filling(true)? {
-            true => self.change_map(service, map).await.map(drop),
+            true => self.change_map(service, map).await,
             false => Ok(()),
         }
     }
@@ -150,24 +153,20 @@ impl PoolService {
     /// Has filling go on that was stopped, and others take over at once from those that are away, whatever the pool's `self_heal` says.
     ///
     /// # Errors
-    /// `RF`: nothing was stopped, and data that is away has no other copy, or too few; `NOTLEADER`; `NOSPACE`.
+    /// `RF`: nothing was stopped, and no target is in service; `NOTLEADER`; `NOSPACE`.
     pub async fn start_rebuild(&self, service: &Rc<Service>) -> Result<()> {
         let mut map = self.map();
         let mut changed = map.stop_filling(false)?;
-        let is_away = |it: &&Target| it.state == ComponentState::Down && it.spared_too == Spared::None;
-        let away: Vec<u32> = map.targets.iter().filter(is_away).map(|it| it.id).collect();
+        let away: Vec<u32> = map.targets.iter().filter(|it| it.awaits_rebuild()).map(|it| it.id).collect();
         if !away.is_empty() && !map.leaving {
-            match self.can_fill(&map) {
+            match map.targets.iter().any(Target::is_read) {
                 true => changed |= map.give_up(&away)?,
                 false if changed => {}
-                false => {
-                    let text = "too many fault domains are away to make their data anew; bring some of them back";
-                    return Err(Der::RF.err(text));
-                }
+                false => return Err(Der::RF.err("no target is in service to rebuild from; bring some back")),
             }
         }
         match changed {
-            true => self.change_map(service, map).await.map(drop),
+            true => self.change_map(service, map).await,
             false => Ok(()),
         }
     }
@@ -182,7 +181,7 @@ impl PoolService {
         loop {
             let mut map = self.map();
             match map.extend(tree, targets) {
-                Ok(true) => return self.change_map(service, map).await.map(drop),
+                Ok(true) => return self.change_map(service, map).await,
                 Ok(false) => return Ok(()),
                 Err(error) if error.code() != Der::BUSY || waited >= PATIENCE => return Err(error),
                 Err(_) => {

@@ -2,16 +2,15 @@
 
 use super::Service;
 use daos_common::Rank;
-use daos_common::pool_map::PoolMap;
 use daos_common::wire::fill::{FillPlanReply, TargetFill, TargetFilledRequest};
 use daos_common::wire::history::ContHistory;
 use daos_common::wire::pool::{HandleCheckReply, ScrubReply};
 use daos_datapath::mailbox::Remote;
 use daos_datapath::service_link::{Answer, ServiceLink};
 use daos_datapath::target::Target;
+use daos_datapath::target::map::Published;
 use daos_fabric::RemoteWaker;
 use std::rc::Rc;
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// Connects a target to its service thread. To be called on the target's thread.
@@ -51,11 +50,11 @@ impl ServiceLink for Link {
         self.ask(move |service| async move { service.fetch_history(pool, cont).await })
     }
 
-    fn pool_map(&self, pool: Uuid, version: u32) -> Answer<'_, (Rank, Arc<PoolMap>)> {
+    fn pool_map(&self, pool: Uuid, version: u32) -> Answer<'_, (Rank, Published)> {
         self.ask(move |service| async move { Ok((service.rank(), service.pool_map(pool, version).await?)) })
     }
 
-    fn newest_pool_map(&self, pool: Uuid) -> Answer<'_, Arc<PoolMap>> {
+    fn newest_pool_map(&self, pool: Uuid) -> Answer<'_, Published> {
         self.ask(move |service| async move { service.newest_pool_map(pool).await })
     }
 

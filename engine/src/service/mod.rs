@@ -22,7 +22,6 @@ pub mod swim;
 use crate::drpc::client::ServerClient;
 use crate::pool::{self, PoolService};
 use daos_common::hlc::Clock;
-use daos_common::pool_map::PoolMap;
 use daos_common::wire::mgmt::{RankInfoReply, RankInfoRequest};
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Error, Rank, Result};
@@ -30,6 +29,7 @@ use daos_datapath::budget::Budget;
 use daos_datapath::contact::Contact;
 use daos_datapath::mailbox::{Inbox, Remote, mailbox};
 use daos_datapath::storage::{PoolRecord, Storage};
+use daos_datapath::target::map::Published;
 use daos_datapath::target::{Target, TargetReady, ping};
 use daos_datapath::telemetry::{Counters, Deaths, DeviceMetrics, Gauge, Metrics};
 use daos_datapath::tier::Tiers;
@@ -132,7 +132,7 @@ pub struct Service {
     records: RefCell<HashMap<Uuid, PoolRecord>>,
     pools: RefCell<HashMap<Uuid, Result<Rc<PoolService>>>>,
     /// Newest maps that this rank knows of its pools.
-    maps: RefCell<HashMap<Uuid, Arc<PoolMap>>>,
+    maps: RefCell<HashMap<Uuid, Published>>,
     /// Held while pools are made or deleted on this rank: one at a time.
     changing: futures_util::lock::Mutex<()>,
     stop: RefCell<Option<oneshot::Sender<Result<()>>>>,

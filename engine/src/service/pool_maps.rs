@@ -1,13 +1,12 @@
 //! Pool maps on their way from the pool service to this engine's targets.
 
 use super::Service;
-use daos_common::pool_map::PoolMap;
 use daos_common::wire::Opcode;
 use daos_common::wire::fill::{FillPlanReply, FillPlanRequest, TargetFill, TargetFilledRequest};
 use daos_common::wire::pool::{PoolMapReply, TargetMapRequest};
 use daos_common::{Rank, Result, moment};
+use daos_datapath::target::map::Published;
 use std::rc::Rc;
-use std::sync::Arc;
 use uuid::Uuid;
 
 impl Service {
@@ -15,9 +14,9 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::check_handle`].
-    pub async fn pool_map(self: &Rc<Self>, pool: Uuid, version: u32) -> Result<Arc<PoolMap>> {
+    pub async fn pool_map(self: &Rc<Self>, pool: Uuid, version: u32) -> Result<Published> {
         let known = self.maps.borrow().get(&pool).cloned();
-        if let Some(map) = known.filter(|map| map.version >= version) {
+        if let Some(map) = known.filter(|known| known.map.version >= version) {
             return Ok(map);
         }
         self.newest_pool_map(pool).await
@@ -27,18 +26,18 @@ impl Service {
     ///
     /// # Errors
     /// `INPROGRESS`: it takes this engine for dead and may be about to go on without it; as [`Service::check_handle`].
-    pub async fn newest_pool_map(self: &Rc<Self>, pool: Uuid) -> Result<Arc<PoolMap>> {
+    pub async fn newest_pool_map(self: &Rc<Self>, pool: Uuid) -> Result<Published> {
         let request = TargetMapRequest { pool, rank: self.rank() };
         let reply: PoolMapReply = self.ask_pool_service(pool, Opcode::PoolTargetMap, &request).await?;
         reply.map.validate()?;
-        Ok(self.keep_map(pool, reply.map))
+        Ok(self.keep_map(reply))
     }
 
-    fn keep_map(&self, pool: Uuid, map: PoolMap) -> Arc<PoolMap> {
-        let mut maps = self.maps.borrow_mut();
-        let known = maps.entry(pool).or_insert_with(|| Arc::new(map.clone()));
-        if known.version < map.version {
-            *known = Arc::new(map);
+    fn keep_map(&self, news: PoolMapReply) -> Published {
+        let (pool, news, mut maps) = (news.pool, Published::from(news), self.maps.borrow_mut());
+        let known = maps.entry(pool).or_insert_with(|| news.clone());
+        if known.map.version < news.map.version {
+            *known = news;
         }
         known.clone()
     }
@@ -68,7 +67,7 @@ impl Service {
         self.service_ranks(pool)?;
         news.map.validate()?;
         moment!(MapArrives, self.rank());
-        let (rank, map) = (self.rank(), self.keep_map(pool, news.map));
+        let (rank, map) = (self.rank(), self.keep_map(news));
         let learned = self.on_targets(move |target| {
             let map = map.clone();
             async move {
@@ -81,10 +80,9 @@ impl Service {
     }
 
     /// Sends a pool's map to some ranks, in the background: who misses it fetches it when a client comes with it.
-    pub fn push_map(self: &Rc<Self>, pool: Uuid, map: PoolMap, ranks: Vec<Rank>) {
-        let own = self.clone();
+    pub fn push_map(self: &Rc<Self>, news: PoolMapReply, ranks: Vec<Rank>) {
+        let (own, pool) = (self.clone(), news.pool);
         let task = async move {
-            let news = PoolMapReply { pool, map };
             for (rank, answer) in own.broadcast::<_, ()>(&ranks, Opcode::PoolMapPush, &news).await {
                 if let Err(error) = answer {
                     tracing::debug!("pool {pool}: rank {rank} has not got map version {}: {error}", news.map.version);

@@ -137,7 +137,8 @@ impl Client<'_> {
     }
 
     fn free(&self, pool_handle: Uuid) -> u64 {
-        let request = PoolQueryRequest { pool: POOL, handle: pool_handle, space: true, props: Vec::new() };
+        let request =
+            PoolQueryRequest { pool: POOL, handle: pool_handle, space: true, props: Vec::new(), rebuild: false };
         self.service::<_, PoolQueryReply>(Opcode::PoolQuery, &request).unwrap().space.unwrap().sum[0].free
     }
 }

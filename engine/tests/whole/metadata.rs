@@ -197,7 +197,7 @@ fn management_calls() {
     assert_eq!((query.status, query.label.as_str(), query.total_targets), (0, "tank", 2));
     assert_eq!((query.enabled_ranks.as_str(), query.tier_stats.len()), ("[0]", 2));
     assert!(query.tier_stats[0].free > 0 && query.tier_stats[0].total <= 64 << 20);
-    let request = PoolQueryRequest { pool: POOL, handle: pool_handle, space: true, props: vec![1] };
+    let request = PoolQueryRequest { pool: POOL, handle: pool_handle, space: true, props: vec![1], rebuild: false };
     let query: PoolQueryReply = world.ask(0, Opcode::PoolQuery, &request).unwrap();
     assert_eq!((query.handles, query.containers, query.props.len()), (1, 1, 1));
     let request = mgmt::PoolQueryTargetReq { id: id.clone(), targets: vec![1], ..Default::default() };

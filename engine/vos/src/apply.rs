@@ -57,7 +57,7 @@ impl VosCont {
     pub fn apply_with(&self, epoch: Epoch, writes: &[TxWrite], far: &mut FarSpace) -> Result<()> {
         self.cont.check_alive()?;
         let mut state = self.inner.state.borrow_mut();
-        let mut tx = Tx::begin(&mut state, room_for(writes))?;
+        let mut tx = Tx::begin(&mut state, if is_removal(writes) { Room::Punch } else { far.room })?;
         write_all(&mut tx, &self.cont, epoch, writes, &mut far.runs, Aim::Write)?;
         tx.commit()
     }

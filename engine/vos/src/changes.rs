@@ -11,13 +11,28 @@ use crate::VosCont;
 use crate::arena::{Arena, Mem};
 use crate::extent;
 use crate::premise;
-use crate::record::{Record, look_up, probe};
+use crate::record::{Record, key_bytes, look_up, probe};
 use crate::store::ContState;
 use crate::transactions::{cont_tail, set_aggregated_to};
-use crate::tree::KeyTree;
+use crate::tree::{KeyTree, Probe};
 use crate::tx::{Room, Tx};
+use daos_common::ids::KeyOrder;
 use daos_common::wire::tx::{ReadScope, TxRead};
 use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
+
+/// Dkeys of one step of [`VosCont::shard_changed_in`].
+const SCANNED_DKEYS: usize = if cfg!(test) { 2 } else { 128 };
+
+/// What a step of [`VosCont::shard_changed_in`] has found.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Scan {
+    /// A version in the window.
+    Changed,
+    /// There is none.
+    Unchanged,
+    /// None up to this dkey.
+    GoesOnAfter(Vec<u8>),
+}
 
 impl VosCont {
     /// The newest epoch at which anything in the scope was written or punched; 0 if nothing was. A punch of an object or
@@ -29,7 +44,33 @@ impl VosCont {
     pub fn newest_change(&self, oid: UnitOid, scope: &ReadScope) -> Result<Epoch> {
         self.cont.check_alive()?;
         let state = self.inner.state.borrow();
-        newest_change(&state.arena, &self.cont, oid, scope, 0)
+        newest_change(&state.arena, &self.cont, oid, scope, (0, Epoch::MAX))
+    }
+
+    /// Whether a dkey, or a part of one, has a version after the first epoch of a window and up to its second. Where aggregation has
+    /// passed the window, any later version counts.
+    ///
+    /// # Errors
+    /// As [`VosCont::newest_change`].
+    pub fn changed_in(&self, oid: UnitOid, scope: &ReadScope, window: (Epoch, Epoch)) -> Result<bool> {
+        self.cont.check_alive()?;
+        let arena = &self.inner.state.borrow().arena;
+        Ok(newest_change(arena, &self.cont, oid, scope, widened(arena, &self.cont, window)?)? > window.0)
+    }
+
+    /// The same of a whole shard, by steps: `after` is empty at first. It takes one step, unless the shard has changed after the window;
+    /// then all its dkeys are visited.
+    ///
+    /// # Errors
+    /// As [`VosCont::newest_change`].
+    pub fn shard_changed_in(&self, oid: UnitOid, window: (Epoch, Epoch), after: &[u8]) -> Result<Scan> {
+        self.cont.check_alive()?;
+        let arena = &self.inner.state.borrow().arena;
+        let window = widened(arena, &self.cont, window)?;
+        match self.cont.object_in(arena, oid)? {
+            0 => Ok(Scan::Unchanged),
+            off => scan_shard(arena, &Record::read(arena, off)?, oid.oid.dkey_order(), window, after),
+        }
     }
 
     /// Whether anything in the scope may have changed since a read at `epoch`: for certain when it says no. Of a premise:
@@ -85,6 +126,10 @@ pub(crate) fn aggregated_to(mem: &impl Mem, cont: &ContState) -> Result<Epoch> {
     Ok(cont_tail(mem, cont.record)?.head)
 }
 
+fn widened(mem: &impl Mem, cont: &ContState, (after, until): (Epoch, Epoch)) -> Result<(Epoch, Epoch)> {
+    Ok((after, if after < aggregated_to(mem, cont)? { Epoch::MAX } else { until }))
+}
+
 /// See [`VosCont::validate`].
 pub(crate) fn validate(mem: &Arena, cont: &ContState, epoch: Epoch, reads: &[TxRead]) -> Result<()> {
     for read in reads {
@@ -106,11 +151,18 @@ fn changed_since(mem: &impl Mem, cont: &ContState, oid: UnitOid, scope: &ReadSco
     if epoch < aggregated_to(mem, cont)? {
         return Ok(true);
     }
-    Ok(newest_change(mem, cont, oid, scope, epoch)? > epoch)
+    Ok(newest_change(mem, cont, oid, scope, (epoch, Epoch::MAX))? > epoch)
 }
 
-/// The newest epoch of the scope if it is later than `than`; else `than`, or something between.
-fn newest_change(mem: &impl Mem, cont: &ContState, oid: UnitOid, scope: &ReadScope, than: Epoch) -> Result<Epoch> {
+/// The newest epoch of the scope up to `until`, if it is later than `than`; else `than`, or something between. Of a whole shard it is
+/// the newest of all.
+fn newest_change(
+    mem: &impl Mem,
+    cont: &ContState,
+    oid: UnitOid,
+    scope: &ReadScope,
+    (than, until): (Epoch, Epoch),
+) -> Result<Epoch> {
     let (dkey_order, akey_order) = (oid.oid.dkey_order(), oid.oid.akey_order());
     let key = |key: &ReadScope| match key {
         ReadScope::Object => Ok(()),
@@ -127,25 +179,51 @@ fn newest_change(mem: &impl Mem, cont: &ContState, oid: UnitOid, scope: &ReadSco
     if object.extra <= than {
         return Ok(than);
     }
-    let best = last_epoch(mem, object.punches)?.max(than);
+    let best = last_epoch(mem, object.punches, until)?.max(than);
     let dkey = match look_up(mem, object.root, dkey_order, dkey, &probe(dkey_order, dkey)?)? {
         0 => return Ok(best),
         off => Record::read(mem, off)?,
     };
-    let best = last_epoch(mem, dkey.punches)?.max(best);
-    let ReadScope::Akey { akey, recxs, .. } = scope else { return newest_below(mem, &dkey, best) };
+    let ReadScope::Akey { akey, recxs, .. } = scope else { return newest_of_dkey(mem, &dkey, (best, until)) };
+    let best = last_epoch(mem, dkey.punches, until)?.max(best);
     match look_up(mem, dkey.root, akey_order, akey, &probe(akey_order, akey)?)? {
         0 => Ok(best),
-        off => newest_of_akey(mem, &Record::read(mem, off)?, recxs, best),
+        off => newest_of_akey(mem, &Record::read(mem, off)?, recxs, (best, until)),
     }
 }
 
-fn newest_below(mem: &impl Mem, dkey: &Record, best: Epoch) -> Result<Epoch> {
-    let mut best = best;
+/// See [`VosCont::shard_changed_in`].
+fn scan_shard(mem: &impl Mem, object: &Record, order: KeyOrder, window: (Epoch, Epoch), after: &[u8]) -> Result<Scan> {
+    let (than, until) = window;
+    if object.extra <= until || last_epoch(mem, object.punches, until)? > than {
+        return Ok(if object.extra > than { Scan::Changed } else { Scan::Unchanged });
+    }
+    let cursor = match after {
+        [] => KeyTree::first(mem, object.root)?,
+        key => KeyTree::seek_above(mem, object.root, &probe(order, key)?)?,
+    };
+    let Some(mut cursor) = cursor else { return Ok(Scan::Unchanged) };
+    for left in (0..SCANNED_DKEYS).rev() {
+        let off = KeyTree::entry(mem, &cursor)?[3];
+        if newest_of_dkey(mem, &Record::read(mem, off)?, window)? > than {
+            return Ok(Scan::Changed);
+        }
+        if left == 0 {
+            return Ok(Scan::GoesOnAfter(key_bytes(mem, off)?.to_vec()));
+        }
+        if !KeyTree::advance(mem, &mut cursor)? {
+            break;
+        }
+    }
+    Ok(Scan::Unchanged)
+}
+
+fn newest_of_dkey(mem: &impl Mem, dkey: &Record, (best, until): (Epoch, Epoch)) -> Result<Epoch> {
+    let mut best = last_epoch(mem, dkey.punches, until)?.max(best);
     let mut cursor = KeyTree::first(mem, dkey.root)?;
     while let Some(at) = &mut cursor {
         let akey = Record::read(mem, KeyTree::entry(mem, at)?[3])?;
-        best = newest_of_akey(mem, &akey, &[], best)?;
+        best = newest_of_akey(mem, &akey, &[], (best, until))?;
         if !KeyTree::advance(mem, at)? {
             break;
         }
@@ -153,21 +231,25 @@ fn newest_below(mem: &impl Mem, dkey: &Record, best: Epoch) -> Result<Epoch> {
     Ok(best)
 }
 
-fn newest_of_akey(mem: &impl Mem, akey: &Record, recxs: &[Recx], best: Epoch) -> Result<Epoch> {
-    let best = last_epoch(mem, akey.punches)?.max(best);
+fn newest_of_akey(mem: &impl Mem, akey: &Record, recxs: &[Recx], (best, until): (Epoch, Epoch)) -> Result<Epoch> {
+    let best = last_epoch(mem, akey.punches, until)?.max(best);
     if akey.kind() != Some(IodKind::Array) {
-        return Ok(last_epoch(mem, akey.root)?.max(best));
+        return Ok(last_epoch(mem, akey.root, until)?.max(best));
     }
     if recxs.is_empty() {
-        return extent::newest(mem, akey.root, 0..u64::MAX, best);
+        return extent::newest(mem, akey.root, 0..u64::MAX, (best, until));
     }
     let range = |recx: &Recx| recx.idx..recx.idx.saturating_add(recx.nr);
-    recxs.iter().try_fold(best, |best, recx| extent::newest(mem, akey.root, range(recx), best))
+    recxs.iter().try_fold(best, |best, recx| extent::newest(mem, akey.root, range(recx), (best, until)))
 }
 
-/// The epoch of the last entry of a tree of versions; 0 if it is empty.
-fn last_epoch(mem: &impl Mem, root: u64) -> Result<Epoch> {
-    Ok(match KeyTree::last(mem, root)? {
+/// The epoch of the last entry up to `until` of a tree of versions; 0 if there is none.
+fn last_epoch(mem: &impl Mem, root: u64, until: Epoch) -> Result<Epoch> {
+    let cursor = match until {
+        Epoch::MAX => KeyTree::last(mem, root)?,
+        until => KeyTree::seek_floor(mem, root, &Probe::exact([until, u64::MAX, u64::MAX]))?,
+    };
+    Ok(match cursor {
         Some(cursor) => KeyTree::entry(mem, &cursor)?[0],
         None => 0,
     })

@@ -484,8 +484,8 @@ pub(crate) fn any_data(mem: &impl Mem, root: u64, epoch: Epoch, floor: Version) 
     Ok(false)
 }
 
-/// The newest epoch of any extent that overlaps a range, visible or not, if it is later than `best`; else `best`.
-pub(crate) fn newest(mem: &impl Mem, root: u64, range: Range<u64>, best: Epoch) -> Result<Epoch> {
+/// The newest epoch of any extent that overlaps a range, visible or not, up to `until`, if it is later than `best`; else `best`.
+pub(crate) fn newest(mem: &impl Mem, root: u64, range: Range<u64>, (best, until): (Epoch, Epoch)) -> Result<Epoch> {
     if root == 0 {
         return Ok(best);
     }
@@ -503,13 +503,13 @@ pub(crate) fn newest(mem: &impl Mem, root: u64, range: Range<u64>, best: Epoch) 
                 if ExtentTree::node(mem, child)?.1 >= level {
                     return Err(damaged("an extent tree's levels do not fall"));
                 }
-                best = newest(mem, child, range.clone(), best)?;
+                best = newest(mem, child, range.clone(), (best, until))?;
             }
             ExtentEntry::Leaf { lo, hi, epoch, .. } => {
                 if lo >= range.end {
                     break;
                 }
-                if hi > range.start {
+                if hi > range.start && epoch <= until {
                     best = best.max(epoch);
                 }
             }

@@ -216,6 +216,11 @@ impl VosPool {
         self.inner.state.borrow().report()
     }
 
+    /// Keeps so many percent of each tier for rebuilds ([`VosCont::rebuild_space`]). It still counts as free, and isn't stored.
+    pub fn set_rebuild_reserve(&self, percent: u8) {
+        self.inner.state.borrow_mut().set_rebuild_reserve(percent);
+    }
+
     /// An epoch that every one ever committed here is at or below, also those of data that is gone; 0 in a new store.
     /// A clock that gives epochs to this store must be later than it, or new versions are hidden behind old ones.
     ///

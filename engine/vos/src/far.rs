@@ -12,7 +12,7 @@
 use crate::arena::{BLOB_UNIT, Ranges, UNIT, WriteLease};
 use crate::record::VALUE_HEADER;
 use crate::store::{ContState, Inner, Tier};
-use crate::tx::Run;
+use crate::tx::{Room, Run};
 use crate::update::take_place;
 use crate::{Place, VosCont};
 use daos_common::{Der, Iod, IodKind, Result};
@@ -29,6 +29,7 @@ pub struct FarSpace {
     inner: Rc<Inner>,
     cont: Rc<ContState>,
     pub(crate) runs: VecDeque<Run>,
+    pub(crate) room: Room,
 }
 
 impl Drop for FarSpace {
@@ -84,7 +85,19 @@ impl VosCont {
     /// Space for large values of a transaction; none yet.
     pub fn far_space(&self) -> FarSpace {
         self.cont.in_flight.set(self.cont.in_flight.get() + 1);
-        FarSpace { inner: Rc::clone(&self.inner), cont: Rc::clone(&self.cont), runs: VecDeque::new() }
+        FarSpace {
+            inner: Rc::clone(&self.inner),
+            cont: Rc::clone(&self.cont),
+            runs: VecDeque::new(),
+            room: Room::Ordinary,
+        }
+    }
+
+    /// As [`VosCont::far_space`], of writes of a rebuild: they may use the reserve that clients leave.
+    pub fn rebuild_space(&self) -> FarSpace {
+        let mut space = self.far_space();
+        space.room = Room::Rebuild;
+        space
     }
 }
 
@@ -117,7 +130,8 @@ impl FarSpace {
             let end = usize::try_from(len).ok().and_then(|len| at.checked_add(len));
             let end = end.ok_or_else(|| Der::NOSPACE.err(format!("a value of {len} bytes")))?;
             if state.tier_of(len) == Tier::Blob {
-                let run = state.reserve(Tier::Blob, len, 0)?;
+                let kept = state.kept_on_blob(self.room);
+                let run = state.reserve(Tier::Blob, len, kept)?;
                 self.runs.push_back(run);
                 moves.push((Place::Blob { offset: run.unit * BLOB_UNIT, len }, at..end));
             }

@@ -40,7 +40,7 @@ impl VosCont {
     pub fn note_filled(&self, oids: &[UnitOid], until: Epoch) -> Result<()> {
         self.cont.check_alive()?;
         let mut state = self.inner.state.borrow_mut();
-        let mut tx = Tx::begin(&mut state, Room::Ordinary)?;
+        let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
         tx.touch_nothing();
         let tail = cont_tail(&tx, self.cont.record)?;
         let mut root = tail.punches;

@@ -6,6 +6,8 @@
 //!
 //! The record itself tells whether it is that of the key, and of which object. So an entry must go before its record's space
 //! is used for something else: `free_branch` sees to it. What isn't here is looked for in the tree.
+//!
+//! The table ends its growth at 64 MiB, 8 million entries; new ones then take the places of others.
 
 use crate::arena::{Mem, UNIT, prefetch_line, want_huge_pages};
 use crate::record::{Found, Record, find_key, is_key, prefetch_near};
@@ -22,6 +24,8 @@ const FIRST: usize = 1024;
 const FIRST_BITS: u32 = FIRST.trailing_zeros();
 /// Lines of a part: 16 MiB of addresses, whose memory is taken as it is used.
 const PART: usize = 1 << 18;
+/// Lines that there are at most.
+const LINES_MAX: usize = 4 * PART;
 const UNIT_BITS: u32 = 42;
 /// Entries of a line that is neither fuller nor emptier than others.
 const USUAL: usize = 4;
@@ -129,7 +133,7 @@ impl Index {
     /// Adds the record of a dkey, which names its object.
     fn add(&mut self, hash: u64, record: u64) {
         let entry = entry_of(hash, record);
-        if self.entries >= self.lines * USUAL {
+        if self.entries >= self.lines * USUAL && self.lines < LINES_MAX {
             self.grow();
         }
         let place = self.place(hash);

@@ -51,6 +51,7 @@ mod versions;
 
 pub use aggregate::Aggregation;
 pub use apply::is_removal;
+pub use changes::Scan;
 pub use check::{CheckReport, Counts, Fault, Finding, TreePlace};
 pub use checks::{Checks, Chunk};
 pub use count::Count;

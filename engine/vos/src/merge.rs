@@ -112,7 +112,7 @@ fn join(state: &mut State, akey: u64, group: &[[u64; 6]]) -> Result<()> {
     let akey = Record::read(&state.arena, akey)?;
     let whole = read(&state.arena, group, akey.extra)?;
     let (lo, hi) = (first[0], last[4]);
-    let mut tx = Tx::begin(state, Room::Ordinary)?;
+    let mut tx = Tx::begin(state, Room::Rebuild)?;
     let mut root = akey.root;
     for entry in group {
         let probe = Probe::exact([entry[0], entry[1], entry[2]]);

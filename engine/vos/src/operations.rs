@@ -120,7 +120,7 @@ impl VosCont {
         self.cont.check_alive()?;
         let mut state = self.inner.state.borrow_mut();
         for some in done.chunks(LEARNED) {
-            let mut tx = Tx::begin(&mut state, Room::Ordinary)?;
+            let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
             tx.touch_nothing();
             some.iter().try_for_each(|(id, epoch)| note(&mut tx, &self.cont, *id, *epoch))?;
             tx.commit()?;

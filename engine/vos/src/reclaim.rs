@@ -78,7 +78,7 @@ pub(crate) fn open(inner: &Inner, cont: Uuid, create: bool) -> Result<Rc<ContSta
         Some((_, record)) => record,
         None if !create => return Err(Der::NONEXIST.err(format!("container {cont} is not on this target"))),
         None => {
-            let mut tx = Tx::begin(&mut state, Room::Ordinary)?;
+            let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
             let words = container_words(cont);
             let record = make_record(&mut tx, [words[0], words[1], 0, 0], &record::close([0; 4]))?;
             let before = root;

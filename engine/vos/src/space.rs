@@ -191,7 +191,8 @@ impl Space {
         if end - start < units {
             self.refill(which, units)?;
         }
-        let start = self.bumps[which].0;
+        let (start, end) = self.bumps[which];
+        assert!(start + units <= end, "a run is cut beyond its span");
         self.bumps[which].0 += units;
         Some(start)
     }
@@ -212,6 +213,7 @@ impl Space {
 
     /// Takes the first `units` of a span.
     fn cut(&mut self, start: u64, len: u64, units: u64) -> u64 {
+        assert!(units <= len, "{units} units are cut from a span of {len}");
         self.spans.remove(&start);
         self.by_len.remove(&(len, start));
         if len > units {
@@ -248,9 +250,10 @@ impl Space {
         for units in 1..self.small.len() {
             for start in std::mem::take(&mut self.small[units]) {
                 self.add_span(start, units as u64);
+                self.small_units -= units as u64;
             }
         }
-        self.small_units = 0;
+        assert_eq!(self.small_units, 0, "the lists of small runs have what is counted");
     }
 }
 

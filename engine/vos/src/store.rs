@@ -155,6 +155,8 @@ pub(crate) struct State {
     blob: Space,
     /// Units of the arena that only punches and what frees space may use; they don't count as free in reports.
     kept_units: u64,
+    /// Units of the arena and of the data tier that clients leave to rebuilds, beside those.
+    rebuild_units: (u64, u64),
     /// Space that prepared transactions will need, by the offset of their container's record.
     promises: FxHashMap<(u64, Uuid), Promise>,
     /// The last transaction.
@@ -205,6 +207,7 @@ impl State {
             space,
             blob,
             kept_units,
+            rebuild_units: (0, 0),
             promises: FxHashMap::default(),
             seq,
             failed: false,
@@ -237,15 +240,27 @@ impl State {
     /// Units of the arena that a transaction leaves free.
     pub(crate) fn kept(&self, room: Room) -> u64 {
         match room {
-            Room::Ordinary => self.kept_units,
+            Room::Ordinary => self.kept_units + self.rebuild_units.0,
+            Room::Rebuild => self.kept_units,
             Room::Punch => self.kept_units / 2,
             Room::Kept => 0,
         }
     }
 
+    /// Units of the data tier that a change leaves free.
+    pub(crate) fn kept_on_blob(&self, room: Room) -> u64 {
+        if room == Room::Ordinary { self.rebuild_units.1 } else { 0 }
+    }
+
+    /// Has clients leave so many percent of each tier to rebuilds.
+    pub(crate) fn set_rebuild_reserve(&mut self, percent: u8) {
+        let part = |space: &Space| (u128::from(space.units()) * u128::from(percent.min(100)) / 100) as u64;
+        self.rebuild_units = (part(&self.space), part(&self.blob));
+    }
+
     /// Whether half of what is kept for punches is used.
     pub(crate) fn is_short_of_removal_space(&self) -> bool {
-        self.space.free_units() < self.kept(Room::Ordinary).midpoint(self.kept(Room::Punch))
+        self.space.free_units() < self.kept(Room::Rebuild).midpoint(self.kept(Room::Punch))
     }
 
     /// Holds runs that are reserved for a prepared transaction of a container.
@@ -321,7 +336,19 @@ impl State {
         };
         match space.take(units, keep, near) {
             Some(unit) => Ok(Run { tier, unit, units }),
-            None => Err(full(tier, len, space.free_units() * tier.unit())),
+            None => {
+                let (free, reserve) = (space.free_units(), self.rebuild_units);
+                let reserve = if tier == Tier::Arena { reserve.0 } else { reserve.1 };
+                let error = full(tier, len, free * tier.unit());
+                match reserve > 0 && keep >= reserve && free < units.saturating_add(keep) {
+                    true => Err(Der::NOSPACE.err(format!(
+                        "{}; {} bytes are kept for rebuilds (pool property space_rb)",
+                        error.message(),
+                        reserve * tier.unit()
+                    ))),
+                    false => Err(error),
+                }
+            }
         }
     }
 

@@ -147,6 +147,8 @@ pub(crate) struct Touched {
 pub(crate) enum Room {
     /// All but what is kept for the others.
     Ordinary,
+    /// The reserve for rebuilds, too: for them, and for what the store does by itself.
+    Rebuild,
     /// Half of what is kept, too: for punches, so that data can be removed from a full store.
     Punch,
     /// All: for what frees space, and for what was promised to succeed.
@@ -215,6 +217,8 @@ impl<'a> Tx<'a> {
         if state.failed {
             return Err(Der::IO.err("an earlier write to the store's medium failed; restart the engine"));
         }
+        let Pending { blocks, taken, freed, .. } = &state.pending;
+        assert!(blocks.is_empty() && taken.is_empty() && freed.is_empty(), "a transaction has left changes behind");
         let keep = state.kept(room);
         Ok(Tx { state, keep, committed: false })
     }
@@ -301,6 +305,7 @@ impl<'a> Tx<'a> {
     /// # Errors
     /// `NOSPACE`.
     pub(crate) fn alloc_block(&mut self, len: u64, near: Near) -> Result<u64> {
+        assert_ne!(len, 0, "a block has a length");
         let off = self.alloc_near(len, near)?;
         self.state.pending.add_fresh(off, len as usize);
         Ok(off)
@@ -440,6 +445,7 @@ impl<'a> Tx<'a> {
         if pending.body.len() == 0 && pending.epoch <= arena.newest_epoch()? {
             return Ok(());
         }
+        assert!(!self.state.failed, "nothing is committed after a write that failed half-way");
         let extension = self.log_extension()?;
         let result = match self.state.arena.journal() {
             Some(_) => {

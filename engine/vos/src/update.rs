@@ -363,8 +363,11 @@ impl Reserved<'_> {
 #[inline]
 pub(crate) fn take_place(state: &mut State, lease: &mut WriteLease, len: u64, header: u64) -> Result<(Run, Place)> {
     let tier = state.tier_of(len);
-    // What is kept free is for the trees, which are in the arena.
-    let (kept, header) = if tier == Tier::Arena { (state.kept(Room::Ordinary), header) } else { (0, 0) };
+    let (kept, header) = if tier == Tier::Arena {
+        (state.kept(Room::Ordinary), header)
+    } else {
+        (state.kept_on_blob(Room::Ordinary), 0)
+    };
     let too_long = || Der::NOSPACE.err(format!("a value of {len} bytes"));
     let run = state.reserve(tier, len.checked_add(header).ok_or_else(too_long)?, kept)?;
     let offset = run.unit * tier.unit() + header;

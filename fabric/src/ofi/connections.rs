@@ -2,16 +2,17 @@
 //!
 //! What the provider can't be told and the kernel can:
 //! - An address that is cut off for a while loses every packet, and the kernel repeats them ever more seldom: a connection would
-//!   take as long again to come back as its host was away. [`hurry`] has it try every second (Linux 6.15 and later; before that
+//!   take as long again to come back as its host was away. [`Hurried`] has it try every second (Linux 6.15 and later; before that
 //!   it stays so).
 //! - A provider refuses a new connection while it believes in the old one. So connections that others began are asked now and
 //!   then whether the other end still knows them ([`accept_well`]).
 
 use super::address::socket_address;
-use std::collections::HashSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// `TCP_RTO_MAX_MS` of `linux/tcp.h`.
 const TCP_RTO_MAX_MS: libc::c_int = 44;
@@ -21,13 +22,31 @@ const REPEAT_MS: libc::c_int = 1000;
 const ASK: [(libc::c_int, libc::c_int); 3] =
     [(libc::TCP_KEEPIDLE, 3), (libc::TCP_KEEPINTVL, 1), (libc::TCP_KEEPCNT, 120)];
 
-/// Addresses of this process's endpoints, and of their peers: other connections are not ours to touch.
-static OURS: Mutex<Option<HashSet<SocketAddr>>> = Mutex::new(None);
+/// Descriptors that one step of [`Hurried`] looks at: about 50 us.
+const STEP: RawFd = 128;
+
+/// Addresses of this process's endpoints, and of their peers, with how many know each: other connections are not ours to touch.
+static OURS: Mutex<BTreeMap<SocketAddr, u32>> = Mutex::new(BTreeMap::new());
+
+fn ours() -> MutexGuard<'static, BTreeMap<SocketAddr, u32>> {
+    OURS.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Takes note of an endpoint's or a peer's address.
 pub(crate) fn note(address: &[u8]) {
     if let Some(address) = socket_address(address) {
-        OURS.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default().insert(address);
+        *ours().entry(address).or_default() += 1;
+    }
+}
+
+/// Undoes one [`note`].
+pub(crate) fn forget(address: &[u8]) {
+    let mut ours = ours();
+    if let Some(Entry::Occupied(mut count)) = socket_address(address).map(|address| ours.entry(address)) {
+        *count.get_mut() -= 1;
+        if *count.get() == 0 {
+            count.remove();
+        }
     }
 }
 
@@ -41,11 +60,40 @@ pub(crate) fn accept_well(own: &[u8]) {
     }
 }
 
-/// Has what is sent to the host of `peer` repeated every second until it is there.
-pub(crate) fn hurry(peer: &[u8]) {
-    let Some(peer) = socket_address(peer) else { return };
-    for connection in connections(peer.ip(), |_| true) {
-        set(&connection, libc::IPPROTO_TCP, TCP_RTO_MAX_MS, REPEAT_MS);
+/// Hosts to which what is sent is to be repeated every second until it is there. Their connections are looked for among the process's
+/// descriptors by steps, for all hosts at once: an engine may have tens of thousands.
+#[derive(Default)]
+pub(crate) struct Hurried {
+    hosts: HashSet<IpAddr>,
+    /// The size of the table of descriptors, the next one to look at, and how many are still to be.
+    size: RawFd,
+    next: RawFd,
+    left: RawFd,
+}
+
+impl Hurried {
+    /// Adds the host of a peer.
+    pub(crate) fn add(&mut self, peer: &[u8]) {
+        if socket_address(peer).is_some_and(|peer| self.hosts.insert(peer.ip())) {
+            let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+            let size = status.lines().find_map(|line| line.strip_prefix("FDSize:")?.trim().parse().ok());
+            self.size = size.unwrap_or(0);
+            self.left = self.size;
+        }
+    }
+
+    /// Looks at the next descriptors.
+    pub(crate) fn step(&mut self) {
+        for _ in 0..self.left.min(STEP) {
+            let fits = |fd| ends(fd, |host| self.hosts.contains(&host)).is_some();
+            if let Some(connection) = claim(self.next, fits) {
+                set(&connection, libc::IPPROTO_TCP, TCP_RTO_MAX_MS, REPEAT_MS);
+            }
+            (self.next, self.left) = ((self.next + 1) % self.size, self.left - 1);
+        }
+        if self.left == 0 {
+            self.hosts.clear();
+        }
     }
 }
 
@@ -54,29 +102,30 @@ pub(crate) fn hang_up(own: &[u8], peer: &[u8]) {
     let (Some(own), Some(peer)) = (socket_address(own), socket_address(peer)) else { return };
     // One that the peer began comes from any of its host's ports.
     let is_between = |(here, there): (SocketAddr, SocketAddr)| there == peer || here == own;
-    for connection in connections(peer.ip(), is_between) {
+    for connection in sockets(|fd| ends(fd, |host| host == peer.ip()).is_some_and(is_between)) {
         // SAFETY: an open descriptor.
         unsafe { libc::shutdown(connection.as_raw_fd(), libc::SHUT_RDWR) };
     }
 }
 
-/// Connections of endpoints to a host, of those that fit: their address here, and there.
-fn connections(host: IpAddr, fits: impl Fn((SocketAddr, SocketAddr)) -> bool) -> Vec<OwnedFd> {
-    let ours = OURS.lock().unwrap_or_else(PoisonError::into_inner).clone().unwrap_or_default();
-    sockets(|fd| {
-        let there = address_by(libc::getpeername, fd).filter(|there| there.ip() == host);
-        let ends = there.and_then(|there| Some((address_by(libc::getsockname, fd)?, there)));
-        ends.is_some_and(|(here, there)| (ours.contains(&here) || ours.contains(&there)) && fits((here, there)))
-    })
+/// The address here and the one there, if a descriptor is a connection of an endpoint to a host that fits.
+fn ends(fd: RawFd, fits: impl Fn(IpAddr) -> bool) -> Option<(SocketAddr, SocketAddr)> {
+    let there = address_by(libc::getpeername, fd).filter(|there| fits(there.ip()))?;
+    let (here, ours) = (address_by(libc::getsockname, fd)?, ours());
+    (ours.contains_key(&here) || ours.contains_key(&there)).then_some((here, there))
 }
 
 /// Descriptors that fit.
 fn sockets(fits: impl Fn(RawFd) -> bool) -> Vec<OwnedFd> {
     let Ok(entries) = std::fs::read_dir("/proc/self/fd") else { return Vec::new() };
     let descriptors = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<RawFd>().ok());
-    // A descriptor may be closed, and its number be another's, at any time; a duplicate stays what it is.
-    let duplicates = descriptors.filter(|fd| fits(*fd)).filter_map(duplicate);
-    duplicates.filter(|duplicate| fits(duplicate.as_raw_fd())).collect()
+    descriptors.filter_map(|fd| claim(fd, &fits)).collect()
+}
+
+/// A duplicate of a descriptor that fits. A descriptor may be closed, and its number be another's, at any time; a duplicate stays what
+/// it is.
+fn claim(fd: RawFd, fits: impl Fn(RawFd) -> bool) -> Option<OwnedFd> {
+    fits(fd).then(|| duplicate(fd)).flatten().filter(|duplicate| fits(duplicate.as_raw_fd()))
 }
 
 fn duplicate(fd: RawFd) -> Option<OwnedFd> {
@@ -148,7 +197,13 @@ mod tests {
         assert!(is_open(&mut to_peer), "nobody has noted these addresses");
         note(&sockaddr_bytes(own_at));
         note(&sockaddr_bytes(peer_at));
-        hurry(&sockaddr_bytes(peer_at));
+        let mut hurried = Hurried::default();
+        hurried.add(&sockaddr_bytes(peer_at));
+        let steps = (1..).find(|_| {
+            hurried.step();
+            hurried.hosts.is_empty()
+        });
+        assert_eq!(steps, Some((hurried.size + STEP - 1) / STEP));
         hang_up(&sockaddr_bytes(own_at), &sockaddr_bytes(peer_at));
         assert!(!is_open(&mut to_peer) && is_open(&mut to_other) && is_open(&mut accepted));
         hang_up(&sockaddr_bytes(own_at), &sockaddr_bytes(SocketAddr::new(from.ip(), 1)));

@@ -29,6 +29,11 @@ impl ReachChecks {
         result
     }
 
+    /// Gives up an attempt, if there is one.
+    pub(crate) fn forget(&mut self, address: &[u8]) {
+        self.attempts.remove(address);
+    }
+
     fn start(&mut self, address: &[u8]) -> Reach {
         let Some(socket) = socket_address(address) else { return Reach::Unknown };
         let family = if socket.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
@@ -39,6 +44,18 @@ impl ReachChecks {
         }
         // SAFETY: just opened, owned by nothing else.
         let fd = unsafe { OwnedFd::from_raw_fd(raw) };
+        // Closed with a reset: libfabric 2.1 takes the end of an empty stream for "try again", and keeps the connection for ever.
+        let linger = libc::linger { l_onoff: 1, l_linger: 0 };
+        // SAFETY: an open descriptor, a value of this length.
+        unsafe {
+            libc::setsockopt(
+                raw,
+                libc::SOL_SOCKET,
+                libc::SO_LINGER,
+                (&raw const linger).cast(),
+                size_of_val(&linger) as _,
+            )
+        };
         // SAFETY: `address` holds a whole sockaddr, as `socket_address` has checked.
         let rc = unsafe { libc::connect(fd.as_raw_fd(), address.as_ptr().cast(), address.len() as libc::socklen_t) };
         if rc == 0 {

@@ -105,6 +105,7 @@ pub(crate) struct OfiTransport {
     /// Its addresses are those of TCP sockets.
     is_tcp: bool,
     reach: RefCell<ReachChecks>,
+    hurried: RefCell<connections::Hurried>,
     /// Receives to post again, after a refusal for lack of room.
     missing_receives: Cell<usize>,
     /// Receives kept posted: twice as many after each time that half of them were used at once.
@@ -203,6 +204,7 @@ impl OfiTransport {
             needs_trywait: has_fds && !by_pollfds,
             is_tcp: provider.split(';').any(|part| matches!(part, "tcp" | "net" | "sockets")),
             reach: RefCell::default(),
+            hurried: RefCell::default(),
             missing_receives: Cell::new(0),
             receives: Cell::new(0),
             receives_max: RECEIVES_MAX.min(info.receive().size.max(1)),
@@ -337,6 +339,16 @@ impl Transport for OfiTransport {
             }
             rc => Err(rc_error(Der::UNREACH, rc.into(), &format!("{} not accepted", self.format_uri(address)))),
         }
+    }
+
+    fn forget(&self, route: Route, address: &[u8]) {
+        // SAFETY: an open address vector, and an entry of it for which no operation is posted any more.
+        let rc = unsafe { lf::lf_av_remove(self.av.as_ptr(), route) };
+        if rc != 0 {
+            tracing::debug!(error = super::handles::rc_text(rc.into()), "a peer's address stays in the address vector");
+        }
+        connections::forget(address);
+        self.reach.borrow_mut().forget(address);
     }
 
     fn buffer(&self) -> Buffer {
@@ -485,7 +497,11 @@ impl Transport for OfiTransport {
     }
 
     fn hurry(&self, address: &[u8]) {
-        connections::hurry(address);
+        self.hurried.borrow_mut().add(address);
+    }
+
+    fn tend(&self) {
+        self.hurried.borrow_mut().step();
     }
 
     fn hang_up(&self, address: &[u8]) {

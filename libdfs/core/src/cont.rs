@@ -18,11 +18,9 @@ pub fn create(pool: PoolRef, mut props: PropList, wanted: &Attributes) -> Result
     if !props.has(prop::LAYOUT_TYPE) {
         props.set_number(prop::LAYOUT_TYPE, prop::LAYOUT_POSIX);
     }
-    let redundancy = props.number(prop::REDUN_FAC).unwrap_or(0);
     let attributes = complete(wanted)?;
-    let dir_hint = if attributes.hints.is_empty() { 0 } else { hints::parse(&attributes.hints, redundancy)?.0 };
     let uuid = Container::create(pool, &mut props)?;
-    let made = fill(pool, uuid, &attributes, dir_hint);
+    let made = fill(pool, uuid, &attributes);
     if made.is_err() {
         // A container without a superblock is of no use; the first error is the one to tell.
         let _ = Container::destroy(pool, &uuid.to_string(), true);
@@ -31,8 +29,16 @@ pub fn create(pool: PoolRef, mut props: PropList, wanted: &Attributes) -> Result
 }
 
 /// Writes roots, superblock and root directory into a new container.
-fn fill(pool: PoolRef, uuid: Uuid, attributes: &Attributes, dir_hint: u16) -> Result<Container> {
+fn fill(pool: PoolRef, uuid: Uuid, attributes: &Attributes) -> Result<Container> {
     let cont = Container::open(pool, &uuid.to_string(), flags::OPEN_RW as u32)?;
+    // It may be the pool's.
+    let mut props = PropList::query(&[prop::REDUN_FAC]);
+    cont.as_ref().query(&mut props)?;
+    let redundancy = props.number(prop::REDUN_FAC).unwrap_or(0);
+    [attributes.dir_class, attributes.file_class]
+        .into_iter()
+        .try_for_each(|class| crate::mount::check_class(class, redundancy))?;
+    let dir_hint = if attributes.hints.is_empty() { 0 } else { hints::parse(&attributes.hints, redundancy)?.0 };
     let root_of =
         |number: u64| generate_oid(cont.as_ref(), ObjectId { lo: 0, hi: number }, 0, attributes.dir_class, dir_hint);
     let (super_oid, root_oid) = (root_of(0)?, root_of(1)?);

@@ -72,6 +72,8 @@ pub struct Dfs {
     pub attributes: Attributes,
     /// Class hints for directories and files.
     pub dir_hint: u16,
+    /// The container's redundancy factor.
+    pub redundancy: u64,
     /// See `dir_hint`.
     pub file_hint: u16,
     /// The superblock's object id.
@@ -132,6 +134,16 @@ impl OidNumbers {
     }
 }
 
+/// That an object class tolerates as many failures as a redundancy factor says.
+///
+/// # Errors
+/// EINVAL.
+pub(crate) fn check_class(class: u32, redundancy: u64) -> Result<()> {
+    let tolerated =
+        |class| daos_common::oclass::ObjectClass::from_id(class).map(|it| u64::from(it.tolerated_failures()));
+    if redundancy > 0 && tolerated(class).is_ok_and(|it| it < redundancy) { Errno::err(libc::EINVAL) } else { Ok(()) }
+}
+
 impl Dfs {
     /// Mounts a POSIX container. `flags` are `O_RDONLY` or `O_RDWR`, with [`MODE_BALANCED`] for transactions.
     ///
@@ -143,7 +155,7 @@ impl Dfs {
         let (info, super_oid, root_oid) = roots(cont, &mut props)?;
         let redundancy = props.number(prop::REDUN_FAC).unwrap_or(0);
         let mut dfs = Dfs::assemble(pool, cont, info.uuid, flags, epoch, super_oid, root_oid)?;
-        dfs.attributes = superblock::open(&dfs.super_object, dfs.tx)?;
+        (dfs.attributes, dfs.redundancy) = (superblock::open(&dfs.super_object, dfs.tx)?, redundancy);
         if !dfs.attributes.hints.is_empty() {
             (dfs.dir_hint, dfs.file_hint) = hints::parse(&dfs.attributes.hints, redundancy)?;
         }
@@ -190,6 +202,7 @@ impl Dfs {
             epoch,
             attributes: Attributes { chunk_bytes: superblock::DEFAULT_CHUNK_BYTES, ..Attributes::default() },
             dir_hint: 0,
+            redundancy: 0,
             file_hint: 0,
             super_oid,
             super_object,
@@ -228,6 +241,17 @@ impl Dfs {
         if self.writable { Ok(()) } else { Errno::err(libc::EPERM) }
     }
 
+    /// The class of a new object: the one that is `asked` for, else the first of those that are handed down; 0 leaves it to libdaos.
+    /// Containers of the first release may hand down a class below their redundancy factor: it is passed over.
+    ///
+    /// # Errors
+    /// EINVAL: the one that is asked for is below the factor.
+    pub(crate) fn new_class(&self, asked: u32, inherited: [u32; 2]) -> Result<u32> {
+        check_class(asked, self.redundancy)?;
+        let fits = |class: &u32| *class != 0 && (self.redundancy == 0 || check_class(*class, self.redundancy).is_ok());
+        Ok([asked].into_iter().chain(inherited).find(fits).unwrap_or(0))
+    }
+
     /// A new object id for a directory or symlink.
     ///
     /// # Errors
@@ -249,7 +273,7 @@ impl Dfs {
     /// # Errors
     /// As [`Dfs::new_directory_oid`].
     pub fn new_lock_session_oid(&self) -> Result<ObjectId> {
-        let class = self.attributes.dir_class;
+        let class = self.new_class(0, [self.attributes.dir_class, 0])?;
         Ok(generate_oid(self.cont, self.next_number()?, TYPE_LOCKS, class, self.dir_hint)?)
     }
 

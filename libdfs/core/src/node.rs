@@ -356,7 +356,7 @@ pub fn make_unnamed(dfs: &Dfs, parent: &Node, mode: u32, owner: Ids) -> Result<(
 
 /// The inode of a new file in `parent`, with the class and chunk size given, or for 0 those that it hands down.
 fn new_file_inode(dfs: &Dfs, parent: &Directory, mode: u32, wanted: (u32, u64), owner: Ids) -> Result<Inode> {
-    let class = first_set([wanted.0, parent.class(), dfs.attributes.file_class]);
+    let class = dfs.new_class(wanted.0, [parent.class(), dfs.attributes.file_class])?;
     let mut inode = new_inode(mode, dfs.new_file_oid(class)?, owner);
     inode.chunk_bytes = first_set([wanted.1, parent.chunk_bytes(), dfs.attributes.chunk_bytes]);
     Ok(inode)
@@ -378,7 +378,7 @@ pub fn make_special(
     check_name(name)?;
     let directory = parent.directory()?;
     // The object only gives the entry its number: nothing is stored in it.
-    let class = first_set([directory.class(), dfs.attributes.file_class, 0]);
+    let class = dfs.new_class(0, [directory.class(), dfs.attributes.file_class])?;
     let mut inode = new_inode(mode, dfs.new_file_oid(class)?, owner);
     if !inode.is_special() {
         return Errno::err(libc::EINVAL);
@@ -400,7 +400,7 @@ fn create_symlink(
         return Errno::err(libc::EINVAL);
     }
     // The object only identifies the link: nothing is stored in it.
-    let class = first_set([request.class, directory.class(), dfs.attributes.class]);
+    let class = dfs.new_class(request.class, [directory.class(), dfs.attributes.class])?;
     let oid = dfs.new_directory_oid(without_erasure(dfs, class))?;
     let mut inode = new_inode(request.mode | 0o777, oid, request.owner);
     inode.link_bytes = target.len() as u64;
@@ -414,7 +414,7 @@ fn create_symlink(
 /// # Errors
 /// What making an object id gives.
 pub fn new_directory_inode(dfs: &Dfs, parent: &Directory, mode: u32, class: u32, owner: Ids) -> Result<Inode> {
-    let inherited = first_set([class, parent.class(), dfs.attributes.dir_class]);
+    let inherited = dfs.new_class(class, [parent.class(), dfs.attributes.dir_class])?;
     let oid = dfs.new_directory_oid(without_erasure(dfs, inherited))?;
     let mut inode = new_inode(mode, oid, owner);
     inode.chunk_bytes = parent.chunk_bytes();

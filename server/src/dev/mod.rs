@@ -44,6 +44,8 @@ const INTERFACE: &str = "lo";
 const PROVIDER: &str = "ofi+tcp";
 /// Size of the data tier when none is given.
 const DATA_DEFAULT: u64 = 4 << 30;
+/// Starts that are tried while other programs take the ports that were chosen.
+const STARTS_MAX: usize = 3;
 /// Lines of a log shown when the start fails.
 const TAIL_LINES: usize = 15;
 
@@ -92,8 +94,19 @@ pub async fn run(args: DevArgs, debug: bool) -> Result<ExitCode> {
     let programs = Programs::find()?;
     sys::adopt_orphans();
     let site = Site::open(&args)?;
-    let outcome = live(&args, debug, &programs, &site, &mut signals, begin).await;
-    end_descendants().await;
+    let mut starts = 0;
+    let outcome = loop {
+        starts += 1;
+        let mut ports = Vec::new();
+        let outcome = live(&args, debug, &programs, &site, &mut signals, (begin, &mut ports)).await;
+        end_descendants().await;
+        match ports.into_iter().find(|port| outcome.is_err() && bind_loopback(*port).is_err()) {
+            Some(port) if starts < STARTS_MAX => {
+                tracing::warn!("another program has taken port {port}; starting again")
+            }
+            _ => break outcome,
+        }
+    };
     let outcome = outcome.map_err(|error| with_logs(error, &site));
     site.close();
     outcome
@@ -150,19 +163,21 @@ fn data_size(args: &DevArgs, site: &Site) -> u64 {
     }
 }
 
+/// One start of the system, and its life. Until it is up, `chosen` has the ports that it is to listen on.
 async fn live(
     args: &DevArgs,
     debug: bool,
     programs: &Programs,
     site: &Site,
     signals: &mut Signals,
-    begin: Instant,
+    (begin, chosen): (Instant, &mut Vec<u16>),
 ) -> Result<ExitCode> {
     let settings = settings(args, site)?;
     let listener = control_listener(args, &settings).await?;
     let port = listener.local_addr().map_err(|error| Error::from(error).at("control port"))?.port();
     // The last one is for telemetry.
     let ports = free_ports(settings.fabric_port, settings.more_engines + 2)?;
+    chosen.clone_from(&ports);
     let settings = Settings { control_port: port, fabric_port: ports[0], ..settings };
     let engines = (0..=settings.more_engines).zip(&ports).map(|(at, port)| engine(&settings, site, args, at, *port));
     let mut config = configuration(&settings, site, engines.collect::<Result<_>>()?, debug);
@@ -190,6 +205,9 @@ async fn live(
         },
         number = signals.next() => Ok(Some(signal_code(number))),
     };
+    if outcome.is_ok() {
+        chosen.clear();
+    }
     let outcome = match outcome {
         Ok(None) if args.command.is_empty() => {
             announce(args, site, &settings, &environment, begin.elapsed());
@@ -261,12 +279,16 @@ async fn control_listener(args: &DevArgs, settings: &Settings) -> Result<TcpList
     bind(0).await.map_err(|error| Error::from(error).at("no free port on 127.0.0.1"))
 }
 
-/// So many free ports, first `wanted` if it is free. One may be taken again before its engine listens; the engine then
-/// ends with a message, and is started again.
+fn bind_loopback(port: u16) -> std::io::Result<StdListener> {
+    StdListener::bind((Ipv4Addr::LOCALHOST, port))
+}
+
+/// So many free ports, first `wanted` if it is free. Another program may take one before its engine listens; [`run`] then
+/// starts again.
 fn free_ports(wanted: u16, count: u32) -> Result<Vec<u16>> {
-    let bind = |port| StdListener::bind((Ipv4Addr::LOCALHOST, port));
     // Held until all are known, so that they differ.
-    let held: std::io::Result<Vec<_>> = (0..count).map(|_| bind(wanted).or_else(|_| bind(0))).collect();
+    let held: std::io::Result<Vec<_>> =
+        (0..count).map(|_| bind_loopback(wanted).or_else(|_| bind_loopback(0))).collect();
     let ports = held.and_then(|held| held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect());
     ports.map_err(|error| Error::from(error).at("no free port on 127.0.0.1"))
 }

@@ -14,6 +14,23 @@ pub const SWIM_RANK_DEAD: u32 = 17;
 /// An engine could not join.
 pub const ENGINE_JOIN_FAILED: u32 = 26;
 
+/// Upstream's names of the events that servers and engines send.
+const NAMES: [(u32, &str); 13] = [
+    (ENGINE_DIED, "engine_died"),
+    (5, "engine_self_terminated"),
+    (6, "pool_corruption_detected"),
+    (7, "pool_rebuild_started"),
+    (8, "pool_rebuild_finished"),
+    (9, "pool_rebuild_failed"),
+    (POOL_REPS_UPDATE, "pool_replicas_updated"),
+    (13, "pool_start_failed"),
+    (SWIM_RANK_DEAD, "swim_rank_dead"),
+    (20, "device_set_faulty"),
+    (24, "device_replace"),
+    (ENGINE_JOIN_FAILED, "engine_join_failed"),
+    (30, "device_led_set"),
+];
+
 const TYPE_STATE_CHANGE: u32 = 1;
 const TYPE_INFO: u32 = 2;
 const SEVERITY_ERROR: u32 = 1;
@@ -68,7 +85,9 @@ pub fn log(event: &RasEvent) {
         NO_RANK => String::new(),
         rank => format!(" rank {rank}"),
     };
-    let line = format!("RAS event {} on {}{rank}: {}", event.id, shortened(&event.hostname), shortened(&event.msg));
+    let name = NAMES.iter().find(|(id, _)| *id == event.id).map(|(_, name)| format!(" ({name})")).unwrap_or_default();
+    let line =
+        format!("RAS event {}{name} on {}{rank}: {}", event.id, shortened(&event.hostname), shortened(&event.msg));
     match event.severity {
         SEVERITY_ERROR => tracing::error!("{line}"),
         SEVERITY_WARNING => tracing::warn!("{line}"),

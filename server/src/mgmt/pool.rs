@@ -32,8 +32,11 @@ const SETTLING_S: u64 = 5;
 pub(super) const PROP_LABEL: u32 = 1;
 /// Property number of the redundancy factor.
 const PROP_RD_FAC: u32 = 11;
-/// Redundancy factor of a pool whose request names none: no more is promised than is asked for.
-const RD_FAC_DEFAULT: u64 = 0;
+/// Redundancy factor of a pool whose request names none, if it has enough hosts.
+const RD_FAC_DEFAULT: u64 = 3;
+/// Property number of the redundancy factor of the pool's service, and its default.
+const PROP_SVC_RF: u32 = 19;
+const SVC_RF_DEFAULT: u64 = 2;
 /// Most replicas of a pool service.
 const SVC_REPLICAS_MAX: u32 = 9;
 
@@ -75,10 +78,7 @@ impl Mgmt {
         request.total_bytes = 0;
         request.tier_ratio.clear();
         request.fault_domains = plan.fault_domains;
-        if !request.properties.iter().any(|property| property.number == PROP_RD_FAC) {
-            let value = Some(pool_property::Value::Numval(RD_FAC_DEFAULT));
-            request.properties.push(PoolProperty { number: PROP_RD_FAC, value });
-        }
+        add_redundancy(&mut request, domains::count(&state, &plan.pool.ranks) as u64);
         let outcome = self.create_on_engines(&request).await;
         match outcome {
             Ok(response) if response.status == 0 => self.finish_create(plan.pool, response).await,
@@ -138,8 +138,10 @@ impl Mgmt {
     /// Removes a pool from the engines, and from the database when that is done.
     async fn clear_away(&self, pool: &PoolService) -> Result<PoolDestroyResp> {
         let began_s = now_s();
-        // Every rank, not only the pool's: one that was excluded from it may still hold a share.
-        let svc_ranks = self.system()?.state().group().map(|member| member.rank).collect();
+        // The others drop their shards when they are back.
+        let state = self.system()?.state();
+        let svc_ranks =
+            state.group().filter(|member| member.state == MemberState::Joined).map(|member| member.rank).collect();
         let response = self.destroy_on_engines(&self.destroy_request(pool.uuid, svc_ranks)).await?;
         if response.status == 0 {
             let left_on = |state: &State| {
@@ -209,8 +211,7 @@ impl Mgmt {
                 request.num_svc_reps
             )));
         }
-        let wanted = request.properties.iter().find(|property| property.number == PROP_RD_FAC);
-        if let Some(pool_property::Value::Numval(factor)) = wanted.and_then(|property| property.value.as_ref()) {
+        if let Some(factor) = number_of(&request.properties, PROP_RD_FAC) {
             let hosts = domains::count(state, ranks) as u64;
             if factor.saturating_add(1) > hosts {
                 return Err(Der::INVAL.err(format!(
@@ -255,17 +256,16 @@ impl Mgmt {
         let response = self.clear_away(&pool).await?;
         match Der::from_number(response.status) {
             Some(code @ (Der::UNREACH | Der::TIMEDOUT | Der::OOG | Der::INPROGRESS)) => Err(code.err(format!(
-                "pool {}: a rank that holds a part of it isn't up; the rest goes when all of its ranks are up again, \
-                 without another request",
+                "pool {}: a rank that holds a part of it doesn't answer; the rest goes without another request when that rank is \
+                 back or excluded",
                 pool.label
             ))),
             _ => Ok(response),
         }
     }
 
-    /// While this host leads: destroys what is left of pools whose destruction was begun and not finished, if none of their
-    /// ranks is down any more, of those whose creation was begun by a leader that is gone, and what ranks still have that come
-    /// back.
+    /// While this host leads: destroys what is left of pools whose destruction was begun and not finished, of those whose creation
+    /// was begun by a leader that is gone, and what ranks still have that come back.
     pub async fn finish_pools(&self) {
         let Ok(system) = self.system() else { return };
         if system.state().checker.enabled {
@@ -279,11 +279,7 @@ impl Mgmt {
         }
         drop(one_at_a_time);
         let state = system.state();
-        let is_down = |rank: &u32| {
-            state.members.get(rank).is_some_and(|it| it.state.is_in_group() && it.state != MemberState::Joined)
-        };
-        let begun = |pool: &&PoolService| pool.state == PoolState::Destroying && !pool.ranks.iter().any(is_down);
-        for pool in state.pools.values().filter(begun) {
+        for pool in state.pools.values().filter(|pool| pool.state == PoolState::Destroying) {
             if let Err(error) = self.finish_destroy(pool.uuid).await {
                 tracing::debug!("pool {} is not wholly destroyed yet: {error}", pool.uuid);
             }
@@ -424,6 +420,28 @@ fn created(pool: &PoolService) -> PoolCreateResp {
         tgt_ranks: pool.ranks.clone(),
         tier_bytes: pool.tier_bytes.clone(),
         ..Default::default()
+    }
+}
+
+/// Gives a new pool on so many hosts the redundancy that its request leaves open. Its service survives as much as its data, if there
+/// are ranks enough.
+fn add_redundancy(request: &mut PoolCreateReq, hosts: u64) {
+    let mut add = |number: u32, default: u64| {
+        if request.properties.iter().all(|property| property.number != number) {
+            request.properties.push(PoolProperty { number, value: Some(pool_property::Value::Numval(default)) });
+        }
+        number_of(&request.properties, number).unwrap_or(default)
+    };
+    let factor = add(PROP_RD_FAC, RD_FAC_DEFAULT.min(hosts.saturating_sub(1)));
+    if factor > SVC_RF_DEFAULT && hosts > 2 * SVC_RF_DEFAULT + 2 {
+        add(PROP_SVC_RF, factor);
+    }
+}
+
+fn number_of(properties: &[PoolProperty], number: u32) -> Option<u64> {
+    match properties.iter().find(|property| property.number == number)?.value {
+        Some(pool_property::Value::Numval(value)) => Some(value),
+        _ => None,
     }
 }
 

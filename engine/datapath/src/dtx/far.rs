@@ -16,7 +16,8 @@ impl Session {
     /// # Errors
     /// As [`move_far`].
     pub(super) async fn move_far(&self, target: &Target, header: &TxHeader, part: &mut TxPart) -> Result<FarSpace> {
-        move_far(target, &self.share, &self.opened, header.operation, &mut part.writes).await
+        move_far(target, &self.share, &self.opened, (header.operation, self.opened.vos.far_space()), &mut part.writes)
+            .await
     }
 }
 
@@ -29,10 +30,9 @@ pub async fn move_far(
     target: &Target,
     share: &Share,
     opened: &Opened,
-    operation: OperationId,
+    (operation, mut space): (OperationId, FarSpace),
     writes: &mut Vec<TxWrite>,
 ) -> Result<FarSpace> {
-    let mut space = opened.vos.far_space();
     let (mut elsewhere, mut sums, mut staged, mut moved) = (false, None, None, Vec::new());
     for (at, write) in writes.iter_mut().enumerate() {
         match write {

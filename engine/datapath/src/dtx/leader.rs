@@ -77,7 +77,7 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
             epoch
         }
         Begun::Here(running) => {
-            session.share.check_map_version(header.map_version)?;
+            session.check_map(header, &own)?;
             let _placed = session.share.placed_by(header.map_version);
             if header.read_version != 0 && header.read_version != header.map_version {
                 return Err(Der::TX_RESTART.err("the pool map has changed since the transaction read"));
@@ -148,6 +148,7 @@ impl Running {
     /// It is over, but the others still have to be told.
     fn abort(self) {
         let before = self.dtx.led.borrow_mut().insert(self.tx, Led::Aborting);
+        assert!(matches!(before, Some(Led::Running(_))), "transaction {} is aborted, but wasn't running", self.tx);
         wake(before);
     }
 }
@@ -364,7 +365,10 @@ fn decide(
     epochs: (Epoch, &[Result<Epoch>]),
     others: &[TxTarget],
 ) -> Result<Epoch> {
-    let (mut epoch, answers) = epochs;
+    let ((mut epoch, answers), dtx) = (epochs, &session.opened.dtx);
+    assert_eq!(answers.len(), others.len(), "every participant is asked");
+    assert_eq!(dtx.locks.epoch_of(header.tx), Some(epoch), "the leader has its locks until it has decided");
+    assert!(dtx.prepared(header.tx).is_none(), "a leader is no participant of its own transaction");
     for answer in answers {
         match answer {
             Ok(_) if planted::is(Bug::EpochTooEarly) => {}

@@ -181,9 +181,17 @@ impl Locks {
     pub fn take(&self, tx: Uuid, epoch: Epoch, part: &TxPart) -> Result<()> {
         let claims = claims(part);
         let mut table = self.table.borrow_mut();
+        if table.held.contains_key(&tx) {
+            return Err(Der::INPROGRESS.err(format!("transaction {tx} is under way here")));
+        }
         table.check(&claims)?;
         table.insert(tx, epoch, &claims);
         Ok(())
+    }
+
+    /// The epoch that a transaction has its locks at, if it has some.
+    pub fn epoch_of(&self, tx: Uuid) -> Option<Epoch> {
+        self.table.borrow().held.get(&tx).map(|held| held.epoch)
     }
 
     /// Locks what a transaction held before this process began.
@@ -199,6 +207,7 @@ impl Locks {
             for (oid, dkey) in held.keys {
                 table.remove(tx, oid, dkey.as_deref());
             }
+            assert!(!table.held.is_empty() || table.objects.is_empty(), "a lock outlives its transaction");
             std::mem::take(&mut table.waiting)
         };
         for waiter in waiting {
@@ -281,7 +290,9 @@ impl Table {
             lock.holders.push(Holder { tx, epoch, mode, records });
         }
         let keys = claims.iter().map(|claim| (claim.oid, claim.dkey.map(Key::from))).collect();
-        self.held.insert(tx, Held { epoch, writes: claims.iter().any(|claim| claim.mode == Mode::Write), keys });
+        let writes = claims.iter().any(|claim| claim.mode == Mode::Write);
+        let before = self.held.insert(tx, Held { epoch, writes, keys });
+        assert!(before.is_none(), "transaction {tx} takes its locks twice");
     }
 
     fn remove(&mut self, tx: Uuid, oid: UnitOid, dkey: Option<&[u8]>) {

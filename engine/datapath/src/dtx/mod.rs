@@ -56,6 +56,8 @@ const WAITING_MAX: usize = 256;
 pub struct Transactions {
     /// Keys held.
     pub locks: Locks,
+    /// Results of checks of uncertainty windows.
+    pub certain: crate::object::Certain,
     /// Data that waits for its parts.
     pub staging: staging::Staging,
     /// Newest epoch at which a prepared one was committed here since the start.
@@ -158,6 +160,9 @@ impl Session {
     async fn open(target: &Rc<Target>, header: &TxHeader, part: &TxPart) -> Result<Session> {
         let (share, grant) = target.grant(header.pool, header.cont_handle).await?;
         target.ensure_map(&share, header.map_version).await?;
+        if share.map.has_losses() {
+            Box::pin(target.confirm_unclean(&share, grant.cont)).await;
+        }
         if !part.writes.is_empty() {
             grant.check_write()?;
         }
@@ -172,6 +177,22 @@ impl Session {
         let opened = share.opened(grant.cont)?;
         share.history(grant.cont).check_serving()?;
         Ok(Session { share, grant, cont: grant.cont, opened })
+    }
+
+    /// That a part was placed by the newest map, and its shards may be used by that.
+    ///
+    /// # Errors
+    /// `STALE`; as [`crate::target::map::KnownMap::check_usable`].
+    fn check_map(&self, header: &TxHeader, part: &TxPart) -> Result<()> {
+        self.share.check_map_version(header.map_version)?;
+        if !self.share.map.has_losses() {
+            return Ok(());
+        }
+        let written = part.writes.iter().filter_map(|write| match write {
+            TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. } => Some(*oid),
+            _ => None,
+        });
+        self.share.map.check_usable(self.cont, written.chain(part.reads.iter().map(|read| read.oid)))
     }
 
     /// That the data of a part has checksums as the container has them, and is what they were made of, if it is to be verified.

@@ -50,9 +50,23 @@ impl Promise {
         self.unspoken(share, |_| true).is_none()
     }
 
+    /// Whether somebody has accepted the loss of the leader, and of all participants that are away. Those that are left decide then,
+    /// though the others might have refused.
+    fn is_written_off(&self, share: &Share, cont: Uuid) -> bool {
+        let Some(&accepted) = share.map.health().accepted.get(&cont) else { return false };
+        let failed_in =
+            |party: &TxParty| share.map.target(party.target).filter(|it| it.state.failed()).map(|it| it.out_version);
+        failed_in(&self.leader).is_some_and(|version| version <= accepted)
+            && self.participants.iter().filter_map(failed_in).all(|version| version <= accepted)
+    }
+
     /// The version of the pool map by which the participants are to go on without the leader, if they are.
-    pub(super) fn orphaned(&self, share: &Share) -> Option<u32> {
-        if self.needs_no_leader(share) { has_lost(share, self.leader.target, self.map_version) } else { None }
+    pub(super) fn orphaned(&self, share: &Share, cont: Uuid) -> Option<u32> {
+        if self.needs_no_leader(share) || self.is_written_off(share, cont) {
+            has_lost(share, self.leader.target, self.map_version)
+        } else {
+            None
+        }
     }
 }
 
@@ -72,7 +86,9 @@ pub(super) async fn find_outcome(
         return Ok(TxOutcome::Aborted);
     }
     let promise = &prepared.promise;
-    if let Some(group) = promise.unspoken(share, ComponentState::takes_part) {
+    if let Some(group) = promise.unspoken(share, ComponentState::takes_part)
+        && !promise.is_written_off(share, cont)
+    {
         return Err(Der::UNREACH.err(format!("too many of those who speak for redundancy group {group} are away")));
     }
     let takes_part = |other: &TxTarget| share.map.target(*other).is_some_and(|it| it.state.takes_part());

@@ -54,7 +54,7 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
     }
     // From here on nothing else runs. A transaction that others have found an outcome of, without this target's promise, is
     // placed by an older map than they told it of.
-    session.share.check_map_version(header.map_version)?;
+    session.check_map(header, &part)?;
     if let Some(known) = dtx.prepared(header.tx) {
         // What the leader of another try says about that one would count for this one, so that one has to end first.
         if request.attempt < known.attempt.get() || request.leader.target != known.promise.leader.target {
@@ -82,7 +82,8 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         session.share.traffic.took_part(&part, false);
         let _watch = watch(target, &session.share, session.cont, header.tx, FIRST_QUESTION);
         let prepared = Prepared { promise, attempt: Cell::new(request.attempt), epoch, part, _watch };
-        dtx.prepared.borrow_mut().insert(header.tx, Rc::new(prepared));
+        let before = dtx.prepared.borrow_mut().insert(header.tx, Rc::new(prepared));
+        assert!(before.is_none(), "transaction {} is prepared twice", header.tx);
         if planted::is(Bug::KeysNotHeld) {
             dtx.locks.give_back(header.tx);
         }
@@ -145,7 +146,7 @@ async fn find_out(
 ) -> Result<Word> {
     // After a restart the map may be old.
     target.ensure_map(share, prepared.promise.map_version).await?;
-    if let Some(version) = prepared.promise.orphaned(share) {
+    if let Some(version) = prepared.promise.orphaned(share, cont) {
         let outcome = find_outcome(target, share, cont, (tx, prepared), version).await?;
         return Ok(Word { outcome, attempt: Epoch::MAX, found_at: target.clock.now() });
     }
@@ -163,6 +164,8 @@ async fn find_out(
 fn settle(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, tx: Uuid, word: Word) -> Result<()> {
     let (dtx, vos) = (&opened.dtx, &opened.vos);
     let Some(prepared) = dtx.prepared(tx) else { return Ok(()) };
+    let is_locked = dtx.locks.epoch_of(tx) == Some(prepared.epoch) || planted::is(Bug::KeysNotHeld);
+    assert!(is_locked, "transaction {tx} is prepared without its locks");
     match word.outcome {
         TxOutcome::Undecided | TxOutcome::Prepared(_) => return Ok(()),
         TxOutcome::Aborted if word.attempt < prepared.attempt.get() => return Ok(()),

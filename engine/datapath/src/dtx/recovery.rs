@@ -38,6 +38,9 @@ pub fn recover(target: &Rc<Target>, share: &Rc<Share>) -> Result<()> {
 fn take_up(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, entry: TxEntry) -> Result<()> {
     let damaged = |error: Error| Der::DF_INVAL.err(format!("entry of transaction {}: {error}", entry.tx));
     match entry.state {
+        TxState::Prepared if opened.dtx.prepared(entry.tx).is_some() => {
+            return Err(damaged(Der::EXIST.err("it is there twice")));
+        }
         TxState::Prepared => {
             let PreparedBody { promise, part } = stored::decode(&entry.body).map_err(damaged)?;
             let part = stored::decode_message(part).map_err(damaged)?;

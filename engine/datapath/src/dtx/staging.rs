@@ -57,7 +57,7 @@ pub(super) async fn stage(target: &Rc<Target>, incoming: &Incoming) -> Result<Ve
     sums.map_or(Ok(()), |sums| sums.check_count(iods))?;
     share.opened(grant.cont)?.dtx.staging.drop_before(request.operation);
 
-    let _held = target.budget.take(bytes).await;
+    let _held = target.budget.take(incoming.peer(), bytes).await;
     let deadline = Instant::now() + aggregation::RELIEF_PATIENCE;
     let mut data = loop {
         match share.container(grant.cont)?.stage(iods) {

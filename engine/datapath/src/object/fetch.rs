@@ -6,11 +6,9 @@
 
 use super::read::{Source, blob_of, yield_now};
 use super::transfer::{self, Remote, Step};
-use super::{Scope, Session, check_iods, check_key, check_regions, decode, fail, regions, reply};
+use super::{Scope, Session, check_iods, check_key, check_regions, decode, fail, regions, reply, strided};
 use crate::faults;
 use crate::target::Target;
-use crate::target::share::Store;
-use daos_blob::Buffer;
 use daos_common::checksum::{Kind, SumBytes};
 use daos_common::wire::object::{BulkDesc, DataPath, FetchedIod, ObjFetchReply, ObjFetchRequest};
 use daos_common::wire::{self, INLINE_MAX_BYTES};
@@ -25,6 +23,11 @@ use std::rc::Rc;
 
 /// Others get their turn after so many bytes were summed.
 const TURN_BYTES: u64 = 1 << 20;
+/// The same after so many small pieces.
+const TURN_PIECES: usize = 256;
+/// Pieces of the data tier below this size are read together, and about so many bytes of them at a time.
+const SMALL_BYTES: u64 = 16 << 10;
+const BATCH_BYTES: u64 = 1 << 20;
 /// Zeros behind holes and unused room; an inline answer has at most [`INLINE_MAX_BYTES`].
 static ZEROS: [u8; INLINE_MAX_BYTES] = [0; INLINE_MAX_BYTES];
 
@@ -58,7 +61,7 @@ pub async fn fetch(target: &Rc<Target>, incoming: Incoming) {
             reply(target, incoming, outcome.and_then(|()| wire::encode(&*found.reply.borrow())));
         }
         DataPath::Inline => match inline(target, found).await {
-            Ok(buffers) => found.answer_inline(target, incoming, &buffers),
+            Ok(far) => found.answer_inline(target, incoming, &far),
             Err(error) => fail(target, incoming, &error),
         },
     }
@@ -100,7 +103,7 @@ async fn open(target: &Rc<Target>, request: &ObjFetchRequest) -> Result<Session>
 /// Finds and pins the data, which is [yet to be described](Found::describe).
 async fn find<'a>(target: &Rc<Target>, request: &'a ObjFetchRequest, session: &'a Session) -> Result<Found<'a>> {
     session.grant.check_read()?;
-    let (epoch, reported) = session.read_epoch(target, &request.header, Scope::Dkey(&request.dkey)).await?;
+    let (epoch, reported) = session.read_epoch(target, &request.header, Scope::Fetched(request)).await?;
     let flags = request.header.flags & (flags::COND_MASK | flags::HERE);
     let fetch = session.cont.fetch(session.oid, epoch, &request.dkey, flags, &request.iods)?;
     let needs = session.cont.fetch_needs(session.oid, &request.dkey);
@@ -124,7 +127,7 @@ async fn sum_parts(source: &Source<'_>, fetch: &Fetch, checks: &Checks, sums: &m
             since_turn += len;
         }
         put_sum(sums, kind, index, vos.bytes(fetch, chunk.wanted()));
-        if since_turn >= TURN_BYTES {
+        if since_turn >= TURN_BYTES || index % TURN_PIECES == TURN_PIECES - 1 {
             yield_now().await;
             since_turn = 0;
         }
@@ -204,38 +207,28 @@ fn lay_out(
 
 /// Writes the data into the peer's memory.
 async fn push(target: &Target, incoming: &Incoming, found: &Found<'_>, regions: &[BulkDesc]) -> Result<()> {
-    let held = target.budget.take(found.bytes).await;
+    let held = target.budget.take(incoming.peer(), found.bytes).await;
     let store = found.session.share.store()?;
     let remote = Remote { endpoint: target.runtime.endpoint(), peer: incoming.peer(), regions };
-    let plain = found.pieces.iter().filter(|piece| piece.part_of.is_none());
-    let steps = transfer::plan(plain.map(|piece| (piece.at, piece.place)));
-    let mut moves = Vec::with_capacity(steps.len());
-    for step in steps {
-        moves.push(match step {
-            Step::Direct { remote: at, place } => {
-                transfer::push_bytes(remote, at, store.vos.bytes(&found.fetch, place)).boxed_local()
-            }
-            Step::Gathered { remote: at, places, len } => {
-                let mut buffer = Vec::with_capacity(transfer::length(len)?);
-                places.iter().for_each(|place| buffer.extend_from_slice(store.vos.bytes(&found.fetch, *place)));
-                async move { transfer::push_bytes(remote, at, &buffer).await }.boxed_local()
-            }
-            Step::Blob(step) => {
-                target.counters.bytes_blob.add(step.len);
-                transfer::push_blob(remote, blob_of(store)?, step).boxed_local()
-            }
-        });
-    }
-    for piece in &found.pieces {
-        if let Some((iod, chunk)) = piece.part_of {
-            let pushed = async move {
-                let (buffer, range) = found.read_part(target, iod, chunk).await?;
-                transfer::push_bytes(remote, piece.at, &buffer[range]).await
-            };
-            moves.push(pushed.boxed_local());
+    let (small, plain): (Vec<&Piece>, Vec<&Piece>) = found.pieces.iter().partition(|piece| piece.is_small_and_far());
+    let push = |step| match step {
+        Step::Direct { remote: at, place } => {
+            transfer::push_bytes(remote, at, store.vos.bytes(&found.fetch, place)).boxed_local()
         }
-    }
-    transfer::run(moves.into_iter()).await?;
+        Step::Gathered { remote: at, places, len } => async move {
+            let mut buffer = Vec::with_capacity(transfer::length(len)?);
+            places.iter().for_each(|place| buffer.extend_from_slice(store.vos.bytes(&found.fetch, *place)));
+            transfer::push_bytes(remote, at, &buffer).await
+        }
+        .boxed_local(),
+        Step::Blob(step) => {
+            target.counters.bytes_blob.add(step.len);
+            async move { transfer::push_blob(remote, blob_of(store)?, step).await }.boxed_local()
+        }
+    };
+    let plain = transfer::plan(plain.iter().map(|piece| (piece.at, piece.place))).into_iter().map(push);
+    let small = batches(&small).into_iter().map(|batch| found.push_small(target, remote, batch).boxed_local());
+    transfer::run(plain.chain(small)).await?;
     if let Some(piece) = found.pieces.first()
         && faults::strikes(faults::CSUM_CORRUPT_FETCH)
     {
@@ -246,21 +239,30 @@ async fn push(target: &Target, incoming: &Incoming, found: &Found<'_>, regions: 
     Ok(())
 }
 
-/// Reads the pieces of an inline answer that are on the data tier, in their order.
-async fn inline(target: &Target, found: &Found<'_>) -> Result<Vec<(Buffer, Range<usize>)>> {
-    let store: &Store = found.session.share.store()?;
-    let mut buffers = Vec::new();
-    for piece in &found.pieces {
-        buffers.push(match (piece.part_of, piece.place) {
-            (Some((iod, chunk)), _) => found.read_part(target, iod, chunk).await?,
-            (None, Place::Blob { offset, len }) => {
-                target.counters.bytes_blob.add(len);
-                blob_of(store)?.read(offset, transfer::length(len)?).await?
-            }
-            _ => continue,
-        });
+/// Cuts pieces into runs of about [`BATCH_BYTES`].
+fn batches<'a, 'p>(pieces: &'a [&'p Piece]) -> Vec<&'a [&'p Piece]> {
+    let mut bytes = 0;
+    let is_last = |piece: &&Piece| {
+        bytes = if bytes >= BATCH_BYTES { 0 } else { bytes } + piece.place.len();
+        bytes >= BATCH_BYTES
+    };
+    pieces.split_inclusive(is_last).collect()
+}
+
+/// Reads the pieces of an inline answer that are on the data tier, one behind the other.
+async fn inline(target: &Target, found: &Found<'_>) -> Result<Vec<u8>> {
+    let is_far = |piece: &&Piece| matches!(piece.place, Place::Blob { .. });
+    if !found.pieces.iter().any(|piece| is_far(&piece)) {
+        return Ok(Vec::new());
     }
-    Ok(buffers)
+    Box::pin(found.read_far(target, &found.pieces.iter().filter(is_far).collect::<Vec<_>>())).await
+}
+
+impl Piece {
+    /// Whether it is read together with others.
+    fn is_small_and_far(&self) -> bool {
+        self.part_of.is_some() || matches!(self.place, Place::Blob { len, .. } if len < SMALL_BYTES)
+    }
 }
 
 impl Found<'_> {
@@ -297,30 +299,75 @@ impl Found<'_> {
         self.session.share.store()?.wait(self.needs).await
     }
 
-    /// Reads a chunk on the data tier and verifies it; where the wanted part of it is, which gets a checksum of its own.
-    async fn read_part(&self, target: &Target, iod: usize, index: usize) -> Result<(Buffer, Range<usize>)> {
-        let checks = &self.fetch.iods[iod].checks;
-        let chunk = &checks.chunks[index];
-        let (Place::Blob { offset, len }, Some(kind)) = (chunk.stored, checks.kind) else {
-            return Err(Der::MISC.err("a part of a chunk that is not on the data tier"));
-        };
-        target.counters.bytes_blob.add(len);
-        let blob = blob_of(self.session.share.store()?)?;
-        let (buffer, range) = blob.read(offset, transfer::length(len)?).await?;
-        let source = self.session.source(target, &self.request.dkey, &self.request.iods[iod].akey);
-        source.verify(checks, index, &buffer[range.clone()])?;
-        let start = range.start + transfer::length(chunk.skip)?;
-        let wanted = start..start + transfer::length(chunk.len)?;
-        put_sum(&mut self.reply.borrow_mut().iods[iod].sums, kind, index, &buffer[wanted.clone()]);
-        Ok((buffer, wanted))
+    /// What has to be read of the data tier for a piece: for a part of a chunk, all of that.
+    fn stored(&self, piece: &Piece) -> Range<u64> {
+        match piece.part_of.map_or(piece.place, |(iod, chunk)| self.fetch.iods[iod].checks.chunks[chunk].stored) {
+            Place::Blob { offset, len } => offset..offset + len,
+            other => unreachable!("{other:?} is not on the data tier"),
+        }
     }
 
-    fn answer_inline(&self, target: &Target, incoming: Incoming, buffers: &[(Buffer, Range<usize>)]) {
+    /// Reads pieces of the data tier ([`strided`]); their data, one behind the other. Chunks of which a part is wanted are verified,
+    /// and the part gets a checksum of its own.
+    async fn read_far(&self, target: &Target, pieces: &[&Piece]) -> Result<Vec<u8>> {
+        let blob = blob_of(self.session.share.store()?)?;
+        let (mut order, mut bytes) = (Vec::with_capacity(pieces.len()), 0);
+        for piece in pieces {
+            order.push((self.stored(piece), bytes, *piece));
+            bytes += transfer::length(piece.place.len())?;
+        }
+        order.sort_by_key(|(stored, ..)| stored.start);
+        let (data, order) = (RefCell::new(vec![0; bytes]), &order);
+        let read = async |window: strided::Window| {
+            let len = window.stored.end - window.stored.start;
+            target.counters.bytes_blob.add(len);
+            let (buffer, range) = blob.read(window.stored.start, transfer::length(len)?).await?;
+            let bytes_at = |offset: u64, len: u64| {
+                &buffer[range.start + (offset - window.stored.start) as usize..][..len as usize]
+            };
+            let mut verified = None;
+            for (number, (stored, at, piece)) in order[window.ranges].iter().enumerate() {
+                let Place::Blob { offset, len } = piece.place else { unreachable!("it is stored there") };
+                if let Some((iod, index)) = piece.part_of {
+                    let checks = &self.fetch.iods[iod].checks;
+                    if verified.replace(stored) != Some(stored) {
+                        let source = self.session.source(target, &self.request.dkey, &self.request.iods[iod].akey);
+                        source.verify(checks, index, bytes_at(stored.start, stored.end - stored.start))?;
+                    }
+                    if let Some(kind) = checks.kind {
+                        put_sum(&mut self.reply.borrow_mut().iods[iod].sums, kind, index, bytes_at(offset, len));
+                    }
+                }
+                data.borrow_mut()[*at..][..len as usize].copy_from_slice(bytes_at(offset, len));
+                if number % TURN_PIECES == TURN_PIECES - 1 {
+                    yield_now().await;
+                }
+            }
+            Ok(())
+        };
+        let windows = strided::windows(order.iter().map(|(stored, ..)| stored.clone()));
+        transfer::run(windows.into_iter().map(|window| read(window).boxed_local())).await?;
+        Ok(data.into_inner())
+    }
+
+    /// Writes small pieces of the data tier to the peer, with one transfer for those that follow one another there.
+    async fn push_small(&self, target: &Target, remote: Remote<'_>, pieces: &[&Piece]) -> Result<()> {
+        let data = self.read_far(target, pieces).await?;
+        let mut rest = data.as_slice();
+        let runs = pieces.chunk_by(|before, next| before.at + before.place.len() == next.at).map(|run| {
+            let (bytes, behind) = rest.split_at(run.iter().map(|piece| piece.place.len() as usize).sum());
+            rest = behind;
+            transfer::push_bytes(remote, run[0].at, bytes).boxed_local()
+        });
+        transfer::run(runs).await
+    }
+
+    fn answer_inline(&self, target: &Target, incoming: Incoming, far: &[u8]) {
         let vos = match self.session.share.store() {
             Ok(store) => &store.vos,
             Err(error) => return fail(target, incoming, &error),
         };
-        match (self.gathered(vos, buffers), wire::encode_short(&*self.reply.borrow())) {
+        match (self.gathered(vos, far), wire::encode_short(&*self.reply.borrow())) {
             (Ok(mut payload), Ok(body)) => {
                 self.count(target);
                 if let Some([_, rest @ ..]) = payload.first().copied()
@@ -336,9 +383,8 @@ impl Found<'_> {
     }
 
     /// The payload: each piece at its place in the room, zeros between.
-    fn gathered<'a>(&'a self, vos: &'a VosPool, buffers: &'a [(Buffer, Range<usize>)]) -> Result<Payload<'a>> {
+    fn gathered<'a>(&'a self, vos: &'a VosPool, mut far: &'a [u8]) -> Result<Payload<'a>> {
         let mut payload = Payload::new();
-        let mut buffers = buffers.iter();
         let mut at = 0;
         for piece in &self.pieces {
             // Room that an earlier descriptor left unused.
@@ -348,10 +394,9 @@ impl Found<'_> {
             payload.push(match piece.place {
                 Place::Arena { .. } => vos.bytes(&self.fetch, piece.place),
                 Place::Hole { len } => zeros(len)?,
-                Place::Blob { .. } => match buffers.next() {
-                    Some((buffer, range)) => &buffer[range.clone()],
-                    None => return Err(Der::MISC.err("a piece of the data tier was not read")),
-                },
+                Place::Blob { len, .. } => {
+                    far.split_off(..len as usize).expect("all pieces of the data tier were read")
+                }
             });
             at = piece.at + piece.place.len();
         }

@@ -7,12 +7,15 @@ mod count;
 mod fetch;
 mod pipeline;
 mod query;
-pub(crate) mod read;
+pub mod read;
+mod strided;
 mod transfer;
+mod uncertainty;
 mod update;
 mod verify;
 
 pub use count::Counts;
+pub use uncertainty::Certain;
 pub(crate) use update::Arrival;
 
 use crate::dtx::Transactions;
@@ -24,7 +27,8 @@ use crate::target::history::History;
 use crate::target::share::{Opened, Share};
 use daos_common::ids::EPOCH_MAX;
 use daos_common::oclass::ObjectClass;
-use daos_common::wire::object::{BulkDesc, DataPath, IODS_MAX, ObjHeader, RECXS_MAX, REGIONS_MAX};
+use daos_common::wire::object::{BulkDesc, DataPath, IODS_MAX, ObjFetchRequest, ObjHeader, RECXS_MAX, REGIONS_MAX};
+use daos_common::wire::tx::ReadScope;
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Result, UnitOid, flags};
 use daos_fabric::Incoming;
@@ -68,6 +72,10 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
         }
         Opcode::ObjPipeline => {
             let outcome = Box::pin(pipeline::run(target, &incoming)).await;
+            answer(target, incoming, outcome).await;
+        }
+        Opcode::TxValidate => {
+            let outcome = Box::pin(uncertainty::validate(target, &incoming)).await;
             answer(target, incoming, outcome).await;
         }
         Opcode::ObjVerify => {
@@ -122,6 +130,11 @@ impl Session {
     async fn open(target: &Rc<Target>, header: &ObjHeader) -> Result<Session> {
         let (share, grant) = target.grant(header.pool, header.cont_handle).await?;
         target.ensure_map(&share, header.map_version).await?;
+        if share.map.has_losses() {
+            Box::pin(target.confirm_unclean(&share, grant.cont)).await;
+            share.check_map_version(header.map_version)?;
+            share.map.check_usable(grant.cont, std::iter::once(header.oid))?;
+        }
         share.check_map_version(header.map_version)?;
         // After the awaits: from here on the container cannot be destroyed under the request.
         let Opened { vos: cont, dtx } = share.opened(grant.cont)?;
@@ -149,7 +162,7 @@ impl Session {
     ///
     /// # Errors
     /// `INPROGRESS`: the engine is cut off from the others; `TX_BUSY`: the outcome takes too long; `HLC_SYNC`: the epoch is further ahead than a peer's clock may be;
-    /// `TX_RESTART`: an epoch whose state is no longer kept.
+    /// `TX_RESTART`: an epoch whose state is no longer kept, or a version in its uncertainty window.
     async fn read_epoch(&self, target: &Rc<Target>, header: &ObjHeader, scope: Scope<'_>) -> Result<(Epoch, Epoch)> {
         // Others may be written without this target.
         let has_others = || is_protected(self.oid) || self.share.map.is_moving();
@@ -164,8 +177,16 @@ impl Session {
                 epoch
             }
         };
+        if header.flags & flags::UNCERTAIN != 0 && asked != EPOCH_MAX {
+            let scopes: Vec<_> = match scope {
+                Scope::Fetched(request) => ReadScope::of_fetch(header.flags, &request.dkey, &request.iods).collect(),
+                scope => scope.read_scope().into_iter().collect(),
+            };
+            Box::pin(self.check_certain(target, header, scopes)).await?;
+        }
         let blocks = |locks: &Locks, epoch| match scope {
             Scope::Dkey(dkey) => locks.blocks_read(self.oid, Some(dkey), epoch),
+            Scope::Fetched(request) => locks.blocks_read(self.oid, Some(&request.dkey), epoch),
             Scope::Object => locks.blocks_read(self.oid, None, epoch),
             Scope::Container => locks.blocks_listing(epoch),
         };
@@ -225,6 +246,8 @@ fn is_protected(oid: UnitOid) -> bool {
 #[derive(Clone, Copy)]
 enum Scope<'a> {
     Dkey(&'a [u8]),
+    /// Some records of a dkey.
+    Fetched(&'a ObjFetchRequest),
     Object,
     /// Shards of the container on this target.
     Container,

@@ -67,7 +67,11 @@ async fn write(
     request: &ObjUpdateRequest,
     bytes: u64,
 ) -> Result<Epoch> {
-    let held = target.budget.take(bytes).await;
+    // Data that has come in the message takes no more memory.
+    let held = match regions(&request.data) {
+        Some(_) => Some(Box::pin(target.budget.take(incoming.peer(), bytes)).await),
+        None => None,
+    };
     if faults::strikes(faults::UPDATE_NOSPACE) {
         return Err(Der::NOSPACE.err("an injected fault"));
     }
@@ -101,15 +105,17 @@ async fn write_once(
     // For the conditions now; the epoch of a caller that names none is that of the commit, so that the update does not
     // come to stand behind what others read meanwhile.
     let epoch = Session::write_epoch(target, header)?;
-    let _under_way = session.history.begin_write(epoch)?;
+    let mut under_way = Some(session.history.begin_write(epoch)?);
     let sums = request.sums.as_ref();
     let mut reserved = session.cont.reserve_summed(session.oid, epoch, &request.dkey, header.flags, iods, sums)?;
     let store = session.share.store()?;
-    let in_arena = reserved.places().iter().map(|place| if let Place::Arena { len, .. } = place { *len } else { 0 });
-    let _room = store.admit(in_arena.sum()).await?;
     let arrival = Arrival { target, store, iods, sums: sums.filter(|_| session.grant.verify_updates) };
     let arrived = match regions(&request.data) {
-        Some(regions) => Box::pin(arrival.pull(incoming, &mut reserved, regions)).await,
+        Some(regions) => {
+            // The client may not poll for minutes: snapshots, aggregation and the WAL don't wait for it.
+            under_way.take_if(|_| header.epoch == 0);
+            Box::pin(arrival.pull(incoming, &mut reserved, regions)).await
+        }
         None => arrival.copy(incoming.message.payload(), &mut reserved).await,
     };
     if let Err(error) = arrived {
@@ -120,9 +126,12 @@ async fn write_once(
     if faults::strikes(faults::CSUM_CORRUPT_DISK) {
         arrival.damage(&mut reserved).await?;
     }
+    let in_arena = reserved.places().iter().map(|place| if let Place::Arena { len, .. } = place { *len } else { 0 });
+    let _room = store.admit(in_arena.sum()).await?;
     // Again: a transaction may have come while the data did. From here to the commit nothing else runs.
     session.until_free(target, Some(dkey)).await?;
     let epoch = if header.epoch == 0 { target.clock.now() } else { epoch };
+    let _under_way = under_way.map_or_else(|| session.history.begin_write(epoch), Ok)?;
     reserved.commit_as(request.operation, epoch)?;
     Ok(epoch)
 }

@@ -36,7 +36,7 @@ pub async fn verify(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
     session.grant.check_read()?;
     let (_, epoch) = session.read_epoch(target, &request.header, Scope::Object).await?;
     let reply = ObjVerifyReply { sum: 0, akeys: 0, bytes: 0, epoch, next: None };
-    let part = Part { target, session: &session, dkey: &request.dkey, epoch, reply };
+    let part = Part { target, peer: incoming.peer(), session: &session, dkey: &request.dkey, epoch, reply };
     let reply = part.read(request.akeys_anchor, request.record).await?;
     target.counters.fetches.add(1);
     target.counters.bytes_read.add(reply.bytes);
@@ -46,6 +46,7 @@ pub async fn verify(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
 /// A part under way.
 struct Part<'a> {
     target: &'a Target,
+    peer: &'a daos_fabric::Peer,
     session: &'a Session,
     dkey: &'a [u8],
     epoch: Epoch,
@@ -138,7 +139,7 @@ impl Part<'_> {
             number(&mut hash, recx.idx);
             number(&mut hash, recx.nr);
         }
-        let held = self.target.budget.take(WINDOW_BYTES).await;
+        let held = self.target.budget.take(self.peer, WINDOW_BYTES).await;
         let (mut bytes, mut holes) = (0u64, 0u64);
         let add = |run: Run<'_>| match run {
             Run::Bytes(run) => {

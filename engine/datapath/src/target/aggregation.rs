@@ -125,7 +125,7 @@ async fn merge_container(
     (wanted, urgent): (Epoch, bool),
     enough: &dyn Fn() -> bool,
 ) -> Result<()> {
-    let mut turns = target.requests.turns();
+    let mut turns = target.accepted.get();
     loop {
         let Some(strong) = share.upgrade().filter(|share| share.may_merge()) else { return Ok(()) };
         let cont = strong.container(uuid)?;
@@ -196,7 +196,7 @@ impl Target {
 
     /// Lets requests in between slices of other work; for longer when some came since the last time, at `turns`.
     async fn give_way(&self, turns: &mut u64) {
-        let before = std::mem::replace(turns, self.requests.turns());
+        let before = std::mem::replace(turns, self.accepted.get());
         let busy = self.requests.used() > 0 || before != *turns;
         self.runtime.sleep(if busy { COURTESY } else { Duration::ZERO }).await;
     }

@@ -20,6 +20,7 @@
 use super::Target;
 use super::restore::Restore;
 use super::share::{Opened, Share};
+use super::source::await_older_transactions;
 use crate::budget::Budget;
 use crate::variables;
 use daos_common::oclass::ObjectClass;
@@ -45,6 +46,7 @@ use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use uuid::Uuid;
 
 /// Before another attempt.
 const RETRY: Duration = Duration::from_millis(500);
@@ -85,7 +87,7 @@ pub(super) fn begin(target: &Rc<Target>, share: &Rc<Share>) {
             let pause = match outcome {
                 Ok(()) => REMIND,
                 Err(error) => {
-                    tracing::info!("filling goes on: {error}");
+                    tracing::info!("rebuild is tried again: {error}");
                     RETRY
                 }
             };
@@ -133,6 +135,8 @@ struct Filled {
     /// Objects that were filled, and those that had been before.
     objects: usize,
     kept: usize,
+    /// Containers that were left out.
+    skipped: Vec<Uuid>,
     /// When the last filling began.
     began: Epoch,
 }
@@ -147,7 +151,7 @@ async fn attempt(
     let (changed, map) = (share.map.changed(), share.map.get()?);
     let own =
         share.map.target(target.address()).filter(|own| own.state.takes_part() && own.wanted != Wanted::Excluded)?;
-    if own.state != ComponentState::Up && !map.is_moving() {
+    if own.state != ComponentState::Up && !share.map.all_rebuild() {
         return None;
     }
     if map.stopped {
@@ -237,7 +241,9 @@ impl Filling<'_> {
                 done.all = Some((moving_since, lost_in));
             }
         }
-        let told = TargetFilledRequest { pool, fill: self.as_told(done), stranded };
+        let has_all = is_whole || done.all == Some((moving_since, lost_in));
+        assert!(has_all || stranded > 0, "a target reports a rebuild that it hasn't finished");
+        let told = TargetFilledRequest { pool, fill: self.as_told(done), stranded, skipped: done.skipped.clone() };
         moment!(AllFilled, self.own.rank);
         let heard = self.target.service()?.target_filled(told).await;
         moment!(FilledTold, self.own.rank);
@@ -262,7 +268,7 @@ impl Filling<'_> {
         let mut stranded = 0;
         for cont in &plan.containers {
             let Some(opened) = self.share.existing(cont.cont)? else { continue };
-            let (placer, mut after) = (self.share.map.placer(cont.spread)?, None);
+            let (placer, mut after) = (self.share.map.locator(cont.cont, cont.spread)?, None);
             loop {
                 let objects = opened.vos.objects(after, LOOK)?;
                 after = objects.last().map(|(oid, _)| *oid);
@@ -289,7 +295,7 @@ impl Filling<'_> {
         for cont in here.into_iter().filter(|cont| plan.containers.iter().all(|it| it.cont != *cont)) {
             self.target.destroy_container(pool, cont).await?;
         }
-        (done.objects, done.kept) = (0, 0);
+        (done.objects, done.kept, done.skipped) = (0, 0, Vec::new());
         self.share.fill_began.set(Some(self.target.runtime.now()));
         let all = plan.containers.len();
         for (number, cont) in plan.containers.iter().enumerate() {
@@ -297,28 +303,37 @@ impl Filling<'_> {
                 let done_permille = ((number * 1000 + permille) / all.max(1)) as u32;
                 self.share.filled.set(FillProgress { done_permille, ..self.share.filled.get() });
             };
-            let filled = self.fill_container(cont, done, come_to).await;
-            filled.map_err(|error| error.at(format!("container {}", cont.cont)))?;
+            if self.share.map.excludes(cont.cont) {
+                continue;
+            }
+            match self.fill_container(cont, done, come_to).await {
+                Err(error) if error.code() == Der::RF => {
+                    tracing::warn!("pool {pool}: rebuild leaves out container {}: {}", cont.cont, error.message());
+                    done.skipped.push(cont.cont);
+                }
+                filled => filled.map_err(|error| error.at(format!("container {}", cont.cont)))?,
+            }
         }
         self.share.store()?.settled().await?;
-        self.share.filled.set(FillProgress { done_permille: 1000, ..self.share.filled.get() });
+        self.share.filled.set(FillProgress { done_permille: 1000, ..self.share.progress(self.target.runtime.now()) });
+        self.share.fill_began.take();
         let (target, Filled { objects, kept, .. }) = (self.target.index, done);
         tracing::info!(
-            "target {target}: pool {pool} is whole here; {objects} objects were filled, {kept} had been before"
+            "target {target}: rebuild of pool {pool} is done here; {objects} objects were rebuilt, {kept} had been before"
         );
         Ok(())
     }
 
     /// Tells `come_to` how much is done, as far as it knows: of the sources, and of the objects that those have which it asked last.
     async fn fill_container(&self, cont: &FillCont, done: &mut Filled, come_to: impl Fn(usize)) -> Result<()> {
+        assert!(self.own.state.takes_part(), "only a target that gets all writes can catch up");
         let opened = self.share.opened(cont.cont)?;
         // What this target promised before it was lost, it may have to write yet.
-        if !opened.dtx.is_past(self.own.out_version) {
-            return Err(Der::INPROGRESS.err("the outcome of earlier transactions is not known yet"));
-        }
+        let are_over = || Ok(opened.dtx.is_past(self.own.out_version));
+        await_older_transactions(self.target, self.share, cont.cont, are_over).await?;
         let (mut visited, mut listed) = (HashSet::new(), Epoch::MAX);
         // While shards move also this one: where one of a group leaves, another may come.
-        let is_asked = |it: &&pool_map::Target| it.id != self.own.id || self.map.is_moving();
+        let is_asked = |it: &&pool_map::Target| it.id != self.own.id || self.share.map.all_rebuild();
         let taking_part = self.map.targets.iter().filter(|it| it.state.takes_part()).filter(is_asked);
         let mut sources: Vec<_> = taking_part.map(|it| TxTarget { rank: it.rank, target: it.index }).collect();
         // Each begins elsewhere: a source finds out what it has for others while it is asked.
@@ -530,7 +545,7 @@ impl Filling<'_> {
     /// What it takes to make an object from one that another shard is the source of, if shards differ.
     fn restore<'f>(&'f self, cont: &'f FillCont, opened: &'f Opened, entry: &FillEntry) -> Result<Option<Restore<'f>>> {
         let Some(stripes) = stripes(cont, entry)? else { return Ok(None) };
-        let layout = self.share.map.placer(cont.spread)?.layout(entry.own.oid)?;
+        let layout = self.share.map.locator(cont.cont, cont.spread)?.layout(entry.own.oid)?;
         Restore::new((self.target, self.share), (cont, opened), entry.own, stripes, &layout).map(Some)
     }
 
@@ -548,7 +563,14 @@ impl Filling<'_> {
             }
         }
         let _room = self.share.store()?.admit(bytes).await?;
-        let mut far = crate::dtx::move_far(self.target, self.share, opened, OperationId::NONE, &mut writes).await?;
+        let mut far = crate::dtx::move_far(
+            self.target,
+            self.share,
+            opened,
+            (OperationId::NONE, opened.vos.rebuild_space()),
+            &mut writes,
+        )
+        .await?;
         opened.vos.apply_with(epoch, &writes, &mut far)
     }
 
@@ -573,14 +595,17 @@ impl Filling<'_> {
         visited: &HashSet<UnitOid>,
         listed: Epoch,
     ) -> Result<()> {
-        let (placer, mut after) = (self.share.map.placer(cont.spread)?, None);
+        let (placer, mut after) = (self.share.map.locator(cont.cont, cont.spread)?, None);
         loop {
+            // By a newer map other groups may be frozen than those that the sources have left out.
+            self.share.check_map_version(self.map.version)?;
             let objects = opened.vos.objects(after, LOOK)?;
             after = objects.last().map(|(oid, _)| *oid);
             for (oid, _) in objects.iter().filter(|(oid, _)| !visited.contains(oid)) {
                 let layout = placer.layout(oid.oid)?;
                 let group = layout.group(oid.place() / layout.group_size.max(1));
-                let has_source = group.iter().any(|shard| !shard.failed && !shard.rebuilding);
+                // A frozen group that nothing can be recovered of is empty from now on.
+                let has_source = group.iter().any(|shard| !shard.failed && !shard.rebuilding) || placer.recovers(*oid);
                 let mut places = layout.places(oid.place() / layout.group_size.max(1));
                 let is_filled = places.any(|it| it.target == self.own.id && it.rebuilding && it.shard == oid.place());
                 if has_source && is_filled {

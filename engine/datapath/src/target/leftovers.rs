@@ -6,8 +6,9 @@
 //! day on which it comes back.
 
 use super::Target;
+use super::map::Locator;
 use super::share::Share;
-use daos_common::placement::{LAYOUT_VERSION, Placer};
+use daos_common::placement::LAYOUT_VERSION;
 use daos_common::planted::{self, Bug};
 use daos_common::pool_map::{ComponentState, PoolMap};
 use daos_common::wire::fill::FillPlanReply;
@@ -16,6 +17,7 @@ use daos_vos::{Discard, VosCont};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
+use uuid::Uuid;
 
 /// Before another attempt.
 const RETRY: Duration = Duration::from_secs(2);
@@ -48,7 +50,7 @@ pub(super) fn begin(target: &Rc<Target>, share: &Rc<Share>) {
 /// The map by which there may be such shards.
 fn due(target: &Target, share: &Share) -> Option<Arc<PoolMap>> {
     let map = share.map.get()?;
-    let is_settled = !map.is_moving() && map.count_targets(&[ComponentState::Up]) == 0;
+    let is_settled = !share.map.all_rebuild() && map.count_targets(&[ComponentState::Up]) == 0;
     let is_due = is_settled && map.moved_in != share.dropped_as_of.get();
     (is_due && share.map.target(target.address())?.is_read()).then_some(map)
 }
@@ -63,17 +65,17 @@ async fn drop_all(target: &Rc<Target>, share: &Rc<Share>, map: &PoolMap) -> Resu
     let pool = share.pool;
     let plan: FillPlanReply = target.service()?.fill_plan(pool, None).await?;
     let mut count = 0;
-    for cont in &plan.containers {
+    for cont in plan.containers.iter().filter(|cont| !share.map.excludes(cont.cont)) {
         let Some(opened) = share.existing(cont.cont)? else { continue };
-        check_map(share, map)?;
-        let (placer, mut after) = (share.map.placer(cont.spread)?, None);
+        check_map(share, map, cont.cont)?;
+        let (placer, mut after) = (share.map.locator(cont.cont, cont.spread)?, None);
         loop {
             let objects = opened.vos.objects(after, LOOK)?;
             after = objects.last().map(|(oid, _)| *oid);
             for (oid, _) in objects.iter().filter(|(oid, _)| oid.layout == LAYOUT_VERSION) {
                 if !belongs(target, share, &placer, *oid)? {
                     moment!(ShardLeaves, target.address().rank);
-                    drop_one(target, share, map, &opened.vos, *oid).await?;
+                    drop_one(target, share, map, (cont.cont, &opened.vos), *oid).await?;
                     moment!(ShardLeft, target.address().rank);
                     count += 1;
                 }
@@ -82,29 +84,29 @@ async fn drop_all(target: &Rc<Target>, share: &Rc<Share>, map: &PoolMap) -> Resu
                 break;
             }
             target.runtime.sleep(Duration::ZERO).await;
-            check_map(share, map)?;
+            check_map(share, map, cont.cont)?;
         }
     }
     share.dropped_as_of.set(map.moved_in);
     if count > 0 {
-        tracing::info!("target {}: pool {pool}: {count} shards that have moved away were dropped", target.index);
+        tracing::info!("target {}: pool {pool}: reclaim has dropped {count} shards that have moved away", target.index);
     }
     Ok(())
 }
 
 /// # Errors
 /// `STALE`: shards may be on their way here again; `INPROGRESS`: writes by an older map may still come.
-fn check_map(share: &Share, map: &PoolMap) -> Result<()> {
+fn check_map(share: &Share, map: &PoolMap, cont: Uuid) -> Result<()> {
     if share.map.version() != map.version {
         return Err(Der::STALE.err("there is a newer pool map"));
     }
-    match share.is_past(map.version) {
+    match share.is_past(cont, map.version) {
         true => Ok(()),
         false => Err(Der::INPROGRESS.err("writes placed by an older pool map are under way")),
     }
 }
 
-fn belongs(target: &Target, share: &Share, placer: &Placer, oid: UnitOid) -> Result<bool> {
+fn belongs(target: &Target, share: &Share, placer: &Locator, oid: UnitOid) -> Result<bool> {
     let layout = placer.layout(oid.oid)?;
     let own = share.map.target(target.address()).map(|own| own.id);
     let mut places = layout.places(oid.place() / layout.group_size.max(1));
@@ -114,11 +116,18 @@ fn belongs(target: &Target, share: &Share, placer: &Placer, oid: UnitOid) -> Res
     Ok(places.any(|place| place.shard == oid.place() && Some(place.target) == own))
 }
 
-async fn drop_one(target: &Rc<Target>, share: &Rc<Share>, map: &PoolMap, vos: &VosCont, oid: UnitOid) -> Result<()> {
+async fn drop_one(
+    target: &Rc<Target>,
+    share: &Rc<Share>,
+    map: &PoolMap,
+    (cont, vos): (Uuid, &VosCont),
+    oid: UnitOid,
+) -> Result<()> {
+    assert!(!map.is_moving(), "reclaim waits until no shard moves");
     let mut pass = Discard::object(oid, Epoch::MAX);
     loop {
         let room = share.store()?.admit(0).await?;
-        check_map(share, map)?;
+        check_map(share, map, cont)?;
         if vos.discard(&mut pass, SLICE)? {
             return Ok(());
         }

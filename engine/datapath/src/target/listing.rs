@@ -127,7 +127,7 @@ pub async fn list(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
         share.check_map_version(request.map_version)?;
         // Others may have looked meanwhile.
         if let Some(after) = share.outgoing.missing(&request) {
-            let found = look(target, &share, &opened.vos, request.spread, after, epoch)?;
+            let found = look(target, &share, &opened.vos, (request.cont, request.spread), after, epoch)?;
             share.outgoing.add((request.cont, request.spread), after, found);
         }
     }
@@ -140,11 +140,11 @@ fn look(
     target: &Target,
     share: &Share,
     vos: &VosCont,
-    spread: Spread,
+    (cont, spread): (Uuid, Spread),
     after: Option<UnitOid>,
     epoch: Epoch,
 ) -> Result<Found> {
-    let (placer, own) = (share.map.placer(spread)?, share.map.target(target.address()).map(|own| own.id));
+    let (placer, own) = (share.map.locator(cont, spread)?, share.map.target(target.address()).map(|own| own.id));
     let (objects, mut entries) = (vos.objects(after, LOOK)?, HashMap::<u32, Vec<FillEntry>>::new());
     for (source, changed) in objects.iter().copied().filter(|(oid, _)| oid.layout == LAYOUT_VERSION) {
         let layout = placer.layout(source.oid)?;
@@ -170,7 +170,8 @@ fn is_source(layout: &Layout, own: Option<u32>, source: UnitOid, asker: &ShardPl
     let has_own = same.is_some();
     let from = same.or_else(|| group.next());
     let is_here = from.is_some_and(|from| Some(from.target) == own && from.shard == source.place());
-    is_here && (has_own || !source.is_parity())
+    // Without enough shards to make it from, the group is frozen when the rebuild ends.
+    is_here && (has_own || (!source.is_parity() && layout.can_read(number)))
 }
 
 #[cfg(test)]

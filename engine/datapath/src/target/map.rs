@@ -9,11 +9,13 @@
 
 use super::Target;
 use super::share::Share;
-use daos_common::placement::{Placer, Spread};
+use daos_common::health::{self, Frozen, Health};
+use daos_common::placement::{Layout, Placer, Spread};
 use daos_common::planted::{self, Bug};
 use daos_common::pool_map::{self, ComponentState, PoolMap};
+use daos_common::wire::pool::PoolMapReply;
 use daos_common::wire::tx::TxTarget;
-use daos_common::{Der, Rank, Result};
+use daos_common::{Der, ObjectId, Rank, Result, UnitOid};
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, Shared};
@@ -22,12 +24,58 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use uuid::Uuid;
+
+/// A version of a pool's map, with the health of its containers.
+#[derive(Clone)]
+pub struct Published {
+    /// The map.
+    pub map: Arc<PoolMap>,
+    /// What goes with it.
+    pub health: Arc<Health>,
+}
+
+impl From<PoolMapReply> for Published {
+    fn from(news: PoolMapReply) -> Published {
+        Published { map: Arc::new(news.map), health: Arc::new(news.health) }
+    }
+}
+
+/// Where rebuild and reclaim find the shards of a container's objects: by the map, but frozen groups where they were.
+pub struct Locator {
+    placer: Rc<Placer>,
+    frozen: Option<Rc<Frozen>>,
+}
+
+impl Locator {
+    /// The layout of an object.
+    ///
+    /// # Errors
+    /// As [`Placer::layout`].
+    pub fn layout(&self, oid: ObjectId) -> Result<Layout> {
+        let mut layout = self.placer.layout(oid)?;
+        if let Some(frozen) = &self.frozen {
+            frozen.apply(oid, &mut layout);
+        }
+        Ok(layout)
+    }
+
+    /// Whether a shard is of a frozen group that is being recovered.
+    pub fn recovers(&self, oid: UnitOid) -> bool {
+        self.frozen.as_ref().is_some_and(|frozen| frozen.is_recovering() && frozen.holds(oid))
+    }
+}
 
 /// The map of a share's pool.
 #[derive(Default)]
 pub struct KnownMap {
     map: RefCell<Option<Arc<PoolMap>>>,
+    health: RefCell<Arc<Health>>,
     is_moving: Cell<bool>,
+    is_recovering: Cell<bool>,
+    /// Some container is unclean, or has frozen groups.
+    has_losses: Cell<bool>,
+    frozen: RefCell<FxHashMap<Uuid, Option<Rc<Frozen>>>>,
     /// Where the targets of each rank begin in it: a transaction looks up each participant.
     firsts: RefCell<FxHashMap<Rank, u32>>,
     placers: RefCell<HashMap<Spread, Rc<Placer>>>,
@@ -56,12 +104,63 @@ impl KnownMap {
         self.is_moving.get()
     }
 
+    /// Whether all targets take part in a rebuild: shards move, or frozen groups are being recovered.
+    pub fn all_rebuild(&self) -> bool {
+        self.is_moving.get() || self.is_recovering.get()
+    }
+
+    /// The health of the containers.
+    pub fn health(&self) -> Arc<Health> {
+        self.health.borrow().clone()
+    }
+
+    /// Whether some container is unclean, or has frozen groups.
+    pub fn has_losses(&self) -> bool {
+        self.has_losses.get()
+    }
+
+    /// Whether all groups of a container are frozen, so that rebuild and reclaim have nothing to do in it.
+    pub fn excludes(&self, cont: Uuid) -> bool {
+        self.get().is_some_and(|map| self.health.borrow().losses.excludes(&map, cont))
+    }
+
+    fn frozen(&self, cont: Uuid) -> Result<Option<Rc<Frozen>>> {
+        if let Some(frozen) = self.frozen.borrow().get(&cont) {
+            return Ok(frozen.clone());
+        }
+        let Some(map) = self.get() else { return Ok(None) };
+        let frozen = self.health.borrow().losses.frozen(&map, cont)?.map(Rc::new);
+        self.frozen.borrow_mut().insert(cont, frozen.clone());
+        Ok(frozen)
+    }
+
+    /// That shards of a container may be read and written.
+    ///
+    /// # Errors
+    /// `RF`: the container is unclean; `INPROGRESS`: one is of a frozen group.
+    pub fn check_usable(&self, cont: Uuid, mut shards: impl Iterator<Item = UnitOid>) -> Result<()> {
+        if self.health.borrow().is_unclean(cont) {
+            return Err(health::unclean(cont));
+        }
+        match self.frozen(cont)?.and_then(|frozen| shards.find(|oid| frozen.holds(*oid))) {
+            None => Ok(()),
+            Some(UnitOid { oid, .. }) => Err(Der::INPROGRESS.err(format!(
+                "object {oid} is frozen: it has lost more shards than its class tolerates. It is recovered when their ranks are \
+                 back, or without them when container {cont} is set healthy (daos container set-prop status:healthy)"
+            ))),
+        }
+    }
+
     /// Takes a map if it is newer; whether it was.
-    fn learn(&self, map: Arc<PoolMap>) -> bool {
+    fn learn(&self, Published { map, health }: Published) -> bool {
         if map.version <= self.version() {
             return false;
         }
         self.is_moving.set(map.is_moving());
+        self.is_recovering.set(health.losses.recovering(&map).next().is_some());
+        self.has_losses.set(!health.losses.is_empty() || !health.unclean.is_empty());
+        self.health.replace(health);
+        self.frozen.borrow_mut().clear();
         let firsts = map.targets.iter().filter(|target| target.index == 0);
         self.firsts.replace(firsts.map(|target| (target.rank, target.id)).collect());
         self.map.replace(Some(map));
@@ -98,11 +197,15 @@ impl KnownMap {
         self.firsts.borrow().len() < 2
     }
 
-    /// Places objects of containers with this spread.
+    /// Finds the shards of a container.
     ///
     /// # Errors
     /// `INPROGRESS`: there is no map yet; `INVAL`.
-    pub fn placer(&self, spread: Spread) -> Result<Rc<Placer>> {
+    pub fn locator(&self, cont: Uuid, spread: Spread) -> Result<Locator> {
+        Ok(Locator { placer: self.placer(spread)?, frozen: self.frozen(cont)? })
+    }
+
+    fn placer(&self, spread: Spread) -> Result<Rc<Placer>> {
         if let Some(placer) = self.placers.borrow().get(&spread) {
             return Ok(placer.clone());
         }
@@ -134,13 +237,25 @@ impl Target {
     pub async fn catch_up(self: &Rc<Self>, share: &Rc<Share>) -> Result<()> {
         let Err(error) = self.check_contact(share) else { return Ok(()) };
         let spell = self.contact.spell(self.runtime.now()).ok_or(error)?;
-        let confirmation = {
-            let mut confirming = share.map.confirming.borrow_mut();
-            let under_way = confirming.take().filter(|(of, asked)| *of == spell && asked.peek().is_none());
-            confirming.insert(under_way.unwrap_or_else(|| (spell, self.confirm_map(share, spell)))).1.clone()
-        };
-        confirmation.await?;
+        self.shared_confirmation(share, spell).await?;
         self.check_contact(share)
+    }
+
+    /// Asks for the newest map if a container is unclean by the known one: nothing else tells a target that has missed its change.
+    pub async fn confirm_unclean(self: &Rc<Self>, share: &Rc<Share>, cont: Uuid) {
+        if share.map.health().is_unclean(cont)
+            && let Some(spell) = self.contact.spell(self.runtime.now())
+            && let Err(error) = self.shared_confirmation(share, spell).await
+        {
+            tracing::debug!("pool {}: {error}", share.pool);
+        }
+    }
+
+    /// Asks the pool service for the map, once for all who need it.
+    fn shared_confirmation(self: &Rc<Self>, share: &Rc<Share>, spell: u64) -> Confirmation {
+        let mut confirming = share.map.confirming.borrow_mut();
+        let under_way = confirming.take().filter(|(of, asked)| *of == spell && asked.peek().is_none());
+        confirming.insert(under_way.unwrap_or_else(|| (spell, self.confirm_map(share, spell)))).1.clone()
     }
 
     fn confirm_map(self: &Rc<Self>, share: &Rc<Share>, spell: u64) -> Confirmation {
@@ -173,13 +288,16 @@ impl Target {
     ///
     /// # Errors
     /// `HLC_SYNC`: this host's clock is far behind.
-    pub fn learn_map(self: &Rc<Self>, share: &Rc<Share>, map: Arc<PoolMap>) -> Result<()> {
+    pub fn learn_map(self: &Rc<Self>, share: &Rc<Share>, news: Published) -> Result<()> {
         // What is written by this map is later than it is.
-        self.clock.merge(map.made_at)?;
-        share.learn_map_version(map.version);
-        if share.map.learn(map) {
+        self.clock.merge(news.map.made_at)?;
+        share.learn_map_version(news.map.version);
+        if share.map.learn(news) {
+            if let Ok(store) = share.store() {
+                store.vos.set_rebuild_reserve(share.map.health().rebuild_reserve);
+            }
             share.outgoing.clear();
-            match share.map.is_moving() || self.own_state(share) == Some(ComponentState::Up) {
+            match share.map.all_rebuild() || self.own_state(share) == Some(ComponentState::Up) {
                 true => super::fill::begin(self, share),
                 false => super::leftovers::begin(self, share),
             }
@@ -208,7 +326,7 @@ mod tests {
         let known = KnownMap::default();
         let mut left: Vec<_> = (0..10_000).map(|_| known.changed()).step_by(100).collect();
         assert!(known.waiting.borrow().len() <= 4 * left.len());
-        known.learn(Arc::new(PoolMap { version: 1, ..PoolMap::default() }));
+        known.learn(Published { map: Arc::new(PoolMap { version: 1, ..PoolMap::default() }), health: Arc::default() });
         assert!(left.iter_mut().all(|waiter| waiter.try_recv() == Ok(Some(()))));
     }
 }

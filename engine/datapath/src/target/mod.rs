@@ -18,7 +18,7 @@ pub mod scrub;
 pub mod share;
 pub mod source;
 
-use crate::budget::Budget;
+use crate::admission::Admission;
 use crate::clock;
 use crate::contact::Contact;
 use crate::dtx;
@@ -56,7 +56,7 @@ use uuid::Uuid;
 
 /// Bytes of data that requests of one target may have in flight.
 const IN_FLIGHT_BYTES: u64 = 64 << 20;
-/// Requests that a target works on at once; more wait in the fabric.
+/// Requests that a target works on at once; more wait for their turn.
 const IN_FLIGHT_REQUESTS: u64 = 1024;
 /// Depth of the ring to the data tier.
 const RING_DEPTH: u32 = 128;
@@ -116,7 +116,7 @@ pub struct Target {
     /// Where metrics of its shares go.
     pub pool_metrics: Metrics,
     /// Bounds the bytes of data in flight.
-    pub budget: Rc<Budget>,
+    pub budget: Rc<Admission>,
     /// Updates and punches done and under way, to recognise resends.
     pub operations: Operations,
     /// Results of long counts.
@@ -127,7 +127,10 @@ pub struct Target {
     pub waiting: dtx::Places,
     /// Transactions under way that this target leads.
     pub leading: dtx::Places,
-    requests: Rc<Budget>,
+    /// Bounds the requests that wait for something.
+    requests: Rc<Admission>,
+    /// Requests so far.
+    accepted: Cell<u64>,
     /// Requests so far that were of use to clients, not to targets that are filled.
     served: Cell<u64>,
     ring: Option<Ring>,
@@ -227,20 +230,21 @@ fn open(setup: TargetSetup, endpoint: Endpoint) -> Result<Parts> {
     let (stop, stopped) = oneshot::channel();
     let target = Rc::new(Target {
         index: setup.index,
-        runtime,
+        runtime: runtime.clone(),
         clock: setup.clock,
         counters: setup.counters,
         updates: setup.updates,
         fetches: setup.fetches,
         pool_metrics: setup.pool_metrics,
-        budget: Budget::new(IN_FLIGHT_BYTES),
+        budget: Admission::new(IN_FLIGHT_BYTES, runtime.clone()),
         operations: Operations::default(),
         counts: Counts::default(),
         peers: Peers::default(),
         waiting: dtx::Places::default(),
         leading: dtx::Places::default(),
         rank: Cell::new(Rank::NONE),
-        requests: Budget::new(IN_FLIGHT_REQUESTS),
+        requests: Admission::new(IN_FLIGHT_REQUESTS, runtime),
+        accepted: Cell::new(0),
         served: Cell::new(0),
         ring,
         journaled: setup.tier.as_ref().is_some_and(|tier| tier.keep_metadata()),
@@ -262,12 +266,11 @@ async fn accept(target: Rc<Target>) {
     let (mut place, mut in_a_row) = (None, 0);
     loop {
         let incoming = endpoint.accept().await;
-        // Not before: work in the background would give way to a request that hasn't come.
-        let held = target.requests.take(1).await;
-        let own = target.clone();
+        target.accepted.set(target.accepted.get() + 1);
+        let (own, peer, is_slack) = (target.clone(), incoming.peer().clone(), target.requests.is_slack());
         let request = async move {
+            let _held = if is_slack { None } else { Some(Box::pin(own.requests.take(incoming.peer(), 1)).await) };
             serve(&own, incoming).await;
-            drop(held);
         };
         let mut request = match place.take() {
             None => Box::pin(request),
@@ -278,7 +281,15 @@ async fn accept(target: Rc<Target>) {
         };
         match poll!(request.as_mut()) {
             Poll::Ready(()) => place = Some(request),
-            Poll::Pending => target.runtime.spawn_boxed(request).detach(),
+            Poll::Pending => {
+                // Most requests end at once, and are never counted.
+                let held = is_slack.then(|| target.requests.force(&peer, 1));
+                let counted = async move {
+                    request.await;
+                    drop(held);
+                };
+                target.runtime.spawn(counted).detach();
+            }
         }
         in_a_row += 1;
         if in_a_row == REQUESTS_PER_TURN {
@@ -558,7 +569,15 @@ impl Target {
         let Some(share) = self.shares.borrow_mut().remove(&pool) else { return Ok(()) };
         share.revoke_all();
         let deadline = Instant::now() + STOP_PATIENCE;
+        let mut hung_up = Vec::new();
         while Rc::strong_count(&share) > 1 {
+            // A client that doesn't poll would keep the pool. It sends its requests again when it does.
+            for peer in self.budget.stalled(STOP_PATIENCE / 2) {
+                if !hung_up.contains(&peer.id()) {
+                    hung_up.push(peer.id());
+                    self.runtime.endpoint().hang_up(&peer);
+                }
+            }
             if Instant::now() > deadline {
                 return Err(Der::BUSY.err(format!("target {}: requests on pool {pool} do not end", self.index)));
             }
@@ -586,8 +605,7 @@ impl Target {
     /// As [`Target::share`].
     pub fn filled(&self, pool: Uuid) -> Result<FillProgress> {
         let share = self.share(pool)?;
-        let elapsed = share.fill_began.get().map_or(Duration::ZERO, |began| self.runtime.now().duration_since(began));
-        Ok(FillProgress { elapsed_ms: elapsed.as_millis() as u64, ..share.filled.get() })
+        Ok(share.progress(self.runtime.now()))
     }
 
     /// Forgets container handles.

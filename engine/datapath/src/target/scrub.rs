@@ -188,7 +188,7 @@ impl Scrubber {
 
     /// Gives others their turn; waits until the target is idle, or the next of the values is due.
     async fn wait_for_turn(&self, started: Instant, values: u64) {
-        let requests = || self.target.upgrade().map(|target| target.requests.turns());
+        let requests = || self.target.upgrade().map(|target| target.accepted.get());
         let before = requests();
         self.runtime.sleep(Duration::ZERO).await;
         // Most requests are over as soon as they have come.

@@ -83,7 +83,7 @@ pub struct Share {
     pub filling: Cell<bool>,
     /// How far that has come, or the last time came.
     pub filled: Cell<FillProgress>,
-    /// When that began.
+    /// When that began, unless it has ended.
     pub fill_began: Cell<Option<Instant>>,
     /// Shards that have moved away are being dropped here.
     pub dropping: Cell<bool>,
@@ -153,17 +153,24 @@ impl Share {
         Placed { share: self.clone(), version }
     }
 
-    /// Whether nothing is under way that was placed by a map older than `version`.
-    pub fn is_past(&self, version: u32) -> bool {
+    /// Whether nothing is under way in a container that was placed by a map older than `version`.
+    pub fn is_past(&self, cont: Uuid, version: u32) -> bool {
         let leads_older = self.placed.borrow().keys().next().is_some_and(|oldest| *oldest < version);
-        !leads_older && self.containers.borrow().values().all(|opened| opened.dtx.is_past(version))
+        !leads_older && self.containers.borrow().get(&cont).is_none_or(|opened| opened.dtx.is_past(version))
+    }
+
+    /// How far its rebuild is, or what the last one did.
+    pub fn progress(&self, now: Instant) -> FillProgress {
+        let progress = self.filled.get();
+        let elapsed_ms = self.fill_began.get().map_or(progress.elapsed_ms, |began| (now - began).as_millis() as u64);
+        FillProgress { elapsed_ms, ..progress }
     }
 
     /// Whether versions may be merged: not while a target is being filled, for what hides nothing any more may hide something
     /// there.
     pub fn may_merge(&self) -> bool {
         let is_filled = |map: Arc<PoolMap>| map.count_targets(&[ComponentState::Up]) == 0;
-        !self.filling.get() && !self.map.is_moving() && self.map.get().is_none_or(is_filled)
+        !self.filling.get() && !self.map.all_rebuild() && self.map.get().is_none_or(is_filled)
     }
 
     /// A container of the share; made here when it is touched first.

@@ -31,6 +31,8 @@ const AROUND_CHANGE: usize = 256;
 /// Operations in one answer.
 const OPERATIONS: usize = 4096;
 /// How long a request waits for what was placed by older maps.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout of a request for cells.
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(20);
 /// Silence after which a pass is given up.
@@ -164,23 +166,40 @@ pub async fn cells(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>,
 /// Opens a container when all that was placed by maps older than `version` is over, and if there is none newer.
 ///
 /// # Errors
-/// `STALE`: there is; `INPROGRESS`: something placed by an older map is under way.
+/// `STALE`: there is; as [`await_older_transactions`].
 pub(super) async fn open(target: &Rc<Target>, pool: Uuid, cont: Uuid, version: u32) -> Result<(Rc<Share>, Opened)> {
     let share = target.share(pool)?;
     share.store()?;
     target.ensure_map(&share, version).await?;
     share.check_map_version(version)?;
-    let mut waited = Duration::ZERO;
-    while !share.is_past(version) && !planted::is(Bug::InFlightMissed) {
-        if waited > PATIENCE {
-            return Err(Der::INPROGRESS.err("writes placed by an older pool map are under way"));
-        }
-        target.runtime.sleep(PAUSE).await;
-        share.check_map_version(version)?;
-        waited += PAUSE;
+    let is_past = || share.check_map_version(version).map(|()| share.is_past(cont, version));
+    if !planted::is(Bug::InFlightMissed) {
+        await_older_transactions(target, &share, cont, is_past).await?;
     }
     let opened = share.opened(cont)?;
     Ok((share, opened))
+}
+
+/// Waits until the transactions of a container are over that a rebuild has to see the outcome of.
+///
+/// # Errors
+/// `INPROGRESS`: it takes too long; `RF`: it does, and may for ever, since the container is unclean. Those of `are_over`.
+pub(super) async fn await_older_transactions(
+    target: &Target,
+    share: &Share,
+    cont: Uuid,
+    are_over: impl Fn() -> Result<bool>,
+) -> Result<()> {
+    let mut waited = Duration::ZERO;
+    while !are_over()? {
+        if waited >= OUTCOME_TIMEOUT {
+            let code = if share.map.health().is_unclean(cont) { Der::RF } else { Der::INPROGRESS };
+            return Err(code.err("the outcome of a transaction that was placed by an older pool map is not known yet"));
+        }
+        target.runtime.sleep(PAUSE).await;
+        waited += PAUSE;
+    }
+    Ok(())
 }
 
 /// Reads the data of versions.

@@ -74,9 +74,16 @@ impl Machine {
     /// # Errors
     /// `DF_INVAL`, `IO`: damaged.
     pub fn read(&self) -> Result<(u64, Records)> {
-        let mut records = self.store.load()?;
-        records.retain(|key, _| !key.starts_with(OWN));
-        Ok((self.applied.borrow().version, records))
+        Ok((self.applied.borrow().version, of_the_pool(self.store.load()?)))
+    }
+
+    /// As [`Machine::read`], as they are at the call; other tasks run meanwhile.
+    ///
+    /// # Errors
+    /// As [`Store::load_by_steps`].
+    pub async fn read_by_steps(&self) -> Result<(u64, Records)> {
+        let version = self.applied.borrow().version;
+        Ok((version, of_the_pool(self.store.load_by_steps().await?)))
     }
 
     fn carry_out(&self, entries: impl IntoIterator<Item = Entry<Types>>) -> Result<Vec<bool>> {
@@ -119,10 +126,10 @@ impl Machine {
         self.store.commit(&writes)
     }
 
-    fn image(&self) -> Result<Snapshot<Types>> {
-        let (version, records) = self.read()?;
+    async fn image(&self) -> Result<Snapshot<Types>> {
+        let applied = self.applied.borrow().clone();
+        let (version, records) = self.read_by_steps().await?;
         let data = wire::encode(&Image { version, records })?;
-        let applied = self.applied.borrow();
         let meta = SnapshotMeta {
             last_log_id: applied.log,
             last_membership: applied.membership.clone(),
@@ -143,14 +150,22 @@ impl Machine {
     }
 }
 
+fn of_the_pool(mut records: Records) -> Records {
+    records.retain(|key, _| !key.starts_with(OWN));
+    records
+}
+
 fn failed(subject: ErrorSubject<u32>, verb: ErrorVerb) -> impl Fn(daos_common::Error) -> StorageError<u32> {
     move |error| storage_error(subject.clone(), verb, &error)
 }
 
 impl RaftSnapshotBuilder<Types> for Machine {
     async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError<u32>> {
-        let image = self.image().map_err(failed(ErrorSubject::StateMachine, ErrorVerb::Read))?;
-        self.snapshot.replace(Some(image.clone()));
+        let image = self.image().await.map_err(failed(ErrorSubject::StateMachine, ErrorVerb::Read))?;
+        // A newer one may have been installed meanwhile.
+        if self.snapshot.borrow().as_ref().is_none_or(|known| known.meta.last_log_id <= image.meta.last_log_id) {
+            self.snapshot.replace(Some(image.clone()));
+        }
         Ok(image)
     }
 }

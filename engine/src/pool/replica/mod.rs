@@ -122,7 +122,7 @@ impl Replica {
     /// `DF_INVAL`: its records are damaged; `IO`.
     pub async fn open(service: &Rc<Service>, pool: Uuid, store: Store) -> Result<Rc<Replica>> {
         let store = Rc::new(store);
-        let records = store.load()?;
+        let records = store.load_by_steps().await?;
         let rank = rank_of(&records)?;
         let driver = Driver::new(service.runtime.clone(), service.incarnation ^ u64::from(rank.0));
         let (log, machine) = (Log::open(store.clone(), &records)?, Machine::open(store.clone(), &records)?);
@@ -339,7 +339,10 @@ impl Replica {
         // them, and changes nothing.
         let last = Proposal { base: u64::MAX, writes: Vec::new() };
         self.driver.within(self.raft.client_write(last)).await.map_err(|_| self.not_leader())?;
-        self.machine.read()
+        let term = self.raft.server_metrics().borrow().vote;
+        let read = self.machine.read_by_steps().await?;
+        // Another replica may have led meanwhile.
+        if self.raft.server_metrics().borrow().vote == term { Ok(read) } else { Err(self.not_leader()) }
     }
 
     /// Begins a turn on these records.

@@ -367,3 +367,24 @@ fn power_durability_on_a_file() {
         assert_eq!(get(&pool, &cont, object(1), 9, &[number], single(b"a", 0)).unwrap(), [number; 3]);
     }
 }
+
+/// Aim: clients leave the reserve for rebuilds free and are told of it; a rebuild gets it, and a full store still takes punches.
+#[test]
+fn the_rebuild_reserve_is_only_for_rebuilds() {
+    let dir = tempfile::tempdir().unwrap();
+    let pool = VosPool::create(&config(&dir.path().join("vos-0"), 32 << 20)).unwrap();
+    let cont = pool.container(Uuid::nil(), true).unwrap();
+    pool.set_rebuild_reserve(25);
+    let (data, iods) = (vec![7; 64 << 10], [single(b"a", 64 << 10)]);
+    let refusal = (1u64..).find_map(|key| put(&cont, object(1), key, &key.to_le_bytes(), &iods, &data).err()).unwrap();
+    assert!(refusal.code() == Der::NOSPACE && refusal.message().contains("space_rb"), "{refusal}");
+    let write = |key: u64| {
+        let (dkey, iods) = (key.to_le_bytes()[..].into(), iods.to_vec().into());
+        [TxWrite::Update { oid: object(2), dkey, flags: 0, iods, data: data.clone() }]
+    };
+    assert_eq!(cont.apply(1000, &write(0)).unwrap_err().code(), Der::NOSPACE);
+    let rebuilt = (0..).take_while(|key| cont.apply_with(1000, &write(*key), &mut cont.rebuild_space()).is_ok());
+    let rebuilt = rebuilt.count() * data.len();
+    assert!((7 << 20..9 << 20).contains(&rebuilt), "{rebuilt} bytes were left of 32 MiB");
+    cont.punch(object(1), 2000, &[], &[], 0).unwrap();
+}

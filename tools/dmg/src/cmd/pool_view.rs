@@ -7,8 +7,8 @@ use daos_common::size::print_size_decimal as size;
 use daos_proto::control::expand_numbers;
 use daos_proto::mgmt::pool_rebuild_status::State as RebuildState;
 use daos_proto::mgmt::{
-    PoolCreateResp, PoolQueryResp, PoolQueryTargetInfo, PoolQueryTargetResp, PoolRebuildStatus, StorageMediaType,
-    StorageUsageStats,
+    PoolCreateResp, PoolQueryResp, PoolQueryTargetInfo, PoolQueryTargetResp, PoolRebuildStatus, PoolServiceState,
+    StorageMediaType, StorageUsageStats,
 };
 use serde_json::{Value, json};
 
@@ -31,6 +31,7 @@ pub fn created(uuid: &str, answer: &PoolCreateResp) -> Outcome {
         let text = format!("{} ({} / rank)", size(bytes.saturating_mul(ranks)), size(*bytes));
         lines.push((format!("Storage tier {tier} ({name})"), text));
     }
+    lines.extend(survival(answer).map(|text| ("Survives".to_string(), text)));
     let width = lines.iter().map(|(key, _)| key.len()).max().unwrap_or(0);
     let mut text = format!("{title}\n{}\n", "-".repeat(title.len()));
     for (key, value) in lines {
@@ -39,9 +40,29 @@ pub fn created(uuid: &str, answer: &PoolCreateResp) -> Outcome {
     let json = json!({
         "uuid": uuid, "svc_ldr": answer.svc_ldr, "svc_reps": answer.svc_reps, "tgt_ranks": answer.tgt_ranks,
         "tier_bytes": answer.tier_bytes, "mem_file_bytes": answer.mem_file_bytes,
-        "md_on_ssd_active": answer.md_on_ssd_active,
+        "md_on_ssd_active": answer.md_on_ssd_active, "rd_fac": answer.rd_fac, "svc_survives": answer.svc_survives,
     });
     Outcome::new(json, text)
+}
+
+/// What a new pool survives, if its server tells.
+fn survival(answer: &PoolCreateResp) -> Option<String> {
+    let hosts = |count: u32| match count {
+        0 => "no failure of a host".to_string(),
+        1 => "the loss of 1 host".to_string(),
+        count => format!("the loss of {count} hosts at once"),
+    };
+    let (factor, service) = (answer.rd_fac?, answer.svc_survives?);
+    let data = format!("{} (rd_fac {factor})", hosts(factor));
+    Some(if service < factor { format!("data: {data}; the pool service: {}", hosts(service)) } else { data })
+}
+
+/// The state of a pool, as upstream's dmg derives it.
+fn state(answer: &PoolQueryResp) -> &'static str {
+    match answer.state() {
+        PoolServiceState::Ready if answer.disabled_targets > 0 => PoolServiceState::TargetsExcluded.as_str_name(),
+        state => state.as_str_name(),
+    }
 }
 
 fn tier_name(tier: usize, md_on_ssd: bool) -> &'static str {
@@ -90,7 +111,8 @@ fn pools_table(pools: &[Listed], verbose: bool) -> String {
         let [total, used, imbalance, disabled] = figures;
         let state = match &pool.answer {
             Some(Err(error)) => error.code().name().to_string(),
-            _ => pool.entry.state.clone(),
+            Some(Ok(answer)) => state(answer).to_string(),
+            None => pool.entry.state.clone(),
         };
         let replicas = ranks_text(&pool.entry.svc_reps);
         match verbose {
@@ -150,7 +172,7 @@ fn imbalance(tier: &StorageUsageStats, targets: u32) -> u64 {
 
 /// What `pool query` prints.
 pub fn query_text(answer: &PoolQueryResp, health_only: bool) -> String {
-    let state = answer.state().as_str_name();
+    let state = state(answer);
     let mut text = format!(
         "Pool {}, ntarget={}, disabled={}, leader={}, version={}, state={state}\n",
         answer.uuid, answer.total_targets, answer.disabled_targets, answer.svc_ldr, answer.version
@@ -243,7 +265,7 @@ pub fn pool_json(answer: &PoolQueryResp) -> Value {
     });
     let mut json = json!({
         "query_mask": query_mask_text(answer.query_mask),
-        "state": answer.state().as_str_name(),
+        "state": state(answer),
         "uuid": answer.uuid,
         "label": answer.label,
         "total_targets": answer.total_targets,

@@ -291,6 +291,11 @@ impl Model {
 
     /// The newest epoch at which anything in the scope changed.
     pub(super) fn newest_change(&self, oid: UnitOid, scope: &ReadScope) -> Epoch {
+        self.newest_change_until(oid, scope, Epoch::MAX)
+    }
+
+    /// The same up to an epoch.
+    pub(super) fn newest_change_until(&self, oid: UnitOid, scope: &ReadScope, until: Epoch) -> Epoch {
         let overlap = |a: &[Recx], b: &[Recx]| {
             let meet = |a: &Recx, b: &Recx| a.idx < b.idx + b.nr && b.idx < a.idx + a.nr;
             a.is_empty() || b.is_empty() || a.iter().any(|a| b.iter().any(|b| meet(a, b)))
@@ -304,7 +309,7 @@ impl Model {
                 same(&change.dkey, dkey) && same(&change.akey, akey) && overlap(&change.recxs, recxs)
             }
         };
-        let all = self.changes.iter().filter(|change| change.oid == oid).filter(touches);
+        let all = self.changes.iter().filter(|change| change.oid == oid && change.epoch <= until).filter(touches);
         all.map(|change| change.epoch).max().unwrap_or(0)
     }
 }

@@ -384,5 +384,22 @@ impl Run {
         let changed = epoch < self.stable || expected > epoch;
         assert_eq!(self.cont.changed_since(oid, &scope, epoch).unwrap(), changed, "{scope:?} since {epoch}");
         assert_eq!(self.cont.aggregated_to().unwrap(), self.stable);
+        self.uncertainty_window(oid, &scope);
+    }
+
+    fn uncertainty_window(&mut self, oid: UnitOid, scope: &ReadScope) {
+        let after = self.rng.random_range(self.stable..self.stable + 65);
+        let window = (after, after + self.rng.random_range(0..10));
+        let mut from = Vec::new();
+        let found = loop {
+            match scope {
+                ReadScope::Object => match self.cont.shard_changed_in(oid, window, &from).unwrap() {
+                    crate::Scan::GoesOnAfter(dkey) => from = dkey,
+                    scan => break scan == crate::Scan::Changed,
+                },
+                _ => break self.cont.changed_in(oid, scope, window).unwrap(),
+            }
+        };
+        assert_eq!(found, self.model.newest_change_until(oid, scope, window.1) > after, "{scope:?} in {window:?}");
     }
 }

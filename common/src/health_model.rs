@@ -1,0 +1,326 @@
+//! A model of a pool whose service moves shards while any number of ranks fail: one object, of whose writes each is a bit.
+
+use super::*;
+use crate::placement::tests::{extend, oid, pool};
+use crate::pool_map::{ComponentState, Wanted};
+use crate::{Epoch, Rank};
+use proptest::prelude::*;
+use std::collections::HashMap;
+
+/// S3, RP_2G2, RP_3G2, RP_2G5, RP_5G1, EC_2P1G2, EC_2P2G1, EC_4P2G1.
+const CLASSES: [u32; 8] =
+    [0x0100_0003, 0x0800_0002, 0x0900_0002, 0x0800_0005, 0x0b00_0001, 0x2000_0002, 0x2100_0001, 0x2300_0001];
+const LEVEL: DomainKind = DomainKind::Node;
+const CONT: Uuid = Uuid::nil();
+/// Ranks that the pool has at first, and at most.
+const RANKS: (u32, usize) = (6, 8);
+const SPREAD: Spread = Spread { level: LEVEL, founders: 2 * RANKS.0 };
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Step {
+    Lose,
+    Return,
+    GiveUp,
+    GiveUpUnprotected,
+    Exclude,
+    Drain,
+    Hear,
+    Reintegrate,
+    Get,
+    Tell,
+    Rebuild,
+    RebuildAll,
+    Extend,
+}
+
+fn steps() -> impl Strategy<Value = Vec<(Step, u32)>> {
+    use Step::*;
+    let all = [
+        Lose,
+        Lose,
+        Return,
+        GiveUp,
+        GiveUp,
+        GiveUpUnprotected,
+        Exclude,
+        Drain,
+        Hear,
+        Reintegrate,
+        Get,
+        Tell,
+        Rebuild,
+        RebuildAll,
+        RebuildAll,
+        Extend,
+    ];
+    proptest::collection::vec((proptest::sample::select(all.to_vec()), 0..RANKS.1 as u32), 1..100)
+}
+
+proptest! {
+    /// Aim: whatever fails, is given up, emptied or added, whoever is read by whatever map has every write; and when all ranks are back
+    /// nothing is frozen or lost, and all shards are home again.
+    #[test]
+    fn nothing_is_lost_or_misread(lo: u64, class in proptest::sample::select(CLASSES.to_vec()), steps in steps()) {
+        let mut model = Model::new(oid(lo, class));
+        model.run(&steps)?;
+        for _ in 0..12 {
+            for rank in 0..RANKS.1 as u32 {
+                model.run_without_writes(&[(Step::Hear, rank), (Step::Reintegrate, rank), (Step::Rebuild, rank)])?;
+            }
+            model.write();
+        }
+        prop_assert!(!model.map.is_filling() && model.losses.is_empty(), "{:?}\n{:?}", model.map.targets, model.losses);
+        let well = pool(model.map.ranks().count() as u32, 1, 2);
+        prop_assert_eq!(model.layout().shards, Placer::of(&well, SPREAD).unwrap().layout(model.oid).unwrap().shards);
+    }
+
+    /// Aim: ranks that stay dead keep no rebuild, reintegration, drain or extension from ending.
+    #[test]
+    fn everything_ends_without_the_dead(lo: u64, class in proptest::sample::select(CLASSES.to_vec()), steps in steps()) {
+        let mut model = Model::new(oid(lo, class));
+        model.run(&steps)?;
+        for _ in 0..8 {
+            for rank in 0..RANKS.1 as u32 {
+                model.run_without_writes(&[(Step::Hear, rank), (Step::GiveUp, rank), (Step::Rebuild, rank)])?;
+            }
+        }
+        let stays = |target: &Target| target.is_read() && target.wanted == Wanted::In;
+        prop_assume!(model.map.targets.iter().any(stays));
+        prop_assert!(!model.map.is_filling() && model.losses.recovering(&model.map).next().is_none(), "{:?}", model.map.targets);
+    }
+}
+
+struct Model {
+    map: PoolMap,
+    losses: Losses,
+    oid: ObjectId,
+    /// Number of writes, and by group which of them it got.
+    writes: u32,
+    written: Vec<u128>,
+    /// By target and shard: the writes that are there.
+    content: HashMap<(u32, u32), u128>,
+    /// By version of the map: the places that it lets be read. By rank: the last version that it knows.
+    readable: Vec<(u32, Vec<ShardPlace>)>,
+    known: [u32; RANKS.1],
+    /// By target: the moves, and its own loss, as of which it has all that it is to have; and what the service knows of the former.
+    got: HashMap<u32, (u32, u32)>,
+    told: HashMap<u32, u32>,
+}
+
+impl Model {
+    fn new(oid: ObjectId) -> Model {
+        let (losses, written, content, readable, got, told) = Default::default();
+        let map = pool(RANKS.0, 1, 2);
+        let mut model = Model { map, losses, oid, writes: 0, written, content, readable, known: [1; _], got, told };
+        model.written = vec![0; model.layout().groups as usize];
+        model.readable.push((1, model.layout().shards));
+        model
+    }
+
+    fn run(&mut self, steps: &[(Step, u32)]) -> Result<(), TestCaseError> {
+        for step in steps {
+            self.run_without_writes(&[*step])?;
+            self.write();
+        }
+        self.check()
+    }
+
+    fn run_without_writes(&mut self, steps: &[(Step, u32)]) -> Result<(), TestCaseError> {
+        steps.iter().try_for_each(|(step, rank)| {
+            self.take(*step, *rank);
+            self.check()
+        })
+    }
+
+    fn layout(&self) -> Layout {
+        Placer::of(&self.map, SPREAD).unwrap().layout(self.oid).unwrap()
+    }
+
+    /// The layout that rebuilds work by, and the frozen groups.
+    fn located(&self) -> (Layout, Vec<u32>) {
+        let mut layout = self.layout();
+        let frozen = self.losses.frozen(&self.map, CONT).unwrap().map(|frozen| frozen.apply(self.oid, &mut layout));
+        (layout, frozen.unwrap_or_default())
+    }
+
+    fn take(&mut self, step: Step, rank: u32) {
+        let (number, before) = (rank as usize, (self.map.clone(), self.losses.clone()));
+        let Some(first) = self.map.targets_of(Rank(rank)).first().cloned() else { return };
+        let (rank, ids, now) = (Rank(rank), [first.id, first.id + 1], Epoch::from(self.writes));
+        match step {
+            Step::Extend if self.map.ranks().count() < RANKS.1 => drop(extend(&mut self.map, 2)),
+            Step::Lose => {
+                self.map.lose_rank(rank, now).unwrap();
+                // One that is dead, or cut off, answers no more until it knows what has become of it.
+                self.known[number] = u32::MAX;
+            }
+            Step::Return => self.take_back(rank),
+            Step::GiveUp if first.state == ComponentState::Down && self.map.targets.iter().any(Target::is_read) => {
+                drop(self.map.give_up(&ids));
+            }
+            Step::GiveUpUnprotected => drop(self.map.give_up_unprotected()),
+            Step::Exclude => drop(self.map.want(&ids, Wanted::Excluded)),
+            Step::Drain => drop(self.map.want(&ids, Wanted::Drained)),
+            Step::Hear => {
+                self.known[number] = self.map.version;
+                match (first.wanted, first.state) {
+                    (Wanted::Excluded, state) if state.takes_part() => drop(self.map.lose_rank(rank, now)),
+                    (Wanted::Drained, ComponentState::UpIn) => drop(self.map.change_rank(rank, ComponentState::Drain)),
+                    (Wanted::In, ComponentState::Drain) => drop(self.map.change_rank(rank, ComponentState::UpIn)),
+                    _ => {}
+                }
+            }
+            Step::Reintegrate => {
+                self.map.want(&ids, Wanted::In).unwrap();
+                self.take_back(rank);
+            }
+            Step::Get => return ids.into_iter().for_each(|id| self.get(id)),
+            Step::Tell => return ids.into_iter().for_each(|id| self.tell(id)),
+            Step::Rebuild => return [Step::Get, Step::Tell].into_iter().for_each(|step| self.take(step, rank.0)),
+            Step::RebuildAll => {
+                return (0..3).flat_map(|_| 0..RANKS.1 as u32).for_each(|rank| self.take(Step::Rebuild, rank));
+            }
+            Step::Extend | Step::GiveUp => {}
+        }
+        self.publish(before);
+    }
+
+    fn take_back(&mut self, rank: Rank) {
+        let back: Vec<_> = self.map.returning(rank).into_iter().map(|id| (id, ComponentState::Up)).collect();
+        self.map.change(&back).unwrap();
+    }
+
+    /// What the service does with a changed map.
+    fn publish(&mut self, (old_map, old_losses): (PoolMap, Losses)) {
+        if self.map.moves_unprotected_anywhere() {
+            let _ = self.map.give_up_unprotected();
+        }
+        if self.map.version == old_map.version {
+            return;
+        }
+        self.losses.recover_where_safe(&self.map);
+        if self.losses.begins_recovery(&self.map, (&old_losses, &old_map)) {
+            self.map.moving_since = self.map.version;
+        }
+        let (layout, frozen) = (self.layout(), self.located().1);
+        let is_usable = |place: &ShardPlace| {
+            let group = place.shard / layout.group_size;
+            !place.failed && !place.rebuilding && !frozen.contains(&group) && layout.can_read(group)
+        };
+        self.readable.push((self.map.version, layout.shards.iter().copied().filter(is_usable).collect()));
+    }
+
+    /// A write to each group that can be written, by the newest map.
+    fn write(&mut self) {
+        self.writes += 1;
+        let (layout, frozen, bit) = (self.layout(), self.located().1, 1 << self.writes);
+        for group in (0..layout.groups).filter(|group| layout.can_read(*group) && !frozen.contains(group)) {
+            self.written[group as usize] |= bit;
+            for place in layout.places(group).filter(|it| !it.failed) {
+                *self.content.entry((place.target, place.shard)).or_default() |= bit;
+                self.known[place.rank.0 as usize] = self.map.version;
+            }
+        }
+    }
+
+    /// Has a target get what it lacks, or reclaim what has moved away.
+    fn get(&mut self, id: u32) {
+        let (own, (layout, frozen)) = (self.map.targets[id as usize].clone(), self.located());
+        if !own.state.takes_part() || own.wanted == Wanted::Excluded {
+            return;
+        }
+        self.known[own.rank.0 as usize] = self.map.version;
+        let is_recovering = self.losses.recovering(&self.map).next().is_some();
+        if !self.map.is_filling() && !is_recovering {
+            let belongs =
+                |shard: u32| layout.places(shard / layout.group_size).any(|it| (it.target, it.shard) == (id, shard));
+            self.content.retain(|(target, shard), _| *target != id || belongs(*shard));
+        }
+        for group in 0..layout.groups {
+            let sources: Vec<_> = layout.group(group).iter().filter(|it| !it.failed && !it.rebuilding).collect();
+            for place in layout.places(group).filter(|it| it.target == id && it.rebuilding) {
+                let same = sources.iter().find(|source| source.shard == place.shard);
+                let Some(source) = same.or(sources.first().filter(|_| layout.can_read(group))) else {
+                    if !sources.is_empty() || frozen.contains(&group) {
+                        self.content.remove(&(id, place.shard));
+                    }
+                    continue;
+                };
+                let all = self.content.get(&(source.target, source.shard)).copied().unwrap_or(0);
+                let (content, kept) = (self.content.entry((id, place.shard)).or_default(), own.whole_until + 1);
+                if place.blank || all >> kept != 0 {
+                    *content = all;
+                }
+            }
+        }
+        self.got.insert(id, (self.map.moving_since, own.out_version));
+    }
+
+    /// Has the service take note that a target has got all.
+    fn tell(&mut self, id: u32) {
+        let (own, before) = (self.map.targets[id as usize].clone(), (self.map.clone(), self.losses.clone()));
+        if !own.state.takes_part() || self.got.get(&id) != Some(&(self.map.moving_since, own.out_version)) {
+            return;
+        }
+        if own.state == ComponentState::Drain && self.is_stranded(id) {
+            let ids: Vec<u32> = self.map.targets_of(own.rank).iter().map(|target| target.id).collect();
+            self.map.want(&ids, Wanted::In).unwrap();
+            self.map.change_rank(own.rank, ComponentState::UpIn).unwrap();
+        } else if own.state == ComponentState::Up && own.spared == Spared::None {
+            if let Some(scope) = Scope::of_reintegration(&self.map, &own, LEVEL) {
+                if self.map.leaving {
+                    return;
+                }
+                self.losses.freeze(&self.map, CONT, SPREAD, scope);
+            }
+            self.map.change(&[(id, ComponentState::UpIn)]).unwrap();
+        } else {
+            self.told.insert(id, self.map.moving_since);
+            self.take_step();
+        }
+        self.publish(before);
+    }
+
+    fn is_stranded(&self, id: u32) -> bool {
+        let layout = self.located().0;
+        let stays = |place: &ShardPlace| layout.moving.iter().all(|other| other.shard != place.shard);
+        !self.map.leaving && layout.shards.iter().any(|place| place.target == id && stays(place))
+    }
+
+    fn take_step(&mut self) {
+        let map = &mut self.map;
+        let is_awaited = |it: &&Target| if map.leaving { it.state.in_service() } else { it.state.takes_part() };
+        if !map.targets.iter().filter(is_awaited).all(|it| self.told.get(&it.id) == Some(&map.moving_since)) {
+            return;
+        }
+        let is_recovered = self.losses.recovering(map).next().is_some();
+        if is_recovered {
+            assert!(!self.losses.thaw(CONT));
+        }
+        if map.leaving || (map.is_moving() && map.has_destinations(LEVEL) && map.has_unprotected_destinations()) {
+            if let Some(scope) = Scope::of_move(map, LEVEL).filter(|_| !map.leaving) {
+                self.losses.freeze(map, CONT, SPREAD, scope);
+            }
+            map.move_on().unwrap();
+        } else if is_recovered {
+            map.next_version().unwrap();
+        }
+        if is_recovered {
+            (map.moved_in, map.moving_since) = (map.version, map.version);
+        }
+    }
+
+    /// Reads by all maps that clients may have.
+    fn check(&self) -> Result<(), TestCaseError> {
+        let size = self.layout().group_size;
+        for (version, places) in &self.readable {
+            for place in places {
+                let content = self.content.get(&(place.target, place.shard)).copied().unwrap_or(0);
+                let is_answered = *version == self.map.version || self.known[place.rank.0 as usize] <= *version;
+                let is_right = !is_answered || content == self.written[(place.shard / size) as usize];
+                prop_assert!(is_right, "{version}: {place:?}\n{:?}\n{:?}", self.map.targets, self.losses);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,133 @@
+//! What an administrator does with pools: the calls that daos_server would pass on to an engine.
+
+use crate::world::World;
+use daos_common::pool_map::Wanted;
+use daos_common::{Der, Result};
+use daos_engine::drpc::mgmt as calls;
+use daos_proto::drpc::Method;
+use daos_proto::{Message, mgmt};
+use futures_util::future::{Either, select};
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+use uuid::Uuid;
+
+impl World {
+    /// Makes a pool of the first `ranks`, whose service has so many replicas.
+    ///
+    /// # Errors
+    /// What the engine says.
+    pub async fn create_pool(&self, label: &str, ranks: u32, replicas: u32) -> Result<()> {
+        self.create_pool_over(label, ranks, replicas, Vec::new()).await
+    }
+
+    /// As [`World::create_pool`], with the fault domains that daos_server would send.
+    pub(crate) async fn create_pool_over(
+        &self,
+        label: &str,
+        ranks: u32,
+        replicas: u32,
+        fault_domains: Vec<u32>,
+    ) -> Result<()> {
+        use mgmt::pool_property::Value;
+        let uuid = Uuid::new_v4();
+        let label_prop = mgmt::PoolProperty { number: 1, value: Some(Value::Strval(label.into())) };
+        let request = mgmt::PoolCreateReq {
+            uuid: uuid.to_string(),
+            user: "user@".into(),
+            user_group: "group@".into(),
+            properties: vec![label_prop, mgmt::PoolProperty { number: 11, value: Some(Value::Numval(0)) }],
+            num_ranks: ranks,
+            num_svc_reps: replicas,
+            ranks: (0..ranks).collect(),
+            fault_domains,
+            tier_bytes: self.tier_bytes(),
+            ..Default::default()
+        };
+        let Some(service) = self.service(0) else {
+            return Err(Der::NO_SERVICE.err("rank 0 isn't up"));
+        };
+        let answer = calls::call(&service, Method::PoolCreate, &request.encode_to_vec()).await;
+        let answer = answer.map_err(|status| Der::PROTO.err(status.as_str_name()))?;
+        let answer =
+            mgmt::PoolCreateResp::decode(answer.as_slice()).map_err(|error| Der::PROTO.err(error.to_string()))?;
+        daos_common::Error::from_status(answer.status, "creating the pool")?;
+        self.played.known().pools.insert(label.into(), (uuid, answer.svc_reps));
+        Ok(())
+    }
+
+    /// Bytes of a pool on each rank.
+    fn tier_bytes(&self) -> Vec<u64> {
+        vec![u64::from(self.targets) * (16 << 20), 0]
+    }
+
+    /// Has an administrator add a rank to a pool that all before it are in; whether the pool service does it.
+    pub async fn extend(&self, label: &str, rank: u32) -> bool {
+        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return false };
+        let hosts = (0..=rank).flat_map(|rank| [1, 2 + rank, 1]);
+        let request = mgmt::PoolExtendReq {
+            id: pool.to_string(),
+            ranks: vec![rank],
+            svc_ranks: (0..self.engines()).collect(),
+            tier_bytes: self.tier_bytes(),
+            fault_domains: [0, 2, 1, rank + 1].into_iter().chain(hosts).chain(0..=rank).collect(),
+            ..Default::default()
+        };
+        let answer = self.ask(Method::PoolExtend, &request.encode_to_vec()).await;
+        let status = answer.and_then(|answer| mgmt::PoolExtendResp::decode(answer.as_slice()).ok());
+        tracing::info!("pool {label} is to grow by rank {rank}: {status:?}");
+        status.is_some_and(|answer| answer.status == 0)
+    }
+
+    /// Has an administrator say what becomes of a rank of a pool; whether the pool service does it.
+    pub async fn want(&self, label: &str, rank: u32, wanted: Wanted) -> bool {
+        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return false };
+        let (id, svc_ranks) = (pool.to_string(), (0..self.engines()).collect());
+        let (method, request) = match wanted {
+            Wanted::Drained => {
+                let request = mgmt::PoolDrainReq { id, rank, svc_ranks, ..Default::default() };
+                (Method::PoolDrain, request.encode_to_vec())
+            }
+            Wanted::Excluded => {
+                let request = mgmt::PoolExcludeReq { id, rank, svc_ranks, ..Default::default() };
+                (Method::PoolExclude, request.encode_to_vec())
+            }
+            Wanted::In => {
+                let request = mgmt::PoolReintReq { id, rank, svc_ranks, ..Default::default() };
+                (Method::PoolReint, request.encode_to_vec())
+            }
+        };
+        let answer = self.ask(method, &request).await;
+        // All answers are a status alone.
+        let status = answer.and_then(|answer| mgmt::PoolExcludeResp::decode(answer.as_slice()).ok());
+        tracing::info!("pool {label}, rank {rank}: wanted {wanted:?}: {status:?}");
+        status.is_some_and(|answer| answer.status == 0)
+    }
+
+    /// Has an administrator destroy a pool on the ranks that run; whether that is done.
+    pub async fn destroy_pool(&self, label: &str) -> bool {
+        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return false };
+        let svc_ranks = (0..self.engines()).filter(|rank| self.service(*rank).is_some()).collect();
+        let request = mgmt::PoolDestroyReq { id: pool.to_string(), force: true, svc_ranks, ..Default::default() };
+        let answer = self.ask(Method::PoolDestroy, &request.encode_to_vec()).await;
+        answer.and_then(|answer| mgmt::PoolDestroyResp::decode(answer.as_slice()).ok()).is_some_and(|it| it.status == 0)
+    }
+
+    /// Asks the first engine that runs; `None` if it doesn't answer.
+    async fn ask(&self, method: Method, request: &[u8]) -> Option<Vec<u8>> {
+        let service = (0..self.engines()).find_map(|rank| self.service(rank))?;
+        let call = calls::call(&service, method, request);
+        // One that is killed meanwhile never answers.
+        let lives =
+            || (0..self.engines()).any(|rank| self.service(rank).is_some_and(|other| Rc::ptr_eq(&other, &service)));
+        let ended = async {
+            while lives() {
+                self.sleep(Duration::from_millis(100)).await;
+            }
+        };
+        match select(pin!(call), pin!(ended)).await {
+            Either::Left((answer, _)) => answer.ok(),
+            Either::Right(_) => None,
+        }
+    }
+}
