@@ -241,7 +241,7 @@ impl Model {
             for place in layout.places(group).filter(|it| it.target == id && it.rebuilding) {
                 let same = sources.iter().find(|source| source.shard == place.shard);
                 let Some(source) = same.or(sources.first().filter(|_| layout.can_read(group))) else {
-                    if !sources.is_empty() || frozen.contains(&group) {
+                    if frozen.contains(&group) {
                         self.content.remove(&(id, place.shard));
                     }
                     continue;
@@ -267,8 +267,14 @@ impl Model {
             self.map.want(&ids, Wanted::In).unwrap();
             self.map.change_rank(own.rank, ComponentState::UpIn).unwrap();
         } else if own.state == ComponentState::Up && own.spared == Spared::None {
+            if self.map.is_excluding() {
+                // Whoever is refused begins anew.
+                self.got.remove(&id);
+                return;
+            }
             if let Some(scope) = Scope::of_reintegration(&self.map, &own, LEVEL) {
                 if self.map.leaving {
+                    self.got.remove(&id);
                     return;
                 }
                 self.losses.freeze(&self.map, CONT, SPREAD, scope);

@@ -371,16 +371,14 @@ impl Placer {
         for group in layout.shards.chunks_mut(size) {
             let place = |shard: &ShardPlace| &self.places[shard.target as usize];
             let recency = |shard: &ShardPlace| place(shard).recency;
-            // An excluded one may be read by an older map when others are written already, if there are others.
-            let may_be_last = |shard: &&ShardPlace| {
-                let state = place(shard).state;
-                state != ComponentState::DownOut && (size == 1 || !state.in_service())
-            };
-            // Those without which nothing was written any more. Of several that it takes an excluded one may be the last.
-            let counts = |shard: &&ShardPlace| shard.failed && (needed > 1 || may_be_last(shard));
+            // Those without which nothing may have been written any more.
+            let is_compared =
+                |shard: &&ShardPlace| shard.failed && (needed > 1 || place(shard).state != ComponentState::DownOut);
+            // One that is being excluded is never read: whoever has an older map would go on with that when others are written.
+            let counts = |shard: &&ShardPlace| is_compared(shard) && (size == 1 || !place(shard).state.in_service());
             let lacking = needed.saturating_sub(group.iter().filter(|shard| !shard.failed).count());
             let last = lacking.checked_sub(1).and_then(|lacking| {
-                let mut away: Vec<_> = group.iter().filter(counts).map(recency).collect();
+                let mut away: Vec<_> = group.iter().filter(is_compared).map(recency).collect();
                 away.sort_unstable();
                 away.into_iter().rev().nth(lacking)
             });

@@ -459,15 +459,17 @@ static void inherited(dfs_obj_t *dir)
 	OK(dfs_lookup(dfs, "/", O_RDWR, &root, NULL, NULL));
 	IS(dfs_obj_set_oclass(dfs, root, 0, 12345), EINVAL);
 	for (int i = 0; i < 2; i++) {
-		dfs_obj_t *where = i ? dir : NULL;
+		dfs_obj_t       *where = i ? dir : NULL;
+		/* A container with a redundancy factor refuses S1. */
+		daos_oclass_id_t class = dfs_obj_set_oclass(dfs, i ? dir : root, 0, OC_S1) == EINVAL ? OC_RP_2G1 : OC_S1;
 
 		OK(dfs_obj_set_chunk_size(dfs, i ? dir : root, 0, 1 << 16));
-		OK(dfs_obj_set_oclass(dfs, i ? dir : root, 0, OC_S1));
+		OK(dfs_obj_set_oclass(dfs, i ? dir : root, 0, class));
 		OK(dfs_open(dfs, where, "heir", S_IFREG | 0644, O_CREAT | O_RDWR | O_EXCL, 0, 0, NULL, &file));
 		OK(dfs_get_chunk_size(file, &chunk_size));
 		HOLDS(chunk_size == 1 << 16);
 		OK(dfs_obj_get_info(dfs, file, &info));
-		HOLDS(info.doi_oclass_id == OC_S1);
+		HOLDS(info.doi_oclass_id == class);
 		OK(dfs_release(file));
 		OK(dfs_remove(dfs, where, "heir", false, NULL));
 		OK(dfs_obj_set_chunk_size(dfs, i ? dir : root, 0, 0));

@@ -1,4 +1,4 @@
-"""contents.py write|interrupt|check MANIFEST [PID...]: fills a running system with data, or checks that it is all there.
+"""contents.py write|interrupt|freeze|check MANIFEST [PID...]: fills a running system with data, or checks that it is all there.
 
 `systems.py` runs this with the environment of `daos_server dev`. The manifest says what was written and is stored with the
 system, so older fixtures stay valid when this file writes more. Its file trees come from a local file system that got the same
@@ -234,6 +234,28 @@ def check_interrupted(allowed: Manifest) -> None:
         assert digest(container.get(name)["key"]) in digests, f"{name}: an acknowledged update is lost"
 
 
+def await_rebuild(disabled: bool) -> None:
+    while True:
+        pool = json.loads(run("dmg", "--json", "pool", "query", POOL))["response"]
+        if pool["rebuild"]["state"] == "done" and bool(pool["disabled_targets"]) == disabled:
+            return
+        time.sleep(0.2)
+
+
+def freeze() -> str:
+    """Excludes two of three ranks, and names them. That is more than any container survives, so groups are frozen."""
+    run("dmg", "pool", "exclude", POOL, "--ranks", "1,2")
+    await_rebuild(disabled=True)
+    return "1,2"
+
+
+def recover(ranks: str, labels: list[str]) -> None:
+    run("dmg", "pool", "reintegrate", POOL, "--ranks", ranks)
+    await_rebuild(disabled=False)
+    for label in labels:
+        run("daos", "container", "set-prop", POOL, label, "status:healthy")
+
+
 def main() -> None:
     action, path = sys.argv[1], Path(sys.argv[2])
     processes = [int(word) for word in sys.argv[3:]]
@@ -246,12 +268,18 @@ def main() -> None:
     manifest = json.loads(path.read_text())
     if action == "interrupt":
         interrupt(manifest, path, processes[0], processes[1:])
+    if action == "freeze":
+        path.write_text(json.dumps({**manifest, "excluded": freeze()}))
+        return
+    labels = [*manifest["files"]["containers"], "python"]
+    if "excluded" in manifest:
+        recover(manifest["excluded"], labels)
     check_interrupted(manifest.get("interrupted", {}))
     check_files(manifest["files"])
     check_objects(manifest["objects"])
     check_settings(manifest["settings"])
     # Reads need only one replica and no parity: this compares all of them.
-    for label in [*manifest["files"]["containers"], "python"]:
+    for label in labels:
         run("daos", "container", "check", POOL, label)
 
 

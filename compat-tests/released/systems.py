@@ -2,6 +2,8 @@
 
 `systems/NAME/*.tar.xz` are directories of `daos_server dev --dir`, written by that release, each with the manifest of
 `contents.py`. `record` adds those of a new release; it never replaces any.
+
+`acb0200/three-below-factor` has what no later version makes: files and a dictionary of class S1 in containers with `rd_fac` 1.
 """
 
 import contextlib
@@ -18,7 +20,7 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ON_SSD = ["--engines", "3", "--md-on-ssd"]
 #: Options of `daos_server dev`, by system.
-SYSTEMS = {"one-in-memory": [], "three-on-ssd": ON_SSD, "three-killed": ON_SSD}
+SYSTEMS = {"one-in-memory": [], "three-on-ssd": ON_SSD, "three-killed": ON_SSD, "three-frozen": ON_SSD}
 #: What the engines of a killed system have to log when it is opened: else the fixture doesn't test recovery.
 RECOVERY = ["replayed the metadata log", "is prepared"]
 #: What a start writes anew, and what only tells about the host that it ran on.
@@ -81,6 +83,8 @@ def record(stage: Path, name: str, archive: Path) -> None:
             system.contents("write")
             if name.endswith("killed"):
                 system.contents("interrupt")
+            if name.endswith("frozen"):
+                system.contents("freeze")
         if "--md-on-ssd" in SYSTEMS[name]:
             for memory in directory.glob("scm*"):
                 shutil.rmtree(memory)

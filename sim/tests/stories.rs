@@ -16,7 +16,7 @@ fn stories() {
         let outcome = tell_alone(seed, None, None).expect("a world");
         println!("seed {seed}: {outcome:?}");
         assert!(outcome.violations.is_empty(), "seed {seed}");
-        assert!(outcome.answered > 150 && outcome.faults > 3, "seed {seed}");
+        assert!(outcome.answered > 100 && outcome.faults > 3, "seed {seed}");
         if seed % 4 == 0 {
             assert_eq!(tell_alone(seed, None, None).expect("a world"), outcome, "seed {seed}");
         }

@@ -12,16 +12,18 @@ results=$tree/target/bench/results.json
 mkdir -p target/bench
 whole=
 if [ $# = 0 ]; then
-    set -- objects kv files fio checksums aggregation start connections engine redundancy erasure store rocksdb cores
+    set -- objects kv files fio checksums aggregation start connections engine fairness redundancy erasure store rocksdb cores
     whole=--whole
     rm -f "$results"
 fi
 
-# The parts with one target, so that nothing else polls; with two, as the limits are given; with six engines; without a system.
-one=() two=() six=() alone=()
+# The parts with one target, so that nothing else polls; with two, as the limits are given; with a data tier; with six engines;
+# without a system.
+one=() two=() tier=() six=() alone=()
 for part in "$@"; do
     case $part in
     engine) two+=("$part") ;;
+    fairness) tier+=("$part") ;;
     redundancy) six+=("$part") ;;
     erasure | store | rocksdb | cores) alone+=("$part") ;;
     *) one+=("$part") ;;
@@ -68,6 +70,9 @@ bench=(daos_bench measure --results "$results")
 rm -rf "$memory/dev"
 [ ${#two[@]} = 0 ] || daos_server dev "${dir[@]}" --targets 2 -- "${bench[@]}" "${two[@]}" || status=1
 rm -rf "$memory/dev"
+# On a disk: what the engine reads from it is counted.
+[ ${#tier[@]} = 0 ] ||
+    TMPDIR=$tree/target/bench daos_server dev --targets 1 --size 1G --data-size 6G -- "${bench[@]}" "${tier[@]}" || status=1
 [ ${#six[@]} = 0 ] ||
     daos_server dev "${dir[@]}" --engines 6 --targets 1 --size 512M --data-size 0 -- "${bench[@]}" "${six[@]}" || status=1
 rm -rf "$memory/dev"

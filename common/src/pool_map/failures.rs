@@ -3,7 +3,7 @@
 //! The map doesn't know which object classes are in use. It knows that no group has two shards in one fault domain, so every answer
 //! here is a count of domains, and holds for all classes.
 
-use super::{DomainKind, PoolMap, Spared, Target};
+use super::{DomainKind, PoolMap, Spared, Target, Wanted};
 use std::collections::HashSet;
 
 /// Shards of the widest erasure-coded group (16 + 3). With fewer domains left, a shard may have found no spare.
@@ -83,6 +83,12 @@ impl PoolMap {
     /// Whether the move under way takes unprotected shards from a target that is away.
     pub fn moves_lost_unprotected(&self) -> bool {
         self.moves_unprotected() && self.targets.iter().any(Target::is_waited_for)
+    }
+
+    /// Whether a target is no longer read, but has not been taken out yet. Until then no reintegration ends: it is no source, and may
+    /// have what the returning target lacks.
+    pub fn is_excluding(&self) -> bool {
+        self.targets.iter().any(|target| target.state.in_service() && target.wanted == Wanted::Excluded)
     }
 
     /// The targets that are away, and were written to when `other` wasn't: they may have what nobody else has.

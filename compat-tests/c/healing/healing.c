@@ -38,14 +38,15 @@ refuse_classes(void)
 	const daos_oclass_id_t below[] = {OC_S1, OC_RP_2G1, OC_EC_2P1G1};
 	const int flags = O_CREAT | O_RDWR;
 	daos_handle_t object;
-	dfs_obj_t *file;
+	dfs_obj_t *file, *root;
 	dfs_t *dfs;
 
-	HOLDS(dfs_mount(pool, container, O_RDWR, &dfs) == 0);
+	HOLDS(dfs_mount(pool, container, O_RDWR, &dfs) == 0 && dfs_lookup(dfs, "/", O_RDWR, &root, NULL, NULL) == 0);
 	for (size_t i = 0; i < sizeof(below) / sizeof(below[0]); i++) {
 		HOLDS(open_object(below[i], &object) == -DER_INVAL);
 		HOLDS(dfs_open(dfs, NULL, "weak", S_IFREG | 0644, flags, below[i], 0, NULL, &file) == EINVAL);
 		HOLDS(dfs_mkdir(dfs, NULL, "weak", 0755, below[i]) == EINVAL);
+		HOLDS(dfs_obj_set_oclass(dfs, root, 0, below[i]) == EINVAL);
 		HOLDS(dfs_access(dfs, NULL, "weak", F_OK) == ENOENT);
 	}
 	HOLDS(open_object(OC_EC_2P2G1, &object) == 0);

@@ -166,7 +166,7 @@ fn lost_storage_is_replaced() {
     std::fs::remove_file(system.path(&format!("bdev{index}"))).expect("removed");
     system.said("dmg", &["storage", "format", "--replace"]);
     system.wait_for("all joined", || system.states() == "0-2 Joined");
-    assert_eq!(rank_of(&system, index).to_string(), rank, "it has its rank again");
+    system.wait_for("it has its rank again", || rank_of(&system, index).to_string() == rank);
     system.said("dmg", &["pool", "reintegrate", "tank", "--ranks", &rank]);
     settled(&system, all);
 

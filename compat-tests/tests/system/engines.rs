@@ -301,13 +301,12 @@ fn stopped_rank(system: &Engines) {
     assert!(seen.contains(&format!("Dead ranks: [{rank}]")), "{seen}");
     system.said("daos", &["container", "create", "tank", "more"]);
     system.said("daos", &["container", "destroy", "tank", "more"]);
-    let partly = system.tool("dmg", &["pool", "destroy", "barrel"]);
-    assert!(!partly.status.success() && text(&partly.stderr).contains("isn't up"), "{}", text(&partly.stderr));
+    system.said("dmg", &["pool", "destroy", "barrel", "--force"]);
+    let listed = || system.said("dmg", &["pool", "list"]);
+    assert!(!listed().contains("barrel"), "{}", listed());
 
     system.said("dmg", &["system", "start", "--ranks", rank]);
-    let listed = || system.said("dmg", &["pool", "list"]);
-    system.wait_for("the destroyed pool is gone", || !listed().contains("barrel"));
-    assert_eq!(pools(), before, "nothing of the pool is left on rank {rank}");
+    system.wait_for("nothing of the pool is left on that rank", || pools() == before);
     assert!(listed().contains("tank"), "{}", listed());
 }
 

@@ -74,7 +74,7 @@ fn connections_leave_nothing_behind() {
         drop(TcpStream::connect(("127.0.0.1", port)).expect("the engine listens"));
     }
     for _ in 0..10 {
-        assert!(system.tool("daos", &["filesystem", "query", "dev", "dev"]).status.success());
+        assert!(system.tool("daos", &["container", "list-objects", "dev", "dev"]).status.success());
     }
     let began = Instant::now();
     while descriptors() > before {

@@ -158,12 +158,14 @@ fn losses_beyond_the_factor() {
     site.run(&format!("dmg pool exclude dev {ranks}"));
     site.wait_for_rebuild(3);
     site.check("safe");
-    assert_eq!(fetch(), "-1031");
+    assert_eq!(fetch(), "-2031");
+    let read =
+        format!("daos filesystem copy --src daos://dev/weak/files --dst {}", site.system.dir().join("weak").display());
     let is_refused = || {
-        let (said, succeeded) = site.attempt("daos filesystem query dev weak");
+        let (said, succeeded) = site.attempt(&read);
         !succeeded && said.contains("status:healthy")
     };
-    assert!(is_refused(), "{:?}", site.attempt("daos filesystem query dev weak"));
+    assert!(is_refused(), "{:?}", site.attempt(&read));
 
     site.run(&format!("dmg pool reintegrate dev {ranks}"));
     site.wait_for_rebuild(5);

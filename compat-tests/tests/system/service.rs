@@ -58,13 +58,10 @@ fn destroyed_without_a_majority(system: &Engines) {
     let (leader, _) = service(system);
     let away = ((leader + 1) % 3).to_string();
     system.said("dmg", &["system", "stop", "--ranks", &away]);
-    let partly = system.tool("dmg", &["pool", "destroy", "tank", "--recursive"]);
-    assert!(!partly.status.success() && text(&partly.stderr).contains("isn't up"), "{}", text(&partly.stderr));
+    system.said("dmg", &["pool", "destroy", "tank", "--recursive"]);
+    assert!(!system.said("dmg", &["pool", "list"]).contains("tank"));
     system.said("dmg", &["system", "start", "--ranks", &away]);
-    system.wait_for("the destroyed pool is gone", || !system.said("dmg", &["pool", "list"]).contains("tank"));
     let folders = |index| std::fs::read_dir(system.path(&format!("scm{index}"))).expect("a folder").flatten();
-    assert!(
-        !(0..3).flat_map(folders).any(|entry| entry.path().join("rank.json").exists()),
-        "a part of the pool is left"
-    );
+    let is_left = || (0..3).flat_map(folders).any(|entry| entry.path().join("rank.json").exists());
+    system.wait_for("no part of the pool is left", || !is_left());
 }

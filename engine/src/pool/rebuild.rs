@@ -132,6 +132,9 @@ impl PoolService {
         own: &Target,
         skipped: &BTreeSet<Uuid>,
     ) -> Result<()> {
+        if map.is_excluding() {
+            return Err(Der::BUSY.err("an exclusion is under way"));
+        }
         let is_expected = |it: &&Target| {
             !self.absent.borrow().is_lasting(it) || (planted::is(Bug::OneFailureAtATime) && it.spared == Spared::None)
         };

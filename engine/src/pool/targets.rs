@@ -58,7 +58,8 @@ impl PoolService {
                 "without rank {rank} fewer fault domains are left than erasure-coded files are read from; bring others back first"
             )));
         }
-        if !force && without.version != map.version && !self.is_within_limit(&without) {
+        let has_others = map.ranks().any(|other| other != rank);
+        if !force && has_others && without.version != map.version && !self.is_within_limit(&without) {
             return Err(Der::RF.err(format!(
                 "without rank {rank} more fault domains are away than the pool survives; wait for the rebuild of the others (dmg \
                  pool query says when), bring them back, or force it"

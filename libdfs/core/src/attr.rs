@@ -446,6 +446,7 @@ pub fn set_inherited(dfs: &Dfs, node: &Node, chunk_bytes: Option<u64>, class: Op
     if let Some(class) = class {
         if class != 0 {
             ObjectClass::from_id(class)?;
+            crate::mount::check_class(class, dfs.redundancy)?;
         }
         fields.push((offset::CLASS, class.to_ne_bytes().to_vec()));
     }

@@ -128,6 +128,31 @@ fn what_is_gone_stays_gone() {
     });
 }
 
+/// Aim: a rank that comes back while its groups have too few other shards to be made from keeps what it has.
+#[test]
+fn shards_without_enough_sources_are_kept() {
+    const OBJECTS: u64 = 60;
+    Scene::play(8, 1, "EC_2P2G1", async |scene| {
+        for number in 0..OBJECTS {
+            scene.write(number, b"d", 1).await;
+        }
+        scene.lose(7).await;
+        for rank in [5, 6] {
+            scene.world.kill(rank);
+            scene.world.keep_down(rank, true);
+        }
+        scene.until(6, ComponentState::Down).await;
+        scene.world.keep_down(7, false);
+        scene.until(2, ComponentState::Up).await;
+        scene.world.sleep(Duration::from_secs(2)).await;
+        [5, 6].into_iter().for_each(|rank| scene.world.keep_down(rank, false));
+        scene.until(16, ComponentState::UpIn).await;
+        for number in 0..OBJECTS {
+            assert_eq!(scene.verify(number).await, 1);
+        }
+    });
+}
+
 /// Aim: a rank that comes back knows nothing of what a container was taken back from while it was away.
 #[test]
 fn what_was_taken_back_stays_so() {

@@ -27,7 +27,7 @@ impl Scene {
                 world.start(rank).await.expect("an engine");
             }
             world.create_pool("tank", ranks, replicas).await.expect("a pool");
-            Client::connect(&world, "tank", 0, [class, "S1"]).await.expect("a client")
+            Client::connect(&world, "tank", 0, [class; 2]).await.expect("a client")
         });
         let scene = Scene { client: client.expect("a beginning"), world, class };
         let told = scene.world.tell(async {

@@ -29,7 +29,7 @@ fn all_replicas_serve() {
         scene.put(0, 0, LARGE).await.unwrap();
         let before = scene.world.network.sent();
         for number in 1..=20 {
-            let client = Client::connect(&scene.world, "tank", number, ["RP_3G1", "S1"]).await.unwrap();
+            let client = Client::connect(&scene.world, "tank", number, ["RP_3G1"; 2]).await.unwrap();
             read(&client, LARGE).await.unwrap();
         }
         let sent = scene.world.network.sent().into_iter().zip(before).map(|(after, before)| after.1 - before.1);

@@ -69,7 +69,7 @@ pub fn connections(_: &Setting, _: PoolRef, cont: &Container) -> Result<Vec<Row>
 }
 
 /// The engine that has our parent.
-fn find() -> Result<PathBuf> {
+pub fn find() -> Result<PathBuf> {
     let server = std::os::unix::process::parent_id().to_string();
     let is_engine = |process: &Path| {
         // Number, name in parentheses, state, parent.
@@ -96,7 +96,8 @@ fn core_ns(process: &Path) -> Result<u64> {
     Ok(sum)
 }
 
-fn resident_kib(process: &Path) -> Result<f64> {
+/// Its resident memory.
+pub fn resident_kib(process: &Path) -> Result<f64> {
     let status = read_to_string(process.join("status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let number = line.and_then(|line| line.split_whitespace().next()).and_then(|number| number.parse().ok());

@@ -9,6 +9,7 @@ mod checksums;
 mod cores;
 mod engine;
 mod erasure;
+mod fairness;
 mod files;
 mod fio;
 mod kv;
@@ -127,7 +128,7 @@ enum Measure {
 }
 
 /// All parts, in the order of the table.
-const PARTS: [(&str, Measure); 14] = [
+const PARTS: [(&str, Measure); 15] = [
     ("objects", Measure::Open(objects::measure)),
     ("kv", Measure::Open(kv::measure)),
     ("files", Measure::Alone(files::measure)),
@@ -141,6 +142,7 @@ const PARTS: [(&str, Measure); 14] = [
     ("start", Measure::Alone(start::measure)),
     ("checksums", Measure::Open(checksums::measure)),
     ("aggregation", Measure::Open(aggregation::measure)),
+    ("fairness", Measure::Open(fairness::measure)),
     ("redundancy", Measure::Alone(redundancy::measure)),
 ];
 

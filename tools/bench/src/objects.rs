@@ -233,6 +233,36 @@ impl Parts {
         })
     }
 
+    /// Begins to write one part, and doesn't poll until [`Parts::finish`].
+    pub fn start_write(&mut self) -> Result<()> {
+        let (handle, none, slot) = (self.array.raw(), sys::DAOS_TX_NONE, &mut self.slots[0]);
+        slot.describe_part(0);
+        // SAFETY: as in `Values::update`.
+        self.queue
+            .start(|event| unsafe { sys::daos_array_write(handle, none, &mut slot.array_iod, &mut slot.sgl, event) })
+    }
+
+    /// Waits for that write.
+    pub fn finish(&mut self) -> Result<()> {
+        self.queue.finish()
+    }
+
+    /// Reads so many pieces of `piece_bytes` that are spread evenly over the first part, in one call.
+    pub fn read_strided(&mut self, pieces: usize, piece_bytes: usize) -> Result<()> {
+        let (stride, slot) = ((self.part_bytes / pieces) as u64, &mut self.slots[0]);
+        let range = |piece: u64| sys::daos_range_t { rg_idx: piece * stride, rg_len: piece_bytes as u64 };
+        let mut ranges: Vec<_> = (0..pieces as u64).map(range).collect();
+        slot.describe_part(0);
+        slot.iov.iov_len = pieces * piece_bytes;
+        let mut iod =
+            sys::daos_array_iod_t { arr_nr: pieces as u64, arr_rgs: ranges.as_mut_ptr(), ..Default::default() };
+        // SAFETY: without an event the call waits, and all that it is given outlives it.
+        let rc = unsafe {
+            sys::daos_array_read(self.array.raw(), sys::DAOS_TX_NONE, &mut iod, &mut slot.sgl, std::ptr::null_mut())
+        };
+        daos_api::check(rc, "a strided read")
+    }
+
     /// Reads them; MiB per second.
     pub fn read(&mut self, count: usize) -> Result<f64> {
         let (handle, none) = (self.array.raw(), sys::DAOS_TX_NONE);

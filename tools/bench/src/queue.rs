@@ -42,15 +42,31 @@ impl Queue {
                 check(launch(launched, slot, &mut self.events[slot]), "launching an operation")?;
                 launched += 1;
             }
-            finished += self.poll()?;
+            finished += self.poll(-1)?;
         }
         Ok(())
     }
 
-    fn poll(&mut self) -> Result<usize> {
+    /// Starts one operation, with the buffers of slot 0, and leaves it under way.
+    pub fn start(&mut self, launch: impl FnOnce(*mut sys::daos_event_t) -> i32) -> Result<()> {
+        self.free.retain(|slot| *slot != 0);
+        check(launch(&mut self.events[0]), "launching an operation")?;
+        self.poll(0).map(drop)
+    }
+
+    /// Waits for all that is under way.
+    pub fn finish(&mut self) -> Result<()> {
+        while self.free.len() < self.events.len() {
+            self.poll(-1)?;
+        }
+        Ok(())
+    }
+
+    /// A timeout of -1 waits for ever.
+    fn poll(&mut self, timeout_us: i64) -> Result<usize> {
         let mut done: [*mut sys::daos_event_t; 64] = [ptr::null_mut(); 64];
-        // SAFETY: `done` has room for 64; -1 waits for ever.
-        let number = unsafe { sys::daos_eq_poll(self.handle, 1, -1, 64, done.as_mut_ptr()) };
+        // SAFETY: `done` has room for 64.
+        let number = unsafe { sys::daos_eq_poll(self.handle, 1, timeout_us, 64, done.as_mut_ptr()) };
         check(number.min(0), "daos_eq_poll")?;
         for event in &done[..number as usize] {
             // SAFETY: the queue gives back events of ours.

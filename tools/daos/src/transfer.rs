@@ -124,7 +124,10 @@ pub fn check_whole(cont: &Container, name: &str) -> Result<()> {
     cont.as_ref().query(&mut status)?;
     match props::unpack_status(status.number(co::STATUS).unwrap_or(0)).0 {
         props::STATUS_UNCLEAN => {
-            Err(Der::INVAL.err(format!("container {name} has lost data: it can't be copied from or to")))
+            Err(Der::INVAL.err(format!(
+                "container {name} is unclean and may have lost data: it can't be copied from or to. Bring back the ranks that can \
+                 be, then run daos container set-prop status:healthy"
+            )))
         }
         _ => Ok(()),
     }

@@ -603,10 +603,12 @@ impl Filling<'_> {
             after = objects.last().map(|(oid, _)| *oid);
             for (oid, _) in objects.iter().filter(|(oid, _)| !visited.contains(oid)) {
                 let layout = placer.layout(oid.oid)?;
-                let group = layout.group(oid.place() / layout.group_size.max(1));
-                // A frozen group that nothing can be recovered of is empty from now on.
-                let has_source = group.iter().any(|shard| !shard.failed && !shard.rebuilding) || placer.recovers(*oid);
-                let mut places = layout.places(oid.place() / layout.group_size.max(1));
+                let group = oid.place() / layout.group_size.max(1);
+                let is_same = |it: &ShardPlace| it.shard == oid.place() && !it.failed && !it.rebuilding;
+                // Without a source nothing is listed, whatever there is. A frozen group that can't be recovered is empty from now on.
+                let has_source =
+                    layout.can_read(group) || layout.group(group).iter().any(is_same) || placer.recovers(*oid);
+                let mut places = layout.places(group);
                 let is_filled = places.any(|it| it.target == self.own.id && it.rebuilding && it.shard == oid.place());
                 if has_source && is_filled {
                     self.remove(opened, *oid, listed).await?;

@@ -41,9 +41,9 @@ pub struct Create {
     /// Owner, name@
     #[arg(short = 'u', long)]
     user: Option<String>,
-    /// name:value,...
+    /// name:value,...; may be given several times
     #[arg(short = 'P', long, value_name = "PROPS")]
-    properties: Option<String>,
+    properties: Vec<String>,
     /// File with the access control list, one entry a line
     #[arg(short = 'a', long, value_name = "FILE")]
     acl_file: Option<PathBuf>,
@@ -114,7 +114,10 @@ impl Create {
     }
 
     fn request(&self, context: &Context) -> Result<PoolCreateReq> {
-        let mut properties = self.properties.as_deref().map_or(Ok(vec![]), |text| props::parse_list(POOL, text))?;
+        let mut properties = match self.properties.is_empty() {
+            true => Vec::new(),
+            false => props::parse_list(POOL, &self.properties.join(","))?,
+        };
         if props::get(&properties, po::LABEL).is_some() {
             return Err(Der::INVAL.err("the label is the command's argument, not a property"));
         }
