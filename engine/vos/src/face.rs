@@ -323,6 +323,23 @@ impl VosCont {
         Ok(Fetch { iods, pin })
     }
 
+    /// Adds the data of further extents to descriptor `index` of a fetch, whose other arguments are given again. The parts fit
+    /// together if nothing has changed up to `epoch` meanwhile.
+    ///
+    /// # Errors
+    /// `INVAL`.
+    pub fn fetch_more(
+        &self,
+        (fetch, index): (&mut Fetch, usize),
+        place: (UnitOid, &[u8]),
+        epoch: Epoch,
+        flags: u64,
+        more: &Iod,
+    ) -> Result<()> {
+        assert_eq!(more.kind, daos_common::IodKind::Array, "only an array has further extents");
+        crate::fetch::fetch_more((&mut fetch.iods[index], &mut fetch.pin), place, epoch, flags, more)
+    }
+
     /// Punches the whole object (no dkeys), dkeys (no akeys), or akeys of the one dkey. Punching what isn't there is
     /// no error unless `flags` has COND_PUNCH.
     ///

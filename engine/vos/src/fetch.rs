@@ -75,6 +75,20 @@ pub(crate) fn fetch(
     Ok((found, Pin { inner: Rc::clone(inner), cont: Rc::clone(cont), number, lease }))
 }
 
+/// See [`crate::VosCont::fetch_more`].
+pub(crate) fn fetch_more(
+    (fetched, pin): (&mut Fetched, &mut Pin),
+    (oid, dkey): (UnitOid, &[u8]),
+    epoch: Epoch,
+    flags: u64,
+    iod: &Iod,
+) -> Result<()> {
+    pin.cont.check_alive()?;
+    let mut state = pin.inner.state.borrow_mut();
+    let path = locate_known(&mut state, &pin.cont, oid, dkey, epoch)?;
+    fetch_one(&state.arena, &path, (oid, flags), epoch, iod, &mut pin.lease, fetched)
+}
+
 /// Pins what a look at the trees has just found.
 pub(crate) fn pin(inner: &Rc<Inner>, cont: &Rc<ContState>, found: &Fetched) -> Pin {
     let mut lease = inner.state.borrow().arena.read_lease(Ranges::default());

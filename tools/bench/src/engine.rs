@@ -97,9 +97,14 @@ fn core_ns(process: &Path) -> Result<u64> {
 }
 
 /// Its resident memory.
-pub fn resident_kib(process: &Path) -> Result<f64> {
+fn resident_kib(process: &Path) -> Result<f64> {
+    memory_kib(process, "VmRSS:")
+}
+
+/// A line of its status about memory.
+pub fn memory_kib(process: &Path, field: &str) -> Result<f64> {
     let status = read_to_string(process.join("status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
     let number = line.and_then(|line| line.split_whitespace().next()).and_then(|number| number.parse().ok());
     number.ok_or_else(|| Der::MISC.err(format!("{}: no resident memory", process.display())))
 }

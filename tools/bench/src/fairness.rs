@@ -5,7 +5,7 @@
 //! and a connection of its own.
 
 use crate::Setting;
-use crate::engine::{find, resident_kib};
+use crate::engine::{find, memory_kib};
 use crate::objects::{Parts, open};
 use crate::report::{Goal, Row};
 use crate::turns::{Series, part, take};
@@ -124,10 +124,10 @@ fn come_and_go(cont: ContRef) -> Result<()> {
     (0..CLIENTS / ROUNDS).try_for_each(|_| Parts::new(cont, 4002, 4096, 1)?.read(1).map(drop))
 }
 
-/// The engine's descriptors, and its resident memory in MiB, once it has forgotten the clients that have gone.
+/// The engine's descriptors, and its resident memory beside pools in MiB, once it has forgotten the clients that have gone.
 fn resources(engine: &Path) -> Result<[f64; 2]> {
     std::thread::sleep(FORGOTTEN_AFTER);
-    Ok([std::fs::read_dir(engine.join("fd"))?.count() as f64, resident_kib(engine)? / 1024.0])
+    Ok([std::fs::read_dir(engine.join("fd"))?.count() as f64, memory_kib(engine, "RssAnon:")? / 1024.0])
 }
 
 fn read_bytes(engine: &Path) -> Result<f64> {

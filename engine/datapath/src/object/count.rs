@@ -4,7 +4,6 @@
 //! for [`KEPT_TIMES`] times as long as that took: whoever asks again and again takes 1% of the target's time at most.
 
 use super::Session;
-use super::read::yield_now;
 use crate::target::Target;
 use daos_common::{Epoch, Result, UnitOid};
 use daos_vos::Count;
@@ -52,7 +51,7 @@ pub async fn records(target: &Target, session: &Session, epoch: Epoch, akey: &[u
             return Ok(records);
         }
         while !go_on()? {
-            yield_now().await;
+            target.yield_turn().await;
         }
         target.counts.keep(key, count.records, started.elapsed());
     }

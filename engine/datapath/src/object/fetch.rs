@@ -4,7 +4,7 @@
 //! data tier the device's buffer is what the provider reads. Checksums are answered as they are stored, without a look at the
 //! data; only where a part of a chunk is wanted all of it is read and summed.
 
-use super::read::{Source, blob_of, yield_now};
+use super::read::{Source, blob_of};
 use super::transfer::{self, Remote, Step};
 use super::{Scope, Session, check_iods, check_key, check_regions, decode, fail, regions, reply, strided};
 use crate::faults;
@@ -12,7 +12,7 @@ use crate::target::Target;
 use daos_common::checksum::{Kind, SumBytes};
 use daos_common::wire::object::{BulkDesc, DataPath, FetchedIod, ObjFetchReply, ObjFetchRequest};
 use daos_common::wire::{self, INLINE_MAX_BYTES};
-use daos_common::{Der, IodKind, Result, flags};
+use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, flags};
 use daos_fabric::Incoming;
 use daos_vos::{Checks, Chunk, Fetch, Fetched, Place, VosPool};
 use futures_util::FutureExt;
@@ -24,7 +24,7 @@ use std::rc::Rc;
 /// Others get their turn after so many bytes were summed.
 const TURN_BYTES: u64 = 1 << 20;
 /// The same after so many small pieces.
-const TURN_PIECES: usize = 256;
+const TURN_PIECES: usize = 512;
 /// Pieces of the data tier below this size are read together, and about so many bytes of them at a time.
 const SMALL_BYTES: u64 = 16 << 10;
 const BATCH_BYTES: u64 = 1 << 20;
@@ -103,15 +103,53 @@ async fn open(target: &Rc<Target>, request: &ObjFetchRequest) -> Result<Session>
 /// Finds and pins the data, which is [yet to be described](Found::describe).
 async fn find<'a>(target: &Rc<Target>, request: &'a ObjFetchRequest, session: &'a Session) -> Result<Found<'a>> {
     session.grant.check_read()?;
-    let (epoch, reported) = session.read_epoch(target, &request.header, Scope::Fetched(request)).await?;
     let flags = request.header.flags & (flags::COND_MASK | flags::HERE);
-    let fetch = session.cont.fetch(session.oid, epoch, &request.dkey, flags, &request.iods)?;
+    let is_long = request.iods.iter().map(|iod| iod.recxs.len()).sum::<usize>() > TURN_PIECES;
+    let sliced = if is_long { Box::pin(find_in_slices(target, request, session, flags)).await? } else { None };
+    let (fetch, reported) = match sliced {
+        Some(found) => found,
+        None => {
+            let (epoch, reported) = session.read_epoch(target, &request.header, Scope::Fetched(request)).await?;
+            (session.cont.fetch(session.oid, epoch, &request.dkey, flags, &request.iods)?, reported)
+        }
+    };
     let needs = session.cont.fetch_needs(session.oid, &request.dkey);
     if fetch.iods.len() != request.iods.len() {
         return Err(Der::MISC.err("the store answered another number of akeys than asked"));
     }
     let reply = RefCell::new(ObjFetchReply { iods: SmallVec::new(), epoch: reported });
     Ok(Found { request, session, fetch, reply, pieces: SmallVec::new(), bytes: 0, needs })
+}
+
+/// Finds many extents at one epoch, and lets other requests in between; `None` if aggregation has passed that epoch meanwhile.
+async fn find_in_slices(
+    target: &Rc<Target>,
+    request: &ObjFetchRequest,
+    session: &Session,
+    flags: u64,
+) -> Result<Option<(Fetch, Epoch)>> {
+    let (_, epoch) = session.read_epoch(target, &request.header, Scope::Fetched(request)).await?;
+    let part = |iod: &Iod, recxs: &[Recx]| Iod { akey: iod.akey.clone(), recxs: recxs.to_vec(), ..*iod };
+    let first: Vec<Iod> = request.iods.iter().map(|iod| part(iod, &iod.recxs[..iod.recxs.len().min(1)])).collect();
+    let (mut fetch, mut since_turn) = (session.cont.fetch(session.oid, epoch, &request.dkey, flags, &first)?, 0);
+    for (index, iod) in request.iods.iter().enumerate().filter(|(_, iod)| iod.kind == IodKind::Array) {
+        for recxs in iod.recxs.get(1..).unwrap_or_default().chunks(TURN_PIECES) {
+            if since_turn + recxs.len() > TURN_PIECES {
+                target.yield_turn().await;
+                since_turn = 0;
+            }
+            since_turn += recxs.len();
+            session.cont.fetch_more(
+                (&mut fetch, index),
+                (session.oid, &request.dkey),
+                epoch,
+                flags,
+                &part(iod, recxs),
+            )?;
+        }
+    }
+    target.yield_turn().await;
+    Ok(session.history.check_read(&session.cont, epoch).is_ok().then_some((fetch, epoch)))
 }
 
 /// Replaces the stored checksums in `sums` for parts of chunks in the arena by new ones. A part's chunk is verified whole.
@@ -128,7 +166,7 @@ async fn sum_parts(source: &Source<'_>, fetch: &Fetch, checks: &Checks, sums: &m
         }
         put_sum(sums, kind, index, vos.bytes(fetch, chunk.wanted()));
         if since_turn >= TURN_BYTES || index % TURN_PIECES == TURN_PIECES - 1 {
-            yield_now().await;
+            source.target.yield_turn().await;
             since_turn = 0;
         }
     }
@@ -287,6 +325,9 @@ impl Found<'_> {
             if request.verify {
                 Box::pin(source().each_run(&self.fetch, index, |_| {})).await?;
             }
+            if checks.chunks.len() > TURN_PIECES {
+                target.yield_turn().await;
+            }
             if !checks.chunks.iter().all(Chunk::is_whole) {
                 sum_parts(&source(), &self.fetch, checks, &mut answer.sums).await?;
             }
@@ -317,6 +358,9 @@ impl Found<'_> {
             bytes += transfer::length(piece.place.len())?;
         }
         order.sort_by_key(|(stored, ..)| stored.start);
+        if order.len() > TURN_PIECES {
+            target.yield_turn().await;
+        }
         let (data, order) = (RefCell::new(vec![0; bytes]), &order);
         let read = async |window: strided::Window| {
             let len = window.stored.end - window.stored.start;
@@ -340,7 +384,7 @@ impl Found<'_> {
                 }
                 data.borrow_mut()[*at..][..len as usize].copy_from_slice(bytes_at(offset, len));
                 if number % TURN_PIECES == TURN_PIECES - 1 {
-                    yield_now().await;
+                    target.yield_turn().await;
                 }
             }
             Ok(())

@@ -7,7 +7,7 @@
 //! when its answer is full, so that none holds the target for long; others get their turn in between.
 
 use super::query::ANCHOR_MAX_BYTES;
-use super::read::{Run, yield_now};
+use super::read::Run;
 use super::{Scope, Session, check_iods, check_key, decode};
 use crate::target::Target;
 use daos_common::pipeline::{Aggregates, AkeyValue, Program, Record};
@@ -132,7 +132,7 @@ impl Scan<'_> {
                 self.read(dkey, &rows.data, row).await?;
                 self.judge(dkey)?;
                 if self.reply.scanned.is_multiple_of(SCAN_TURN) {
-                    yield_now().await;
+                    self.target.yield_turn().await;
                 }
             }
             (self.reply.eof, self.reply.anchor) = (rows.next.is_none(), rows.next.unwrap_or_default());

@@ -133,7 +133,7 @@ impl Source<'_> {
             visit(Run::Bytes(store.vos.bytes(fetch, chunk.wanted())));
             since_turn += chunk.stored.len();
             if since_turn >= STEP_BYTES {
-                yield_now().await;
+                self.target.yield_turn().await;
                 since_turn = 0;
             }
         }

@@ -3,7 +3,6 @@
 //! Cost: a look at the object's newest epoch, if it has not changed since the transaction began. Else a look-up of the key. A read of a
 //! whole shard that has changed after the window visits its dkeys, once for each transaction.
 
-use super::read::yield_now;
 use super::{Scope, Session, check_key, decode};
 use crate::dtx::locks::Locks;
 use crate::target::Target;
@@ -72,7 +71,7 @@ impl Session {
             };
             self.dtx.wait_while(target, |locks: &Locks| locks.blocks_read(self.oid, dkey, prepared_until)).await?;
             let has_changed = match scope {
-                ReadScope::Object => self.shard_changed_in(window).await?,
+                ReadScope::Object => self.shard_changed_in(target, window).await?,
                 scope => self.cont.changed_in(self.oid, &scope, window)?,
             };
             if has_changed {
@@ -84,7 +83,7 @@ impl Session {
         Ok(())
     }
 
-    async fn shard_changed_in(&self, window: (Epoch, Epoch)) -> Result<bool> {
+    async fn shard_changed_in(&self, target: &Target, window: (Epoch, Epoch)) -> Result<bool> {
         let (certain, key, mut after) = (&self.dtx.certain.0, (self.oid, window.0), Vec::new());
         if certain.borrow().contains(&key) {
             return Ok(false);
@@ -95,7 +94,7 @@ impl Session {
                 Scan::Unchanged => break,
                 Scan::GoesOnAfter(dkey) => after = dkey,
             }
-            yield_now().await;
+            target.yield_turn().await;
         }
         // Several steps mean that the shard has a version after the window, so the clock is past it.
         if !after.is_empty() {

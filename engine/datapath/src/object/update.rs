@@ -4,7 +4,7 @@
 //! writes into the arena or into the buffer that goes to the device. Verifying adds a look at the data right before it is
 //! copied, or after it has come.
 
-use super::read::{blob_of, yield_now};
+use super::read::blob_of;
 use super::transfer::{self, Remote, Step};
 use super::{Session, check_iods, check_key, check_punch, check_regions, decode, regions};
 use crate::faults;
@@ -260,7 +260,7 @@ impl Arrival<'_> {
             let Some(mut verifier) = verifier else { continue };
             for part in update.bytes_mut(*place).chunks(TURN_BYTES) {
                 if since_turn >= TURN_BYTES {
-                    yield_now().await;
+                    self.target.yield_turn().await;
                     since_turn = 0;
                 }
                 verifier.add(self.iods, part)?;

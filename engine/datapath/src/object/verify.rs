@@ -7,7 +7,7 @@
 //! Cost: one read of everything; a part of at most [`PART_BYTES`] a request, so that no request holds the target for long.
 
 use super::query::ANCHOR_MAX_BYTES;
-use super::read::{Run, yield_now};
+use super::read::Run;
 use super::{Scope, Session, check_key, decode};
 use crate::target::Target;
 use daos_common::wire::object::{ListKind, Listed, ListedRecx, ObjVerifyReply, ObjVerifyRequest};
@@ -158,7 +158,7 @@ impl Part<'_> {
         self.reply.bytes += bytes;
         self.reply.sum = self.reply.sum.wrapping_add(hash.digest128());
         if bytes >= YIELD_BYTES {
-            yield_now().await;
+            self.target.yield_turn().await;
         }
         Ok(())
     }

@@ -352,6 +352,11 @@ pub fn ping(incoming: Incoming) {
 }
 
 impl Target {
+    /// Lets requests that have come meanwhile go first.
+    pub fn yield_turn(&self) -> impl Future<Output = ()> + 'static {
+        self.runtime.sleep(Duration::ZERO)
+    }
+
     /// Drops all that is under way and closes the stores. Not to be called from a task of the target.
     pub fn close(&self) {
         self.shares.borrow_mut().clear();
