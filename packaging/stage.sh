@@ -2,7 +2,7 @@
 # Lays out what cargo has built as an installation: stage.sh PREFIX PROFILE [TARGET_DIR]
 #   PREFIX/bin          daos_server daos_engine daos_agent dmg daos ddb dfuse daos_bench (those that are built)
 #   PREFIX/lib          the libraries, under their file names and sonames; daos/API_VERSION, daos/VERSION
-#   PREFIX/lib/pkgconfig, PREFIX/include
+#   PREFIX/lib64 (a link to lib), PREFIX/lib/pkgconfig, PREFIX/include
 # LIBDIR names another folder than lib, AS the place that PREFIX is installed as, where that is another.
 # PROFILE is the folder of cargo's output: debug, release or dist. Files are replaced, not written over: a running program keeps what
 # it has open.
@@ -52,6 +52,15 @@ library dfs
 library duns
 library ioil
 library pil4dfs
+# Consumers link with libcart and call nothing of it but what libgurt has. It is no CaRT.
+rm -f "$prefix/$lib/libcart.so.$gurt_version"
+# shellcheck disable=SC2016 # the loader expands it
+"${CC:-cc}" -shared -nostdlib -o "$prefix/$lib/libcart.so.$gurt_version" -Wl,-soname,libcart.so.4,-rpath,'$ORIGIN',--no-as-needed \
+    "$prefix/$lib/libgurt.so"
+ln -sf "libcart.so.$gurt_version" "$prefix/$lib/libcart.so.4"
+ln -sf libcart.so.4 "$prefix/$lib/libcart.so"
+# Build systems look where upstream installs. /usr/lib64 is the C library's, and its lib is searched anyway.
+[ "${AS:-}" = /usr ] || [ -e "$prefix/lib64" ] || ln -s "$lib" "$prefix/lib64"
 echo $api_version > "$prefix/$lib/daos/API_VERSION"
 echo $package_version > "$prefix/$lib/daos/VERSION"
 
@@ -62,7 +71,11 @@ done
     put 644 "$top/include/$header" "$prefix/include/$header"
 done
 
+# Relative to the file, so that the prefix can be moved.
+# shellcheck disable=SC2016 # pkg-config expands it
+place='${pcfiledir}/../'$(echo "$lib" | sed 's|[^/][^/]*|..|g')
+[ "${AS:-}" != /usr ] || place=/usr
 for template in "$top"/pkgconfig/*.pc.in; do
     name=$(basename "$template" .in)
-    sed -e "s|@PREFIX@|${AS:-$prefix}|" -e "s|@LIBDIR@|$lib|" -e "s|@VERSION@|$package_version|" "$template" > "$prefix/$lib/pkgconfig/$name"
+    sed -e "s|@PREFIX@|$place|" -e "s|@LIBDIR@|$lib|" -e "s|@VERSION@|$package_version|" "$template" > "$prefix/$lib/pkgconfig/$name"
 done

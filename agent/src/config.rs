@@ -1,6 +1,6 @@
 //! daos_agent.yml: every key of the format, read strictly, checked, with defaults filled in.
 
-use daos_common::{Error, Result};
+use daos_common::Result;
 use daos_proto::control::{Caller, Component, DEFAULT_PORT, TransportConfig, expand_hosts};
 use daos_proto::yaml::{self, Key, Transport, error_at, line_of};
 use regex::Regex;
@@ -147,8 +147,8 @@ pub fn load(explicit: Option<&Path>) -> Result<AgentConfig> {
         None if Path::new(DEFAULT_PATH).exists() => Path::new(DEFAULT_PATH),
         None => return resolve(Raw::default(), Path::new("built-in defaults")),
     };
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Error::from(error).at(format!("configuration file {}", path.display())))?;
+    let text = daos_proto::text_file::read(path)
+        .map_err(|error| error.at(format!("configuration file {}", path.display())))?;
     resolve(yaml::parse(&text, path)?, path)
 }
 

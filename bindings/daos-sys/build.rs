@@ -24,6 +24,7 @@ fn main() {
     let include = here.join("../../include");
     let table = here.join("../../compat-tests/abi/functions.tsv");
     println!("cargo:rerun-if-changed=wrapper.h");
+    println!("cargo:rerun-if-changed=extensions.h");
     if !table.exists() {
         return make_bindings(&here, &link_installed(), &out);
     }
@@ -55,6 +56,7 @@ fn make_bindings(here: &Path, include: &Path, out: &Path) {
         .header(here.join("wrapper.h").to_str().expect("UTF-8 path"))
         .clang_arg(format!("-I{}", include.display()))
         .allowlist_file(format!("{}/(daos|gurt|cart)[^/]*(/.*)?", include.display()))
+        .allowlist_file(".*/extensions\\.h")
         // bindgen takes the values for i32; lib.rs has them as the u64 that they are.
         .blocklist_item("DAOS_EPOCH_MAX|DFS_MAX_FSIZE")
         .default_enum_style(bindgen::EnumVariation::Consts)

@@ -22,3 +22,5 @@
 #include <gurt/slab.h>
 #include <gurt/telemetry_common.h>
 #include <gurt/telemetry_consumer.h>
+
+#include "extensions.h"

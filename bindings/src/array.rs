@@ -5,7 +5,6 @@ use crate::together::{beside, together};
 use crate::{ContRef, ObjectMode, check};
 use daos_common::{ObjectId, Result};
 use daos_sys as sys;
-use std::ffi::c_int;
 use std::ptr;
 
 /// An open array; closed on drop.
@@ -23,27 +22,6 @@ pub struct ArrayStat {
     pub max_epoch: u64,
     /// Cells that hold data: less than the size by the holes.
     pub stored: u64,
-}
-
-unsafe extern "C" {
-    /// Exported by libdaos beside upstream's functions, in no header: `daos_array_stat` that also counts what is stored.
-    pub(crate) fn daos_array_stat_stored(
-        oh: sys::daos_handle_t,
-        th: sys::daos_handle_t,
-        stbuf: *mut sys::daos_array_stbuf_t,
-        stored: *mut sys::daos_size_t,
-        ev: *mut sys::daos_event_t,
-    ) -> c_int;
-
-    /// Likewise: where data or a hole begins.
-    fn daos_array_seek(
-        oh: sys::daos_handle_t,
-        th: sys::daos_handle_t,
-        index: sys::daos_size_t,
-        hole: bool,
-        found: *mut sys::daos_size_t,
-        ev: *mut sys::daos_event_t,
-    ) -> c_int;
 }
 
 impl Array {
@@ -68,9 +46,14 @@ impl Array {
     /// # Errors
     /// As [`Array::open_with_attr`].
     pub fn open_file(cont: ContRef, oid: ObjectId, mode: ObjectMode, chunk_bytes: u64) -> Result<Array> {
-        /// In no header: `OPEN_NEVER_PUNCHED` of the client.
-        const NEVER_PUNCHED: u32 = 1 << 29;
-        Array::open_with(cont, oid, sys::daos_handle_t { cookie: 0 }, mode.bits() | NEVER_PUNCHED, 1, chunk_bytes)
+        Array::open_with(
+            cont,
+            oid,
+            sys::daos_handle_t { cookie: 0 },
+            mode.bits() | sys::DAOS_OO_NEVER_PUNCHED,
+            1,
+            chunk_bytes,
+        )
     }
 
     fn open_with(
@@ -212,7 +195,7 @@ impl Array {
     fn seek(&self, tx: sys::daos_handle_t, index: u64, hole: bool) -> Result<u64> {
         let mut found = 0;
         // SAFETY: `found` is live.
-        let rc = unsafe { daos_array_seek(self.handle, tx, index, hole, &mut found, ptr::null_mut()) };
+        let rc = unsafe { sys::daos_array_seek(self.handle, tx, index, hole, &mut found, ptr::null_mut()) };
         check(rc, "daos_array_seek")?;
         Ok(found)
     }
@@ -245,7 +228,7 @@ impl Array {
         let mut stat = sys::daos_array_stbuf_t { st_size: 0, st_max_epoch: 0 };
         let mut stored = 0;
         // SAFETY: both places are live.
-        let rc = unsafe { daos_array_stat_stored(self.handle, tx, &mut stat, &mut stored, ptr::null_mut()) };
+        let rc = unsafe { sys::daos_array_stat_stored(self.handle, tx, &mut stat, &mut stored, ptr::null_mut()) };
         check(rc, "daos_array_stat_stored")?;
         Ok(ArrayStat { size: stat.st_size, max_epoch: stat.st_max_epoch, stored })
     }
@@ -254,7 +237,8 @@ impl Array {
     pub fn stat_beside<T>(&self, tx: sys::daos_handle_t, work: impl FnOnce() -> T) -> (T, Result<ArrayStat>) {
         let (mut stat, mut stored) = (sys::daos_array_stbuf_t { st_size: 0, st_max_epoch: 0 }, 0);
         // SAFETY: the places live until the call has ended.
-        let ask = |event| unsafe { daos_array_stat_stored(self.handle, tx, &raw mut stat, &raw mut stored, event) };
+        let ask =
+            |event| unsafe { sys::daos_array_stat_stored(self.handle, tx, &raw mut stat, &raw mut stored, event) };
         let (done, asked) = beside("daos_array_stat_stored", ask, work);
         (done, asked.map(|()| ArrayStat { size: stat.st_size, max_epoch: stat.st_max_epoch, stored }))
     }
@@ -268,7 +252,7 @@ impl Array {
         let asked = together(arrays.len(), "daos_array_stat_stored", |at, event| {
             let (stat, stored) = &mut stats[at];
             // SAFETY: the places live until the calls have ended.
-            unsafe { daos_array_stat_stored(arrays[at].handle, tx, &raw mut *stat, &raw mut *stored, event) }
+            unsafe { sys::daos_array_stat_stored(arrays[at].handle, tx, &raw mut *stat, &raw mut *stored, event) }
         });
         asked.into_iter().collect::<Result<()>>()?;
         let told = |(stat, stored): &(sys::daos_array_stbuf_t, u64)| ArrayStat {

@@ -118,5 +118,6 @@ pub fn check_errno(rc: i32, what: &str) -> Result<()> {
         libc::EIO => Der::IO,
         _ => Der::MISC,
     };
-    Err(Error::new(code, format!("{what}: {}", std::io::Error::from_raw_os_error(rc))))
+    let reason = crate::failure::reason(rc).unwrap_or_else(|| std::io::Error::from_raw_os_error(rc).to_string());
+    Err(Error::new(code, format!("{what}: {reason}")))
 }

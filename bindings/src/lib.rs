@@ -9,6 +9,7 @@ mod attrs;
 mod container;
 mod descriptors;
 mod dfs;
+mod failure;
 mod info;
 mod kv;
 mod layout;
@@ -29,6 +30,7 @@ pub use daos_common::wire::Keys;
 pub use daos_common::{Der, Error, ObjectId, Result};
 pub use daos_sys as sys;
 pub use dfs::{DfsAttributes, check_errno, create_posix, query_posix, set_posix_owner};
+pub use failure::note_failure;
 pub use info::{PoolEntry, PoolInfo, Rebuild, SystemInfo, TargetInfo, TierSpace, list_pools, system_info};
 pub use kv::KeyValue;
 pub use layout::{ObjectLayout, ShardPlace};
@@ -48,7 +50,11 @@ pub fn check(rc: i32, what: &str) -> Result<()> {
     if rc == 0 {
         return Ok(());
     }
-    Err(Error::new(Der::from_number(rc).unwrap_or(Der::MISC), what))
+    let code = Der::from_number(rc).unwrap_or(Der::MISC);
+    Err(match (!code.is_routine()).then(|| failure::reason(rc)).flatten() {
+        Some(reason) => Error::new(code, reason).at(what),
+        None => Error::new(code, what),
+    })
 }
 
 /// Starts the library; every `init` wants a [`fini`].

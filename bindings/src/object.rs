@@ -8,32 +8,6 @@ use daos_common::{Der, ObjectId, Result};
 use daos_sys as sys;
 use std::ptr;
 
-unsafe extern "C" {
-    /// Exported by libdaos beside upstream's functions, in no header: see [`Object::presume`].
-    fn daos_tx_presume(
-        th: sys::daos_handle_t,
-        oh: sys::daos_handle_t,
-        dkey: *const sys::daos_key_t,
-        akey: *const sys::daos_key_t,
-        bytes: *const sys::d_iov_t,
-        alone: bool,
-    ) -> std::ffi::c_int;
-
-    /// Likewise: see [`Object::found_instead`].
-    fn daos_tx_found(
-        th: sys::daos_handle_t,
-        oh: sys::daos_handle_t,
-        dkey: *const sys::daos_key_t,
-        bytes: *mut u8,
-        len: usize,
-    ) -> std::ffi::c_int;
-}
-
-/// In no header: `OPEN_LIST_AHEAD` of the client.
-const LIST_AHEAD: u32 = 1 << 31;
-/// In no header: `OPEN_KEYS_EPOCH` of the client.
-const KEYS_EPOCH: u32 = 1 << 30;
-
 /// What a transaction takes a dkey to hold, without reading it.
 #[derive(Clone, Copy, Debug)]
 pub enum Presumed<'a> {
@@ -152,7 +126,7 @@ impl Object {
     /// # Errors
     /// As [`Object::open`].
     pub fn open_directory(cont: ContRef, oid: ObjectId, mode: ObjectMode) -> Result<Object> {
-        Object::open_with(cont, oid, mode.bits() | LIST_AHEAD | KEYS_EPOCH)
+        Object::open_with(cont, oid, mode.bits() | sys::DAOS_OO_LIST_AHEAD | sys::DAOS_OO_KEYS_EPOCH)
     }
 
     fn open_with(cont: ContRef, oid: ObjectId, mode: u32) -> Result<Object> {
@@ -321,7 +295,7 @@ impl Object {
         let (akey, alone) =
             (akey.as_ref().map_or(ptr::null(), ptr::from_ref), matches!(presumed, Presumed::HasOnly(..)));
         // SAFETY: all is live and only read.
-        check(unsafe { daos_tx_presume(tx, self.handle, &iov(dkey), akey, &bytes, alone) }, "daos_tx_presume")
+        check(unsafe { sys::daos_tx_presume(tx, self.handle, &iov(dkey), akey, &bytes, alone) }, "daos_tx_presume")
     }
 
     /// After a commit that answered `TX_RESTART`: what a presumed dkey held where a premise of the transaction expected `BYTES` bytes, if
@@ -329,7 +303,7 @@ impl Object {
     pub fn found_instead<const BYTES: usize>(&self, tx: sys::daos_handle_t, dkey: &[u8]) -> Option<[u8; BYTES]> {
         let mut bytes = [0; BYTES];
         // SAFETY: the key is live and only read, and there is room for so many bytes.
-        let rc = unsafe { daos_tx_found(tx, self.handle, &iov(dkey), bytes.as_mut_ptr(), BYTES) };
+        let rc = unsafe { sys::daos_tx_found(tx, self.handle, &iov(dkey), bytes.as_mut_ptr(), BYTES) };
         (rc == 0).then_some(bytes)
     }
 

@@ -3,7 +3,7 @@
 use crate::check;
 use daos_common::Result;
 use daos_sys as sys;
-use std::ffi::{CStr, c_int};
+use std::ffi::CStr;
 use std::ptr;
 use std::time::Duration;
 
@@ -30,18 +30,6 @@ pub fn server_version() -> Result<ServerVersion> {
     Ok(ServerVersion { numbers: [major, minor, patch], tag })
 }
 
-unsafe extern "C" {
-    /// Exported by libdaos beside upstream's functions, in no header.
-    fn daos_mgmt_ping(
-        rank: sys::d_rank_t,
-        context: u32,
-        size: sys::daos_size_t,
-        nr: u32,
-        in_flight: u32,
-        nanoseconds: *mut u64,
-    ) -> c_int;
-}
-
 /// Sends `count` messages of `bytes` to one context of a rank (0: its services, `1 + i`: target `i`), `in_flight` at a time; how
 /// long each took to come back, `None` for those that didn't.
 ///
@@ -50,7 +38,7 @@ unsafe extern "C" {
 pub fn ping(rank: u32, context: u32, bytes: u64, count: u32, in_flight: u32) -> Result<Vec<Option<Duration>>> {
     let mut times = vec![u64::MAX; count as usize];
     // SAFETY: the array has `count` elements.
-    let rc = unsafe { daos_mgmt_ping(rank, context, bytes, count, in_flight, times.as_mut_ptr()) };
+    let rc = unsafe { sys::daos_mgmt_ping(rank, context, bytes, count, in_flight, times.as_mut_ptr()) };
     check(rc, "daos_mgmt_ping")?;
     Ok(times.into_iter().map(|time| (time != u64::MAX).then(|| Duration::from_nanos(time))).collect())
 }

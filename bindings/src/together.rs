@@ -3,15 +3,6 @@
 use crate::check;
 use daos_common::Result;
 use daos_sys as sys;
-use std::ffi::c_int;
-
-unsafe extern "C" {
-    /// Exported by libdaos beside upstream's functions, in no header: makes an event for one call of this thread.
-    fn daos_beside_begin(ev: *mut sys::daos_event_t) -> c_int;
-
-    /// Likewise: waits for that call, if it was launched; its result.
-    fn daos_beside_end(ev: *mut sys::daos_event_t) -> c_int;
-}
 
 /// Calls under way at once.
 const UNDER_WAY_MAX: usize = 64;
@@ -27,7 +18,7 @@ impl<'a> UnderWay<'a> {
     /// Launches a call, which gives the event to the library and returns what that answers.
     fn new(event: &'a mut sys::daos_event_t, launch: impl FnOnce(*mut sys::daos_event_t) -> i32) -> UnderWay<'a> {
         // SAFETY: the event stays where it is until `daos_beside_end`.
-        let rc = match unsafe { daos_beside_begin(event) } {
+        let rc = match unsafe { sys::daos_beside_begin(event) } {
             0 => launch(event),
             rc => rc,
         };
@@ -38,7 +29,7 @@ impl<'a> UnderWay<'a> {
     fn end(&mut self) -> i32 {
         let Some(rc) = self.launched.take() else { return 0 };
         // SAFETY: begun above, by this thread: the type is neither `Send` nor seen outside.
-        let ended = unsafe { daos_beside_end(self.event) };
+        let ended = unsafe { sys::daos_beside_end(self.event) };
         if rc == 0 { ended } else { rc }
     }
 }

@@ -9,10 +9,10 @@ use daos_common::checksum::Scheme;
 use daos_common::placement::Placer;
 use daos_common::wire::Opcode;
 use daos_common::wire::pool::{
-    AttrAction, AttrReply, AttrRequest, ContAllocOidsReply, ContAllocOidsRequest, ContCreateRequest,
-    ContDestroyRequest, ContHandleRequest, ContName, ContOpenReply, ContOpenRequest, ContQueryReply, ContQueryRequest,
-    ContSetPropRequest, ContSnapCreateRequest, ContSnapDestroyReply, ContSnapDestroyRequest, ContSnapListReply,
-    ContSnapReply, Prop, PropValue, SnapshotEntry,
+    AclChange, AttrAction, AttrReply, AttrRequest, ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest,
+    ContCreateRequest, ContDestroyRequest, ContHandleRequest, ContName, ContOpenReply, ContOpenRequest, ContQueryReply,
+    ContQueryRequest, ContSetPropRequest, ContSnapCreateRequest, ContSnapDestroyReply, ContSnapDestroyRequest,
+    ContSnapListReply, ContSnapReply, Prop, PropValue, SnapshotEntry,
 };
 use daos_common::wire::tx::TxTarget;
 use daos_common::{Der, Epoch, ObjectId, Result};
@@ -204,6 +204,22 @@ impl Container {
     pub async fn set_props(&self, context: &Rc<Context>, props: Vec<Prop>) -> Result<()> {
         let body = ContSetPropRequest { pool: self.pool.uuid, cont_handle: self.handle, props };
         self.pool.call(context, Opcode::ContSetProp, &body).await
+    }
+
+    /// Changes entries of its ACL.
+    ///
+    /// # Errors
+    /// `NONEXIST`: no such entry; as [`Container::set_props`].
+    pub async fn change_acl(&self, context: &Rc<Context>, change: AclChange) -> Result<()> {
+        let body = ContChangeAclRequest { pool: self.pool.uuid, cont_handle: self.handle, change };
+        match self.pool.call(context, Opcode::ContChangeAcl, &body).await {
+            // The service is of an older version.
+            Err(error) if error.code() == Der::UNREG => {
+                let acl = body.change.apply(&self.query(context).await?.props)?;
+                self.set_props(context, vec![acl]).await
+            }
+            outcome => outcome,
+        }
     }
 
     /// Reads or changes its user attributes. Those that the library keeps for itself do not show.

@@ -157,6 +157,11 @@ impl Der {
         Error::new(self, message)
     }
 
+    /// Whether programs get it in their ordinary course, so that the code says all and its message isn't worth a copy.
+    pub fn is_routine(self) -> bool {
+        matches!(self, Der::NONEXIST | Der::EXIST | Der::TX_RESTART | Der::REC2BIG | Der::KEY2BIG | Der::TRUNC)
+    }
+
     /// The errno value for this code, by upstream's `daos_der2errno` table (`daos/common.h`); others become EIO.
     pub fn errno(self) -> i32 {
         // Linux numbers, so that `common` needs no libc.

@@ -444,6 +444,24 @@ pub fn validate_all(props: &[Prop]) -> Result<()> {
     Ok(())
 }
 
+/// A warning if a property is stored and shown, but has no effect with this value.
+pub fn without_effect(prop: &Prop) -> Option<String> {
+    let why = match (prop.number, &prop.value) {
+        (co::COMPRESS, _) => "data isn't compressed",
+        (co::ENCRYPT, _) => "data is stored as clear text",
+        (co::DEDUP | co::DEDUP_THRESHOLD, _) => "data isn't deduplicated",
+        (co::EC_PDA | co::RP_PDA | co::PERF_DOMAIN | po::EC_PDA | po::RP_PDA | po::PERF_DOMAIN, _) => {
+            "placement knows no performance domains"
+        }
+        (po::CHECKPOINT_MODE | po::CHECKPOINT_FREQ | po::CHECKPOINT_THRESH, _) => "checkpoints follow the WAL's use",
+        (po::SVC_OPS_ENABLED | po::SVC_OPS_ENTRY_AGE, _) => "the pool service needs no table of resent operations",
+        (po::REINT_MODE, PropValue::Number(1)) => "a reintegrated target always gets the data that it has missed",
+        _ => return None,
+    };
+    let info = by_number(prop.number).ok().filter(|info| default_value(info) != prop.value)?;
+    Some(format!("property {} has no effect: {why}", info.key))
+}
+
 /// A property's value before anyone sets it.
 pub fn default_value(info: &Info) -> PropValue {
     match (info.default, info.kind) {

@@ -15,6 +15,9 @@ pub fn parse_size(text: &str) -> Result<u64> {
     let wrong = || Error::new(Der::INVAL, format!("\"{}\" is not a size (try N<unit>)", text.escape_debug()));
     let end = text.find(|c: char| !(c.is_ascii_digit() || c == '.' || c == ',')).unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
+    if !has_only_thousands(number) {
+        return Err(wrong().at("a comma separates thousands, and fractions follow a point"));
+    }
     let number = number.replace(',', "");
     let factor = factor_of(unit.trim()).ok_or_else(wrong)?;
     if let Ok(whole) = number.parse::<u64>() {
@@ -23,6 +26,14 @@ pub fn parse_size(text: &str) -> Result<u64> {
     // Only digits and points are left here, so this cannot be an exponent, an infinity or negative.
     let bytes = number.parse::<f64>().map_err(|_| wrong())? * factor as f64;
     if bytes < u64::MAX as f64 { Ok(bytes as u64) } else { Err(wrong()) }
+}
+
+/// Whether each comma of a number is one between thousands.
+fn has_only_thousands(number: &str) -> bool {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let Some((first, rest)) = whole.split_once(',') else { return !fraction.contains(',') };
+    let is_first = (1..=3).contains(&first.len()) && !first.starts_with('0');
+    is_first && rest.split(',').all(|group| group.len() == 3) && !fraction.contains(',')
 }
 
 fn factor_of(unit: &str) -> Option<u64> {

@@ -29,12 +29,18 @@ const MODULES: &[&str] = &[
     "pipeline",
 ];
 
+/// What `--version` prints. `daos_server` looks for the last word before it formats a device of class `nvme`.
+const VERSION: &str = match cfg!(feature = "spdk") {
+    true => concat!(env!("CARGO_PKG_VERSION"), " with SPDK"),
+    false => env!("CARGO_PKG_VERSION"),
+};
+
 /// DAOS storage engine: serves its targets' shares of every pool over the fabric.
 ///
 /// Started by daos_server. The fabric, the log and the timeouts are set by environment variables: D_PROVIDER,
 /// D_INTERFACE, D_DOMAIN, D_PORT, CRT_TIMEOUT, D_LOG_MASK, D_LOG_FILE.
 #[derive(Parser, Clone, Debug)]
-#[command(name = "daos_engine", version, rename_all = "snake_case")]
+#[command(name = "daos_engine", version = VERSION, rename_all = "snake_case")]
 pub struct Options {
     /// Modules to load, separated by commas (all are built in; the list is checked and otherwise ignored)
     #[arg(short = 'm', long, value_name = "LIST")]

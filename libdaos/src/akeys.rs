@@ -9,7 +9,7 @@ use daos_sys::{DAOS_IOD_ARRAY, DAOS_IOD_NONE, DAOS_IOD_SINGLE, DAOS_IOMF_DETAIL}
 use daos_sys::{d_sg_list_t, daos_iod_t, daos_iom_t, daos_recx_t};
 use smallvec::SmallVec;
 
-/// Highest index + 1: bit 63 is reserved.
+/// Extents begin below this: upstream reserves bit 63.
 const INDEX_LIMIT: u64 = 1 << 63;
 
 /// Direction of an operation.
@@ -117,13 +117,13 @@ pub(crate) unsafe fn take_iod(oid: ObjectId, c_iod: &daos_iod_t, direction: Dire
     if oid.akey_order() == KeyOrder::Integer && akey.len() != 8 {
         return Err(Der::INVAL.err(format!("an integer akey of {} bytes", akey.len())));
     }
-    // SAFETY: the contract of this function.
-    let recxs: Vec<daos_recx_t> = unsafe { elements(c_iod.iod_recxs, c_iod.iod_nr as usize) };
     let (size, flags) = (c_iod.iod_size, c_iod.iod_flags);
     match c_iod.iod_type {
         DAOS_IOD_SINGLE if c_iod.iod_nr == 1 => Ok(Iod { akey, kind: IodKind::Single, size, recxs: Vec::new(), flags }),
         DAOS_IOD_ARRAY if c_iod.iod_nr > 0 && c_iod.iod_recxs.is_null() => Err(null("iod_recxs")),
         DAOS_IOD_ARRAY => {
+            // SAFETY: the contract of this function. Of a single value the pointer may be anything.
+            let recxs: Vec<daos_recx_t> = unsafe { elements(c_iod.iod_recxs, c_iod.iod_nr as usize) };
             let recxs: Vec<Recx> = recxs.into_iter().map(|recx| Recx { idx: recx.rx_idx, nr: recx.rx_nr }).collect();
             check_extents(&recxs)?;
             Ok(Iod { akey, kind: IodKind::Array, size, recxs, flags })
@@ -136,10 +136,10 @@ pub(crate) unsafe fn take_iod(oid: ObjectId, c_iod: &daos_iod_t, direction: Dire
     }
 }
 
-/// Extents must not be empty, nor overlap, nor reach the reserved bit.
+/// Extents must not be empty, nor overlap, nor begin at the reserved bit.
 fn check_extents(recxs: &[Recx]) -> Result<()> {
     let end = |recx: &Recx| recx.idx.checked_add(recx.nr);
-    if recxs.is_empty() || recxs.iter().any(|recx| recx.nr == 0 || end(recx).is_none_or(|end| end > INDEX_LIMIT)) {
+    if recxs.is_empty() || recxs.iter().any(|recx| recx.nr == 0 || recx.idx >= INDEX_LIMIT || end(recx).is_none()) {
         return Err(Der::INVAL.err("no extents, an empty one, or one at or behind index 2^63"));
     }
     let overlap = |sorted: &[Recx]| sorted.windows(2).any(|pair| end(&pair[0]) > Some(pair[1].idx));

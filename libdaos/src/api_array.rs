@@ -304,7 +304,7 @@ fn from_global(container: &Arc<daos_client::Container>, bytes: &[u8], mode: u32)
     Array::with_attributes(object, word(24), word(32))
 }
 
-daos_export::export_undeclared! { Der;
+daos_export::export! { Der;
     /// Not upstream's: [`daos_array_stat`] that also tells how many cells hold data, for `st_blocks` of libdfs. In the same
     /// messages; the target counts.
     fn daos_array_stat_stored(

@@ -7,9 +7,9 @@ use crate::call::{Call, answer};
 use crate::handles::{CONTAINERS, POOLS};
 use crate::props;
 use daos_client::Container;
-use daos_common::acl::{Acl, Principal};
+use daos_common::acl::{Acl, perm};
 use daos_common::props::{co, pack_status};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::wire::pool::{AclChange, Prop, PropValue};
 use daos_common::{Der, Epoch, Result, label};
 use daos_proto::users;
 use daos_sys::{d_iov_t, d_string_t, daos_acl, daos_acl_principal_type, daos_cont_info_t, daos_event_t};
@@ -123,32 +123,27 @@ fn known_here(owners: Vec<Prop>) -> Result<Vec<Prop>> {
 fn change_acl(coh: daos_handle_t, call: Call, change: impl FnOnce() -> Result<AclChange>) -> c_int {
     call.run_boxed(|| {
         let (container, change) = (CONTAINERS.get(coh.cookie)?, change()?);
-        Ok(move |context| async move {
-            let now = container.query(&context).await?;
-            let acl = match daos_common::props::get(&now.props, co::ACL) {
-                Some(PropValue::Bytes(bytes)) => Acl::from_bytes(bytes)?,
-                _ => return Err(Der::NO_PERM.err("the container's ACL may not be read")),
-            };
-            let bytes = change.apply(acl)?.to_bytes();
-            container.set_props(&context, vec![Prop { number: co::ACL, value: PropValue::Bytes(bytes) }]).await
-        })
+        Ok(move |context| async move { container.change_acl(&context, change).await })
     })
 }
 
-enum AclChange {
-    Merge(Acl),
-    Remove(Principal),
-}
-
-impl AclChange {
-    fn apply(self, mut acl: Acl) -> Result<Acl> {
-        match self {
-            AclChange::Merge(other) => {
-                other.entries().iter().try_for_each(|entry| acl.set(entry.clone()))?;
-            }
-            AclChange::Remove(principal) => acl.remove(&principal)?,
+/// That a handle may get properties (`u32::MAX`: all). Whoever may use a container's data learns how that is laid out.
+///
+/// # Errors
+/// `NO_PERM`.
+fn check_may_get(numbers: &[u32], denied: u64) -> Result<()> {
+    let is_denied = |number: &u32| match *number {
+        u32::MAX => denied != 0,
+        co::LAYOUT_TYPE | co::LAYOUT_VER | co::ROOTS | co::REDUN_FAC => false,
+        co::ACL => denied & perm::GET_ACL != 0,
+        co::OWNER | co::OWNER_GROUP => denied == perm::GET_PROP | perm::GET_ACL,
+        _ => denied & perm::GET_PROP != 0,
+    };
+    match numbers.iter().any(is_denied) {
+        true => {
+            Err(Der::NO_PERM.err("the container's ACL doesn't let this user get these properties (t), or the ACL (a)"))
         }
-        Ok(acl)
+        false => Ok(()),
     }
 }
 
@@ -194,7 +189,7 @@ daos_export::export! { Der;
                 let opened = Container::open(&context, &pool, cont, u64::from(flags)).await?;
                 if let Some(place) = info_place {
                     let reply = opened.reply;
-                    place.set(info(reply.cont, 1, &reply.snapshots, reply.open_time, reply.modify_time));
+                    place.set(info(reply.cont, reply.other_handles + 1, &reply.snapshots, reply.open_time, reply.modify_time));
                 }
                 place.set(daos_handle_t { cookie: CONTAINERS.insert(opened.container)? });
                 Ok(())
@@ -240,9 +235,10 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::optional(info_place) };
             // SAFETY: the contract of `c`.
-            unsafe { props::take_numbers(cont_prop) }?;
+            let numbers = unsafe { props::take_numbers(cont_prop) }?;
             Ok(move |context| async move {
                 let reply = container.query(&context).await?;
+                check_may_get(&numbers, reply.denied)?;
                 if let Some(place) = place {
                     let (uuid, times) = (container.uuid(), (reply.open_time, reply.modify_time));
                     place.set(info(uuid, reply.handles, &reply.snapshots, times.0, times.1));
@@ -302,7 +298,7 @@ daos_export::export! { Der;
         // SAFETY: the contract of `c`.
         change_acl(coh, unsafe { Call::on(ev) }, || {
             // SAFETY: the contract of `c`.
-            Ok(AclChange::Merge(Acl::from_bytes(&unsafe { props::acl_bytes(acl) }?)?))
+            Ok(AclChange::Merge(Acl::from_bytes(&unsafe { props::acl_bytes(acl) }?)?.to_bytes()))
         })
     }
 
@@ -317,11 +313,11 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let named = || unsafe { text(name, PRINCIPAL_BYTES_MAX, "principal") };
             Ok(AclChange::Remove(match type_ {
-                daos_sys::DAOS_ACL_OWNER => Principal::Owner,
-                daos_sys::DAOS_ACL_USER => Principal::User(named()?),
-                daos_sys::DAOS_ACL_OWNER_GROUP => Principal::OwnerGroup,
-                daos_sys::DAOS_ACL_GROUP => Principal::Group(named()?),
-                daos_sys::DAOS_ACL_EVERYONE => Principal::Everyone,
+                daos_sys::DAOS_ACL_OWNER => "OWNER@".to_owned(),
+                daos_sys::DAOS_ACL_USER => format!("u:{}", named()?),
+                daos_sys::DAOS_ACL_OWNER_GROUP => "GROUP@".to_owned(),
+                daos_sys::DAOS_ACL_GROUP => format!("g:{}", named()?),
+                daos_sys::DAOS_ACL_EVERYONE => "EVERYONE@".to_owned(),
                 other => return Err(Der::INVAL.err(format!("unknown type of principal {other}"))),
             }))
         })

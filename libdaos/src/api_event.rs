@@ -107,6 +107,10 @@ daos_export::export! { Der;
 
     fn daos_event_fini(ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
+        if unsafe { event::is_ended(ev) } {
+            return 0;
+        }
+        // SAFETY: the contract of `c`.
         let event = unsafe { event::check(ev) };
         answer(event.and_then(|event| {
             match event::queue_of(event).and_then(|queue| queue.enter(|lists| lists.fini(event))) {
@@ -162,7 +166,7 @@ daos_export::export! { Der;
     }
 }
 
-daos_export::export_undeclared! { Der;
+daos_export::export! { Der;
     /// Not in an installed header, but exported upstream: libdfs calls it so that its events carry errno values.
     fn daos_event_errno_rc(ev: *mut daos_event_t) {
         // SAFETY: the contract of `c`.

@@ -4,14 +4,24 @@ use crate::api_object::{KeyPlaces, list_dkeys, view};
 use crate::c::Out;
 use crate::call::Call;
 use crate::handles::{CONTAINERS, KEY_VALUES};
-use daos_client::{Object, UserMemory};
+use daos_client::{Context, Object, UserMemory, View};
 use daos_common::{Der, Iod, IodKind, Key, ObjectId, Result, oclass};
 use daos_sys::{d_sg_list_t, daos_anchor_t, daos_event_t, daos_handle_t, daos_key_desc_t, daos_obj_id_t, daos_size_t};
 use smallvec::smallvec;
 use std::ffi::{c_char, c_int, c_uint, c_void};
+use std::rc::Rc;
 
 const AKEY: &[u8] = b"0";
 const KEY_TYPE_DKEY: u32 = 2;
+
+/// Puts a key with an empty value. A value of size 0 is none, so a second akey has the key exist.
+async fn put_empty(context: &Rc<Context>, object: &Object, view: View, flags: u64, key: Key) -> Result<()> {
+    let mut byte = [0u8];
+    // SAFETY: the byte outlives the update, which is awaited here and only reads it.
+    let mark = unsafe { UserMemory::new([(byte.as_mut_ptr(), 1)]) };
+    let iods = smallvec![iod(0), Iod { akey: b"empty".into(), ..iod(1) }];
+    object.update(context, view, flags, key, iods, &[UserMemory::default(), mark]).await
+}
 
 fn iod(size: u64) -> Iod {
     Iod { akey: AKEY.into(), kind: IodKind::Single, size, recxs: Vec::new(), flags: 0 }
@@ -83,7 +93,10 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`; an update only reads it.
             let memory = unsafe { UserMemory::new([(buf.cast::<u8>().cast_mut(), size as usize)]) };
             Ok(move |context| async move {
-                object.update(&context, view, flags, key, smallvec![iod(size)], &[memory]).await
+                match size {
+                    0 => Box::pin(put_empty(&context, &object, view, flags, key)).await,
+                    _ => object.update(&context, view, flags, key, smallvec![iod(size)], &[memory]).await,
+                }
             })
         })
     }

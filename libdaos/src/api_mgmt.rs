@@ -195,7 +195,7 @@ const PINGS_MAX: u32 = 1 << 20;
 const PINGS_IN_FLIGHT_MAX: u32 = 1024;
 const PING_BYTES_MAX: usize = 16 << 20;
 
-daos_export::export_undeclared! { Der;
+daos_export::export! { Der;
     /// Not upstream's: sends `nr` messages of `size` bytes to context `context` of a rank, `in_flight` at a time. The engine
     /// sends each back; how long that took goes to the array, 2^64-1 for one that didn't come.
     fn daos_mgmt_ping(

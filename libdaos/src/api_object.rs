@@ -120,16 +120,41 @@ pub(crate) async fn fetch(
     let fetched = object.fetch(context, view, flags, dkey.clone(), akeys.iods.clone(), &akeys.memory).await;
     match fetched {
         Ok(found) => akeys.give_results(&found),
-        Err(error) if error.code() == Der::REC2BIG => {
-            let mut probes = akeys.iods.clone();
-            probes.iter_mut().for_each(|iod| iod.size = 0);
-            if let Ok(found) = object.fetch(context, view, flags, dkey, probes, &[]).await {
-                found.iter().enumerate().for_each(|(index, found)| akeys.give_size(index, found.size));
-            }
-            Err(error)
+        Err(error) if matches!(error.code(), Der::REC2BIG | Der::INVAL) => {
+            Box::pin(fetch_by_true_sizes(context, object, view, flags, dkey, akeys)).await.unwrap_or(Err(error))
         }
         Err(error) => Err(error),
     }
+}
+
+/// After a fetch whose sizes may have been wrong guesses: tells the true ones, and fetches by them if there is room. Holes behind the
+/// last record need none. `None` if that changes nothing.
+async fn fetch_by_true_sizes(
+    context: &Rc<Context>,
+    object: &Object,
+    view: &View,
+    flags: u64,
+    dkey: Key,
+    akeys: &Akeys,
+) -> Option<Result<()>> {
+    let mut iods = akeys.iods.clone();
+    iods.iter_mut().for_each(|iod| iod.size = 0);
+    let found = object.fetch(context, view, flags, dkey.clone(), iods.clone(), &[]).await.ok()?;
+    for (index, (iod, found)) in iods.iter_mut().zip(&found).enumerate() {
+        akeys.give_size(index, found.size);
+        iod.size = found.size;
+        // The extents that hold data are in the order of those that were asked for, and within them.
+        if let Some(last) = found.present.last()
+            && let Some(at) = iod.recxs.iter().position(|recx| (recx.idx..recx.idx + recx.nr).contains(&last.idx))
+        {
+            iod.recxs.truncate(at + 1);
+            iod.recxs[at].nr = last.idx + last.nr - iod.recxs[at].idx;
+        }
+    }
+    if iods == akeys.iods {
+        return None;
+    }
+    Some(object.fetch(context, view, flags, dkey, iods, &akeys.memory).await.and_then(|it| akeys.give_results(&it)))
 }
 
 daos_export::export! { Der;
@@ -316,7 +341,7 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let (count, place) = unsafe { (Out::required(nr, "nr")?, Out::required(anchor, "anchor")?) };
             let limit = count.get();
-            if limit == 0 || recxs.is_null() {
+            if limit == 0 {
                 return Err(Der::INVAL.err("no room for extents"));
             }
             let room = limit as usize;

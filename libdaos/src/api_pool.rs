@@ -239,7 +239,7 @@ daos_export::export! { Der;
             Ok(move |context| async move {
                 let found = pool.list_containers(&context).await?;
                 count.set(found.len() as u64);
-                if cbuf.is_null() {
+                if cbuf.is_null() || places.len() == 0 {
                     return Ok(());
                 }
                 if found.len() > places.len() {

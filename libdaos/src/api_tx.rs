@@ -84,15 +84,15 @@ daos_export::export! { Der;
     }
 }
 
-daos_export::export_undeclared! { Der;
+daos_export::export! { Der;
     /// Not upstream's: has a transaction commit only if the array `akey` then begins with `bytes`, and, with `alone`, is the dkey's
     /// only akey; without an akey only if the dkey doesn't exist. All is copied, nothing is sent.
     fn daos_tx_presume(
         th: daos_handle_t,
         oh: daos_handle_t,
-        dkey: *mut daos_key_t,
-        akey: *mut daos_key_t,
-        bytes: *mut d_iov_t,
+        dkey: *const daos_key_t,
+        akey: *const daos_key_t,
+        bytes: *const d_iov_t,
         alone: bool,
     ) -> c_int {
         answer((|| {
@@ -109,7 +109,7 @@ daos_export::export_undeclared! { Der;
 
     /// Not upstream's: after a commit that answered `TX_RESTART`, copies the `len` bytes that a presumed dkey held where a premise of the
     /// transaction expected so many. They may be out of date. `NONEXIST`: they weren't told. Nothing is sent.
-    fn daos_tx_found(th: daos_handle_t, oh: daos_handle_t, dkey: *mut daos_key_t, bytes: *mut u8, len: usize) -> c_int {
+    fn daos_tx_found(th: daos_handle_t, oh: daos_handle_t, dkey: *const daos_key_t, bytes: *mut u8, len: usize) -> c_int {
         answer((|| {
             let (transaction, object) = (TRANSACTIONS.get(th.cookie)?, OBJECTS.get(oh.cookie)?);
             if bytes.is_null() {
@@ -124,3 +124,11 @@ daos_export::export_undeclared! { Der;
         })())
     }
 }
+
+// The client knows no header.
+const _: () = assert!(
+    daos_sys::DAOS_TF_READS_APART == daos_client::transaction::READS_APART
+        && daos_sys::DAOS_OO_LIST_AHEAD == daos_client::object::OPEN_LIST_AHEAD
+        && daos_sys::DAOS_OO_KEYS_EPOCH == daos_client::object::OPEN_KEYS_EPOCH
+        && daos_sys::DAOS_OO_NEVER_PUNCHED == daos_client::object::OPEN_NEVER_PUNCHED
+);

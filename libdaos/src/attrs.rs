@@ -87,10 +87,30 @@ pub(crate) unsafe fn get<T: HasAttributes>(
         // SAFETY: the contract of this function.
         let places = unsafe { ValuePlaces::new(names.len(), buffers, sizes) }?;
         Ok(move |context| async move {
-            places.give(&owner.act(context, AttrAction::Get(names)).await?);
+            places.give(&values_of(owner, context, names).await?);
             Ok(())
         })
     })
+}
+
+/// The values of attributes; empty for those that aren't there.
+async fn values_of<T: HasAttributes>(owner: Arc<T>, context: Rc<Context>, names: Vec<String>) -> Result<Vec<Vec<u8>>> {
+    let get = async |names| owner.clone().act(context.clone(), AttrAction::Get(names)).await.map(|reply| reply.values);
+    match get(names.clone()).await {
+        Err(error) if error.code() == Der::NONEXIST => {}
+        all => return all,
+    }
+    let known = owner.clone().act(context.clone(), AttrAction::List).await?.names;
+    let mut values = Vec::new();
+    for name in names {
+        values.push(match known.contains(&name) {
+            true => {
+                get(vec![name]).await.or_else(|it| if it.code() == Der::NONEXIST { Ok(vec![]) } else { Err(it) })?
+            }
+            false => Vec::new(),
+        });
+    }
+    Ok(values.into_iter().map(|value| value.concat()).collect())
 }
 
 /// `daos_pool_set_attr`, `daos_cont_set_attr`.
@@ -200,8 +220,8 @@ impl ValuePlaces {
     }
 
     /// Copies what fits and tells the true sizes.
-    fn give(&self, reply: &AttrReply) {
-        for (index, value) in reply.values.iter().enumerate() {
+    fn give(&self, values: &[Vec<u8>]) {
+        for (index, value) in values.iter().enumerate() {
             if let (Some(buffer), Some(room)) = (self.buffers.get(index), self.sizes.get(index)) {
                 // SAFETY: a buffer of that many bytes by the contract of `new`.
                 unsafe { UserMemory::new([(buffer.cast::<u8>(), room)]) }.write_at(0, value);
@@ -230,9 +250,11 @@ impl NamePlace {
         Ok(NamePlace { buffer: unsafe { UserMemory::new([(buffer.cast::<u8>(), size.get())]) }, size })
     }
 
-    /// Copies what fits and tells the size of all.
+    /// Copies what fits and tells the size of all. Short names come first, as they mostly do upstream.
     fn give(&self, reply: &AttrReply) {
-        let packed: Vec<u8> = reply.names.iter().flat_map(|name| name.bytes().chain([0])).collect();
+        let mut names: Vec<&String> = reply.names.iter().collect();
+        names.sort_by_key(|name| name.len());
+        let packed: Vec<u8> = names.iter().flat_map(|name| name.bytes().chain([0])).collect();
         self.buffer.write_at(0, &packed);
         self.size.set(packed.len());
     }

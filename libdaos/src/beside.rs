@@ -69,7 +69,7 @@ where
     Ok(())
 }
 
-daos_export::export_undeclared! { Der;
+daos_export::export! { Der;
     /// Not upstream's: makes the caller's memory an event for one call of this thread.
     fn daos_beside_begin(ev: *mut daos_event_t) -> c_int {
         if ev.is_null() {

@@ -89,6 +89,7 @@ pub(crate) fn answer(result: Result<()>) -> c_int {
 
 /// Logs a failure: loudly when it says something about the system rather than about the data.
 pub(crate) fn tell(error: &Error) {
+    crate::failure::note(error);
     match error.code() {
         Der::AGENT_COMM
         | Der::UNREACH
@@ -104,6 +105,7 @@ pub(crate) fn tell(error: &Error) {
         | Der::NOTSUPPORTED
         | Der::IO
         | Der::CSUM => tracing::error!("{error}"),
+        Der::INVAL | Der::NO_PERM | Der::NOSPACE | Der::RF => tracing::warn!("{error}"),
         _ => tracing::debug!("{error}"),
     }
 }

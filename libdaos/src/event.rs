@@ -24,6 +24,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 const MAGIC: u32 = 0xda05_e7e4;
+/// In its place once the event is ended.
+const ENDED: u32 = !MAGIC;
 
 /// Address of an event; equal addresses are the same event.
 pub(crate) type Event = *mut daos_event_t;
@@ -197,7 +199,15 @@ fn release(event: Event) {
         // SAFETY: made by `Box::into_raw` in `register`, taken back once.
         drop(unsafe { Box::from_raw(std::mem::replace(&mut inside.callbacks, std::ptr::null_mut())) });
     }
-    inside.magic = 0;
+    inside.magic = ENDED;
+}
+
+/// Whether an event was ended, and not initialised again.
+///
+/// # Safety
+/// The contract of [`crate::c`].
+pub(crate) unsafe fn is_ended(event: Event) -> bool {
+    !event.is_null() && private(event).magic == ENDED
 }
 
 /// The status, `DAOS_EVS_*`.

@@ -28,6 +28,7 @@ mod beside;
 mod c;
 mod call;
 mod event;
+mod failure;
 mod handles;
 mod list_object;
 mod log;

@@ -1,5 +1,5 @@
-//! The library's log: `D_LOG_MASK` says how much (its first word: `DEBUG`, `INFO`, `NOTE`, `WARN`, `ERR`, `CRIT`; `ERR`
-//! when unset), `D_LOG_FILE` where to (stderr when unset; the process id is added with `D_LOG_FILE_APPEND_PID`).
+//! The library's log: `D_LOG_MASK` says how much (its first word: `DEBUG`, `INFO`, `NOTE`, `WARN`, `ERR`, `CRIT`; unset,
+//! `WARN` to a file and `ERR` to stderr), `D_LOG_FILE` where to (stderr when unset; the process id is added with `D_LOG_FILE_APPEND_PID`).
 
 use std::fs::OpenOptions;
 use std::io::IsTerminal;
@@ -11,13 +11,14 @@ static START: Once = Once::new();
 /// Begins to log; effective once.
 pub(crate) fn start() {
     START.call_once(|| {
-        let level = level(&std::env::var("D_LOG_MASK").unwrap_or_default());
         let file = std::env::var("D_LOG_FILE").ok().filter(|path| !path.is_empty()).and_then(|mut path| {
             if std::env::var("D_LOG_FILE_APPEND_PID").is_ok_and(|value| value != "0") {
                 path = format!("{path}.{}", std::process::id());
             }
             OpenOptions::new().create(true).append(true).open(path).ok()
         });
+        let unset = if file.is_some() { "WARN" } else { "ERR" };
+        let level = level(&std::env::var("D_LOG_MASK").unwrap_or_else(|_| unset.to_owned()));
         let builder = tracing_subscriber::fmt().with_max_level(level).with_target(false);
         let started = match file {
             Some(file) => builder.with_ansi(false).with_writer(Arc::new(file)).try_init(),

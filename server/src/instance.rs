@@ -213,7 +213,12 @@ impl Instance {
         let Some(socket) = self.status.borrow().socket.clone() else {
             return Err(Der::NO_SERVICE.err(format!("engine {} of this host isn't running", self.index)));
         };
-        let call = async { AsyncClient::connect(socket)?.call_message(method, request).await };
+        let call = async {
+            let answer = AsyncClient::connect(socket)?.call(method, request.encode_to_vec()).await?;
+            crate::reason::note(&answer);
+            let unread = |error| Der::PROTO.err(format!("engine {}: its answer to {method}: {error}", self.index));
+            R::decode(answer.as_slice()).map_err(unread)
+        };
         match tokio::time::timeout(limit, call).await {
             Ok(result) => result,
             Err(_) => Err(Der::TIMEDOUT.err(format!(

@@ -39,6 +39,7 @@ pub mod mgmt;
 pub mod ms;
 pub mod network;
 mod page;
+mod reason;
 pub mod server;
 pub mod storage;
 pub mod superblock;

@@ -13,6 +13,7 @@
 
 use crate::config::{AutoFaulty, BdevTier, EngineConfig, ServerConfig, TierClass};
 use crate::durable;
+use crate::engine_process::{PROGRAM as ENGINE, find_program};
 use crate::superblock::Superblock;
 use daos_common::{Der, Error, Result};
 use rustix::io::Errno;
@@ -92,6 +93,9 @@ pub fn format(config: &ServerConfig, index: usize, reformat: bool) -> Result<For
     let devices = || engine.bdevs.iter().flat_map(|tier| tier.devices.iter().map(|device| (tier.class, device)));
     for (class, device) in devices() {
         check_device(class, device)?;
+        if class == TierClass::Nvme {
+            check_nvme(config, device)?;
+        }
         if class == TierClass::Kdev && !reformat {
             check_blank(device)?;
         }
@@ -184,6 +188,22 @@ pub fn prepare_memory(config: &ServerConfig, engine: &EngineConfig) -> Result<()
 
 /// How much of a block device is looked at, and blanked when it is formatted anew. The engine lays out blank ones.
 const FRONT_BYTES: usize = 1 << 20;
+
+/// That this host has a device of class `nvme`, and an engine that can drive it.
+fn check_nvme(config: &ServerConfig, address: &str) -> Result<()> {
+    if !Path::new("/sys/bus/pci/devices").join(address.to_ascii_lowercase()).exists() {
+        return Err(Der::NONEXIST.err(format!("bdev_list: this host has no PCI device {address}; see `lspci -D`")));
+    }
+    let engine = config.engine_program.clone().map_or_else(|| find_program(ENGINE), Ok)?;
+    let version = std::process::Command::new(&engine).arg("--version").output();
+    match version.map_err(|error| Error::from(error).at(engine.display()))?.stdout.ends_with(b"SPDK\n") {
+        true => Ok(()),
+        false => Err(Der::NOTSUPPORTED.err(format!(
+            "bdev_list: {address} is of class nvme, but {} was built without SPDK; leave the disk to the kernel and use class kdev",
+            engine.display()
+        ))),
+    }
+}
 
 /// Checks that an entry of `bdev_list` can be a device of its class.
 ///

@@ -2,7 +2,7 @@
 
 use super::Queue;
 use super::operation::Pointing;
-use crate::array::{array_iod, daos_array_stat_stored};
+use crate::array::array_iod;
 use crate::descriptors::{iov, iov_mut, sgl};
 use crate::{Array as Blocking, ArrayStat};
 use daos_common::Result;
@@ -143,7 +143,7 @@ impl Array {
         // SAFETY: the pointers are to the arguments.
         let told = unsafe {
             self.queue.call("daos_array_stat_stored", places, move |(stat, stored), event| {
-                daos_array_stat_stored(array, tx, stat, stored, event)
+                sys::daos_array_stat_stored(array, tx, stat, stored, event)
             })
         }
         .await?;

@@ -82,6 +82,7 @@ opcodes! {
     PoolTargetFilled = 36, "Engine to pool service: [`fill::TargetFilledRequest`] → ().";
     PoolReplicas = 37, "Pool service to engines, context 0: [`pool::ReplicasRequest`] → whether the rank has a replica.";
 
+    ContChangeAcl = 39, "[`pool::ContChangeAclRequest`] → (). Since version 17.";
     ContCreate = 40, "[`pool::ContCreateRequest`] → ().";
     ContDestroy = 41, "[`pool::ContDestroyRequest`] → ().";
     ContOpen = 42, "[`pool::ContOpenRequest`] → [`pool::ContOpenReply`].";

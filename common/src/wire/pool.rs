@@ -444,6 +444,8 @@ pub struct ContOpenReply {
     pub scheme: Option<Scheme>,
     /// See `daos_common::placement::Spread`.
     pub founders: u32,
+    /// Number of the other open handles. Since version 17.
+    pub other_handles: u32,
 }
 
 /// A request that a container handle alone determines.
@@ -477,6 +479,50 @@ pub struct ContQueryReply {
     pub open_time: u64,
     /// When it was last changed (HLC).
     pub modify_time: u64,
+    /// Of the permissions to get properties and the ACL, those that the handle lacks. Since version 17.
+    pub denied: u64,
+}
+
+/// Changes entries of a container's ACL, which the handle need not be allowed to read.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ContChangeAclRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container handle.
+    pub cont_handle: Uuid,
+    /// The change.
+    pub change: AclChange,
+}
+
+/// A change of entries of an ACL.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum AclChange {
+    /// Adds the entries of this ACL, or has them replace those of their principals.
+    Merge(Vec<u8>),
+    /// Removes the entry of a principal: `u:name`, `g:name`, `OWNER@`, `GROUP@` or `EVERYONE@`.
+    Remove(String),
+}
+
+impl AclChange {
+    /// The property that a container has afterwards, by those that it has.
+    ///
+    /// # Errors
+    /// `NO_PERM`: the ACL isn't among them; `NONEXIST`: no such entry; `INVAL`.
+    pub fn apply(&self, props: &[Prop]) -> crate::Result<Prop> {
+        use crate::acl::{Acl, Principal};
+        let number = crate::props::co::ACL;
+        let Some(PropValue::Bytes(bytes)) = crate::props::get(props, number) else {
+            return Err(crate::Der::NO_PERM.err("the container's ACL may not be read"));
+        };
+        let mut acl = Acl::from_bytes(bytes)?;
+        match self {
+            AclChange::Merge(other) => {
+                Acl::from_bytes(other)?.entries().iter().try_for_each(|it| acl.set(it.clone()))?
+            }
+            AclChange::Remove(principal) => acl.remove(&Principal::parse(principal)?)?,
+        }
+        Ok(Prop { number, value: PropValue::Bytes(acl.to_bytes()) })
+    }
 }
 
 /// Changes properties of a container.

@@ -9,14 +9,18 @@ use std::path::Path;
 /// (library, file name, soname, folder of the crate that makes it)
 const LIBRARIES: [(&str, &str, Option<&str>, &str); 5] = [
     ("libdaos", "libdaos.so", Some("libdaos.so.2"), "libdaos"),
-    ("libdaos_common", "libdaos_common.so", None, "libdaos/common"),
+    ("libdaos_common", "libdaos_common.so", Some("libdaos_common.so"), "libdaos/common"),
     ("libgurt", "libgurt.so", Some("libgurt.so.4"), "libdaos/gurt"),
-    ("libdfs", "libdfs.so", None, "libdfs"),
-    ("libduns", "libduns.so", None, "libdfs/duns"),
+    ("libdfs", "libdfs.so", Some("libdfs.so"), "libdfs"),
+    ("libduns", "libduns.so", Some("libduns.so"), "libdfs/duns"),
 ];
 
-/// (library, the sibling that it must need): a program linked with the first alone finds the second's symbols.
-const NEEDS: [(&str, &str); 9] = [
+/// (library, another that it must need): a program linked with the first alone finds the second's symbols.
+const NEEDS: [(&str, &str); 13] = [
+    ("libdaos_common", "libuuid.so.1"),
+    ("libgurt", "libuuid.so.1"),
+    ("libdfs", "libuuid.so.1"),
+    ("libduns", "libuuid.so.1"),
     ("libdaos", "libdaos_common.so"),
     ("libdaos", "libgurt.so.4"),
     ("libdaos_common", "libgurt.so.4"),

@@ -194,8 +194,9 @@ fn daemon(dir: &Path, program: &str, arguments: &[&str], config: &str) -> Comman
 
 fn write_configuration(dir: &Path, count: usize) {
     // Held until all are known, so that they differ.
-    let held: Vec<_> =
-        (0..count + 2).map(|_| std::net::TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
+    // Below those that outgoing connections take.
+    let any = || std::net::TcpListener::bind(("127.0.0.1", rand::random_range(20_000..31_000))).ok();
+    let held: Vec<_> = std::iter::repeat_with(any).flatten().take(count + 2).collect();
     let ports: Vec<u16> = held.iter().map(|listener| listener.local_addr().expect("bound").port()).collect();
     let (port, telemetry, fabric) = (ports[0], ports[1], &ports[2..]);
     let place = dir.display();

@@ -9,7 +9,7 @@ use crate::logging;
 use crate::service::Service;
 use daos_common::wire::mgmt::{ForwardReply, ForwardRequest, GroupMember};
 use daos_common::{Der, Error, Rank, Result};
-use daos_proto::drpc::{Method, Module, Reply, Status, decode_body};
+use daos_proto::drpc::{Method, Module, Reason, Reply, Status, decode_body};
 use daos_proto::{Message, chk, ctl, mgmt};
 use std::future::Future;
 use std::rc::Rc;
@@ -100,13 +100,13 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Reply {
     }
 }
 
-/// The reply for an outcome; an error is logged, because the answer has room for its code only.
+/// The reply for an outcome; an error is logged, and its message follows the answer.
 pub fn done<A: Answer>(method: Method, outcome: Result<A>) -> Reply {
-    let answer = outcome.unwrap_or_else(|error| {
+    Ok(outcome.map(|answer| answer.encode_to_vec()).unwrap_or_else(|error| {
         tracing::error!("{method}: {error}");
-        A::failed(error.rc())
-    });
-    Ok(answer.encode_to_vec())
+        let reason = Reason { rc: error.rc(), text: error.message().to_owned() };
+        [A::failed(error.rc()).encode_to_vec(), reason.encode_to_vec()].concat()
+    }))
 }
 
 /// Carries out a call that another engine hands on: about a pool, only where its service is.

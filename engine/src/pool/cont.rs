@@ -10,8 +10,8 @@ use daos_common::label::check_label;
 use daos_common::props::{CONTAINER, co};
 use daos_common::wire::Opcode;
 use daos_common::wire::pool::{
-    ContAllocOidsReply, ContAllocOidsRequest, ContCreateRequest, ContDestroyRequest, ContName, ContQueryReply,
-    ContSetPropRequest, ContTargetDestroyRequest, Prop, PropValue,
+    ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest, ContCreateRequest, ContDestroyRequest, ContName,
+    ContQueryReply, ContSetPropRequest, ContTargetDestroyRequest, Prop, PropValue,
 };
 use daos_common::{Der, Result, flags};
 use std::rc::Rc;
@@ -186,7 +186,22 @@ impl PoolService {
             snapshots: cont.snapshot_epochs(),
             open_time: cont.open_time,
             modify_time: cont.modify_time,
+            denied: !handle.permissions & (perm::GET_PROP | perm::GET_ACL),
         })
+    }
+
+    /// Changes entries of a container's ACL.
+    ///
+    /// # Errors
+    /// As [`PoolService::cont_set_prop`]; `NONEXIST`: no such entry.
+    pub async fn cont_change_acl(&self, service: &Rc<Service>, request: ContChangeAclRequest) -> Result<()> {
+        let ContChangeAclRequest { pool, cont_handle, change } = request;
+        let (handle, cont) = self.opened(cont_handle)?;
+        if handle.permissions & perm::SET_ACL == 0 {
+            return Err(Der::NO_PERM.err("the handle does not allow changing the container's ACL"));
+        }
+        let props = vec![change.apply(&cont.props)?];
+        self.cont_set_prop(service, ContSetPropRequest { pool, cont_handle, props }).await
     }
 
     /// Changes a container's properties.
@@ -196,7 +211,7 @@ impl PoolService {
     pub async fn cont_set_prop(&self, service: &Rc<Service>, request: ContSetPropRequest) -> Result<()> {
         let (handle, mut cont) = self.opened(request.cont_handle)?;
         // libdfs learns the ids of its root objects only from the container that it has opened.
-        let also = [co::ACL, co::OWNER, co::OWNER_GROUP, co::ROOTS];
+        let also = [co::ACL, co::OWNER, co::OWNER_GROUP, co::ROOTS, co::SNAPSHOT_MAX];
         props::check_changes(&request.props, CONTAINER, &also)?;
         for prop in &request.props {
             let needed = match prop.number {

@@ -42,7 +42,7 @@ impl PoolService {
         if request.flags & OPEN_RO_MDSTATS == 0 {
             cont.open_time = service.clock.now();
         }
-        let flags = request.flags & (flags::OPEN_RO | flags::OPEN_RW | flags::OPEN_EX);
+        let flags = request.flags & (flags::OPEN_RO | flags::OPEN_RW | flags::OPEN_EX | OPEN_RO_MDSTATS);
         let handle = ContHandle { cont: uuid, pool_handle: request.handle, flags, permissions: access.permissions };
         let mut changes: Vec<Change> = evicted.iter().map(|handle| Change::ContHandle(*handle, None)).collect();
         changes.push(Change::ContHandle(request.cont_handle, Some(handle)));
@@ -72,6 +72,7 @@ impl PoolService {
             modify_time: cont.modify_time,
             scheme: Scheme::of_container(&cont.props),
             founders: cont.founders,
+            other_handles: self.handles_of(handle.cont).len() as u32 - 1,
         })
     }
 
@@ -110,10 +111,12 @@ impl PoolService {
     /// # Errors
     /// `NOSPACE`, `IO`.
     pub async fn cont_close(&self, service: &Rc<Service>, cont_handle: Uuid) -> Result<()> {
-        if self.cont_handle(cont_handle).is_err() {
-            return Ok(());
+        let Ok(handle) = self.cont_handle(cont_handle) else { return Ok(()) };
+        let mut changes = vec![Change::ContHandle(cont_handle, None)];
+        if handle.flags & OPEN_RO_MDSTATS == 0 {
+            changes.extend(self.touched(service, handle.cont));
         }
-        self.change(vec![Change::ContHandle(cont_handle, None)])?;
+        self.change(changes)?;
         self.revoke(service, vec![cont_handle]).await;
         Ok(())
     }

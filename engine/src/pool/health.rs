@@ -33,8 +33,10 @@ const REMIND: Duration = Duration::from_secs(2);
 /// How long a rank may be missing from the system before it counts as dead, if it has not been there since this engine started:
 /// others may still be on their way.
 const ABSENCE: Duration = Duration::from_secs(60);
-/// How long a dead rank is waited for before its shards are rebuilt. If restarts took longer, all that it has would be moved twice.
-const REBUILD_DELAY: Duration = Duration::from_secs(30);
+/// Seconds that a dead rank is waited for before its shards are rebuilt, unless `DAOS_REBUILD_DELAY` says otherwise. If restarts took
+/// longer, all that it has would be moved twice.
+const REBUILD_DELAY_S: u64 = 30;
+const REBUILD_DELAY_MAX_S: u64 = 86_400;
 /// The same after an administrator's exclusion: a command that names several ranks starts one rebuild.
 const EXCLUSION_DELAY: Duration = Duration::from_millis(900);
 /// Hosts that may be away while rebuilds begin by themselves, unless `DAOS_POOL_RF` or a container's factor says more.
@@ -53,7 +55,7 @@ pub(super) struct Absent {
     missing: BTreeMap<Rank, Instant>,
     /// Since when they have targets that are `Down`.
     down: BTreeMap<Rank, Instant>,
-    /// Those that have been so for [`REBUILD_DELAY`].
+    /// Those that have been so for [`REBUILD_DELAY_S`].
     overdue: BTreeSet<Rank>,
     /// When the last target was excluded by an administrator.
     excluded_at: Option<Instant>,
@@ -71,7 +73,8 @@ impl Absent {
         let is_down = |target: &&Target| target.state == ComponentState::Down;
         let down: BTreeSet<Rank> = map.targets.iter().filter(is_down).map(|target| target.rank).collect();
         self.down = down.into_iter().map(|rank| (rank, self.down.get(&rank).copied().unwrap_or(now))).collect();
-        let is_overdue = |(_, since): &(&Rank, &Instant)| now.duration_since(**since) >= REBUILD_DELAY;
+        let delay_s = || setting("DAOS_REBUILD_DELAY", REBUILD_DELAY_S, REBUILD_DELAY_MAX_S);
+        let is_overdue = |(_, since): &(&Rank, &Instant)| now.duration_since(**since).as_secs() >= delay_s();
         self.overdue = self.down.iter().filter(is_overdue).map(|(rank, _)| *rank).collect();
     }
 }
@@ -244,13 +247,9 @@ impl PoolService {
     /// Whether so few domains have failed that going on without them is better than waiting. When a good part of a system is off, a
     /// rebuild would only fill the rest.
     pub(super) fn is_within_limit(&self, map: &PoolMap) -> bool {
-        let limit = variables::number("DAOS_POOL_RF", 4).unwrap_or_else(|error| {
-            tracing::warn!("{error}; {FAILED_HOSTS_MAX} is taken");
-            None
-        });
         let factors = self.state.borrow().live_conts().map(|(_, it)| (it.spread().level, it.factor())).collect();
         let mut limits: std::collections::HashSet<(DomainKind, u32)> = factors;
-        limits.insert((DomainKind::Node, limit.unwrap_or(FAILED_HOSTS_MAX) as u32));
+        limits.insert((DomainKind::Node, setting("DAOS_POOL_RF", FAILED_HOSTS_MAX, 4) as u32));
         let is_failed = |target: &Target| target.state.failed() && target.spared == Spared::None;
         map.targets.iter().any(Target::is_read)
             && limits.into_iter().any(|(level, limit)| map.count_domains(level, is_failed) <= limit)
@@ -271,6 +270,12 @@ impl PoolService {
         service.learn_self_heal(system);
         self.map_waits.take();
     }
+}
+
+/// A number of the engine's environment.
+fn setting(name: &str, default: u64, most: u64) -> u64 {
+    let found = variables::number(name, most).inspect_err(|error| tracing::warn!("{error}; {default} is taken"));
+    found.ok().flatten().unwrap_or(default)
 }
 
 /// Targets that begin, or cease, to give their shards away.

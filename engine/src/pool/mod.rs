@@ -191,6 +191,10 @@ async fn execute_container(service: &Rc<Service>, opcode: Opcode, body: &[u8]) -
             let request: wire::pool::ContSetPropRequest = decode(body)?;
             encode(service.pool(request.pool)?.cont_set_prop(service, request).await)
         }
+        Opcode::ContChangeAcl => {
+            let request: wire::pool::ContChangeAclRequest = decode(body)?;
+            encode(service.pool(request.pool)?.cont_change_acl(service, request).await)
+        }
         Opcode::ContAttr => {
             let request: wire::pool::AttrRequest = decode(body)?;
             encode(service.pool(request.pool)?.cont_attr(service, request))

@@ -33,6 +33,7 @@ impl Creation {
     /// `INVAL`: names the property.
     pub fn props(asked: &[Prop], owner: Ownership, acl: &Acl) -> Result<Vec<Prop>> {
         props::validate_all(asked)?;
+        warn_of_idle(asked);
         let mut all = props::defaults(POOL);
         props::merge(&mut all, asked);
         let own = [
@@ -85,6 +86,15 @@ pub fn for_new_container(asked: &[Prop], pool: &[Prop], owner: &Ownership) -> Re
             return Err(Der::INVAL.err(format!("property {:?} is set by the system only", info.key)));
         }
     }
+    if props::get(asked, co::OWNER).is_some() && props::text(asked, co::OWNER) != owner.user {
+        let text =
+            format!("{} can't make a container in the name of another user; set its owner afterwards", owner.user);
+        return Err(Der::INVAL.err(text));
+    }
+    if props::number(asked, co::ENCRYPT) != 0 {
+        return Err(Der::NOTSUPPORTED.err("encryption isn't implemented: the data would be stored as clear text"));
+    }
+    warn_of_idle(asked);
     let mut all = props::defaults(CONTAINER);
     // A container without a label has none; the default text is for showing.
     all.retain(|prop| prop.number != co::LABEL);
@@ -138,6 +148,10 @@ pub fn select(list: &[Prop], wanted: &[u32]) -> Vec<Prop> {
     list.iter().filter(|prop| all || wanted.contains(&prop.number)).cloned().collect()
 }
 
+fn warn_of_idle(list: &[Prop]) {
+    list.iter().filter_map(props::without_effect).for_each(|warning| tracing::warn!("{warning}"));
+}
+
 impl PoolService {
     /// Changes pool properties, on an administrator's word.
     ///
@@ -145,6 +159,7 @@ impl PoolService {
     /// `INVAL`, `NO_PERM`: names the property; `NOSPACE`.
     pub async fn set_props(&self, service: &Rc<Service>, changes: &[Prop]) -> Result<()> {
         check_changes(changes, POOL, &[])?;
+        warn_of_idle(changes);
         if let Some(PropValue::Text(label)) = props::get(changes, po::LABEL) {
             check_label(label)?;
         }

@@ -37,7 +37,7 @@ impl Service {
             PoolFind | PoolList | PoolConnect | PoolQuery | PoolAttr | PoolListCont | PoolHandleCheck | PoolFilterCont
         ) || matches!(
             opcode,
-            ContCreate | ContDestroy | ContOpen | ContQuery | ContSetProp | ContAttr
+            ContCreate | ContDestroy | ContOpen | ContQuery | ContSetProp | ContChangeAcl | ContAttr
         ) || matches!(
             opcode,
             ContAllocOids | ContSnapCreate | ContSnapDestroy | ContSnapList | ContSnapOit

@@ -13,8 +13,15 @@ use crate::Convention;
 /// The table: one line per name of the public headers.
 pub const TABLE: &str = include_str!("../../../compat-tests/abi/functions.tsv");
 
-/// Sonames; the other libraries have none.
-const SONAMES: [(&str, &str); 2] = [("libdaos", "libdaos.so.2"), ("libgurt", "libgurt.so.4")];
+/// The soname of a library. Upstream's libraries without one are needed by their file names, and `LD_PRELOAD` replaces a needed
+/// library only by its soname.
+pub fn soname(library: &str) -> String {
+    match library {
+        "libdaos" => "libdaos.so.2".to_owned(),
+        "libgurt" => "libgurt.so.4".to_owned(),
+        _ => format!("{library}.so"),
+    }
+}
 
 /// A symbol that a library exports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -253,7 +260,7 @@ pub fn survey(library: &str, sources: &Path) -> Survey {
     }
 }
 
-/// The work of a cdylib crate's build script: writes `stubs.rs` and sets the soname.
+/// The work of a cdylib crate's build script: writes `stubs.rs`, and sets the soname, the aliases and the need for libuuid.
 ///
 /// # Panics
 /// When the crate exports a name that the table doesn't give to the library.
@@ -271,9 +278,15 @@ pub fn cdylib(library: &str) {
     let mut text = stubs(library, &survey);
     signature_checks(&mut text, library, &sources);
     fs::write(out.join("stubs.rs"), text).expect("can't write stubs.rs");
-    if let Some((_, soname)) = SONAMES.iter().find(|(name, _)| *name == library) {
-        println!("cargo:rustc-cdylib-link-arg=-Wl,-soname,{soname}");
+    println!("cargo:rustc-cdylib-link-arg=-Wl,-soname,{}", soname(library));
+    // A preloaded wrapper (Darshan) sees the calls of programs, not those within the library. It asks for the real function by either
+    // of its names.
+    println!("cargo:rustc-cdylib-link-arg=-Wl,-Bsymbolic-functions");
+    for alias in symbols(library).values().filter(|symbol| symbol.kind == SymbolKind::WeakAlias) {
+        println!("cargo:rustc-cdylib-link-arg=-Wl,--defsym={0}={0}2", alias.name);
     }
+    // Consumers call it without naming it, since upstream's libraries bring it along.
+    println!("cargo:rustc-cdylib-link-arg=-Wl,--push-state,--no-as-needed,-l:libuuid.so.1,--pop-state");
 }
 
 /// Link arguments of a crate that calls other libraries of the C ABI (`"daos"`, `"dfs"`, ...): the import libraries at
@@ -359,8 +372,8 @@ fn stub_function(text: &mut String, symbol: &Symbol, convention: Convention) {
 fn stub_alias(text: &mut String, symbol: &Symbol, survey: &Survey) {
     let name = symbol.name;
     let target = format!("{name}2");
-    // A jump leaves every argument where the caller put it. The symbol is global rather than weak, which makes no
-    // difference to the dynamic loader; the assembler can't take back what rustc has said.
+    // This has rustc export the name; in the library the linker gives it the address of its target. The symbol is global rather
+    // than weak, which makes no difference to the dynamic loader.
     let path = if survey.implemented.contains(target.as_str()) { "::daos_sys::" } else { "" };
     writeln!(
         text,

@@ -44,7 +44,7 @@
 //! # Stubs
 //! A stub answers "not implemented" in the way of its return type: -DER_NOSYS (ENOSYS in libdfs and libduns) for
 //! `int`, NULL for pointers, `false`, 0. Data symbols are defined, zero or "not initialised" (log caches). The weak
-//! aliases (`daos_pool_connect` for `daos_pool_connect2`, ...) are jumps to what they stand for.
+//! aliases (`daos_pool_connect` for `daos_pool_connect2`, ...) have the address of what they stand for.
 //!
 //! What this crate never does: know a type or a function of the API.
 

@@ -150,8 +150,13 @@ export! { Der;
             return der(Der::INVAL);
         }
         // SAFETY: lists of the caller's.
-        let ranks = unsafe { slice(src) }.to_vec();
-        answer(set(dst, &ranks))
+        let (ranks, places) = unsafe { (slice(src).to_vec(), slice_mut(dst)) };
+        if places.len() != ranks.len() {
+            return answer(set(dst, &ranks));
+        }
+        // The array may be the caller's own memory.
+        places.copy_from_slice(&ranks);
+        0
     }
 
     fn d_rank_list_filter(src_set: *mut d_rank_list_t, dst_set: *mut d_rank_list_t, exclude: bool) {

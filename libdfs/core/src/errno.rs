@@ -9,9 +9,28 @@ pub struct Errno(pub i32);
 /// Result of everything in libdfs.
 pub type Result<T, E = Errno> = std::result::Result<T, E>;
 
+thread_local! {
+    /// The error that this thread has last made an errno value of.
+    static CAUSE: std::cell::Cell<Option<Error>> = const { std::cell::Cell::new(None) };
+}
+
+/// What a C function answers for its outcome. The cause of a failure goes to libdaos, for its log and for the tools.
+pub fn answer(outcome: Result<()>) -> i32 {
+    let errno = outcome.err().unwrap_or(Errno(0));
+    if let Some(cause) = errno.cause() {
+        daos_api::note_failure(errno.0, &cause.to_string());
+    }
+    errno.0
+}
+
 impl From<Error> for Errno {
     fn from(error: Error) -> Errno {
-        Errno(error.code().errno())
+        let errno = Errno(error.code().errno());
+        if !error.code().is_routine() {
+            // A thread that is ending has nobody to tell.
+            let _ = CAUSE.try_with(|cause| cause.set(Some(error)));
+        }
+        errno
     }
 }
 
@@ -28,6 +47,11 @@ impl From<std::io::Error> for Errno {
 }
 
 impl Errno {
+    /// The error that it was made of, if it is this thread's last; told once.
+    pub fn cause(self) -> Option<Error> {
+        CAUSE.try_with(std::cell::Cell::take).ok().flatten().filter(|error| error.code().errno() == self.0)
+    }
+
     /// Shorthand for `Err(Errno(number))`.
     pub fn err<T>(number: i32) -> Result<T> {
         Err(Errno(number))

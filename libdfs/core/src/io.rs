@@ -366,7 +366,7 @@ unsafe fn transfer(
     let raw = Box::into_raw(transfer);
     // SAFETY: the event is the caller's and initialised; `complete` takes the box back once.
     let rc = unsafe {
-        daos_event_errno_rc(event);
+        sys::daos_event_errno_rc(event);
         sys::daos_event_register_comp_cb(event, Some(complete), raw.cast())
     };
     if rc != 0 {
@@ -426,9 +426,4 @@ unsafe extern "C" fn complete(arg: *mut c_void, _event: *mut sys::daos_event_t, 
     // SAFETY: the caller keeps `read_size` valid until completion.
     unsafe { transfer.tell() };
     0
-}
-
-unsafe extern "C" {
-    /// Exported by libdaos for its sibling: `ev_error` of this event becomes a positive errno.
-    fn daos_event_errno_rc(event: *mut sys::daos_event_t);
 }

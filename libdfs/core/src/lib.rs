@@ -43,4 +43,5 @@ pub mod tree;
 pub mod uns;
 pub mod xattr;
 
+pub use errno::answer;
 pub use transact::View;

@@ -141,7 +141,12 @@ impl OidNumbers {
 pub(crate) fn check_class(class: u32, redundancy: u64) -> Result<()> {
     let tolerated =
         |class| daos_common::oclass::ObjectClass::from_id(class).map(|it| u64::from(it.tolerated_failures()));
-    if redundancy > 0 && tolerated(class).is_ok_and(|it| it < redundancy) { Errno::err(libc::EINVAL) } else { Ok(()) }
+    if redundancy > 0 && tolerated(class).is_ok_and(|it| it < redundancy) {
+        let name = daos_common::oclass::name(class);
+        let text = format!("object class {name} survives fewer failures than the container's rd_fac, {redundancy}");
+        return Err(daos_common::Der::INVAL.err(text).into());
+    }
+    Ok(())
 }
 
 impl Dfs {

@@ -10,8 +10,6 @@ use std::ptr::null_mut;
 /// Buffers of writes are read at the commit, not at the call (`DAOS_TF_ZERO_COPY`).
 pub const ZERO_COPY: u64 = 1 << 1;
 /// Reads that are under way together may each be of another moment until the commit finds that nothing has changed since the first.
-/// In no header: `READS_APART` of the client.
-const READS_APART: u64 = 1 << 32;
 
 /// Nothing is changed (`DAOS_TF_RDONLY`).
 const READ_ONLY: u64 = 1 << 0;
@@ -129,7 +127,7 @@ pub fn in_container<T>(
 /// As [`in_transaction`].
 pub fn in_transaction_beside<T>(dfs: &Dfs, mut work: impl FnMut(sys::daos_handle_t) -> Result<T>) -> Result<T> {
     let mut gave_up = false;
-    let tried = in_transaction(dfs, READS_APART, |tx| {
+    let tried = in_transaction(dfs, daos_sys::DAOS_TF_READS_APART, |tx| {
         let done = work(tx);
         gave_up = done.is_err();
         done

@@ -89,12 +89,12 @@ pub fn list(dfs: &Dfs, node: &Node) -> Result<Vec<u8>> {
             let find = || Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly);
             let (found, akeys) = home.object().list_akeys_beside(dfs.tx, home.dkey(), &mut anchor, LISTED, find)?;
             found?;
-            names.extend(
-                akeys.iter().filter_map(|akey| akey.strip_prefix(XATTR_PREFIX)).flat_map(|name| [name, &[0]].concat()),
-            );
+            names.extend(akeys.iter().filter_map(|akey| akey.strip_prefix(XATTR_PREFIX)).map(|it| [it, &[0]].concat()));
         }
         if before == (node.location(), node.shared()) {
-            return Ok(names);
+            // Short names come first, as they mostly do upstream.
+            names.sort_by(|a, b| (a.len(), a).cmp(&(b.len(), b)));
+            return Ok(names.concat());
         }
     }
 }

@@ -26,7 +26,7 @@ const NO_CHECK_PATH: u32 = 4;
 
 /// Runs a call's body: the errno it ends with.
 fn guard(body: impl FnOnce() -> Result<()>) -> c_int {
-    body().err().map_or(0, |Errno(number)| number)
+    daos_dfs::answer(body())
 }
 
 export! { Errno;

@@ -26,7 +26,7 @@ use std::ffi::CStr;
 
 /// Runs a call's body: the errno it ends with. (A panic is the export fence's to catch.)
 fn guard(body: impl FnOnce() -> Result<()>) -> c_int {
-    body().err().map_or(0, |Errno(number)| number)
+    daos_dfs::answer(body())
 }
 
 /// The mount behind a pointer.

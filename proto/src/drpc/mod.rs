@@ -53,6 +53,17 @@ pub const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// none. A failure of the operation itself is a body whose own `status` field is a negative DER_ code.
 pub type Reply = std::result::Result<Vec<u8>, Status>;
 
+/// Why an operation has failed. Upstream's answers have only a status, so this follows as a field that none of them has.
+#[derive(Clone, PartialEq, Message)]
+pub struct Reason {
+    /// The status that it explains.
+    #[prost(sint32, tag = "1998")]
+    pub rc: i32,
+    /// The message.
+    #[prost(string, tag = "1999")]
+    pub text: String,
+}
+
 /// Decodes the body of a call.
 ///
 /// # Errors

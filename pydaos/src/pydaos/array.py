@@ -27,6 +27,10 @@ _IOD_SINGLE = 1
 _HEADER_BYTES_MAX = 64 * 1024
 
 
+#: Methods of numpy's arrays that only read; a DArray has them on a copy of all its elements.
+_REDUCTIONS = frozenset("all any argmax argmin astype copy max mean min prod std sum tobytes tolist var".split())
+
+
 class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
     """An array in a container.
 
@@ -135,6 +139,11 @@ class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
         if copy is False:
             raise ValueError("what is stored can only be copied")
         return self.read_into(numpy.empty(self.shape, self.dtype)).astype(dtype or self.dtype, copy=False)
+
+    def __getattr__(self, name: str) -> object:
+        if name not in _REDUCTIONS:
+            raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
+        return getattr(numpy.asarray(self), name)
 
     def __array_ufunc__(self, ufunc, method, *inputs, **kwargs):
         if any(isinstance(out, DArray) for out in kwargs.get("out", ())):

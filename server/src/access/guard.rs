@@ -93,11 +93,11 @@ where
             let _call = connection.as_ref().map(Connection::call);
             let request = Request::from_parts(head, Body::new(Full::new(body.clone())));
             if weight == Weight::Routine {
-                return inner.call(request).await;
+                return crate::reason::kept(inner.call(request)).await;
             }
             let subject = subject(&method, body.get(PREFIX_BYTES..).unwrap_or_default());
             let mut line = Line { what: format!("{who} called {method}{subject}"), outcome: String::new() };
-            let (response, outcome) = outcome(&method, inner.call(request).await?).await;
+            let (response, outcome) = outcome(&method, crate::reason::kept(inner.call(request)).await?).await;
             line.outcome = outcome;
             Ok(response)
         })

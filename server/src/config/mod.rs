@@ -264,7 +264,7 @@ pub fn find(explicit: Option<&Path>) -> Result<PathBuf> {
 /// # Errors
 /// `INVAL` naming file, line, key and what was expected; the I/O error when the file can't be read.
 pub fn load(path: &Path) -> Result<ServerConfig> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| daos_common::Error::from(error).at(format!("configuration file {}", path.display())))?;
+    let text = daos_proto::text_file::read(path)
+        .map_err(|error| error.at(format!("configuration file {}", path.display())))?;
     resolve(daos_proto::yaml::parse(&text, path)?, path)
 }

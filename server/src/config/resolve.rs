@@ -198,8 +198,12 @@ impl Rules<'_> {
     }
 
     fn fault_path(&self, raw: &RawServer) -> Result<String> {
+        // Upstream writes an empty text for what isn't set.
+        fn given(key: &Option<Spanned<String>>) -> Option<&Spanned<String>> {
+            key.as_ref().filter(|text| !text.value.is_empty())
+        }
         let own = || format!("/{}", crate::sys::host_name());
-        let path = match (&raw.fault_path, &raw.fault_cb) {
+        let path = match (given(&raw.fault_path), given(&raw.fault_cb)) {
             (Some(_), Some(callback)) => {
                 return self.fail(line_of(callback), "fault_cb can't be set together with fault_path");
             }

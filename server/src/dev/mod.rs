@@ -44,6 +44,10 @@ const INTERFACE: &str = "lo";
 const PROVIDER: &str = "ofi+tcp";
 /// Size of the data tier when none is given.
 const DATA_DEFAULT: u64 = 4 << 30;
+/// Variables of the caller's that engines get.
+const PASSED_ON: [&str; 5] = ["RUST_BACKTRACE", "FI_LOG_LEVEL", "DAOS_LIBFABRIC", "DAOS_REBUILD_DELAY", "TMPDIR"];
+/// Where ports of engines are chosen: below those that Linux gives to outgoing connections, which would take one at any time.
+const PORTS: std::ops::Range<u16> = 20_000..31_000;
 /// Starts that are tried while other programs take the ports that were chosen.
 const STARTS_MAX: usize = 3;
 /// Lines of a log shown when the start fails.
@@ -287,8 +291,10 @@ fn bind_loopback(port: u16) -> std::io::Result<StdListener> {
 /// starts again.
 fn free_ports(wanted: u16, count: u32) -> Result<Vec<u16>> {
     // Held until all are known, so that they differ.
-    let held: std::io::Result<Vec<_>> =
-        (0..count).map(|_| bind_loopback(wanted).or_else(|_| bind_loopback(0))).collect();
+    let any = || PORTS.start + (uuid::Uuid::new_v4().as_u128() % PORTS.len() as u128) as u16;
+    let candidates = || [wanted].into_iter().filter(|port| *port != 0).chain(std::iter::repeat_with(any).take(100));
+    let bind = |_| candidates().find_map(|port| bind_loopback(port).ok()).map_or_else(|| bind_loopback(0), Ok);
+    let held: std::io::Result<Vec<_>> = (0..count).map(bind).collect();
     let ports = held.and_then(|held| held.iter().map(|listener| Ok(listener.local_addr()?.port())).collect());
     ports.map_err(|error| Error::from(error).at("no free port on 127.0.0.1"))
 }
@@ -320,7 +326,7 @@ fn engine(settings: &Settings, site: &Site, args: &DevArgs, index: u32, fabric_p
         log_mask: args.log_mask.clone(),
         log_file: Some(site.log(&(site::numbered("engine", index) + ".log"))),
         env_vars: Vec::new(),
-        env_pass_through: ["RUST_BACKTRACE", "FI_LOG_LEVEL", "DAOS_LIBFABRIC", "TMPDIR"].map(str::to_string).to_vec(),
+        env_pass_through: PASSED_ON.map(str::to_string).to_vec(),
         scm: ScmTier {
             class: TierClass::Ram,
             mount: site.scm(index)?,
@@ -421,8 +427,11 @@ async fn make_ready(
     for index in 0..=settings.more_engines {
         joined(server.instance(index)?).await?;
     }
-    make_pool(args, server, settings).await?;
+    let has_pool = make_pool(args, server, settings).await?;
     agent.answers(&site.run.join(AGENT_SOCKET)).await?;
+    if !has_pool {
+        return Ok(());
+    }
     let mut create = vec!["container", "create", &args.pool, &args.cont, "--type", "POSIX"];
     if settings.more_engines > 0 {
         // Else the shards of a group would have to be on different hosts.
@@ -444,9 +453,17 @@ async fn joined(engine: &Instance) -> Result<()> {
     }
 }
 
-async fn make_pool(args: &DevArgs, server: &Arc<Server>, settings: &Settings) -> Result<()> {
-    if server.leads().await && server.system()?.state().pool_by_label(&args.pool).is_some() {
-        return Ok(());
+/// Makes the pool unless it is there; whether it is then. It isn't where pools of the user's own have the space.
+async fn make_pool(args: &DevArgs, server: &Arc<Server>, settings: &Settings) -> Result<bool> {
+    if server.leads().await {
+        let state = server.system()?.state();
+        if state.pool_by_label(&args.pool).is_some() {
+            return Ok(true);
+        }
+        if !state.pools.is_empty() {
+            eprintln!("daos_server dev: the system here has other pools, so pool {:?} isn't made", args.pool);
+            return Ok(false);
+        }
     }
     let user = user_name().unwrap_or_else(|| "nobody".to_string());
     let metadata = metadata_bytes(settings.md_on_ssd, settings.scm_bytes, settings.targets);
@@ -467,7 +484,7 @@ async fn make_pool(args: &DevArgs, server: &Arc<Server>, settings: &Settings) ->
         ..Default::default()
     };
     let response = server.mgmt().pool_create(request).await?;
-    Error::from_status(response.status, format!("creating pool {:?}", args.pool))
+    Error::from_status(response.status, format!("creating pool {:?}", args.pool)).map(|()| true)
 }
 
 /// What programs need to use the system.

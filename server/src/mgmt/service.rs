@@ -2,7 +2,7 @@
 
 use super::Mgmt;
 use crate::server::Server;
-use daos_common::{Der, Error, Result};
+use daos_common::{Der, Result};
 use daos_proto::control::status::{Elsewhere, numbered, status_of};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::mgmt_svc_server::MgmtSvc;
@@ -244,7 +244,7 @@ impl Mgmt {
             Ok(message) => {
                 let status = Answer::decode(message.encode_to_vec().as_slice()).map_or(0, |answer| answer.status);
                 // Other numbers there mean something else.
-                let engines = Error::from_status(status.min(0) as i32, "the engines' part");
+                let engines = crate::reason::of_status(status.min(0) as i32, "the engines' part");
                 return engines.map(|()| Response::new(message)).map_err(|error| numbered(&error));
             }
             Err(error) => error,
@@ -272,7 +272,7 @@ impl Mgmt {
         R: Send + 'static,
         Fut: Future<Output = Result<R>> + Send + 'static,
     {
-        match tokio::spawn(run(self.clone(), request.into_inner())).await {
+        match tokio::spawn(crate::reason::kept(run(self.clone(), request.into_inner()))).await {
             Ok(result) => result,
             Err(error) => Err(Der::CANCELED.err(format!("the operation was cut off: {error}"))),
         }

@@ -40,12 +40,16 @@ impl Open {
 const CREATE: i32 = libc::O_RDWR | libc::O_CREAT;
 
 /// The error of an errno value.
-pub fn failure(Errno(number): Errno) -> Error {
-    Error::from_raw_os_error(number)
+pub fn failure(errno: Errno) -> Error {
+    let plain = Error::from_raw_os_error(errno.0);
+    errno.cause().map_or(plain, |cause| Error::new(Error::from_raw_os_error(errno.0).kind(), cause))
 }
 
 /// As [`failure`], as the tool tells it.
 pub fn error(errno: Errno) -> daos_common::Error {
+    if let Some(cause) = errno.cause() {
+        return cause;
+    }
     let told = failure(errno);
     match errno {
         Errno(libc::ENODATA) => Der::NONEXIST.err("it stands for no container, and lies in none"),

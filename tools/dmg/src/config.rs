@@ -1,6 +1,6 @@
 //! daos_control.yml: where the servers are.
 
-use daos_common::{Der, Error, Result};
+use daos_common::{Der, Result};
 use daos_proto::control::{Caller, Component, DEFAULT_PORT, TransportConfig, expand_hosts};
 use daos_proto::yaml::{self, Key, Transport, error_at, line_of};
 use serde::Deserialize;
@@ -53,8 +53,8 @@ pub fn find(explicit: Option<&Path>, environment: Option<OsString>, home: Option
 /// - INVAL: it is empty or wrong; the message names file, line, key and what was expected
 pub fn load(path: Option<&Path>) -> Result<ControlConfig> {
     let Some(path) = path else { return resolve(Raw::default(), Path::new("")) };
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Error::from(error).at(format!("configuration file {}", path.display())))?;
+    let text = daos_proto::text_file::read(path)
+        .map_err(|error| error.at(format!("configuration file {}", path.display())))?;
     if text.trim().is_empty() {
         return Err(Der::INVAL.err(format!("configuration file {} is empty: fill it in or remove it", path.display())));
     }

@@ -38,7 +38,7 @@ use serde::de::DeserializeOwned;
 use std::rc::Rc;
 
 /// Bytes of one key.
-const KEY_MAX_BYTES: usize = 64 * 1024;
+const KEY_MAX_BYTES: usize = 1 << 20;
 /// Dkeys or akeys in one punch.
 const PUNCHED_KEYS_MAX: usize = 64 * 1024;
 

@@ -45,8 +45,13 @@ pub async fn list(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
     };
     let (epoch, told) = session.read_epoch(target, &request.header, scope).await?;
     let (limit, room) = (request.limit.clamp(1, LIMIT_MAX), request.room_bytes.min(ROOM_MAX_BYTES));
-    let mut reply =
-        session.cont.list(session.oid, epoch, &request.what, &request.dkey, &request.anchor, limit, room)?;
+    let list =
+        |limit, room| session.cont.list(session.oid, epoch, &request.what, &request.dkey, &request.anchor, limit, room);
+    let mut reply = list(limit, room)?;
+    // A key that is longer than answers usually are comes alone.
+    if reply.key_bytes_needed > room && request.room_bytes > room {
+        reply = list(1, request.room_bytes)?;
+    }
     reply.epoch = told;
     target.counters.lists.add(1);
     session.share.traffic.listed(&request.what);

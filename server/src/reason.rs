@@ -1,0 +1,38 @@
+//! The engines' reasons for failures. Their answers travel through the server with only a status; the message is kept beside the call
+//! of the control plane that has asked, and goes to its caller with that status.
+
+use daos_common::{Error, Result};
+use daos_proto::Message;
+use daos_proto::drpc::Reason;
+use std::sync::{Arc, Mutex, PoisonError};
+
+tokio::task_local! {
+    static LAST: Arc<Mutex<Option<Reason>>>;
+}
+
+/// Has work keep the reasons that it gets: with those of the current call, if it is a part of one.
+pub fn kept<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    LAST.scope(LAST.try_with(Arc::clone).unwrap_or_default(), work)
+}
+
+/// Notes the reason behind an engine's answer, if it has one.
+pub fn note(answer: &[u8]) {
+    if let Some(reason) = Reason::decode(answer).ok().filter(|reason| reason.rc != 0) {
+        // Nobody waits for what the server does by itself.
+        let _ = LAST.try_with(|last| *last.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason));
+    }
+}
+
+/// The outcome that a status of engines stands for.
+///
+/// # Errors
+/// The status, with the engine's reason where that is known.
+pub fn of_status(status: i32, what: impl std::fmt::Display) -> Result<()> {
+    Error::from_status(status, &what).map_err(|error| {
+        let last = LAST.try_with(|last| last.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        match last.ok().flatten().filter(|reason| reason.rc == status) {
+            Some(reason) => error.code().err(reason.text),
+            None => error,
+        }
+    })
+}
