@@ -13,7 +13,7 @@
 # make bench-table  the last figures into the table of BENCHMARKS.md
 # make bench-interception  fio under the interception libraries, beside its dfs engine
 # make bench-rooms  more figures of placement, store, data tier and metadata log, each alone
-# make io500 IOR=sources  phases like those of IO500: a table, and target/io500.svg; IO500="--ranks 4 --seconds 30"
+# make io500 IOR=folder   phases like those of IO500: a table, and target/io500.svg; IO500="--ranks 4 --seconds 30"
 #
 # docs/contributing.md has the parts of each tier, which are targets too, and their settings.
 
@@ -167,7 +167,7 @@ vol: stage
 
 # Figures want what is installed.
 io500:
-	@$(MAKE) --no-print-directory PROFILE=dist IOR="$(or $(IOR),$(error IOR has to name the folder of IOR's sources))" io500-run
+	@$(MAKE) --no-print-directory PROFILE=dist IOR="$(or $(IOR),$(error IOR has to name the folder with ior and mdtest))" io500-run
 
 .PHONY: io500-run
 io500-run: stage

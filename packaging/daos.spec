@@ -82,6 +82,7 @@ systemd-sysusers daos-client.conf
 %license %{_datadir}/doc/daos/COPYING.libfabric
 %{_libdir}/libdaos_common.so
 %{_libdir}/libdaos_fabric.so
+%{_libdir}/libcart.so.*
 %{_libdir}/libgurt.so.*
 %{_libdir}/daos/VERSION
 %{_prefix}/lib/sysusers.d/daos.conf
@@ -90,6 +91,7 @@ systemd-sysusers daos-client.conf
 %files server
 %config(noreplace) %{_sysconfdir}/daos/daos_server.yml
 %{_bindir}/daos_engine
+%{_bindir}/daos_metrics
 %{_bindir}/daos_server
 %{_bindir}/ddb
 %{_prefix}/lib/systemd/system/daos_server.service
@@ -108,7 +110,9 @@ systemd-sysusers daos-client.conf
 %config(noreplace) %{_sysconfdir}/daos/daos_agent.yml
 %{_bindir}/daos
 %{_bindir}/daos_agent
+%{_bindir}/daos_perf
 %{_bindir}/dfuse
+%{_bindir}/self_test
 %{_libdir}/libdaos.so.*
 %{_libdir}/libdfs.so
 %{_libdir}/libduns.so
@@ -143,5 +147,6 @@ systemd-sysusers daos-client.conf
 %files devel
 %{_includedir}/*
 %{_libdir}/libdaos.so
+%{_libdir}/libcart.so
 %{_libdir}/libgurt.so
 %{_libdir}/pkgconfig/*.pc

@@ -442,7 +442,7 @@ mod tests {
                 "telemetry_port: 1\ntelemetry_enabled: true\ntelemetry_enabled_procs: '['\n",
                 "daos_agent.yml line 3: regex",
             ),
-            ("transport_config:\n  client_cert_dir: /x\n", "daos_agent.yml line 2: unknown key"),
+            ("transport_config:\n  cert_dir: /x\n", "daos_agent.yml line 2: unknown key"),
         ] {
             let message = refusal(text);
             assert!(message.starts_with(expected), "{text:?} gave {message:?}");

@@ -235,6 +235,19 @@ impl PoolRef {
         })
     }
 
+    /// Whether some data has fewer copies than its class says, and has not been rebuilt.
+    ///
+    /// # Errors
+    /// As [`PoolRef::query`].
+    pub fn is_degraded(self) -> Result<bool> {
+        let mut info = sys::daos_pool_info_t { pi_bits: sys::DPI_REBUILD_STATUS as u64, ..Default::default() };
+        // SAFETY: the place of the result lives through the call; nothing else is asked for.
+        let rc =
+            unsafe { sys::daos_pool_query(self.raw(), ptr::null_mut(), &mut info, ptr::null_mut(), ptr::null_mut()) };
+        check(rc, "daos_pool_query")?;
+        Ok(info.pi_rebuild_st.rs_flags & sys::DAOS_RSF_DEGRADED as u8 != 0)
+    }
+
     /// Asks for the state of one target.
     ///
     /// # Errors

@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
-# io500.sh STAGE IOR [ARGUMENT...]: io500.py, with its arguments, on a throw-away system that has all data in memory. IOR is the folder of
-# IOR's sources; if nothing is built there, all that docs/mpi.md says of them is run first.
+# io500.sh STAGE IOR [ARGUMENT...]: io500.py, with its arguments, on a throw-away system that has all data in memory. IOR is the folder
+# with the programs ior and mdtest, built as docs/mpi.md says. MPIEXEC names the launcher of their MPI, if it isn't the first on PATH.
 set -euo pipefail
 stage=$(realpath "$1")
 ior=$(realpath "$2")
 shift 2
 here=$(realpath "$(dirname "$0")")
-[ -x "$ior/src/mdtest" ] || (cd "$ior" && "$here/mpi.sh" "$stage" "IOR and mdtest")
-mpich=$("$here/build.sh" mpich "$stage")
+[ ! -x "$ior/src/mdtest" ] || ior=$ior/src
+if [ ! -x "$ior/ior" ] || [ ! -x "$ior/mdtest" ]; then
+    echo "io500.sh: $ior lacks the programs ior and mdtest: build them as docs/mpi.md says" >&2
+    exit 1
+fi
 "$stage/bin/daos_server" dev --size 8G --data-size 0 -- \
-    python3 "$here/io500.py" "$ior/src" --mpiexec "$mpich/bin/mpiexec" --plot "$(realpath "$here/../../target")/io500.svg" "$@"
+    python3 "$here/io500.py" "$ior" --mpiexec "${MPIEXEC:-mpiexec}" --plot "$(realpath "$here/../../target")/io500.svg" "$@"

@@ -25,6 +25,8 @@ pub struct Transport {
     pub cert: Key<String>,
     /// Path of the component's private key.
     pub key: Key<String>,
+    /// Of use to servers only. Upstream allows it in all three files, and sites copy the block.
+    pub client_cert_dir: Key<String>,
 }
 
 /// Parses YAML `text` that came from `path`.
@@ -71,6 +73,7 @@ fn explain(error: &serde_saphyr::Error, text: &str, path: &Path) -> Error {
             format!("{key}expected {}{found}", plain_type(expected))
         }
         E::DuplicateMappingKey { key: Some(key), .. } => format!("key {key:?} is given twice in the same mapping"),
+        E::Budget { .. } => "the file has too many entries, or nests too deeply, to be a configuration".to_string(),
         E::Eof { .. } => "the file is empty; a mapping of keys was expected".to_string(),
         other => {
             let text = other.to_string();
@@ -87,6 +90,12 @@ fn explain(error: &serde_saphyr::Error, text: &str, path: &Path) -> Error {
 /// The message for `field`, which isn't one of `allowed`.
 fn unknown_key(field: &str, allowed: &[&'static str]) -> String {
     let list = allowed.join(", ");
+    if let Some(opposite) = allowed
+        .iter()
+        .find(|known| known.strip_prefix("disable_").is_some_and(|it| field.strip_prefix("enable_") == Some(it)))
+    {
+        return format!("unknown key {field:?}; there is {opposite:?}, which says the opposite");
+    }
     match nearest(field, allowed.iter().copied()) {
         Some(guess) => format!("unknown key {field:?}; did you mean {guess:?}? (keys allowed here: {list})"),
         None => format!("unknown key {field:?} (keys allowed here: {list})"),

@@ -29,6 +29,7 @@ pub fn run(file: Option<&Path>, machine: &Machine) -> Result<Outcome> {
     let mut warnings = config.durability_warnings();
     let is_durable = warnings.is_empty() && !config.engines.is_empty();
     warnings.extend(host_warnings(&config, machine));
+    warnings.extend(config.unused_keys.clone());
     let summary = match (config.engines.len(), is_durable) {
         (0, _) => "no engines, so the server only reports hardware".to_string(),
         (count, true) => format!("{count} engine(s), pools survive a reboot"),

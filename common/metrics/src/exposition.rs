@@ -33,7 +33,7 @@ impl Exposition {
     }
 
     fn add_value(&mut self, value: &Value, whose: &'static str, common: &[(&'static str, String)]) {
-        let (name, mut labels) = name_and_labels(whose, &value.path);
+        let (mut name, mut labels) = name_and_labels(whose, &value.path);
         labels.extend(common.iter().cloned());
         let help = value.description.as_str();
         let Some(stats) = value.stats else {
@@ -51,7 +51,11 @@ impl Exposition {
             self.add_line(&name, "_sum", help, "histogram", &labels, stats.sum as f64);
             // Values are counted while this is read: it must not be less than the buckets have.
             self.add_line(&name, "_count", help, "histogram", &labels, below as f64);
-            return;
+            // Upstream's dashboard asks for the mean under another name, which has a series for each size of request there.
+            let operation = name.strip_prefix("engine_io_ops_").and_then(|rest| rest.strip_suffix("_latency"));
+            let Some(operation) = operation else { return };
+            name = format!("engine_io_latency_{operation}");
+            labels.insert("size", "all".into());
         }
         self.add_line(&name, "", help, "gauge", &labels, value.value as f64);
         let samples = stats.samples as f64;

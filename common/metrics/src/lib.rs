@@ -22,7 +22,7 @@ mod snapshot;
 
 pub use exposition::Exposition;
 pub use segment::{Segment, given_to, remove, remove_engine};
-pub use snapshot::Snapshot;
+pub use snapshot::{Snapshot, Summary, Value};
 
 use daos_common::telemetry::{Metric, Stats, kind};
 use segment::{Description, Pool};

@@ -48,7 +48,7 @@ pub struct Summary {
 
 /// The words in use of the shared segment with this key, as they are now; `None` if process `pid` has made none of at most so many bytes,
 /// or it can't be read.
-fn read(key: i32, pid: u32, bytes_max: usize) -> Option<Vec<u64>> {
+fn read(key: i32, pid: Option<u32>, bytes_max: usize) -> Option<Vec<u64>> {
     // SAFETY: plain system calls; the segment is mapped for reading only, aligned to a page, read within its size while it is
     // mapped, and with volatile reads, for its owner writes to it.
     unsafe {
@@ -56,7 +56,7 @@ fn read(key: i32, pid: u32, bytes_max: usize) -> Option<Vec<u64>> {
         let mut state: libc::shmid_ds = std::mem::zeroed();
         if segment < 0
             || libc::shmctl(segment, libc::IPC_STAT, &raw mut state) != 0
-            || state.shm_cpid as u32 != pid
+            || pid.is_some_and(|pid| state.shm_cpid as u32 != pid)
             || state.shm_segsz > bytes_max
         {
             return None;
@@ -78,7 +78,12 @@ fn read(key: i32, pid: u32, bytes_max: usize) -> Option<Vec<u64>> {
 impl Snapshot {
     /// Of the segment with this key that process `pid` made, if it has at most so many bytes.
     pub fn of(key: i32, pid: u32, bytes_max: usize) -> Option<Snapshot> {
-        read(key, pid, bytes_max).and_then(Snapshot::new)
+        read(key, Some(pid), bytes_max).and_then(Snapshot::new)
+    }
+
+    /// Of the segment with this key, whoever made it.
+    pub fn with_key(key: i32, bytes_max: usize) -> Option<Snapshot> {
+        read(key, None, bytes_max).and_then(Snapshot::new)
     }
 
     /// Its size.

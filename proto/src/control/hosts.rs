@@ -44,8 +44,11 @@ pub fn expand_numbers(text: &str) -> Result<Vec<u32>> {
         let (low, high) = part.split_once('-').unwrap_or((part, part));
         let low: u32 = low.trim().parse().map_err(|_| bad())?;
         let high: u32 = high.trim().parse().map_err(|_| bad())?;
-        if low > high || numbers.len() + (high - low) as usize >= HOSTS_MAX {
+        if low > high {
             return Err(bad());
+        }
+        if numbers.len() + (high - low) as usize >= HOSTS_MAX {
+            return Err(Der::INVAL.err(format!("{text:?} stands for more than {HOSTS_MAX} numbers")));
         }
         numbers.extend(low..=high);
     }

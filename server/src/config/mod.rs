@@ -7,6 +7,7 @@ mod durability;
 mod resolve;
 #[cfg(test)]
 pub(crate) mod tests;
+mod unused;
 pub mod yaml;
 
 pub use resolve::{check_log_mask, resolve};
@@ -183,6 +184,8 @@ pub struct ControlMetadata {
 pub struct ServerConfig {
     /// The file it came from; empty for one made in memory.
     pub path: PathBuf,
+    /// A warning of the file's keys that have no effect.
+    pub unused_keys: Option<String>,
     pub name: String,
     pub port: u16,
     pub control_iface: Option<String>,

@@ -1,6 +1,6 @@
 //! The rules of daos_server.yml: ranges, exclusions, defaults, and what engines inherit.
 
-use super::yaml::{RawAutoFaulty, RawEngine, RawServer, RawTier, RawTransport};
+use super::yaml::{RawAutoFaulty, RawEngine, RawServer, RawTier};
 use super::{
     AutoFaulty, BdevRole, BdevTier, ControlMetadata, DEFAULT_CLIENT_CERT_DIR, DEFAULT_PORT, DEFAULT_SOCKET_DIR,
     DEFAULT_SYSTEM, EngineConfig, LogMask, SCM_SIZE_MIN_GIB, SYSTEM_NAME_MAX, ScmTier, ServerConfig, TierClass,
@@ -24,7 +24,7 @@ const LOG_MASK_MAX: usize = 1023;
 /// # Errors
 /// `INVAL` naming file, line and what was expected.
 pub fn resolve(mut raw: RawServer, path: &Path) -> Result<ServerConfig> {
-    let rules = Rules { path };
+    let (rules, unused_keys) = (Rules { path }, super::unused::warning(&raw));
     let name = rules.system_name(raw.name.as_ref())?;
     let port = rules.port(raw.port.as_ref(), "port", 1)?.unwrap_or(DEFAULT_PORT);
     let replicas = rules.replicas(raw.mgmt_svc_replicas.as_deref(), raw.access_points.as_deref(), port)?;
@@ -38,6 +38,7 @@ pub fn resolve(mut raw: RawServer, path: &Path) -> Result<ServerConfig> {
     let env_vars = rules.env_vars(raw.client_env_vars.as_deref(), "client_env_vars")?;
     Ok(ServerConfig {
         path: path.to_path_buf(),
+        unused_keys,
         name,
         port,
         control_iface: value(raw.control_iface),
@@ -581,10 +582,9 @@ impl Rules<'_> {
 }
 
 /// How others are reached, and the folder of certificates by which credentials are checked.
-fn transport(raw: Option<RawTransport>) -> (TransportConfig, PathBuf) {
-    let RawTransport { allow_insecure, ca_cert, cert, key, client_cert_dir } = raw.unwrap_or_default();
-    let common = Transport { allow_insecure, ca_cert, cert, key };
-    let dir = client_cert_dir.map_or_else(|| DEFAULT_CLIENT_CERT_DIR.into(), |dir| dir.value.into());
+fn transport(raw: Option<Transport>) -> (TransportConfig, PathBuf) {
+    let mut common = raw.unwrap_or_default();
+    let dir = common.client_cert_dir.take().map_or_else(|| DEFAULT_CLIENT_CERT_DIR.into(), |dir| dir.value.into());
     (TransportConfig::resolve(Component::Server, Some(common)), dir)
 }
 

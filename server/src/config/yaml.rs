@@ -2,7 +2,7 @@
 //!
 //! Nothing is checked or defaulted here beyond the shape; `resolve` does that.
 
-use daos_proto::yaml::Key;
+use daos_proto::yaml::{Key, Transport};
 use serde::Deserialize;
 use serde_saphyr::Spanned;
 
@@ -17,7 +17,7 @@ pub struct RawServer {
     pub mgmt_svc_replicas: Option<Vec<Spanned<String>>>,
     pub access_points: Option<Vec<Spanned<String>>>,
     pub control_metadata: Option<RawControlMetadata>,
-    pub transport_config: Option<RawTransport>,
+    pub transport_config: Option<Transport>,
     pub fault_path: Key<String>,
     pub fault_cb: Key<String>,
     pub provider: Key<String>,
@@ -61,18 +61,6 @@ pub struct RawControlMetadata {
     pub path: Key<String>,
     pub device: Key<String>,
     pub allow_spdk_conf_override: Key<bool>,
-}
-
-/// `transport_config`: that of all components, and one key more.
-#[derive(Deserialize, Default)]
-#[serde(deny_unknown_fields, default, expecting = "a mapping of transport_config keys")]
-#[allow(missing_docs)]
-pub struct RawTransport {
-    pub allow_insecure: Key<bool>,
-    pub ca_cert: Key<String>,
-    pub cert: Key<String>,
-    pub key: Key<String>,
-    pub client_cert_dir: Key<String>,
 }
 
 /// `support_config`.

@@ -343,6 +343,7 @@ fn engine(settings: &Settings, site: &Site, args: &DevArgs, index: u32, fabric_p
 fn configuration(settings: &Settings, site: &Site, engines: Vec<EngineConfig>, debug: bool) -> ServerConfig {
     let control = ControlMetadata { path: site.path("control"), device: None, allow_spdk_conf_override: false };
     ServerConfig {
+        unused_keys: None,
         path: PathBuf::new(),
         name: settings.name.clone(),
         port: settings.control_port,

@@ -22,7 +22,9 @@ impl Mgmt {
             if !is_current || !self_heal_policy(state).split(';').any(|word| word == "exclude") {
                 return Ok(None);
             }
-            let excluded = state.member_becoming(event.rank, MemberState::Excluded, &event.msg);
+            let was_stopped = state.members.get(&event.rank).is_some_and(|it| it.state == MemberState::Stopped);
+            let why = if was_stopped { "it was stopped, and the other ranks went on without it" } else { &event.msg };
+            let excluded = state.member_becoming(event.rank, MemberState::Excluded, why);
             if excluded.is_some() {
                 tracing::warn!("rank {} is excluded: {}", event.rank, event.msg);
             }

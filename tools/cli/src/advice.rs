@@ -18,7 +18,7 @@ pub(crate) fn advice(code: Der) -> Option<&'static str> {
         Der::NOSPACE => {
             "storage is full: free some or ask for less; `dmg pool list` and `dmg storage query usage` show both"
         }
-        Der::NOMEM => "memory is short: end other programs, or give engines fewer targets and huge pages",
+        Der::NOMEM => "memory is short: end other programs, or give engines fewer targets",
         Der::NOSYS => {
             "the other side is of another version or doesn't serve this: compare `version` and `server-version`"
         }

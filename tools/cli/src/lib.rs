@@ -10,21 +10,25 @@
 //! DER_ code.
 #![forbid(unsafe_code)]
 
+pub mod acl;
 mod advice;
 pub mod generate;
 pub mod hardware;
 mod manual;
+pub mod pools;
 mod progress;
 pub mod support;
 mod table;
 
 pub use manual::{manual, parse};
 pub use progress::{Meter, Spinner};
-pub use table::Table;
+pub use table::{Table, printable};
 
+use daos_common::props;
+use daos_common::wire::pool::Prop;
 use daos_common::{Der, Error, Result};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -68,20 +72,73 @@ pub fn finish(tool: &str, json: bool, result: Result<Outcome>) -> ExitCode {
     let outcome = result.unwrap_or_else(|error| Outcome::default().with_failure(Some(error)));
     let out = match json {
         true => envelope(&outcome),
-        false => outcome.text.clone(),
+        false => printable_lines(&outcome.text),
     };
     // A closed pipe is the reader's choice.
     let _ = std::io::stdout().write_all(out.as_bytes());
     match &outcome.failure {
         None => ExitCode::SUCCESS,
         Some(error) => {
-            eprintln!("{tool}: {error}");
-            if let Some(advice) = advice::advice(error.code()) {
+            eprintln!("{tool}: {}", printable_lines(&error.to_string()));
+            // Where the message carries a deeper cause, the usual one of the outer code would mislead.
+            if let Some(advice) = advice::advice(error.code()).filter(|_| !error.message().contains("[DER_")) {
                 eprintln!("{tool}: {advice}");
             }
             ExitCode::FAILURE
         }
     }
+}
+
+/// Text whose lines and tabs are the tool's own; other control characters can only be from users or peers.
+fn printable_lines(text: &str) -> String {
+    let line = |line: &str| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
+    text.split('\n').map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Tells the user of something that doesn't stop the command.
+pub fn warn(message: &str) {
+    eprintln!("WARNING: {}", printable(message));
+}
+
+/// Reads a list `name:value,...` of properties, and warns of those that have no effect.
+///
+/// # Errors
+/// As [`props::parse_list`].
+pub fn properties(table: &'static [props::Info], text: &str) -> Result<Vec<Prop>> {
+    let list = props::parse_list(table, text)?;
+    list.iter().filter_map(props::without_effect).for_each(|warning| warn(&warning));
+    Ok(list)
+}
+
+/// What `version` answers. All tools tell the version of DAOS that they stand in for.
+pub fn version(name: &str, title: &str) -> Outcome {
+    let version = daos_proto::control::daos_version();
+    // Builds are reproducible and carry no date: this is when the program's file was written.
+    let written = std::env::current_exe().and_then(|path| path.metadata()?.modified());
+    let time = written.map(utc).unwrap_or_default();
+    let json = json!({ "name": name, "version": version, "release": !cfg!(debug_assertions), "build_time": time });
+    Outcome::new(json, format!("{title} version {version}"))
+}
+
+/// A time as RFC 3339 has it, in whole seconds and UTC.
+pub fn utc(time: std::time::SystemTime) -> String {
+    chrono::DateTime::<chrono::Utc>::from(time).to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
+}
+
+/// Ranks for people: `0-3,7`, or `none`.
+pub fn ranks_text(ranks: &[u32]) -> String {
+    let mut sorted = ranks.to_vec();
+    sorted.sort_unstable();
+    sorted.dedup();
+    let mut parts: Vec<String> = Vec::new();
+    for run in sorted.chunk_by(|a, b| *b == *a + 1) {
+        match run {
+            [one] => parts.push(one.to_string()),
+            [first, .., last] => parts.push(format!("{first}-{last}")),
+            [] => {}
+        }
+    }
+    if parts.is_empty() { "none".into() } else { parts.join(",") }
 }
 
 fn envelope(outcome: &Outcome) -> String {
@@ -111,7 +168,6 @@ pub fn confirm(question: &str) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     /// Aim: the envelope has exactly its three keys in order, null where there is nothing.
     #[test]

@@ -20,7 +20,18 @@ pub fn parse<T: Parser>(arguments: impl IntoIterator<Item = OsString>) -> Result
     {
         return Err(generate(T::command(), &kind.to_string_lossy()));
     }
+    let mut flags = arguments.iter().take_while(|argument| *argument != "--");
+    let has_json =
+        T::command().get_arguments().any(|known| known.get_short() == Some('j') && known.get_long() == Some("json"));
+    let json = has_json && flags.any(|flag| flag == "-j" || flag == "--json");
     T::try_parse_from(arguments).map_err(|error| {
+        if json && error.use_stderr() {
+            let text = error.to_string();
+            let cause = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
+            let failure = Der::INVAL.err(cause.split_whitespace().collect::<Vec<_>>().join(" "));
+            let _ = std::io::stdout()
+                .write_all(crate::envelope(&Outcome::default().with_failure(Some(failure))).as_bytes());
+        }
         let _ = error.print();
         ExitCode::from(u8::from(error.use_stderr()))
     })

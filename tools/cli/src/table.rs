@@ -1,5 +1,15 @@
 //! Text tables: a line of titles, a line of dashes, rows in columns as wide as their widest cell.
 
+/// Text with escapes for the characters that a terminal would obey, or that reorder a line.
+pub fn printable(text: &str) -> String {
+    let is_command = |c: char| c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_command(c) { shown.extend(c.escape_default()) } else { shown.push(c) }
+    }
+    shown
+}
+
 /// A table in the making.
 #[derive(Debug)]
 pub struct Table {
@@ -15,7 +25,7 @@ impl Table {
 
     /// Adds a row; missing cells are empty, cells beyond the columns are dropped.
     pub fn row<S: Into<String>>(&mut self, cells: impl IntoIterator<Item = S>) {
-        let mut row: Vec<String> = cells.into_iter().map(Into::into).collect();
+        let mut row: Vec<String> = cells.into_iter().map(|cell| printable(&cell.into())).collect();
         row.resize(self.titles.len(), String::new());
         self.rows.push(row);
     }
@@ -46,6 +56,14 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Aim: a cell can't send commands to the terminal, or add a row.
+    #[test]
+    fn cells_stay_text() {
+        let mut table = Table::new(&["Name"]);
+        table.row(["a\x1b[2J\nb\u{9b}"]);
+        assert_eq!(table.render(), "Name\n----\na\\u{1b}[2J\\nb\\u{9b}\n");
+    }
 
     /// Aim: columns line up by characters, and short and long rows are tolerated.
     #[test]

@@ -49,38 +49,43 @@ pub fn list(of: &impl Attributes, place: &str, values: bool) -> Result<Outcome> 
             names.into_iter().zip(values.into_iter().map(Some)).collect::<Vec<_>>()
         }
     };
-    Ok(view::attributes(place, &found))
+    let outcome = view::attributes(place, &found);
+    if !values {
+        return Ok(outcome);
+    }
+    let pair = |(name, value): &(String, Option<Vec<u8>>)| {
+        (name.clone(), view::attribute_json(name, value.as_deref().unwrap_or_default())["value"].take())
+    };
+    Ok(Outcome { json: Value::Object(found.iter().map(pair).collect()), ..outcome })
 }
 
 /// Values of the named ones, or of all.
 pub fn get(of: &impl Attributes, place: &str, names: &[String]) -> Result<Outcome> {
-    if names.is_empty() {
-        return list(of, place, true);
-    }
     let known = of.list()?;
+    let (all, names) = (names.is_empty(), if names.is_empty() { &known } else { names });
     if let Some(missing) = names.iter().find(|name| !known.contains(name)) {
         return Err(Der::NONEXIST.err(format!("there is no attribute {missing:?}")));
     }
-    let values = of.get(names)?;
+    let values = if names.is_empty() { Vec::new() } else { of.get(names)? };
     let found: Vec<(String, Option<Vec<u8>>)> = names.iter().cloned().zip(values.into_iter().map(Some)).collect();
     let outcome = view::attributes(place, &found);
     Ok(match found.as_slice() {
-        [(name, Some(value))] => Outcome { json: view::attribute_json(name, value), ..outcome },
+        [(name, Some(value))] if !all => Outcome { json: view::attribute_json(name, value), ..outcome },
         _ => outcome,
     })
 }
 
 /// Sets them.
-pub fn set(of: &impl Attributes, pairs: &[(String, Vec<u8>)]) -> Result<Outcome> {
+pub fn set(of: &impl Attributes, place: &str, pairs: &[(String, Vec<u8>)]) -> Result<Outcome> {
     of.set(pairs)?;
-    Ok(Outcome::new(Value::Null, ""))
+    Ok(Outcome::new(Value::Null, format!("Attributes successfully set on {place}")))
 }
 
 /// Removes them.
-pub fn del(of: &impl Attributes, names: &[String]) -> Result<Outcome> {
+pub fn del(of: &impl Attributes, place: &str, names: &[String]) -> Result<Outcome> {
     if names.is_empty() {
         return Err(Der::INVAL.err("name at least one attribute"));
     }
     of.del(names)?;
-    Ok(Outcome::new(Value::Null, ""))
+    Ok(Outcome::new(Value::Null, format!("Attribute(s) {} successfully deleted on {place}", names.join(","))))
 }

@@ -190,7 +190,7 @@ pub enum Container {
     List {
         /// Label or UUID of the pool
         pool: String,
-        /// Say more
+        /// Also show the layout of each
         #[arg(short = 'v', long)]
         verbose: bool,
     },
@@ -281,7 +281,7 @@ pub enum Container {
         /// Overwrite the file if it is there
         #[arg(short = 'f', long)]
         force: bool,
-        /// Say more
+        /// Say what each entry means
         #[arg(short = 'V', long)]
         verbose: bool,
     },
@@ -601,7 +601,7 @@ pub enum Pool {
     ListContainers {
         /// Label or UUID of the pool
         pool: String,
-        /// Say more
+        /// Also show the layout of each
         #[arg(short = 'v', long)]
         verbose: bool,
     },

@@ -2,8 +2,8 @@
 
 use crate::{Open, Tool, files, names, open_cont};
 use daos_api::{Container, DfsAttributes, Pool, PropList, create_posix, query_posix, set_posix_owner};
-use daos_cli::Outcome;
-use daos_common::acl::{Acl, OPEN_EVICT, OPEN_EVICT_ALL, Principal};
+use daos_cli::{Outcome, acl};
+use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, Principal};
 use daos_common::label::check_label;
 use daos_common::props::{self, CONT_LAYOUT_POSIX, CONT_LAYOUT_UNKNOWN, CONTAINER, Info, Kind, Settable, co};
 use daos_common::wire::pool::{Prop, PropValue};
@@ -56,14 +56,21 @@ impl Tool {
             return Err(files::error(error).at(path.display()));
         }
         let outcome = describe(&pool, &cont)?;
-        let text = format!("Successfully created container {uuid}\n{}", outcome.text);
+        let text =
+            format!("Successfully created container {uuid} type {}\n{}", view::layout_name(layout), outcome.text);
         Ok(Outcome { text, ..outcome })
     }
 
-    pub fn cont_list(&self, pool: &str) -> Result<Outcome> {
+    pub fn cont_list(&self, pool: &str, verbose: bool) -> Result<Outcome> {
         let handle = self.connect(pool, false)?;
         let found = handle.as_ref().list_containers().map_err(|error| error.at(format!("pool {pool}")))?;
-        Ok(view::containers(pool, &found))
+        let layout = |(uuid, _): &(uuid::Uuid, String)| {
+            let mut list = PropList::query(&[co::LAYOUT_TYPE]);
+            open_cont(&handle, pool, &uuid.to_string(), Open::Read).ok()?.as_ref().query(&mut list).ok()?;
+            list.number(co::LAYOUT_TYPE)
+        };
+        let layouts: Option<Vec<_>> = verbose.then(|| found.iter().map(layout).collect());
+        Ok(view::containers(pool, &found, layouts.as_deref()))
     }
 
     pub fn cont_destroy(&self, which: &ContArgs, force: bool) -> Result<Outcome> {
@@ -94,13 +101,19 @@ impl Tool {
     }
 
     pub fn get_prop(&self, which: &ContArgs, names: Option<&str>) -> Result<Outcome> {
-        let wanted: Vec<&'static Info> = match names {
-            None => CONTAINER.iter().filter(|info| info.kind != Kind::Acl).collect(),
+        let mut wanted: Vec<&'static Info> = match names {
+            None => CONTAINER.iter().collect(),
             Some(list) => {
                 options::names(Some(list)).iter().map(|key| props::by_key(CONTAINER, key)).collect::<Result<_>>()?
             }
         };
         self.on_cont(which, Open::Read, |cont, place| {
+            if names.is_none() {
+                // The ACL takes a right of its own.
+                let may_see_acl = cont.access().is_ok();
+                wanted.retain(|info| may_see_acl || info.kind != Kind::Acl);
+                wanted.sort_by_key(|info| info.key);
+            }
             let numbers: Vec<u32> = wanted.iter().map(|info| info.number).collect();
             let mut list = PropList::query(&numbers);
             cont.query(&mut list)?;
@@ -111,7 +124,7 @@ impl Tool {
 
     pub fn set_prop(&self, which: &ContArgs, pairs: Option<&str>) -> Result<Outcome> {
         let Some(pairs) = pairs else { return Err(Der::INVAL.err("name at least one property: name:value,...")) };
-        let values = props::parse_list(CONTAINER, pairs)?;
+        let values = daos_cli::properties(CONTAINER, pairs)?;
         for value in &values {
             let info = props::by_number(value.number)?;
             if info.settable != Settable::Always {
@@ -125,30 +138,30 @@ impl Tool {
         })
     }
 
-    pub fn get_acl(&self, which: &ContArgs, outfile: Option<&Path>, force: bool) -> Result<Outcome> {
-        let outcome = self.on_cont(which, Open::Read, |cont, _| view::access(&cont.access()?))?;
+    pub fn get_acl(&self, which: &ContArgs, outfile: Option<&Path>, force: bool, verbose: bool) -> Result<Outcome> {
+        let outcome = self.on_cont(which, Open::Read, |cont, _| view::access(&cont.access()?, verbose))?;
         let Some(path) = outfile else { return Ok(outcome) };
-        options::write(path, &outcome.text, force)?;
+        acl::write(path, &outcome.text, force)?;
         Ok(Outcome { text: format!("Wrote ACL to output file: {}\n", path.display()), ..outcome })
     }
 
     pub fn overwrite_acl(&self, which: &ContArgs, file: &Path) -> Result<Outcome> {
-        let acl = read_acl(file)?;
+        let acl = acl::read(file)?;
         self.on_cont(which, Open::Write, |cont, _| {
             cont.overwrite_acl(&acl)?;
-            view::access(&cont.access()?)
+            view::access(&cont.access()?, false)
         })
     }
 
     pub fn update_acl(&self, which: &ContArgs, entry: Option<&str>, file: Option<&Path>) -> Result<Outcome> {
         let acl = match (entry, file) {
-            (Some(entry), _) => Acl::parse(entry).map_err(|error| error.at("--entry"))?,
-            (None, Some(file)) => read_acl(file)?,
+            (Some(entry), _) => acl::parse(entry).map_err(|error| error.at("--entry"))?,
+            (None, Some(file)) => acl::read(file)?,
             (None, None) => return Err(Der::INVAL.err("give --entry or --acl-file")),
         };
         self.on_cont(which, Open::Write, |cont, _| {
             cont.update_acl(&acl)?;
-            view::access(&cont.access()?)
+            view::access(&cont.access()?, false)
         })
     }
 
@@ -156,7 +169,7 @@ impl Tool {
         let principal = Principal::parse(principal)?;
         self.on_cont(which, Open::Write, |cont, _| {
             cont.delete_acl(&principal)?;
-            view::access(&cont.access()?)
+            view::access(&cont.access()?, false)
         })
     }
 
@@ -183,7 +196,7 @@ impl Tool {
                 (false, true) => cont.set_foreign_owner(user.0, group.0)?,
                 (false, false) => cont.set_owner(user.0, group.0)?,
             }
-            Ok(Outcome::new(Value::Null, format!("Successfully changed owner of {place}")))
+            Ok(Outcome::new(Value::Null, format!("Successfully set owner for {place}")))
         })
     }
 
@@ -212,10 +225,6 @@ pub fn pool_of(path: &Path) -> Result<String> {
     }
 }
 
-fn read_acl(path: &Path) -> Result<Acl> {
-    Acl::parse(&options::read(path)?).map_err(|error| error.at(format!("ACL file {}", path.display())))
-}
-
 fn posix_attributes(wanted: &ContCreate) -> Result<DfsAttributes> {
     Ok(DfsAttributes {
         chunk_bytes: options::chunk_size(wanted.chunk_size.as_deref())?,
@@ -228,7 +237,7 @@ fn posix_attributes(wanted: &ContCreate) -> Result<DfsAttributes> {
 }
 
 fn create_props(wanted: &ContCreate, layout: u64) -> Result<Vec<Prop>> {
-    let mut values = wanted.properties.as_deref().map_or(Ok(vec![]), |text| props::parse_list(CONTAINER, text))?;
+    let mut values = wanted.properties.as_deref().map_or(Ok(vec![]), |text| daos_cli::properties(CONTAINER, text))?;
     let mut add = |number, value| values.push(Prop { number, value });
     if layout != CONT_LAYOUT_UNKNOWN {
         add(co::LAYOUT_TYPE, PropValue::Number(layout));
@@ -237,7 +246,7 @@ fn create_props(wanted: &ContCreate, layout: u64) -> Result<Vec<Prop>> {
         add(co::OWNER_GROUP, PropValue::Text(options::principal(group)));
     }
     if let Some(path) = &wanted.acl_file {
-        add(co::ACL, PropValue::Bytes(read_acl(path)?.to_bytes()));
+        add(co::ACL, PropValue::Bytes(acl::read(path)?.to_bytes()));
     }
     if let Some(label) = &wanted.label {
         check_label(label).map_err(|error| error.at("container"))?;

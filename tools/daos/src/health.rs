@@ -1,11 +1,14 @@
 //! `daos server-version`, `daos health check` and `net-test`.
 
-use crate::{API_VERSION, Tool, pool_label};
-use daos_api::{PoolInfo, PropList};
+use crate::pool::{self, ENGINES_ENABLED, QUERY_DEFAULT};
+use crate::{API_VERSION, Tool};
+use daos_api::{PoolEntry, PropList};
 use daos_cli::{Outcome, Spinner, Table};
 use daos_common::props::{self, co};
 use daos_common::size::{parse_size, print_size};
 use daos_common::{Der, Error, Result};
+use daos_proto::mgmt::PoolQueryResp;
+use daos_proto::mgmt::pool_rebuild_status::State;
 use daos_tool::cli::NetTest;
 use daos_tool::latency::Latencies;
 use daos_tool::{options, view};
@@ -13,8 +16,13 @@ use serde_json::{Value, json};
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
-/// Bits of a pool query (`DPI_*`): space, rebuild, ranks that aren't in use.
-const QUERY: u64 = 1 | 2 | 8;
+/// A library that this process has loaded, by the beginning of its name. `version` is that in its file's name, if there is one.
+fn library(name: &str) -> Option<Value> {
+    let maps = std::fs::read_to_string("/proc/self/maps").ok()?;
+    let mut paths = maps.lines().filter_map(|line| Some(&line[line.find('/')?..]));
+    let path = paths.find(|path| path.rsplit('/').next().is_some_and(|file| file.starts_with(name)))?;
+    Some(json!({ "version": path.rsplit_once(".so.").map_or("", |(_, version)| version), "lib_path": path }))
+}
 
 /// The version of the servers, as `name`, `version` and `build_info`.
 fn servers() -> Result<Value> {
@@ -37,8 +45,7 @@ impl Tool {
     /// Tells how everything is that this user can see.
     pub fn health_check(&self, verbose: bool) -> Result<Outcome> {
         let system = daos_api::system_info(self.system.as_deref()).map_err(|error| self.of_system(error))?;
-        let client =
-            json!({ "version": env!("CARGO_PKG_VERSION"), "build_info": format!("libdaos API v{API_VERSION}") });
+        let client = json!({ "version": daos_proto::control::daos_version(), "build_info": format!("libdaos API v{API_VERSION}") });
         let servers = servers()?;
         let mut text = format!(
             "Component Build Information\n  Server: {}\n  Client: {}\nSystem Information\n  System Name: {}\n  Fabric Provider: {}\n",
@@ -47,18 +54,20 @@ impl Tool {
             system.name,
             system.provider
         );
+        let managing = system.ranks.iter().filter(|(rank, _)| system.management_ranks.contains(rank));
+        let _ = writeln!(text, "  Access Points: {:?}", managing.map(|(_, uri)| uri).collect::<Vec<_>>());
         if verbose {
             let _ = writeln!(text, "  Agent Path: {}\n  Ranks: {}", system.agent, system.ranks.len());
         }
         text.push_str("Pool Status\n");
         let (mut pools, mut containers) = (json!({}), json!({}));
-        let entries = daos_api::list_pools(self.system.as_deref()).map_err(|error| self.of_system(error))?;
+        let entries = self.pools()?;
         if entries.is_empty() {
             text.push_str("  No pools in system.\n");
         }
         for entry in entries {
             let uuid = entry.uuid.to_string();
-            match self.pool_health(&uuid, verbose) {
+            match self.pool_health(&entry, verbose) {
                 Ok(pool) => {
                     text.push_str(&pool.text);
                     pools[&uuid] = pool.json["pool"].clone();
@@ -72,17 +81,20 @@ impl Tool {
         }
         let json = json!({
             "system_info": view::system(&system).json,
-            "component_build_info": { "client": client, "server": servers },
+            "component_build_info": {
+                "client": client, "server": servers, "libdaos": library("libdaos.so"),
+                "libfabric": library("libdaos_fabric.so").or_else(|| library("libfabric.so")),
+            },
             "pools": pools, "pool_containers": containers,
         });
         Ok(Outcome::new(json, text))
     }
 
     /// A pool with its containers.
-    fn pool_health(&self, uuid: &str, verbose: bool) -> Result<Outcome> {
-        let pool = self.connect(uuid, false)?;
-        let (info, label) = (pool.as_ref().query(QUERY)?, pool_label(&pool)?);
-        let mut text = format!("  {label}: {}\n    Container Status\n", state(&info, verbose));
+    fn pool_health(&self, entry: &PoolEntry, verbose: bool) -> Result<Outcome> {
+        let pool = self.connect(&entry.uuid.to_string(), false)?;
+        let info = pool::query(&pool, QUERY_DEFAULT | ENGINES_ENABLED, &entry.service_ranks)?;
+        let mut text = format!("  {}: {}\n    Container Status\n", info.label, state(&info, verbose));
         let mut list = Vec::new();
         for (cont, name) in pool.as_ref().list_containers()? {
             let name = if name.is_empty() { cont.to_string() } else { name };
@@ -98,7 +110,7 @@ impl Tool {
         if list.is_empty() {
             text.push_str("      No containers in pool.\n");
         }
-        let json = json!({ "pool": view::pool(&label, &info, false, false).json, "containers": list });
+        let json = json!({ "pool": daos_cli::pools::pool_json(&info), "containers": list });
         Ok(Outcome::new(json, text))
     }
 
@@ -173,18 +185,17 @@ fn cont_status(pool: &daos_api::Pool, cont: &str) -> Result<u64, Error> {
     Ok(props::unpack_status(status).0)
 }
 
-fn state(info: &PoolInfo, verbose: bool) -> String {
+fn state(info: &PoolQueryResp, verbose: bool) -> String {
     let mut found = Vec::new();
     if info.disabled_targets > 0 {
-        let count = format!(" ({}/{} targets disabled)", info.disabled_targets, info.targets);
+        let count = format!(" ({}/{} targets disabled)", info.disabled_targets, info.total_targets);
         found.push(format!("TargetsExcluded{}", if verbose { &count } else { "" }));
     }
-    // 0: under way.
-    if info.rebuild.state == 0 && info.rebuild.objects_total > 0 {
-        found.push(format!("Rebuilding ({}/{} objects)", info.rebuild.objects, info.rebuild.objects_total));
+    if let Some(rebuild) = info.rebuild.filter(|rebuild| rebuild.state() == State::Busy) {
+        found.push(format!("Rebuilding ({} % done)", rebuild.done_permille / 10));
     }
     if found.is_empty() {
-        let free = info.tiers.iter().map(|tier| tier.free).sum();
+        let free = info.tier_stats.iter().map(|tier| tier.free).sum();
         found.push(format!("Healthy ({} Free)", print_size(free)));
     }
     found.join(", ")

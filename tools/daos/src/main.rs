@@ -59,10 +59,9 @@ fn execute(cli: Cli) -> Result<Outcome> {
     // What needs no system.
     match &cli.command {
         Command::Version => {
-            let version = env!("CARGO_PKG_VERSION");
-            let text = format!("daos version {version}, libdaos API v{API_VERSION}");
-            let json = json!({ "name": "daos", "version": version, "libdaos_version": API_VERSION });
-            return Ok(Outcome::new(json, text));
+            let mut outcome = daos_cli::version("daos", "DAOS CLI");
+            outcome.json["libdaos_version"] = json!(API_VERSION);
+            return Ok(Outcome::new(outcome.json, format!("{}, libdaos v{API_VERSION}", outcome.text.trim_end())));
         }
         Command::Manpage { output } => return daos_cli::manual(Cli::command(), output.as_deref()),
         Command::Filesystem(Filesystem::Query { path, inode }) => return dfuse::query(path, *inode),
@@ -113,7 +112,7 @@ impl Tool {
     fn container(&self, command: Cont) -> Result<Outcome> {
         match command {
             Cont::Create(options) => self.cont_create(options),
-            Cont::List { pool, .. } => self.cont_list(&pool),
+            Cont::List { pool, verbose } => self.cont_list(&pool, verbose),
             Cont::Destroy { which, force } => self.cont_destroy(&which, force),
             Cont::Query(which) => self.cont_query(&which),
             Cont::Link { pool, cont, path } => self.cont_link(&pool, &cont, &path),
@@ -125,7 +124,7 @@ impl Tool {
                 let pairs = which.next(pairs).or(properties);
                 self.set_prop(&which, pairs.as_deref())
             }
-            Cont::GetAcl { which, outfile, force, .. } => self.get_acl(&which, outfile.as_deref(), force),
+            Cont::GetAcl { which, outfile, force, verbose } => self.get_acl(&which, outfile.as_deref(), force, verbose),
             Cont::OverwriteAcl { which, acl_file } => self.overwrite_acl(&which, &acl_file),
             Cont::UpdateAcl { which, entry, acl_file } => {
                 self.update_acl(&which, entry.as_deref(), acl_file.as_deref())
@@ -148,11 +147,11 @@ impl Tool {
                     (None, Some(name), Some(value)) => vec![(name, value.into_bytes())],
                     _ => return Err(Der::INVAL.err("give name:value,... or --attr with --value")),
                 };
-                self.on_cont(&which, Open::Write, |cont, _| attrs::set(&cont, &pairs))
+                self.on_cont(&which, Open::Write, |cont, place| attrs::set(&cont, &place, &pairs))
             }
             Cont::DelAttr { mut which, names, attr } => {
                 let names = options::names(which.next(names).or(attr).as_deref());
-                self.on_cont(&which, Open::Write, |cont, _| attrs::del(&cont, &names))
+                self.on_cont(&which, Open::Write, |cont, place| attrs::del(&cont, &place, &names))
             }
             Cont::ListObjects { which, epc } => self.list_objects(&which, epc.as_deref()),
             Cont::Check { which, epc } => self.check_objects(&which, epc.as_deref()),
@@ -175,7 +174,7 @@ impl Tool {
             PoolCommand::QueryTargets { pool, rank, target_idx } => {
                 self.query_targets(&pool, rank, target_idx.as_deref())
             }
-            PoolCommand::ListContainers { pool, .. } => self.cont_list(&pool),
+            PoolCommand::ListContainers { pool, verbose } => self.cont_list(&pool, verbose),
             PoolCommand::ListAttr { pool, verbose } => {
                 let handle = self.connect(&pool, false)?;
                 attrs::list(&handle.as_ref(), &format!("pool {pool}"), verbose)
@@ -186,10 +185,10 @@ impl Tool {
             }
             PoolCommand::SetAttr { pool, pairs } => {
                 let pairs = options::pairs(&pairs)?;
-                attrs::set(&self.connect(&pool, true)?.as_ref(), &pairs)
+                attrs::set(&self.connect(&pool, true)?.as_ref(), &format!("pool {pool}"), &pairs)
             }
             PoolCommand::DelAttr { pool, names } => {
-                attrs::del(&self.connect(&pool, true)?.as_ref(), &options::names(Some(&names)))
+                attrs::del(&self.connect(&pool, true)?.as_ref(), &format!("pool {pool}"), &options::names(Some(&names)))
             }
             PoolCommand::Autotest { pool, skip_big, deadline_limit } => {
                 self.autotest(&pool, skip_big, Duration::from_secs(deadline_limit))

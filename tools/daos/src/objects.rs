@@ -89,6 +89,9 @@ impl Tool {
             let seconds = began.elapsed().as_secs_f64();
             let mut text = format!("{checked} objects checked in {seconds:.1} s, {} are inconsistent\n", wrong.len());
             wrong.iter().for_each(|oid| text.push_str(&format!("  {oid}\n")));
+            let (inconsistent, speed) = (wrong.len(), checked as f64 / seconds);
+            text.push_str(&format!("checked: {checked}\nskipped: 0\ninconsistent: {inconsistent}\n"));
+            text.push_str(&format!("run_time: {seconds:.0} seconds\nscan_speed: {speed:.0} objs/sec\n"));
             let json = json!({ "checked": checked, "inconsistent": wrong, "seconds": seconds });
             let failure = (!wrong.is_empty()).then(|| Der::MISMATCH.err("the shards of some objects differ"));
             Ok(Outcome::new(json, text).with_failure(failure))

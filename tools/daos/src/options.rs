@@ -4,8 +4,7 @@ use daos_common::label::parse_name;
 use daos_common::oclass::ObjectClass;
 use daos_common::props::{CONT_LAYOUT_UNKNOWN, CONT_LAYOUTS};
 use daos_common::size::parse_size;
-use daos_common::{Der, Error, ObjectId, Result};
-use std::path::Path;
+use daos_common::{Der, ObjectId, Result};
 
 /// Checks that `name` is a label or a UUID.
 ///
@@ -86,21 +85,7 @@ pub fn pairs(list: &str) -> Result<Vec<(String, Vec<u8>)>> {
 /// # Errors
 /// INVAL naming the part that isn't a number or a range.
 pub fn numbers(text: &str) -> Result<Vec<u32>> {
-    let inner = text.trim();
-    let inner = inner.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(inner);
-    let mut numbers = Vec::new();
-    for part in inner.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        let bad = || Der::INVAL.err(format!("{part:?} in {text:?} is not a number or a range such as 2-5"));
-        let (low, high) = part.split_once('-').unwrap_or((part, part));
-        let (low, high): (u32, u32) = (low.parse().map_err(|_| bad())?, high.parse().map_err(|_| bad())?);
-        if low > high || high - low > 100_000 {
-            return Err(bad());
-        }
-        numbers.extend(low..=high);
-    }
-    numbers.sort_unstable();
-    numbers.dedup();
-    Ok(numbers)
+    daos_proto::control::expand_numbers(text)
 }
 
 /// An epoch, decimal or `0x...`.
@@ -145,34 +130,6 @@ pub fn epochs(text: &str) -> Result<(u64, u64)> {
 /// A principal from the command line: a bare name gets its `@`.
 pub fn principal(name: &str) -> String {
     if name.contains('@') { name.to_string() } else { format!("{name}@") }
-}
-
-/// Reads a text file.
-///
-/// # Errors
-/// NONEXIST, NO_PERM, IO, with the path.
-pub fn read(path: &Path) -> Result<String> {
-    std::fs::read_to_string(path).map_err(|error| Error::from(error).at(path.display()))
-}
-
-/// Writes a text file; one that is there is overwritten only with `force`.
-///
-/// # Errors
-/// EXIST, NO_PERM, NOSPACE, IO, with the path.
-pub fn write(path: &Path, text: &str, force: bool) -> Result<()> {
-    let mut options = std::fs::File::options();
-    options.write(true).create(true).truncate(true);
-    if !force {
-        options.create_new(true);
-    }
-    let place = |error: std::io::Error| match error.kind() {
-        std::io::ErrorKind::AlreadyExists => {
-            Der::EXIST.err(format!("file {} exists: give -f to overwrite it", path.display()))
-        }
-        _ => Error::from(error).at(path.display()),
-    };
-    let mut file = options.open(path).map_err(place)?;
-    std::io::Write::write_all(&mut file, text.as_bytes()).map_err(place)
 }
 
 #[cfg(test)]

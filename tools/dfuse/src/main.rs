@@ -53,8 +53,11 @@ fn main() -> ExitCode {
         Err(code) => return code,
     };
     if options.version {
-        println!("dfuse version {}, libdaos API v{API_VERSION}", env!("CARGO_PKG_VERSION"));
+        println!("dfuse version {}, libdaos API v{API_VERSION}", daos_proto::control::daos_version());
         return ExitCode::SUCCESS;
+    }
+    if !options.detached {
+        options.unknown_mount_options().for_each(|item| daos_cli::warn(&format!("mount option {item} has no effect")));
     }
     let done = match options.foreground || options.detached {
         true => serve(&options).map(|()| ExitCode::SUCCESS),
@@ -158,6 +161,9 @@ fn config(options: &Options, is_writable: bool) -> Result<Config> {
     config.mount_options = vec![MountOption::FSName(options.source()), subtype, MountOption::DefaultPermissions];
     if !is_writable {
         config.mount_options.push(MountOption::RO);
+    }
+    if options.has_mount_option("noexec") {
+        config.mount_options.push(MountOption::NoExec);
     }
     config.acl = if options.multi_user() { SessionACL::All } else { SessionACL::Owner };
     config.n_threads = Some(options.threads()?);

@@ -66,7 +66,7 @@ pub struct Options {
     /// Keep locks (flock, fcntl) on this machine: faster, but other mounts don't see them
     #[arg(long)]
     pub enable_local_flock: bool,
-    /// Options as mount(8) gives them: pool=, container=, fsname=, ro, multi_user; others are ignored
+    /// Options as mount(8) gives them: pool=, container=, fsname=, ro, noexec, multi_user; dfuse warns of others that would have an effect elsewhere
     #[arg(short = 'o', long = "options", value_name = "LIST")]
     mount_options: Vec<String>,
     /// Let all users in; what they make belongs to them
@@ -177,7 +177,20 @@ impl Options {
         self.mount_options.iter().flat_map(|list| list.split(','))
     }
 
-    fn has_mount_option(&self, name: &str) -> bool {
+    /// The items of `-o` that ask for something that this mount doesn't do.
+    pub fn unknown_mount_options(&self) -> impl Iterator<Item = &str> {
+        const KNOWN: [&str; 6] = ["pool", "container", "fsname", "ro", "noexec", "multi_user"];
+        // What always holds here, and what is meant for mount(8) itself.
+        const GIVEN: [&str; 12] =
+            ["", "rw", "exec", "nosuid", "nodev", "noatime", "defaults", "auto", "noauto", "nofail", "user", "_netdev"];
+        self.mount_items().filter(|item| {
+            let name = item.split('=').next().unwrap_or(item);
+            !KNOWN.contains(&name) && !GIVEN.contains(&name) && !name.starts_with("x-")
+        })
+    }
+
+    /// Whether `-o` has this item.
+    pub fn has_mount_option(&self, name: &str) -> bool {
         self.mount_items().any(|item| item == name)
     }
 

@@ -1,8 +1,8 @@
 //! The command tree.
 
 use crate::cmd::{
-    self, acl, check, cont, devices, generate, maintain, network, pool, pool_ranks, props, rebuild, server, storage,
-    support, system, system_drain, telemetry,
+    acl, check, cont, devices, generate, maintain, network, pool, pool_ranks, props, rebuild, server, storage, support,
+    system, system_drain, telemetry,
 };
 use crate::context::Context;
 use crate::{config, log};
@@ -275,7 +275,7 @@ fn execute(cli: Cli) -> Result<Outcome> {
     log::start(cli.global.log_file.as_deref(), cli.global.json_logging, cli.global.debug)?;
     tracing::info!("{}", std::env::args().collect::<Vec<_>>().join(" "));
     match &cli.command {
-        Command::Version => return Ok(cmd::version()),
+        Command::Version => return Ok(daos_cli::version("dmg", "DAOS Admin Tool")),
         Command::Manpage { output } => return daos_cli::manual(Cli::command(), output.as_deref()),
         Command::Storage(Storage::NvmeRebind(command)) => return Err(command.refuse()),
         Command::Storage(Storage::NvmeAddDevice(command)) => return Err(command.refuse()),

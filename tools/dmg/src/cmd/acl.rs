@@ -3,8 +3,8 @@
 use crate::context::{CALL_TIMEOUT, Context};
 use clap::Args;
 use daos_cli::Outcome;
-use daos_common::acl::{Acl, Principal};
-use daos_common::{Der, Error, Result};
+use daos_common::acl::Principal;
+use daos_common::{Error, Result};
 use daos_proto::mgmt::{AccessControlList, AclResp, DeleteAclReq, GetAclReq, ModifyAclReq};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -74,7 +74,7 @@ impl Get {
         let text = match &self.outfile {
             None => text,
             Some(path) => {
-                write_file(path, &text, self.force)?;
+                daos_cli::acl::write(path, &text, self.force)?;
                 format!("Wrote ACL to output file: {}\n", path.display())
             }
         };
@@ -146,7 +146,7 @@ fn list_of(answer: AclResp, pool: &str) -> Result<AccessControlList> {
 
 fn changed(what: &str, answer: AclResp, pool: &str) -> Result<Outcome> {
     let acl = list_of(answer, pool)?;
-    let text = format!("Pool-{what}-ACL command succeeded, UUID: {pool}\n{}", list_text(&acl, false));
+    let text = format!("Pool-{what}-ACL command succeeded, ID: {pool}\n{}", list_text(&acl, false));
     Ok(Outcome::new(list_json(&acl), text))
 }
 
@@ -157,84 +157,19 @@ fn list_json(acl: &AccessControlList) -> Value {
 }
 
 fn list_text(acl: &AccessControlList, verbose: bool) -> String {
-    let mut text = String::new();
-    if !acl.owner_user.is_empty() {
-        text.push_str(&format!("# Owner: {}\n", acl.owner_user));
-    }
-    if !acl.owner_group.is_empty() {
-        text.push_str(&format!("# Owner Group: {}\n", acl.owner_group));
-    }
-    text.push_str("# Entries:\n");
-    if acl.entries.is_empty() {
-        text.push_str("#   None\n");
-    }
-    for entry in &acl.entries {
-        if verbose {
-            text.push_str(&format!("# {}\n", explain(entry)));
-        }
-        text.push_str(&format!("{entry}\n"));
-    }
-    text
+    daos_cli::acl::text(&acl.owner_user, &acl.owner_group, &acl.entries, verbose)
 }
 
-/// An entry in words.
-fn explain(entry: &str) -> String {
-    let fields: Vec<&str> = entry.split(':').collect();
-    let [types, flags, principal, permissions] = fields[..] else { return "not understood".into() };
-    let words = |letters: &str, table: &[(char, &'static str)]| {
-        let words: Vec<&str> =
-            letters.chars().map(|c| table.iter().find(|(l, _)| *l == c).map_or("?", |w| w.1)).collect();
-        words.join("/")
-    };
-    let types = words(types, &[('A', "Allow"), ('U', "Audit"), ('L', "Alarm")]);
-    let flags = words(flags, &[('G', "Group"), ('P', "Pool-Inherit"), ('S', "Success"), ('F', "Failure")]);
-    let permissions = words(
-        permissions,
-        &[
-            ('r', "Read"),
-            ('w', "Write"),
-            ('c', "Create-Container"),
-            ('d', "Delete-Container"),
-            ('t', "Get-Prop"),
-            ('T', "Set-Prop"),
-            ('a', "Get-ACL"),
-            ('A', "Set-ACL"),
-            ('o', "Set-Owner"),
-        ],
-    );
-    let permissions = if permissions.is_empty() { "No-Access".into() } else { permissions };
-    let flags = if flags.is_empty() { flags } else { format!("{flags}:") };
-    format!("{types}:{flags}{principal}:{permissions}")
-}
-
-/// Reads and checks a file of entries.
+/// The entries of a file.
 ///
 /// # Errors
-/// NONEXIST, NO_PERM, IO: it can't be read; INVAL naming the line that is wrong.
+/// As [`daos_cli::acl::read`].
 pub fn read_file(path: &Path) -> Result<Vec<String>> {
-    let text =
-        std::fs::read_to_string(path).map_err(|error| Error::from(error).at(format!("ACL file {}", path.display())))?;
-    parse_entries(&text).map_err(|error| error.at(format!("ACL file {}", path.display())))
+    daos_cli::acl::read(path)?.to_texts()
 }
 
 fn parse_entries(text: &str) -> Result<Vec<String>> {
-    Acl::parse(text)?.to_texts()
-}
-
-fn write_file(path: &Path, text: &str, force: bool) -> Result<()> {
-    let mut options = std::fs::File::options();
-    options.write(true).create(true).truncate(true);
-    if !force {
-        options.create_new(true);
-    }
-    let place = |error: std::io::Error| match error.kind() {
-        std::io::ErrorKind::AlreadyExists => {
-            Der::EXIST.err(format!("file {} exists: give -f to overwrite it", path.display()))
-        }
-        _ => Error::from(error).at(path.display()),
-    };
-    let mut file = options.open(path).map_err(place)?;
-    std::io::Write::write_all(&mut file, text.as_bytes()).map_err(place)
+    daos_cli::acl::parse(text)?.to_texts()
 }
 
 #[cfg(test)]
@@ -251,7 +186,9 @@ mod tests {
         };
         let text = list_text(&acl, true);
         assert!(text.starts_with("# Owner: joe@\n# Owner Group: users@\n# Entries:\n"));
-        assert!(text.contains("# Allow:OWNER@:Read/Write\n") && text.contains("# Allow:Group:GROUP@:Read/Write\n"));
+        assert!(
+            text.contains("# Allow::Owner:Read/Write\n") && text.contains("# Allow:Group:Owner-Group:Read/Write\n")
+        );
         assert_eq!(parse_entries(&text).unwrap(), acl.entries);
         assert_eq!(list_json(&acl)["ACL"]["owner_user"], "joe@");
         assert!(parse_entries("A::OWNER@:rw\nnonsense\n").is_err());

@@ -42,6 +42,6 @@ impl SetOwner {
             })
             .await?;
         Error::from_status(answer.status, format!("changing the owner of container {}", request.cont_id))?;
-        Ok(Outcome::new(Value::Null, "Container owner changed"))
+        Ok(Outcome::new(Value::Null, "Container-set-owner command SUCCEEDED"))
     }
 }

@@ -290,7 +290,8 @@ impl Usage {
         let mem_ratio = self.mem_ratio.as_deref().map_or(Ok(0.0), mem_ratio)?;
         let hosts = scan(context, ScanNvmeReq { mem_ratio, ..Default::default() }).await;
         let head = if self.show_usable { "Usable" } else { "Free" };
-        let mut table = Table::new(&["Host", "Tier", "Total", head, "Used"]);
+        let (scm, nvme) = (format!("SCM-{head}"), format!("NVMe-{head}"));
+        let mut table = Table::new(&["Hosts", "SCM-Total", &scm, "SCM-Used", "NVMe-Total", &nvme, "NVMe-Used"]);
         for (host, answer) in &hosts.answers {
             let mounts = answer.scm.iter().flat_map(|scm| &scm.namespaces).filter_map(|space| space.mount.as_ref());
             let scm = mounts.fold((0, 0), |(total, free), mount| {
@@ -307,16 +308,12 @@ impl Usage {
                     free + if self.show_usable { device.usable_bytes } else { device.avail_bytes },
                 )
             });
-            for (tier, (total, free)) in [("SCM", scm), ("NVMe", nvme)] {
+            let cells = [scm, nvme].into_iter().flat_map(|(total, free): (u64, u64)| {
                 let used = (total - free.min(total)).saturating_mul(100).checked_div(total);
-                table.row([
-                    host.clone(),
-                    tier.to_owned(),
-                    print_size_decimal(total),
-                    print_size_decimal(free),
-                    used.map_or_else(|| "-".to_owned(), |percent| format!("{percent} %")),
-                ]);
-            }
+                let used = used.map_or_else(|| "N/A".to_owned(), |percent| format!("{percent} %"));
+                [print_size_decimal(total), print_size_decimal(free), used]
+            });
+            table.row([host.clone()].into_iter().chain(cells));
         }
         let text = error_lines(&hosts) + &if table.is_empty() { String::new() } else { table.render() };
         Ok(Outcome::new(by_host_json(&hosts, "HostStorage", scan_json), text).with_failure(hosts.failure()))

@@ -61,7 +61,10 @@ impl Upgrade {
             })
             .await?;
         Error::from_status(answer.status, format!("pool {}: upgrade", self.pool))?;
-        Ok(Outcome::new(Value::Null, format!("Pool {} has the newest format", self.pool)))
+        Ok(Outcome::new(
+            Value::Null,
+            format!("Pool-upgrade command succeeded: pool {} has the newest format", self.pool),
+        ))
     }
 }
 

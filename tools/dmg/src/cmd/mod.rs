@@ -10,7 +10,6 @@ pub mod maintain;
 pub mod network;
 pub mod pool;
 pub mod pool_ranks;
-pub mod pool_view;
 pub mod props;
 pub mod rebuild;
 pub mod server;
@@ -20,17 +19,9 @@ pub mod system;
 pub mod system_drain;
 pub mod telemetry;
 
-use daos_cli::Outcome;
+pub use daos_cli::ranks_text;
 use daos_common::{Der, Error, Result};
-use daos_proto::control::daos_version;
 use daos_proto::users;
-use serde_json::json;
-
-/// `dmg version`.
-pub fn version() -> Outcome {
-    let version = daos_version();
-    Outcome::new(json!({ "name": "dmg", "version": version }), format!("DAOS Management Tool v{version}"))
-}
 
 /// A principal from the command line: a bare name gets its `@`.
 pub fn principal(name: &str) -> String {
@@ -56,22 +47,6 @@ pub fn own_principals() -> Result<(String, String)> {
         named(users::user_name(uid), format!("user id {uid}"))?,
         named(users::group_name(gid), format!("group id {gid}"))?,
     ))
-}
-
-/// Ranks for people: `0-3,7`, or `none`.
-pub fn ranks_text(ranks: &[u32]) -> String {
-    let mut sorted = ranks.to_vec();
-    sorted.sort_unstable();
-    sorted.dedup();
-    let mut parts: Vec<String> = Vec::new();
-    for run in sorted.chunk_by(|a, b| *b == *a + 1) {
-        match run {
-            [one] => parts.push(one.to_string()),
-            [first, .., last] => parts.push(format!("{first}-{last}")),
-            [] => {}
-        }
-    }
-    if parts.is_empty() { "none".into() } else { parts.join(",") }
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! `dmg pool`: create, destroy, evict, list, query.
 
-use super::pool_view::{created, list_view, pool_json, query_text, targets_view};
 use super::props::to_wire;
 use super::{acl, own_principals, principal, ranks_text, storage};
 use crate::context::{CALL_TIMEOUT, Context, LONG_TIMEOUT};
 use crate::size::{self, PoolSize};
 use clap::Args;
 use daos_cli::Outcome;
+use daos_cli::pools::{Listed, created, list_view, pool_json, query_text, targets_view};
 use daos_common::label::check_label;
 use daos_common::props::{self, POOL, po};
 use daos_common::wire::pool::{Prop, PropValue};
@@ -16,7 +16,7 @@ use daos_proto::ctl::ScanNvmeReq;
 use daos_proto::mgmt::{
     ListPoolsReq, PoolCreateReq, PoolDestroyReq, PoolEvictReq, PoolQueryReq, PoolQueryResp, PoolQueryTargetReq,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::path::PathBuf;
 use uuid::Uuid;
 
@@ -116,7 +116,7 @@ impl Create {
     fn request(&self, context: &Context) -> Result<PoolCreateReq> {
         let mut properties = match self.properties.is_empty() {
             true => Vec::new(),
-            false => props::parse_list(POOL, &self.properties.join(","))?,
+            false => daos_cli::properties(POOL, &self.properties.join(","))?,
         };
         if props::get(&properties, po::LABEL).is_some() {
             return Err(Der::INVAL.err("the label is the command's argument, not a property"));
@@ -257,12 +257,6 @@ pub struct List {
     rebuild_only: bool,
 }
 
-/// A pool of the list: what the directory says, and what the pool says itself.
-pub struct Listed {
-    pub entry: daos_proto::mgmt::list_pools_resp::Pool,
-    pub answer: Option<Result<PoolQueryResp>>,
-}
-
 impl List {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
@@ -382,9 +376,4 @@ impl QueryTargets {
             }
         }
     }
-}
-
-/// JSON of a pool that only the directory knows.
-pub fn entry_json(entry: &daos_proto::mgmt::list_pools_resp::Pool) -> Value {
-    json!({ "uuid": entry.uuid, "label": entry.label, "svc_reps": entry.svc_reps, "state": entry.state })
 }

@@ -33,7 +33,7 @@ pub struct Get {
 impl Set {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
-        let changes = props::parse_list(POOL, &self.props)?;
+        let changes = daos_cli::properties(POOL, &self.props)?;
         for change in &changes {
             let info = props::by_number(change.number)?;
             if info.settable != Settable::Always {

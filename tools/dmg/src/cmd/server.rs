@@ -63,7 +63,7 @@ impl Server {
         let mut text = error_lines(&hosts);
         if !hosts.answers.is_empty() {
             let names: Vec<&str> = hosts.answers.keys().map(String::as_str).collect();
-            text.push_str(&format!("Engine log-masks updated on {}\n", names.join(", ")));
+            text.push_str(&format!("Engine log-masks updated successfully on {}\n", names.join(", ")));
         }
         let json = by_host_json(&hosts, "HostStorage", |_| Value::Null);
         Ok(Outcome::new(json, text).with_failure(hosts.failure()))

@@ -7,8 +7,8 @@ use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
 use daos_proto::control::WARNING_PREFIX;
 use daos_proto::ctl::{
-    FormatNvmeReq, FormatScmReq, ResponseState, ResponseStatus, ScanNvmeReq, ScanScmReq, StorageFormatReq,
-    StorageFormatResp, StorageScanReq, StorageScanResp,
+    FormatNvmeReq, FormatScmReq, MemInfo, ResponseState, ResponseStatus, ScanNvmeReq, ScanScmReq, StorageFormatReq,
+    StorageFormatResp, StorageScanReq, StorageScanResp, SysMemInfo,
 };
 use serde_json::{Map, Value, json};
 
@@ -64,6 +64,10 @@ pub async fn scan(context: &Context, nvme: ScanNvmeReq) -> ByHost<StorageScanRes
         .await
 }
 
+fn counted(count: usize, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
 fn scan_summary(hosts: &ByHost<StorageScanResp>) -> String {
     let mut table = Table::new(&["Hosts", "SCM Total", "NVMe Total"]);
     for (host, answer) in &hosts.answers {
@@ -73,8 +77,8 @@ fn scan_summary(hosts: &ByHost<StorageScanResp>) -> String {
         let nvme: u64 = controllers.iter().flat_map(|c| &c.namespaces).map(|namespace| namespace.size).sum();
         table.row([
             host.clone(),
-            format!("{} ({} namespace(s))", print_size_decimal(scm), namespaces.len()),
-            format!("{} ({} controller(s))", print_size_decimal(nvme), controllers.len()),
+            format!("{} ({})", print_size_decimal(scm), counted(namespaces.len(), "namespace")),
+            format!("{} ({})", print_size_decimal(nvme), counted(controllers.len(), "controller")),
         ]);
     }
     error_lines(hosts) + &if table.is_empty() { String::new() } else { table.render() }
@@ -133,7 +137,7 @@ pub fn scan_json(answer: &StorageScanResp) -> Value {
                 json!({
                     "class": mount.class, "path": mount.path, "device_list": mount.device_list,
                     "total_bytes": mount.total_bytes, "avail_bytes": mount.avail_bytes,
-                    "usable_bytes": mount.usable_bytes, "rank": mount.rank,
+                    "usable_bytes": mount.usable_bytes, "rank": mount.rank, "info": "",
                 })
             });
             json!({
@@ -170,7 +174,26 @@ pub fn scan_json(answer: &StorageScanResp) -> Value {
             })
         })
         .collect();
-    json!({ "scm_namespaces": namespaces, "nvme_devices": devices })
+    json!({ "scm_namespaces": namespaces, "nvme_devices": devices, "mem_info": answer.sys_mem_info.as_ref().map(memory_json) })
+}
+
+/// Memory of a host and of its NUMA nodes. All have the same fields; those that aren't known of one are 0.
+fn memory_json(host: &SysMemInfo) -> Value {
+    let node = |node: &MemInfo| {
+        json!({
+            "numa_node_index": node.numa_node_index, "hugepages_total": node.hugepages_total,
+            "hugepages_free": node.hugepages_free, "hugepages_reserved": 0, "hugepages_surplus": node.hugepages_surplus,
+            "hugepage_size_kb": 0, "mem_total_kb": node.mem_total_kb, "mem_free_kb": node.mem_free_kb,
+            "mem_available_kb": 0, "mem_used_kb": node.mem_used_kb,
+        })
+    };
+    json!({
+        "numa_node_index": 0, "hugepages_total": host.hugepages_total, "hugepages_free": host.hugepages_free,
+        "hugepages_reserved": host.hugepages_reserved, "hugepages_surplus": host.hugepages_surplus,
+        "hugepage_size_kb": host.hugepage_size_kb, "mem_total_kb": host.mem_total_kb, "mem_free_kb": host.mem_free_kb,
+        "mem_available_kb": host.mem_available_kb, "mem_used_kb": 0,
+        "numa_nodes": host.numa_nodes.iter().map(node).collect::<Vec<_>>(),
+    })
 }
 
 impl Format {
@@ -260,7 +283,7 @@ fn format_json(answer: &StorageFormatResp) -> Value {
         .iter()
         .map(|result| json!({ "pci_addr": result.pci_addr, "result": state_text(&result.state) }))
         .collect();
-    json!({ "scm_mounts": mounts, "nvme_devices": devices, "warnings": format_warnings(answer).collect::<Vec<_>>() })
+    json!({ "scm_mount_points": mounts, "scm_mounts": mounts, "nvme_devices": devices, "warnings": format_warnings(answer).collect::<Vec<_>>() })
 }
 
 /// Hosts that failed, as a table in front of what others answered.
@@ -279,6 +302,17 @@ pub fn error_lines<T>(hosts: &ByHost<T>) -> String {
 pub fn by_host_json<T>(hosts: &ByHost<T>, key: &str, one: impl Fn(&T) -> Value) -> Value {
     let errors: Map<String, Value> =
         hosts.errors.iter().map(|(host, error)| (host.clone(), json!(error.to_string()))).collect();
+    // Upstream has one structure for the answers to all commands.
+    let one = |answer| {
+        let mut all = json!({
+            "nvme_devices": null, "scm_modules": null, "scm_namespaces": null, "scm_mount_points": null,
+            "smd_info": null, "reboot_required": false, "mem_info": null,
+        });
+        for (key, value) in one(answer).as_object().into_iter().flatten() {
+            all[key] = value.clone();
+        }
+        all
+    };
     let storage: Map<String, Value> = hosts
         .answers
         .iter()

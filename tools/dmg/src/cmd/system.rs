@@ -212,6 +212,7 @@ fn member_json(member: &SystemMember) -> Value {
         "fabric_uri": member.fabric_uri,
         "secondary_fabric_uris": member.secondary_fabric_uris,
         "fabric_contexts": member.fabric_contexts,
+        "secondary_fabric_contexts": null,
         "info": member.info,
         "last_update": member.last_update,
     })

@@ -1,17 +1,21 @@
 //! The file of `filesystem copy --preserve-props`: what a container has besides files, for its way through a file system
 //! that has no place for it.
 //!
-//! JSON: `{"properties": {KEY: number, text or list of access control entries}, "attributes": {NAME: bytes in hexadecimal}}`.
-//! Upstream keeps the same in a file of the HDF5 library; neither reads the other's.
+//! It is written in upstream's form ([`hdf5`]). Release acb0200 wrote JSON, which is still read:
+//! `{"properties": {KEY: number, text or list of access control entries}, "attributes": {NAME: bytes in hexadecimal}}`.
+
+mod hdf5;
 
 use daos_api::{Container, PropList};
 use daos_common::acl::Acl;
 use daos_common::props::{self, CONTAINER, Settable, co};
 use daos_common::wire::pool::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
-use daos_tool::options;
-use serde_json::{Map, Value, json};
+use serde_json::Value;
+use std::io::Read;
 use std::path::Path;
+
+const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// What a copy of a container gets from it.
 #[derive(Default)]
@@ -23,13 +27,9 @@ pub struct Character {
 }
 
 impl Character {
-    /// That of an open container. Label and owners are not among it: the one is unique, the others are those who copy.
+    /// That of an open container.
     pub fn of(cont: &Container) -> Result<Character> {
-        let also = [co::SNAPSHOT_MAX, co::ACL, co::LAYOUT_TYPE];
-        let infos: Vec<_> = CONTAINER
-            .iter()
-            .filter(|info| info.settable == Settable::AtCreate || also.contains(&info.number))
-            .collect();
+        let infos: Vec<_> = CONTAINER.iter().filter(|info| is_kept(info)).collect();
         let mut list = PropList::query(&infos.iter().map(|info| info.number).collect::<Vec<_>>());
         cont.as_ref().query(&mut list)?;
         let mut props = Vec::new();
@@ -43,31 +43,48 @@ impl Character {
         }
         let names = cont.as_ref().list_attrs()?;
         let values = if names.is_empty() { Vec::new() } else { cont.as_ref().get_attrs(&names)? };
-        Ok(Character { props, attributes: names.into_iter().zip(values).collect() })
+        let mut found = Character { props, attributes: names.into_iter().zip(values).collect() };
+        found.drop_encryption();
+        Ok(found)
     }
 
     /// Writes it to a file, over one that is there.
     pub fn save(&self, path: &Path) -> Result<()> {
-        let mut properties = Map::new();
-        for prop in &self.props {
-            let value = match &prop.value {
-                PropValue::Number(number) => json!(number),
-                PropValue::Text(text) => json!(text),
-                PropValue::Bytes(bytes) => json!(Acl::from_bytes(bytes)?.to_texts()?),
-            };
-            properties.insert(props::by_number(prop.number)?.key.to_owned(), value);
-        }
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        let attributes: Map<String, Value> =
-            self.attributes.iter().map(|(name, value)| (name.clone(), json!(hex(value)))).collect();
-        options::write(path, &format!("{:#}\n", json!({ "properties": properties, "attributes": attributes })), true)
+        let written = hdf5::encode(self).and_then(|bytes| Ok(std::fs::write(path, bytes)?));
+        written.map_err(|error| error.at(path.display()))
     }
 
     /// Reads it from a file.
     pub fn load(path: &Path) -> Result<Character> {
-        let text = options::read(path)?;
-        parse(&text).map_err(|error| error.at(path.display()))
+        let read = || {
+            let mut bytes = Vec::new();
+            std::fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+            if bytes.len() as u64 > FILE_BYTES_MAX {
+                return Err(Der::INVAL.err("it is larger than 256 MiB, so it is no file of --preserve-props"));
+            }
+            match bytes.starts_with(hdf5::SIGNATURE) {
+                true => hdf5::decode(bytes),
+                false => parse(&daos_proto::text_file::read(path)?),
+            }
+        };
+        let mut found = read().map_err(|error| error.at(path.display()))?;
+        found.drop_encryption();
+        Ok(found)
     }
+
+    /// Upstream and release acb0200 stored this property beside clear text. A new container can't have it.
+    fn drop_encryption(&mut self) {
+        for prop in self.props.extract_if(.., |prop| prop.number == co::ENCRYPT) {
+            if prop.value != PropValue::Number(0) {
+                daos_cli::warn("property encryption is left out: the source has it, but its data is clear text");
+            }
+        }
+    }
+}
+
+/// Whether a copy gets this property from its source. Label and owners aren't kept: the one is unique, the others are those who copy.
+fn is_kept(info: &props::Info) -> bool {
+    info.settable == Settable::AtCreate || [co::SNAPSHOT_MAX, co::ACL, co::LAYOUT_TYPE].contains(&info.number)
 }
 
 fn parse(text: &str) -> Result<Character> {

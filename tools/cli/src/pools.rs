@@ -1,16 +1,34 @@
-//! Pools as text and JSON.
+//! Pools as text and JSON, with upstream's columns and fields. `dmg` and `daos` show them alike.
 
-use super::pool::{Listed, entry_json};
-use super::ranks_text;
-use daos_cli::{Outcome, Table};
+use crate::{Outcome, Table, ranks_text};
+use daos_common::Result;
 use daos_common::size::print_size_decimal as size;
 use daos_proto::control::expand_numbers;
+use daos_proto::mgmt::list_pools_resp::Pool;
 use daos_proto::mgmt::pool_rebuild_status::State as RebuildState;
 use daos_proto::mgmt::{
     PoolCreateResp, PoolQueryResp, PoolQueryTargetInfo, PoolQueryTargetResp, PoolRebuildStatus, PoolServiceState,
     StorageMediaType, StorageUsageStats,
 };
 use serde_json::{Value, json};
+
+/// Bits of a query (`DPI_*`) by upstream's names, in the order in which it prints them.
+const QUERY_BITS: [(u64, &str); 6] = [
+    (0x10, "dead_engines"),
+    (8, "disabled_engines"),
+    (4, "enabled_engines"),
+    (2, "rebuild"),
+    (0x40, "self_heal_policy"),
+    (1, "space"),
+];
+
+/// A pool of a list.
+pub struct Listed {
+    /// What the management service knows of it.
+    pub entry: Pool,
+    /// What it answered, if it was asked.
+    pub answer: Option<Result<PoolQueryResp>>,
+}
 
 /// What `pool create` answers.
 pub fn created(uuid: &str, answer: &PoolCreateResp) -> Outcome {
@@ -27,7 +45,7 @@ pub fn created(uuid: &str, answer: &PoolCreateResp) -> Outcome {
         ("Total Size".to_string(), size(per_rank.saturating_mul(ranks))),
     ];
     for (tier, bytes) in answer.tier_bytes.iter().enumerate() {
-        let name = tier_name(tier, answer.md_on_ssd_active);
+        let name = tier_name(tier, answer.md_on_ssd_active).replace("NVME", "NVMe");
         let text = format!("{} ({} / rank)", size(bytes.saturating_mul(ranks)), size(*bytes));
         lines.push((format!("Storage tier {tier} ({name})"), text));
     }
@@ -68,7 +86,7 @@ fn state(answer: &PoolQueryResp) -> &'static str {
 fn tier_name(tier: usize, md_on_ssd: bool) -> &'static str {
     match (tier, md_on_ssd) {
         (0, false) => "SCM",
-        (_, false) => "NVMe",
+        (_, false) => "NVME",
         (0, true) => "META",
         (_, true) => "DATA",
     }
@@ -91,7 +109,11 @@ pub fn list_view(pools: &[Listed], verbose: bool, rebuild_only: bool) -> Outcome
     if pools.is_empty() {
         return Outcome::new(json, "No pools in system");
     }
-    let text = if rebuild_only { rebuild_table(pools) } else { pools_table(pools, verbose) };
+    let text = match (rebuild_only, verbose) {
+        (true, _) => rebuild_table(pools),
+        (false, true) => verbose_table(pools),
+        (false, false) => pools_table(pools),
+    };
     Outcome::new(json, text).with_failure(failure)
 }
 
@@ -99,36 +121,49 @@ fn name(pool: &Listed) -> &str {
     if pool.entry.label.is_empty() { &pool.entry.uuid } else { &pool.entry.label }
 }
 
-fn pools_table(pools: &[Listed], verbose: bool) -> String {
-    let short = ["Pool", "Size", "State", "Used", "Imbalance", "Disabled"];
-    let long = ["Label", "UUID", "State", "SvcReps", "Size", "Used", "Imbalance", "Disabled", "Rebuild State"];
-    let mut table = Table::new(if verbose { &long } else { &short });
+fn answer(pool: &Listed) -> Option<&PoolQueryResp> {
+    pool.answer.as_ref()?.as_ref().ok()
+}
+
+fn listed_state(pool: &Listed) -> String {
+    match &pool.answer {
+        Some(Err(error)) => error.code().name().to_string(),
+        Some(Ok(answer)) => state(answer).to_string(),
+        None => pool.entry.state.clone(),
+    }
+}
+
+fn pools_table(pools: &[Listed]) -> String {
+    let mut table = Table::new(&["Pool", "Size", "State", "Used", "Imbalance", "Disabled"]);
     for pool in pools {
-        let figures = match &pool.answer {
-            Some(Ok(answer)) => figures(answer),
-            _ => ["-".into(), "-".into(), "-".into(), "-".into()],
-        };
-        let [total, used, imbalance, disabled] = figures;
-        let state = match &pool.answer {
-            Some(Err(error)) => error.code().name().to_string(),
-            Some(Ok(answer)) => state(answer).to_string(),
-            None => pool.entry.state.clone(),
-        };
-        let replicas = ranks_text(&pool.entry.svc_reps);
-        match verbose {
-            false => table.row([name(pool).to_string(), total, state, used, imbalance, disabled]),
-            true => table.row([
-                name(pool).to_string(),
-                pool.entry.uuid.clone(),
-                state,
-                replicas,
-                total,
-                used,
-                imbalance,
-                disabled,
-                rebuild_word(pool),
-            ]),
+        let [total, used, imbalance, disabled] = answer(pool).map_or_else(|| ["-"; 4].map(String::from), figures);
+        table.row([name(pool).to_string(), total, listed_state(pool), used, imbalance, disabled]);
+    }
+    table.render()
+}
+
+fn verbose_table(pools: &[Listed]) -> String {
+    let md_on_ssd = pools.iter().filter_map(answer).any(|answer| answer.md_on_ssd_active);
+    let tiers = if md_on_ssd { ["Meta", "Data"] } else { ["SCM", "NVME"] };
+    let of_tiers = tiers.map(|tier| ["Size", "Used", "Imbalance"].map(|what| format!("{tier} {what}")));
+    let mut titles = vec!["Label", "UUID", "State", "SvcReps"];
+    titles.extend(of_tiers.iter().flatten().map(String::as_str));
+    titles.extend(["Disabled", "UpgradeNeeded?", "Rebuild State"]);
+    let mut table = Table::new(&titles);
+    for pool in pools {
+        let entry = &pool.entry;
+        let mut row = vec![name(pool).to_string(), entry.uuid.clone(), listed_state(pool), ranks_text(&entry.svc_reps)];
+        if let Some(answer) = answer(pool) {
+            for tier in [0, 1].map(|at| answer.tier_stats.get(at).copied().unwrap_or_default()) {
+                let imbalance = format!("{}%", imbalance(&tier, answer.active_targets));
+                row.extend([size(tier.total), size(tier.total.saturating_sub(tier.free)), imbalance]);
+            }
+            let (has, newest) = (answer.pool_layout_ver, answer.upgrade_layout_ver);
+            row.push(format!("{}/{}", answer.disabled_targets, answer.total_targets));
+            row.push(if has == newest { "None".into() } else { format!("{has}->{newest}") });
         }
+        row.resize(titles.len() - 1, "-".into());
+        table.row(row.into_iter().chain([rebuild_word(pool)]));
     }
     table.render()
 }
@@ -184,7 +219,7 @@ pub fn query_text(answer: &PoolQueryResp, health_only: bool) -> String {
         ("Dead ranks", &answer.dead_ranks),
     ] {
         if !ranks.is_empty() {
-            text.push_str(&format!("- {what}: {ranks}\n"));
+            text.push_str(&format!("- {what}: {}\n", ranks.trim_matches(['[', ']'])));
         }
     }
     if let Some(rebuild) = &answer.rebuild {
@@ -260,10 +295,18 @@ pub fn pool_json(answer: &PoolQueryResp) -> Value {
         json!({
             "status": rebuild.status, "state": rebuild_state(rebuild), "derived_state": derived_state(rebuild),
             "objects": rebuild.objects, "records": rebuild.records, "degraded": rebuild.degraded,
+            "total_objects": total_objects(rebuild),
             "done_permille": rebuild.done_permille, "remaining_s": rebuild.remaining_s,
         })
     });
+    let usage = answer.tier_stats.iter().map(|tier| {
+        json!({
+            "tier_name": media(tier.media_type()).to_uppercase(), "size": tier.total, "free": tier.free,
+            "imbalance": imbalance(tier, answer.active_targets),
+        })
+    });
     let mut json = json!({
+        "usage": usage.collect::<Vec<_>>(),
         "query_mask": query_mask_text(answer.query_mask),
         "state": state(answer),
         "uuid": answer.uuid,
@@ -283,29 +326,39 @@ pub fn pool_json(answer: &PoolQueryResp) -> Value {
         "md_on_ssd_active": answer.md_on_ssd_active,
         "self_heal_policy": answer.self_heal_policy,
     });
-    for (key, ranks) in [
-        ("enabled_ranks", &answer.enabled_ranks),
-        ("disabled_ranks", &answer.disabled_ranks),
-        ("dead_ranks", &answer.dead_ranks),
+    for (key, bit, ranks) in [
+        ("enabled_ranks", 4, &answer.enabled_ranks),
+        ("disabled_ranks", 8, &answer.disabled_ranks),
+        ("dead_ranks", 0x10, &answer.dead_ranks),
     ] {
         // Ranks that don't parse are shown as they came.
-        if !ranks.is_empty() {
+        if answer.query_mask & bit != 0 || !ranks.is_empty() {
             json[key] = expand_numbers(ranks).map_or_else(|_| json!(ranks), |numbers| json!(numbers));
         }
     }
     json
 }
 
+/// A pool that only the management service has told of.
+fn entry_json(entry: &Pool) -> Value {
+    let known = PoolQueryResp {
+        uuid: entry.uuid.clone(),
+        label: entry.label.clone(),
+        svc_reps: entry.svc_reps.clone(),
+        ..Default::default()
+    };
+    let mut json = pool_json(&known);
+    json["state"] = json!(entry.state);
+    json
+}
+
+/// Targets find their objects as they go, so this is an estimate until the end.
+fn total_objects(rebuild: &PoolRebuildStatus) -> u64 {
+    rebuild.objects.saturating_mul(1000).checked_div(rebuild.done_permille.into()).unwrap_or(rebuild.objects)
+}
+
 fn query_mask_text(mask: u64) -> String {
-    const NAMES: &[(u64, &str)] = &[
-        (1, "space"),
-        (2, "rebuild"),
-        (4, "enabled_engines"),
-        (8, "disabled_engines"),
-        (0x10, "dead_engines"),
-        (0x40, "self_heal_policy"),
-    ];
-    let names: Vec<&str> = NAMES.iter().filter(|(bit, _)| mask & bit != 0).map(|(_, name)| *name).collect();
+    let names: Vec<&str> = QUERY_BITS.iter().filter(|(bit, _)| mask & bit != 0).map(|(_, name)| *name).collect();
     names.join(",")
 }
 
@@ -313,10 +366,10 @@ fn query_mask_text(mask: u64) -> String {
 pub fn targets_view(rank: u32, targets: &[u32], answer: &PoolQueryTargetResp) -> Outcome {
     let mut text = String::new();
     for (target, info) in targets.iter().zip(&answer.infos) {
-        text.push_str(&format!("Target {target} of rank {rank}: state {}\n", target_state(info)));
+        text.push_str(&format!("Target: state {} (rank {rank}, index {target})\n", target_state(info)));
         for (tier, space) in info.space.iter().enumerate() {
             text.push_str(&format!(
-                "- Storage tier {tier} ({}): total {}, free {}\n",
+                "- Storage tier {tier} ({}):\n  Total size: {}\n  Free: {}\n",
                 tier_name(tier, info.md_on_ssd_active),
                 size(space.total),
                 size(space.free)
@@ -330,7 +383,13 @@ pub fn targets_view(rank: u32, targets: &[u32], answer: &PoolQueryTargetResp) ->
             let space: Vec<Value> = info
                 .space
                 .iter()
-                .map(|s| json!({ "total": s.total, "free": s.free, "media_type": media(s.media_type()) }))
+                .map(|s| {
+                    json!({
+                        // As upstream, which has these for whole pools only.
+                        "min": 0, "max": 0, "mean": 0,
+                        "total": s.total, "free": s.free, "media_type": media(s.media_type()),
+                    })
+                })
                 .collect();
             json!({
                 "target_state": target_state(info), "space": space, "mem_file_bytes": info.mem_file_bytes,
@@ -391,19 +450,17 @@ mod tests {
         let json = pool_json(&answer);
         assert_eq!(json["disabled_ranks"], json!([1, 3, 4]));
         assert_eq!((&json["state"], &json["rebuild"]["state"]), (&json!("Ready"), &json!("idle")));
-        assert_eq!(json["query_mask"], "space,rebuild");
+        assert_eq!(json["query_mask"], "rebuild,space");
+        assert_eq!(json["usage"][0], json!({ "tier_name": "SCM", "size": 8000, "free": 6000, "imbalance": 2 }));
+        assert_eq!(pool_json(&PoolQueryResp { query_mask: 0x10, ..pool() })["dead_ranks"], json!([]));
         assert_eq!(json["tier_stats"][1]["media_type"], "nvme");
     }
 
     /// Aim: a pool without figures, and one that doesn't answer, are listed nevertheless.
     #[test]
     fn a_list() {
-        let entry = |label: &str| daos_proto::mgmt::list_pools_resp::Pool {
-            label: label.into(),
-            state: "Ready".into(),
-            uuid: "u".into(),
-            ..Default::default()
-        };
+        let entry =
+            |label: &str| Pool { label: label.into(), state: "Ready".into(), uuid: "u".into(), ..Default::default() };
         let failed = Some(Err(daos_common::Der::TIMEDOUT.err("no answer")));
         let pools = [
             Listed { entry: entry("a"), answer: Some(Ok(pool())) },
@@ -421,7 +478,15 @@ mod tests {
         );
         assert_eq!(outcome.failure.unwrap().message(), "pool b: no answer");
         assert_eq!(outcome.json["pools"][2]["state"], "Ready");
-        assert!(list_view(&pools, true, false).text.contains("Rebuild State"));
+        assert_eq!(outcome.json["pools"][2]["total_targets"], 0);
+        let verbose = list_view(&pools[..1], true, false).text;
+        let lines: Vec<String> =
+            verbose.lines().map(|it| it.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+        assert_eq!(
+            lines[0],
+            "Label UUID State SvcReps SCM Size SCM Used SCM Imbalance NVME Size NVME Used NVME Imbalance Disabled UpgradeNeeded? Rebuild State"
+        );
+        assert_eq!(lines[2], "a u Ready none 8.0 kB 2.0 kB 2% 0 B 0 B 0% 0/8 None idle");
         assert_eq!(list_view(&[], false, false).text, "No pools in system\n");
     }
 
