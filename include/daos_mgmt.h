@@ -93,7 +93,7 @@ int daos_mgmt_get_sys_info(const char *sys, struct daos_sys_info **info);
  * \param[out] pools  UUID, label, service ranks and leader of each; the caller frees each mgpi_label with free()
  *     and each mgpi_svc with d_rank_list_free(). NULL: only the number.
  * \param[in] ev  Event that the result goes to; NULL: wait for it.
- * \return 0; -DER_UNINIT: before daos_init(); -DER_INVAL: npools is NULL, or another system's name; -DER_TRUNC:
+ * \return 0; -DER_UNINIT: before daos_init(); -DER_INVAL: npools is NULL, or another system's name; -DER_OVERFLOW:
  *     pools is too small, *npools says what is needed; -DER_NOMEM.
  */
 int daos_mgmt_list_pools(const char *group, daos_size_t *npools, daos_mgmt_pool_info_t *pools,

@@ -82,7 +82,7 @@ func ListPools() ([]PoolID, error) {
 		rc := run(func() C.int {
 			return C.daos_mgmt_list_pools(nil, &nr, &found[0], nil)
 		})
-		if rc == -C.DER_TRUNC {
+		if rc == -C.DER_OVERFLOW {
 			continue
 		}
 		if err := check(op, "", rc); err != nil {

@@ -113,7 +113,7 @@ pub fn list_pools(system: Option<&str>) -> Result<Vec<PoolEntry>> {
         // SAFETY: the array has `count` elements and lives through the call, as does the name.
         let rc =
             unsafe { sys::daos_mgmt_list_pools(pointer(&system), &mut count, pools.as_mut_ptr(), ptr::null_mut()) };
-        if rc == Der::TRUNC.rc() {
+        if rc == Der::OVERFLOW.rc() {
             room = (count as usize).max(room * 2);
             continue;
         }

@@ -63,7 +63,7 @@ daos_export::export! { Der;
                     return Ok(());
                 }
                 if found.len() > places.len() {
-                    return Err(Der::TRUNC.err(format!("{} pools, room for {}", found.len(), places.len())));
+                    return Err(Der::OVERFLOW.err(format!("{} pools, room for {}", found.len(), places.len())));
                 }
                 for (index, entry) in found.iter().enumerate() {
                     places.set(index, daos_mgmt_pool_info_t {

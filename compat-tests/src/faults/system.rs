@@ -141,7 +141,7 @@ impl System {
         let rebuild = pool["rebuild"]["state"].as_str().unwrap_or("idle");
         let is_quiet = ["idle", "done"].contains(&rebuild);
         match (pool["disabled_targets"].as_u64(), &pool["dead_ranks"]) {
-            (Some(0), Value::Null) if is_quiet => None,
+            (Some(0), dead) if is_quiet && dead.as_array().is_none_or(Vec::is_empty) => None,
             (disabled, dead) => {
                 Some(format!("{} targets disabled, dead ranks {dead}, rebuild {rebuild}", disabled.unwrap_or(0)))
             }

@@ -208,7 +208,7 @@ fn rights_on_pools() {
         for person in world.people.iter_mut().filter(|person| person.name != "zoe") {
             let letters = acl.letters(person);
             let any = |wanted: &str| letters.chars().any(|letter| wanted.contains(letter));
-            let (reads, creates, deletes) = (any("rt"), any("wc"), any("wd"));
+            let (reads, creates, deletes) = (any("t"), any("wc"), any("wd"));
             let writes = reads && (creates || deletes);
             person.may("connect read tank", reads, &acl);
             if reads {
@@ -276,9 +276,8 @@ fn rights_on_containers() {
                     person.may(change, any("w"), &acl);
                 }
                 person.may("get-attribute", any("r"), &acl);
-                // Who writes data must know how it is laid out.
-                person.may("get-property", any("rtw"), &acl);
-                person.may("get-owner", any("rtwa"), &acl);
+                person.may("get-property", any("t"), &acl);
+                person.may("get-owner", any("ta"), &acl);
                 person.may("set-property vault", any("T"), &acl);
                 person.may("get-acl", any("a"), &acl);
                 person.may(&set_acl, any("A"), &acl);

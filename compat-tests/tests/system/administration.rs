@@ -65,6 +65,7 @@ fn metrics_of_engines(system: &Engines) {
         system.read("server.yml").lines().find_map(|line| line.strip_prefix("telemetry_port: ").map(str::to_owned));
     let place = ["--host", "127.0.0.1", "--port", &port.expect("a port")];
     let listed = system.said("dmg", &[&["telemetry", "metrics", "list"][..], &place].concat());
+    assert!(listed.contains("engine_io_latency_update_mean"), "{listed}");
     assert!(listed.contains("engine_io_ops_update_latency") && listed.contains("histogram"), "{listed}");
     for metric in metrics_of_dashboard() {
         assert!(listed.lines().any(|line| line.split(' ').next() == Some(&metric)), "no {metric}: {listed}");

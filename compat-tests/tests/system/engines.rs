@@ -299,7 +299,7 @@ fn stopped_rank(system: &Engines) {
     let states = if rank == "1" { "0 Joined, 1 Stopped" } else { "0 Stopped, 1 Joined" };
     assert_eq!(system.states(), states);
     let seen = system.said("dmg", &["pool", "query", "tank"]);
-    assert!(seen.contains(&format!("Dead ranks: [{rank}]")), "{seen}");
+    assert!(seen.contains(&format!("Dead ranks: {rank}\n")), "{seen}");
     system.said("daos", &["container", "create", "tank", "more"]);
     system.said("daos", &["container", "destroy", "tank", "more"]);
     system.said("dmg", &["pool", "destroy", "barrel", "--force"]);

@@ -41,6 +41,7 @@ mod reboot;
 mod replicas;
 mod serial;
 mod service;
+mod sites;
 mod tools;
 mod trees;
 mod user_tools;

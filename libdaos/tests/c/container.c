@@ -126,9 +126,9 @@ attributes(void)
 		OK(pass == 0 ? daos_cont_list_attr(h, list, &length, NULL) : daos_pool_list_attr(h, list, &length, NULL));
 		CHECK(memmem(list, length, "second", 7) != NULL);
 		OK(pass == 0 ? daos_cont_del_attr(h, 1, names, NULL) : daos_pool_del_attr(h, 1, names, NULL));
-		CHECK_RC(pass == 0 ? daos_cont_get_attr(h, 1, names, places, sizes, NULL)
-				   : daos_pool_get_attr(h, 1, names, places, sizes, NULL),
-			 -DER_NONEXIST);
+		OK(pass == 0 ? daos_cont_get_attr(h, 2, names, places, sizes, NULL)
+			     : daos_pool_get_attr(h, 2, names, places, sizes, NULL));
+		CHECK(sizes[0] == 0 && sizes[1] == 5);
 		CHECK_RC(pass == 0 ? daos_cont_set_attr(h, 0, names, values, sizes, NULL)
 				   : daos_pool_set_attr(h, 0, names, values, sizes, NULL),
 			 -DER_INVAL);

@@ -92,7 +92,7 @@ states(void)
 
 	STEP("an event that is gone");
 	OK(daos_event_fini(&ev));
-	CHECK_RC(daos_event_fini(&ev), -DER_INVAL);
+	OK(daos_event_fini(&ev));
 	CHECK_RC(daos_kv_put(oh, DAOS_TX_NONE, 0, "key", 1, "x", &ev), -DER_INVAL);
 }
 

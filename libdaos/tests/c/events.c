@@ -98,7 +98,7 @@ without_queue(void)
 	while (!flag)
 		OK(daos_event_test(&ev, DAOS_EQ_NOWAIT, &flag));
 	OK(daos_event_fini(&ev));
-	CHECK(daos_event_fini(&ev) != 0);
+	OK(daos_event_fini(&ev));
 }
 
 static void

@@ -202,11 +202,12 @@ export! { Errno;
                 let names = xattr::list(fs.dfs(), &node)?;
                 let room = if list.is_null() { 0 } else { *size as usize };
                 *size = names.len() as u64;
-                if room < names.len() {
-                    return Errno::err(libc::ERANGE);
-                }
+                // As listxattr(2) and release acb0200; upstream tells the size with ERANGE.
                 if room == 0 {
                     return Ok(());
+                }
+                if room < names.len() {
+                    return Errno::err(libc::ERANGE);
                 }
                 std::ptr::copy_nonoverlapping(names.as_ptr().cast(), list, names.len());
             }

@@ -37,6 +37,17 @@ fn with_engine(rest: &str) -> String {
     format!("{ENGINE}{STORAGE}{rest}")
 }
 
+/// Aim: keys without effect are named once, whatever their level, and a key isn't mistaken for its opposite.
+#[test]
+fn keys_without_effect() {
+    let warning = |text: &str| super::unused::warning(&daos_proto::yaml::parse(text, Path::new("s.yml")).unwrap());
+    assert_eq!(warning("name: x\nengines:\n- nr_xs_helpers: 0\n"), None);
+    let text = "nr_hugepages: 8\nengines:\n- nr_xs_helpers: 2\n- nr_xs_helpers: 2\n  storage:\n  - bdev_number: 1\n";
+    assert!(warning(text).unwrap().ends_with(": bdev_number, nr_hugepages, nr_xs_helpers"));
+    let opposite = daos_proto::yaml::parse::<super::yaml::RawServer>("enable_vmd: true", Path::new("s.yml"));
+    assert!(opposite.err().unwrap().message().contains("says the opposite"));
+}
+
 /// Aim: a file with every key there is, and the values that come of it.
 #[test]
 fn every_key_is_read() {

@@ -204,7 +204,7 @@ async fn log_masks() {
     use crate::cmd::server::Server;
     let (_tank, context) = start().await;
     let set = parse_group::<Server>("set-logmasks -m ERR").run(&context).await.unwrap();
-    assert!(set.failure.is_none() && set.text.contains("updated on"), "{}", set.text);
+    assert!(set.failure.is_none() && set.text.contains("updated successfully"), "{}", set.text);
     let partly = parse_group::<Server>("slm -m DEBUG").run(&context).await.unwrap();
     assert!(partly.failure.unwrap().message().contains("engine-0: updated, engine-1: is down"));
 }

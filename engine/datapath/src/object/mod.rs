@@ -37,6 +37,9 @@ use read::Source;
 use serde::de::DeserializeOwned;
 use std::rc::Rc;
 
+/// An epoch that is further ahead than this, an hour, is no clock's: a program has made it up to read the present, as upstream lets it.
+const FAR_FUTURE: Epoch = 3600 * daos_common::hlc::MAX_OFFSET;
+
 /// Bytes of one key.
 const KEY_MAX_BYTES: usize = 1 << 20;
 /// Dkeys or akeys in one punch.
@@ -172,6 +175,7 @@ impl Session {
         }
         let asked = match header.epoch {
             0 | EPOCH_MAX => EPOCH_MAX,
+            epoch if epoch.saturating_sub(FAR_FUTURE) > target.clock.now() => EPOCH_MAX,
             epoch => {
                 target.clock.merge(epoch)?;
                 epoch

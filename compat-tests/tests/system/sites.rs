@@ -1,0 +1,135 @@
+//! What sites bring along from upstream: scripts that read the tools' output, files, measuring tools, and programs that link.
+
+use crate::harness::{System, stage, text, tree};
+use serde_json::{Value, json};
+use std::process::{Command, Output};
+
+/// How far apart the numbers are that an engine tries for its metrics.
+const ID_STEP: u32 = 256;
+
+fn run(system: &System, line: &str) -> Output {
+    let mut shell = system.command("sh");
+    shell.arg("-c").arg(format!("PATH={}/bin:$PATH; {line}", stage().display())).current_dir(system.dir());
+    shell.output().expect("a shell")
+}
+
+fn said(system: &System, line: &str) -> String {
+    let output = run(system, line);
+    assert!(output.status.success(), "{line}: {}{}", text(&output.stdout), text(&output.stderr));
+    text(&output.stdout)
+}
+
+fn refusal(system: &System, line: &str) -> String {
+    let output = run(system, line);
+    assert_eq!(output.status.code(), Some(1), "{line}: {}", text(&output.stdout));
+    text(&output.stderr)
+}
+
+fn envelope(system: &System, line: &str) -> Value {
+    serde_json::from_slice(&run(system, line).stdout).unwrap_or_else(|error| panic!("{line}: {error}"))
+}
+
+/// Aim: both tools answer in upstream's shapes, also for wrong arguments; mistakes are refused with their cause, options without effect
+/// are warned of, and what users have stored can't command a terminal.
+#[test]
+fn output_and_refusals() {
+    let system = System::start_in_memory(&[]);
+    let response = |line: &str| envelope(&system, line)["response"].take();
+    let keys = |value: &Value| value.as_object().expect("an object").keys().cloned().collect::<Vec<_>>();
+    let pool = response("daos -j pool query dev");
+    assert_eq!(
+        (&pool["usage"][0]["tier_name"], &pool["disabled_ranks"], &pool["svc_reps"]),
+        (&json!("SCM"), &json!([]), &json!([0]))
+    );
+    assert_eq!(keys(&pool["rebuild"]), keys(&response("dmg -j pool query dev")["rebuild"]));
+    assert_eq!(response("daos -j pool query-targets dev --rank 0")[0]["target_state"], "up_in");
+    assert_eq!(response("daos -j version")["version"], response("dmg -j version")["version"]);
+    assert_eq!(response("daos -j cont list -v dev")[0]["container_type"], "POSIX");
+    assert_eq!(envelope(&system, "dmg -j pool query")["status"], -1003);
+    assert!(said(&system, "dmg storage query usage").starts_with("Hosts "));
+
+    said(&system, "daos cont set-attr dev dev \"$(printf 'a:\\033[2J')\"");
+    assert_eq!(response("daos -j cont list-attrs -V dev dev"), json!({ "a": "G1sySg==" }));
+    assert!(said(&system, "daos cont get-attr dev dev a").contains("\\u{1b}[2J"));
+
+    for tool in ["dmg pool overwrite-acl dev", "daos cont overwrite-acl dev dev"] {
+        assert!(refusal(&system, &format!(": > empty; {tool} --acl-file empty")).contains("no entry"));
+        let typed = "printf '\\357\\273\\277A::OWNER@:rwdtT\\r\\nA :: bin@ : r\\r\\n' > typed";
+        let typed = if tool.starts_with("dmg") { typed.replace("rwdtT", "rw") } else { typed.replace("tT", "tTaA") };
+        assert!(said(&system, &format!("{typed}; {tool} --acl-file typed")).contains("\nA::bin@:r\n"));
+    }
+    assert!(refusal(&system, "dmg pool create other --size 0,2G").contains("0,2G"));
+    let low = refusal(&system, "daos cont create dev low --type POSIX --file-oclass RP_3G1");
+    assert!(low.contains("RP_3G1") && !low.contains("disk"), "{low}");
+    let warned = said(&system, "daos cont create dev small --properties compression:lz4 2>&1");
+    assert_eq!(warned.matches("compression has no effect").count(), 1, "{warned}");
+}
+
+/// Aim: files of `--preserve-props` are read that libhdf5 has written in upstream's form, and release acb0200 as JSON; ours are HDF5,
+/// and a damaged one is refused before a container is made.
+#[test]
+fn files_of_properties() {
+    let system = System::start_in_memory(&[]);
+    let old = r#"{"properties": {"cksum_size": 8192, "encryption": 6}, "attributes": {"color": "726564"}}"#;
+    std::fs::write(system.dir().join("json"), old).expect("written");
+    std::fs::copy(tree().join("compat-tests/tests/system/properties.h5"), system.dir().join("libhdf5"))
+        .expect("copied");
+    said(&system, "mkdir tree; echo x > tree/x");
+    for file in ["libhdf5", "json", "ours"] {
+        said(&system, &format!("daos fs copy -s tree -d daos://dev/{file} --preserve-props {file}"));
+        assert!(said(&system, &format!("daos cont get-prop dev {file} cksum_size")).contains("8.0 KiB"), "{file}");
+        assert!(said(&system, &format!("daos cont get-attr dev {file} color")).contains("red"), "{file}");
+        said(&system, &format!("daos fs copy -s daos://dev/{file} -d from-{file} --preserve-props ours"));
+    }
+    assert!(std::fs::read(system.dir().join("ours")).expect("written").starts_with(b"\x89HDF"));
+    let cut = refusal(&system, "head -c 300 ours > cut; daos fs copy -s tree -d daos://dev/cut --preserve-props cut");
+    assert!(cut.contains("damaged") && !said(&system, "daos cont list dev").contains("cut"), "{cut}");
+}
+
+/// Aim: `daos_perf` verifies what it wrote and notices what it didn't, `self_test` reaches an engine, and `daos_metrics` shows a
+/// process's requests.
+#[test]
+fn measuring_tools() {
+    let system = System::start_in_memory(&[]);
+    for options in ["", "-C 8 -A R", "-A -c TINY"] {
+        let report = said(
+            &system,
+            &format!("daos_perf -u dev -o 2 -d 4 -a 2 -n 3 -s 1K {options} -R 'U;p;i=2;k F;p V;i=2;k O'"),
+        );
+        assert_eq!((report.matches("successfully").count(), report.matches("IO/sec").count()), (4, 2), "{report}");
+    }
+    assert!(refusal(&system, "daos_perf -u dev -d 1 -R V").contains("DER_MISMATCH"));
+    assert!(refusal(&system, "daos_perf -u dev -R 'U;s=65'").contains("64 bytes"));
+    assert_eq!(envelope(&system, "daos -j cont list dev")["response"].as_array().map(Vec::len), Some(1));
+
+    let report = said(&system, "self_test -u --endpoint 0:0-1 --message-sizes '(0 0) b65536' -r 20");
+    assert_eq!((report.matches("RPC Failures: 0").count(), report.matches("\t0:1 - ").count()), (2, 2), "{report}");
+    assert!(refusal(&system, "self_test --endpoint 9:0").contains("no rank 9"));
+
+    // Engines of other tests take the first numbers.
+    let pid = system.engines()[0];
+    let has_pid = |index: &u32| {
+        text(&run(&system, &format!("daos_metrics -S {index} -C -p pid")).stdout).contains(&format!(",{pid}\n"))
+    };
+    let index = (0..64).map(|step| step * ID_STEP).find(has_pid).expect("the engine's metrics");
+    let shown = said(&system, &format!("daos_metrics -S {index} -g -p io/ops/update/latency"));
+    assert!(shown.contains("tgt_0: ") && shown.contains("samples: "), "{shown}");
+    assert!(refusal(&system, &format!("daos_metrics -S {index} -p io/op")).contains("no metric"));
+}
+
+/// Aim: to linker and loader the prefix looks like upstream's.
+#[test]
+fn the_prefix_links() {
+    let tool = |name: &str, flag: &str, library: &str| {
+        text(&Command::new(name).arg(flag).arg(stage().join("lib64").join(library)).output().expect("binutils").stdout)
+    };
+    for soname in ["libdaos.so.2", "libgurt.so.4", "libcart.so.4", "libdfs.so", "libduns.so", "libdaos_common.so"] {
+        assert!(tool("readelf", "-d", soname).contains(&format!("soname: [{soname}]")), "{soname}");
+    }
+    assert!(tool("readelf", "-d", "libdaos.so").contains("[libuuid.so.1]"));
+    // A profiler that wraps both names would call itself for ever if one called the other.
+    let symbols = tool("nm", "-D", "libdaos.so");
+    let address =
+        |name: &str| symbols.lines().find_map(|line| line.strip_suffix(&format!(" T {name}"))).expect(name).to_owned();
+    assert_eq!(address("daos_cont_open"), address("daos_cont_open2"));
+}
