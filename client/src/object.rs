@@ -224,7 +224,7 @@ impl Object {
             let timeout = if std::mem::take(&mut is_first) { retry.limit() } else { retry.remaining() };
             let layout = self.borrow_layout()?;
             let is_change = matches!(request.opcode, Opcode::ObjUpdate | Opcode::ObjPunch);
-            if is_change && layout.places(group_of(&layout, request.route).0).nth(1).is_some() {
+            if is_change && changes_by_transaction(&layout, self.oid, request.route) {
                 return Err(Der::AGAIN.err(format!("object {}: several targets have it", self.oid)));
             }
             for rank in context.silent_ranks() {
@@ -366,6 +366,13 @@ fn pick_but(layout: &Layout, oid: ObjectId, route: Route, from: usize, others: &
         Der::UNREACH
             .err(format!("object {oid}: no target of group {group} is in service (pool map {})", layout.version))
     })
+}
+
+/// Whether a change of a group is a transaction: several targets have the group, or its class is replicated, though the pool may
+/// have room for one replica only (`RP_XSF`).
+pub(crate) fn changes_by_transaction(layout: &Layout, oid: ObjectId, route: Route) -> bool {
+    layout.places(group_of(layout, route).0).nth(1).is_some()
+        || ObjectClass::from_id(oid.class()).is_ok_and(ObjectClass::is_replicated)
 }
 
 /// The shards of a route's group that a change has to reach, the leader first.

@@ -14,7 +14,7 @@
 use crate::context::Context;
 use crate::io::Fetched;
 use crate::memory::UserMemory;
-use crate::object::{Object, Route, group_of};
+use crate::object::{Object, Route, changes_by_transaction};
 use crate::transaction::{RESTARTS_MAX, Transaction, ZERO_COPY};
 use crate::view::View;
 use daos_common::wire::object::{DATA_MAX_BYTES, IODS_MAX, RECXS_MAX};
@@ -102,7 +102,7 @@ impl Limits {
     pub(crate) fn of_updates(object: &Object, route: Route, iods: &[Iod]) -> Result<Limits> {
         let has_singles = iods.iter().any(|iod| iod.kind == IodKind::Single);
         let layout = object.borrow_layout()?;
-        if layout.places(group_of(&layout, route).0).nth(1).is_none() {
+        if !changes_by_transaction(&layout, object.oid(), route) {
             return Ok(REQUEST);
         }
         // Each shard may be on its way to another target. Coded data is there once, with at most as much parity, single values in

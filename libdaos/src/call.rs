@@ -46,6 +46,8 @@ impl Call {
             return answer(unsafe { beside::launch(self.0, prepare) });
         }
         // SAFETY: the contract of `on`.
+        unsafe { event::revive(self.0) };
+        // SAFETY: the contract of `on`.
         answer(
             unsafe { event::check(self.0) }.and_then(event::queue_of).and_then(|queue| queue.launch(self.0, prepare)),
         )

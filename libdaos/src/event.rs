@@ -192,7 +192,7 @@ fn with_children<R>(parent: Event, work: impl FnOnce(&mut EventList) -> R) -> R 
     result
 }
 
-/// Gives back what an event holds; it must be initialised anew before its next use.
+/// Gives back what an event holds.
 fn release(event: Event) {
     let inside = private(event);
     if !inside.callbacks.is_null() {
@@ -208,6 +208,19 @@ fn release(event: Event) {
 /// The contract of [`crate::c`].
 pub(crate) unsafe fn is_ended(event: Event) -> bool {
     !event.is_null() && private(event).magic == ENDED
+}
+
+/// Makes an ended event one of its last queue again. Upstream lets such an event be launched, and programs do.
+///
+/// # Safety
+/// The contract of [`crate::c`].
+pub(crate) unsafe fn revive(event: Event) {
+    // SAFETY: the contract; an ended event is in no list.
+    unsafe {
+        if is_ended(event) {
+            init(event, private(event).queue);
+        }
+    }
 }
 
 /// The status, `DAOS_EVS_*`.

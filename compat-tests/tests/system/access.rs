@@ -208,7 +208,7 @@ fn rights_on_pools() {
         for person in world.people.iter_mut().filter(|person| person.name != "zoe") {
             let letters = acl.letters(person);
             let any = |wanted: &str| letters.chars().any(|letter| wanted.contains(letter));
-            let (reads, creates, deletes) = (any("t"), any("wc"), any("wd"));
+            let (reads, creates, deletes) = (any("rt"), any("wc"), any("wd"));
             let writes = reads && (creates || deletes);
             person.may("connect read tank", reads, &acl);
             if reads {
@@ -260,7 +260,7 @@ fn rights_on_containers() {
             if reads {
                 person.may("read", any("r"), &acl);
                 person.may("get-attribute", any("r"), &acl);
-                person.may("get-property", any("rt"), &acl);
+                person.may("get-property", any("t"), &acl);
                 person.may("get-acl", any("a"), &acl);
                 for change in ["write gold", "numbers", "set-attribute", "set-property vault", &set_acl, "snapshot"] {
                     person.may(change, false, &acl);

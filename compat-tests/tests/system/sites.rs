@@ -59,8 +59,8 @@ fn output_and_refusals() {
         assert!(said(&system, &format!("{typed}; {tool} --acl-file typed")).contains("\nA::bin@:r\n"));
     }
     assert!(refusal(&system, "dmg pool create other --size 0,2G").contains("0,2G"));
-    let low = refusal(&system, "daos cont create dev low --type POSIX --file-oclass RP_3G1");
-    assert!(low.contains("RP_3G1") && !low.contains("disk"), "{low}");
+    let low = refusal(&system, "daos cont create dev low --type POSIX --properties rd_fac:1");
+    assert!(low.contains("domain") && !low.contains("disk"), "{low}");
     let warned = said(&system, "daos cont create dev small --properties compression:lz4 2>&1");
     assert_eq!(warned.matches("compression has no effect").count(), 1, "{warned}");
 }

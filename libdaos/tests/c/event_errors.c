@@ -93,7 +93,9 @@ states(void)
 	STEP("an event that is gone");
 	OK(daos_event_fini(&ev));
 	OK(daos_event_fini(&ev));
-	CHECK_RC(daos_kv_put(oh, DAOS_TX_NONE, 0, "key", 1, "x", &ev), -DER_INVAL);
+	OK(daos_kv_put(oh, DAOS_TX_NONE, 0, "key", 1, "x", &ev));
+	wait_for(&ev);
+	OK(daos_event_fini(&ev));
 }
 
 static void
@@ -120,7 +122,7 @@ children(void)
 	OK(daos_event_fini(&one));
 	CHECK(daos_event_next(&parent, NULL) == &two);
 	OK(daos_event_fini(&parent));
-	CHECK_RC(daos_event_fini(&two), -DER_INVAL);
+	OK(daos_event_fini(&two));
 }
 
 struct seen {

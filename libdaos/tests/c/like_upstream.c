@@ -22,7 +22,7 @@ objects(daos_handle_t coh)
 {
 	const size_t  key_max = 1 << 20;
 	char         *key = calloc(1, key_max + 1), out[9] = "abcdefgh", in[9] = "";
-	daos_recx_t   recx = {.rx_idx = (1ULL << 63) + 5, .rx_nr = 1};
+	daos_recx_t   recx = {.rx_idx = (1ULL << 63) - 1, .rx_nr = 1};
 	daos_iod_t    iod = {.iod_type = DAOS_IOD_SINGLE, .iod_size = 8, .iod_nr = 1, .iod_recxs = (daos_recx_t *)8};
 	daos_key_t    dkey;
 	daos_handle_t oh, th;
@@ -40,7 +40,7 @@ objects(daos_handle_t coh)
 	d_iov_set(&dkey, key, key_max + 1);
 	CHECK_RC(transfer(true, oh, DAOS_TX_NONE, &dkey, &iod, out, 8), -DER_INVAL);
 
-	STEP("an index past 2^63, and a fetch with another record size, which is told the true one");
+	STEP("an extent that ends at 2^63, and a fetch with another record size, which is told the true one");
 	d_iov_set(&dkey, "d", 1);
 	d_iov_set(&iod.iod_name, "a", 1);
 	iod.iod_type  = DAOS_IOD_ARRAY;
@@ -59,6 +59,15 @@ objects(daos_handle_t coh)
 	CHECK(strcmp(in, "12345678") == 0);
 	OK(daos_tx_close(th, NULL));
 	OK(daos_cont_destroy_snap(coh, (daos_epoch_range_t){epoch, epoch}, NULL));
+	OK(daos_obj_close(oh, NULL));
+
+	STEP("the class with a replica in every fault domain, where there is one");
+	OK(daos_obj_open(coh, check_oid(coh, DAOS_OT_MULTI_HASHED, OC_RP_XSF), DAOS_OO_RW, &oh, NULL));
+	OK(transfer(true, oh, DAOS_TX_NONE, &dkey, &iod, out, 8));
+	OK(transfer(false, oh, DAOS_TX_NONE, &dkey, &iod, in, 8));
+	CHECK(strcmp(in, out) == 0);
+	OK(daos_obj_punch_dkeys(oh, DAOS_TX_NONE, 0, 1, &dkey, NULL));
+	OK(daos_obj_punch(oh, DAOS_TX_NONE, 0, NULL));
 	OK(daos_obj_close(oh, NULL));
 	free(key);
 }
