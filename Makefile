@@ -109,8 +109,12 @@ tsan: stage
 	compat-tests/tsan/run.sh $(STAGE)
 
 sim: setup
-	$(SIM) --seeds $(or $(SEEDS),1000) --first $(or $(FIRST),1)
-	$(SIM) --seeds $(or $(SEEDS),1000) --first $(or $(FIRST),1) --lasting
+	@# A process keeps some memory of each run: a hundred seeds at a time.
+	first=$(or $(FIRST),1); left=$(or $(SEEDS),1000); while [ $$left -gt 0 ]; do \
+		count=$$((left < 100 ? left : 100)); \
+		$(SIM) --seeds $$count --first $$first && $(SIM) --seeds $$count --first $$first --lasting || exit; \
+		first=$$((first + count)); left=$$((left - count)); \
+	done
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
 faults: harness

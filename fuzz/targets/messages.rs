@@ -46,7 +46,7 @@ const MESSAGES: &[fn(&[u8])] = messages![
     ObjUpdateRequest, ObjFetchRequest, ObjFetchReply, ObjPunchRequest, ObjListRequest, ObjListReply, ObjQueryKeyRequest,
     ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
     TxStageRequest, TxCommitReply,
-    TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart,
+    TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart, TxValidateRequest, ContChangeAclRequest,
 ];
 
 /// Datagrams, each behind its length.
