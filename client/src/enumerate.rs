@@ -8,6 +8,7 @@ use crate::keys::{Anchor, KeyList};
 use crate::memory::UserMemory;
 use crate::object::Object;
 use crate::view::View;
+use daos_common::wire::object::KEY_MAX_BYTES;
 use daos_common::wire::object::ListedRecx;
 use daos_common::{Der, Iod, IodKind, Result};
 use smallvec::smallvec;
@@ -21,8 +22,6 @@ const INLINE: u32 = 1;
 const INLINE_MAX_BYTES: u64 = 1024;
 /// Records in one entry.
 const RECORDS_MAX: u64 = 128;
-/// Room for the one key that is listed at a time; a key has at most 64 KiB.
-const KEY_ROOM_BYTES: u64 = 128 * 1024;
 
 /// What an entry is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -120,7 +119,7 @@ impl Object {
         let mut found = Gathered { entries: Vec::new(), bytes: 0, limit, room: room_bytes, done: 0 };
         while !at.dkey.eof {
             let mut behind = at.dkey.clone();
-            let listed = self.list_dkeys(context, view, &mut behind, 1, KEY_ROOM_BYTES).await?;
+            let listed = self.list_dkeys(context, view, &mut behind, 1, KEY_MAX_BYTES).await?;
             if let Some(dkey) = one_key(listed)? {
                 if !found.fits(dkey.len() as u64) {
                     return Ok(found.full(dkey.len() as u64));
@@ -148,7 +147,7 @@ impl Object {
     ) -> Result<Option<u64>> {
         while !at.akey.eof {
             let mut behind = at.akey.clone();
-            let listed = self.list_akeys(context, view, dkey.to_vec(), &mut behind, 1, KEY_ROOM_BYTES).await?;
+            let listed = self.list_akeys(context, view, dkey.to_vec(), &mut behind, 1, KEY_MAX_BYTES).await?;
             if let Some(akey) = one_key(listed)? {
                 if !found.fits(akey.len() as u64) {
                     return Ok(Some(akey.len() as u64));

@@ -10,7 +10,7 @@ use crate::memory::UserMemory;
 use crate::object::{Object, Route, ShardRequest};
 use crate::pieces::Akeys;
 use crate::view::View;
-use daos_common::wire::object::{ListKind, Listed, ObjVerifyReply, ObjVerifyRequest};
+use daos_common::wire::object::{KEY_MAX_BYTES, ListKind, Listed, ObjVerifyReply, ObjVerifyRequest};
 use daos_common::wire::{Keys, Opcode, decode, encode};
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Recx, Result, flags};
 use daos_erasure::Codec;
@@ -19,8 +19,6 @@ use std::rc::Rc;
 
 /// Dkeys that are listed at once.
 const DKEYS_AT_ONCE: u32 = 512;
-/// Bytes of their keys; the longest key has 64 KiB.
-const DKEYS_ROOM_BYTES: u64 = 128 * 1024;
 /// Data that is compared at once, of an erasure-coded object.
 const WINDOW_BYTES: u64 = 4 << 20;
 /// How often an object is verified as it is now, if that can't be read to the end.
@@ -106,7 +104,7 @@ impl Object {
         while !anchor.eof {
             let (what, limit) = (ListKind::Dkeys, DKEYS_AT_ONCE);
             let listed =
-                self.list(context, &epoch.into(), route, what, Vec::new(), &anchor, limit, DKEYS_ROOM_BYTES).await?;
+                self.list(context, &epoch.into(), route, what, Vec::new(), &anchor, limit, KEY_MAX_BYTES).await?;
             let Listed::Keys(dkeys) = listed.entries else { return Err(self.malformed()) };
             for dkey in dkeys.iter() {
                 let mut from = (Vec::new(), 0);
@@ -192,7 +190,7 @@ impl Coded<'_> {
                 dkey.to_vec(),
                 anchor,
                 DKEYS_AT_ONCE,
-                DKEYS_ROOM_BYTES,
+                KEY_MAX_BYTES,
             );
             let listed = listed.await?;
             match &first {

@@ -176,7 +176,7 @@ fn find_planted(options: &Options, bugs: &[Bug]) -> ExitCode {
 }
 
 /// Bugs that few seeds find, and one that did: it is tried first.
-const RARELY_FOUND: [(Bug, u64); 2] = [(Bug::SkippedResync, 33), (Bug::LastOneIsEnough, 319)];
+const RARELY_FOUND: [(Bug, u64); 2] = [(Bug::SkippedResync, 28), (Bug::LastOneIsEnough, 453)];
 
 /// The first seed or crossing that finds a bug, and what it has found.
 fn find(bug: Bug, options: &Options) -> Option<(String, String)> {

@@ -17,6 +17,8 @@ use xxhash_rust::xxh3::xxh3_64;
 pub const IODS_MAX: usize = 4096;
 /// Extents in one update or fetch, over all descriptors.
 pub const RECXS_MAX: usize = 64 * 1024;
+/// Bytes of one dkey or akey. A listing that has this much room always goes on.
+pub const KEY_MAX_BYTES: u64 = 1 << 20;
 /// Bytes of data in one update. A client asks for no more in one fetch, but a target would answer it.
 pub const DATA_MAX_BYTES: u64 = 4 << 30;
 /// Regions of the sender's memory in one update or fetch.

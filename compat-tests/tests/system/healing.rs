@@ -98,7 +98,7 @@ impl Site {
 }
 
 fn content(file: usize) -> Vec<u8> {
-    (0..file * 100_003 + 1).map(|at| (at * (file + 7) >> 5) as u8).collect()
+    (0..file * 100_003 + 1).map(|at| ((at * (file + 7)) >> 5) as u8).collect()
 }
 
 /// Aim: two ranks that die at once under `rd_fac` 2 are rebuilt without a command, so that two more may go; the first comes back while

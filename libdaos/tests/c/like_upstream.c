@@ -24,12 +24,13 @@ objects(daos_handle_t coh)
 	char         *key = calloc(1, key_max + 1), out[9] = "abcdefgh", in[9] = "";
 	daos_recx_t   recx = {.rx_idx = (1ULL << 63) - 1, .rx_nr = 1};
 	daos_iod_t    iod = {.iod_type = DAOS_IOD_SINGLE, .iod_size = 8, .iod_nr = 1, .iod_recxs = (daos_recx_t *)8};
+	daos_obj_id_t oid = check_oid(coh, DAOS_OT_MULTI_HASHED, OC_S1);
 	daos_key_t    dkey;
 	daos_handle_t oh, th;
 	daos_epoch_t  epoch;
 
 	CHECK(key != NULL);
-	OK(daos_obj_open(coh, check_oid(coh, DAOS_OT_MULTI_HASHED, OC_S1), DAOS_OO_RW, &oh, NULL));
+	OK(daos_obj_open(coh, oid, DAOS_OO_RW, &oh, NULL));
 
 	STEP("keys of 1 MiB; the extents of a single value aren't looked at");
 	d_iov_set(&dkey, key, key_max);
@@ -37,6 +38,7 @@ objects(daos_handle_t coh)
 	OK(transfer(true, oh, DAOS_TX_NONE, &dkey, &iod, out, 8));
 	OK(transfer(false, oh, DAOS_TX_NONE, &dkey, &iod, in, 8));
 	CHECK(strcmp(in, out) == 0);
+	OK(daos_obj_verify(coh, oid, DAOS_EPOCH_MAX));
 	d_iov_set(&dkey, key, key_max + 1);
 	CHECK_RC(transfer(true, oh, DAOS_TX_NONE, &dkey, &iod, out, 8), -DER_INVAL);
 

@@ -9,7 +9,6 @@ use std::ptr::null_mut;
 
 /// Buffers of writes are read at the commit, not at the call (`DAOS_TF_ZERO_COPY`).
 pub const ZERO_COPY: u64 = 1 << 1;
-/// Reads that are under way together may each be of another moment until the commit finds that nothing has changed since the first.
 
 /// Nothing is changed (`DAOS_TF_RDONLY`).
 const READ_ONLY: u64 = 1 << 0;

@@ -27,7 +27,9 @@ use crate::target::history::History;
 use crate::target::share::{Opened, Share};
 use daos_common::ids::EPOCH_MAX;
 use daos_common::oclass::ObjectClass;
-use daos_common::wire::object::{BulkDesc, DataPath, IODS_MAX, ObjFetchRequest, ObjHeader, RECXS_MAX, REGIONS_MAX};
+use daos_common::wire::object::{
+    BulkDesc, DataPath, IODS_MAX, KEY_MAX_BYTES, ObjFetchRequest, ObjHeader, RECXS_MAX, REGIONS_MAX,
+};
 use daos_common::wire::tx::ReadScope;
 use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Result, UnitOid, flags};
@@ -40,8 +42,6 @@ use std::rc::Rc;
 /// An epoch that is further ahead than this, an hour, is no clock's: a program has made it up to read the present, as upstream lets it.
 const FAR_FUTURE: Epoch = 3600 * daos_common::hlc::MAX_OFFSET;
 
-/// Bytes of one key.
-const KEY_MAX_BYTES: usize = 1 << 20;
 /// Dkeys or akeys in one punch.
 const PUNCHED_KEYS_MAX: usize = 64 * 1024;
 

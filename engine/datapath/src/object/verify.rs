@@ -10,7 +10,7 @@ use super::query::ANCHOR_MAX_BYTES;
 use super::read::Run;
 use super::{Scope, Session, check_key, decode};
 use crate::target::Target;
-use daos_common::wire::object::{ListKind, Listed, ListedRecx, ObjVerifyReply, ObjVerifyRequest};
+use daos_common::wire::object::{KEY_MAX_BYTES, ListKind, Listed, ListedRecx, ObjVerifyReply, ObjVerifyRequest};
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, wire};
 use daos_fabric::Incoming;
 use std::rc::Rc;
@@ -22,8 +22,6 @@ const WINDOW_BYTES: u64 = 1 << 20;
 const PART_BYTES: u64 = 16 << 20;
 /// Other requests get their turn after so many bytes at once.
 const YIELD_BYTES: u64 = 64 * 1024;
-/// Room for the one akey that is listed at a time; a key has at most 64 KiB.
-const KEY_ROOM_BYTES: u64 = 128 * 1024;
 
 /// Reads a part of a dkey.
 pub async fn verify(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
@@ -58,7 +56,7 @@ impl Part<'_> {
     async fn read(mut self, mut anchor: Vec<u8>, mut record: u64) -> Result<ObjVerifyReply> {
         loop {
             let (cont, oid) = (&self.session.cont, self.session.oid);
-            let listed = cont.list(oid, self.epoch, &ListKind::Akeys, self.dkey, &anchor, 1, KEY_ROOM_BYTES)?;
+            let listed = cont.list(oid, self.epoch, &ListKind::Akeys, self.dkey, &anchor, 1, KEY_MAX_BYTES)?;
             let Listed::Keys(akeys) = listed.entries else {
                 return Err(Der::MISC.err("the store listed something else than akeys"));
             };
