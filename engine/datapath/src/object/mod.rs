@@ -275,7 +275,9 @@ pub(crate) fn check_punch(dkeys: &[Vec<u8>], akeys: &[Vec<u8>]) -> Result<()> {
 pub(crate) fn check_key(what: &str, key: &[u8]) -> Result<()> {
     match key.len() {
         0 => Err(Der::INVAL.err(format!("empty {what}"))),
-        len if len > KEY_MAX_BYTES => Err(Der::INVAL.err(format!("{what} of {len} bytes; at most {KEY_MAX_BYTES}"))),
+        len if len as u64 > KEY_MAX_BYTES => {
+            Err(Der::INVAL.err(format!("{what} of {len} bytes; at most {KEY_MAX_BYTES}")))
+        }
         _ => Ok(()),
     }
 }
