@@ -126,6 +126,9 @@ func (a attributes) read(names []string) (map[string][]byte, error) {
 		}
 		total, fits := 0, true
 		for i, size := range sizes {
+			if size == 0 { // the library's answer for an attribute that isn't there
+				return nil, refuse(op, names[i], Nonexistent)
+			}
 			total += int(size)
 			fits = fits && size <= room[i]
 		}

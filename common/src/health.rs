@@ -105,7 +105,7 @@ impl Scope {
 
     /// The same when a target that kept its shards comes into service again.
     pub fn of_reintegration(map: &PoolMap, target: &Target, level: DomainKind) -> Option<Scope> {
-        (map.lost_later(target).next().is_some() && map.may_lack_sources(level)).then_some(Scope::Redundant)
+        (map.all_lost_later(target).next().is_some() && map.may_lack_sources(level)).then_some(Scope::Redundant)
     }
 }
 

@@ -63,7 +63,12 @@ pub enum Bug {
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 25] = [
+    pub fn all() -> impl Iterator<Item = Bug> {
+        Bug::ALL.into_iter().chain([Bug::OneFailureAtATime, Bug::NoUncertaintyWindow])
+    }
+
+    /// Those of the first release, whose type this keeps; [`Bug::all`] has the later ones, too.
+    pub const ALL: [Bug; 23] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -87,8 +92,6 @@ impl Bug {
         Bug::InFlightMissed,
         Bug::OneSpeaksForAll,
         Bug::SnapshotsForgotten,
-        Bug::OneFailureAtATime,
-        Bug::NoUncertaintyWindow,
     ];
 
     /// Moments around which a fault shows it, where chance hardly finds it; none: any story may.

@@ -5,6 +5,7 @@
 //! [`PoolMap::validate`] before using it.
 
 mod changes;
+mod deprecated;
 mod extend;
 mod failures;
 

@@ -463,7 +463,10 @@ fn create(key: i32, bytes: usize) -> io::Result<(*mut u8, i32)> {
     // SAFETY: plain system calls.
     unsafe {
         let mut id = libc::shmget(key, bytes, flags);
-        if id < 0 && io::Error::last_os_error().kind() == io::ErrorKind::AlreadyExists && remove_orphan(key) {
+        if id < 0 && io::Error::last_os_error().kind() == io::ErrorKind::AlreadyExists {
+            if !remove_orphan(key) {
+                return Err(io::ErrorKind::AlreadyExists.into());
+            }
             id = libc::shmget(key, bytes, flags);
         }
         if id < 0 {
@@ -512,6 +515,23 @@ mod tests {
     /// An id that engines of a system don't use.
     fn odd_id() -> u32 {
         0x4000_0000 + (std::process::id() % 100_000) * 200
+    }
+
+    /// Aim: a segment that another program has left behind, such as upstream's engine, stays; the next id is taken.
+    #[test]
+    fn foreign_segment_is_passed_over() {
+        let instance = odd_id() + 100;
+        // SAFETY: the child makes one system call and ends.
+        let creator = unsafe {
+            let child = libc::fork();
+            if child == 0 {
+                libc::_exit(libc::shmget(key(instance as i32), 4096, libc::IPC_CREAT | 0o600).min(0));
+            }
+            libc::waitpid(child, ptr::null_mut(), 0)
+        };
+        let taken = Segment::of_engine(instance, 4096).map(|(_, id)| id);
+        assert!(remove(key(instance as i32), creator as u32));
+        assert_eq!(taken.unwrap(), instance + ID_STEP);
     }
 
     /// Aim: a path is found again, its folders are shared, and a full segment says so rather than writing behind its end.

@@ -92,7 +92,7 @@ impl PoolMap {
     }
 
     /// The targets that are away, and were written to when `other` wasn't: they may have what nobody else has.
-    pub fn lost_later<'a>(&'a self, other: &'a Target) -> impl Iterator<Item = &'a Target> {
+    pub fn all_lost_later<'a>(&'a self, other: &'a Target) -> impl Iterator<Item = &'a Target> {
         self.targets.iter().filter(|target| target.state.failed() && target.recency() > other.recency())
     }
 }

@@ -138,7 +138,7 @@ impl PoolService {
         let is_expected = |it: &&Target| {
             !self.absent.borrow().is_lasting(it) || (planted::is(Bug::OneFailureAtATime) && it.spared == Spared::None)
         };
-        if let Some(Target { index, rank, .. }) = map.lost_later(own).find(is_expected) {
+        if let Some(Target { index, rank, .. }) = map.all_lost_later(own).find(is_expected) {
             return Err(Der::BUSY.err(format!("target {index} of rank {rank} was lost later and is not back")));
         }
         let (mut losses, scopes) = (self.losses(), self.scopes(|level| Scope::of_reintegration(&map, own, level)));

@@ -147,6 +147,8 @@ def get_attributes(context, function, handle, names, what, cb_func, owner):
     wanted = (ctypes.c_char_p * count)(*names)
     sizes = (ctypes.c_size_t * count)()
     call(context, function, [handle, count, wanted, None, sizes], what)
+    if 0 in sizes:  # the library's answer for an attribute that isn't there
+        raise DaosApiError(f"{what} returned non-zero. RC: -1005")
     buffers = [ctypes.create_string_buffer(size + 1) for size in sizes]
     places = (ctypes.c_void_p * count)(*map(ctypes.addressof, buffers))
     # Kept with the call until it has ended.
