@@ -35,7 +35,7 @@ SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
 # What `make test-long` runs.
 LONG = consumers-long counts sim sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx glibc trees
+	crates parquet vol adios2 fsx glibc trees guest
 
 .PHONY: help setup build stage harness check test test-long lint unit system abi released fixtures consumers io500 demo install \
 	packages bench bench-rooms bench-table bench-interception clean $(LONG)
@@ -158,6 +158,10 @@ consumers-long: stage
 fsx:
 	@$(MAKE) --no-print-directory stage PROFILE=release
 	compat-tests/consumers/fsx.sh $(CURDIR)/target/stage-release
+
+guest: harness
+	@$(MAKE) --no-print-directory stage PROFILE=release
+	API_MODELS=target/debug/api-models compat-tests/guest/run.sh $(CURDIR)/target/stage-release $(PARTS)
 
 glibc: harness
 	compat-tests/consumers/glibc.sh $(STAGE)

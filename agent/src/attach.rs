@@ -129,11 +129,11 @@ fn complete(
     if request.interface.is_empty() {
         let interface = fabric.choose(wanted, numa_node_of(pid))?;
         hint.interface = interface.name.clone();
-        hint.domain = interface.domain.clone();
+        hint.domain = interface.domain(&provider);
     } else {
         hint.interface = request.interface.clone();
         hint.domain = match request.domain.as_str() {
-            "" => request.interface.clone(),
+            "" => fabric.domain_of(&request.interface, &provider),
             domain => domain.to_string(),
         };
     }

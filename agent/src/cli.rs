@@ -262,7 +262,7 @@ fn net_scan(global: &Global, provider: Option<&str>) -> Result<Outcome> {
             json!({
                 "provider": provider,
                 "device": interface.name,
-                "domain": interface.domain,
+                "domain": interface.domain(provider),
                 "numa_node": interface.numa_node,
                 "net_dev_class": interface.class,
             })
@@ -271,7 +271,7 @@ fn net_scan(global: &Global, provider: Option<&str>) -> Result<Outcome> {
     let mut text = format!("Provider {provider}: {} interface(s)\n", rows.len());
     let mut table = Table::new(&["Interface", "Domain", "NUMA node"]);
     for interface in fabric.interfaces().iter().filter(|interface| interface.supports(provider)) {
-        table.row([interface.name.clone(), interface.domain.clone(), interface.numa_node.to_string()]);
+        table.row([interface.name.clone(), interface.domain(provider), interface.numa_node.to_string()]);
     }
     text.push_str(&table.render());
     Ok(Outcome::new(json!({ "Interfaces": rows }), text))

@@ -2,6 +2,7 @@
 //! servers use, near the client's processor, in turn.
 
 use crate::config::AgentConfig;
+use daos_cli::rdma::{RdmaDevice, needs_rdma};
 use daos_common::{Der, Result};
 use daos_proto::mgmt;
 use std::path::Path;
@@ -15,19 +16,23 @@ const SYSFS: &str = "/sys";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interface {
     pub name: String,
-    /// Name of its RDMA device, else of the interface.
-    pub domain: String,
+    /// Its domain, if that is given by hand.
+    domain: Option<String>,
     pub numa_node: u32,
     /// Hardware type (ARPHRD_*); `None` for an interface given by hand, which fits every class.
     pub class: Option<u32>,
-    has_rdma: bool,
+    rdma: Option<RdmaDevice>,
 }
 
 impl Interface {
     /// Whether the provider works on it: some need an RDMA device.
     pub fn supports(&self, provider: &str) -> bool {
-        let needs_rdma = ["verbs", "cxi", "ucx+rc", "ucx+ud", "ucx+dc"].iter().any(|kind| provider.contains(kind));
-        self.has_rdma || !needs_rdma
+        self.domain.is_some() || self.rdma.is_some() || !needs_rdma(provider)
+    }
+
+    /// The provider's name of it.
+    pub fn domain(&self, provider: &str) -> String {
+        self.domain.clone().or_else(|| self.rdma.as_ref()?.domain(provider)).unwrap_or_else(|| self.name.clone())
     }
 }
 
@@ -52,10 +57,10 @@ impl Fabric {
     pub fn detect(config: &AgentConfig) -> Fabric {
         let by_hand = config.fabric_devices.iter().map(|device| Interface {
             name: device.interface.clone(),
-            domain: device.domain.clone(),
+            domain: Some(device.domain.clone()),
             numa_node: device.numa_node,
             class: None,
-            has_rdma: true,
+            rdma: None,
         });
         let mut interfaces: Vec<Interface> = by_hand.collect();
         if interfaces.is_empty() {
@@ -72,6 +77,12 @@ impl Fabric {
     /// All interfaces.
     pub fn interfaces(&self) -> &[Interface] {
         &self.interfaces
+    }
+
+    /// The domain of an interface that a client has chosen itself.
+    pub fn domain_of(&self, name: &str, provider: &str) -> String {
+        let known = self.interfaces.iter().find(|interface| interface.name == name);
+        known.map_or_else(|| name.to_owned(), |interface| interface.domain(provider))
     }
 
     /// An interface for a client on `numa_node`: one of that node if one fits, else any that fits; in turn.
@@ -108,7 +119,7 @@ impl Fabric {
                 .map(|interface| mgmt::FabricInterface {
                     numa_node: node,
                     interface: interface.name.clone(),
-                    domain: interface.domain.clone(),
+                    domain: interface.domain(wanted.provider),
                     provider: wanted.provider.to_string(),
                 })
                 .collect(),
@@ -142,12 +153,13 @@ fn fits(interface: &Interface, wanted: Wanted<'_>) -> bool {
 
 fn scan(sysfs: &Path) -> Vec<Interface> {
     let Ok(entries) = std::fs::read_dir(sysfs.join("class/net")) else { return Vec::new() };
-    let mut interfaces: Vec<Interface> = entries.flatten().filter_map(|entry| read_interface(&entry.path())).collect();
+    let mut interfaces: Vec<Interface> =
+        entries.flatten().filter_map(|entry| read_interface(sysfs, &entry.path())).collect();
     interfaces.sort_by(|a, b| a.name.cmp(&b.name));
     interfaces
 }
 
-fn read_interface(folder: &Path) -> Option<Interface> {
+fn read_interface(sysfs: &Path, folder: &Path) -> Option<Interface> {
     let read = |file: &str| std::fs::read_to_string(folder.join(file)).ok();
     let name = folder.file_name()?.to_str()?.to_string();
     let class = read("type")?.trim().parse().ok()?;
@@ -157,17 +169,8 @@ fn read_interface(folder: &Path) -> Option<Interface> {
         return None;
     }
     let numa_node = read("device/numa_node").and_then(|node| node.trim().parse::<i32>().ok()).unwrap_or(0).max(0);
-    let rdma = ["device/infiniband", "device/cxi"].iter().find_map(|kind| {
-        let mut devices = std::fs::read_dir(folder.join(kind)).ok()?.flatten();
-        devices.next().and_then(|device| device.file_name().into_string().ok())
-    });
-    Some(Interface {
-        domain: rdma.clone().unwrap_or_else(|| name.clone()),
-        name,
-        numa_node: numa_node.unsigned_abs(),
-        class: Some(class),
-        has_rdma: rdma.is_some(),
-    })
+    let rdma = RdmaDevice::of(sysfs, &name);
+    Some(Interface { name, domain: None, numa_node: numa_node.unsigned_abs(), class: Some(class), rdma })
 }
 
 /// The NUMA node of the processor that process `pid` last ran on; 0 when the machine has one node or doesn't say.
@@ -187,7 +190,8 @@ mod tests {
     use super::*;
 
     fn interface(name: &str, numa_node: u32, class: u32, has_rdma: bool) -> Interface {
-        Interface { name: name.into(), domain: name.into(), numa_node, class: Some(class), has_rdma }
+        let rdma = has_rdma.then(|| RdmaDevice { name: "mlx5_0".into(), port: 1 });
+        Interface { name: name.into(), domain: None, numa_node, class: Some(class), rdma }
     }
 
     /// Aim: class, provider and node decide, near ones in turn, far ones when there is no near one.

@@ -8,7 +8,7 @@ use crate::monitor::Monitor;
 use daos_common::{Der, Error, Result};
 use daos_proto::Message;
 use daos_proto::auth::GetCredResp;
-use daos_proto::drpc::{AsyncHandler, Method, Module, Peer, Reply, Status, decode_body};
+use daos_proto::drpc::{AsyncHandler, Method, Module, Peer, Reason, Reply, Status, decode_body};
 use daos_proto::mgmt::{ClientTelemetryResp, GetAttachInfoReq, GetAttachInfoResp, PoolMonitorReq};
 use std::sync::Arc;
 
@@ -37,11 +37,12 @@ impl Service {
     async fn attach_info(&self, peer: Peer, body: &[u8]) -> Reply {
         let request: GetAttachInfoReq = decode_body(body)?;
         let answer = self.attach.answer(&request, peer.pid, &self.config, &self.fabric).await;
-        let answer = answer.unwrap_or_else(|error| {
+        Ok(answer.map(|answer| answer.encode_to_vec()).unwrap_or_else(|error| {
             tracing::error!(pid = peer.pid, %error, "attach information refused");
-            GetAttachInfoResp { status: error.rc(), ..Default::default() }
-        });
-        Ok(answer.encode_to_vec())
+            let reason = Reason { rc: error.rc(), text: error.message().to_owned() };
+            [GetAttachInfoResp { status: error.rc(), ..Default::default() }.encode_to_vec(), reason.encode_to_vec()]
+                .concat()
+        }))
     }
 
     async fn credential(&self, peer: Peer) -> Reply {

@@ -4,7 +4,7 @@
 //! short (one local round trip) and only happens when attaching, connecting, disconnecting and leaving.
 
 use daos_common::{Der, Error, Rank, Result};
-use daos_proto::drpc::{Client, Method};
+use daos_proto::drpc::{Client, Method, Reason};
 use daos_proto::{Message, auth, mgmt};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -43,6 +43,8 @@ pub struct AttachInfo {
     pub server_version: Option<ServerVersion>,
     /// `NAME=VALUE` of variables that clients are to have unless they are set.
     pub variables: Vec<String>,
+    /// Whether the engines use a shared receive context, if they say.
+    pub shared_receives: Option<bool>,
 }
 
 /// A version of the servers.
@@ -102,6 +104,7 @@ impl Agent {
                 .map(|build| ServerVersion { numbers: [build.major, build.minor, build.patch], tag: build.tag }),
             timeout_seconds: (hint.crt_timeout > 0).then_some(hint.crt_timeout),
             variables: hint.env_vars,
+            shared_receives: (hint.srv_srx_set >= 0).then_some(hint.srv_srx_set > 0),
         })
     }
 
@@ -165,6 +168,9 @@ impl Agent {
 
     fn call<R: Message + Default>(&self, method: Method, request: &impl Message) -> Result<R> {
         let body = self.exchange(method, request.encode_to_vec())?;
+        if let Some(Reason { rc, text }) = Reason::decode(body.as_slice()).ok().filter(|reason| reason.rc != 0) {
+            return Err(Der::from_number(rc).unwrap_or(Der::MISC).err(format!("{}: {text}", self.place())));
+        }
         R::decode(body.as_slice())
             .map_err(|error| Der::PROTO.err(format!("{}: malformed answer: {error}", self.place())))
     }

@@ -16,7 +16,6 @@ use crate::metrics;
 use crate::object::{Object, Route, ShardRequest};
 use crate::operation::Operation;
 use crate::pieces::{Akeys, Limits, REQUEST};
-use crate::rpc::CLOSING_GRACE;
 use crate::transaction::{Change, Data, Reading, Transaction};
 use crate::view::View;
 use daos_common::checksum::{Covered, Kind, Sums, Verifier};
@@ -399,11 +398,8 @@ impl Object {
             encode(&ObjFetchOf { header: &header, dkey, iods, data: &open()?, rooms, verify })
         };
         let reply = self.call_shard(context, request, encode).await;
-        drop(exposed);
-        if !inline && matches!(&reply, Err(error) if error.code() == Der::TIMEDOUT) {
-            // The target is stuck, not dead, and may have begun to write: the provider needs to notice that the memory
-            // is closed before the caller gets it back.
-            context.runtime().sleep(CLOSING_GRACE).await;
+        if let (Ok(_), Some(exposed)) = (&reply, exposed.take()) {
+            exposed.complete();
         }
         reply
     }

@@ -282,7 +282,7 @@ impl Pool {
     /// # Errors
     /// `NONEXIST`: the rank has no share of the pool; `UNREACH`; `TIMEDOUT`.
     pub async fn target_space(&self, context: &Rc<Context>, rank: Rank) -> Result<Vec<[TierSpace; 2]>> {
-        let body = TargetSpaceRequest { pool: self.uuid };
+        let body = TargetSpaceRequest { pool: self.uuid, handle: Some(self.handle) };
         let (reply, _): (TargetSpaceReply, _) = context.call_service(&[rank], Opcode::PoolTargetQuery, &body).await?;
         Ok(reply.targets)
     }

@@ -18,7 +18,7 @@ use crate::context::Context;
 use crate::pool::Pool;
 use daos_common::wire::mgmt::{RankInfoReply, RankInfoRequest};
 use daos_common::wire::tx::TxTarget;
-use daos_common::wire::{Opcode, decode, encode};
+use daos_common::wire::{Opcode, Right, decode, encode};
 use daos_common::{Der, Error, Rank, Result};
 use daos_fabric::{Peer, Reply, Request};
 use futures_util::future::{Either, FutureExt, select};
@@ -38,7 +38,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
 /// How long a target may owe an answer without a word before it counts as silent.
 const SILENCE: Duration = Duration::from_millis(1500);
 /// How long the provider may take to notice that a connection, or memory that was open to a peer, is closed.
-pub(crate) const CLOSING_GRACE: Duration = Duration::from_millis(200);
+const CLOSING_GRACE: Duration = Duration::from_millis(200);
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
@@ -260,7 +260,7 @@ impl Context {
             Some(peer) => Either::Left(self.ask(peer, request, addressee, &asked)),
             None => Either::Right(Box::pin(self.send_watched(addressee, request, &asked))),
         });
-        loop {
+        let answer = loop {
             // The endpoint has a call looked at now and then while it waits.
             let mut is_new = true;
             let answer = poll_fn(|task| match sending.as_mut().poll(task) {
@@ -269,25 +269,32 @@ impl Context {
                 Poll::Pending => Poll::Pending,
             });
             if let Some(answer) = answer.await {
-                return answer;
+                break Some(answer);
             }
             if others() {
-                break;
+                break None;
             }
             if let Either::Left((answer, _)) = select(sending.as_mut(), Box::pin(pool.look_for_map(self))).await {
-                return answer;
+                break Some(answer);
             }
             if !pool.map().find_target(to.rank, to.target).is_ok_and(|target| target.state.takes_part()) {
-                break;
+                break None;
             }
-        }
-        self.note_silence(to.rank);
-        let silent = asked.0.take();
-        if let Some(peer) = silent.filter(|_| writes_back) {
+        };
+        let error = match answer {
+            Some(Err(error)) if error.code() == Der::TIMEDOUT => error,
+            Some(answer) => return answer,
+            None => {
+                self.note_silence(to.rank);
+                Der::TIMEDOUT.err(format!("{opcode:?}: rank {} is silent", to.rank))
+            }
+        };
+        // The target is stuck, not dead, and may be in the middle of a write.
+        if let Some(peer) = asked.0.take().filter(|_| writes_back) {
             self.endpoint().hang_up(&peer);
             self.runtime().sleep(CLOSING_GRACE).await;
         }
-        Err(Der::TIMEDOUT.err(format!("{opcode:?}: rank {} is silent", to.rank)))
+        Err(error)
     }
 
     /// Sends a request and waits for the answer. Both are logged: so one sees which messages a call costs.
@@ -372,6 +379,9 @@ impl Context {
     ) -> Result<(R, Rank)> {
         let mut retry = Retry::new(self);
         let body = encode(body)?;
+        // A connect has it in its body.
+        let needs_credential = opcode.right() == Right::Credential && opcode != Opcode::PoolConnect;
+        let credential = if needs_credential { self.system().agent().credential()? } else { Vec::new() };
         let mut patience = if may_repeat(opcode) { patience } else { Duration::MAX };
         loop {
             let mut last = Der::NO_SERVICE.err(format!("{opcode:?}: no rank of the service is known"));
@@ -379,7 +389,7 @@ impl Context {
             let (later, first): (Vec<Rank>, Vec<Rank>) = ranks.iter().partition(|rank| silent.contains(rank));
             for rank in first.into_iter().chain(later) {
                 let limit = retry.remaining().min(patience);
-                match self.send(rank, 0, opcode, body.clone(), &[], limit).await {
+                match self.send(rank, 0, opcode, body.clone(), &[&credential], limit).await {
                     Ok(reply) => return Ok((decode(reply.message.body())?, rank)),
                     Err(error) if is_elsewhere(error.code()) => {
                         match error.code() {

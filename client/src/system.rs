@@ -55,7 +55,9 @@ impl System {
                 provider: environment("D_PROVIDER", "CRT_PHY_ADDR_STR", Some(info.provider)).unwrap_or_default(),
                 interface: environment("D_INTERFACE", "OFI_INTERFACE", info.interface),
                 domain: environment("D_DOMAIN", "OFI_DOMAIN", info.domain),
-                port: None,
+                auth_key: std::env::var("D_PROVIDER_AUTH_KEY").ok().filter(|key| !key.is_empty()),
+                shared_receives: info.shared_receives,
+                ..FabricConfig::default()
             },
             name: info.system,
             identity,

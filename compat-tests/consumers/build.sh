@@ -55,8 +55,8 @@ fio)
     dir=$cache/fio
     "$here/../../scripts/debian-source.sh" fio "$dir" >&2
     cd "$dir"
-    if [ ! -f config-host.mak ] || ! grep -q CONFIG_DFS config-host.mak; then
-        LDFLAGS="-L$prefix/lib" ./configure --extra-cflags="-I$prefix/include -O1 -g0" >"$log" 2>&1 || fail
+    if [ ! -f config-host.mak ] || ! grep -q CONFIG_DFS config-host.mak || grep -q CONFIG_BUILD_NATIVE config-host.mak; then
+        LDFLAGS="-L$prefix/lib" ./configure --disable-native --extra-cflags="-I$prefix/include -O1 -g0" >"$log" 2>&1 || fail
         grep -q 'DAOS File System (dfs) Engine *yes' "$log" || fail
     fi
     [ "$(cat .headers 2>/dev/null)" = "$headers" ] || touch engines/dfs.c

@@ -33,7 +33,8 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// Reads `D_PROVIDER`, `D_INTERFACE`, `D_DOMAIN`, `D_PORT`, `CRT_TIMEOUT`, `DAOS_VOS_AGG_GAP`, and in milliseconds
+    /// Reads `D_PROVIDER`, `D_INTERFACE`, `D_DOMAIN`, `D_PORT`, `D_PROVIDER_AUTH_KEY`, `DAOS_AUTHENTICATE_ENGINES`,
+    /// `CRT_TIMEOUT`, `DAOS_VOS_AGG_GAP`, and in milliseconds
     /// `SWIM_PROTOCOL_PERIOD_LEN`, `SWIM_PING_TIMEOUT`, `SWIM_SUSPECT_TIMEOUT`; empty values count as not set.
     ///
     /// # Errors
@@ -48,6 +49,9 @@ impl Environment {
                 interface: text("D_INTERFACE"),
                 domain: text("D_DOMAIN"),
                 port,
+                auth_key: text("D_PROVIDER_AUTH_KEY"),
+                shared_receives: None,
+                starts_closed: text("DAOS_AUTHENTICATE_ENGINES").is_some(),
             },
             timeout: timeout.map_or(DEFAULT_TIMEOUT, Duration::from_secs),
             aggregation_gap: gap.map_or(DEFAULT_AGGREGATION_GAP, Duration::from_secs),

@@ -178,24 +178,24 @@ pub fn bare_rma_bandwidth(
             RmaDirection::Write => Access::RemoteWrite,
         };
         // SAFETY: `memory` outlives the registration, and is looked at meanwhile only where the other side reads it.
-        let (region, registration) = unsafe { side.transport.expose(memory.as_mut_ptr(), memory.len(), access) }?;
+        let exposure = unsafe { side.transport.expose(&[(memory.as_mut_ptr(), memory.len())], access) }?;
         let Some(message) = side.receive() else { return Ok(()) };
         let to = side.connect(message.bytes())?;
-        side.send_bytes(to, &daos_common::wire::encode(&region)?)?;
+        side.send_bytes(to, &daos_common::wire::encode(&exposure.descriptors)?)?;
         let mut parts = (0..depth).cycle();
         while let (Some(_), Some(part)) = (side.receive(), parts.next()) {
             let mut sums = Vec::new();
             memory[part * bytes..][..bytes].chunks(32 << 10).for_each(|chunk| Kind::Crc32.sum(chunk, &mut sums));
             std::hint::black_box(sums);
         }
-        drop(registration);
+        drop(exposure);
         Ok(())
     })?;
     let mut side = Side::open(config)?;
     let to = side.introduce(&other.uri)?;
-    let region: BulkDesc = daos_common::wire::decode(side.expect()?.bytes())?;
+    let descriptors: Vec<BulkDesc> = daos_common::wire::decode(side.expect()?.bytes())?;
+    let (region, behind) = descriptors.split_first().ok_or_else(|| Der::INVAL.err("transfers of no bytes"))?;
     let count = local.len() / bytes;
-    let memory = side.transport.local(local.as_mut_ptr(), local.len())?;
     let (mut started, mut done) = (0, 0);
     let start = Instant::now();
     let mut events = Vec::new();
@@ -206,9 +206,9 @@ pub fn bare_rma_bandwidth(
                 // SAFETY: within `local`.
                 local: unsafe { local.as_mut_ptr().add(started * bytes) },
                 len: bytes,
-                desc: memory.desc,
-                remote_addr: region.addr + (started % depth * bytes) as u64,
-                key: region.key,
+                region,
+                offset: (started % depth * bytes) as u64,
+                behind,
             };
             // SAFETY: `local` lives until all transfers are done, and each has its own part of it.
             match unsafe { side.transport.rma(to, &segment, 0) } {

@@ -5,6 +5,7 @@
 //! provider while an operation is under way ([`Buffer::into_raw`], [`Buffer::from_raw`]). The pool owns the memory
 //! itself, so that operations that a closed endpoint never completes leak nothing.
 
+use daos_common::Result;
 use libfabric_sys as lf;
 use std::any::Any;
 use std::cell::RefCell;
@@ -43,7 +44,7 @@ impl Context {
 
 /// Registers buffers for providers that ask for it; the returned value holds the registration.
 pub(crate) trait Registrar {
-    fn register(&self, memory: *mut u8, len: usize) -> Option<(Box<dyn Any>, *mut c_void)>;
+    fn register_buffer(&self, memory: *mut u8, len: usize) -> Result<(Box<dyn Any>, *mut c_void)>;
 }
 
 /// A buffer's memory. The context is first: a provider hands its address back.
@@ -86,15 +87,9 @@ impl Pool {
     fn grow(&self) -> NonNull<Raw> {
         let mut all = self.all.borrow_mut();
         // Zeroed by the allocator: fresh pages stay untouched until a message needs them.
-        let mut data = vec![0u8; BUFFER_BYTES].into_boxed_slice();
-        let registered =
-            self.registrar.as_ref().and_then(|registrar| registrar.register(data.as_mut_ptr(), data.len()));
-        let (registration, desc) = match registered {
-            Some((registration, desc)) => (Some(registration), desc),
-            None => (None, std::ptr::null_mut()),
-        };
-        let raw =
-            Box::new(Raw { context: Context::new(Kind::Send), len: 0, desc, data, slot: all.len(), registration });
+        let data = vec![0u8; BUFFER_BYTES].into_boxed_slice();
+        let (context, desc) = (Context::new(Kind::Send), std::ptr::null_mut());
+        let raw = Box::new(Raw { context, len: 0, desc, data, slot: all.len(), registration: None });
         let raw = NonNull::from(Box::leak(raw));
         all.push(raw);
         raw
@@ -179,9 +174,19 @@ impl Buffer {
         self.raw_mut().len = len.min(BUFFER_BYTES);
     }
 
-    /// The memory's registration, or null.
-    pub(crate) fn desc(&self) -> *mut c_void {
-        self.raw().desc
+    /// The descriptor of its memory, which is registered when this is first asked; null if the provider needs none.
+    ///
+    /// # Errors
+    /// What the registration says.
+    pub(crate) fn desc(&mut self) -> Result<*mut c_void> {
+        if self.raw().registration.is_none()
+            && let Some(registrar) = self.pool.registrar.clone()
+        {
+            let raw = self.raw_mut();
+            let (registration, desc) = registrar.register_buffer(raw.data.as_mut_ptr(), raw.data.len())?;
+            (raw.registration, raw.desc) = (Some(registration), desc);
+        }
+        Ok(self.raw().desc)
     }
 
     pub(crate) fn set_context(&mut self, kind: Kind, token: u64) {

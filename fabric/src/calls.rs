@@ -1,7 +1,7 @@
 //! Calls that wait for their reply.
 //!
 //! A call's id is its slot's number and generation: a late reply to a call that was given up finds another generation
-//! and is dropped. Deadlines are not in a queue of their own: the table remembers the earliest one that it has seen
+//! and is dropped. A random mask over it keeps those who were never called from forging replies. Deadlines are not in a queue of their own: the table remembers the earliest one that it has seen
 //! and is swept when that has passed, so that a call costs no ordered insertion.
 //!
 //! A call that takes long is asked about ([`Calls::overdue`]); one that its peer doesn't know twice ([`Calls::doubt`]) was
@@ -46,6 +46,12 @@ struct Slot {
     state: State,
 }
 
+impl Slot {
+    fn id(&self, index: usize, mask: u64) -> u64 {
+        (u64::from(self.generation) << 32 | index as u64) ^ mask
+    }
+}
+
 /// A call that has waited long.
 pub(crate) struct Overdue {
     /// The call, if its peer is to be asked about it.
@@ -58,6 +64,7 @@ pub(crate) struct Overdue {
 /// The calls of an endpoint.
 #[derive(Default)]
 pub(crate) struct Calls {
+    mask: u64,
     slots: Vec<Slot>,
     free: Vec<u32>,
     /// No deadline is earlier; `None`: nobody waits.
@@ -69,6 +76,11 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
+    pub(crate) fn new(mask: u64) -> Calls {
+        // The highest bit of a slot's number is never set, so no id is 0.
+        Calls { mask: mask | 1 << 31, ..Calls::default() }
+    }
+
     /// A new call; its id is never 0.
     pub(crate) fn start(&mut self, peer: &Rc<PeerEntry>, opcode: u16, now: Instant, deadline: Instant) -> u64 {
         let state = State::Waiting(Waiting {
@@ -92,10 +104,11 @@ impl Calls {
         peer.calls.set(peer.calls.get() + 1);
         self.waiting += 1;
         self.next_sweep = Some(self.next_sweep.map_or(deadline, |next| next.min(deadline)));
-        u64::from(slot.generation) << 32 | u64::from(index)
+        slot.id(index as usize, self.mask)
     }
 
     fn slot(&mut self, id: u64) -> Option<&mut Slot> {
+        let id = id ^ self.mask;
         let slot = self.slots.get_mut((id & 0xffff_ffff) as usize)?;
         (u64::from(slot.generation) == id >> 32).then_some(slot)
     }
@@ -131,7 +144,7 @@ impl Calls {
         let slot = self.slot(id)?;
         let state = std::mem::replace(&mut slot.state, State::Free);
         slot.generation = slot.generation.wrapping_add(1).max(1);
-        self.free.push((id & 0xffff_ffff) as u32);
+        self.free.push((id ^ self.mask) as u32);
         match state {
             State::Waiting(Waiting { peer, .. }) => {
                 peer.calls.set(peer.calls.get().saturating_sub(1));
@@ -163,7 +176,7 @@ impl Calls {
         for (index, slot) in self.slots.iter().enumerate() {
             if let State::Waiting(Waiting { deadline, peer, opcode, .. }) = &slot.state {
                 if *deadline <= now {
-                    let id = u64::from(slot.generation) << 32 | index as u64;
+                    let id = slot.id(index, self.mask);
                     let what = format!("no answer from {} to request {opcode} in time", peer.uri);
                     late.push((id, Error::new(Der::TIMEDOUT, what)));
                 } else {
@@ -194,6 +207,7 @@ impl Calls {
         let mut found = Vec::new();
         for index in (0..count).map(|offset| (from + offset) % count) {
             let slot = &mut self.slots[index];
+            let id = slot.id(index, self.mask);
             let State::Waiting(waiting) = &mut slot.state else { continue };
             let patience = if waiting.doubted { LOOK_AGAIN_AFTER } else { LOOK_AFTER };
             if now.saturating_duration_since(waiting.looked_at) < patience {
@@ -201,7 +215,7 @@ impl Calls {
             }
             waiting.looked_at = now;
             let can_ask = !waiting.is_answered && !waiting.peer.is_stuck();
-            let ask = can_ask.then_some(u64::from(slot.generation) << 32 | index as u64);
+            let ask = can_ask.then_some(id);
             found.push(Overdue { ask, peer: waiting.peer.clone(), waker: waiting.waker.clone() });
             if found.len() == LOOKS_MAX {
                 self.look_from = index + 1;
@@ -232,7 +246,7 @@ impl Calls {
     pub(crate) fn fail_peer(&mut self, peer: &PeerEntry, error: &Error) -> Vec<Waker> {
         let ids: Vec<u64> = (self.slots.iter().enumerate())
             .filter(|(_, slot)| matches!(&slot.state, State::Waiting(it) if std::ptr::eq(Rc::as_ptr(&it.peer), peer)))
-            .map(|(index, slot)| u64::from(slot.generation) << 32 | index as u64)
+            .map(|(index, slot)| slot.id(index, self.mask))
             .collect();
         ids.into_iter().filter_map(|id| self.finish(id, Err(error.clone()))).collect()
     }

@@ -2,6 +2,7 @@
 //!
 //! Sending tries at once; what the provider refuses for lack of room or connection waits in its peer's queue ([`crate::tending`]).
 
+use crate::auth::{AUTHENTICATED, Keys};
 use crate::buffer::{BUFFER_BYTES, Buffer};
 use crate::calls::{Call, Calls};
 use crate::face::{Access, Answer, Exposed, FabricConfig, Incoming, Reply, Request, Statistics};
@@ -48,7 +49,7 @@ pub struct Endpoint {
 pub(crate) struct Core {
     // Offers are registrations of the transport.
     pub(crate) offers: RefCell<HashMap<u64, Offered>>,
-    pub(crate) next_offer: RefCell<u64>,
+    pub(crate) next_offer: Cell<u64>,
     pub(crate) calls: RefCell<Calls>,
     pub(crate) rma: RefCell<RmaTable>,
     incoming: RefCell<VecDeque<Queued>>,
@@ -79,6 +80,7 @@ pub(crate) struct Core {
     /// Requests that have come and are not answered: the asker's instance, the call.
     pub(crate) owed: RefCell<FxHashSet<(u64, u64)>>,
     instance: u64,
+    pub(crate) keys: Keys,
     pub(crate) next_tending: RefCell<Instant>,
     /// When the last look at what has come ended: a turn reads the clock once.
     pub(crate) looked_at: Cell<Instant>,
@@ -92,6 +94,7 @@ struct Queued {
     instance: u64,
     peer: Rc<PeerEntry>,
     message: Message,
+    is_trusted: bool,
 }
 
 impl Endpoint {
@@ -100,14 +103,16 @@ impl Endpoint {
     /// # Errors
     /// `INVAL`: unknown provider or interface; `BUSY`: the port is taken; `NOMEM`; `HG`: libfabric cannot.
     pub fn open(config: &FabricConfig) -> Result<Endpoint> {
-        Ok(Endpoint::over(Box::new(OfiTransport::open(config)?)))
+        let endpoint = Endpoint::over(Box::new(OfiTransport::open(config)?));
+        endpoint.core.keys.is_enforced.set(config.starts_closed);
+        Ok(endpoint)
     }
 
     pub(crate) fn over(transport: Box<dyn Transport>) -> Endpoint {
         let core = Core {
             offers: RefCell::default(),
-            next_offer: RefCell::new(1),
-            calls: RefCell::default(),
+            next_offer: Cell::new(crate::random_u64()),
+            calls: RefCell::new(Calls::new(crate::random_u64())),
             rma: RefCell::default(),
             incoming: RefCell::default(),
             acceptors: RefCell::default(),
@@ -127,6 +132,7 @@ impl Endpoint {
             statistics: RefCell::default(),
             owed: RefCell::default(),
             instance: crate::random_u64().max(1),
+            keys: Keys::default(),
             next_tending: RefCell::new(transport.now()),
             looked_at: Cell::new(transport.now()),
             transport,
@@ -176,7 +182,8 @@ impl Endpoint {
         Accept { core: self.core.clone() }
     }
 
-    /// Opens `regions` of this process's memory to peers.
+    /// Opens `regions` of this process's memory to peers, as one byte string. What a peer writes may be there only after
+    /// [`Exposed::complete`].
     ///
     /// # Errors
     /// `NOMEM`, `HG`: the provider cannot register the memory.
@@ -190,19 +197,9 @@ impl Endpoint {
             // The next request's checksums take longer to make than this one takes to go alone, and the peer can begin meanwhile.
             self.core.gathers.set(false);
         }
-        let mut descriptors = Vec::with_capacity(regions.len());
-        let mut registrations = Vec::with_capacity(regions.len());
-        for &(memory, len) in regions {
-            if len == 0 {
-                descriptors.push(BulkDesc { addr: 0, len: 0, key: 0 });
-                continue;
-            }
-            // SAFETY: the caller's promise.
-            let (descriptor, registration) = unsafe { self.core.transport.expose(memory, len, access) }?;
-            descriptors.push(descriptor);
-            registrations.push(registration);
-        }
-        Ok(Exposed { descriptors, _registrations: registrations, _core: self.core.clone() })
+        // SAFETY: the caller's promise.
+        let exposure = unsafe { self.core.transport.expose(regions, access) }?;
+        Ok(Exposed { exposure, _core: self.core.clone() })
     }
 
     /// Reads `len` bytes of a peer's regions (as one byte string, from `offset`) to `local`.
@@ -344,15 +341,20 @@ impl Future for Accept {
             }
             return Poll::Pending;
         };
-        let Queued { opcode, id, instance, peer, message } = queued;
+        let Queued { opcode, id, instance, peer, message, is_trusted } = queued;
         let answer = Answer { core: self.core.clone(), peer: Peer { entry: peer }, id, instance, answered: false };
-        Poll::Ready(Incoming { opcode, message, answer })
+        Poll::Ready(Incoming { opcode, message, is_trusted, answer })
     }
 }
 
 impl Core {
     pub(crate) fn now(&self) -> Instant {
         self.transport.now()
+    }
+
+    /// Bytes of this endpoint's address.
+    pub(crate) fn address_len(&self) -> u16 {
+        self.transport.address().len() as u16
     }
 
     /// Whether requests wait to be accepted by somebody.
@@ -367,8 +369,7 @@ impl Core {
         if peer.calls.get() == 1 {
             self.begin_waiting(peer, now);
         }
-        let address_len = self.transport.address().len() as u8;
-        let opcode = request.opcode;
+        let (opcode, address_len) = (request.opcode, self.address_len());
         let header = Header { opcode, address_len, ..self.header(MessageKind::Request, id, peer.instance.get()) };
         if let Err(error) = self.send(peer, header, &request.body, request.payload) {
             // The call's future finds the error.
@@ -434,6 +435,7 @@ impl Core {
             opcode: 0,
             status: 0,
             pull: false,
+            raw_key: false,
             address_len: 0,
             id,
             from: self.instance,
@@ -634,7 +636,7 @@ impl Core {
 
     /// Sends a message without content, with our address.
     pub(crate) fn send_bare(self: &Rc<Core>, peer: &Rc<PeerEntry>, kind: MessageKind, (id, status): (u64, i32)) {
-        let address_len = self.transport.address().len() as u8;
+        let address_len = self.address_len();
         let header = Header { address_len, status, ..self.header(kind, id, peer.instance.get()) };
         self.post(peer, &header, &[], &[]);
     }
@@ -663,11 +665,10 @@ impl Core {
                 let peer = Peer { entry: sender };
                 Answer { core: self.clone(), peer, id: header.id, instance: header.from, answered: false }.fail(&error);
             }
-            MessageKind::Request => {
-                let (opcode, id, instance) = (header.opcode, header.id, header.from);
-                self.incoming.borrow_mut().push_back(Queued { opcode, id, instance, peer: sender, message });
-                self.wake_acceptors();
+            MessageKind::Request if header.opcode & AUTHENTICATED != 0 => {
+                self.deliver_authenticated(sender, &header, message)
             }
+            MessageKind::Request => self.queue(sender, &header, message, !self.keys.is_enforced.get()),
             MessageKind::Probe => {
                 let is_known = header.id == 0 || self.owed.borrow().contains(&(header.from, header.id));
                 self.send_bare(&sender, MessageKind::Alive, (header.id, if is_known { 0 } else { UNKNOWN_CALL }));
@@ -681,6 +682,27 @@ impl Core {
             }
             MessageKind::Alive => {}
         }
+    }
+
+    fn deliver_authenticated(self: &Rc<Core>, sender: Rc<PeerEntry>, header: &Header, mut message: Message) {
+        let answer = || {
+            let peer = Peer { entry: sender.clone() };
+            Answer { core: self.clone(), peer, id: header.id, instance: header.from, answered: false }
+        };
+        if header.opcode == AUTHENTICATED {
+            return answer().send(0, &self.challenge(&sender), &[]);
+        }
+        match self.verify(&sender, header.opcode, &mut message) {
+            Ok(is_trusted) => self.queue(sender, header, message, is_trusted),
+            Err(error) => answer().fail(&error),
+        }
+    }
+
+    #[inline]
+    fn queue(&self, peer: Rc<PeerEntry>, header: &Header, message: Message, is_trusted: bool) {
+        let (opcode, id, instance) = (header.opcode & !AUTHENTICATED, header.id, header.from);
+        self.incoming.borrow_mut().push_back(Queued { opcode, id, instance, peer, message, is_trusted });
+        self.wake_acceptors();
     }
 }
 

@@ -3,9 +3,9 @@
 use crate::endpoint::Core;
 use crate::message::Message;
 use crate::peer::Peer;
+use crate::transport::Exposure;
 use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error};
-use std::any::Any;
 use std::os::fd::RawFd;
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,6 +21,12 @@ pub struct FabricConfig {
     pub domain: Option<String>,
     /// Port to listen on; `None` for any.
     pub port: Option<u16>,
+    /// Authorization key of `ofi+cxi`: `SVC_ID:VNI[:INDEX]`.
+    pub auth_key: Option<String>,
+    /// Whether `ofi_rxm` uses a shared receive context; `None` leaves that to the environment.
+    pub shared_receives: Option<bool>,
+    /// Nobody is trusted until [`crate::Endpoint::set_trust`] says whom; else everybody is.
+    pub starts_closed: bool,
 }
 
 /// A request to send.
@@ -59,10 +65,16 @@ pub struct Incoming {
     pub opcode: u16,
     /// Body and payload.
     pub message: Message,
+    pub(crate) is_trusted: bool,
     pub(crate) answer: Answer,
 }
 
 impl Incoming {
+    /// Whether the sender has proved the secret, or no proof is asked for ([`crate::Trust`]).
+    pub fn is_trusted(&self) -> bool {
+        self.is_trusted
+    }
+
     /// The sender, as a peer for RMA.
     pub fn peer(&self) -> &Peer {
         &self.answer.peer
@@ -94,7 +106,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    fn send(&mut self, status: i32, body: &[u8], payload: &[&[u8]]) {
+    pub(crate) fn send(&mut self, status: i32, body: &[u8], payload: &[&[u8]]) {
         if !std::mem::replace(&mut self.answered, true) {
             self.core.owed.borrow_mut().remove(&(self.instance, self.id));
             self.core.send_reply(&self.peer, self.id, self.instance, status, body, payload);
@@ -133,18 +145,23 @@ pub enum Access {
     RemoteWrite,
 }
 
-/// Memory open to peers until dropped.
+/// Memory open to peers. Dropping it gives the transfer up: the memory may hold a part of what the peer has written, and gets no more
+/// of it (over TCP: once the peer is [hung up](crate::Endpoint::hang_up) on).
 pub struct Exposed {
-    pub(crate) descriptors: Vec<BulkDesc>,
     // Closed before the endpoint that it may be bound to.
-    pub(crate) _registrations: Vec<Box<dyn Any>>,
+    pub(crate) exposure: Exposure,
     pub(crate) _core: Rc<Core>,
 }
 
 impl Exposed {
     /// What the peer needs to reach the regions, in their order.
     pub fn descriptors(&self) -> Vec<BulkDesc> {
-        self.descriptors.clone()
+        self.exposure.descriptors.clone()
+    }
+
+    /// Closes it after the peer has answered: the memory then holds what the peer has written.
+    pub fn complete(mut self) {
+        self.exposure.held.complete();
     }
 }
 

@@ -7,11 +7,12 @@
 //! | file | what |
 //! |---|---|
 //! | `endpoint.rs`, `calls.rs`, `peer.rs`, `rma.rs` | calls and answers, bulk transfer |
+//! | `auth.rs` | requests that prove a shared secret |
 //! | `tending.rs` | peers that nothing gets out to, or that are silent |
 //! | `wire.rs` | the header of a message, as a table |
 //! | `packs.rs` | messages that go out together |
 //! | `transport.rs` | the seam below: what the layers above need of a fabric |
-//! | `ofi/` | libfabric as a transport; `ofi/provider.rs` says what `ofi+tcp` picks, `ofi/library.rs` from which libfabric |
+//! | `ofi/` | libfabric as a transport; `ofi/names.rs` says which provider a name means, `ofi/library.rs` from which libfabric |
 //! | `memory.rs` | a network in memory as a transport, with virtual time: [`MemoryNetwork`] |
 //! | `runtime.rs`, `timers.rs`, `wake.rs` | executor, timers, when to spin and when to sleep |
 //! | [`bench`] | what the fabric itself can do, to hold others against |
@@ -22,17 +23,17 @@
 //! [`Endpoint::rma_read`], without a copy.
 //!
 //! # Dead peers
-//! A peer whose address refuses connections is UNREACH within about 20 ms of the first failed send. A peer is asked about every
+//! Over TCP, a peer whose address refuses connections is UNREACH within about 20 ms of the first failed send; over other providers, after 5 s.
+//! A peer is asked about every
 //! call that takes longer than half a second: so its death is noticed, that another process has taken its address, and that the
 //! request or its answer was lost with a connection (NOREPLY). One that is merely silent runs into the call's timeout; who
 //! calls can look at [`Endpoint::silence`] and give it up before.
 //!
 //! # Limits
 //! libfabric's messages about what goes wrong go to stderr only if `FI_LOG_LEVEL` is set (to `warn`, `info` or
-//! `debug`; it knows no `none`). A region that is closed while a peer still writes to it may be written for as long as
-//! the provider needs to notice: whoever gives up a call with a `RemoteWrite` region keeps the memory until the peer is
-//! known to have stopped.
+//! `debug`; it knows no `none`).
 
+mod auth;
 pub mod bench;
 mod buffer;
 mod calls;
@@ -55,11 +56,12 @@ mod wake;
 mod wire;
 
 pub use async_executor::Task;
+pub use auth::Trust;
 pub use endpoint::Endpoint;
 pub use face::{Access, Exposed, FabricConfig, Incoming, Poller, Reply, Request, Statistics};
 pub use memory::{MemoryConfig, MemoryNetwork, Traffic};
 pub use message::Message;
-pub use ofi::{Offer, offers};
+pub use ofi::{Offer, canonical_provider, offers};
 pub use peer::Peer;
 pub use runtime::Runtime;
 pub use wake::RemoteWaker;

@@ -5,10 +5,10 @@ use crate::face::Access;
 use crate::message::Message;
 use crate::peer::PeerEntry;
 use crate::rma::{AtEnd, Direction, Pulled};
+use crate::transport::{Exposure, Held};
 use crate::wire::{self, Header, MAX_MESSAGE_BYTES, MessageKind};
 use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error, Result};
-use std::any::Any;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ const PULL_LIMIT: Duration = Duration::from_secs(120);
 /// A message too long for a buffer, until its receiver has read it.
 pub(crate) struct Offered {
     // Closed before the bytes go.
-    _registration: Box<dyn Any>,
+    _registration: Box<dyn Held>,
     _content: Vec<u8>,
     until: Instant,
 }
@@ -36,20 +36,17 @@ impl Core {
         (header.pull, header.body_len) = (true, body_len as u32);
         header.payload_len = (content.len() - body_len) as u32;
         let (region, offer) = self.offer(content)?;
+        header.raw_key = region.len() > 1;
         self.post(peer, &header, &wire::encode_pull(&region, offer), &[]);
         Ok(())
     }
 
     /// Keeps `content` for its receiver to read.
-    fn offer(&self, mut content: Vec<u8>) -> Result<(BulkDesc, u64)> {
+    fn offer(&self, mut content: Vec<u8>) -> Result<(Vec<BulkDesc>, u64)> {
         // SAFETY: the content stays where it is, untouched, until the registration is dropped with the offer.
-        let (region, registration) =
-            unsafe { self.transport.expose(content.as_mut_ptr(), content.len(), Access::RemoteRead) }?;
-        let offer = {
-            let mut next = self.next_offer.borrow_mut();
-            *next += 1;
-            *next
-        };
+        let Exposure { descriptors: region, held: registration } =
+            unsafe { self.transport.expose(&[(content.as_mut_ptr(), content.len())], Access::RemoteRead) }?;
+        let offer = self.next_offer.replace(self.next_offer.get().wrapping_add(1));
         let until = self.now() + PULL_LIMIT;
         let offered = Offered { _registration: registration, _content: content, until };
         self.offers.borrow_mut().insert(offer, offered);
@@ -69,7 +66,7 @@ impl Core {
     /// Begins to read a message that was too long for a buffer.
     pub(crate) fn start_pull(self: &Rc<Core>, sender: Rc<PeerEntry>, header: Header, content: &[u8]) {
         let (region, release) = match wire::decode_pull(content) {
-            Some((region, release)) if region.len == header.content_len() as u64 => (region, release),
+            Some((region, release)) if region[0].len == header.content_len() as u64 => (region, release),
             _ => {
                 self.statistics.borrow_mut().malformed += 1;
                 let error = Der::PROTO.err(format!("a malformed long message from {}", sender.uri));
@@ -85,7 +82,7 @@ impl Core {
         let memory = (content.as_mut_ptr(), header.content_len());
         let at_end = AtEnd::Deliver(Box::new(Pulled { header: header.clone(), content, release }));
         // SAFETY: the vector has room for that; its memory stays in place, untouched, in the operation until its end.
-        let started = unsafe { self.start_rma(&sender, &[region], 0, memory, Direction::Read, at_end) };
+        let started = unsafe { self.start_rma(&sender, &region, 0, memory, Direction::Read, at_end) };
         if let Err(error) = started {
             self.not_pulled(&header, error);
         }
@@ -108,10 +105,8 @@ impl Core {
         }
         // SAFETY: it has room for as much, and all of that was read into it.
         unsafe { content.set_len(header.content_len()) };
-        let from = Header {
-            address_len: self.transport.address().len() as u8,
-            ..self.header(MessageKind::Release, release, header.from)
-        };
+        let from =
+            Header { address_len: self.address_len(), ..self.header(MessageKind::Release, release, header.from) };
         self.post(&sender, &from, &[], &[]);
         let body = header.body_len as usize;
         self.deliver(sender, header, Message::owned(content, body));

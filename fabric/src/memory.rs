@@ -13,11 +13,10 @@
 //! | [`MemoryNetwork::crash`] | to it: refused, as by a dead process; from it: gone | fails with UNREACH |
 
 use crate::buffer::{BUFFER_BYTES, Buffer, Pool};
-use crate::transport::{Event, LocalMemory, Post, Reach, Route, Segment, Transport};
+use crate::transport::{Event, Exposure, Held, Post, Reach, Route, Segment, Transport};
 use crate::{Access, Endpoint, Runtime};
 use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error, Result};
-use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -392,6 +391,8 @@ struct OpenRegion {
     key: u64,
 }
 
+impl Held for Vec<OpenRegion> {}
+
 impl Drop for OpenRegion {
     fn drop(&mut self) {
         self.net.regions.borrow_mut().remove(&self.key);
@@ -450,13 +451,10 @@ impl Transport for MemoryTransport {
         Post::Posted
     }
 
-    fn local(&self, _memory: *mut u8, _len: usize) -> Result<LocalMemory> {
-        Ok(LocalMemory { desc: std::ptr::null_mut(), _registration: None })
-    }
-
     // SAFETY: the contract of the trait.
-    unsafe fn rma(&self, route: Route, segment: &Segment, token: u64) -> Post<()> {
-        let Segment { write, local, len, remote_addr: addr, key, .. } = *segment;
+    unsafe fn rma(&self, route: Route, segment: &Segment<'_>, token: u64) -> Post<()> {
+        let Segment { write, local, len, region, offset, .. } = *segment;
+        let (addr, key) = (region.addr.wrapping_add(offset), region.key);
         if !self.net.is_alive(self.node) {
             return Post::Again(());
         }
@@ -473,11 +471,14 @@ impl Transport for MemoryTransport {
     }
 
     // SAFETY: the contract of the trait.
-    unsafe fn expose(&self, memory: *mut u8, len: usize, access: Access) -> Result<(BulkDesc, Box<dyn Any>)> {
-        let key = self.net.next_random();
-        self.net.regions.borrow_mut().insert(key, Region { node: self.node, memory, len, access });
-        let region = OpenRegion { net: self.net.clone(), key };
-        Ok((BulkDesc { addr: 0, len: len as u64, key }, Box::new(region)))
+    unsafe fn expose(&self, regions: &[(*mut u8, usize)], access: Access) -> Result<Exposure> {
+        let open = |&(memory, len): &(*mut u8, usize)| {
+            let key = self.net.next_random();
+            self.net.regions.borrow_mut().insert(key, Region { node: self.node, memory, len, access });
+            (BulkDesc { addr: 0, len: len as u64, key }, OpenRegion { net: self.net.clone(), key })
+        };
+        let (descriptors, held): (_, Vec<OpenRegion>) = regions.iter().filter(|(_, len)| *len > 0).map(open).unzip();
+        Ok(Exposure { descriptors, held: Box::new(held) })
     }
 
     fn poll(&self, events: &mut Vec<Event>) -> usize {

@@ -44,6 +44,11 @@ impl Message {
         Message { content: Content::Owned(bytes), body: 0..body, payload: body..len }
     }
 
+    /// Drops the end of the body.
+    pub(crate) fn truncate_body(&mut self, len: usize) {
+        self.body.end = self.body.end.min(self.body.start + len);
+    }
+
     /// The encoded body.
     pub fn body(&self) -> &[u8] {
         self.content.bytes().get(self.body.clone()).unwrap_or_default()

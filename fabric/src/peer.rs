@@ -1,5 +1,6 @@
 //! Peers: who they are, how they are reached, and what waits to be sent to them.
 
+use crate::auth::Session;
 use crate::packs::Pack;
 use crate::transport::Route;
 use std::cell::{Cell, RefCell};
@@ -67,6 +68,7 @@ pub(crate) struct PeerEntry {
     pub(crate) instance: Cell<u64>,
     /// The version of the protocol that it speaks, as last heard; 0: not known.
     pub(crate) protocol: Cell<u16>,
+    pub(crate) session: Session,
     /// Messages that go out with the next ones.
     pub(crate) open: RefCell<Option<Pack>>,
     /// In order; not empty exactly when the peer is in the endpoint's list of stuck peers.
@@ -96,6 +98,7 @@ impl PeerEntry {
             route,
             instance: Cell::new(0),
             protocol: Cell::new(0),
+            session: Session::default(),
             open: RefCell::default(),
             waiting: RefCell::default(),
             stuck_since: Cell::new(None),

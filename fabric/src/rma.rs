@@ -4,7 +4,7 @@
 
 use crate::endpoint::{Core, WRITTEN_PER_TURN};
 use crate::peer::{PeerEntry, Waiting};
-use crate::transport::{LocalMemory, Post, Segment};
+use crate::transport::{Post, Segment};
 use crate::wire::Header;
 use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error, Result};
@@ -43,7 +43,6 @@ pub(crate) struct RmaOp {
     region: usize,
     region_offset: u64,
     local: *mut u8,
-    memory: LocalMemory,
     /// Bytes not posted yet.
     left: usize,
     in_flight: usize,
@@ -126,10 +125,6 @@ impl Core {
             ));
         }
         let (region, region_offset) = locate(remote, offset);
-        let memory = match len {
-            0 => LocalMemory { desc: std::ptr::null_mut(), _registration: None },
-            _ => self.transport.local(local, len)?,
-        };
         let op = RmaOp {
             peer: peer.clone(),
             write: direction == Direction::Write,
@@ -137,7 +132,6 @@ impl Core {
             region,
             region_offset,
             local,
-            memory,
             left: len,
             in_flight: 0,
             error: None,
@@ -184,9 +178,9 @@ impl Core {
                 write: op.write,
                 local: op.local,
                 len,
-                desc: op.memory.desc,
-                remote_addr: region.addr.wrapping_add(op.region_offset),
-                key: region.key,
+                region,
+                offset: op.region_offset,
+                behind: &op.remote[op.region + 1..],
             };
             // SAFETY: the starter of the operation keeps the memory valid until its end.
             match unsafe { self.transport.rma(op.peer.route, &segment, index as u64) } {

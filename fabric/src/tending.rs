@@ -27,6 +27,8 @@ const CHECK_AFTER: Duration = Duration::from_millis(20);
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// How long nothing may get out to a peer before it counts as unreachable, whatever its address says.
 const STUCK_LIMIT: Duration = Duration::from_secs(30);
+/// The same for a server whose address can't be checked in another way.
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 impl Core {
     /// Tries again what waits, whatever its time when there is new `room`; how much went out.
@@ -169,7 +171,9 @@ impl Core {
     fn tend_stuck(self: &Rc<Core>, peer: &Rc<PeerEntry>, now: Instant) -> bool {
         let Some(since) = peer.stuck_since.get() else { return false };
         let stuck_for = now.saturating_duration_since(since);
-        if stuck_for >= STUCK_LIMIT && !peer.held.get() {
+        // A peer that is called is a server, which always polls: if nothing gets out to it, it is gone or has another address.
+        let is_blind = peer.calls.get() > 0 && !self.transport.can_reach();
+        if stuck_for >= if is_blind { CONNECT_LIMIT } else { STUCK_LIMIT } && !peer.held.get() {
             self.peer_gone(peer, "nothing can be sent to it");
             return true;
         }

@@ -7,8 +7,6 @@ use crate::Access;
 use crate::buffer::Buffer;
 use daos_common::wire::object::BulkDesc;
 use daos_common::{Error, Result};
-use std::any::Any;
-use std::ffi::c_void;
 use std::os::fd::RawFd;
 use std::time::Instant;
 
@@ -35,20 +33,29 @@ pub(crate) enum Event {
     RmaDone(u64, Result<()>),
 }
 
-/// Local memory of a read or write, registered where the provider wants it so.
-pub(crate) struct LocalMemory {
-    pub(crate) desc: *mut c_void,
-    pub(crate) _registration: Option<Box<dyn Any>>,
-}
-
 /// One read or write of contiguous memory on both sides.
-pub(crate) struct Segment {
+pub(crate) struct Segment<'a> {
     pub(crate) write: bool,
     pub(crate) local: *mut u8,
     pub(crate) len: usize,
-    pub(crate) desc: *mut c_void,
-    pub(crate) remote_addr: u64,
-    pub(crate) key: u64,
+    /// The peer's region, and where in it.
+    pub(crate) region: &'a BulkDesc,
+    pub(crate) offset: u64,
+    /// The descriptors that follow it: they may hold its raw key.
+    pub(crate) behind: &'a [BulkDesc],
+}
+
+/// Memory that is open to peers.
+pub(crate) struct Exposure {
+    /// What peers reach it by, as one byte string.
+    pub(crate) descriptors: Vec<BulkDesc>,
+    pub(crate) held: Box<dyn Held>,
+}
+
+/// Keeps memory open to peers until it is dropped.
+pub(crate) trait Held {
+    /// The peer has finished: puts what it has written in place, if it isn't there yet.
+    fn complete(&mut self) {}
 }
 
 /// What is known about a peer that cannot be reached over the fabric.
@@ -68,7 +75,7 @@ pub(crate) enum Reach {
 pub(crate) trait Transport {
     /// This endpoint's URI.
     fn uri(&self) -> &str;
-    /// This endpoint's address, at most 255 bytes.
+    /// This endpoint's address, of a length that [`crate::wire::padded_address_len`] gives.
     fn address(&self) -> &[u8];
     /// The address in a URI.
     fn parse_uri(&self, uri: &str) -> Result<Vec<u8>>;
@@ -85,20 +92,18 @@ pub(crate) trait Transport {
     /// Sends a buffer of messages. With `told` it comes back if that fails later; else it may be sent without a
     /// completion.
     fn send(&self, route: Route, buffer: Buffer, told: bool) -> Post<Buffer>;
-    /// Prepares local memory for reads and writes.
-    fn local(&self, memory: *mut u8, len: usize) -> Result<LocalMemory>;
     /// Reads or writes; the memory stays valid until the event.
     ///
     /// # Safety
     /// `segment.local..+len` is valid, and unaliased for a read, until [`Event::RmaDone`].
-    unsafe fn rma(&self, route: Route, segment: &Segment, token: u64) -> Post<()>;
+    unsafe fn rma(&self, route: Route, segment: &Segment<'_>, token: u64) -> Post<()>;
     /// The longest segment.
     fn max_segment(&self) -> usize;
     /// Opens memory to peers until the returned value is dropped.
     ///
     /// # Safety
     /// The memory stays valid, and unaliased for remote writes, until then.
-    unsafe fn expose(&self, memory: *mut u8, len: usize, access: Access) -> Result<(BulkDesc, Box<dyn Any>)>;
+    unsafe fn expose(&self, regions: &[(*mut u8, usize)], access: Access) -> Result<Exposure>;
     /// Moves things on and adds what happened to `events`; how many operations ended, without events too.
     fn poll(&self, events: &mut Vec<Event>) -> usize;
     /// Descriptors that become readable when `poll` has something to do.

@@ -5,7 +5,8 @@ mod common;
 use common::{Server, open, request};
 use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, wire};
-use daos_fabric::Access;
+use daos_fabric::{Access, Endpoint, FabricConfig, Runtime};
+use futures_util::FutureExt;
 use std::time::Duration;
 
 const UPDATE: u16 = 60;
@@ -76,7 +77,7 @@ fn update_and_fetch() {
             // SAFETY: the memory outlives the call, which ends after the transfer.
             let exposed = unsafe { endpoint.expose(&regions, access) }.unwrap();
             let body = wire::encode(&(0u64, total as u64, exposed.descriptors())).unwrap();
-            runtime.block_on(endpoint.call(&peer, request(opcode, &body, &[]))).map(|_| ())
+            runtime.block_on(endpoint.call(&peer, request(opcode, &body, &[]))).map(|_| exposed.complete())
         };
         let mut memory = sent.clone();
         call(UPDATE, &mut memory, Access::RemoteRead).unwrap();
@@ -106,7 +107,7 @@ fn offsets() {
     let exposed = unsafe { endpoint.expose(&regions, Access::RemoteWrite) }.unwrap();
     let body = wire::encode(&(900u64, 1200u64, exposed.descriptors())).unwrap();
     runtime.block_on(endpoint.call(&peer, request(FETCH, &body, &[]))).unwrap();
-    drop(exposed);
+    exposed.complete();
     assert!(target[900..2100] == memory[900..2100]);
     assert!(target[..900].iter().chain(&target[2100..]).all(|&byte| byte == 0));
 }
@@ -173,4 +174,51 @@ fn wrong_regions() {
             Err(error) => panic!("{error}"),
         }
     }
+}
+
+/// Aim: no key of a region follows from the one before.
+#[test]
+fn keys_are_unpredictable() {
+    let (runtime, mut memory) = (open(), [0u8; 64]);
+    // SAFETY: `memory` outlives the registrations.
+    let key = |_| {
+        unsafe { runtime.endpoint().expose(&[(memory.as_mut_ptr(), 64)], Access::RemoteRead) }.unwrap().descriptors()[0]
+            .key
+    };
+    let keys: Vec<u64> = (0..100).map(key).collect();
+    let steps: std::collections::BTreeSet<u64> = keys.windows(2).map(|pair| pair[1].wrapping_sub(pair[0])).collect();
+    assert!(steps.len() > 90, "{keys:?}");
+}
+
+/// Aim: a peer that writes after a transfer was given up doesn't reach the memory, also where no key stops it: over shared memory it
+/// writes by address. Nor does it reach the memory of the next transfer.
+#[test]
+fn late_writes_land_nowhere() {
+    let config = FabricConfig { provider: "ofi+shm".into(), ..FabricConfig::default() };
+    let [owner, writer] = [(); 2].map(|()| Runtime::new(Endpoint::open(&config).unwrap()).unwrap());
+    let (peer, data) = (writer.endpoint().peer(&owner.endpoint().uri()).unwrap(), vec![9u8; 1 << 20]);
+    let mut memories = [vec![1u8; 1 << 20], vec![1u8; 1 << 20]];
+    // SAFETY: the memory outlives the registration.
+    let expose = |memory: &mut [u8]| {
+        unsafe { owner.endpoint().expose(&[(memory.as_mut_ptr(), memory.len())], Access::RemoteWrite) }.unwrap()
+    };
+    let write = |remote: &[BulkDesc], len| {
+        // SAFETY: `data` outlives the transfer, which is awaited.
+        let mut write = std::pin::pin!(unsafe { writer.endpoint().rma_write(&peer, remote, 0, data.as_ptr(), len) });
+        while write.as_mut().now_or_never().is_none() {
+            owner.endpoint().progress();
+            writer.endpoint().progress();
+        }
+        owner.endpoint().progress();
+    };
+    let given_up = expose(&mut memories[0]);
+    write(&given_up.descriptors(), data.len());
+    let late = given_up.descriptors();
+    drop(given_up);
+    let next = expose(&mut memories[1]);
+    write(&next.descriptors(), 100_000);
+    write(&late, data.len());
+    next.complete();
+    assert!(memories[0].iter().all(|byte| *byte == 1));
+    assert!(memories[1][..100_000] == data[..100_000] && memories[1][100_000..].iter().all(|byte| *byte == 1));
 }

@@ -335,6 +335,12 @@ pub struct DevArgs {
     /// Keep metadata on the data tier (MD-on-SSD): the memory tier may then be lost, as in a power failure.
     #[arg(long)]
     pub md_on_ssd: bool,
+    /// Fabric provider, such as ofi+tcp;ofi_rxm, ofi+shm or ofi+verbs.
+    #[arg(long, default_value = "ofi+tcp")]
+    pub provider: String,
+    /// Network interface of the fabric. On any but lo, whoever reaches it has all rights: there are no certificates.
+    #[arg(long, default_value = "lo")]
+    pub fabric_iface: String,
     /// System name.
     #[arg(long, default_value = "daos_server")]
     pub name: String,

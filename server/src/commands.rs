@@ -58,7 +58,8 @@ fn start(cli: &Cli, args: &StartArgs) -> Result<()> {
     }
     config.control_log_json |= cli.json_logging;
     log::start(&config, cli.syslog)?;
-    for warning in config.durability_warnings().into_iter().chain(config.unused_keys.clone()) {
+    let without_dax = (0..config.engines.len()).filter_map(|index| config.dax_warning(index));
+    for warning in config.durability_warnings().into_iter().chain(without_dax).chain(config.unused_keys.clone()) {
         tracing::warn!("{warning}");
         // Whoever starts the server must see this, wherever the log goes and whatever its mask is.
         if cli.syslog || config.control_log_file.is_some() || !tracing::enabled!(tracing::Level::WARN) {

@@ -217,7 +217,8 @@ impl Ctl {
         instance.forget();
         instance.storage_formatted();
         instance.start();
-        let warning = self.server.config.durability_warning(instance.index);
+        let config = &self.server.config;
+        let warning = config.durability_warning(instance.index).or_else(|| config.dax_warning(instance.index));
         let lines = [formatted.note, warning.map(|text| format!("{WARNING_PREFIX}{text}")).unwrap_or_default()];
         Ok(lines.join("\n").trim().to_string())
     }
@@ -247,7 +248,7 @@ impl Ctl {
                 let smd_devices = vec![SmdDevice { ctrlr: None, ..known.clone() }];
                 return NvmeController { smd_devices, ..known.ctrlr.clone().unwrap_or_default() };
             }
-            let bytes = storage::device_bytes(tier, device);
+            let bytes = crate::bdev::bytes(tier, device);
             NvmeController {
                 model: format!("{} device", tier.class.name()),
                 pci_addr: device.clone(),

@@ -2,6 +2,7 @@
 
 use crate::config::{EngineConfig, ServerConfig, TierClass};
 use crate::sys;
+use daos_cli::rdma::RdmaDevice;
 use daos_common::{Der, Error, Result};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -87,6 +88,11 @@ pub fn environment(engine: &EngineConfig) -> Vec<(String, String)> {
     }
     set("D_PROVIDER", engine.provider.clone());
     set("D_INTERFACE", engine.fabric_iface.clone());
+    if let Some(domain) =
+        RdmaDevice::of(Path::new("/sys"), &engine.fabric_iface).and_then(|it| it.domain(&engine.provider))
+    {
+        set("D_DOMAIN", domain);
+    }
     set("D_PORT", engine.fabric_port.to_string());
     if engine.crt_timeout_s > 0 {
         set("CRT_TIMEOUT", engine.crt_timeout_s.to_string());
@@ -136,6 +142,7 @@ pub fn spawn(config: &ServerConfig, index: usize, nvme_conf: Option<&Path>, for_
         .args(for_check.then_some("-C"))
         .env_clear()
         .envs(environment(engine))
+        .envs((!config.transport.allow_insecure).then_some(("DAOS_AUTHENTICATE_ENGINES", "1")))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());

@@ -164,7 +164,7 @@ fn nvme(machine: &Machine, command: NvmeCommand) -> Result<Outcome> {
     if pages.is_some_and(|pages| pages > 0) && found.iter().any(|it| it.driver == "nvme") {
         outcome
             .text
-            .push_str("Devices with driver nvme are the kernel's: give them to engines with SPDK's scripts/setup.sh\n");
+            .push_str("Devices with driver nvme are ready: engines use them through the kernel, without huge pages\n");
     }
     Ok(outcome)
 }

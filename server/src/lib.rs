@@ -21,6 +21,7 @@
 #![deny(unsafe_code)] // one fence: `sys`
 
 pub mod access;
+mod bdev;
 pub mod certs;
 pub mod cli;
 pub mod commands;
@@ -31,6 +32,7 @@ mod devices;
 pub mod drpc;
 mod durable;
 pub mod engine_process;
+mod engine_secret;
 mod group_map;
 mod host;
 pub mod instance;

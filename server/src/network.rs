@@ -2,11 +2,13 @@
 
 use crate::mgmt::attach::device_class;
 use daos_cli::hardware::{DeviceKind, Machine};
+use daos_cli::rdma::RdmaDevice;
 use daos_cli::{Outcome, Table};
 use daos_common::Result;
 use daos_proto::ctl::{FabricInterface, NetworkScanResp};
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 /// Scans this host for `provider`: one such as `ofi+tcp`, or all, if it is `all` or empty. Priorities are the order in which
 /// libfabric would take providers.
@@ -15,7 +17,8 @@ use std::collections::BTreeMap;
 /// `INVAL`: libfabric has nothing to offer.
 pub fn scan(provider: &str, excluded: &[&str]) -> Result<NetworkScanResp> {
     let machine = Machine::here();
-    let devices: Vec<_> = machine.devices().into_iter().filter(|device| device.kind == DeviceKind::Network).collect();
+    let devices = machine.devices().into_iter().filter(|device| device.kind == DeviceKind::Network);
+    let devices: Vec<_> = devices.map(|it| (it.clone(), RdmaDevice::of(Path::new("/sys"), &it.name))).collect();
     let (mut interfaces, mut order) = (Vec::<FabricInterface>::new(), Vec::new());
     for offer in daos_fabric::offers()? {
         if !matches!(provider, "" | "all") && offer.provider != provider {
@@ -25,11 +28,12 @@ pub fn scan(provider: &str, excluded: &[&str]) -> Result<NetworkScanResp> {
             order.push(offer.provider.clone());
             order.len() - 1
         });
-        // An RDMA device goes by a name of its own, and has the interface's hardware.
-        let hardware = std::fs::canonicalize(format!("/sys/class/infiniband/{}/device", offer.device)).ok();
-        let address = hardware.and_then(|path| Some(path.file_name()?.to_str()?.to_string()));
-        let is_it = |name: &str, pci: &Option<String>| name == offer.device || (address.is_some() && *pci == address);
-        for device in devices.iter().filter(|it| is_it(&it.name, &it.pci_address)) {
+        let is_on = |interface: &str, rdma: Option<&RdmaDevice>| match rdma.and_then(|it| it.domain(&offer.provider)) {
+            // UCX has one domain for all devices.
+            Some(domain) => domain == offer.device || offer.device == "ucx",
+            None => interface == offer.device,
+        };
+        for (device, _) in devices.iter().filter(|(device, rdma)| is_on(&device.name, rdma.as_ref())) {
             let interface = FabricInterface {
                 provider: offer.provider.clone(),
                 numanode: device.numa_node,

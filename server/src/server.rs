@@ -8,6 +8,7 @@ use crate::access::{self, Guard};
 use crate::config::ServerConfig;
 use crate::ctl::Ctl;
 use crate::drpc::EngineCalls;
+use crate::engine_secret;
 use crate::instance::{Instance, Wanted, supervise};
 use crate::mgmt::check::Checking;
 use crate::mgmt::{Mgmt, Replicas, events};
@@ -18,6 +19,7 @@ use daos_common::{Der, Error, Result};
 use daos_proto::control::{Caller, Component, Mgmt as MgmtClient, ask_mgmt};
 use daos_proto::ctl::ctl_svc_server::CtlSvcServer;
 use daos_proto::drpc::{Listener, SERVER_SOCKET};
+use daos_proto::mgmt::engine_secret_req::Holder;
 use daos_proto::mgmt::mgmt_svc_server::MgmtSvcServer;
 use daos_proto::mgmt::{JoinReq, JoinResp};
 use daos_proto::ms::replicas_server::ReplicasServer;
@@ -52,6 +54,8 @@ pub(crate) const LOG_EVERY: u32 = 60;
 
 /// The server of this host; see the module.
 pub struct Server {
+    /// What its engines know of their secret.
+    pub(crate) secrets: engine_secret::Told,
     /// Its configuration.
     pub config: ServerConfig,
     /// Its engines, by number.
@@ -218,6 +222,10 @@ impl Server {
     }
 
     async fn join_once(self: &Arc<Server>, request: &JoinReq) -> Result<JoinResp> {
+        if let Some(instance) = self.instances.get(request.idx as usize) {
+            let holder = Holder { uuid: request.uuid.clone(), incarnation: request.incarnation };
+            engine_secret::before_join(self, instance, holder).await?;
+        }
         if self.leads().await {
             self.mgmt().check_replacement(request, None).await?;
             return self.mgmt().join(request.clone(), None).await;
@@ -407,6 +415,7 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
     let (is_replica, address) = place_in_system(&config).await;
     let instances = (0..config.engines.len()).map(|index| Arc::new(Instance::new(index))).collect();
     let server = Arc::new(Server {
+        secrets: engine_secret::Told::default(),
         config,
         instances,
         address,
@@ -429,6 +438,9 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
     });
     tasks.spawn(serve_grpc(Arc::clone(&server), listener));
     tasks.spawn(group_map::distribute(Arc::clone(&server)));
+    if !server.config.transport.allow_insecure {
+        tasks.spawn(engine_secret::maintain(Arc::clone(&server)));
+    }
     if let Some(listener) = exporter {
         let engines = server.instances.clone();
         tasks.spawn(until_stopped(

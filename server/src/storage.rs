@@ -12,9 +12,8 @@
 //! "auto_faulty":{"max_io_errs":10,"max_csum_errs":N}}`; `bytes` is per device.
 
 use crate::config::{AutoFaulty, BdevTier, EngineConfig, ServerConfig, TierClass};
-use crate::durable;
-use crate::engine_process::{PROGRAM as ENGINE, find_program};
 use crate::superblock::Superblock;
+use crate::{bdev, durable};
 use daos_common::{Der, Error, Result};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, mount};
@@ -42,7 +41,7 @@ pub struct NvmeConf {
 pub struct NvmeConfTier {
     /// `file`, `kdev` or `nvme`.
     pub class: String,
-    /// Paths or PCI addresses.
+    /// Paths; PCI addresses for SPDK.
     pub devices: Vec<String>,
     /// Bytes of each device; 0 for its own size.
     pub bytes: u64,
@@ -54,7 +53,11 @@ impl NvmeConf {
     fn of(engine: &EngineConfig) -> NvmeConf {
         let tier = |tier: &BdevTier| NvmeConfTier {
             class: tier.class.name().to_string(),
-            devices: tier.devices.clone(),
+            devices: tier
+                .devices
+                .iter()
+                .map(|it| bdev::block_device(tier.class, it).unwrap_or_else(|| it.clone()))
+                .collect(),
             bytes: tier.bytes,
             roles: match tier.roles.is_empty() {
                 true => vec!["data".to_string()],
@@ -92,13 +95,7 @@ pub fn format(config: &ServerConfig, index: usize, reformat: bool) -> Result<For
     }
     let devices = || engine.bdevs.iter().flat_map(|tier| tier.devices.iter().map(|device| (tier.class, device)));
     for (class, device) in devices() {
-        check_device(class, device)?;
-        if class == TierClass::Nvme {
-            check_nvme(config, device)?;
-        }
-        if class == TierClass::Kdev && !reformat {
-            check_blank(device)?;
-        }
+        bdev::check_formattable(config, class, device, reformat)?;
     }
     let note = prepare_mount(engine)?;
     clear(mount, reformat)?;
@@ -111,7 +108,7 @@ pub fn format(config: &ServerConfig, index: usize, reformat: bool) -> Result<For
     std::fs::create_dir_all(&home).map_err(|error| Error::from(error).at(home.display()))?;
     remove_file(&Superblock::path(&home))?;
     write_nvme_conf(&home, engine)?;
-    if reformat && devices().any(|(class, _)| class == TierClass::Nvme) {
+    if reformat && uses_spdk(engine) {
         durable::replace(&home.join(FORMAT_MARK), b"")?;
     }
     let superblock = Superblock::new(&config.name);
@@ -135,19 +132,24 @@ pub fn erase(config: &ServerConfig, index: usize) -> Result<()> {
     if config.control_metadata.is_some() {
         clear_control_metadata(config, index, &home, true)?;
     }
-    if home.is_dir() && engine.bdevs.iter().any(|tier| tier.class == TierClass::Nvme) {
+    if home.is_dir() && uses_spdk(engine) {
         durable::replace(&home.join(FORMAT_MARK), b"")?;
     }
     blank_devices(engine)
+}
+
+fn uses_spdk(engine: &EngineConfig) -> bool {
+    let mut addresses = engine.bdevs.iter().filter(|tier| tier.class == TierClass::Nvme).flat_map(|tier| &tier.devices);
+    addresses.any(|address| bdev::block_device(TierClass::Nvme, address).is_none())
 }
 
 /// Has the devices of an engine that it can lay out anew. Those that only it can reach are formatted by it.
 fn blank_devices(engine: &EngineConfig) -> Result<()> {
     for tier in &engine.bdevs {
         for device in &tier.devices {
-            match tier.class {
-                TierClass::Kdev => blank(device)?,
-                TierClass::Nvme => {}
+            match bdev::block_device(tier.class, device) {
+                Some(path) => bdev::blank(&path)?,
+                None if tier.class == TierClass::Nvme => {}
                 _ => remove_file(Path::new(device))?,
             }
         }
@@ -184,79 +186,6 @@ pub fn prepare_memory(config: &ServerConfig, engine: &EngineConfig) -> Result<()
         }
     }
     Ok(())
-}
-
-/// How much of a block device is looked at, and blanked when it is formatted anew. The engine lays out blank ones.
-const FRONT_BYTES: usize = 1 << 20;
-
-/// That this host has a device of class `nvme`, and an engine that can drive it.
-fn check_nvme(config: &ServerConfig, address: &str) -> Result<()> {
-    if !Path::new("/sys/bus/pci/devices").join(address.to_ascii_lowercase()).exists() {
-        return Err(Der::NONEXIST.err(format!("bdev_list: this host has no PCI device {address}; see `lspci -D`")));
-    }
-    let engine = config.engine_program.clone().map_or_else(|| find_program(ENGINE), Ok)?;
-    let version = std::process::Command::new(&engine).arg("--version").output();
-    match version.map_err(|error| Error::from(error).at(engine.display()))?.stdout.ends_with(b"SPDK\n") {
-        true => Ok(()),
-        false => Err(Der::NOTSUPPORTED.err(format!(
-            "bdev_list: {address} is of class nvme, but {} was built without SPDK; leave the disk to the kernel and use class kdev",
-            engine.display()
-        ))),
-    }
-}
-
-/// Checks that an entry of `bdev_list` can be a device of its class.
-///
-/// # Errors
-/// `INVAL`: it is of another kind; `NONEXIST`: it, or the directory of a file, isn't there.
-pub fn check_device(class: TierClass, device: &str) -> Result<()> {
-    let path = Path::new(device);
-    if class == TierClass::Nvme {
-        // Only the engine can reach it. DOMAIN:BUS:DEVICE.FUNCTION
-        return match !device.contains('/') && device.split([':', '.']).count() == 4 {
-            true => Ok(()),
-            false => Err(Der::INVAL.err(format!("bdev_list: {device:?} is no PCI address, e.g. 0000:81:00.0"))),
-        };
-    }
-    if class == TierClass::Kdev {
-        let place = |error: std::io::Error| Error::from(error).at(format!("bdev_list: {device}"));
-        if !std::os::unix::fs::FileTypeExt::is_block_device(&path.metadata().map_err(place)?.file_type()) {
-            return Err(Der::INVAL.err(format!("bdev_list: {device} is no block device; class file is for files")));
-        }
-        return Ok(());
-    }
-    match path.parent() {
-        _ if !path.is_absolute() => Err(Der::INVAL.err(format!("bdev_list: {device} is not an absolute path"))),
-        Some(dir) if dir.is_dir() => Ok(()),
-        _ => Err(Der::NONEXIST.err(format!("bdev_list: the directory of {device} doesn't exist; make it"))),
-    }
-}
-
-fn check_blank(device: &str) -> Result<()> {
-    let mut front = vec![0; FRONT_BYTES];
-    let got = std::fs::File::open(device).and_then(|mut file| std::io::Read::read(&mut file, &mut front));
-    let got = got.map_err(|error| Error::from(error).at(format!("bdev_list: {device}")))?;
-    match front[..got].iter().all(|byte| *byte == 0) {
-        true => Ok(()),
-        false => Err(Der::BUSY.err(format!("{device} holds data; format with --force (destroys it)"))),
-    }
-}
-
-/// Size of a device: what the configuration says for a file, its own for a block device; 0 if that can't be found out.
-pub fn device_bytes(tier: &BdevTier, device: &str) -> u64 {
-    if tier.bytes > 0 {
-        return tier.bytes;
-    }
-    let end = |mut file: std::fs::File| std::io::Seek::seek(&mut file, std::io::SeekFrom::End(0));
-    std::fs::File::open(device).and_then(end).unwrap_or(0)
-}
-
-fn blank(device: &str) -> Result<()> {
-    let written = std::fs::OpenOptions::new().write(true).open(device).and_then(|mut file| {
-        std::io::Write::write_all(&mut file, &vec![0; FRONT_BYTES])?;
-        file.sync_all()
-    });
-    written.map_err(|error| Error::from(error).at(device))
 }
 
 /// Sees to it that the memory tier's directory is there: class ram gets a tmpfs, unless the directory holds something, which that
@@ -308,9 +237,14 @@ fn mount_tmpfs(engine: &EngineConfig) -> Result<(), Errno> {
 
 /// Whether something is mounted exactly there.
 pub fn is_mount_point(path: &Path) -> bool {
-    let Ok(path) = path.canonicalize() else { return false };
-    let Ok(table) = std::fs::read_to_string("/proc/self/mountinfo") else { return false };
-    table.lines().filter_map(|line| line.split(' ').nth(4)).any(|field| Path::new(&unescape(field)) == path)
+    mount_options(path).is_some()
+}
+
+/// The options of the file system that is mounted exactly there, separated by commas.
+pub fn mount_options(path: &Path) -> Option<String> {
+    let (path, table) = (path.canonicalize().ok()?, std::fs::read_to_string("/proc/self/mountinfo").ok()?);
+    let is_there = |line: &&str| line.split(' ').nth(4).is_some_and(|field| Path::new(&unescape(field)) == path);
+    table.lines().rfind(is_there)?.rsplit(' ').next().map(str::to_owned)
 }
 
 /// Undoes the octal escapes of the mount table.

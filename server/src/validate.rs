@@ -4,7 +4,7 @@
 //! meant for another host, or for this one after it has been set up.
 
 use crate::config::{self, EngineConfig, ServerConfig, TierClass};
-use crate::{storage, sys};
+use crate::sys;
 use daos_cli::Outcome;
 use daos_cli::hardware::Machine;
 use daos_common::size::print_size_decimal;
@@ -22,12 +22,13 @@ pub fn run(file: Option<&Path>, machine: &Machine) -> Result<Outcome> {
     let config = config::load(&config::find(file)?)?;
     // Only a kernel device has to be looked at to know that its name is wrong.
     let named = config.engines.iter().flat_map(devices).filter(|(class, _)| *class != TierClass::Kdev);
-    let mut errors = named.filter_map(|(class, device)| storage::check_device(class, device).err());
+    let mut errors = named.filter_map(|(class, device)| crate::bdev::check_name(class, device).err());
     if let Some(error) = errors.find(|error| error.code() == Der::INVAL) {
         return Err(error.at(config.path.display()));
     }
     let mut warnings = config.durability_warnings();
     let is_durable = warnings.is_empty() && !config.engines.is_empty();
+    warnings.extend((0..config.engines.len()).filter_map(|index| config.dax_warning(index)));
     warnings.extend(host_warnings(&config, machine));
     warnings.extend(config.unused_keys.clone());
     let summary = match (config.engines.len(), is_durable) {
@@ -67,7 +68,7 @@ fn host_warnings(config: &ServerConfig, machine: &Machine) -> Vec<String> {
 
 fn engine_warnings(engine: &EngineConfig) -> Vec<String> {
     let interface = missing_interface(&engine.fabric_iface).map(|problem| format!("fabric_iface {problem}"));
-    let errors = devices(engine).filter_map(|(class, device)| storage::check_device(class, device).err());
+    let errors = devices(engine).filter_map(|(class, device)| crate::bdev::check_name(class, device).err());
     let errors = errors.map(|error| error.message().to_string());
     interface.into_iter().chain(missing_provider(&engine.provider)).chain(errors).collect()
 }
@@ -78,7 +79,10 @@ fn devices(engine: &EngineConfig) -> impl Iterator<Item = (TierClass, &String)> 
 
 fn missing_provider(provider: &str) -> Option<String> {
     // Without the utility provider that may be layered on it.
-    let core = |name: &str| name.split(';').next().unwrap_or_default().to_string();
+    let core = |name: &str| match daos_fabric::canonical_provider(name) {
+        ucx if ucx.starts_with("ucx+") => "ucx+all".to_string(),
+        other => other.split(';').next().unwrap_or_default().to_string(),
+    };
     let offers = daos_fabric::offers().unwrap_or_default();
     let known: BTreeSet<String> = offers.iter().map(|offer| core(&offer.provider)).collect();
     let list = || Vec::from_iter(known.iter().map(String::as_str)).join(", ");

@@ -17,11 +17,13 @@ pub mod mgmt;
 pub mod object;
 pub mod pipeline;
 pub mod pool;
+mod rights;
 pub mod tx;
 
 pub(crate) use body::{Grown, decode_versioned};
 pub use body::{OLDEST, ShortBody, VERSION, decode, encode, encode_behind, encode_short, pool_of};
 pub use keys::Keys;
+pub use rights::Right;
 
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +69,7 @@ opcodes! {
     PoolAttr = 23, "[`pool::AttrRequest`] → [`pool::AttrReply`].";
     PoolListCont = 24, "[`pool::PoolHandleRequest`] → [`pool::PoolListContReply`].";
     PoolEvict = 25, "Server or agent on behalf of dead clients: [`pool::PoolEvictRequest`] → [`pool::PoolEvictReply`].";
-    PoolTargetQuery = 26, "Engine to engine, context 0: [`pool::TargetSpaceRequest`] → [`pool::TargetSpaceReply`].";
+    PoolTargetQuery = 26, "Context 0 of a rank of the pool: [`pool::TargetSpaceRequest`] → [`pool::TargetSpaceReply`].";
     PoolHandleCheck = 27, "Engine to pool service: [`pool::HandleCheckRequest`] → [`pool::HandleCheckReply`].";
     PoolHandleRevoke = 28, "Pool service to engines: [`pool::HandleRevokeRequest`] → ().";
     PoolMapFetch = 29, "[`pool::PoolHandleRequest`] → [`pool::PoolMapReply`].";

@@ -227,6 +227,8 @@ pub struct PoolEvictReply {
 pub struct TargetSpaceRequest {
     /// The pool.
     pub pool: Uuid,
+    /// A client's pool handle. Since version 18.
+    pub handle: Option<Uuid>,
 }
 
 /// Space of each target of a rank, and how far they have come with what they get from others.

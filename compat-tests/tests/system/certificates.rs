@@ -33,3 +33,38 @@ fn secured_system() {
     std::fs::rename(&aside, &certificate).expect("renamed");
     system.said("daos", &["container", "list", "tank"]);
 }
+
+/// Aim: the manual's three steps renew all certificates while the system runs and is used; afterwards the old ones are worthless.
+#[test]
+fn renewal() {
+    let system = Engines::start_secured(2);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "512M"]);
+    system.said("daos_server", &["certs", "generate", &system.path("new").display().to_string()]);
+    let (installed, new) = (system.path("daosCA/certs"), |name: &str| system.read(&format!("new/daosCA/certs/{name}")));
+    let old = |name: &str| system.read(&format!("daosCA/certs/{name}"));
+    let install = |files: &[(&str, String)]| {
+        for (name, content) in files {
+            let (file, beside) = (installed.join(name), installed.join("beside"));
+            std::fs::write(&beside, content).expect("written");
+            std::fs::set_permissions(&beside, file.metadata().expect("installed").permissions()).expect("a mode");
+            std::fs::rename(beside, file).expect("replaced");
+        }
+    };
+    let works = || {
+        system.tool("dmg", &["pool", "query", "tank"]).status.success()
+            && system.tool("daos", &["container", "list", "tank"]).status.success()
+    };
+    let (trusted, old_admin) =
+        (["daosCA.crt", "clients/agent.crt"], ["admin.crt", "admin.key"].map(|name| (name, old(name))));
+
+    install(&trusted.map(|name| (name, old(name) + &new(name))));
+    assert!(works());
+    for own in [["agent.crt", "agent.key"], ["server.crt", "server.key"], ["admin.crt", "admin.key"]] {
+        install(&own.map(|name| (name, new(name))));
+        assert!(works(), "{own:?}");
+    }
+    install(&trusted.map(|name| (name, new(name))));
+    assert!(works());
+    install(&old_admin);
+    assert!(!works());
+}

@@ -60,13 +60,27 @@ impl Engines {
         system
     }
 
+    /// One engine whose data tier is a block device. Its storage isn't formatted.
+    pub fn start_on_device(device: &str) -> Engines {
+        let dir = folder(1, |_| {});
+        let file = dir.path().join("server.yml");
+        let config = std::fs::read_to_string(&file).expect("a file");
+        let (before, _) = config.split_once("class: file").expect("a data tier");
+        std::fs::write(&file, format!("{before}class: kdev\n    bdev_list: [{device}]\n")).expect("written");
+        let server =
+            daemon(dir.path(), "daos_server", &["start", "-o"], "server.yml").spawn().expect("daos_server runs");
+        let system = Engines::with_agent(dir, 1, server);
+        system.wait_for("the server answers", || system.tool("dmg", &["storage", "scan"]).status.success());
+        system
+    }
+
     fn with_agent(dir: TempDir, count: usize, server: Child) -> Engines {
         let agent = daemon(dir.path(), "daos_agent", &["start", "-o"], "agent.yml").spawn().expect("daos_agent runs");
         Engines { server, agent, dir, count }
     }
 
-    fn wait_until_joined(&self) {
-        let joined = format!("0-{} Joined", self.count - 1);
+    pub fn wait_until_joined(&self) {
+        let joined = if self.count == 1 { "0 Joined".to_owned() } else { format!("0-{} Joined", self.count - 1) };
         self.wait_for("all ranks joined", || self.states() == joined);
         self.wait_for("the agent's socket", || self.path("run/daos_agent.sock").exists());
     }
@@ -299,7 +313,7 @@ fn stopped_rank(system: &Engines) {
     let states = if rank == "1" { "0 Joined, 1 Stopped" } else { "0 Stopped, 1 Joined" };
     assert_eq!(system.states(), states);
     let seen = system.said("dmg", &["pool", "query", "tank"]);
-    assert!(seen.contains(&format!("Dead ranks: {rank}\n")), "{seen}");
+    assert!(seen.contains(&format!("Dead ranks: [{rank}]\n")), "{seen}");
     system.said("daos", &["container", "create", "tank", "more"]);
     system.said("daos", &["container", "destroy", "tank", "more"]);
     system.said("dmg", &["pool", "destroy", "barrel", "--force"]);

@@ -86,18 +86,24 @@ impl System {
 
     /// As [`System::start`], with a certain `daos_server`, which starts the programs beside it.
     pub fn start_with(server: &Path, arguments: &[&str]) -> System {
-        System::start_in("/tmp", server, arguments)
+        System::start_in("/tmp", server, arguments, &[])
     }
 
     /// As [`System::start`], in memory and without a data tier: it never waits for a disk that others keep busy.
     pub fn start_in_memory(arguments: &[&str]) -> System {
-        System::start_in("/dev/shm", &stage().join("bin/daos_server"), &[arguments, &["--data-size", "0"]].concat())
+        System::start_in_environment(arguments, &[])
     }
 
-    fn start_in(parent: &str, server: &Path, arguments: &[&str]) -> System {
+    /// As [`System::start_in_memory`], with variables for the daemons and for all commands.
+    pub fn start_in_environment(arguments: &[&str], variables: &[(&str, &Path)]) -> System {
+        let arguments = [arguments, &["--data-size", "0"]].concat();
+        System::start_in("/dev/shm", &stage().join("bin/daos_server"), &arguments, variables)
+    }
+
+    fn start_in(parent: &str, server: &Path, arguments: &[&str], variables: &[(&str, &Path)]) -> System {
         let dir = tempfile::Builder::new().prefix("daos").tempdir_in(parent).expect("a temporary folder");
         let mut command = Command::new(server);
-        command.arg("dev").arg("--dir").arg(dir.path()).args(arguments);
+        command.arg("dev").arg("--dir").arg(dir.path()).args(arguments).envs(variables.iter().copied());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut server = command.spawn().expect("daos_server runs");
         let (send, lines) = mpsc::channel();
@@ -112,7 +118,8 @@ impl System {
                 }
             });
         }
-        let mut environment = HashMap::new();
+        let mut environment: HashMap<_, _> =
+            variables.iter().map(|(name, value)| (name.to_string(), value.display().to_string())).collect();
         let mut said = String::new();
         let started = Instant::now();
         while ["DAOS_AGENT_DRPC_DIR", "DAOS_POOL", "DAOS_CONT", "DAOS_CONTROL_CONFIG"]

@@ -65,6 +65,7 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("CHK_REG_POOL", "DER_NOSYS", ""),
     ("CHK_REPORT", "DER_NOSYS", ""),
     ("MGMT_BIO_HEALTH_QUERY", "DER_NONEXIST", r#""storage", "query""#),
+    ("/mgmt.MgmtSvc/SystemEngineSecret", "DER_NOTAPPLICABLE", "enforces engine authentication"),
     ("MGMT_CHK_ACT", "DER_NOSYS", ""),
     ("MGMT_CHK_MEND", "DER_NOTAPPLICABLE", r#""check", "repair""#),
     ("MGMT_CHK_PROP", "DER_NOSYS", ""),
@@ -100,6 +101,7 @@ const TAKEN: &[(&str, &str)] = &[
     ("mgmt.CheckQueryReq", "shallow seqs"),
     ("mgmt.CheckSetPolicyReq", "flags"),
     ("mgmt.ContSetOwnerReq", "owner_user owner_group"),
+    ("mgmt.EngineSecret", "enforced"),
     ("mgmt.GetAttachInfoReq", "all_ranks interface domain"),
     ("mgmt.GetGroupStatusReq", "map_version"),
     ("mgmt.LeaderQueryReq", "hosts"),
@@ -125,6 +127,7 @@ const TAKEN: &[(&str, &str)] = &[
 
 /// What is called last, since it may end engines, and behind it what may then empty their storage.
 const LAST: &[&[&str]] = &[
+    &["MGMT_SET_SECRET"],
     &["MGMT_GROUP_UPDATE"],
     &["MGMT_SET_RANK"],
     &["/ctl.CtlSvc/StopRanks", "/ctl.CtlSvc/ResetFormatRanks"],

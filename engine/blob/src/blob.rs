@@ -38,6 +38,11 @@ impl Blob {
         Blob { inner: Rc::new(Inner { ring: ring.clone(), shared, extents, file, bytes, behind: Cell::new(false) }) }
     }
 
+    /// Its device, and where it is there.
+    pub(crate) fn parts(&self) -> (&Arc<Shared>, &Arc<Extents>) {
+        (&self.inner.shared, &self.inner.extents)
+    }
+
     /// Its bytes, a multiple of the device's cluster.
     pub fn bytes(&self) -> u64 {
         self.inner.bytes
@@ -98,14 +103,7 @@ impl Blob {
                 return Ok(());
             }
             inner.behind.set(false);
-            let (file, buffer) = (inner.file.clone(), Rc::new(inner.ring.buffer(0)));
-            let extents = Arc::clone(&inner.extents);
-            let part = Part { action: Action::Flush, file, device_offset: 0, buffer, at: 0, len: 0, _extents: extents };
-            inner.ring.start(part).await.map_err(|error| {
-                inner.behind.set(true);
-                inner.shared.health.failed(false);
-                inner.error(Der::IO, format!("flushing: {error}"))
-            })
+            inner.flush().await.inspect_err(|_| inner.behind.set(true))
         }
     }
 
@@ -138,12 +136,22 @@ impl Blob {
             let written = Rc::clone(&inner).transfer(offset, data, action).await;
             // Only now: a flush that is under way does not cover it.
             inner.behind.set(inner.behind.get() || action == Action::WriteBehind);
-            written.map(drop)
+            written?;
+            if action == Action::Write && inner.shared.ignores_fua { Box::pin(inner.flush()).await } else { Ok(()) }
         }
     }
 }
 
 impl Inner {
+    async fn flush(&self) -> Result<()> {
+        let (file, buffer, extents) = (self.file.clone(), Rc::new(self.ring.buffer(0)), Arc::clone(&self.extents));
+        let part = Part { action: Action::Flush, file, device_offset: 0, buffer, at: 0, len: 0, _extents: extents };
+        self.ring.start(part).await.map_err(|error| {
+            self.shared.health.failed(false);
+            self.error(Der::IO, format!("flushing: {error}"))
+        })
+    }
+
     fn check(&self, offset: u64, len: u64) -> Result<()> {
         if self.extents.deleted.load(Ordering::Acquire) {
             return Err(self.error(Der::NONEXIST, "it was deleted".to_owned()));

@@ -7,7 +7,7 @@ use crate::medium::Medium;
 use crate::memory::Pool;
 use crate::ring::Ring;
 use crate::table::{Run, Table, allocate, clusters_of, mark};
-use crate::{BLOCK, Buffer};
+use crate::{BLOCK, Buffer, Smart, discard, ioctl};
 use daos_common::{Der, Error, Result};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -64,13 +64,17 @@ pub(crate) struct Shared {
     pub(crate) health: Health,
     /// Parts of it are memory: a flush of the whole would write that too.
     pub(crate) is_mapped: AtomicBool,
+    /// It is a block device, and has not refused a discard.
+    pub(crate) discards: AtomicBool,
+    /// A durable write needs a flush behind it.
+    pub(crate) ignores_fua: bool,
     state: Mutex<State>,
 }
 
 /// The table in force, and what it does not say.
 #[derive(Default)]
-struct State {
-    table: Table,
+pub(crate) struct State {
+    pub(crate) table: Table,
     /// Clusters of deleted blobs that someone may still write to; not reused before they are let go.
     dying: Vec<Weak<Extents>>,
     /// Extents of the blobs that are open.
@@ -83,6 +87,13 @@ pub(crate) struct Extents {
     pub(crate) runs: Vec<Run>,
     /// The blob was deleted: no new requests.
     pub(crate) deleted: AtomicBool,
+}
+
+impl Shared {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        // The state is changed only by assignments that cannot panic halfway.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Drop for Shared {
@@ -103,6 +114,15 @@ impl Device {
     /// What went wrong since it was opened.
     pub fn errors(&self) -> Errors {
         self.shared.health.errors()
+    }
+
+    /// The SMART values of its controller. It blocks for a moment.
+    ///
+    /// # Errors
+    /// `NO_PERM`: the process lacks `CAP_SYS_ADMIN`; `NOTSUPPORTED`, `IO`: it is no NVMe device of the kernel.
+    pub fn smart(&self) -> Result<Smart> {
+        let file = self.shared.medium.file().ok_or_else(|| Der::NOTSUPPORTED.err("SPDK drives the device"))?;
+        Ok(Smart::parse(&ioctl::smart_log(file)?))
     }
 
     /// Whether it is marked faulty: it takes no more writes then, and what is on it is still read.
@@ -164,16 +184,12 @@ impl Device {
         }
         let table = read_tables(&medium, &superblock).map_err(place)?;
         let state = Mutex::new(State { table, ..State::default() });
-        Ok(Device {
-            shared: Arc::new(Shared {
-                medium,
-                path: path.to_owned(),
-                superblock,
-                health: Health::default(),
-                is_mapped: AtomicBool::new(false),
-                state,
-            }),
-        })
+        let (discards, all) = (AtomicBool::new(medium.is_block_device()), 0..superblock.clusters);
+        let (path, health, is_mapped) = (path.to_owned(), Health::default(), AtomicBool::new(false));
+        let ignores_fua = medium.ignores_fua();
+        let shared = Arc::new(Shared { ignores_fua, medium, path, superblock, health, is_mapped, discards, state });
+        discard::free_clusters(&shared, vec![all]);
+        Ok(Device { shared })
     }
 
     /// Makes a blob of `bytes` (rounded up to clusters), durably. A blob of that id and size that exists is no
@@ -187,7 +203,7 @@ impl Device {
         }
         let superblock = &self.shared.superblock;
         let wanted = bytes.div_ceil(superblock.cluster_bytes).max(1);
-        let mut state = self.state();
+        let mut state = self.shared.state();
         if let Some(runs) = state.table.blobs.get(&id) {
             let has = clusters_of(runs);
             if has == wanted {
@@ -213,12 +229,12 @@ impl Device {
     /// # Errors
     /// `IO`.
     pub fn delete_blob(&self, id: BlobId) -> Result<()> {
-        let mut state = self.state();
+        let mut state = self.shared.state();
         let mut table = state.table.clone();
-        if table.blobs.remove(&id).is_none() {
-            return Ok(());
-        }
+        let Some(runs) = table.blobs.remove(&id) else { return Ok(()) };
         self.commit(&mut state, table)?;
+        let clusters = |run: &Run| u64::from(run.first)..u64::from(run.first) + u64::from(run.count);
+        discard::free_clusters(&self.shared, runs.iter().map(clusters).collect());
         let open = std::mem::take(&mut state.open);
         for (other, extents) in open {
             match extents.upgrade() {
@@ -236,13 +252,13 @@ impl Device {
     /// The blobs and their sizes in bytes.
     pub fn blobs(&self) -> Vec<(BlobId, u64)> {
         let cluster = self.shared.superblock.cluster_bytes;
-        self.state().table.sizes().map(|(id, clusters)| (id, clusters * cluster)).collect()
+        self.shared.state().table.sizes().map(|(id, clusters)| (id, clusters * cluster)).collect()
     }
 
     /// All and free bytes.
     pub fn space(&self) -> (u64, u64) {
         let Superblock { cluster_bytes, clusters, .. } = self.shared.superblock;
-        let free = self.state().used(clusters).iter().filter(|used| !**used).count() as u64;
+        let free = self.shared.state().used(clusters).iter().filter(|used| !**used).count() as u64;
         (clusters * cluster_bytes, free * cluster_bytes)
     }
 
@@ -257,7 +273,7 @@ impl Device {
     /// `NOTSUPPORTED`: a disk of SPDK can't be mapped; `IO`.
     pub fn places(&self, id: BlobId) -> Result<Option<Places>> {
         let Superblock { data_offset, cluster_bytes, .. } = self.shared.superblock;
-        let state = self.state();
+        let state = self.shared.state();
         let Some(runs) = state.table.blobs.get(&id) else { return Ok(None) };
         self.shared.is_mapped.store(true, Ordering::Relaxed);
         let place =
@@ -273,7 +289,7 @@ impl Device {
     /// # Errors
     /// `NONEXIST`.
     pub fn blob(&self, id: BlobId, ring: &Ring) -> Result<Blob> {
-        let mut state = self.state();
+        let mut state = self.shared.state();
         state.open.retain(|(_, extents)| extents.strong_count() > 0);
         let known = state.open.iter().find(|(other, _)| *other == id).and_then(|(_, extents)| extents.upgrade());
         let extents = match known {
@@ -297,11 +313,6 @@ impl Device {
         write_table(medium, superblock, &table).map_err(|error| error.at(format!("data device {}", self.name())))?;
         state.table = table;
         Ok(())
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // The state is changed only by assignments that cannot panic halfway.
-        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn name(&self) -> String {

@@ -1,6 +1,6 @@
 //! The data tier: large values on files and block devices, through io_uring with O_DIRECT.
 //!
-//! A [`Device`] (bdev class `file` or `kdev`) holds blobs, each one target's share of one pool. The service thread
+//! A [`Device`] (bdev class `file`, `kdev` or `nvme`) holds blobs, each one target's share of one pool. The service thread
 //! makes and deletes blobs; each target thread opens its blob with its own [`Ring`] and moves bytes. Called by the
 //! engine and nobody else; knows nothing of keys and values.
 //!
@@ -8,7 +8,8 @@
 //!
 //! A write whose future completed survives `kill -9` of the engine always. It survives loss of power as far as the
 //! device keeps its word: each write carries `RWF_DSYNC`, which makes the kernel flush what the write needs (data,
-//! and for a file on a file system the state of its extents) through the device's cache before it completes. Only
+//! and for a file on a file system the state of its extents) through the device's cache before it completes; a device
+//! that is known to ignore that gets a flush, too. Only
 //! writes of [`Blob::write_behind`] wait for a [`Blob::flush`]: many of them together cost one. Space
 //! is allocated when a device is formatted, so a write never fails for want of space under it.
 //!
@@ -20,13 +21,17 @@
 
 mod blob;
 mod device;
+mod discard;
 mod format;
 mod health;
+#[allow(unsafe_code)]
+mod ioctl;
 mod medium;
 #[allow(unsafe_code)]
 mod memory;
 #[allow(unsafe_code)]
 mod ring;
+mod smart;
 #[cfg(feature = "spdk")]
 #[allow(unsafe_code)]
 mod spdk;
@@ -34,9 +39,11 @@ mod table;
 
 pub use blob::Blob;
 pub use device::{BlobId, Device, Kind, Places};
+pub use discard::Discarding;
 pub use health::Errors;
 pub use memory::Buffer;
 pub use ring::{Ring, Turn, intercept};
+pub use smart::Smart;
 
 /// Unit of O_DIRECT: offsets, lengths and addresses are multiples of this many bytes.
 pub const BLOCK: u64 = 4096;

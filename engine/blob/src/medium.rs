@@ -6,12 +6,12 @@ use daos_common::{Der, Error, Result};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Seek, SeekFrom};
-use std::os::unix::fs::{FileExt, FileTypeExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// How long a lock may stay with an engine that just died: the kernel releases a dead process's rings late.
-const LOCK_PATIENCE: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An open device. Offsets, lengths and addresses are multiples of a block.
 pub(crate) enum Medium {
@@ -31,15 +31,15 @@ impl Medium {
     /// Opens for O_DIRECT; without it where the file system has none (some in-memory ones), which loses speed only.
     ///
     /// # Errors
-    /// `NONEXIST`; `NO_PERM`; `NOTSUPPORTED`: a PCI address, and this is built without SPDK; `IO`.
+    /// `NONEXIST`; `NO_PERM`; `BUSY`: a block device that is in use; `NOTSUPPORTED`: a PCI address, and this is built without SPDK; `IO`.
     pub(crate) fn open(path: &Path, create: bool) -> Result<Medium> {
         if is_address(path) {
             #[cfg(feature = "spdk")]
             return Ok(Medium::Spdk(crate::spdk::Disk::open(&path.to_string_lossy())?));
             #[cfg(not(feature = "spdk"))]
             return Err(Der::NOTSUPPORTED.err(
-                "this engine was built without SPDK (feature spdk), which drives disks by their PCI address; give the disk \
-                 back to the kernel and use class kdev",
+                "the kernel has no block device at this address, and this engine was built without SPDK; bind the disk to the \
+                 kernel's driver nvme",
             ));
         }
         let options = |flags| {
@@ -48,6 +48,9 @@ impl Medium {
             options
         };
         let direct = rustix::fs::OFlags::DIRECT.bits() as i32;
+        if path.metadata().is_ok_and(|about| about.file_type().is_block_device()) {
+            return open_exclusively(options(direct | libc::O_EXCL).create(false), path).map(Medium::File);
+        }
         Ok(Medium::File(match options(direct).open(path) {
             Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => options(0).open(path)?,
             other => other?,
@@ -63,13 +66,29 @@ impl Medium {
         }
     }
 
+    /// Whether it is a block device of the kernel.
+    pub(crate) fn is_block_device(&self) -> bool {
+        self.file().and_then(|file| file.metadata().ok()).is_some_and(|about| about.file_type().is_block_device())
+    }
+
+    /// Whether it takes a write with Force Unit Access into its volatile cache all the same, as QEMU's NVMe controller does.
+    pub(crate) fn ignores_fua(&self) -> bool {
+        let Some(about) = self.file().filter(|_| self.is_block_device()).and_then(|file| file.metadata().ok()) else {
+            return false;
+        };
+        let disk = format!("/sys/dev/block/{}:{}", rustix::fs::major(about.rdev()), rustix::fs::minor(about.rdev()));
+        let is_qemus =
+            |file| std::fs::read_to_string(format!("{disk}/{file}")).is_ok_and(|model| model.starts_with("QEMU NVMe"));
+        ["device/model", "../device/model"].into_iter().any(is_qemus)
+    }
+
     /// Keeps other engines out. SPDK does so by itself.
     ///
     /// # Errors
     /// `BUSY`; `IO`.
     pub(crate) fn lock(&self) -> Result<()> {
         let Some(file) = self.file() else { return Ok(()) };
-        let deadline = Instant::now() + LOCK_PATIENCE;
+        let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
             match file.try_lock() {
                 Ok(()) => return Ok(()),
@@ -114,7 +133,7 @@ impl Medium {
     pub(crate) fn set_bytes(&self, bytes: u64) -> Result<()> {
         let existing = self.bytes()?;
         let file = match self.file() {
-            Some(file) if !file.metadata()?.file_type().is_block_device() => file,
+            Some(file) if !self.is_block_device() => file,
             _ if existing < bytes => {
                 return Err(Error::new(Der::NOSPACE, format!("the block device has {existing} of {bytes} bytes")));
             }
@@ -188,6 +207,22 @@ impl Medium {
     }
 }
 
+/// With `O_EXCL` the kernel refuses a block device that is in use, and keeps others from mounting it afterwards.
+fn open_exclusively(options: &OpenOptions, path: &Path) -> Result<File> {
+    let deadline = Instant::now() + LOCK_TIMEOUT;
+    loop {
+        match options.open(path) {
+            Err(error) if error.raw_os_error() != Some(libc::EBUSY) => return Err(error.into()),
+            Err(_) if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(10)),
+            Err(_) => {
+                let users = "it is mounted, or in use by swap, LVM, RAID or another engine; `lsblk` shows its users";
+                return Err(Der::BUSY.err(users));
+            }
+            Ok(file) => return Ok(file),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -208,7 +243,7 @@ mod tests {
         #[cfg(not(feature = "spdk"))]
         {
             let error = Medium::open(Path::new("0000:81:00.0"), false).err().unwrap();
-            assert!(error.code() == Der::NOTSUPPORTED && error.message().contains("kdev"), "{error}");
+            assert!(error.code() == Der::NOTSUPPORTED && error.message().contains("driver nvme"), "{error}");
         }
     }
 }

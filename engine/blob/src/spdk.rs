@@ -4,7 +4,8 @@
 //! the first disk is opened; every ring that uses a disk has another, polled with the ring. Nothing blocks in either: completions
 //! come when they are polled.
 //!
-//! A write counts as durable when it has completed and, where the disk has a volatile cache, a flush after it.
+//! A write counts as durable when it has completed and, where the disk has a volatile cache, a flush after it. SPDK's NVMe driver
+//! sends flushes only with its option `enable_flush` (26.01 and later); without it a disk with a volatile cache is refused.
 //!
 //! An address is a PCI address; or, for tests without such a disk, `aio:FILE` (blocks of a file) or `malloc:MIB` (memory).
 
@@ -39,9 +40,29 @@ static IS_ACTIVE: AtomicBool = AtomicBool::new(false);
 /// SPDK's first thread, on its system thread.
 struct Admin {
     thread: *mut sys::spdk_thread,
+    /// Flushes reach NVMe disks.
+    sends_flushes: bool,
 }
 
 impl Admin {
+    /// Calls one of SPDK's configuration methods; its result.
+    fn call(&self, call: &str) -> c_int {
+        let text = format!(r#"{{"subsystems":[{{"subsystem":"bdev","config":[{call}]}}]}}"#);
+        let outcome = AtomicI32::new(PENDING);
+        let context = (&raw const outcome).cast_mut().cast();
+        // SAFETY: the text is copied; `outcome` lives until it is called back.
+        unsafe {
+            sys::spdk_subsystem_load_config(
+                text.as_ptr().cast_mut().cast(),
+                text.len() as isize,
+                Some(configured),
+                context,
+                true,
+            )
+        };
+        self.wait(&outcome)
+    }
+
     fn poll(&self) {
         // SAFETY: the thread lives as long as the process, and this is the system thread that polls it.
         unsafe { sys::spdk_thread_poll(self.thread, 0, 0) };
@@ -138,11 +159,12 @@ fn begin(plain: bool) -> Result<Admin> {
             return Err(Der::NOMEM.err("SPDK: a thread"));
         }
         sys::spdk_set_thread(thread);
-        let (admin, outcome) = (Admin { thread }, AtomicI32::new(PENDING));
+        let (mut admin, outcome) = (Admin { thread, sends_flushes: false }, AtomicI32::new(PENDING));
         sys::spdk_subsystem_init(Some(configured), (&raw const outcome).cast_mut().cast());
         check(admin.wait(&outcome), "starting its parts")?;
         // Else disks can't be attached any more, only configured.
         sys::spdk_rpc_set_state(sys::SPDK_RPC_RUNTIME);
+        admin.sends_flushes = admin.call(r#"{"method":"bdev_nvme_set_options","params":{"enable_flush":true}}"#) == 0;
         Ok(admin)
     }
 }
@@ -204,19 +226,27 @@ fn configuration(address: &str) -> Result<(String, String)> {
             ("bdev_nvme_attach_controller", parameters, format!("{own}n1"))
         }
     };
-    let call = format!(r#"{{"method":"{method}","params":{{{parameters}}}}}"#);
-    Ok((format!(r#"{{"subsystems":[{{"subsystem":"bdev","config":[{call}]}}]}}"#), name))
+    Ok((format!(r#"{{"method":"{method}","params":{{{parameters}}}}}"#), name))
 }
 
 impl Disk {
     /// Attaches a disk, unless that is done, and opens it.
     ///
     /// # Errors
-    /// `NONEXIST`: there is no such disk; `INVAL`: its blocks are larger than 4096 bytes; what starting SPDK says.
+    /// `NONEXIST`: there is no such disk; `INVAL`: its blocks are larger than 4096 bytes; `NOTSUPPORTED`: its cache can't be flushed;
+    /// what starting SPDK says.
     pub(crate) fn open(address: &str) -> Result<Disk> {
         let (configuration, name) = configuration(address)?;
         let plain = address.starts_with("aio:") || address.starts_with("malloc:");
-        on_admin(plain, move |admin| Disk::open_here(admin, &configuration, &name))?
+        let open = move |admin: &Admin| (Disk::open_here(admin, &configuration, &name), admin.sends_flushes);
+        let (disk, sends_flushes) = on_admin(plain, open)?;
+        match disk? {
+            disk if disk.has_cache && !plain && !sends_flushes => Err(Der::NOTSUPPORTED.err(
+                "the disk has a volatile write cache, which this SPDK never flushes; build with SPDK 26.01 or later, or bind the \
+                 disk to the kernel's driver nvme",
+            )),
+            disk => Ok(disk),
+        }
     }
 
     fn open_here(admin: &Admin, configuration: &str, name: &str) -> Result<Disk> {
@@ -226,14 +256,7 @@ impl Disk {
         let mut open =
             || unsafe { sys::spdk_bdev_open_ext(c_name.as_ptr(), true, Some(happened), null_mut(), &mut desc) };
         if open() != 0 {
-            let outcome = AtomicI32::new(PENDING);
-            let context = (&raw const outcome).cast_mut().cast();
-            let text = configuration.as_ptr().cast_mut().cast();
-            // SAFETY: the text is copied; `outcome` lives until it is called back.
-            unsafe {
-                sys::spdk_subsystem_load_config(text, configuration.len() as isize, Some(configured), context, true)
-            };
-            check(admin.wait(&outcome), "attaching the disk; is it bound to vfio-pci?")?;
+            check(admin.call(configuration), "attaching the disk; is it bound to vfio-pci?")?;
             check(open(), "opening the disk")?;
         }
         // SAFETY: an open descriptor.
@@ -264,7 +287,7 @@ impl Disk {
 
     /// Moves bytes through memory that the disk can reach, and waits.
     fn transfer(&self, mut data: Vec<u8>, offset: u64, action: Action) -> Result<Vec<u8>> {
-        let (desc, channel) = (self.desc, self.channel);
+        let (desc, channel, bytes) = (self.desc, self.channel, self.bytes);
         on_admin(true, move |admin| {
             let (Shared(desc), Shared(channel), len) = (desc, channel, data.len());
             let outcome = AtomicI32::new(PENDING);
@@ -279,7 +302,7 @@ impl Disk {
                 memory.copy_from_nonoverlapping(NonNull::from(data.as_mut_slice()).cast(), len);
                 let begun = match action {
                     Action::Read => sys::spdk_bdev_read(desc, channel, at, offset, size, Some(transferred), context),
-                    Action::Flush => sys::spdk_bdev_flush(desc, channel, offset, size, Some(transferred), context),
+                    Action::Flush => sys::spdk_bdev_flush(desc, channel, 0, bytes, Some(transferred), context),
                     _ => sys::spdk_bdev_write(desc, channel, at, offset, size, Some(transferred), context),
                 };
                 let rc = if begun == 0 { admin.wait(&outcome) } else { begun };

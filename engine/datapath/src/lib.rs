@@ -5,6 +5,7 @@
 //! the trait [`service_link::ServiceLink`]. It is a crate of its own so that it can be optimised without the Raft, SWIM and
 //! management code, which is the larger part of the engine.
 
+pub mod access;
 pub mod admission;
 pub mod budget;
 pub mod clock;

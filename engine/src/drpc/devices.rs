@@ -40,7 +40,7 @@ fn described(device: &DeviceInfo, rank: Rank) -> ctl::SmdDevice {
         Kind::Image | Kind::Memory => 2,
         Kind::Log => 4,
     };
-    let path = device.path.display().to_string();
+    let path = device.name.clone();
     let disk = device.disk.as_ref();
     let light = match disk.and_then(|disk| disk.is_lit()) {
         None => LedState::Na,
@@ -86,7 +86,8 @@ fn pools(service: &Service) -> ctl::SmdPoolResp {
 
 /// The device that an id (UUID or path) names.
 fn find(service: &Service, id: &str) -> Result<DeviceInfo> {
-    let is_it = |device: &DeviceInfo| device.uuid.to_string() == id || device.path.to_str() == Some(id);
+    let is_it =
+        |device: &DeviceInfo| device.uuid.to_string() == id || device.path.to_str() == Some(id) || device.name == id;
     let found = service.devices(0.0).into_iter().find(is_it);
     found.ok_or_else(|| Der::NONEXIST.err(format!("this engine has no device {id}")))
 }
@@ -94,12 +95,28 @@ fn find(service: &Service, id: &str) -> Result<DeviceInfo> {
 fn health(service: &Service, request: &ctl::BioHealthReq) -> Result<ctl::BioHealthResp> {
     let device = find(service, &request.dev_uuid)?;
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    let smart = service.tiers()?.smart(device.uuid).unwrap_or_default();
     Ok(ctl::BioHealthResp {
+        avail_spare_warn: smart.spare_is_low,
+        temp_warn: smart.temperature_is_critical,
+        dev_reliability_warn: smart.reliability_is_degraded,
+        read_only_warn: smart.is_read_only,
+        volatile_mem_warn: smart.memory_backup_has_failed,
+        percentage_used: smart.percentage_used,
+        host_bytes_written: smart.bytes_written,
+        ctrl_busy_time: smart.busy_minutes,
+        power_cycles: smart.power_cycles,
+        power_on_hours: smart.power_on_hours,
+        unsafe_shutdowns: smart.unsafe_shutdowns,
+        media_errs: smart.media_errors,
+        err_log_entries: smart.error_log_entries,
+        warn_temp_time: smart.warning_temperature_minutes,
+        crit_temp_time: smart.critical_temperature_minutes,
         timestamp: now.as_secs(),
         bio_read_errs: device.errors.reads,
         bio_write_errs: device.errors.writes,
         checksum_errs: device.errors.checksums,
-        temperature: device.disk.as_ref().and_then(|disk| disk.temperature_k()).unwrap_or(0),
+        temperature: device.disk.as_ref().and_then(|disk| disk.temperature_k()).unwrap_or(smart.temperature_k),
         dev_uuid: device.uuid.to_string(),
         total_bytes: device.total_bytes,
         avail_bytes: device.free_bytes,

@@ -91,6 +91,10 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Reply {
             let mask = if request.reset_masks { String::new() } else { request.masks };
             done::<ctl::SetLogMasksResp>(method, logging::set_mask(&mask).map(|()| Default::default()))
         }
+        Method::SetSecret => {
+            let set = service.set_secret(decode_body(body)?).await;
+            done::<mgmt::DaosResp>(method, set.map(|()| Default::default()))
+        }
         Method::ChkLook => run(method, body, |request| service.look(request)).await,
         Method::ChkMend => run(method, body, |request| service.mend(request)).await,
         _ => match devices::call(service, method, body).await {

@@ -81,7 +81,7 @@ impl PoolService {
     /// # Errors
     /// Of the first rank that answers with an error of its own.
     pub async fn target_spaces(&self, service: &Rc<Service>) -> Result<TargetSpaces> {
-        let (ranks, request) = (self.ranks(), TargetSpaceRequest { pool: self.pool });
+        let (ranks, request) = (self.ranks(), TargetSpaceRequest { pool: self.pool, handle: None });
         let mut spaces = TargetSpaces::default();
         for (rank, answer) in service.broadcast(&ranks, Opcode::PoolTargetQuery, &request).await {
             let answer: Result<TargetSpaceReply> = answer;

@@ -184,7 +184,7 @@ impl Service {
         let endpoint = self.runtime.endpoint();
         let peer = endpoint.peer(&uri)?;
         let request = Request { opcode: opcode as u16, body, payload: &[], timeout };
-        let answer = endpoint.call(&peer, request).map_err(|error| error.at(format!("rank {rank}")));
+        let answer = endpoint.call_authenticated(&peer, request).map_err(|error| error.at(format!("rank {rank}")));
         match select(pin!(answer), pin!(self.death_of(rank))).await {
             Either::Left((reply, _)) => Ok(reply?.message.body().to_vec()),
             Either::Right(_) => Err(Der::UNREACH.err(format!("rank {rank} is dead"))),

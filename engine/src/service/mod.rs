@@ -4,6 +4,7 @@
 //! services whose replica is here ([`crate::pool`]), answers what daos_server asks by dRPC ([`crate::drpc`]) and asks
 //! daos_server what only the management service knows ([`find`]).
 
+mod access;
 pub mod broadcast;
 mod check;
 mod debug;
@@ -255,7 +256,10 @@ async fn serve(service: &Rc<Service>, incoming: Incoming) {
     let outcome = match Opcode::from_number(incoming.opcode) {
         Some(opcode) => {
             tracing::debug!("{opcode:?}");
-            service.clone().execute(opcode, incoming.message.body().to_vec()).await
+            match service.authorize(opcode, &incoming).await {
+                Ok(()) => service.clone().execute(opcode, incoming.message.body().to_vec()).await,
+                Err(error) => Err(error),
+            }
         }
         None => Err(Der::UNREG.err(format!("no operation has the number {}", incoming.opcode))),
     };

@@ -292,7 +292,7 @@ fn large_values() {
     let cont = container(&world, pool_handle);
     let free = |world: &World| -> Vec<u64> {
         let reply: TargetSpaceReply =
-            world.ask(0, Opcode::PoolTargetQuery, &TargetSpaceRequest { pool: POOL }).unwrap();
+            world.ask(0, Opcode::PoolTargetQuery, &TargetSpaceRequest { pool: POOL, handle: None }).unwrap();
         reply.targets.iter().map(|tiers| tiers[1].free).collect()
     };
     let used = |units: [u64; 2], since: &[u64]| {

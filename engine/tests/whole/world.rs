@@ -356,7 +356,7 @@ impl Drop for World {
 }
 
 pub fn fabric() -> FabricConfig {
-    FabricConfig { provider: "ofi+tcp".into(), interface: Some("lo".into()), domain: None, port: None }
+    FabricConfig { provider: "ofi+tcp".into(), interface: Some("lo".into()), ..FabricConfig::default() }
 }
 
 pub fn credential(user: &str) -> Vec<u8> {

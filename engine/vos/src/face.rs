@@ -136,7 +136,7 @@ impl Fetched {
 /// One target's store of one pool. Cheap to clone; not `Send`: it is opened and used on the target's thread.
 #[derive(Clone)]
 pub struct VosPool {
-    inner: Rc<Inner>,
+    pub(crate) inner: Rc<Inner>,
 }
 
 /// One container in it. Cheap to clone.

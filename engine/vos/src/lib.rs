@@ -45,6 +45,7 @@ mod sweep;
 mod times;
 mod transactions;
 mod tree;
+mod trim;
 mod tx;
 mod update;
 mod versions;
@@ -67,6 +68,7 @@ pub use rows::Rows;
 pub use scrub::{Scrub, Scrubbed, Summed};
 pub use times::Times;
 pub use transactions::{Decision, TxEntry, TxState};
+pub use trim::Trim;
 pub use versions::{Change, Changes, Versions};
 
 #[cfg(test)]

@@ -152,7 +152,10 @@ pub(crate) struct State {
     pub(crate) reserved: u64,
     pub(crate) way: Option<Way>,
     space: Space,
-    blob: Space,
+    pub(crate) blob: Space,
+    /// Chunks of the data tier in which space was freed, if that is tracked; free bytes that are being discarded.
+    pub(crate) freed_chunks: Option<std::collections::BTreeSet<u64>>,
+    pub(crate) trimming_bytes: u64,
     /// Units of the arena that only punches and what frees space may use; they don't count as free in reports.
     kept_units: u64,
     /// Units of the arena and of the data tier that clients leave to rebuilds, beside those.
@@ -206,6 +209,8 @@ impl State {
             way: None,
             space,
             blob,
+            freed_chunks: None,
+            trimming_bytes: 0,
             kept_units,
             rebuild_units: (0, 0),
             promises: FxHashMap::default(),
@@ -362,7 +367,12 @@ impl State {
     pub(crate) fn give(&mut self, run: Run) {
         match run.tier {
             Tier::Arena => self.space.give(run.unit, run.units),
-            Tier::Blob => self.blob.give(run.unit, run.units),
+            Tier::Blob => {
+                self.blob.give(run.unit, run.units);
+                if let Some(freed) = &mut self.freed_chunks {
+                    freed.extend(crate::trim::chunks(run.unit, run.units));
+                }
+            }
         }
     }
 
@@ -378,7 +388,7 @@ impl State {
     }
 
     /// Gives back what waited for records that are durable now.
-    fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         let durable = self.arena.journal().map_or(u64::MAX, |journal| journal.durable());
         while let Some((_, run)) = self.settling.pop_front_if(|(record, _)| *record <= durable) {
             self.give(run);
@@ -435,7 +445,7 @@ impl State {
             arena_total: self.space.units() * UNIT,
             arena_free: self.space.free_units().saturating_sub(self.kept_units) * UNIT,
             blob_total: self.blob.units() * BLOB_UNIT,
-            blob_free: (self.blob.free_units() + settled) * BLOB_UNIT,
+            blob_free: (self.blob.free_units() + settled) * BLOB_UNIT + self.trimming_bytes,
         }
     }
 }

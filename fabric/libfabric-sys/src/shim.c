@@ -124,6 +124,18 @@ ssize_t lf_write(struct fid_ep *ep, const void *buf, size_t len, void *desc, fi_
     return fi_write(ep, buf, len, desc, to, addr, key, context);
 }
 
+ssize_t lf_write_delivered(struct fid_ep *ep, const void *buf, size_t len, void *desc, fi_addr_t to, uint64_t addr,
+                           uint64_t key, void *context)
+{
+    struct iovec local = {.iov_base = (void *)buf, .iov_len = len};
+    struct fi_rma_iov remote = {.addr = addr, .len = len, .key = key};
+    struct fi_msg_rma message = {
+        .msg_iov = &local, .desc = &desc, .iov_count = 1, .addr = to, .rma_iov = &remote, .rma_iov_count = 1, .context = context,
+    };
+
+    return fi_writemsg(ep, &message, FI_COMPLETION | FI_DELIVERY_COMPLETE);
+}
+
 int lf_mr_reg(struct fid_domain *domain, const void *buf, size_t len, uint64_t access, uint64_t requested_key,
               struct fid_mr **mr)
 {
@@ -148,4 +160,19 @@ uint64_t lf_mr_key(struct fid_mr *mr)
 void *lf_mr_desc(struct fid_mr *mr)
 {
     return fi_mr_desc(mr);
+}
+
+int lf_mr_raw_attr(struct fid_mr *mr, uint64_t *base_addr, uint8_t *raw_key, size_t *key_size)
+{
+    return fi_mr_raw_attr(mr, base_addr, raw_key, key_size, 0);
+}
+
+int lf_mr_map_raw(struct fid_domain *domain, uint64_t base_addr, uint8_t *raw_key, size_t key_size, uint64_t *key)
+{
+    return fi_mr_map_raw(domain, base_addr, raw_key, key_size, key, 0);
+}
+
+int lf_mr_unmap_key(struct fid_domain *domain, uint64_t key)
+{
+    return fi_mr_unmap_key(domain, key);
 }

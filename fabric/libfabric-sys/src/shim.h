@@ -31,6 +31,9 @@ static const uint64_t LF_CONTEXT2 = FI_CONTEXT2;
 static const uint64_t LF_SOURCE = FI_SOURCE;
 static const uint64_t LF_TRANSMIT = FI_TRANSMIT;
 static const uint64_t LF_DELIVERY_COMPLETE = FI_DELIVERY_COMPLETE;
+static const uint64_t LF_COMPLETION = FI_COMPLETION;
+static const uint64_t LF_ORDER_SAW = FI_ORDER_SAW;
+static const int LF_MR_RAW = FI_MR_RAW;
 static const int LF_MR_LOCAL = FI_MR_LOCAL;
 static const int LF_MR_VIRT_ADDR = FI_MR_VIRT_ADDR;
 static const int LF_MR_ALLOCATED = FI_MR_ALLOCATED;
@@ -40,6 +43,7 @@ static const fi_addr_t LF_ADDR_UNSPEC = FI_ADDR_UNSPEC;
 
 /* Enumerators, under names that do not move between releases. */
 static const int LF_EP_RDM = FI_EP_RDM;
+static const int LF_AV_MAP = FI_AV_MAP;
 static const int LF_AV_TABLE = FI_AV_TABLE;
 static const int LF_CQ_FORMAT_MSG = FI_CQ_FORMAT_MSG;
 static const int LF_WAIT_FD = FI_WAIT_FD;
@@ -83,6 +87,9 @@ ssize_t lf_read(struct fid_ep *ep, void *buf, size_t len, void *desc, fi_addr_t 
                 void *context);
 ssize_t lf_write(struct fid_ep *ep, const void *buf, size_t len, void *desc, fi_addr_t to, uint64_t addr, uint64_t key,
                  void *context);
+/* As lf_write, but it completes only when the data is in the peer's memory. */
+ssize_t lf_write_delivered(struct fid_ep *ep, const void *buf, size_t len, void *desc, fi_addr_t to, uint64_t addr,
+                           uint64_t key, void *context);
 
 int lf_mr_reg(struct fid_domain *domain, const void *buf, size_t len, uint64_t access, uint64_t requested_key,
               struct fid_mr **mr);
@@ -90,5 +97,8 @@ int lf_mr_bind(struct fid_mr *mr, struct fid *fid);
 int lf_mr_enable(struct fid_mr *mr);
 uint64_t lf_mr_key(struct fid_mr *mr);
 void *lf_mr_desc(struct fid_mr *mr);
+int lf_mr_raw_attr(struct fid_mr *mr, uint64_t *base_addr, uint8_t *raw_key, size_t *key_size);
+int lf_mr_map_raw(struct fid_domain *domain, uint64_t base_addr, uint8_t *raw_key, size_t key_size, uint64_t *key);
+int lf_mr_unmap_key(struct fid_domain *domain, uint64_t key);
 
 #endif

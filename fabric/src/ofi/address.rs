@@ -1,5 +1,6 @@
 //! Addresses: interface names, sockaddrs as libfabric has them, and URIs.
 
+use crate::wire::{ADDRESS_MAX_BYTES, padded_address_len};
 use daos_common::{Der, Error, Result};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -102,6 +103,15 @@ pub(crate) fn socket_address(bytes: &[u8]) -> Option<SocketAddr> {
     }
 }
 
+/// An address as messages and URIs carry it: a sockaddr as it is, any other without the zeros at its end.
+pub(crate) fn shortened(native: &[u8]) -> Vec<u8> {
+    let mut address = native.to_vec();
+    if socket_address(native).is_none() {
+        address.resize(padded_address_len(native.iter().rposition(|byte| *byte != 0).map_or(1, |last| last + 1)), 0);
+    }
+    address
+}
+
 /// `provider://host:port` for sockaddrs, `provider://hex:...` for any other kind of address.
 pub(crate) fn format_uri(provider: &str, address: &[u8]) -> String {
     match socket_address(address) {
@@ -135,7 +145,7 @@ pub(crate) fn parse_uri(provider: &str, uri: &str) -> Result<Vec<u8>> {
 }
 
 fn parse_hex(hex: &str) -> Option<Vec<u8>> {
-    if hex.is_empty() || hex.len() > 510 || !hex.is_ascii() {
+    if hex.is_empty() || hex.len() > 2 * ADDRESS_MAX_BYTES || !hex.is_ascii() {
         return None;
     }
     hex.as_bytes().chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()).collect()

@@ -11,22 +11,16 @@
 //! takes under a millisecond. It has a name of its own and shows its symbols to nobody else, so an MPI in the same process keeps the
 //! system's.
 
+use super::settings;
 use daos_common::{Der, Result};
 use libfabric_sys::Library;
-use std::ffi::{CStr, OsStr};
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
 use std::sync::OnceLock;
 
 const VARIABLE: &str = "DAOS_LIBFABRIC";
 const OWN_FILE: &str = "libdaos_fabric.so";
 const SYSTEM_FILE: &str = "libfabric.so.1";
-
-/// What a libfabric is told before it is loaded, unless the variable is set already.
-const SETTINGS: [(&CStr, &CStr); 2] = [
-    // Buffers for tagged messages that nobody waits for: endpoints here get none, but each would begin by touching 17 MB of them.
-    (c"FI_TCP_MAX_RX_SIZE", c"512"),
-    // libinfinipath, which Debian's needs, would take SIGINT, SIGTERM and the signals of crashes from the program.
-    (c"IPATH_NO_BACKTRACE", c"1"),
-];
 
 type Loaded = OnceLock<Result<Library, String>>;
 
@@ -55,10 +49,21 @@ pub(crate) fn own() -> Option<&'static Library> {
 /// # Errors
 /// `INVAL`: it can't be loaded.
 pub(crate) fn system() -> Result<&'static Library> {
-    let loaded = SYSTEM.get_or_init(|| load(&std::env::var_os(VARIABLE).unwrap_or_else(|| SYSTEM_FILE.into())));
+    let loaded = SYSTEM.get_or_init(|| load(&system_file()));
     loaded.as_ref().map_err(|why| {
         Der::INVAL.err(format!("{why}; install libfabric 1.17 or later, or name its library in {VARIABLE}"))
     })
+}
+
+fn system_file() -> OsString {
+    std::env::var_os(VARIABLE).unwrap_or_else(|| SYSTEM_FILE.into())
+}
+
+/// Whether the system's is in this process already, for an MPI perhaps: it may have read its settings then.
+pub(crate) fn is_system_loaded() -> bool {
+    let Ok(file) = std::ffi::CString::new(system_file().as_bytes()) else { return false };
+    // SAFETY: a string; nothing is loaded, and a library that is found stays anyway.
+    !unsafe { libc::dlopen(file.as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD) }.is_null()
 }
 
 /// One that is loaded already.
@@ -67,10 +72,7 @@ pub(crate) fn any() -> Option<&'static Library> {
 }
 
 fn load(file: &OsStr) -> Result<Library, String> {
-    for (name, value) in SETTINGS {
-        // SAFETY: two strings.
-        unsafe { libc::setenv(name.as_ptr(), value.as_ptr(), 0) };
-    }
+    settings::for_all();
     // SAFETY: a libfabric, whose functions are as its headers say. Later releases only add fields, at the ends of structures that
     // the library allocates itself.
     unsafe { Library::new(file) }.map_err(|error| error.to_string())

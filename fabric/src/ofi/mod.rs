@@ -4,13 +4,21 @@
 //! a time, so providers are asked for no locking (`FI_THREAD_DOMAIN`) and no threads (`FI_PROGRESS_MANUAL`).
 
 mod address;
+mod bounce;
 mod connections;
+mod cxi;
+mod exposure;
 mod handles;
 mod library;
+mod names;
+mod open;
 mod provider;
 mod reach;
+mod registration;
+mod settings;
 mod transport;
 
 pub(crate) use handles::{Opened, rc_error};
+pub use names::canonical_provider;
 pub use provider::{Offer, offers};
 pub(crate) use transport::OfiTransport;

@@ -1,21 +1,30 @@
-//! Which libfabric provider a name such as `ofi+tcp` means, and what it offers.
-//!
-//! | name | providers, first found wins |
-//! |---|---|
-//! | `ofi+tcp` | `tcp` (reliable datagrams over TCP, libfabric 2), `net` (the same, 1.16 to 1.17), `tcp;ofi_rxm` |
-//! | `ofi+tcp;ofi_rxm`, `ofi+verbs;ofi_rxm`, `ofi+shm`, `ofi+sockets`, any other `ofi+X` | X |
-//!
-//! Both ends must have the same: `tcp` and `net` understand each other, `tcp;ofi_rxm` is another protocol.
+//! Finding the libfabric provider for a configuration, and what this host's providers offer.
 
 use super::address::interface_address;
-use super::{library, rc_error};
+use super::names::{Addressing, OVER_TCP, VERBS, candidates};
+use super::{cxi, library, rc_error, settings};
 use crate::FabricConfig;
 use daos_common::{Der, Error, Result};
 use libfabric_sys::{self as lf, Library};
 use std::ffi::{CStr, CString};
+use std::sync::OnceLock;
 
-/// What `ofi+tcp` may mean, best first.
-const OVER_TCP: [&str; 3] = ["tcp", "net", "tcp;ofi_rxm"];
+/// The transports of UCX that are listed where libfabric has the provider `ucx`.
+const UCX_NAMES: [&str; 4] = ["ucx+dc_x", "ucx+rc_x", "ucx+ud_x", "ucx+all"];
+
+/// Whether libfabric is known to run without its registration cache; decided when verbs is first asked for.
+static CACHE_IS_OFF: OnceLock<bool> = OnceLock::new();
+
+/// What keeps a fetch's reply from overtaking its data.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum WriteFence {
+    /// Messages arrive after the writes before them. It costs nothing.
+    Ordering,
+    /// A write completes when it is delivered: a round trip.
+    Delivery,
+    /// The provider has neither, so the last byte of a write is read back: a round trip.
+    ReadBack,
+}
 
 /// A provider's description, freed on drop.
 pub(crate) struct Info {
@@ -90,6 +99,26 @@ impl Info {
         unsafe { &*self.get().rx_attr }
     }
 
+    /// The cheapest that it has.
+    pub(crate) fn write_fence(&self) -> WriteFence {
+        match self.transmit().msg_order & lf::LF_ORDER_SAW {
+            0 if self.provider_name() == "ucx" => WriteFence::ReadBack,
+            0 => WriteFence::Delivery,
+            _ => WriteFence::Ordering,
+        }
+    }
+
+    /// Whether the network adapter refuses every access to a region once it is closed.
+    pub(crate) fn closing_revokes(&self) -> bool {
+        self.provider_name() == VERBS && CACHE_IS_OFF.get() == Some(&true)
+    }
+
+    /// libfabric's name of the domain.
+    fn domain_name(&self) -> String {
+        // SAFETY: filled by libfabric.
+        unsafe { name_at(self.domain().name) }
+    }
+
     /// libfabric's name of the provider.
     pub(crate) fn provider_name(&self) -> String {
         // SAFETY: filled by libfabric; the name is NUL-terminated.
@@ -101,20 +130,6 @@ impl Drop for Info {
     fn drop(&mut self) {
         // SAFETY: made by libfabric, freed once.
         unsafe { self.library.fi_freeinfo(self.raw) };
-    }
-}
-
-/// The providers that `name` may mean, best first.
-fn candidates(name: &str) -> Result<Vec<&str>> {
-    match name {
-        "ofi+tcp" => Ok(OVER_TCP.to_vec()),
-        _ => match name.strip_prefix("ofi+") {
-            Some(provider) if !provider.is_empty() => Ok(vec![provider]),
-            _ => Err(Error::new(
-                Der::INVAL,
-                format!("unknown fabric provider {name:?}; use ofi+tcp, ofi+tcp;ofi_rxm, ofi+verbs;ofi_rxm or ofi+shm"),
-            )),
-        },
     }
 }
 
@@ -147,18 +162,78 @@ pub(crate) fn choose(config: &FabricConfig) -> Result<Info> {
 
 /// What one provider offers for the configuration.
 fn get_info(provider: &str, config: &FabricConfig) -> Result<Info> {
-    let speaks_ip = !matches!(provider, "shm" | "psm" | "psm2" | "psm3");
-    let hints = hints(library::of_provider(provider)?, Some(provider), config.domain.as_deref())?;
-    let node = match &config.interface {
-        Some(name) if speaks_ip => Some(interface_address(name)?),
-        _ => None,
+    apply_settings(provider, config);
+    let Source { node, service, domain } = Source::of(provider, config)?;
+    let hints = hints(library::of_provider(provider)?, Some(provider), domain)?;
+    let node = node.map(|node| text("address", &node)).transpose()?;
+    let service = service.map(|service| text("port", &service.to_string())).transpose()?;
+    let asking = |order: u64, flags: u64| {
+        // SAFETY: the hints have their attributes.
+        unsafe { ((*hints.get().tx_attr).msg_order, (*hints.get().tx_attr).op_flags) = (order, flags) };
+        pick(hints.matches(node.as_deref(), service.as_deref(), &format!("provider {provider}"))?, provider)
     };
-    let node_c = node.map(|ip| text("address", &ip.to_string())).transpose()?;
-    let port_c = match config.port {
-        Some(port) if speaks_ip => Some(text("port", &port.to_string())?),
-        _ => None,
+    let info = match provider {
+        "ucx" => asking(0, lf::LF_COMPLETION)?,
+        _ => asking(lf::LF_ORDER_SAW, 0).or_else(|_| asking(0, lf::LF_DELIVERY_COMPLETE))?,
     };
-    pick(hints.matches(node_c.as_deref(), port_c.as_deref(), &format!("provider {provider}"))?, provider)
+    // SAFETY: as above. Only writes ask for delivery, each by itself.
+    unsafe { (*info.get().tx_attr).op_flags &= !lf::LF_DELIVERY_COMPLETE };
+    if provider == "cxi" {
+        set_auth_key(&info, config.auth_key.as_deref())?;
+    }
+    Ok(info)
+}
+
+fn apply_settings(provider: &str, config: &FabricConfig) {
+    let is_off = || std::env::var_os(settings::CACHE_COUNT).is_some_and(|count| count == "0");
+    let is_late = provider == VERBS && !is_off() && library::is_system_loaded();
+    settings::for_provider(provider, config);
+    if provider == VERBS {
+        CACHE_IS_OFF.get_or_init(|| is_off() && !is_late);
+    }
+}
+
+fn set_auth_key(info: &Info, key: Option<&str>) -> Result<()> {
+    let Some(key) = cxi::auth_key(key, &info.domain_name(), |name| std::env::var(name).ok())? else { return Ok(()) };
+    // SAFETY: the attributes are valid; the key is a malloc'ed copy, which libfabric frees with them.
+    unsafe {
+        let (domain, copy) = (&mut *info.get().domain_attr, libc::malloc(key.len()).cast::<[u8; 8]>());
+        if copy.is_null() {
+            return Err(Der::NOMEM.err("no memory for an authorization key"));
+        }
+        copy.write(key);
+        libc::free(domain.auth_key.cast());
+        (domain.auth_key, domain.auth_key_size) = (copy.cast(), key.len());
+    }
+    Ok(())
+}
+
+/// Where an endpoint is to be, in the terms of `fi_getinfo`.
+#[derive(Default, PartialEq, Eq, Debug)]
+struct Source<'a> {
+    node: Option<String>,
+    service: Option<u16>,
+    domain: Option<&'a str>,
+}
+
+impl<'a> Source<'a> {
+    fn of(provider: &str, config: &'a FabricConfig) -> Result<Source<'a>> {
+        // Agents name the interface where they know no domain. Only OPX and the providers over sockets have such domains.
+        let is_interfaces = provider == "opx" || OVER_TCP.contains(&provider);
+        let domain = config.domain.as_deref().filter(|_| is_interfaces || config.domain != config.interface);
+        Ok(match Addressing::of(provider) {
+            Addressing::Ip => {
+                let address = config.interface.as_deref().map(interface_address).transpose()?;
+                Source { node: address.map(|address| address.to_string()), service: config.port, domain }
+            }
+            Addressing::Cxi => {
+                let service = config.port.map(cxi::pid);
+                Source { node: domain.filter(|_| service.is_some()).map(str::to_owned), service, domain }
+            }
+            Addressing::Domain => Source { domain, ..Source::default() },
+            Addressing::Ucx | Addressing::SharedMemory => Source::default(),
+        })
+    }
 }
 
 /// What any endpoint here needs of a provider: the one named, on the domain named.
@@ -179,6 +254,9 @@ fn hints(library: &'static Library, provider: Option<&str>, domain: Option<&str>
         let domain = &mut *info.domain_attr;
         domain.mr_mode =
             lf::LF_MR_LOCAL | lf::LF_MR_VIRT_ADDR | lf::LF_MR_ALLOCATED | lf::LF_MR_PROV_KEY | lf::LF_MR_ENDPOINT;
+        if provider == Some("ucx") || provider.is_none() {
+            domain.mr_mode |= lf::LF_MR_RAW;
+        }
         domain.threading = lf::LF_THREAD_DOMAIN as _;
         lf::lf_manual_progress(domain);
         if let Some(name) = &domain_c {
@@ -186,6 +264,13 @@ fn hints(library: &'static Library, provider: Option<&str>, domain: Option<&str>
         }
     }
     Ok(hints)
+}
+
+/// # Safety
+/// `name` is null or NUL-terminated.
+unsafe fn name_at(name: *const std::ffi::c_char) -> String {
+    // SAFETY: the caller's promise.
+    if name.is_null() { String::new() } else { unsafe { CStr::from_ptr(name) }.to_string_lossy().into_owned() }
 }
 
 fn text(what: &str, value: &str) -> Result<CString> {
@@ -197,7 +282,7 @@ fn text(what: &str, value: &str) -> Result<CString> {
 pub struct Offer {
     /// Its name in configurations, e.g. `ofi+tcp`.
     pub provider: String,
-    /// Network interface or RDMA device.
+    /// Its domain: a network interface or an RDMA device. UCX has one, `ucx`, for all devices.
     pub device: String,
 }
 
@@ -212,15 +297,15 @@ pub fn offers() -> Result<Vec<Offer>> {
     while !entry.is_null() {
         // SAFETY: an entry of libfabric's list; it fills the attributes, and their names are NUL-terminated or null.
         let (provider, device, next) = unsafe {
-            let text = |name: *const std::ffi::c_char| match name.is_null() {
-                true => String::new(),
-                false => CStr::from_ptr(name).to_string_lossy().into_owned(),
-            };
-            (text((*(*entry).fabric_attr).prov_name), text((*(*entry).domain_attr).name), (*entry).next)
+            (name_at((*(*entry).fabric_attr).prov_name), name_at((*(*entry).domain_attr).name), (*entry).next)
         };
-        let over_tcp = OVER_TCP.contains(&provider.as_str());
-        let names = [over_tcp.then(|| "ofi+tcp".to_string()), Some(format!("ofi+{provider}"))];
-        for provider in names.into_iter().flatten() {
+        let names = match provider.as_str() {
+            "ucx" => UCX_NAMES.map(str::to_owned).to_vec(),
+            VERBS => vec![format!("ofi+{provider}"), "ofi+verbs".to_owned()],
+            tcp if OVER_TCP.contains(&tcp) => vec!["ofi+tcp".to_owned(), format!("ofi+{provider}")],
+            _ => vec![format!("ofi+{provider}")],
+        };
+        for provider in names {
             let offer = Offer { provider, device: device.clone() };
             if !offers.contains(&offer) {
                 offers.push(offer);
@@ -261,6 +346,30 @@ fn pick(list: Info, provider: &str) -> Result<Info> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Aim: providers without IP addresses get their device, and never an address or a port.
+    #[test]
+    fn sources() {
+        let config = |domain: &str, port| FabricConfig {
+            interface: Some("lo".into()),
+            domain: Some(domain.into()),
+            port,
+            ..FabricConfig::default()
+        };
+        for (provider, config, node, service, domain) in [
+            ("tcp", config("lo", Some(31416)), Some("127.0.0.1"), Some(31416), Some("lo")),
+            (VERBS, config("lo", None), Some("127.0.0.1"), None, None),
+            (VERBS, config("mlx5_0", None), Some("127.0.0.1"), None, Some("mlx5_0")),
+            ("cxi", config("cxi1", Some(31416)), Some("cxi1"), Some(245), Some("cxi1")),
+            ("cxi", config("cxi1", None), None, None, Some("cxi1")),
+            ("opx", config("ib0", Some(31416)), None, None, Some("ib0")),
+            ("efa", config("rdmap0s6-rdm", Some(31416)), None, None, Some("rdmap0s6-rdm")),
+            ("ucx", config("mlx5_0:1", Some(31416)), None, None, None),
+        ] {
+            let expected = Source { node: node.map(str::to_owned), service, domain };
+            assert_eq!(Source::of(provider, &config).unwrap(), expected, "{provider}");
+        }
+    }
 
     /// Aim: TCP is offered, on loopback too, by its name in configurations, and nothing twice.
     #[test]

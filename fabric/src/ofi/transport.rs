@@ -1,12 +1,19 @@
 //! One libfabric endpoint as a [`Transport`].
+//!
+//! Where the provider wants local memory registered (`FI_MR_LOCAL`), every read and write goes through a bounce buffer: an engine's memory
+//! may be DAX, which can't be registered, and a copy costs no more than a registration for each transfer.
 
-use super::provider::{Info, choose};
+use super::bounce::{Bounce, BouncePool};
+use super::exposure::{Exposer, Revocation};
+use super::names::{OVER_TCP, canonical_provider};
+use super::open::{Queue, open_av, open_endpoint, own_address, source_address};
+use super::provider::{WriteFence, choose};
 use super::reach::ReachChecks;
+use super::registration::{Domain, MappedKey};
 use super::{Opened, address, connections, rc_error};
 use crate::buffer::{BUFFER_BYTES, Buffer, Context, Kind, Pool, Raw, Registrar};
-use crate::transport::{Event, LocalMemory, Post, Reach, Route, Segment, Transport};
+use crate::transport::{Event, Exposure, Post, Reach, Route, Segment, Transport};
 use crate::{Access, FabricConfig};
-use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error, Result};
 use libfabric_sys as lf;
 use std::any::Any;
@@ -14,7 +21,7 @@ use std::cell::{Cell, RefCell};
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::os::fd::RawFd;
-use std::ptr::NonNull;
+use std::ptr::{NonNull, null_mut};
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -27,69 +34,11 @@ const TOLD: u64 = 1;
 /// Completions taken per call.
 const BATCH: usize = 32;
 
-/// A domain and what registering memory in it takes. Shared by whatever holds a registration.
-struct Domain {
-    mr_mode: i32,
-    key_mask: u64,
-    next_key: Cell<u64>,
-    // Closed in this order.
-    domain: Opened<lf::fid_domain>,
-    fabric: Opened<lf::fid_fabric>,
-}
-
-impl Domain {
-    fn wants(&self, mode: i32) -> bool {
-        self.mr_mode & mode != 0
-    }
-
-    /// Registers memory for `access`; with `endpoint`, bound to it where the provider wants that.
-    fn register(
-        self: &Rc<Domain>,
-        memory: *const u8,
-        len: usize,
-        access: u64,
-        endpoint: Option<*mut lf::fid_ep>,
-    ) -> Result<Registration> {
-        let key = self.next_key.get() & self.key_mask;
-        self.next_key.set(self.next_key.get().wrapping_add(1));
-        let mr = Opened::new("a memory region", |mr| {
-            // SAFETY: the domain is open; the memory is the caller's to register.
-            unsafe { lf::lf_mr_reg(self.domain.as_ptr(), memory.cast(), len, access, key, mr) }
-        });
-        let mr = mr.map_err(|error| error.at(format_args!("{len} bytes of memory")))?;
-        if let (true, Some(ep)) = (self.wants(lf::LF_MR_ENDPOINT), endpoint) {
-            // SAFETY: both objects are open; an endpoint starts with its fid.
-            let rc = unsafe {
-                match lf::lf_mr_bind(mr.as_ptr(), ep.cast()) {
-                    0 => lf::lf_mr_enable(mr.as_ptr()),
-                    rc => rc,
-                }
-            };
-            if rc != 0 {
-                return Err(rc_error(Der::HG, rc.into(), "memory region not bound to its endpoint"));
-            }
-        }
-        Ok(Registration { mr, _domain: self.clone() })
-    }
-}
-
-/// Registered memory; deregistered on drop.
-struct Registration {
-    mr: Opened<lf::fid_mr>,
-    _domain: Rc<Domain>,
-}
-
-/// Registers message buffers where the provider wants local memory registered.
-struct BufferRegistrar {
-    domain: Rc<Domain>,
-}
-
-impl Registrar for BufferRegistrar {
-    fn register(&self, memory: *mut u8, len: usize) -> Option<(Box<dyn Any>, *mut c_void)> {
-        let registration = self.domain.register(memory, len, lf::LF_SEND | lf::LF_RECV, None).ok()?;
-        // SAFETY: an open memory region.
-        let desc = unsafe { lf::lf_mr_desc(registration.mr.as_ptr()) };
-        Some((Box::new(registration), desc))
+impl Registrar for Rc<Domain> {
+    fn register_buffer(&self, memory: *mut u8, len: usize) -> Result<(Box<dyn Any>, *mut c_void)> {
+        let registration = self.register(memory, len, lf::LF_SEND | lf::LF_RECV)?;
+        let desc = registration.desc();
+        Ok((Box::new(registration), desc))
     }
 }
 
@@ -98,10 +47,11 @@ pub(crate) struct OfiTransport {
     uri: String,
     scheme: String,
     address: Vec<u8>,
+    /// Bytes of an address as the provider reads it.
+    native_address_len: usize,
     max_segment: usize,
     inject_bytes: usize,
-    fds: Vec<RawFd>,
-    needs_trywait: bool,
+    write_fence: WriteFence,
     /// Its addresses are those of TCP sockets.
     is_tcp: bool,
     reach: RefCell<ReachChecks>,
@@ -112,30 +62,52 @@ pub(crate) struct OfiTransport {
     receives: Cell<usize>,
     receives_max: usize,
     // Closed in this order; the memory of operations goes last.
+    exposer: Exposer,
+    /// For local memory, if that has to be registered.
+    bounces: Option<BouncePool>,
     ep: Opened<lf::fid_ep>,
-    cq: Opened<lf::fid_cq>,
+    queue: Queue,
     av: Opened<lf::fid_av>,
     contexts: RefCell<RmaContexts>,
     pool: Rc<Pool>,
     domain: Rc<Domain>,
 }
 
+/// What a read or write holds until it ends. The provider hands back the address of the context.
+#[repr(C)]
+struct RmaContext {
+    context: Context,
+    bounce: Option<Bounce>,
+    /// Where what was read into the bounce buffer belongs, and its length.
+    destination: Option<(*mut u8, usize)>,
+    key: Option<MappedKey>,
+    /// Takes the byte of [`WriteFence::ReadBack`].
+    read_back: u8,
+}
+
 /// Contexts of reads and writes, at stable addresses, recycled.
 #[derive(Default)]
 struct RmaContexts {
-    free: Vec<NonNull<Context>>,
-    all: Vec<NonNull<Context>>,
+    free: Vec<NonNull<RmaContext>>,
+    all: Vec<NonNull<RmaContext>>,
 }
 
 impl RmaContexts {
-    fn take(&mut self, token: u64) -> NonNull<Context> {
+    fn take(&mut self, token: u64) -> NonNull<RmaContext> {
         let mut context = self.free.pop().unwrap_or_else(|| {
-            let context = NonNull::from(Box::leak(Box::new(Context::new(Kind::Rma))));
+            let context = RmaContext {
+                context: Context::new(Kind::Rma),
+                bounce: None,
+                destination: None,
+                key: None,
+                read_back: 0,
+            };
+            let context = NonNull::from(Box::leak(Box::new(context)));
             self.all.push(context);
             context
         });
         // SAFETY: valid, and free: no operation uses it.
-        unsafe { context.as_mut() }.token = token;
+        unsafe { context.as_mut() }.context.token = token;
         context
     }
 }
@@ -161,48 +133,30 @@ impl OfiTransport {
             let source = source_address(&info).unwrap_or_else(|| "any address".into());
             format!("fabric endpoint {} on {source} (provider {provider})", config.provider)
         };
-        let fabric = Opened::new("the fabric", |fabric| {
-            // SAFETY: the attributes are libfabric's own.
-            unsafe { info.library().fi_fabric(info.get().fabric_attr, fabric, std::ptr::null_mut()) }
-        })?;
-        let domain = Opened::new("the domain", |domain| {
-            // SAFETY: an open fabric, libfabric's own description.
-            unsafe { lf::lf_domain(fabric.as_ptr(), info.as_ptr(), domain) }
-        })
-        .map_err(|error| error.at(place()))?;
-        let key_bits = (info.domain().mr_key_size.min(8) * 8) as u32;
-        let domain = Rc::new(Domain {
-            mr_mode: info.domain().mr_mode,
-            key_mask: if key_bits >= 64 { u64::MAX } else { (1u64 << key_bits) - 1 },
-            // Keys begin anywhere, so that a key of a former process is not valid by chance.
-            next_key: Cell::new(crate::random_u64()),
-            domain,
-            fabric,
-        });
+        let domain = Domain::open(&info).map_err(|error| error.at(place()))?;
         let av = open_av(&domain)?;
-        // libfabric 1.17's `net` never clears its wake-up signal; its descriptors are watched one by one instead.
-        let by_pollfds = provider == "net";
-        let wait_object = if by_pollfds { lf::LF_WAIT_POLLFD } else { lf::LF_WAIT_FD };
-        // Some providers (shm) have no descriptor: they must be polled.
-        let (cq, has_fds) = match open_cq(&domain, &info, wait_object) {
-            Ok(cq) => (cq, true),
-            Err(_) => (open_cq(&domain, &info, lf::LF_WAIT_NONE).map_err(|error| error.at(place()))?, false),
+        let (ep, queue) = open_endpoint(&domain, &info, &av).map_err(|error| error.at(place()))?;
+        domain.endpoint.set(ep.as_ptr());
+        let (native, scheme) = (own_address(&ep)?, canonical_provider(&config.provider));
+        let own = address::shortened(&native);
+        let registers_locally = domain.wants(lf::LF_MR_LOCAL);
+        let revocation = match () {
+            () if OVER_TCP.contains(&provider.as_str()) => Revocation::HangUp,
+            () if info.closing_revokes() => Revocation::Deregistration,
+            () => Revocation::None,
         };
-        let ep = open_ep(&domain, &info, &cq, &av).map_err(|error| error.at(place()))?;
-        let own = own_address(&ep)?;
-        let fds = if has_fds { wait_fds(&cq, by_pollfds)? } else { Vec::new() };
-        let registrar = domain
-            .wants(lf::LF_MR_LOCAL)
-            .then(|| Rc::new(BufferRegistrar { domain: domain.clone() }) as Rc<dyn Registrar>);
+        let registrar = registers_locally.then(|| Rc::new(domain.clone()) as Rc<dyn Registrar>);
         let transport = OfiTransport {
-            uri: address::format_uri(&config.provider, &own),
-            scheme: config.provider.clone(),
+            uri: address::format_uri(scheme, &own),
+            scheme: scheme.to_owned(),
             address: own,
+            native_address_len: native.len(),
             max_segment: info.endpoint().max_msg_size.max(1),
             inject_bytes: info.transmit().inject_size,
-            fds,
-            needs_trywait: has_fds && !by_pollfds,
-            is_tcp: provider.split(';').any(|part| matches!(part, "tcp" | "net" | "sockets")),
+            write_fence: info.write_fence(),
+            is_tcp: revocation == Revocation::HangUp,
+            exposer: Exposer::new(&domain, revocation),
+            bounces: registers_locally.then(|| BouncePool::new(&domain, lf::LF_READ | lf::LF_WRITE)),
             reach: RefCell::default(),
             hurried: RefCell::default(),
             missing_receives: Cell::new(0),
@@ -211,14 +165,18 @@ impl OfiTransport {
             contexts: RefCell::default(),
             pool: Pool::new(registrar),
             ep,
-            cq,
+            queue,
             av,
             domain,
         };
+        transport.pool.take().desc().map_err(|error| error.at(place()))?;
         transport.post_receives();
-        connections::note(&transport.address);
-        connections::accept_well(&transport.address);
-        tracing::debug!(uri = transport.uri, provider, mr_mode = transport.domain.mr_mode, "fabric endpoint open");
+        if transport.is_tcp {
+            connections::note(&transport.address);
+            connections::accept_well(&transport.address);
+        }
+        let (mr_mode, fence) = (info.domain().mr_mode, transport.write_fence);
+        tracing::debug!(uri = transport.uri, provider, mr_mode, ?fence, ?revocation, "fabric endpoint open");
         Ok(transport)
     }
 
@@ -232,7 +190,8 @@ impl OfiTransport {
         while self.missing_receives.get() > 0 {
             let mut buffer = self.pool.take();
             buffer.set_context(Kind::Receive, 0);
-            let (memory, desc) = (buffer.space().as_mut_ptr(), buffer.desc());
+            // Those that are posted serve meanwhile; sending tells the reason.
+            let (memory, Ok(desc)) = (buffer.space().as_mut_ptr(), buffer.desc()) else { return };
             let raw = buffer.into_raw();
             // SAFETY: the buffer belongs to the operation until its completion gives it back.
             let rc = unsafe { lf::lf_recv(self.ep.as_ptr(), memory.cast(), BUFFER_BYTES, desc, raw.as_ptr().cast()) };
@@ -262,7 +221,16 @@ impl OfiTransport {
             }
             // SAFETY: as above.
             Kind::Send => drop(unsafe { Buffer::from_raw(context.cast::<Raw>(), &self.pool) }),
-            Kind::Rma => events.push(Event::RmaDone(self.free_context(context), Ok(()))),
+            Kind::Rma => {
+                // SAFETY: as above; the memory of a read stays valid until its event, and the bounce buffer has that many bytes.
+                unsafe {
+                    let ended = context.cast::<RmaContext>().as_ref();
+                    if let (Some(bounce), Some((local, len))) = (&ended.bounce, ended.destination) {
+                        local.copy_from_nonoverlapping(bounce.start(), len);
+                    }
+                }
+                events.push(Event::RmaDone(self.free_context(context.cast()), Ok(())));
+            }
         }
     }
 
@@ -271,7 +239,7 @@ impl OfiTransport {
         // SAFETY: plain data, for which zero is valid.
         let mut entry: lf::fi_cq_err_entry = unsafe { std::mem::zeroed() };
         // SAFETY: an open queue, a valid entry.
-        let rc = unsafe { lf::lf_cq_readerr(self.cq.as_ptr(), &mut entry) };
+        let rc = unsafe { lf::lf_cq_readerr(self.queue.cq.as_ptr(), &mut entry) };
         let Some(context) = NonNull::new(entry.op_context.cast::<Context>()).filter(|_| rc == 1) else { return };
         // Whatever breaks an operation over a connection shows as a cancelled or failed operation.
         let otherwise = match entry.err {
@@ -295,15 +263,40 @@ impl OfiTransport {
             }
             Kind::Rma => {
                 let error = rc_error(otherwise, entry.err.into(), "remote memory access failed");
-                events.push(Event::RmaDone(self.free_context(context), Err(error)));
+                events.push(Event::RmaDone(self.free_context(context.cast()), Err(error)));
             }
         }
     }
 
-    fn free_context(&self, context: NonNull<Context>) -> u64 {
+    /// Gives a read or write its bounce buffer and its key, as far as it needs them; the local memory, its descriptor, and the key.
+    ///
+    /// # Safety
+    /// As [`Transport::rma`].
+    unsafe fn prepare(&self, segment: &Segment<'_>, context: &mut RmaContext) -> Result<(*mut u8, *mut c_void, u64)> {
+        let mut key = segment.region.key;
+        if self.domain.wants(lf::LF_MR_RAW) {
+            key = context.key.insert(self.domain.map_key(segment.region, segment.behind)?).key;
+        }
+        let Some(bounces) = &self.bounces else { return Ok((segment.local, null_mut(), key)) };
+        let bounce = context.bounce.insert(bounces.take(segment.len)?);
+        context.destination = (!segment.write).then_some((segment.local, segment.len));
+        if segment.write {
+            // SAFETY: the caller's promise; the buffer has that many bytes.
+            unsafe { bounce.start().copy_from_nonoverlapping(segment.local, segment.len) };
+        }
+        Ok((bounce.start(), bounce.registration.desc(), key))
+    }
+
+    /// Takes back the context of a read or write that is over; its token.
+    fn free_context(&self, mut context: NonNull<RmaContext>) -> u64 {
         self.contexts.borrow_mut().free.push(context);
         // SAFETY: its operation is over; nothing else refers to it.
-        unsafe { context.as_ref() }.token
+        let context = unsafe { context.as_mut() };
+        context.key = None;
+        if let (Some(bounces), Some(bounce)) = (&self.bounces, context.bounce.take()) {
+            bounces.give_back(bounce);
+        }
+        context.context.token
     }
 }
 
@@ -325,16 +318,20 @@ impl Transport for OfiTransport {
     }
 
     fn route(&self, address: &[u8]) -> Result<Route> {
-        // Providers read as many bytes as their address format has.
-        if address.len() != self.address.len() {
+        let is_socket = address::socket_address(&self.address).is_some();
+        if is_socket && address.len() != self.address.len() {
             let uri = self.format_uri(address);
             return Err(Error::new(Der::INVAL, format!("{uri}: not an address of the kind of {}", self.uri)));
         }
-        let mut route = 0;
-        // SAFETY: an open address vector; the address has the length of this provider's addresses.
-        match unsafe { lf::lf_av_insert(self.av.as_ptr(), address.as_ptr().cast(), &mut route) } {
+        let (mut route, mut native) = (0, address.to_vec());
+        // Providers read as many bytes as their addresses have, or up to a NUL.
+        native.resize(self.native_address_len.max(address.len()) + 1, 0);
+        // SAFETY: an open address vector; the address is as long as the provider reads.
+        match unsafe { lf::lf_av_insert(self.av.as_ptr(), native.as_ptr().cast(), &mut route) } {
             1 => {
-                connections::note(address);
+                if self.is_tcp {
+                    connections::note(address);
+                }
                 Ok(route)
             }
             rc => Err(rc_error(Der::UNREACH, rc.into(), &format!("{} not accepted", self.format_uri(address)))),
@@ -347,8 +344,10 @@ impl Transport for OfiTransport {
         if rc != 0 {
             tracing::debug!(error = super::handles::rc_text(rc.into()), "a peer's address stays in the address vector");
         }
-        connections::forget(address);
-        self.reach.borrow_mut().forget(address);
+        if self.is_tcp {
+            connections::forget(address);
+            self.reach.borrow_mut().forget(address);
+        }
     }
 
     fn buffer(&self) -> Buffer {
@@ -370,7 +369,10 @@ impl Transport for OfiTransport {
             };
         }
         buffer.set_context(Kind::Send, if told { TOLD } else { 0 });
-        let desc = buffer.desc();
+        let desc = match buffer.desc() {
+            Ok(desc) => desc,
+            Err(error) => return Post::Failed(buffer, error),
+        };
         let raw = buffer.into_raw();
         // SAFETY: the buffer belongs to the operation until its completion gives it back.
         let rc = unsafe { lf::lf_send(self.ep.as_ptr(), memory.cast(), len, desc, route, raw.as_ptr().cast()) };
@@ -385,26 +387,36 @@ impl Transport for OfiTransport {
         }
     }
 
-    fn local(&self, memory: *mut u8, len: usize) -> Result<LocalMemory> {
-        if !self.domain.wants(lf::LF_MR_LOCAL) {
-            return Ok(LocalMemory { desc: std::ptr::null_mut(), _registration: None });
-        }
-        let access = lf::LF_READ | lf::LF_WRITE;
-        let registration = self.domain.register(memory, len, access, Some(self.ep.as_ptr()))?;
-        // SAFETY: an open memory region.
-        let desc = unsafe { lf::lf_mr_desc(registration.mr.as_ptr()) };
-        Ok(LocalMemory { desc, _registration: Some(Box::new(registration)) })
-    }
-
-    unsafe fn rma(&self, route: Route, segment: &Segment, token: u64) -> Post<()> {
-        let Segment { write, local, len, desc, remote_addr, key } = *segment;
-        let context = self.contexts.borrow_mut().take(token);
-        let (ep, op) = (self.ep.as_ptr(), context.as_ptr().cast());
-        // SAFETY: the caller keeps the memory valid until the completion; the context lives as long as the endpoint.
+    // SAFETY: the contract of the trait.
+    unsafe fn rma(&self, route: Route, segment: &Segment<'_>, token: u64) -> Post<()> {
+        let mut context = self.contexts.borrow_mut().take(token);
+        // SAFETY: the caller's promise; no operation uses the context yet.
+        let (local, desc, key) = match unsafe { self.prepare(segment, context.as_mut()) } {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                self.free_context(context);
+                return Post::Failed((), error);
+            }
+        };
+        let (ep, op, local) = (self.ep.as_ptr(), context.as_ptr().cast(), local.cast());
+        let (len, remote) = (segment.len, segment.region.addr.wrapping_add(segment.offset));
+        // SAFETY: the memory stays valid until the completion; the context lives as long as the endpoint.
         let rc = unsafe {
-            match write {
-                true => lf::lf_write(ep, local.cast(), len, desc, route, remote_addr, key, op),
-                false => lf::lf_read(ep, local.cast(), len, desc, route, remote_addr, key, op),
+            match (segment.write, self.write_fence) {
+                (true, WriteFence::Ordering) => lf::lf_write(ep, local, len, desc, route, remote, key, op),
+                (true, WriteFence::Delivery) => lf::lf_write_delivered(ep, local, len, desc, route, remote, key, op),
+                // The write has no context, so only the read behind it makes an event.
+                (true, WriteFence::ReadBack) => {
+                    match lf::lf_write(ep, local, len, desc, route, remote, key, null_mut()) {
+                        0 => {
+                            let (byte, last) =
+                                (&raw mut (*context.as_ptr()).read_back, remote.wrapping_add(len as u64 - 1));
+                            lf::lf_read(ep, byte.cast(), 1, null_mut(), route, last, key, op)
+                        }
+                        rc => rc,
+                    }
+                }
+                (false, _) => lf::lf_read(ep, local, len, desc, route, remote, key, op),
             }
         };
         if rc == 0 {
@@ -422,16 +434,9 @@ impl Transport for OfiTransport {
     }
 
     // SAFETY: the contract of the trait.
-    unsafe fn expose(&self, memory: *mut u8, len: usize, access: Access) -> Result<(BulkDesc, Box<dyn Any>)> {
-        let access = match access {
-            Access::RemoteRead => lf::LF_REMOTE_READ,
-            Access::RemoteWrite => lf::LF_REMOTE_WRITE,
-        };
-        let registration = self.domain.register(memory, len, access, Some(self.ep.as_ptr()))?;
-        // SAFETY: an open memory region.
-        let key = unsafe { lf::lf_mr_key(registration.mr.as_ptr()) };
-        let addr = if self.domain.wants(lf::LF_MR_VIRT_ADDR) { memory as u64 } else { 0 };
-        Ok((BulkDesc { addr, len: len as u64, key }, Box::new(registration)))
+    unsafe fn expose(&self, regions: &[(*mut u8, usize)], access: Access) -> Result<Exposure> {
+        // SAFETY: the same contract.
+        unsafe { self.exposer.expose(regions, access) }
     }
 
     fn poll(&self, events: &mut Vec<Event>) -> usize {
@@ -440,7 +445,7 @@ impl Transport for OfiTransport {
         // A bound on one turn: tasks get their share between floods.
         for _ in 0..8 {
             // SAFETY: an open queue whose entries have this format, and room for `BATCH` of them.
-            let got = unsafe { lf::lf_cq_read(self.cq.as_ptr(), entries.as_mut_ptr().cast(), BATCH) };
+            let got = unsafe { lf::lf_cq_read(self.queue.cq.as_ptr(), entries.as_mut_ptr().cast(), BATCH) };
             match got {
                 got if got > 0 => {
                     ended += got as usize;
@@ -470,19 +475,19 @@ impl Transport for OfiTransport {
     }
 
     fn fds(&self) -> Vec<RawFd> {
-        self.fds.clone()
+        self.queue.fds.clone()
     }
 
     fn must_be_polled(&self) -> bool {
-        self.fds.is_empty()
+        self.queue.fds.is_empty()
     }
 
     fn may_sleep(&self) -> bool {
-        if !self.needs_trywait {
+        if !self.queue.needs_trywait {
             return true;
         }
         // SAFETY: an open fabric and queue.
-        unsafe { lf::lf_trywait(self.domain.fabric.as_ptr(), self.cq.fid()) == 0 }
+        unsafe { lf::lf_trywait(self.domain.fabric.as_ptr(), self.queue.cq.fid()) == 0 }
     }
 
     fn reach(&self, address: &[u8]) -> Reach {
@@ -505,121 +510,12 @@ impl Transport for OfiTransport {
     }
 
     fn hang_up(&self, address: &[u8]) {
-        connections::hang_up(&self.address, address);
+        if self.is_tcp {
+            connections::hang_up(&self.address, address);
+        }
     }
 
     fn now(&self) -> Instant {
         Instant::now()
-    }
-}
-
-fn open_av(domain: &Domain) -> Result<Opened<lf::fid_av>> {
-    // SAFETY: plain data, for which zero is valid.
-    let mut attr: lf::fi_av_attr = unsafe { std::mem::zeroed() };
-    attr.type_ = lf::LF_AV_TABLE as _;
-    Opened::new("an address vector", |av| {
-        // SAFETY: an open domain, valid attributes.
-        unsafe { lf::lf_av_open(domain.domain.as_ptr(), &mut attr, av) }
-    })
-}
-
-fn open_cq(domain: &Domain, info: &Info, wait_object: i32) -> Result<Opened<lf::fid_cq>> {
-    // SAFETY: plain data, for which zero is valid.
-    let mut attr: lf::fi_cq_attr = unsafe { std::mem::zeroed() };
-    attr.format = lf::LF_CQ_FORMAT_MSG as _;
-    attr.wait_obj = wait_object as _;
-    attr.size = (info.transmit().size + info.receive().size).max(1024);
-    Opened::new("a completion queue", |cq| {
-        // SAFETY: an open domain, valid attributes.
-        unsafe { lf::lf_cq_open(domain.domain.as_ptr(), &mut attr, cq) }
-    })
-}
-
-fn open_ep(
-    domain: &Domain,
-    info: &Info,
-    cq: &Opened<lf::fid_cq>,
-    av: &Opened<lf::fid_av>,
-) -> Result<Opened<lf::fid_ep>> {
-    let ep = Opened::new("an endpoint", |ep| {
-        // SAFETY: an open domain, libfabric's own description.
-        unsafe { lf::lf_endpoint(domain.domain.as_ptr(), info.as_ptr(), ep) }
-    })?;
-    // SAFETY: all objects are open and of one domain.
-    let rc = unsafe {
-        match lf::lf_ep_bind(ep.as_ptr(), cq.fid(), lf::LF_TRANSMIT | lf::LF_RECV) {
-            0 => match lf::lf_ep_bind(ep.as_ptr(), av.fid(), 0) {
-                0 => lf::lf_enable(ep.as_ptr()),
-                rc => rc,
-            },
-            rc => rc,
-        }
-    };
-    match rc {
-        0 => Ok(ep),
-        rc => Err(rc_error(Der::HG, rc.into(), "libfabric could not enable the endpoint")),
-    }
-}
-
-fn own_address(ep: &Opened<lf::fid_ep>) -> Result<Vec<u8>> {
-    let mut bytes = vec![0u8; 255];
-    let mut len = bytes.len();
-    // SAFETY: an open endpoint, room for `len` bytes.
-    let rc = unsafe { lf::lf_getname(ep.fid(), bytes.as_mut_ptr().cast(), &mut len) };
-    if rc != 0 {
-        return Err(rc_error(Der::HG, rc.into(), "address of the fabric endpoint"));
-    }
-    bytes.truncate(len);
-    Ok(bytes)
-}
-
-/// Where the endpoint is to be, for messages.
-fn source_address(info: &Info) -> Option<String> {
-    let (address, len) = (info.get().src_addr.cast::<u8>(), info.get().src_addrlen);
-    if address.is_null() {
-        return None;
-    }
-    // SAFETY: libfabric gives the length of the address.
-    let bytes = unsafe { std::slice::from_raw_parts(address, len) };
-    address::socket_address(bytes).map(|socket| socket.to_string())
-}
-
-/// The descriptors to sleep on.
-fn wait_fds(cq: &Opened<lf::fid_cq>, by_pollfds: bool) -> Result<Vec<RawFd>> {
-    if !by_pollfds {
-        let mut fd = -1;
-        // SAFETY: an open queue, room for its descriptor.
-        return match unsafe { lf::lf_cq_waitfd(cq.as_ptr(), &mut fd) } {
-            0 => Ok(vec![fd]),
-            rc => Err(rc_error(Der::HG, rc.into(), "descriptor of the completion queue")),
-        };
-    }
-    // The queue adds to its list of descriptors only when it really waits, which a short time limit may prevent on a
-    // busy machine.
-    for timeout_ms in [1, 10, 100, 1000] {
-        let mut entry = lf::fi_cq_msg_entry { op_context: std::ptr::null_mut(), flags: 0, len: 0 };
-        let mut fds = [0 as RawFd; 16];
-        // SAFETY: an open queue on which nothing can have completed yet, room for one entry and 16 descriptors.
-        let rc = unsafe {
-            lf::lf_cq_sread(cq.as_ptr(), (&raw mut entry).cast(), 1, timeout_ms);
-            lf::lf_cq_waitfds(cq.as_ptr(), fds.as_mut_ptr(), fds.len())
-        };
-        if rc < 0 {
-            return Err(rc_error(Der::HG, rc.into(), "descriptors of the completion queue"));
-        }
-        // The wake-up signal is a socket; it tells only of completions that this thread has made itself.
-        let watched: Vec<RawFd> = fds[..rc as usize].iter().copied().filter(|&fd| !is_socket(fd)).collect();
-        if !watched.is_empty() {
-            return Ok(watched);
-        }
-    }
-    Err(Error::new(Der::HG, "the completion queue has no descriptor to sleep on"))
-}
-
-fn is_socket(fd: RawFd) -> bool {
-    // SAFETY: plain data, for which zero is valid; fstat fills it.
-    unsafe {
-        let mut stat: libc::stat = std::mem::zeroed();
-        libc::fstat(fd, &mut stat) == 0 && stat.st_mode & libc::S_IFMT == libc::S_IFSOCK
     }
 }

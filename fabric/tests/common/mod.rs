@@ -11,8 +11,7 @@ pub fn config() -> FabricConfig {
     FabricConfig {
         provider: std::env::var("FABRIC_TEST_PROVIDER").unwrap_or_else(|_| "ofi+tcp".into()),
         interface: Some("lo".into()),
-        domain: None,
-        port: None,
+        ..FabricConfig::default()
     }
 }
 

@@ -98,14 +98,18 @@ impl Certificates {
     /// - NO_PERM: the signature is another's, or of something else
     pub fn check_signed(&self, file: &Path, component: Component, message: &[u8], signature: &[u8]) -> Result<()> {
         let chain = read(file, CERTIFICATE_MODE, certificates_in)?;
-        self.verifier.check(&chain, component).map_err(|flaw| bad(file, &flaw))?;
-        let owner = chain.first().and_then(|first| webpki::EndEntityCert::try_from(first).ok());
-        let fits = |owner: webpki::EndEntityCert<'_>| {
-            SIGNATURES.iter().any(|(_, algorithm)| owner.verify_signature(*algorithm, message, signature).is_ok())
+        let has_signed = |owner: &CertificateDer<'_>| {
+            let fits = |owner: webpki::EndEntityCert<'_>| {
+                SIGNATURES.iter().any(|(_, algorithm)| owner.verify_signature(*algorithm, message, signature).is_ok())
+            };
+            webpki::EndEntityCert::try_from(owner).is_ok_and(fits)
         };
-        match owner.is_some_and(fits) {
-            true => Ok(()),
-            false => Err(Der::NO_PERM.err(format!("the signature isn't by the owner of {}", file.display()))),
+        // While certificates are renewed, the file has the old and the new one.
+        let signer = chain.iter().position(has_signed);
+        self.verifier.check(&chain[signer.unwrap_or(0)..], component).map_err(|flaw| bad(file, &flaw))?;
+        match signer {
+            Some(_) => Ok(()),
+            None => Err(Der::NO_PERM.err(format!("the signature isn't by the owner of {}", file.display()))),
         }
     }
 }

@@ -31,6 +31,7 @@ const RIGHTS: &[(&str, &[Component], Weight)] = &[
     ("/ctl.CtlSvc/CheckEngineRepair", &[Server], Change),
     ("/mgmt.MgmtSvc/Join", &[Server], Change),
     ("/mgmt.MgmtSvc/ClusterEvent", &[Server], Routine),
+    ("/mgmt.MgmtSvc/SystemEngineSecret", &[Server], Routine),
     ("/mgmt.MgmtSvc/LeaderQuery", &[Admin], Routine),
     ("/mgmt.MgmtSvc/SystemQuery", &[Admin, Server], Routine),
     ("/mgmt.MgmtSvc/SystemErase", &[Admin], Change),
@@ -124,6 +125,7 @@ mod tests {
         assert!(methods.len() >= 65, "{}", methods.len());
         let agent = ["GetAttachInfo", "PoolEvict", "SystemCleanup"];
         let server_alone = [
+            "SystemEngineSecret",
             "Join",
             "ClusterEvent",
             "PrepShutdownRanks",

@@ -20,11 +20,23 @@ impl ServerConfig {
         Some(format!("engine {index} keeps data in memory only, so a reboot or power failure loses its pools: {cause}"))
     }
 
+    /// A warning if engine `index` has class `dcpm` on a file system without DAX.
+    pub fn dax_warning(&self, index: usize) -> Option<String> {
+        let mount = &self.engines.get(index).filter(|engine| engine.scm.class == TierClass::Dcpm)?.scm.mount;
+        let has_dax = crate::storage::mount_options(mount)?.split(',').any(|it| matches!(it, "dax" | "dax=always"));
+        (!has_dax).then(|| {
+            format!("engine {index}: {} is of class dcpm and has no DAX, so every commit waits for msync; mount it with -o dax", mount.display())
+        })
+    }
+
     fn why_volatile(&self, engine: &EngineConfig) -> Option<String> {
         let has_metadata_on_ssd = engine.bdevs.iter().any(|tier| tier.roles.contains(&BdevRole::Meta));
         if engine.scm.class == TierClass::Ram && !has_metadata_on_ssd {
             let remedy = "set control_metadata.path, and give it a tier of class file, kdev or nvme";
             return Some(format!("its metadata is in class ram alone; before formatting, {remedy}"));
+        }
+        if engine.scm.class == TierClass::Dcpm && is_in_memory(&engine.scm.mount) {
+            return Some(format!("scm_mount {} is a tmpfs; mount persistent memory there", engine.scm.mount.display()));
         }
         let control = self.control_metadata.iter().map(|metadata| ("control_metadata.path", metadata.path.as_path()));
         let files = engine.bdevs.iter().filter(|tier| tier.class == TierClass::File).flat_map(|tier| &tier.devices);

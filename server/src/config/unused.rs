@@ -20,6 +20,10 @@ pub fn warning(raw: &RawServer) -> Option<String> {
     for engine in raw.engines.iter().flatten().map(|engine| &engine.value) {
         keys.extend(given!(engine; acceleration, bypass_health_chk, modules, secondary_provider_endpoints, spdk_iobuf,
             spdk_rpc_server));
+        // Only Slingshot has authorization keys.
+        if engine.provider.as_ref().or(raw.provider.as_ref()).is_none_or(|provider| provider.value != "ofi+cxi") {
+            keys.extend(given!(engine; fabric_auth_key).chain(given!(raw; fabric_auth_key)));
+        }
         keys.extend(engine.nr_xs_helpers.iter().filter(|count| count.value != 0).map(|_| "nr_xs_helpers"));
         keys.extend(engine.storage.iter().flatten().flat_map(|tier| given!(tier.value; bdev_busid_range, bdev_number)));
     }

@@ -38,10 +38,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Limit of the whole start.
 const START_LIMIT: Duration = Duration::from_secs(60);
-/// Network interface of everything.
+/// Network interface of the control plane.
 const INTERFACE: &str = "lo";
-/// Fabric provider.
-const PROVIDER: &str = "ofi+tcp";
 /// Size of the data tier when none is given.
 const DATA_DEFAULT: u64 = 4 << 30;
 /// Variables of the caller's that engines get.
@@ -316,8 +314,8 @@ fn engine(settings: &Settings, site: &Site, args: &DevArgs, index: u32, fabric_p
         first_core: None,
         pinned_numa_node: None,
         modules: None,
-        provider: PROVIDER.to_string(),
-        fabric_iface: INTERFACE.to_string(),
+        provider: args.provider.clone(),
+        fabric_iface: args.fabric_iface.clone(),
         fabric_port,
         crt_timeout_s: 0,
         disable_srx: false,
@@ -353,7 +351,7 @@ fn configuration(settings: &Settings, site: &Site, engines: Vec<EngineConfig>, d
         transport: TransportConfig::insecure(Component::Server),
         client_cert_dir: PathBuf::new(),
         fault_path: format!("/{}", sys::host_name()),
-        provider: Some(PROVIDER.to_string()),
+        provider: engines.first().map(|engine| engine.provider.clone()),
         core_dump_filter: 0x13,
         socket_dir: site.run.clone(),
         control_log_mask: if debug { LogMask::Debug } else { LogMask::Info },

@@ -58,12 +58,14 @@ impl Mgmt {
     fn net_hint(&self) -> ClientNetHint {
         let config = &self.server.config;
         let engine = config.engines.first();
+        let auth_key =
+            engine.and_then(|it| it.fabric_auth_key.as_ref()).map(|key| format!("D_PROVIDER_AUTH_KEY={key}"));
         ClientNetHint {
             provider: engine.map(|engine| engine.provider.clone()).unwrap_or_default(),
             crt_timeout: engine.map_or(0, |engine| engine.crt_timeout_s),
             net_dev_class: engine.map_or(DEVICE_CLASS_ETHERNET, |engine| device_class(&engine.fabric_iface)),
             srv_srx_set: engine.map_or(-1, |engine| i32::from(!engine.disable_srx)),
-            env_vars: config.client_env_vars.clone(),
+            env_vars: config.client_env_vars.iter().cloned().chain(auth_key).collect(),
             ..Default::default()
         }
     }

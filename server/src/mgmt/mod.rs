@@ -17,6 +17,7 @@ mod pool_extend;
 mod pool_ops;
 pub mod pool_size;
 mod replace;
+mod secret;
 mod service;
 mod system_ops;
 

@@ -27,6 +27,10 @@ impl MgmtSvc for Mgmt {
         self.answer(joined)
     }
 
+    async fn system_engine_secret(&self, request: Request<EngineSecretReq>) -> Result<Response<EngineSecret>, Status> {
+        self.answer(self.engine_secret(request.get_ref()).await)
+    }
+
     async fn cluster_event(&self, request: Request<ClusterEventReq>) -> Result<Response<ClusterEventResp>, Status> {
         let request = request.into_inner();
         if let Some(event) = &request.event {

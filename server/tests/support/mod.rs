@@ -68,6 +68,7 @@ impl AsyncHandler for FakeEngine {
                 PoolCreateResp { status: script.create_status, svc_ldr: svc_reps[0], svc_reps, ..Default::default() }
                     .encode_to_vec()
             }
+            Method::SetSecret => DaosResp::default().encode_to_vec(),
             Method::PoolDestroy => PoolDestroyResp { status: script.destroy_status }.encode_to_vec(),
             Method::PoolEvict => {
                 let request: PoolEvictReq = decode_body(&body)?;

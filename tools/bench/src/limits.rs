@@ -27,7 +27,7 @@ impl Bare {
     /// This provider on this interface.
     pub fn on(provider: &str, interface: &str) -> Bare {
         let (provider, interface) = (provider.to_owned(), Some(interface.to_owned()));
-        Bare { config: FabricConfig { provider, interface, domain: None, port: None } }
+        Bare { config: FabricConfig { provider, interface, ..FabricConfig::default() } }
     }
 
     /// Starts a thread that gives small answers.

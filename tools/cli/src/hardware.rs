@@ -68,11 +68,13 @@ pub struct Nvme {
     pub numa_node: u32,
     /// The driver that it is bound to: `nvme`, `vfio-pci`, `uio_pci_generic`; empty without.
     pub driver: String,
-    /// Known only while the kernel's own driver has it, as are the next three.
+    /// Known only while the kernel's own driver has it, as are the next four.
     pub model: String,
     pub serial: String,
     pub firmware: String,
     pub bytes: u64,
+    /// Its first namespace.
+    pub block_device: Option<String>,
 }
 
 /// A namespace of persistent memory.
@@ -163,11 +165,12 @@ impl Machine {
             let driver = fs::read_link(self.root.join(&path).join("driver")).ok();
             let name = self.list(format!("{path}/nvme")).into_iter().next().unwrap_or_default();
             let own = |file: &str| self.read(format!("{path}/nvme/{name}/{file}"));
-            let spaces = self
-                .list("sys/block")
-                .into_iter()
-                .filter(|it| !name.is_empty() && it.strip_prefix(&name).is_some_and(|rest| rest.starts_with('n')));
-            let sectors = spaces.filter_map(|it| self.read(format!("sys/block/{it}/size")).parse::<u64>().ok());
+            // With native multipath a controller has nvme0c1n1, a hidden path to the block device nvme0n1.
+            let mut spaces: Vec<(u32, String)> =
+                self.list(format!("{path}/nvme/{name}")).iter().filter_map(|it| namespace(it)).collect();
+            spaces.sort();
+            let sectors =
+                spaces.iter().filter_map(|(_, it)| self.read(format!("sys/block/{it}/size")).parse::<u64>().ok());
             Nvme {
                 numa_node: self.numa_node(&path),
                 driver: driver.and_then(|it| Some(it.file_name()?.to_str()?.to_string())).unwrap_or_default(),
@@ -175,6 +178,7 @@ impl Machine {
                 serial: own("serial"),
                 firmware: own("firmware_rev"),
                 bytes: sectors.sum::<u64>() * SECTOR_BYTES,
+                block_device: spaces.first().map(|(_, name)| format!("/dev/{name}")),
                 pci_address,
             }
         };
@@ -262,6 +266,12 @@ impl Machine {
     }
 }
 
+/// The number and the block device of an entry `nvme0n1` or `nvme0c1n1`.
+fn namespace(entry: &str) -> Option<(u32, String)> {
+    let (owner, number) = entry.strip_prefix("nvme")?.split_once('n')?;
+    Some((number.parse().ok()?, format!("nvme{}n{number}", owner.split('c').next()?)))
+}
+
 /// `0000:81:00.0`
 fn is_pci_address(name: &str) -> bool {
     let parts: Vec<&str> = name.split([':', '.']).collect();
@@ -306,12 +316,15 @@ mod tests {
         put(&format!("{controller}/numa_node"), "1\n");
         put(&format!("{controller}/nvme/nvme0/model"), "Fast 1T  \n");
         put("sys/bus/pci/devices/0000:00:01.0/class", "0x020000\n");
-        put("sys/block/nvme0n1/size", "2048\n");
+        put(&format!("{controller}/nvme/nvme0/nvme3c0n1/size"), "2048\n");
+        put(&format!("{controller}/nvme/nvme0/ng0n1/dev"), "");
+        put("sys/block/nvme3n1/size", "2048\n");
         put("sys/block/pmem0/size", "4096\n");
         put("sys/devices/system/node/node1/cpulist", "0-2,7\n");
         let machine = Machine::at(dir.path());
         let nvme = machine.nvme();
         assert_eq!((nvme.len(), nvme[0].numa_node, nvme[0].bytes, nvme[0].model.as_str()), (1, 1, 1 << 20, "Fast 1T"));
+        assert_eq!(nvme[0].block_device.as_deref(), Some("/dev/nvme3n1"));
         assert_eq!(machine.pmem(), [Pmem { device: "pmem0".into(), numa_node: 0, bytes: 2 << 20 }]);
         assert_eq!(machine.nodes(), [Node { id: 1, cores: vec![0, 1, 2, 7] }]);
         put("proc/sys/vm/nr_hugepages", "0");

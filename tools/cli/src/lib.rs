@@ -17,6 +17,7 @@ pub mod hardware;
 mod manual;
 pub mod pools;
 mod progress;
+pub mod rdma;
 pub mod support;
 mod table;
 

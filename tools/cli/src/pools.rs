@@ -219,7 +219,7 @@ pub fn query_text(answer: &PoolQueryResp, health_only: bool) -> String {
         ("Dead ranks", &answer.dead_ranks),
     ] {
         if !ranks.is_empty() {
-            text.push_str(&format!("- {what}: {}\n", ranks.trim_matches(['[', ']'])));
+            text.push_str(&format!("- {what}: [{}]\n", ranks.trim_matches(['[', ']'])));
         }
     }
     if let Some(rebuild) = &answer.rebuild {
@@ -440,7 +440,7 @@ mod tests {
         assert_eq!(figures(&answer), ["8.0 kB", "24%", "2%", "0/8"].map(String::from));
         let text = query_text(&answer, false);
         assert!(text.starts_with("Pool abc, ntarget=8, disabled=0, leader=0, version=1, state=Ready\n"), "{text}");
-        assert!(text.contains("- Rebuild idle, 0 objs, 0 recs\n") && text.contains("- Disabled ranks: 1,3-4\n"));
+        assert!(text.contains("- Rebuild idle, 0 objs, 0 recs\n") && text.contains("- Disabled ranks: [1,3-4]\n"));
         assert!(text.contains("- Storage tier 0 (SCM):\n  Total size: 8.0 kB\n"));
         assert!(!query_text(&answer, true).contains("space"));
         let stopped =

@@ -69,8 +69,10 @@ fn execute(cli: Cli) -> Result<Outcome> {
         _ => {}
     }
     daos_api::init().map_err(|error| match error.code() {
-        // The library's own code for an agent that isn't there.
-        Der::NONEXIST | Der::UNREACH => Der::AGENT_COMM.err(error.message()),
+        // The library has the same codes for an agent that isn't there as for one that finds no interface or no server.
+        Der::NONEXIST | Der::UNREACH if error.message().contains("no daos_agent listens") => {
+            Der::AGENT_COMM.err(error.message())
+        }
         _ => error,
     })?;
     let tool = Tool { system: cli.global.sys_name, json: cli.global.json };

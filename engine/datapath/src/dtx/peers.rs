@@ -37,7 +37,7 @@ impl Target {
             };
             let payload = [payload];
             let request = Request { opcode: opcode as u16, body: body.to_vec(), payload: &payload, timeout };
-            match self.runtime.endpoint().call(&peer, request).await {
+            match self.runtime.endpoint().call_authenticated(&peer, request).await {
                 Err(error) if error.code() == Der::UNREACH => {
                     self.peers.contexts.borrow_mut().remove(&to.rank);
                     if last {

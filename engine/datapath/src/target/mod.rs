@@ -17,6 +17,7 @@ mod restore;
 pub mod scrub;
 pub mod share;
 pub mod source;
+mod trim;
 
 use crate::admission::Admission;
 use crate::clock;
@@ -301,6 +302,9 @@ async fn accept(target: Rc<Target>) {
 
 /// Each request has room for the largest of these futures: only those of updates, fetches and queries aren't in boxes of their own.
 async fn serve(target: &Rc<Target>, incoming: Incoming) {
+    if let Err(error) = crate::access::check_sender(&incoming) {
+        return crate::object::fail(target, incoming, &error);
+    }
     let opcode = Opcode::from_number(incoming.opcode);
     match opcode {
         Some(Opcode::Ping) => ping(incoming),
@@ -532,6 +536,7 @@ impl Target {
         dtx::recovery::recover(self, &share)?;
         share::reclaim_in_background(&share, &self.runtime);
         scrub::run_in_background(self, &share);
+        trim::run_in_background(self, &share);
         Ok(share)
     }
 

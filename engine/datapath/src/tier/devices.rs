@@ -6,7 +6,7 @@
 
 use super::{Tiers, disk::Disk};
 use crate::storage::write_durably;
-use daos_blob::{Device, Errors, Kind};
+use daos_blob::{Device, Errors, Kind, Smart};
 use daos_common::{Der, Error, Result};
 use daos_journal::{image::image_bytes, log_bytes};
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,8 @@ pub struct DeviceInfo {
     pub uuid: Uuid,
     /// The file or block device.
     pub path: PathBuf,
+    /// What `bdev_list` calls it: that, or a PCI address.
+    pub name: String,
     /// What it holds.
     pub kinds: Vec<Kind>,
     /// Targets of which it holds anything.
@@ -69,7 +71,10 @@ impl Tiers {
                 .filter(|kind| self.roles.get(kind).is_some_and(|devices| devices.contains(&index)))
                 .collect();
             let (total_bytes, free_bytes) = device.space();
+            let disk = Disk::of(path);
+            let address = disk.as_ref().filter(|_| self.nvme.contains(&index)).and_then(Disk::pci_address);
             DeviceInfo {
+                name: address.unwrap_or_else(|| path.display().to_string()),
                 uuid: device.uuid(),
                 path: path.clone(),
                 targets: (0..targets)
@@ -82,7 +87,7 @@ impl Tiers {
                 cluster_bytes: device.cluster_bytes(),
                 errors: device.errors(),
                 is_faulty: device.is_faulty(),
-                disk: Disk::of(path),
+                disk,
             }
         };
         self.devices.iter().enumerate().map(info).collect()
@@ -117,6 +122,18 @@ impl Tiers {
             pools.entry(id.pool).or_default().insert(id.target);
         }
         pools
+    }
+
+    /// The SMART values of a device, if it is NVMe and they may be read.
+    pub fn smart(&self, uuid: Uuid) -> Option<Smart> {
+        let (path, device) = self.devices.iter().find(|(_, device)| device.uuid() == uuid)?;
+        Disk::of(path)?.pci_address()?;
+        device
+            .smart()
+            .inspect_err(|error| {
+                tracing::warn!("{}: no SMART values, which take CAP_SYS_ADMIN: {error}", path.display())
+            })
+            .ok()
     }
 
     /// Whether a device is marked faulty; `None` if it isn't here.

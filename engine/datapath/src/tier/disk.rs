@@ -29,6 +29,14 @@ impl Disk {
         names.iter().find_map(read).map(|text| text.trim().to_owned()).unwrap_or_default()
     }
 
+    /// The PCI address of its NVMe controller.
+    pub fn pci_address(&self) -> Option<String> {
+        // With native multipath its parent is the subsystem, which has the controllers.
+        let parent = self.folder.join("device");
+        let mut controllers = std::iter::once(parent.clone()).chain(entries(&parent, "nvme", ""));
+        controllers.find_map(|it| fs::read_to_string(it.join("address")).ok()).map(|text| text.trim().to_owned())
+    }
+
     /// Its model.
     pub fn model(&self) -> String {
         self.text(&["device/model"])

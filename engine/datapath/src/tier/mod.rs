@@ -2,7 +2,7 @@
 //!
 //! `daos_nvme.conf` is JSON, written by daos_server beside the superblock:
 //! `{"tiers":[{"class":"file","devices":["/path"],"bytes":N,"roles":["data"]}]}`. Classes are `file`, `kdev` and `nvme`
-//! (PCI addresses, if built with SPDK); `bytes` is the size of each file; without roles a tier holds data. Targets are dealt over the devices of a role in turn. With the
+//! (the kernel's block devices, or PCI addresses for SPDK); `bytes` is the size of each file; without roles a tier holds data. Targets are dealt over the devices of a role in turn. With the
 //! roles `wal` and `meta` the metadata of all pools lives there (`daos_journal`). `auto_faulty`, with `max_io_errs` and
 //! `max_csum_errs`, says when a device is taken out of use ([`devices`]); without it none is.
 
@@ -44,6 +44,8 @@ pub struct Tiers {
     devices: Vec<(PathBuf, Device)>,
     /// Devices by number, for each kind of blob.
     roles: HashMap<Kind, Vec<usize>>,
+    /// The numbers of those of class `nvme`.
+    nvme: Vec<usize>,
     /// Where the configuration is.
     home: PathBuf,
     limits: Option<devices::Limits>,
@@ -62,7 +64,8 @@ impl Tiers {
             .map_err(|error| Der::INVAL.err(format!("{place}: not a description of bdev tiers: {error}")))?;
         let mark = home.join(FORMAT_MARK);
         let format = mark.exists();
-        let mut tiers = Tiers { devices: Vec::new(), roles: HashMap::new(), home, limits: config.auto_faulty };
+        let mut tiers =
+            Tiers { devices: Vec::new(), roles: HashMap::new(), nvme: Vec::new(), home, limits: config.auto_faulty };
         for tier in config.tiers {
             if !["file", "kdev", "nvme"].contains(&tier.class.as_str()) {
                 let message = format!("{place}: bdev class {:?} is not known; use file, kdev or nvme", tier.class);
@@ -70,6 +73,9 @@ impl Tiers {
             }
             let kinds = kinds_of(&tier.roles).map_err(|error| error.at(&place))?;
             for path in tier.devices {
+                if tier.class == "nvme" {
+                    tiers.nvme.push(tiers.devices.len());
+                }
                 let device = open_device(&path, &tier.class, tier.bytes, format);
                 let device = device.map_err(|error| error.at(path.display()))?;
                 for kind in &kinds {

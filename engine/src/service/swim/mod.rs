@@ -225,7 +225,7 @@ impl Swim {
         let endpoint = self.runtime.endpoint();
         let request = Request { opcode: opcode as u16, body, payload: &[], timeout: self.timing.ping_timeout };
         let asked = self.runtime.now();
-        let reply = endpoint.call(&endpoint.peer(&uri)?, request).await?;
+        let reply = endpoint.call_authenticated(&endpoint.peer(&uri)?, request).await?;
         self.answers.note(rank, asked);
         self.judge_contact();
         Ok(reply.message.body().to_vec())

@@ -21,6 +21,7 @@ mod soak;
 mod times;
 mod transactions;
 mod trees;
+mod trim;
 mod versions;
 
 use crate::{Durability, PoolConfig, VosCont, VosPool};

@@ -122,7 +122,9 @@ impl Files {
     /// # Errors
     /// What the file system says.
     pub fn new(dir: &Path) -> Result<Files> {
-        std::fs::create_dir_all(dir).map_err(|error| Error::from(error).at(dir.display()))?;
+        // The database has the engines' secret.
+        let private = || std::fs::set_permissions(dir, std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        std::fs::create_dir_all(dir).and_then(|()| private()).map_err(|error| Error::from(error).at(dir.display()))?;
         Ok(Files { dir: dir.to_path_buf() })
     }
 

@@ -42,7 +42,7 @@ pub struct Wanted {
     /// Hosts of the management service, an odd number, e.g. node1,node2,node3
     #[arg(short = 'r', long, default_value = "localhost", value_name = "HOSTS")]
     ms_replicas: String,
-    /// Number of engines on each host; without, one for each NUMA node
+    /// Number of engines on each host; without, one for each NUMA node. Those without an interface near them share another's
     #[arg(short = 'e', long, value_name = "COUNT")]
     num_engines: Option<u32>,
     /// Without SSDs or files; with --use-tmpfs-scm, a reboot then loses all data
@@ -224,9 +224,14 @@ fn choose_interfaces(
             *of_node = interface;
         }
     }
+    // Who names more engines than any provider has nodes with interfaces wants them to share.
+    let shares = wanted.num_engines.is_some() && best.values().all(|interfaces| interfaces.len() < count);
     let of_provider = |(provider, interfaces): (&str, BTreeMap<u32, &Interface>)| {
         let ssds = |it: &Interface| near(&hardware.nvme, it.numa_node).len();
-        let mut interfaces: Vec<Interface> = interfaces.into_values().cloned().collect();
+        let without = nodes.iter().filter(|node| shares && !interfaces.contains_key(node));
+        let shared =
+            without.zip(interfaces.values().cycle()).map(|(&numa_node, it)| Interface { numa_node, ..(*it).clone() });
+        let mut interfaces: Vec<Interface> = interfaces.values().copied().cloned().chain(shared).collect();
         interfaces.sort_by_key(|it| (it.priority, std::cmp::Reverse(ssds(it)), it.numa_node));
         interfaces.truncate(count);
         interfaces.sort_by_key(|it| it.numa_node);
@@ -242,7 +247,7 @@ fn choose_interfaces(
         let class = format!("{class:?}").to_lowercase();
         Der::NONEXIST.err(format!(
             "{count} NUMA nodes with storage and a network interface of class {class} are wanted; there are {}; \
-             --net-class and --net-provider choose others, --num-engines fewer",
+             --net-class and --net-provider choose others, --num-engines fewer engines, or so many that they share interfaces",
             if there.is_empty() { "none".into() } else { there.join(", ") }
         ))
     })
@@ -320,6 +325,8 @@ mod tests {
         assert!(!text.contains("0000:03:00.0"), "as many SSDs as the other has: {text}");
         let one = made("-e 1").unwrap();
         assert!(one.contains("ib0") && one.contains("0000:03:00.0") && !one.contains("pmem1"), "{one}");
+        let sharing = made("-e 2").unwrap();
+        assert!(sharing.matches("ib0").count() == 2 && sharing.contains("pinned_numa_node: 1"), "{sharing}");
         let on_ssd = made("-e 1 -t -m /var/daos -f 7").unwrap();
         assert!(on_ssd.matches("class: nvme").count() == 2 && on_ssd.contains("path: /var/daos"), "{on_ssd}");
         assert_eq!((threads(2, 0), threads(40, 0), threads(6, 8)), ((1, 0), (16, 0), (4, 0)));

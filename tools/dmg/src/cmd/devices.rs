@@ -206,7 +206,8 @@ fn path(device: &SmdDevice) -> &str {
 
 fn device_text(hosts: &ByHost<SmdQueryResp>, with_health: bool) -> String {
     let mut table = Table::new(&["Host", "Rank", "UUID", "Device", "Roles", "Targets", "State", "LED", "Size", "Free"]);
-    let mut health = Table::new(&["Device", "Temperature", "Read Errors", "Write Errors", "Checksum Errors"]);
+    let errors = ["Device", "Temperature", "Read Errors", "Write Errors", "Checksum Errors"];
+    let mut health = Table::new(&[errors, ["Media Errors", "Unsafe Shutdowns", "Hours", "Worn", "Warnings"]].concat());
     for (host, rank, device) in hosts.answers.iter().flat_map(|(host, answer)| {
         answer.ranks.iter().flat_map(move |rank| rank.devices.iter().map(move |d| (host, rank.rank, d)))
     }) {
@@ -223,12 +224,19 @@ fn device_text(hosts: &ByHost<SmdQueryResp>, with_health: bool) -> String {
             print_size_decimal(device.avail_bytes),
         ]);
         if let Some(stats) = device.ctrlr.as_ref().and_then(|controller| controller.health_stats.as_ref()) {
+            // A device in use has been written to, unless its SMART values aren't known.
+            let smart = |text: String| if stats.host_bytes_written == 0 { "-".to_owned() } else { text };
             health.row([
                 path(device).to_owned(),
                 if stats.temperature == 0 { "-".to_owned() } else { format!("{} K", stats.temperature) },
                 stats.bio_read_errs.to_string(),
                 stats.bio_write_errs.to_string(),
                 stats.checksum_errs.to_string(),
+                smart(stats.media_errs.to_string()),
+                smart(stats.unsafe_shutdowns.to_string()),
+                smart(stats.power_on_hours.to_string()),
+                smart(format!("{}%", stats.percentage_used)),
+                smart(warnings(stats)),
             ]);
         }
     }
@@ -237,6 +245,18 @@ fn device_text(hosts: &ByHost<SmdQueryResp>, with_health: bool) -> String {
         (false, false) => table.render(),
         (false, true) => format!("{}\n{}", table.render(), health.render()),
     }
+}
+
+fn warnings(stats: &BioHealthResp) -> String {
+    let all = [
+        (stats.avail_spare_warn, "spare"),
+        (stats.temp_warn, "temperature"),
+        (stats.dev_reliability_warn, "reliability"),
+        (stats.read_only_warn, "read-only"),
+        (stats.volatile_mem_warn, "memory backup"),
+    ];
+    let raised: Vec<&str> = all.into_iter().filter(|(is_raised, _)| *is_raised).map(|(_, name)| name).collect();
+    if raised.is_empty() { "none".to_owned() } else { raised.join(", ") }
 }
 
 fn pool_text(hosts: &ByHost<SmdQueryResp>, verbose: bool) -> String {
@@ -254,6 +274,12 @@ fn health_json(stats: &BioHealthResp) -> Value {
     json!({
         "timestamp": stats.timestamp, "temperature": stats.temperature, "bio_read_errs": stats.bio_read_errs,
         "bio_write_errs": stats.bio_write_errs, "checksum_errs": stats.checksum_errs,
+        "media_errs": stats.media_errs, "err_log_entries": stats.err_log_entries, "unsafe_shutdowns": stats.unsafe_shutdowns,
+        "power_cycles": stats.power_cycles, "power_on_hours": stats.power_on_hours, "ctrl_busy_time": stats.ctrl_busy_time,
+        "percentage_used": stats.percentage_used, "host_bytes_written": stats.host_bytes_written,
+        "warn_temp_time": stats.warn_temp_time, "crit_temp_time": stats.crit_temp_time, "temp_warn": stats.temp_warn,
+        "avail_spare_warn": stats.avail_spare_warn, "dev_reliability_warn": stats.dev_reliability_warn,
+        "read_only_warn": stats.read_only_warn, "volatile_mem_warn": stats.volatile_mem_warn,
     })
 }
 

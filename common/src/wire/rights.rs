@@ -1,0 +1,45 @@
+//! What a sender needs for each request. Engines enforce it where the system has certificates; handles are checked in any case.
+
+use super::Opcode;
+
+/// What a request needs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Right {
+    /// Nothing: it tells addresses, of engines or of a pool whose name the sender knows.
+    Anyone,
+    /// A user's credential, signed by an agent: in the body of a connect, else as the payload.
+    Credential,
+    /// An open pool or container handle, in its body.
+    Handle,
+    /// The proof of the engines' secret.
+    Engine,
+}
+
+impl Opcode {
+    /// What a request with it needs.
+    pub fn right(self) -> Right {
+        use Opcode::*;
+        match self {
+            RankInfo | Ping | PoolFind => Right::Anyone,
+            PoolConnect | PoolList | Debug => Right::Credential,
+            PoolDisconnect | PoolQuery | PoolAttr | PoolListCont | PoolTargetQuery | PoolMapFetch | PoolFilterCont
+            | PoolStopService => Right::Handle,
+            ContChangeAcl | ContCreate | ContDestroy | ContOpen | ContClose | ContQuery | ContSetProp | ContAttr
+            | ContAllocOids => Right::Handle,
+            ContSnapCreate | ContSnapDestroy | ContSnapList | ContSnapOit | ContSnapWait | ContAggregate
+            | ContRollback => Right::Handle,
+            ObjUpdate | ObjFetch | ObjPunch | ObjList | ObjQueryKey | ObjKeyAnchor | ObjVerify | ObjPipeline => {
+                Right::Handle
+            }
+            TxEpoch | TxCommit | TxValidate | TxStage => Right::Handle,
+            TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
+            PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
+            | PoolReplicas => Right::Engine,
+            PoolMapPush | PoolTargetMap | PoolFillPlan | PoolTargetFilled => Right::Engine,
+            ContTargetDestroy | ContHistoryFetch | ContTargetHistory => Right::Engine,
+            FillList | FillObject | FillOperations | FillCells | TxPrepare | TxDecide | TxStatus | TxKept => {
+                Right::Engine
+            }
+        }
+    }
+}
