@@ -123,7 +123,7 @@ faults: harness
 
 mixed: setup
 	scripts/libfabric.sh target/$(BUILT)
-	cargo build $(WORKSPACE) --profile $(PROFILE) --features daos-proto/next
+	cargo build $(WORKSPACE) --profile $(PROFILE) --features daos-proto/next,daos-wire/next
 	packaging/stage.sh $(STAGE)-next $(BUILT)
 	@$(MAKE) --no-print-directory faults ROUNDS=$(or $(ROUNDS),10) FAULTS="--beside $(STAGE)-next $(FAULTS)"
 

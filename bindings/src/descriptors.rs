@@ -3,7 +3,7 @@
 //! These point to keys and data that must stay until the call has ended, and must themselves stay where they are meanwhile.
 
 use crate::{FetchValue, UpdateValue};
-use daos_common::wire::Keys;
+use daos_common::Keys;
 use daos_common::{Der, Result};
 use daos_sys as sys;
 use smallvec::SmallVec;

@@ -2,7 +2,7 @@
 
 use crate::object::list;
 use crate::{Anchor, ContRef, ObjectMode, check};
-use daos_common::wire::Keys;
+use daos_common::Keys;
 use daos_common::{Der, ObjectId, Result};
 use daos_sys as sys;
 use std::ffi::CString;

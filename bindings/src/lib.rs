@@ -26,7 +26,7 @@ mod values;
 pub use acl::ContAccess;
 pub use array::{Array, ArrayStat};
 pub use container::{ContInfo, ContRef, Container};
-pub use daos_common::wire::Keys;
+pub use daos_common::Keys;
 pub use daos_common::{Der, Error, ObjectId, Result};
 pub use daos_sys as sys;
 pub use dfs::{DfsAttributes, check_errno, create_posix, query_posix, set_posix_owner};

@@ -3,7 +3,7 @@
 use crate::descriptors::{Change, IOD_ARRAY, Listing, Look, iod, iov, iov_mut, sgl};
 use crate::together::{beside, together};
 use crate::{ContRef, check};
-use daos_common::wire::Keys;
+use daos_common::Keys;
 use daos_common::{Der, ObjectId, Result};
 use daos_sys as sys;
 use std::ptr;

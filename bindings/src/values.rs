@@ -3,7 +3,7 @@
 use crate::PropList;
 use daos_common::Result;
 use daos_common::props::{Info, Kind};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 
 /// Bytes of the root object ids (`struct daos_prop_co_roots`).
 const ROOTS_BYTES: usize = 64;

@@ -13,8 +13,8 @@ use crate::object::{OPEN_LIST_AHEAD, Object, Route};
 use crate::view::View;
 use daos_common::Result;
 use daos_common::ids::KeyOrder;
-use daos_common::wire::INLINE_MAX_BYTES;
-use daos_common::wire::object::{ListKind, Listed, ObjListReply, anchor_between};
+use daos_wire::INLINE_MAX_BYTES;
+use daos_wire::object::{ListKind, Listed, ObjListReply, anchor_between};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 

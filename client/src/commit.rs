@@ -19,12 +19,12 @@ use crate::staging::{Draft, Staging, UNSTAGED_MAX_BYTES, Update};
 use crate::transaction::{Change, Committing, Layouts, RESTARTS_MAX, Write, pause_before};
 use daos_common::checksum::Sums;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
-use daos_common::wire::tx::{
+use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags};
+use daos_wire::tx::{
     PARTS_MAX_BYTES, Peek, Premise, ReadScope, TxCommitReply, TxCommitRequest, TxGroup, TxHeader, TxRead, TxTarget,
     TxWrite, encode_parts,
 };
-use daos_common::wire::{Opcode, decode, encode};
-use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags};
+use daos_wire::{Opcode, decode, encode};
 use rustc_hash::FxHashMap;
 use std::rc::Rc;
 use std::sync::Arc;

@@ -6,16 +6,18 @@ use crate::fork;
 use crate::fork::Shared;
 use crate::pool::Pool;
 use daos_common::checksum::Scheme;
+use daos_common::label::ContName;
 use daos_common::placement::Placer;
-use daos_common::wire::Opcode;
-use daos_common::wire::pool::{
-    AclChange, AttrAction, AttrReply, AttrRequest, ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest,
-    ContCreateRequest, ContDestroyRequest, ContHandleRequest, ContName, ContOpenReply, ContOpenRequest, ContQueryReply,
-    ContQueryRequest, ContSetPropRequest, ContSnapCreateRequest, ContSnapDestroyReply, ContSnapDestroyRequest,
-    ContSnapListReply, ContSnapReply, Prop, PropValue, SnapshotEntry,
-};
-use daos_common::wire::tx::TxTarget;
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Epoch, ObjectId, Result};
+use daos_wire::Opcode;
+use daos_wire::pool::{
+    AclChange, AttrAction, AttrReply, AttrRequest, ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest,
+    ContCreateRequest, ContDestroyRequest, ContHandleRequest, ContOpenReply, ContOpenRequest, ContQueryReply,
+    ContQueryRequest, ContSetPropRequest, ContSnapCreateRequest, ContSnapDestroyReply, ContSnapDestroyRequest,
+    ContSnapListReply, ContSnapReply, SnapshotEntry,
+};
+use daos_wire::tx::TxTarget;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -8,9 +8,9 @@ use crate::keys::{Anchor, KeyList};
 use crate::memory::UserMemory;
 use crate::object::Object;
 use crate::view::View;
-use daos_common::wire::object::KEY_MAX_BYTES;
-use daos_common::wire::object::ListedRecx;
 use daos_common::{Der, Iod, IodKind, Result};
+use daos_wire::object::KEY_MAX_BYTES;
+use daos_wire::object::ListedRecx;
 use smallvec::smallvec;
 use std::rc::Rc;
 

@@ -4,11 +4,11 @@
 
 use crate::container::Container;
 use crate::context::Context;
-use daos_common::wire::Opcode;
-use daos_common::wire::history::{
+use daos_common::{Epoch, Result};
+use daos_wire::Opcode;
+use daos_wire::history::{
     ContAggregateRequest, ContProgressReply, ContRollbackRequest, ContSnapWaitReply, ContSnapWaitRequest,
 };
-use daos_common::{Epoch, Result};
 use std::rc::Rc;
 use std::time::Duration;
 

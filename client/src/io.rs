@@ -19,14 +19,12 @@ use crate::pieces::{Akeys, Limits, REQUEST};
 use crate::transaction::{Change, Data, Reading, Transaction};
 use crate::view::View;
 use daos_common::checksum::{Covered, Kind, Sums, Verifier};
-use daos_common::wire::object::{
-    DataPath, FetchedIod, ObjFetchOf, ObjFetchReply, ObjHeader, ObjUpdateOf, ObjUpdateReply,
-};
-use daos_common::wire::tx::ReadScope;
-use daos_common::wire::{INLINE_MAX_BYTES, Opcode, decode, encode};
 use daos_common::{Der, Epoch, Iod, IodKind, Iods, Key, Recx, Result, flags};
 use daos_fabric::{Access, Reply};
 use daos_metrics::InProgress;
+use daos_wire::object::{DataPath, FetchedIod, ObjFetchOf, ObjFetchReply, ObjHeader, ObjUpdateOf, ObjUpdateReply};
+use daos_wire::tx::ReadScope;
+use daos_wire::{INLINE_MAX_BYTES, Opcode, decode, encode};
 use smallvec::smallvec;
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -6,14 +6,15 @@ use crate::onward::Onward;
 use crate::operation::Operation;
 use crate::transaction::{Change, Transaction};
 use crate::view::View;
+use daos_common::Keys;
 use daos_common::ids::KeyOrder;
-use daos_common::wire::object::{
+use daos_common::{Der, IodKind, Key, Recx, Result, flags};
+use daos_wire::object::{
     ListKind, Listed, ListedRecx, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListReply, ObjListRequest,
     ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply,
 };
-use daos_common::wire::tx::{Premise, ReadScope};
-use daos_common::wire::{Keys, Opcode, decode, encode};
-use daos_common::{Der, IodKind, Key, Recx, Result, flags};
+use daos_wire::tx::{Premise, ReadScope};
+use daos_wire::{Opcode, decode, encode};
 use futures_util::StreamExt;
 use smallvec::SmallVec;
 use std::rc::Rc;

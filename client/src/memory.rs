@@ -5,9 +5,9 @@
 //! completes, the buffers stay valid; a fetch's buffers are not touched by anybody else meanwhile.
 #![allow(unsafe_code)]
 
-use daos_common::wire::object::REGIONS_MAX;
 use daos_common::{Der, Result};
 use daos_fabric::{Access, Endpoint, Exposed};
+use daos_wire::object::REGIONS_MAX;
 use smallvec::SmallVec;
 use std::borrow::Cow;
 

@@ -6,7 +6,7 @@ use crate::pool::Pool;
 use daos_common::oclass::{self, ObjectClass, Surroundings};
 use daos_common::pool_map::DomainKind;
 use daos_common::props::{self, co, po};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, ObjectId, Result};
 use std::rc::Rc;
 

@@ -1,7 +1,7 @@
 //! Updates and fetches that are larger than one request may be, in several.
 //!
 //! A caller may name any number of akeys, extents and bytes. What goes beyond the limits of a request
-//! (`daos_common::wire::object`) is cut between akeys, between extents, and inside of an extent between records. A single
+//! (`daos_wire::object`) is cut between akeys, between extents, and inside of an extent between records. A single
 //! value is never cut.
 //!
 //! | operation | what holds when it is cut |
@@ -17,9 +17,9 @@ use crate::memory::UserMemory;
 use crate::object::{Object, Route, changes_by_transaction};
 use crate::transaction::{RESTARTS_MAX, Transaction, ZERO_COPY};
 use crate::view::View;
-use daos_common::wire::object::{DATA_MAX_BYTES, IODS_MAX, RECXS_MAX};
-use daos_common::wire::tx::PARTS_MAX_BYTES;
 use daos_common::{Der, Iod, IodKind, Iods, Key, Recx, Result, flags};
+use daos_wire::object::{DATA_MAX_BYTES, IODS_MAX, RECXS_MAX};
+use daos_wire::tx::PARTS_MAX_BYTES;
 use smallvec::SmallVec;
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! How fast an engine answers: messages that it sends back, for `daos health net-test`.
 
 use crate::context::Context;
-use daos_common::wire::Opcode;
 use daos_common::{Der, Rank, Result};
+use daos_wire::Opcode;
 use futures_util::future::join_all;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

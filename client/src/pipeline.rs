@@ -11,10 +11,10 @@ use crate::onward::Onward;
 use crate::view::View;
 use daos_common::oclass::ObjectClass;
 use daos_common::pipeline::{Aggregates, Pipeline, Program};
-use daos_common::wire::pipeline::{ObjPipelineReply, ObjPipelineRequest, PipelineRecord, PipelineValue};
-use daos_common::wire::tx::ReadScope;
-use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, Iod, IodKind, Result};
+use daos_wire::pipeline::{ObjPipelineReply, ObjPipelineRequest, PipelineRecord, PipelineValue};
+use daos_wire::tx::ReadScope;
+use daos_wire::{Opcode, decode, encode};
 use smallvec::SmallVec;
 use std::rc::Rc;
 

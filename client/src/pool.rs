@@ -9,17 +9,18 @@ use crate::rpc::{PATIENCE, meanwhile};
 use crate::{fork, process};
 use daos_common::flags;
 use daos_common::pool_map::PoolMap;
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::{
+use daos_common::props::Prop;
+use daos_common::{Der, Rank, Result};
+use daos_wire::Opcode;
+use daos_wire::mgmt::{
     DebugAction, DebugReply, DebugRequest, PoolFindReply, PoolFindRequest, PoolListEntry, PoolListReply,
     PoolListRequest,
 };
-use daos_common::wire::pool::{
+use daos_wire::pool::{
     AttrAction, AttrReply, AttrRequest, ContEntry, ContInfo, FilterPart, PoolConnectReply, PoolConnectRequest,
     PoolFilterContReply, PoolFilterContRequest, PoolHandleRequest, PoolListContReply, PoolMapReply, PoolQueryReply,
-    PoolQueryRequest, Prop, TargetSpaceReply, TargetSpaceRequest, TierSpace,
+    PoolQueryRequest, TargetSpaceReply, TargetSpaceRequest, TierSpace,
 };
-use daos_common::{Der, Rank, Result};
 use futures_util::future::{Either, select};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -16,11 +16,11 @@
 
 use crate::context::Context;
 use crate::pool::Pool;
-use daos_common::wire::mgmt::{RankInfoReply, RankInfoRequest};
-use daos_common::wire::tx::TxTarget;
-use daos_common::wire::{Opcode, Right, decode, encode};
 use daos_common::{Der, Error, Rank, Result};
 use daos_fabric::{Peer, Reply, Request};
+use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
+use daos_wire::tx::TxTarget;
+use daos_wire::{Opcode, Right, decode, encode};
 use futures_util::future::{Either, FutureExt, select};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

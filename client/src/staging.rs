@@ -1,5 +1,5 @@
 //! How the data of a commit gets to its targets: a little in the message to the leader, much by RMA to each target beforehand
-//! (`daos_common::wire::tx`).
+//! (`daos_wire::tx`).
 //!
 //! Staging is tried once. What a target doesn't take, for whatever reason, goes in the message after all, and so does everything
 //! when a commit is sent again: only that way has rules for failures.
@@ -11,10 +11,10 @@ use crate::context::Context;
 use crate::memory::UserMemory;
 use crate::rpc::TargetRequest;
 use daos_common::checksum::Sums;
-use daos_common::wire::tx::{TxGroup, TxPart, TxStageRequest, TxTarget, TxWrite, with_data};
-use daos_common::wire::{INLINE_MAX_BYTES, Opcode, encode};
 use daos_common::{Der, Iod, OperationId, Result, UnitOid};
 use daos_fabric::Access;
+use daos_wire::tx::{TxGroup, TxPart, TxStageRequest, TxTarget, TxWrite, with_data};
+use daos_wire::{INLINE_MAX_BYTES, Opcode, encode};
 use futures_util::{StreamExt, stream};
 use std::rc::Rc;
 use std::time::Duration;

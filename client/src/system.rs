@@ -3,9 +3,9 @@
 use crate::agent::{Agent, AttachInfo, ServerVersion};
 use crate::fork::{self, Shared};
 use crate::metrics::ClientMetrics;
-use daos_common::wire::mgmt::RankInfoReply;
 use daos_common::{Der, Rank, Result};
 use daos_fabric::FabricConfig;
+use daos_wire::mgmt::RankInfoReply;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

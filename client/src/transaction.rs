@@ -2,7 +2,7 @@
 //!
 //! They are strictly serialisable. Every read is of one epoch, which the first target that is read from gives; a transaction does
 //! not see its own writes before it is committed. Writes stay in this process until the commit sends them, with the
-//! list of what was read, to the target of the first write, which leads the rest (`daos_common::wire::tx`). A commit
+//! list of what was read, to the target of the first write, which leads the rest (`daos_wire::tx`). A commit
 //! that finds something read changed since is answered TX_RESTART: the transaction is restarted and its operations are
 //! done again. So it is when the pool map changes between its reads: they may come from other replicas then.
 //!
@@ -30,9 +30,9 @@ use crate::operation::Operation;
 use crate::parity::{self, Parity};
 use crate::uncertainty;
 use daos_common::placement::Layout;
-use daos_common::wire::tx::{Peeked, ReadScope, TxEpochReply, TxEpochRequest};
-use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, Epoch, Error, Iods, Key, ObjectId, Result, flags};
+use daos_wire::tx::{Peeked, ReadScope, TxEpochReply, TxEpochRequest};
+use daos_wire::{Opcode, decode, encode};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -342,7 +342,7 @@ impl Transaction {
     /// Asks the target for an epoch. Of several reads that begin at once each asks; the first answer counts for all.
     async fn choose_epoch(&self, context: &Rc<Context>, object: &Object, route: Route, life: u32) -> Result<Epoch> {
         let request = ShardRequest::new(route, Opcode::TxEpoch, 0, 0);
-        let ask = |header: daos_common::wire::object::ObjHeader| {
+        let ask = |header: daos_wire::object::ObjHeader| {
             encode(&TxEpochRequest { pool: header.pool, cont_handle: header.cont_handle })
         };
         let reply = object.call_shard(context, request, ask).await?;

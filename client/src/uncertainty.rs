@@ -1,13 +1,14 @@
-//! The client's part of the uncertainty window of transactions (`daos_common::wire::tx`).
+//! The client's part of the uncertainty window of transactions (`daos_wire::tx`).
 
 use crate::container::Container;
 use crate::context::Context;
 use crate::object::{OPEN_RO, Object, Route, ShardRequest, group_of};
 use crate::transaction::Committing;
-use daos_common::planted::{self, Bug};
-use daos_common::wire::tx::{ReadScope, TxEpochReply, TxEpochRequest, TxTarget, TxValidateRequest};
-use daos_common::wire::{Opcode, decode, encode};
 use daos_common::{Der, ObjectId, Result, flags};
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_wire::tx::{ReadScope, TxEpochReply, TxEpochRequest, TxTarget, TxValidateRequest};
+use daos_wire::{Opcode, decode, encode};
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt};
 use std::collections::BTreeMap;

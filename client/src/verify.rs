@@ -10,10 +10,11 @@ use crate::memory::UserMemory;
 use crate::object::{Object, Route, ShardRequest};
 use crate::pieces::Akeys;
 use crate::view::View;
-use daos_common::wire::object::{KEY_MAX_BYTES, ListKind, Listed, ObjVerifyReply, ObjVerifyRequest};
-use daos_common::wire::{Keys, Opcode, decode, encode};
+use daos_common::Keys;
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Recx, Result, flags};
 use daos_erasure::Codec;
+use daos_wire::object::{KEY_MAX_BYTES, ListKind, Listed, ObjVerifyReply, ObjVerifyRequest};
+use daos_wire::{Opcode, decode, encode};
 use smallvec::smallvec;
 use std::rc::Rc;
 

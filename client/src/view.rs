@@ -3,8 +3,8 @@
 use crate::context::Context;
 use crate::object::{Object, Route};
 use crate::transaction::{Reading, Transaction};
-use daos_common::wire::tx::ReadScope;
 use daos_common::{Der, Epoch, Result};
+use daos_wire::tx::ReadScope;
 use std::rc::Rc;
 use std::sync::Arc;
 

@@ -12,9 +12,10 @@
 //!
 //! Cost: a CRC runs at tens of GB/s, so that a chunk of 32 KiB that is in the cache takes about a microsecond.
 
-use crate::props::{co, get};
-use crate::wire::pool::{Prop, PropValue};
-use crate::{Der, Iod, IodKind, Recx, Result};
+use crate::props;
+use crate::props::{Prop, PropValue, get};
+use crate::types::error::{Der, Result};
+use crate::types::iod::{Iod, IodKind, Recx};
 use crc_fast::{CrcAlgorithm, Digest};
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
@@ -185,8 +186,8 @@ impl Scheme {
             Some(PropValue::Number(value)) => Some(*value),
             _ => None,
         };
-        let kind = Kind::from_number(number(co::CSUM)?)?;
-        let chunk_bytes = number(co::CSUM_CHUNK_SIZE).unwrap_or(32 << 10);
+        let kind = Kind::from_number(number(props::co::CSUM)?)?;
+        let chunk_bytes = number(props::co::CSUM_CHUNK_SIZE).unwrap_or(32 << 10);
         Some(Scheme { kind, chunk_bytes: chunk_bytes.clamp(CHUNK_MIN_BYTES, CHUNK_MAX_BYTES) as u32 })
     }
 

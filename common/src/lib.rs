@@ -1,39 +1,36 @@
-//! What every part of the system agrees on and none of it does I/O for: error codes, identifiers, epochs, object
-//! classes, the pool map and placement, access control, properties, and the messages of the data plane.
+//! What every part of the system agrees on, without any I/O. It imports nothing of ours, and reads no clock but the wall clock in [`hlc`].
 //!
-//! Called by everything; imports nothing of ours; opens no file, socket or clock of its own except the wall clock
-//! read in [`hlc`].
+//! | layer | what |
+//! |---|---|
+//! | `types` | error codes, ids, epochs, keys, I/O descriptors, the encoding of stored records |
+//! | `security` | access control lists |
+//! | `props`, `checksum`, `pipeline` | properties of pools and containers; checksums; filters and aggregations |
+//! | `layout` | pool map, object classes, placement, health |
+//! | `uns`, `telemetry`, `wire` | `daos://` paths; the layout of metrics in shared memory; paths of the first release |
 #![forbid(unsafe_code)]
 
-pub mod acl;
 pub mod checksum;
-pub mod error;
-pub mod flags;
-pub mod hash;
-pub mod health;
-pub mod hlc;
-pub mod ids;
-pub mod iod;
-pub mod key;
-pub mod label;
-pub mod moments;
-pub mod oclass;
-pub mod oclass_registered;
+mod layout;
 pub mod pipeline;
-pub mod placement;
-pub mod planted;
-pub mod pool_map;
 pub mod props;
-pub mod size;
-pub mod stored;
+mod security;
 pub mod telemetry;
+mod types;
 pub mod uns;
 pub mod wire;
+
+pub use layout::{health, oclass, oclass_registered, placement, pool_map};
+pub use security::acl;
+pub use types::{error, flags, hash, hlc, ids, iod, key, label, size, stored};
 
 /// MiB of a pool service's store where the engine's environment variable `DAOS_MD_CAP` says nothing.
 pub const POOL_SERVICE_MIB: u64 = 128;
 
-pub use error::{Der, Error, Result};
-pub use ids::{Epoch, ObjectId, OperationId, Rank, TargetIndex, UnitOid};
-pub use iod::{Iod, IodKind, Iods, Recx};
-pub use key::Key;
+pub use types::error::{Der, Error, Result};
+pub use types::ids::{Epoch, ObjectId, OperationId, Rank, TargetIndex, UnitOid};
+pub use types::iod::{Iod, IodKind, Iods, Recx};
+pub use types::key::Key;
+pub use types::keys::Keys;
+#[cfg(feature = "planted")]
+#[doc(hidden)]
+pub use types::planted::PLANTED;

@@ -3,11 +3,35 @@
 //! [`POOL`] and [`CONTAINER`] are the tables; everything else looks things up there. Numbers are
 //! `DAOS_PROP_PO_*` and `DAOS_PROP_CO_*`, keys those of `dmg --properties` and `daos --properties`.
 
-use crate::acl::{self, Acl};
-use crate::label;
-use crate::size::{parse_size, print_size};
-use crate::wire::pool::{Prop, PropValue};
-use crate::{Der, Error, ObjectId, Result};
+use crate::security::acl;
+use crate::security::acl::Acl;
+use crate::types::error::{Der, Error, Result};
+use crate::types::ids::ObjectId;
+use crate::types::label;
+use crate::types::size::{parse_size, print_size};
+use Initial::{Number as Num, Structure, Text as Str};
+use Settable::{Always, AtCreate, ByApi, Never};
+use serde::{Deserialize, Serialize};
+
+/// Value of a pool or container property.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum PropValue {
+    /// A number.
+    Number(u64),
+    /// Text (labels, owners).
+    Text(String),
+    /// A structure in its C layout (ACL: `struct daos_acl` with its entries; root oids: 4 `daos_obj_id_t`).
+    Bytes(Vec<u8>),
+}
+
+/// One property: the `DAOS_PROP_PO_*` or `DAOS_PROP_CO_*` number and its value.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Prop {
+    /// The number.
+    pub number: u32,
+    /// The value.
+    pub value: PropValue,
+}
 
 /// Numbers of pool properties (`DAOS_PROP_PO_*`).
 #[allow(missing_docs)]
@@ -191,9 +215,6 @@ impl Info {
         self
     }
 }
-
-use Initial::{Number as Num, Structure, Text as Str};
-use Settable::{Always, AtCreate, ByApi, Never};
 
 const PERF_DOMAINS: &[(&str, u64)] = &[("root", 255), ("group", 200)];
 const SELF_HEAL: &[(&str, u64)] = &[

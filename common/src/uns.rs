@@ -1,9 +1,8 @@
 //! The unified namespace: `daos://pool/cont/path` addresses and the `user.daos` attribute of a mount point.
 
-use crate::label::parse_name;
 use crate::props::{CONT_LAYOUT_UNKNOWN, CONT_LAYOUTS};
-use crate::wire::pool::ContName;
-use crate::{Der, Error, Result};
+use crate::types::error::{Der, Error, Result};
+use crate::types::label::{ContName, parse_name};
 
 /// Extended attribute that links a directory or file to a container (`DUNS_XATTR_NAME`).
 pub const ATTRIBUTE: &str = "user.daos";

@@ -18,7 +18,7 @@ ram)
     ;;
 dcpm)
     for node in 0 1; do
-        ndctl create-namespace --mode fsdax --region "region$node" >/dev/null
+        ndctl create-namespace --force --reconfig "namespace$node.0" --mode fsdax
         mkfs.ext4 -q "/dev/pmem$node"
         mkdir "/mnt/daos$node"
         mount "/dev/pmem$node" "/mnt/daos$node"

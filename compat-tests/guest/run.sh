@@ -57,7 +57,7 @@ storage_class() {
         case $1 in
         ram) ;;
         dcpm) devices+=(-object "memory-backend-file,id=disk$node,mem-path=$work/disk$node,size=6G,share=on"
-            -device "nvdimm,memdev=disk$node,node=$node,label-size=16M") ;;
+            -device "nvdimm,memdev=disk$node,node=$node") ;;
         kdev) devices+=("${drive[@]}" -device "virtio-blk-pci,drive=disk$node,bus=port$node") ;;
         nvme) devices+=("${drive[@]}" -device "nvme,drive=disk$node,serial=disk$node,bus=port$node") ;;
         *) fail "there is no part $1" ;;

@@ -9,8 +9,8 @@ use crate::ofi::OfiTransport;
 use crate::transport::{Event, Post, Route, Segment, Transport};
 use crate::{Access, Endpoint, FabricConfig, Request, Runtime};
 use daos_common::checksum::Kind;
-use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error, Result};
+use daos_wire::object::BulkDesc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
@@ -181,7 +181,7 @@ pub fn bare_rma_bandwidth(
         let exposure = unsafe { side.transport.expose(&[(memory.as_mut_ptr(), memory.len())], access) }?;
         let Some(message) = side.receive() else { return Ok(()) };
         let to = side.connect(message.bytes())?;
-        side.send_bytes(to, &daos_common::wire::encode(&exposure.descriptors)?)?;
+        side.send_bytes(to, &daos_wire::encode(&exposure.descriptors)?)?;
         let mut parts = (0..depth).cycle();
         while let (Some(_), Some(part)) = (side.receive(), parts.next()) {
             let mut sums = Vec::new();
@@ -193,7 +193,7 @@ pub fn bare_rma_bandwidth(
     })?;
     let mut side = Side::open(config)?;
     let to = side.introduce(&other.uri)?;
-    let descriptors: Vec<BulkDesc> = daos_common::wire::decode(side.expect()?.bytes())?;
+    let descriptors: Vec<BulkDesc> = daos_wire::decode(side.expect()?.bytes())?;
     let (region, behind) = descriptors.split_first().ok_or_else(|| Der::INVAL.err("transfers of no bytes"))?;
     let count = local.len() / bytes;
     let (mut started, mut done) = (0, 0);
@@ -296,7 +296,7 @@ pub fn rpc_rate(config: &FabricConfig, bytes: usize, depth: usize, calls: usize)
 }
 
 fn echo_request<'a>(payload: &'a [&'a [u8]]) -> Request<'a> {
-    let opcode = daos_common::wire::Opcode::Ping as u16;
+    let opcode = daos_wire::Opcode::Ping as u16;
     Request { opcode, body: Vec::new(), payload, timeout: Duration::from_secs(10) }
 }
 

@@ -15,9 +15,9 @@ use crate::tending::ABSENCE_COUNTS;
 use crate::timers::earlier;
 use crate::transport::{Event, Transport};
 use crate::wire::{HEADER_BYTES, Header, MessageKind, UNKNOWN_CALL};
-use daos_common::wire::object::BulkDesc;
-use daos_common::wire::{OLDEST, VERSION};
 use daos_common::{Der, Error, Result};
+use daos_wire::object::BulkDesc;
+use daos_wire::{OLDEST, VERSION};
 use rustc_hash::FxHashSet;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -419,8 +419,8 @@ impl Core {
             Ok(()) => {}
             Err(error) if status == 0 => {
                 // This reply is short.
-                let text = daos_common::wire::ErrorBody { message: error.message().to_owned() };
-                let text = daos_common::wire::encode(&text).unwrap_or_default();
+                let text = daos_wire::ErrorBody { message: error.message().to_owned() };
+                let text = daos_wire::encode(&text).unwrap_or_default();
                 self.send_reply(peer, id, instance, error.rc(), &text, &[]);
             }
             Err(error) => tracing::warn!(%error, "reply not sent"),
@@ -715,7 +715,7 @@ enum Dropped {
 /// The error in a failed reply.
 fn reply_error(status: i32, message: &Message, uri: &str) -> Error {
     let code = Der::from_number(status).unwrap_or(Der::MISC);
-    match daos_common::wire::decode::<daos_common::wire::ErrorBody>(message.body()) {
+    match daos_wire::decode::<daos_wire::ErrorBody>(message.body()) {
         Ok(body) => Error::new(code, body.message),
         Err(_) => Error::new(code, format!("{uri} answered {status}")),
     }

@@ -4,8 +4,8 @@ use crate::endpoint::Core;
 use crate::message::Message;
 use crate::peer::Peer;
 use crate::transport::Exposure;
-use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error};
+use daos_wire::object::BulkDesc;
 use std::os::fd::RawFd;
 use std::rc::Rc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub struct FabricConfig {
 
 /// A request to send.
 pub struct Request<'a> {
-    /// Number of the operation (`daos_common::wire::Opcode`).
+    /// Number of the operation (`daos_wire::Opcode`).
     pub opcode: u16,
     /// Encoded body.
     pub body: Vec<u8>,
@@ -43,7 +43,7 @@ pub struct Request<'a> {
 
 /// A successful reply.
 pub struct Reply {
-    /// The body; decode it with `daos_common::wire::decode(reply.body())`.
+    /// The body; decode it with `daos_wire::decode(reply.body())`.
     pub message: Message,
 }
 
@@ -121,9 +121,9 @@ impl Answer {
     }
 
     pub(crate) fn fail(&mut self, error: &Error) {
-        let body = daos_common::wire::ErrorBody { message: error.message().to_owned() };
+        let body = daos_wire::ErrorBody { message: error.message().to_owned() };
         // An error without its text is still an error.
-        let body = daos_common::wire::encode(&body).unwrap_or_default();
+        let body = daos_wire::encode(&body).unwrap_or_default();
         self.send(error.rc(), &body, &[]);
     }
 }

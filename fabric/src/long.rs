@@ -7,8 +7,8 @@ use crate::peer::PeerEntry;
 use crate::rma::{AtEnd, Direction, Pulled};
 use crate::transport::{Exposure, Held};
 use crate::wire::{self, Header, MAX_MESSAGE_BYTES, MessageKind};
-use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error, Result};
+use daos_wire::object::BulkDesc;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 

@@ -15,8 +15,8 @@
 use crate::buffer::{BUFFER_BYTES, Buffer, Pool};
 use crate::transport::{Event, Exposure, Held, Post, Reach, Route, Segment, Transport};
 use crate::{Access, Endpoint, Runtime};
-use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Error, Result};
+use daos_wire::object::BulkDesc;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;

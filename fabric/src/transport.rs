@@ -5,8 +5,8 @@
 
 use crate::Access;
 use crate::buffer::Buffer;
-use daos_common::wire::object::BulkDesc;
 use daos_common::{Error, Result};
+use daos_wire::object::BulkDesc;
 use std::os::fd::RawFd;
 use std::time::Instant;
 

@@ -8,12 +8,12 @@
 //! | 0 | 2 | magic, `0xDA05` |
 //! | 2 | 1 | version of this header, [`HEADER_VERSION`] |
 //! | 3 | 1 | kind, [`MessageKind`] |
-//! | 4 | 2 | version of the data-plane protocol, `daos_common::wire::VERSION` |
+//! | 4 | 2 | version of the data-plane protocol, `daos_wire::VERSION` |
 //! | 6 | 2 | opcode of a request, else 0 |
 //! | 8 | 4 | status of a reply: 0 or a negative DER_ number; of the answer to a probe: [`UNKNOWN_CALL`] or 0; else 0 |
 //! | 12 | 1 | flags: bit 0, the body and payload are to be pulled (below); bit 1, A counts units of 8 bytes; bit 2, what is to be pulled has a raw key |
 //! | 13 | 1 | length of the sender's address A; 0 in replies (the asker knows whom it asked) |
-//! | 14 | 2 | the oldest version of the protocol that the sender understands, `daos_common::wire::OLDEST` |
+//! | 14 | 2 | the oldest version of the protocol that the sender understands, `daos_wire::OLDEST` |
 //! | 16 | 8 | id of the call, chosen by the asker; of a probe and its answer: the call that is asked about; of a release: what is released |
 //! | 24 | 8 | instance of the sender: random, new for each opened endpoint |
 //! | 32 | 8 | instance of the receiver that is meant; 0: any |
@@ -36,7 +36,7 @@
 //! Cost of a call: 48 bytes and the address (16 over TCP) for the request, 48 for the reply; no allocation, one copy
 //! of body and payload into the send buffer.
 
-use daos_common::wire::object::BulkDesc;
+use daos_wire::object::BulkDesc;
 
 /// Version of the header's layout.
 pub(crate) const HEADER_VERSION: u8 = 1;

@@ -3,8 +3,9 @@
 mod common;
 
 use common::request;
-use daos_common::{Der, wire};
+use daos_common::Der;
 use daos_fabric::{Access, Endpoint, MemoryConfig, MemoryNetwork, Request, Runtime};
+use daos_wire as wire;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;

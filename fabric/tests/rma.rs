@@ -3,9 +3,10 @@
 mod common;
 
 use common::{Server, open, request};
-use daos_common::wire::object::BulkDesc;
-use daos_common::{Der, wire};
+use daos_common::Der;
 use daos_fabric::{Access, Endpoint, FabricConfig, Runtime};
+use daos_wire as wire;
+use daos_wire::object::BulkDesc;
 use futures_util::FutureExt;
 use std::time::Duration;
 

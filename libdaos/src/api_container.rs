@@ -8,12 +8,13 @@ use crate::handles::{CONTAINERS, POOLS};
 use crate::props;
 use daos_client::Container;
 use daos_common::acl::{Acl, perm};
+use daos_common::props::{Prop, PropValue};
 use daos_common::props::{co, pack_status};
-use daos_common::wire::pool::{AclChange, Prop, PropValue};
 use daos_common::{Der, Epoch, Result, label};
 use daos_proto::users;
 use daos_sys::{d_iov_t, d_string_t, daos_acl, daos_acl_principal_type, daos_cont_info_t, daos_event_t};
 use daos_sys::{daos_handle_t, daos_prop_t, daos_size_t, uuid_t};
+use daos_wire::pool::AclChange;
 use std::ffi::{c_char, c_int, c_uint, c_void};
 use uuid::Uuid;
 

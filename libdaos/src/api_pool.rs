@@ -7,12 +7,12 @@ use crate::handles::POOLS;
 use crate::props;
 use daos_client::{Context, Pool};
 use daos_common::pool_map::{ComponentState, DomainKind, PoolMap};
-use daos_common::wire::pool::{PoolQueryReply, RebuildState, RebuildStatus};
 use daos_common::{Der, Rank, Result, label};
 use daos_sys::{DAOS_RSF_DEGRADED, DPI_ENGINES_ENABLED, DPI_REBUILD_STATUS, DPI_SPACE};
 use daos_sys::{DRS_COMPLETED, DRS_IN_PROGRESS, DRS_NOT_STARTED, daos_rebuild_status};
 use daos_sys::{d_iov_t, d_rank_list_t, d_rank_t, daos_event_t, daos_handle_t, daos_pool_cont_info, daos_pool_info_t};
 use daos_sys::{daos_pool_space, daos_prop_t, daos_size_t, daos_space, daos_target_info_t};
+use daos_wire::pool::{PoolQueryReply, RebuildState, RebuildStatus};
 use std::ffi::{c_char, c_int, c_uint, c_void};
 use std::rc::Rc;
 
@@ -47,7 +47,7 @@ fn info_of(reply: &PoolQueryReply, bits: u64) -> daos_pool_info_t {
         ..daos_pool_info_t::default()
     };
     if let Some(space) = &reply.space {
-        let tiers = |pick: fn(&daos_common::wire::pool::TierSpace) -> u64| space.sum.each_ref().map(pick);
+        let tiers = |pick: fn(&daos_wire::pool::TierSpace) -> u64| space.sum.each_ref().map(pick);
         info.pi_space = daos_pool_space {
             ps_space: daos_space { s_total: tiers(|tier| tier.total), s_free: tiers(|tier| tier.free) },
             ps_free_min: space.free_min,

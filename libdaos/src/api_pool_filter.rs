@@ -3,12 +3,12 @@
 use crate::c::{Out, OutArray, elements, null, text_array};
 use crate::call::{Call, answer};
 use crate::handles::POOLS;
-use daos_common::wire::pool::{Comparison, ContInfo, FILTER_PARTS_MAX, FilterKey, FilterPart};
 use daos_common::{Der, Result};
 use daos_sys::{PCF_COMBINE_LOGICAL_AND, PCF_COMBINE_LOGICAL_OR, PCF_FUNC_EQ, PCF_FUNC_GE, PCF_FUNC_GT, PCF_FUNC_LE};
 use daos_sys::{PCF_FUNC_LT, PCF_FUNC_NE, PCF_KEY_MD_MTIME, PCF_KEY_MD_OTIME, PCF_KEY_NUM_HANDLES};
 use daos_sys::{PCF_KEY_NUM_SNAPSHOTS, daos_cont_info_t, daos_event_t, daos_handle_t, daos_pool_cont_filter_part_t};
 use daos_sys::{daos_pool_cont_filter_t, daos_pool_cont_info, daos_pool_cont_info2, daos_size_t};
+use daos_wire::pool::{Comparison, ContInfo, FILTER_PARTS_MAX, FilterKey, FilterPart};
 use std::ffi::c_int;
 
 /// The conditions of a filter, and whether one of them is enough; no filter has none.

@@ -4,9 +4,9 @@ use crate::c::{Out, OutArray, key, null};
 use crate::call::{Call, answer};
 use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS};
 use daos_client::Transaction;
-use daos_common::wire::tx::Premise;
 use daos_common::{Der, Key};
 use daos_sys::{d_iov_t, daos_epoch_t, daos_event_t, daos_handle_t, daos_key_t};
+use daos_wire::tx::Premise;
 use std::ffi::c_int;
 
 daos_export::export! { Der;

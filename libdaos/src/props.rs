@@ -4,7 +4,7 @@
 
 use crate::c::{elements, give_memory, give_text, null, text};
 use daos_common::props::{self, Kind, co, po};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Rank, Result};
 use daos_sys::{DAOS_PROP_ENTRIES_MAX_NR, DAOS_PROP_ENTRY_NOT_SET};
 use daos_sys::{d_rank_list_t, daos_acl, daos_prop_co_roots, daos_prop_entry, daos_prop_t};

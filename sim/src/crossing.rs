@@ -9,10 +9,12 @@ use crate::client::{Client, Deeds, KEYS};
 use crate::register::What;
 use crate::verdict::{Outcome, judge, look_after, take_all_in};
 use crate::world::World;
-use daos_common::moments::{self, Come, Moment};
-use daos_common::planted::{self, Bug};
 use daos_common::pool_map::{ComponentState, PoolMap, Wanted};
 use daos_common::{Der, Epoch, Rank, Result};
+use daos_failpoints as failpoints;
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_failpoints::{Come, Moment};
 use futures_util::future::{Either, join, join_all, select};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::cell::{Cell, RefCell};
@@ -146,7 +148,7 @@ impl Crossing {
         let told = std::thread::spawn(move || {
             crate::os::enter(u64::from(self.number));
             planted::plant(bug);
-            moments::take_small_steps(true);
+            failpoints::take_small_steps(true);
             self.tell()
         });
         told.join().unwrap_or_else(|_| Err(Der::MISC.err("panicked")))
@@ -170,7 +172,7 @@ impl Crossing {
                 Scene { crossing: self, world: &world, clients: &clients, deeds: &deeds, busy: Cell::new(true) };
             let snapshot = scene.prepare().await?;
             let (came, ()) = join(scene.cross(), scene.work()).await;
-            moments::go_on();
+            failpoints::go_on();
             take_all_in(&world, POOL, engines).await;
             outcome.violations = look_after(&world, &clients, &deeds).await;
             outcome.violations.extend(came.err().map(|error| error.to_string()));
@@ -250,7 +252,7 @@ impl Scene<'_> {
                 step += 1;
                 let number = u64::from(client.number + 1) << 32 | step;
                 // Often while somebody waits at the moment, else seldom.
-                let longest = if moments::come().is_some() { 10 } else { 600 };
+                let longest = if failpoints::come().is_some() { 10 } else { 600 };
                 self.world.sleep(Duration::from_millis(random.random_range(0..longest))).await;
                 let key = step % KEYS;
                 if self.deeds.borrow().histories[key as usize].len() >= OPERATIONS {
@@ -284,7 +286,7 @@ impl Scene<'_> {
     /// Has the fault meet the moment.
     async fn cross(&self) -> Result<()> {
         let outcome = self.meet().await;
-        moments::go_on();
+        failpoints::go_on();
         self.world.sleep(AFTERMATH).await;
         self.busy.set(false);
         outcome
@@ -296,12 +298,12 @@ impl Scene<'_> {
         let moving = group[number as usize % group.len()];
         tracing::info!("{}: shards of rank {moving} go to {way:?}", self.crossing);
         self.lead_up(way, moving).await?;
-        moments::stop_at(moment, 0);
+        failpoints::stop_at(moment, 0);
         let then = async |pause| {
             let come = self.comes().await?;
             self.world.sleep(pause).await;
             let outcome = self.act(deed, come, &group).await;
-            moments::go_on();
+            failpoints::go_on();
             outcome
         };
         if self.crossing.is_of_moving() {
@@ -372,7 +374,7 @@ impl Scene<'_> {
     /// # Errors
     /// `TIMEDOUT`: nobody does.
     async fn comes(&self) -> Result<Come> {
-        let comes = poll_fn(|_| moments::come().map_or(Poll::Pending, Poll::Ready));
+        let comes = poll_fn(|_| failpoints::come().map_or(Poll::Pending, Poll::Ready));
         match select(comes, pin!(self.world.sleep(COMES_WITHIN))).await {
             Either::Left((come, _)) => Ok(come),
             Either::Right(_) => Err(Der::TIMEDOUT.err(format!("nobody comes to {:?}", self.crossing.moment))),

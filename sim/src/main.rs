@@ -2,8 +2,9 @@
 //! cost.
 
 use clap::{Parser, Subcommand};
-use daos_common::planted::{self, Bug};
 use daos_common::{Der, Result};
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
 use daos_sim::crossing::Crossing;
 use daos_sim::verdict::Outcome;
 use daos_sim::{growth, losses, story};
@@ -78,7 +79,7 @@ fn main() -> ExitCode {
     }
     if let Some(name) = &options.planted {
         let is_meant = |bug: &Bug| name.is_empty() || *name == format!("{bug:?}");
-        return find_planted(&options, &Bug::all().filter(is_meant).collect::<Vec<_>>());
+        return find_planted(&options, &Bug::ALL.into_iter().filter(is_meant).collect::<Vec<_>>());
     }
     let (next, bad) = (AtomicU64::new(options.first), Mutex::new(Vec::new()));
     let last = options.first + options.seeds;
@@ -150,7 +151,7 @@ fn find_planted(options: &Options, bugs: &[Bug]) -> ExitCode {
     if !planted::AVAILABLE || bugs.is_empty() {
         eprintln!(
             "daos_sim: no such bug is planted in this build; `make sim-planted` makes one that has {:?}",
-            Bug::all().collect::<Vec<_>>()
+            Bug::ALL
         );
         return ExitCode::FAILURE;
     }

@@ -4,8 +4,8 @@ use super::Queue;
 use super::listing::list;
 use crate::kv::c_key;
 use crate::{Anchor, KeyValue as Blocking};
+use daos_common::Keys;
 use daos_common::Result;
-use daos_common::wire::Keys;
 use daos_sys as sys;
 use std::ptr;
 

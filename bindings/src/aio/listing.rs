@@ -4,8 +4,8 @@ use super::Queue;
 use super::operation::Pointing;
 use crate::Anchor;
 use crate::descriptors::{Listing, iov};
+use daos_common::Keys;
 use daos_common::Result;
-use daos_common::wire::Keys;
 use daos_sys as sys;
 
 /// From where keys are listed, under which dkey if they are akeys, and where they go.

@@ -5,8 +5,8 @@ use super::listing::list;
 use super::operation::Pointing;
 use crate::descriptors::{Change, Look, iov};
 use crate::{Anchor, Extent, Object as Blocking};
+use daos_common::Keys;
 use daos_common::Result;
-use daos_common::wire::Keys;
 use daos_sys as sys;
 
 /// An open object whose calls are futures; closed on drop.

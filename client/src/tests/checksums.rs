@@ -4,9 +4,9 @@ use super::fake::World;
 use crate::memory::UserMemory;
 use crate::object::{OPEN_RW, Object};
 use daos_common::checksum::{Kind, Scheme};
-use daos_common::wire::Opcode;
 use daos_common::{Der, Iod, IodKind, Recx};
 use daos_fabric::{MemoryConfig, MemoryNetwork};
+use daos_wire::Opcode;
 
 /// Aim: data that changes once in a while, in the message or by RMA, in one part or scattered, is sent again without the caller's
 /// notice; when it always does, the caller is told, and never given wrong data. A fetch that is repeated asks the target to verify.

@@ -7,18 +7,16 @@ use crate::pool::{Pool, PoolParts};
 use crate::system::System;
 use daos_common::checksum::{Kind, Scheme};
 use daos_common::pool_map::{PoolMap, RankPlace};
-use daos_common::wire::mgmt::RankInfoReply;
-use daos_common::wire::object::{
+use daos_common::{Der, Iod, IodKind, ObjectId, OperationId, Rank, Recx, Result};
+use daos_fabric::{Endpoint, Incoming, MemoryNetwork, Runtime};
+use daos_wire::mgmt::RankInfoReply;
+use daos_wire::object::{
     DataPath, FetchedIod, ListKind, Listed, ObjFetchReply, ObjFetchRequest, ObjHeader, ObjListReply, ObjListRequest,
     ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest,
 };
-use daos_common::wire::pool::PoolMapReply;
-use daos_common::wire::tx::{
-    TxCommitReply, TxCommitRequest, TxEpochReply, TxEpochRequest, TxHeader, TxPart, split_parts,
-};
-use daos_common::wire::{Opcode, decode, encode};
-use daos_common::{Der, Iod, IodKind, ObjectId, OperationId, Rank, Recx, Result};
-use daos_fabric::{Endpoint, Incoming, MemoryNetwork, Runtime};
+use daos_wire::pool::PoolMapReply;
+use daos_wire::tx::{TxCommitReply, TxCommitRequest, TxEpochReply, TxEpochRequest, TxHeader, TxPart, split_parts};
+use daos_wire::{Opcode, decode, encode};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
@@ -367,7 +365,7 @@ fn indices(iod: &Iod) -> Box<dyn Iterator<Item = u64> + '_> {
     }
 }
 
-type Regions = [daos_common::wire::object::BulkDesc];
+type Regions = [daos_wire::object::BulkDesc];
 
 #[allow(unsafe_code)]
 async fn pull(endpoint: &Endpoint, request: &Incoming, regions: &Regions, data: &mut [u8]) -> Result<()> {

@@ -3,9 +3,9 @@
 use super::fake::{World, start};
 use crate::memory::UserMemory;
 use crate::object::{OPEN_RO, OPEN_RW, Object};
-use daos_common::wire::Opcode;
 use daos_common::{Der, Iod, IodKind, Result};
 use daos_fabric::{MemoryConfig, MemoryNetwork};
+use daos_wire::Opcode;
 use std::sync::Arc;
 use std::time::Duration;
 

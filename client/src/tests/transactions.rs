@@ -6,10 +6,10 @@ use crate::memory::UserMemory;
 use crate::object::{OPEN_RW, Object};
 use crate::transaction::{READ_ONLY, READS_APART, Status, Transaction, ZERO_COPY};
 use crate::view::View;
-use daos_common::wire::Opcode;
-use daos_common::wire::tx::{Premise, ReadScope, TxWrite};
 use daos_common::{Der, Iod, IodKind, Result, flags};
 use daos_fabric::{MemoryConfig, MemoryNetwork};
+use daos_wire::Opcode;
+use daos_wire::tx::{Premise, ReadScope, TxWrite};
 use futures_util::future::join;
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use super::evaluate::{Datum, Record};
 use super::program::Program;
-use crate::Result;
+use crate::types::error::Result;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

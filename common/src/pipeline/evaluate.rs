@@ -1,8 +1,10 @@
 //! Expressions, and what they say of a record.
 
 use super::like::matches;
-use super::{Class, DataType, Program};
-use crate::{Der, IodKind, Recx, Result};
+use super::program::Program;
+use super::{Class, DataType};
+use crate::types::error::{Der, Result};
+use crate::types::iod::{IodKind, Recx};
 use std::cmp::Ordering;
 
 /// The value of an akey in a record.

@@ -3,7 +3,7 @@
 use super::aggregate::AggregateKind;
 use super::evaluate::{Arithmetic, Comparison, Condition, Operand, Source, Whence};
 use super::{Class, DataType, Filter, FilterKind, Part, PartKind, Pipeline};
-use crate::{Der, Error, Result};
+use crate::types::error::{Der, Error, Result};
 
 /// Filters of one pipeline.
 const FILTERS_MAX: usize = 1024;

@@ -1,15 +1,16 @@
 //! What a sender without rights gets from the engines of a system with certificates: every opcode, to every context.
 
 use crate::engines::{Engines, killed_engines_come_back};
-use daos_common::wire::history::*;
-use daos_common::wire::mgmt::*;
-use daos_common::wire::object::*;
-use daos_common::wire::pipeline::ObjPipelineRequest;
-use daos_common::wire::pool::*;
-use daos_common::wire::tx::*;
-use daos_common::wire::{Opcode, Right, decode, encode};
+use daos_common::label::ContName;
 use daos_common::{Der, Iod, IodKind, ObjectId, OperationId, Rank, Result, UnitOid, flags};
 use daos_fabric::{Endpoint, FabricConfig, Request, Runtime, Trust};
+use daos_wire::history::*;
+use daos_wire::mgmt::*;
+use daos_wire::object::*;
+use daos_wire::pipeline::ObjPipelineRequest;
+use daos_wire::pool::*;
+use daos_wire::tx::*;
+use daos_wire::{Opcode, Right, decode, encode};
 use serde_json::Value;
 use std::time::Duration;
 use uuid::Uuid;

@@ -1,8 +1,8 @@
 //! Refusal of engine-only requests from senders that have not proved the engines' secret.
 
-use daos_common::wire::{Opcode, Right};
 use daos_common::{Der, Result};
 use daos_fabric::Incoming;
+use daos_wire::{Opcode, Right};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Refusals so far. The log has only every power of two, so that nobody can fill it.

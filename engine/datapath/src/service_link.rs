@@ -3,10 +3,10 @@
 //! None of it is needed for each request: the target keeps the answers.
 
 use crate::target::map::Published;
-use daos_common::wire::fill::{FillPlanReply, TargetFill, TargetFilledRequest};
-use daos_common::wire::history::ContHistory;
-use daos_common::wire::pool::{HandleCheckReply, ScrubReply};
 use daos_common::{Rank, Result};
+use daos_wire::history::ContHistory;
+use daos_wire::pool::{HandleCheckReply, ScrubReply};
+use daos_wire::rebuild::{FillPlanReply, TargetFill, TargetFilledRequest};
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 

@@ -7,10 +7,10 @@
 use super::{devices, pools};
 use crate::logging;
 use crate::service::Service;
-use daos_common::wire::mgmt::{ForwardReply, ForwardRequest, GroupMember};
 use daos_common::{Der, Error, Rank, Result};
 use daos_proto::drpc::{Method, Module, Reason, Reply, Status, decode_body};
 use daos_proto::{Message, chk, ctl, mgmt};
+use daos_wire::mgmt::{ForwardReply, ForwardRequest, GroupMember};
 use std::future::Future;
 use std::rc::Rc;
 

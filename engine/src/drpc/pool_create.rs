@@ -8,11 +8,11 @@ use daos_common::acl::{Acl, Entry, Ownership};
 use daos_common::label::check_label;
 use daos_common::pool_map::{DomainKind, PoolMap, RankPlace};
 use daos_common::props::{self, po};
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::TargetCreateRequest;
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Rank, Result};
 use daos_proto::mgmt;
+use daos_wire::Opcode;
+use daos_wire::mgmt::TargetCreateRequest;
 use std::rc::Rc;
 use std::time::Duration;
 

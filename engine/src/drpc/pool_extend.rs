@@ -5,10 +5,10 @@ use super::pool_create::{known, tier_bytes, until_known};
 use crate::pool::PoolService;
 use crate::service::Service;
 use daos_common::props::{self, po};
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::TargetCreateRequest;
 use daos_common::{Rank, Result};
 use daos_proto::mgmt;
+use daos_wire::Opcode;
+use daos_wire::mgmt::TargetCreateRequest;
 use std::rc::Rc;
 
 /// Carries out POOL_EXTEND. Ranks that the pool is on already are passed over.

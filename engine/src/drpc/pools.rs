@@ -7,11 +7,11 @@ use crate::service::Service;
 use crate::service::rank_pools::is_elsewhere;
 use daos_common::acl::{Acl, Entry, Ownership, Principal};
 use daos_common::label::parse_name;
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::{ForwardReply, ForwardRequest, TargetDestroyRequest};
 use daos_common::{Der, Rank, Result};
 use daos_proto::drpc::{Method, Reply, Status, decode_body};
 use daos_proto::{Message, mgmt};
+use daos_wire::Opcode;
+use daos_wire::mgmt::{ForwardReply, ForwardRequest, TargetDestroyRequest};
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -296,7 +296,7 @@ async fn stop_rebuild(
 }
 
 async fn list_containers(_: Rc<Service>, pool: Rc<PoolService>, _: mgmt::ListContReq) -> Result<mgmt::ListContResp> {
-    let cont = |entry: daos_common::wire::pool::ContEntry| mgmt::list_cont_resp::Cont { uuid: entry.uuid.to_string() };
+    let cont = |entry: daos_wire::pool::ContEntry| mgmt::list_cont_resp::Cont { uuid: entry.uuid.to_string() };
     Ok(mgmt::ListContResp { status: 0, containers: pool.containers().into_iter().map(cont).collect() })
 }
 

@@ -4,8 +4,8 @@ use super::PoolService;
 use super::state::{Change, Container};
 use crate::service::Service;
 use daos_common::acl::perm;
-use daos_common::wire::pool::{AttrAction, AttrReply, AttrRequest};
 use daos_common::{Der, Result, flags};
+use daos_wire::pool::{AttrAction, AttrReply, AttrRequest};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 

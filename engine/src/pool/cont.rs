@@ -6,14 +6,16 @@ use super::status::Status;
 use super::{PoolService, props, user_of};
 use crate::service::Service;
 use daos_common::acl::{self, PoolAccess, perm};
+use daos_common::label::ContName;
 use daos_common::label::check_label;
 use daos_common::props::{CONTAINER, co};
-use daos_common::wire::Opcode;
-use daos_common::wire::pool::{
-    ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest, ContCreateRequest, ContDestroyRequest, ContName,
-    ContQueryReply, ContSetPropRequest, ContTargetDestroyRequest, Prop, PropValue,
-};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Result, flags};
+use daos_wire::Opcode;
+use daos_wire::pool::{
+    ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest, ContCreateRequest, ContDestroyRequest,
+    ContQueryReply, ContSetPropRequest, ContTargetDestroyRequest,
+};
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;

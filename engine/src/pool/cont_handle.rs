@@ -5,9 +5,10 @@ use super::{PoolService, props, user_of};
 use crate::service::Service;
 use daos_common::acl::{self, OPEN_EVICT, OPEN_EVICT_ALL, OPEN_RO_MDSTATS, perm};
 use daos_common::checksum::Scheme;
+use daos_common::props::Prop;
 use daos_common::props::co;
-use daos_common::wire::pool::{ContOpenReply, ContOpenRequest, Prop};
 use daos_common::{Der, Result, flags};
+use daos_wire::pool::{ContOpenReply, ContOpenRequest};
 use std::rc::Rc;
 use uuid::Uuid;
 

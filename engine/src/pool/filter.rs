@@ -3,10 +3,8 @@
 use super::state::Container;
 use super::{PoolService, props};
 use daos_common::props::co;
-use daos_common::wire::pool::{
-    ContEntry, ContInfo, FILTER_PARTS_MAX, FilterKey, PoolFilterContReply, PoolFilterContRequest,
-};
 use daos_common::{Der, Result};
+use daos_wire::pool::{ContEntry, ContInfo, FILTER_PARTS_MAX, FilterKey, PoolFilterContReply, PoolFilterContRequest};
 use uuid::Uuid;
 
 impl PoolService {

@@ -4,8 +4,8 @@ use super::state::{Change, PoolHandle};
 use super::{PoolService, props, security};
 use crate::service::Service;
 use daos_common::acl;
-use daos_common::wire::pool::{PoolConnectReply, PoolConnectRequest, PoolEvictReply};
 use daos_common::{Der, Result, flags};
+use daos_wire::pool::{PoolConnectReply, PoolConnectRequest, PoolEvictReply};
 use std::rc::Rc;
 use uuid::Uuid;
 

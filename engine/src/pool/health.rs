@@ -15,11 +15,12 @@
 use super::PoolService;
 use super::status::Status;
 use crate::service::Service;
-use daos_common::planted::{self, Bug};
 use daos_common::pool_map::{ComponentState, DomainKind, PoolMap, Spared, Target, Wanted};
 use daos_common::props::{number, po};
 use daos_common::{Der, Rank, Result};
 use daos_datapath::variables;
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
 use futures_channel::oneshot;
 use futures_util::future::select;
 use std::collections::{BTreeMap, BTreeSet};

@@ -36,15 +36,18 @@ pub use successors::{replicas_wanted, spread};
 use crate::service::{Service, encode};
 use daos_common::acl::{Acl, Ownership, User};
 use daos_common::checksum::Scheme;
-use daos_common::planted::{self, Bug};
 use daos_common::pool_map::PoolMap;
+use daos_common::props::Prop;
 use daos_common::props::{co, po};
-use daos_common::wire::pool::{HandleCheckReply, HandleCheckRequest, HandleRevokeRequest, PoolMapReply, Prop};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Rank, Result, flags};
 use daos_datapath::clock;
 use daos_datapath::telemetry::ServiceOps;
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
 use daos_vos::Durability;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::pool::{HandleCheckReply, HandleCheckRequest, HandleRevokeRequest, PoolMapReply};
 use futures_channel::oneshot;
 use replica::Replica;
 use serde::de::DeserializeOwned;
@@ -146,11 +149,11 @@ async fn execute_here(service: &Rc<Service>, opcode: Opcode, body: &[u8]) -> Res
             encode(service.pool(request.pool)?.map_for(service, request.rank))
         }
         Opcode::PoolFillPlan => {
-            let request: wire::fill::FillPlanRequest = decode(body)?;
+            let request: wire::rebuild::FillPlanRequest = decode(body)?;
             encode(service.pool(request.pool)?.fill_plan(request.fill))
         }
         Opcode::PoolTargetFilled => {
-            let request: wire::fill::TargetFilledRequest = decode(body)?;
+            let request: wire::rebuild::TargetFilledRequest = decode(body)?;
             encode(service.pool(request.pool)?.target_filled(service, request).await)
         }
         Opcode::PoolScrub => {

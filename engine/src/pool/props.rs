@@ -7,7 +7,7 @@ use daos_common::acl::{Acl, Ownership};
 use daos_common::label::check_label;
 use daos_common::pool_map::PoolMap;
 use daos_common::props::{self, CONTAINER, POOL, Settable, co, po};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Epoch, Rank, Result};
 use std::rc::Rc;
 use uuid::Uuid;

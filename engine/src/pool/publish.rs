@@ -9,9 +9,10 @@ use crate::service::Service;
 use daos_common::health::{Health, Losses};
 use daos_common::pool_map::PoolMap;
 use daos_common::props::{number, po};
-use daos_common::wire::Opcode;
-use daos_common::wire::pool::PoolMapReply;
-use daos_common::{Der, Rank, Result, moment};
+use daos_common::{Der, Rank, Result};
+use daos_failpoints::moment;
+use daos_wire::Opcode;
+use daos_wire::pool::PoolMapReply;
 use std::rc::Rc;
 use std::time::Duration;
 

@@ -4,12 +4,12 @@ use super::{PoolService, props};
 use crate::service::Service;
 use daos_common::acl::perm;
 use daos_common::props::co;
-use daos_common::wire::Opcode;
-use daos_common::wire::pool::{
+use daos_common::{Der, Error, Rank, Result};
+use daos_wire::Opcode;
+use daos_wire::pool::{
     ContEntry, FillProgress, PoolListContReply, PoolQueryReply, PoolQueryRequest, PoolSpace, RebuildState,
     TargetSpaceReply, TargetSpaceRequest, TierSpace,
 };
-use daos_common::{Der, Error, Rank, Result};
 use std::rc::Rc;
 use uuid::Uuid;
 

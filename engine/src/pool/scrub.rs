@@ -5,7 +5,7 @@ use crate::service::Service;
 use daos_common::Result;
 use daos_common::pool_map::{self, Wanted};
 use daos_common::props::{co, number, po};
-use daos_common::wire::pool::{ScrubMode, ScrubReply, TargetDamagedRequest};
+use daos_wire::pool::{ScrubMode, ScrubReply, TargetDamagedRequest};
 use std::rc::Rc;
 
 /// `scrub` = `lazy` (`DAOS_SCRUB_MODE_LAZY`).

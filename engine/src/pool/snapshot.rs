@@ -1,4 +1,4 @@
-//! Snapshots of containers: names and epochs, and what targets must know of them (`daos_common::wire::history`).
+//! Snapshots of containers: names and epochs, and what targets must know of them (`daos_wire::history`).
 //!
 //! Cost of making one: three rounds of messages to all ranks of the pool, one change of the store.
 
@@ -7,16 +7,16 @@ use super::state::{Change, Container, Snapshot};
 use super::{PoolService, query};
 use crate::service::Service;
 use daos_common::props::{co, po};
-use daos_common::wire::Opcode;
-use daos_common::wire::history::{
+use daos_common::{Der, Epoch, Result, ids::EPOCH_MAX};
+use daos_wire::Opcode;
+use daos_wire::history::{
     ContAggregateRequest, ContHistory, ContProgressReply, ContSnapOitReply, ContSnapOitRequest, ContSnapWaitReply,
     ContSnapWaitRequest, ContTargetReply, ContTargetRequest, HistoryAction, OitAction,
 };
-use daos_common::wire::pool::{
+use daos_wire::pool::{
     ContSnapCreateRequest, ContSnapDestroyReply, ContSnapDestroyRequest, ContSnapListReply, ContSnapReply,
     SnapshotEntry,
 };
-use daos_common::{Der, Epoch, Result, ids::EPOCH_MAX};
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;

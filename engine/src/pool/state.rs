@@ -22,8 +22,8 @@ use super::store::Write;
 use daos_common::health::Losses;
 use daos_common::placement::Spread;
 use daos_common::pool_map::{DomainKind, PoolMap};
+use daos_common::props::Prop;
 use daos_common::props::{co, number};
-use daos_common::wire::pool::Prop;
 use daos_common::{Der, Epoch, ObjectId, Rank, Result, stored};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -304,7 +304,7 @@ impl State {
 mod tests {
     use super::*;
     use daos_common::pool_map::RankPlace;
-    use daos_common::wire::pool::PropValue;
+    use daos_common::props::PropValue;
 
     /// Aim: every kind of change goes through its record and back, a damaged record is an error, and the
     /// newest timestamp is found.

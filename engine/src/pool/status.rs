@@ -10,7 +10,7 @@ use super::state::{Change, Container};
 use crate::service::Service;
 use daos_common::pool_map::PoolMap;
 use daos_common::props::{self, STATUS_ACCEPTED, STATUS_ENFORCES_FACTOR, STATUS_HEALTHY, STATUS_UNCLEAN, co, number};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Result};
 use std::collections::BTreeMap;
 use std::rc::Rc;

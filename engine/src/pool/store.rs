@@ -8,10 +8,10 @@
 //! by steps, and so does [`Store::load_by_steps`]. The store is rewritten into a new file only to install a snapshot, to grow, or when a
 //! record finds no space in a row.
 
-use daos_common::wire::object::{ListKind, Listed};
 use daos_common::{Der, Epoch, Error, Iod, IodKind, ObjectId, Result, UnitOid};
 use daos_datapath::object::read::yield_now;
 use daos_vos::{Aggregation, Durability, Place, PoolConfig, VosCont, VosPool};
+use daos_wire::object::{ListKind, Listed};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

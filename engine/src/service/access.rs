@@ -2,12 +2,13 @@
 
 use super::Service;
 use crate::pool::security;
-use daos_common::wire::pool::{PoolHandleRequest, PoolMapReply, TargetSpaceRequest};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Result};
 use daos_datapath::access::check_sender;
 use daos_fabric::{Incoming, Trust};
 use daos_proto::mgmt::EngineSecret;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::pool::{PoolHandleRequest, PoolMapReply, TargetSpaceRequest};
 use std::rc::Rc;
 
 impl Service {

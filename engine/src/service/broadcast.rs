@@ -8,9 +8,10 @@
 //! is spread has to bear.
 
 use super::Service;
-use daos_common::wire::mgmt::{RankAnswer, RelayReply, RelayRequest};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Error, Rank, Result};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::mgmt::{RankAnswer, RelayReply, RelayRequest};
 use futures_util::future::{LocalBoxFuture, join_all};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -4,15 +4,15 @@
 
 use super::Service;
 use crate::pool::PoolService;
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::{ForwardReply, ForwardRequest, TargetDestroyRequest};
-use daos_common::wire::pool::ContTargetDestroyRequest;
 use daos_common::{Der, Error, Rank, Result};
 use daos_datapath::storage::Storage;
 use daos_proto::Message;
 use daos_proto::chk::{LookReq, LookResp, MendReq, PoolLook, RankLook, ServiceLook, mend_req::Deed};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::DaosResp;
+use daos_wire::Opcode;
+use daos_wire::mgmt::{ForwardReply, ForwardRequest, TargetDestroyRequest};
+use daos_wire::pool::ContTargetDestroyRequest;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use uuid::Uuid;

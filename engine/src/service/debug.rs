@@ -1,10 +1,10 @@
 //! What tests ask of engines: marks in the log, faults, the state of devices.
 
 use super::Service;
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::{DebugAction, DebugReply, DebugRequest};
 use daos_common::{Der, Result};
 use daos_datapath::faults;
+use daos_wire::Opcode;
+use daos_wire::mgmt::{DebugAction, DebugReply, DebugRequest};
 use std::rc::Rc;
 
 /// Longest mark in bytes.

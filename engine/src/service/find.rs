@@ -2,10 +2,10 @@
 
 use super::Service;
 use crate::pool::security::status;
-use daos_common::wire::mgmt::{PoolFindReply, PoolFindRequest, PoolListEntry, PoolListReply, PoolListRequest};
 use daos_common::{Der, Rank, Result};
 use daos_proto::drpc::Method;
 use daos_proto::srv;
+use daos_wire::mgmt::{PoolFindReply, PoolFindRequest, PoolListEntry, PoolListReply, PoolListRequest};
 use uuid::Uuid;
 
 /// Longest label or UUID in text form, in bytes.

@@ -4,10 +4,11 @@
 
 use super::Service;
 use daos_common::checksum::Kind;
-use daos_common::wire::mgmt::{GroupMember, GroupNews, RankInfoReply, RankInfoRequest};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Rank, Result};
 use daos_fabric::Request;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::mgmt::{GroupMember, GroupNews, RankInfoReply, RankInfoRequest};
 use futures_util::TryFutureExt;
 use futures_util::future::{Either, select};
 use serde::Serialize;

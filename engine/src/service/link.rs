@@ -2,14 +2,14 @@
 
 use super::Service;
 use daos_common::Rank;
-use daos_common::wire::fill::{FillPlanReply, TargetFill, TargetFilledRequest};
-use daos_common::wire::history::ContHistory;
-use daos_common::wire::pool::{HandleCheckReply, ScrubReply};
 use daos_datapath::mailbox::Remote;
 use daos_datapath::service_link::{Answer, ServiceLink};
 use daos_datapath::target::Target;
 use daos_datapath::target::map::Published;
 use daos_fabric::RemoteWaker;
+use daos_wire::history::ContHistory;
+use daos_wire::pool::{HandleCheckReply, ScrubReply};
+use daos_wire::rebuild::{FillPlanReply, TargetFill, TargetFilledRequest};
 use std::rc::Rc;
 use uuid::Uuid;
 

@@ -8,9 +8,9 @@
 
 use super::Service;
 use super::swim::{Swim, Timing, Verdict};
-use daos_common::wire::mgmt::{GroupVersion, SwimMessage};
 use daos_common::{Der, Rank, Result};
 use daos_datapath::contact::Contact;
+use daos_wire::mgmt::{GroupVersion, SwimMessage};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

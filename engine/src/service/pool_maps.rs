@@ -1,11 +1,12 @@
 //! Pool maps on their way from the pool service to this engine's targets.
 
 use super::Service;
-use daos_common::wire::Opcode;
-use daos_common::wire::fill::{FillPlanReply, FillPlanRequest, TargetFill, TargetFilledRequest};
-use daos_common::wire::pool::{PoolMapReply, TargetMapRequest};
-use daos_common::{Rank, Result, moment};
+use daos_common::{Rank, Result};
 use daos_datapath::target::map::Published;
+use daos_failpoints::moment;
+use daos_wire::Opcode;
+use daos_wire::pool::{PoolMapReply, TargetMapRequest};
+use daos_wire::rebuild::{FillPlanReply, FillPlanRequest, TargetFill, TargetFilledRequest};
 use std::rc::Rc;
 use uuid::Uuid;
 

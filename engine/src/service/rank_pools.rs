@@ -3,17 +3,17 @@
 use super::Service;
 use crate::pool::PoolService;
 use daos_blob::{BlobId, Kind};
-use daos_common::wire::Opcode;
-use daos_common::wire::history::{ContHistory, ContHistoryRequest, ContTargetReply, ContTargetRequest};
-use daos_common::wire::mgmt::{TargetCreateRequest, TargetDestroyRequest};
-use daos_common::wire::pool::{
-    ContTargetDestroyRequest, HandleCheckReply, HandleCheckRequest, HandleRevokeRequest, ScrubReply, ScrubRequest,
-    TargetDamagedRequest, TargetSpaceReply, TargetSpaceRequest,
-};
 use daos_common::{Der, Error, Rank, Result};
 use daos_datapath::storage::{PoolRecord, Storage};
 use daos_datapath::target::Target;
 use daos_vos::PoolConfig;
+use daos_wire::Opcode;
+use daos_wire::history::{ContHistory, ContHistoryRequest, ContTargetReply, ContTargetRequest};
+use daos_wire::mgmt::{TargetCreateRequest, TargetDestroyRequest};
+use daos_wire::pool::{
+    ContTargetDestroyRequest, HandleCheckReply, HandleCheckRequest, HandleRevokeRequest, ScrubReply, ScrubRequest,
+    TargetDamagedRequest, TargetSpaceReply, TargetSpaceRequest,
+};
 use futures_channel::oneshot;
 use futures_util::future::join_all;
 use serde::Serialize;

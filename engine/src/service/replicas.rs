@@ -2,9 +2,9 @@
 
 use super::Service;
 use crate::pool::PoolService;
-use daos_common::wire::pool::ReplicasRequest;
 use daos_common::{Error, Result};
 use daos_datapath::storage::Storage;
+use daos_wire::pool::ReplicasRequest;
 use std::path::Path;
 use std::rc::Rc;
 use uuid::Uuid;

@@ -18,10 +18,10 @@
 
 use super::Service;
 use super::group::Group;
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::{GroupMapRequest, GroupMember, GroupNews, GroupVersion};
 use daos_common::{Der, Rank, Result};
 use daos_proto::drpc::GROUP_UPDATE_GAP;
+use daos_wire::Opcode;
+use daos_wire::mgmt::{GroupMapRequest, GroupMember, GroupNews, GroupVersion};
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::rc::Rc;

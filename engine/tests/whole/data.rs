@@ -1,17 +1,18 @@
 //! Data: inline and by RMA, arena and data tier, holes, lists, punches, resends, restart.
 
 use super::world::{POOL, World, code, header, operation};
-use daos_common::wire::object::{
-    DataPath, ListKind, Listed, ObjFetchReply, ObjFetchRequest, ObjHeader, ObjListReply, ObjListRequest,
-    ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest, anchor_between,
-};
-use daos_common::wire::pipeline::{ObjPipelineReply, ObjPipelineRequest};
-use daos_common::wire::pool::ContHandleRequest;
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Iod, IodKind, Recx, Result, flags, hlc};
 use daos_datapath::storage::Storage;
 use daos_fabric::Access;
 use daos_vos::{Durability, VosPool};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::object::{
+    DataPath, ListKind, Listed, ObjFetchReply, ObjFetchRequest, ObjHeader, ObjListReply, ObjListRequest,
+    ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest, anchor_between,
+};
+use daos_wire::pipeline::{ObjPipelineReply, ObjPipelineRequest};
+use daos_wire::pool::ContHandleRequest;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::path::Path;
 use uuid::Uuid;

@@ -2,9 +2,9 @@
 
 use super::data::{fetch, single, update, write_nvme};
 use super::world::{World, code};
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::{DebugAction, DebugReply, DebugRequest};
 use daos_common::{Der, Result};
+use daos_wire::Opcode;
+use daos_wire::mgmt::{DebugAction, DebugReply, DebugRequest};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

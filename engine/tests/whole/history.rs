@@ -2,21 +2,20 @@
 //! much space comes back.
 
 use super::world::{POOL, TARGETS, World, code, header, operation};
-use daos_common::wire::history::{
+use daos_common::{Der, Epoch, Error, Iod, IodKind, Recx, Result, flags};
+use daos_fabric::Access;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::history::{
     ContAggregateRequest, ContProgressReply, ContRollbackRequest, ContSnapWaitReply, ContSnapWaitRequest,
 };
-use daos_common::wire::mgmt::{DebugAction, DebugReply, DebugRequest};
-use daos_common::wire::object::{
-    DataPath, ObjFetchReply, ObjFetchRequest, ObjPunchRequest, ObjUpdateReply, ObjUpdateRequest,
-};
-use daos_common::wire::pool::{
+use daos_wire::mgmt::{DebugAction, DebugReply, DebugRequest};
+use daos_wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjPunchRequest, ObjUpdateReply, ObjUpdateRequest};
+use daos_wire::pool::{
     Comparison, ContHandleRequest, ContSnapCreateRequest, ContSnapDestroyReply, ContSnapDestroyRequest,
     ContSnapListReply, ContSnapReply, FilterKey, FilterPart, PoolFilterContReply, PoolFilterContRequest,
     PoolHandleRequest, PoolQueryReply, PoolQueryRequest,
 };
-use daos_common::wire::{self, Opcode};
-use daos_common::{Der, Epoch, Error, Iod, IodKind, Recx, Result, flags};
-use daos_fabric::Access;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,14 +1,14 @@
 //! Starting and stopping: what is wrong is said, what is damaged is out of service by itself.
 
 use super::world::{POOL, World, code, fabric, header};
-use daos_common::wire::Opcode;
-use daos_common::wire::object::{DataPath, ObjFetchReply, ObjFetchRequest};
 use daos_common::{Der, Iod, IodKind};
 use daos_datapath::storage::Storage;
 use daos_engine::engine::Engine;
 use daos_fabric::Endpoint;
 use daos_proto::drpc::{Client, Method};
 use daos_proto::mgmt::{PoolCreateReq, PoolCreateResp, PoolDestroyReq, PoolDestroyResp};
+use daos_wire::Opcode;
+use daos_wire::object::{DataPath, ObjFetchReply, ObjFetchRequest};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
 use uuid::Uuid;

@@ -2,10 +2,11 @@
 
 use super::world::{World, header, operation};
 use daos_common::Der;
-use daos_common::wire::object::{BulkDesc, DataPath, ObjFetchRequest, ObjUpdateRequest};
-use daos_common::wire::pool::ContHandleRequest;
-use daos_common::wire::{self, Opcode};
 use daos_common::{Iod, IodKind, Recx};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::object::{BulkDesc, DataPath, ObjFetchRequest, ObjUpdateRequest};
+use daos_wire::pool::ContHandleRequest;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 /// Aim: random bytes for every opcode on every context are answered with an error, and the engine works on.

@@ -1,20 +1,20 @@
 //! Pools and containers: rights, exclusivity, labels, attributes, snapshots, object numbers, eviction, destruction.
 
 use super::world::{POOL, World, code};
+use daos_common::label::ContName;
 use daos_common::props::{self, co};
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::{
-    PoolFindReply, PoolFindRequest, PoolListReply, PoolListRequest, RankInfoReply, RankInfoRequest,
-};
-use daos_common::wire::pool::{
-    AttrAction, AttrReply, AttrRequest, ContAllocOidsReply, ContAllocOidsRequest, ContDestroyRequest,
-    ContHandleRequest, ContName, ContQueryReply, ContQueryRequest, ContSetPropRequest, ContSnapCreateRequest,
-    ContSnapDestroyReply, ContSnapDestroyRequest, ContSnapListReply, ContSnapReply, PoolHandleRequest,
-    PoolListContReply, PoolMapReply, PoolQueryReply, PoolQueryRequest, Prop, PropValue, SnapshotEntry,
-};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Rank, flags};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt;
+use daos_wire::Opcode;
+use daos_wire::mgmt::{PoolFindReply, PoolFindRequest, PoolListReply, PoolListRequest, RankInfoReply, RankInfoRequest};
+use daos_wire::pool::{
+    AttrAction, AttrReply, AttrRequest, ContAllocOidsReply, ContAllocOidsRequest, ContDestroyRequest,
+    ContHandleRequest, ContQueryReply, ContQueryRequest, ContSetPropRequest, ContSnapCreateRequest,
+    ContSnapDestroyReply, ContSnapDestroyRequest, ContSnapListReply, ContSnapReply, PoolHandleRequest,
+    PoolListContReply, PoolMapReply, PoolQueryReply, PoolQueryRequest, SnapshotEntry,
+};
 use uuid::Uuid;
 
 /// Aim: who may connect how, is the ACL's word; exclusive means alone; disconnect closes what hangs on a handle.

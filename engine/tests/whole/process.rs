@@ -1,10 +1,11 @@
 //! The program: exit status, messages, signals, and that nothing acknowledged is lost when it is killed.
 
 use super::world::{World, header, operation, signal};
-use daos_common::wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateRequest};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Iod, IodKind};
 use daos_fabric::Request;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateRequest};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use rustix::process::Signal;
 use std::process::Stdio;

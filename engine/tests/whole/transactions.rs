@@ -5,18 +5,20 @@ use super::data::write_nvme;
 use super::world::{POOL, World, code, header, operation};
 use daos_common::checksum::{Kind, Scheme, Sums};
 use daos_common::props::co;
-use daos_common::wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateReply, ObjUpdateRequest};
-use daos_common::wire::pool::{Prop, PropValue, TargetSpaceReply, TargetSpaceRequest};
-use daos_common::wire::tx::{
-    ReadScope, TxCommitReply, TxCommitRequest, TxDecideRequest, TxEpochReply, TxEpochRequest, TxGroup, TxHeader,
-    TxOutcome, TxPart, TxPartPlace, TxParty, TxPrepareRequest, TxRead, TxStageRequest, TxStatusReply, TxStatusRequest,
-    TxTarget, TxWrite, encode_parts,
-};
-use daos_common::wire::{self, Opcode};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Epoch, Iod, IodKind, OperationId, Rank, Result, flags, hlc};
 use daos_datapath::storage::Storage;
 use daos_fabric::Access;
 use daos_vos::{Aggregation, Durability, VosPool};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateReply, ObjUpdateRequest};
+use daos_wire::pool::{TargetSpaceReply, TargetSpaceRequest};
+use daos_wire::tx::{
+    ReadScope, TxCommitReply, TxCommitRequest, TxDecideRequest, TxEpochReply, TxEpochRequest, TxGroup, TxHeader,
+    TxOutcome, TxPart, TxPartPlace, TxParty, TxPrepareRequest, TxRead, TxStageRequest, TxStatusReply, TxStatusRequest,
+    TxTarget, TxWrite, encode_parts,
+};
 use uuid::Uuid;
 
 const OBJECT: u64 = 40;

@@ -2,9 +2,10 @@
 
 use super::data::write_nvme;
 use super::world::{World, code, header, operation};
-use daos_common::wire::object::{DataPath, ObjUpdateRequest, ObjVerifyReply, ObjVerifyRequest};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Iod, IodKind, Recx, Result};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::object::{DataPath, ObjUpdateRequest, ObjVerifyReply, ObjVerifyRequest};
 use std::time::Duration;
 use uuid::Uuid;
 

@@ -1,12 +1,8 @@
 //! A small world around an engine: a daos_server that says yes, and a client.
 
+use daos_common::label::ContName;
 use daos_common::props::co;
-use daos_common::wire::mgmt::{RankInfoReply, RankInfoRequest};
-use daos_common::wire::object::ObjHeader;
-use daos_common::wire::pool::{
-    ContCreateRequest, ContName, ContOpenReply, ContOpenRequest, PoolConnectReply, PoolConnectRequest, Prop, PropValue,
-};
-use daos_common::wire::{self, Opcode};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Error, ObjectId, OperationId, Result, UnitOid, flags};
 use daos_engine::engine::{Config, Engine};
 use daos_engine::environment::Environment;
@@ -16,6 +12,11 @@ use daos_fabric::{Endpoint, FabricConfig, Reply, Request, Runtime};
 use daos_proto::drpc::{Client, Handler, Listener, Method, Module, Peer, Server, Status};
 use daos_proto::{Message, auth, mgmt, srv};
 use daos_vos::Durability;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
+use daos_wire::object::ObjHeader;
+use daos_wire::pool::{ContCreateRequest, ContOpenReply, ContOpenRequest, PoolConnectReply, PoolConnectRequest};
 use rustix::process::Signal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -4,9 +4,9 @@
 
 #![allow(missing_docs)]
 
-use daos_common::wire::object::ListKind;
 use daos_common::{Iod, IodKind, ObjectId, UnitOid};
 use daos_vos::{Durability, Place, PoolConfig, VosCont, VosPool};
+use daos_wire::object::ListKind;
 use std::time::Duration;
 use uuid::Uuid;
 

@@ -8,9 +8,9 @@
 use criterion::measurement::{Measurement, ValueFormatter, WallTime};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use daos_common::checksum::Kind;
-use daos_common::wire::object::ListKind;
 use daos_common::{Iod, IodKind, ObjectId, Recx, UnitOid};
 use daos_vos::{Durability, PoolConfig, VosCont, VosPool};
+use daos_wire::object::ListKind;
 use std::hint::black_box;
 use std::time::Duration;
 use uuid::Uuid;

@@ -14,8 +14,8 @@ use crate::tx::{Room, Run, Tx};
 use crate::update::{Punch, Written, check_conditions, check_iods, insert, locate};
 use crate::{FarSpace, VosCont};
 use daos_common::flags::{COND_MASK, WITH_PUNCH};
-use daos_common::wire::tx::{TxWrite, with_data};
 use daos_common::{Der, Epoch, Iod, Result};
+use daos_wire::tx::{TxWrite, with_data};
 use std::collections::VecDeque;
 
 /// Descriptors and punches of one list: each needs a number in its version, which has 16 bits for it.

@@ -17,8 +17,8 @@ use crate::transactions::{cont_tail, set_aggregated_to};
 use crate::tree::{KeyTree, Probe};
 use crate::tx::{Room, Tx};
 use daos_common::ids::KeyOrder;
-use daos_common::wire::tx::{ReadScope, TxRead};
 use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
+use daos_wire::tx::{ReadScope, TxRead};
 
 /// Dkeys of one step of [`VosCont::shard_changed_in`].
 const SCANNED_DKEYS: usize = if cfg!(test) { 2 } else { 128 };

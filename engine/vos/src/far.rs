@@ -21,7 +21,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 #[cfg(doc)]
-use daos_common::wire::tx::TxWrite;
+use daos_wire::tx::TxWrite;
 
 /// Space for the large values of a transaction, in their order. What no entry has taken over returns when it is
 /// dropped.

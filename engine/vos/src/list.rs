@@ -17,10 +17,10 @@ use crate::record::{self, RECORD_BYTES, Record, Version, newest_value, probe, pu
 use crate::store::{ContState, Inner};
 use crate::tree::{Cursor, KeyTree, Probe, Words};
 use crate::update::{Path, find_akey, locate};
+use daos_common::Keys;
 use daos_common::ids::KeyOrder;
-use daos_common::wire::Keys;
-use daos_common::wire::object::{ListKind, Listed, ListedRecx, ObjListReply};
 use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
+use daos_wire::object::{ListKind, Listed, ListedRecx, ObjListReply};
 use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_128;
 

@@ -15,8 +15,9 @@ use crate::transactions::cont_tail;
 use crate::tree::{KeyTree, Probe, Spot};
 use crate::tx::{Room, Tx, set_record_word};
 use daos_common::hlc::UNITS_PER_NS;
-use daos_common::planted::{self, Bug};
 use daos_common::{Epoch, OperationId, Result};
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
 use rustc_hash::FxHashMap;
 use std::cell::RefCell;
 

@@ -12,8 +12,8 @@ use crate::sums::Row;
 use crate::tree::KeyTree;
 use crate::update::{find_akey, locate};
 use daos_common::ids::EPOCH_MAX;
-use daos_common::wire::tx::{Peek, Premise};
 use daos_common::{IodKind, Result, UnitOid};
+use daos_wire::tx::{Peek, Premise};
 
 impl VosCont {
     /// What a peek sees of the newest state of a dkey: `None` unless all its bytes are in the arena, and are those of their checksums.

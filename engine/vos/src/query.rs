@@ -7,8 +7,8 @@ use crate::store::{ContState, Inner};
 use crate::tree::{KeyTree, Probe};
 use crate::update::{find_akey, locate};
 use daos_common::ids::KeyOrder;
-use daos_common::wire::object::ObjQueryKeyReply;
 use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
+use daos_wire::object::ObjQueryKeyReply;
 
 /// The largest (`DAOS_GET_MAX`).
 pub const GET_MAX: u64 = 1;

@@ -8,7 +8,7 @@ use crate::record::{Record, Version, dkey_exists, punched};
 use crate::tree::Words;
 use crate::update::Path;
 use crate::{Fetch, VosCont};
-use daos_common::wire::Keys;
+use daos_common::Keys;
 use daos_common::{Epoch, Iod, Result, UnitOid};
 
 /// Places of data after which no further dkey is taken.

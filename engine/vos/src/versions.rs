@@ -37,7 +37,7 @@ pub enum Change {
         iod: Iod,
         /// Number of its data in `iods` of [`Changes::data`].
         data: usize,
-        /// The data of the extents is with other shards ([`daos_common::wire::tx::TxWrite::Elsewhere`]).
+        /// The data of the extents is with other shards ([`daos_wire::tx::TxWrite::Elsewhere`]).
         elsewhere: bool,
     },
     /// By [`VosCont::punch`].

@@ -6,8 +6,8 @@
 use super::provider::Info;
 use super::{Opened, rc_error};
 use crate::wire::{RAW_KEY_BYTES, raw_key_descriptors, raw_key_of};
-use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Result};
+use daos_wire::object::BulkDesc;
 use libfabric_sys as lf;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};

@@ -4,8 +4,8 @@
 use crate::acl;
 use crate::prop_entry::{Value, value_of};
 use daos_common::label::check_label;
+use daos_common::props::PropValue;
 use daos_common::props::{self, Kind};
-use daos_common::wire::pool::PropValue;
 use daos_export::export;
 use daos_sys::{self as sys, daos_prop_entry, daos_prop_t};
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 
 use super::*;
 use daos_common::Rank;
-use daos_common::wire::Opcode;
-use daos_common::wire::mgmt::{RankInfoReply, RankInfoRequest};
+use daos_wire::Opcode;
+use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
 
 /// Tells a story of a system whose engines have all joined, in a thread of its own.
 fn tell<S: AsyncFn(&World) -> Result<()> + Send + 'static>(engines: u32, story: S) {

@@ -2,7 +2,7 @@
 
 use crate::Scene;
 use daos_client::{UserMemory, View};
-use daos_common::wire::pool::ContName;
+use daos_common::label::ContName;
 use daos_common::{Der, Iod, IodKind, Recx, Result, flags};
 use futures_util::future::{join, join_all};
 use std::cell::Cell;

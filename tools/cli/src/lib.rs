@@ -26,7 +26,7 @@ pub use progress::{Meter, Spinner};
 pub use table::{Table, printable};
 
 use daos_common::props;
-use daos_common::wire::pool::Prop;
+use daos_common::props::Prop;
 use daos_common::{Der, Error, Result};
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -4,9 +4,10 @@ use daos_common::checksum::{Kind, Scheme, Sums};
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::Placer;
 use daos_common::pool_map::{DomainKind, PoolMap, RankPlace};
-use daos_common::wire::object::{DataPath, ObjHeader, ObjUpdateRequest};
-use daos_common::{Iod, IodKind, ObjectId, OperationId, Rank, Result, UnitOid, wire};
+use daos_common::{Iod, IodKind, ObjectId, OperationId, Rank, Result, UnitOid};
 use daos_vos::{Durability, PoolConfig, VosPool};
+use daos_wire as wire;
+use daos_wire::object::{DataPath, ObjHeader, ObjUpdateRequest};
 use std::hint::black_box;
 use uuid::Uuid;
 

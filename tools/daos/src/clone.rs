@@ -11,7 +11,7 @@ use daos_api::{
 };
 use daos_cli::{Meter, Outcome};
 use daos_common::props::{self, co};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, ObjectId, Result};
 use daos_dfs::superblock::NO_TX;
 use daos_dfs::uns;

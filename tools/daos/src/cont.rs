@@ -6,7 +6,7 @@ use daos_cli::{Outcome, acl};
 use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, Principal};
 use daos_common::label::check_label;
 use daos_common::props::{self, CONT_LAYOUT_POSIX, CONT_LAYOUT_UNKNOWN, CONTAINER, Info, Kind, Settable, co};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result, flags};
 use daos_dfs::uns;
 use daos_tool::cli::{ContArgs, ContCreate};

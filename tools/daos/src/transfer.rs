@@ -10,7 +10,7 @@ use crate::{Open as How, Tool, open_cont};
 use daos_api::{Container, DfsAttributes, PropList, create_posix};
 use daos_cli::{Meter, Outcome};
 use daos_common::props::{self, co};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
 use daos_dfs::uns;
 use daos_tool::copy::posix::PosixDirectory;

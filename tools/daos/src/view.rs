@@ -3,8 +3,8 @@
 use base64::prelude::*;
 use daos_api::{ContAccess, ContInfo, DfsAttributes, Snapshot, SystemInfo};
 use daos_cli::{Outcome, Table};
+use daos_common::props::PropValue;
 use daos_common::props::{self, CONT_LAYOUTS, Info as Property, Json};
-use daos_common::wire::pool::PropValue;
 use daos_common::{Result, hlc, oclass};
 use daos_dfs::info::Info;
 use serde_json::{Value, json};

@@ -2,9 +2,9 @@
 
 use crate::path::{Named, Target};
 use daos_blob::{BlobId, Device, Kind, Ring};
-use daos_common::wire::tx::TxWrite;
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Recx, Result};
 use daos_vos::{Item, Place, VosPool};
+use daos_wire::tx::TxWrite;
 use rustix::event::{PollFd, PollFlags, poll};
 use std::future::Future;
 use std::io::Write;

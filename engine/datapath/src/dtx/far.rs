@@ -4,9 +4,9 @@ use super::Session;
 use crate::object::read::blob_of;
 use crate::target::Target;
 use crate::target::share::{Opened, Share};
-use daos_common::wire::tx::{TxHeader, TxPart, TxWrite, with_data};
 use daos_common::{Der, OperationId, Result};
 use daos_vos::{FarSpace, Place};
+use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
 use futures_util::future::join_all;
 use std::ops::Range;
 

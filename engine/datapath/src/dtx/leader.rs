@@ -13,15 +13,18 @@ use super::orphans::has_lost;
 use super::{Anchor, Kept, Session, Transactions, check_part};
 use crate::target::Target;
 use crate::target::share::{Opened, Share};
-use daos_common::planted::{self, Bug};
-use daos_common::wire::tx::{
+use daos_common::{Der, Epoch, Error, Result, stored};
+use daos_fabric::Incoming;
+use daos_failpoints::moment;
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_vos::{Decision, FarSpace, Known, TxState};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::tx::{
     Peek, Peeked, ReadScope, TxCommitReply, TxCommitRequest, TxDecideRequest, TxEpochReply, TxHeader, TxOutcome,
     TxPart, TxPartPlace, TxParty, TxPrepareRequest, TxStatusReply, TxStatusRequest, TxTarget, split_parts,
 };
-use daos_common::wire::{self, Opcode};
-use daos_common::{Der, Epoch, Error, Result, moment, stored};
-use daos_fabric::Incoming;
-use daos_vos::{Decision, FarSpace, Known, TxState};
 use futures_channel::oneshot;
 use futures_util::future::{Either, join_all, select};
 use std::collections::HashSet;

@@ -16,8 +16,8 @@
 //!
 //! In memory only. Nothing is held most of the time, and a request then pays for one look at a counter.
 
-use daos_common::wire::tx::{ReadScope, TxPart, TxWrite};
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, UnitOid, flags};
+use daos_wire::tx::{ReadScope, TxPart, TxWrite};
 use futures_channel::oneshot;
 use smallvec::SmallVec;
 use std::cell::{Cell, LazyCell, RefCell};
@@ -363,8 +363,8 @@ fn claims(part: &TxPart) -> Claims<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use daos_common::wire::tx::{TxRead, TxTarget};
     use daos_common::{ObjectId, Rank};
+    use daos_wire::tx::{TxRead, TxTarget};
     use futures_util::FutureExt;
     use rand::{Rng, SeedableRng, rngs::StdRng};
 

@@ -1,6 +1,6 @@
 //! Distributed transactions on this target: as the leader of some and a participant in others.
 //!
-//! The protocol stands in `daos_common::wire::tx`; what survives a crash is kept by VOS. Here: which keys are held
+//! The protocol stands in `daos_wire::tx`; what survives a crash is kept by VOS. Here: which keys are held
 //! ([`locks`]), where large values come from ([`staging`]) and go ([`far`]), the leader's way to a decision and how the others
 //! hear of it ([`leader`]), a participant's promise and how it is kept ([`participant`]), also without its leader ([`orphans`]),
 //! what is remembered afterwards ([`after`]), and what happens with all that after a restart ([`recovery`]).
@@ -32,11 +32,13 @@ use crate::object::{answer, fail, reply};
 use crate::target::Target;
 use crate::target::handles::Grant;
 use crate::target::share::{Opened, Share};
-use daos_common::planted::{self, Bug};
-use daos_common::wire::tx::{TxEpochReply, TxEpochRequest, TxHeader, TxPart, TxParty, TxTarget, TxWrite, with_data};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Error, OperationId, Result};
 use daos_fabric::{Incoming, Task};
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::tx::{TxEpochReply, TxEpochRequest, TxHeader, TxPart, TxParty, TxTarget, TxWrite, with_data};
 use locks::Locks;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -346,7 +348,7 @@ impl Anchor {
 /// Checks a part as the requests of single operations are checked.
 fn check_part(part: &TxPart) -> Result<()> {
     use crate::object::{check_iods, check_key, check_punch};
-    use daos_common::wire::tx::ReadScope;
+    use daos_wire::tx::ReadScope;
     for read in &part.reads {
         match &read.scope {
             ReadScope::Object => {}
@@ -390,8 +392,8 @@ fn check_part(part: &TxPart) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::{Kept, PreparedBody};
-    use daos_common::wire::tx::{Premise, ReadScope, TxPart, TxWrite};
     use daos_common::{IodKind, checksum, stored};
+    use daos_wire::tx::{Premise, ReadScope, TxPart, TxWrite};
 
     /// Aim: what is stored changes only with a new version and its fixtures.
     #[test]

@@ -1,15 +1,17 @@
 //! Transactions whose leader is lost: those who have prepared them find the outcome.
 //!
-//! Why they may, and what each answer means, stands in `daos_common::wire::tx`.
+//! Why they may, and what each answer means, stands in `daos_wire::tx`.
 
 use super::{Prepared, Promise};
 use crate::target::Target;
 use crate::target::share::Share;
-use daos_common::planted::{self, Bug};
 use daos_common::pool_map::ComponentState;
-use daos_common::wire::tx::{TxGroup, TxOutcome, TxParty, TxStatusReply, TxStatusRequest, TxTarget};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Result};
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::tx::{TxGroup, TxOutcome, TxParty, TxStatusReply, TxStatusRequest, TxTarget};
 use futures_util::future::join_all;
 use std::collections::HashMap;
 use std::rc::Rc;

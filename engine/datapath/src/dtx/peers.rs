@@ -1,10 +1,10 @@
 //! Calls to targets, of this engine and of others.
 
 use crate::target::Target;
-use daos_common::wire::Opcode;
-use daos_common::wire::tx::TxTarget;
 use daos_common::{Der, Rank, Result};
 use daos_fabric::{Peer, Reply, Request};
+use daos_wire::Opcode;
+use daos_wire::tx::TxTarget;
 use futures_util::future::{Either, select};
 use std::cell::RefCell;
 use std::collections::HashMap;

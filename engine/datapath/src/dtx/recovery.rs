@@ -8,9 +8,9 @@ use super::leader::{News, deliver};
 use super::{Kept, Prepared, PreparedBody, participant};
 use crate::target::Target;
 use crate::target::share::{Opened, Share};
-use daos_common::wire::tx::TxOutcome;
 use daos_common::{Der, Error, Result, stored};
 use daos_vos::{TxEntry, TxState};
+use daos_wire::tx::TxOutcome;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -43,7 +43,7 @@ fn take_up(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, 
         }
         TxState::Prepared => {
             let PreparedBody { promise, part } = stored::decode(&entry.body).map_err(damaged)?;
-            let part = stored::decode_message(part).map_err(damaged)?;
+            let part = daos_wire::decode_stored(part).map_err(damaged)?;
             let leader = promise.leader.target;
             tracing::info!(
                 "transaction {} is prepared; its leader is target {} of rank {}",

@@ -1,4 +1,4 @@
-//! Large data of transactions that a client has this target read before their commit (`daos_common::wire::tx`).
+//! Large data of transactions that a client has this target read before their commit (`daos_wire::tx`).
 //!
 //! It goes to its place for good as that of a single update does, by RMA and without a copy. No key is held meanwhile, and nothing
 //! of it is durable. What no part comes for is dropped with the next data from its client's slot, or after [`KEPT`].
@@ -8,10 +8,11 @@ use crate::object::{Arrival, check_iods, check_regions};
 use crate::target::share::Share;
 use crate::target::{Target, aggregation};
 use daos_common::checksum::Sums;
-use daos_common::wire::tx::{PARTS_MAX_BYTES, TxStageRequest};
-use daos_common::{Der, Iod, OperationId, Result, wire};
+use daos_common::{Der, Iod, OperationId, Result};
 use daos_fabric::Incoming;
 use daos_vos::Staged;
+use daos_wire as wire;
+use daos_wire::tx::{PARTS_MAX_BYTES, TxStageRequest};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;

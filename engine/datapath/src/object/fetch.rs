@@ -10,11 +10,12 @@ use super::{Scope, Session, check_iods, check_key, check_regions, decode, fail, 
 use crate::faults;
 use crate::target::Target;
 use daos_common::checksum::{Kind, SumBytes};
-use daos_common::wire::object::{BulkDesc, DataPath, FetchedIod, ObjFetchReply, ObjFetchRequest};
-use daos_common::wire::{self, INLINE_MAX_BYTES};
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, flags};
 use daos_fabric::Incoming;
 use daos_vos::{Checks, Chunk, Fetch, Fetched, Place, VosPool};
+use daos_wire as wire;
+use daos_wire::INLINE_MAX_BYTES;
+use daos_wire::object::{BulkDesc, DataPath, FetchedIod, ObjFetchReply, ObjFetchRequest};
 use futures_util::FutureExt;
 use smallvec::SmallVec;
 use std::cell::RefCell;

@@ -27,14 +27,15 @@ use crate::target::history::History;
 use crate::target::share::{Opened, Share};
 use daos_common::ids::EPOCH_MAX;
 use daos_common::oclass::ObjectClass;
-use daos_common::wire::object::{
-    BulkDesc, DataPath, IODS_MAX, KEY_MAX_BYTES, ObjFetchRequest, ObjHeader, RECXS_MAX, REGIONS_MAX,
-};
-use daos_common::wire::tx::ReadScope;
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Result, UnitOid, flags};
 use daos_fabric::Incoming;
 use daos_vos::VosCont;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::object::{
+    BulkDesc, DataPath, IODS_MAX, KEY_MAX_BYTES, ObjFetchRequest, ObjHeader, RECXS_MAX, REGIONS_MAX,
+};
+use daos_wire::tx::ReadScope;
 use read::Source;
 use serde::de::DeserializeOwned;
 use std::rc::Rc;

@@ -11,13 +11,12 @@ use super::read::Run;
 use super::{Scope, Session, check_iods, check_key, decode};
 use crate::target::Target;
 use daos_common::pipeline::{Aggregates, AkeyValue, Program, Record};
-use daos_common::wire::object::{ListKind, Listed};
-use daos_common::wire::pipeline::{
-    ObjPipelineReply, ObjPipelineRequest, PipelineRecord, PipelineRecords, PipelineValue,
-};
-use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, wire};
+use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result};
 use daos_fabric::Incoming;
 use daos_vos::Fetch;
+use daos_wire as wire;
+use daos_wire::object::{ListKind, Listed};
+use daos_wire::pipeline::{ObjPipelineReply, ObjPipelineRequest, PipelineRecord, PipelineRecords, PipelineValue};
 use smallvec::SmallVec;
 use std::ops::Range;
 use std::rc::Rc;

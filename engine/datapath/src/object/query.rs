@@ -2,9 +2,10 @@
 
 use super::{Scope, Session, check_key, count, decode};
 use crate::target::Target;
-use daos_common::wire::object::{ListKind, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListRequest, ObjQueryKeyRequest};
-use daos_common::{Der, Result, flags, wire};
+use daos_common::{Der, Result, flags};
 use daos_fabric::Incoming;
+use daos_wire as wire;
+use daos_wire::object::{ListKind, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListRequest, ObjQueryKeyRequest};
 use std::rc::Rc;
 
 /// Entries in one answer.

@@ -9,10 +9,10 @@
 //! until it says that it is done.
 
 use daos_blob::{Blob, Buffer, Ring};
-use daos_common::wire::object::BulkDesc;
 use daos_common::{Der, Result};
 use daos_fabric::{Endpoint, Peer};
 use daos_vos::Place;
+use daos_wire::object::BulkDesc;
 use futures_util::StreamExt;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;

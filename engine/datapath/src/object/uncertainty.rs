@@ -1,4 +1,4 @@
-//! The uncertainty window of transactions' reads (`daos_common::wire::tx`).
+//! The uncertainty window of transactions' reads (`daos_wire::tx`).
 //!
 //! Cost: a look at the object's newest epoch, if it has not changed since the transaction began. Else a look-up of the key. A read of a
 //! whole shard that has changed after the window visits its dkeys, once for each transaction.
@@ -7,11 +7,12 @@ use super::{Scope, Session, check_key, decode};
 use crate::dtx::locks::Locks;
 use crate::target::Target;
 use daos_common::hlc::MAX_OFFSET;
-use daos_common::wire::object::ObjHeader;
-use daos_common::wire::tx::{ReadScope, TxValidateRequest};
-use daos_common::{Der, Epoch, Result, UnitOid, wire};
+use daos_common::{Der, Epoch, Result, UnitOid};
 use daos_fabric::Incoming;
 use daos_vos::Scan;
+use daos_wire as wire;
+use daos_wire::object::ObjHeader;
+use daos_wire::tx::{ReadScope, TxValidateRequest};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;

@@ -10,9 +10,10 @@ use super::query::ANCHOR_MAX_BYTES;
 use super::read::Run;
 use super::{Scope, Session, check_key, decode};
 use crate::target::Target;
-use daos_common::wire::object::{KEY_MAX_BYTES, ListKind, Listed, ListedRecx, ObjVerifyReply, ObjVerifyRequest};
-use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, wire};
+use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result};
 use daos_fabric::Incoming;
+use daos_wire as wire;
+use daos_wire::object::{KEY_MAX_BYTES, ListKind, Listed, ListedRecx, ObjVerifyReply, ObjVerifyRequest};
 use std::rc::Rc;
 use xxhash_rust::xxh3::Xxh3;
 

@@ -10,9 +10,11 @@ use super::Target;
 use super::history::{History, Progress};
 use super::share::Share;
 use daos_common::hlc::UNITS_PER_NS;
-use daos_common::wire::history::HistoryAction;
-use daos_common::{Der, Epoch, Result, moment, moments};
+use daos_common::{Der, Epoch, Result};
+use daos_failpoints as failpoints;
+use daos_failpoints::moment;
 use daos_vos::{Space, VosCont};
+use daos_wire::history::HistoryAction;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
@@ -148,7 +150,7 @@ fn slice<T>(step: impl Fn() -> Result<T>, more: impl Fn(&T) -> bool) -> Result<T
     let end = Instant::now() + SLICE;
     loop {
         let answer = step()?;
-        if !more(&answer) || Instant::now() >= end || moments::in_small_steps() {
+        if !more(&answer) || Instant::now() >= end || failpoints::in_small_steps() {
             return Ok(answer);
         }
     }

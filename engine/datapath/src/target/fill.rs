@@ -1,6 +1,6 @@
 //! Filling this target's share of a pool when it is back, or when it gets shards of others: they come from the replicas.
 //!
-//! The protocol stands in `daos_common::wire::fill`. An object that its source has not changed since this target was lost is
+//! The protocol stands in `daos_wire::rebuild`. An object that its source has not changed since this target was lost is
 //! kept as it is; of one that was changed everything is dropped that is not newer than the source's answer, and written
 //! anew, with the epochs that it has there. Repeating it, whole or from anywhere, does no harm, so whatever goes wrong, it
 //! begins anew.
@@ -25,18 +25,21 @@ use crate::budget::Budget;
 use crate::variables;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::{LAYOUT_VERSION, ShardPlace};
-use daos_common::planted::{self, Bug};
 use daos_common::pool_map::{self, ComponentState, PoolMap, Wanted};
-use daos_common::wire::fill::{
+use daos_common::{Der, Epoch, OperationId, Result, UnitOid};
+use daos_erasure::Stripes;
+use daos_failpoints::moment;
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_vos::{Discard, Times};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::pool::FillProgress;
+use daos_wire::rebuild::{
     FillChange, FillCont, FillEntry, FillListReply, FillListRequest, FillObjectReply, FillObjectRequest,
     FillOperationsReply, FillOperationsRequest, FillPlanReply, TargetFill, TargetFilledRequest,
 };
-use daos_common::wire::pool::FillProgress;
-use daos_common::wire::tx::{TxTarget, TxWrite};
-use daos_common::wire::{self, Opcode};
-use daos_common::{Der, Epoch, OperationId, Result, UnitOid, moment};
-use daos_erasure::Stripes;
-use daos_vos::{Discard, Times};
+use daos_wire::tx::{TxTarget, TxWrite};
 use futures_channel::oneshot;
 use futures_util::future::{join, select, try_join_all};
 use futures_util::stream::{self, StreamExt};

@@ -4,8 +4,8 @@
 //! not believed, so that a closed handle never comes back to life here.
 
 use daos_common::checksum::{Scheme, Sums};
-use daos_common::wire::pool::HandleCheckReply;
 use daos_common::{Der, Result, flags};
+use daos_wire::pool::HandleCheckReply;
 use futures_channel::oneshot;
 use rustc_hash::FxHashMap;
 use std::cell::RefCell;

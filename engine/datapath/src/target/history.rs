@@ -5,9 +5,9 @@
 //! closed for a snapshot. And nothing is read at an epoch that was merged, unless it is a snapshot's.
 
 use daos_common::ids::EPOCH_MAX;
-use daos_common::wire::history::ContHistory;
 use daos_common::{Der, Epoch, Result};
 use daos_vos::{Aggregation, Discard, VosCont};
+use daos_wire::history::ContHistory;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

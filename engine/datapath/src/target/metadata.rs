@@ -8,10 +8,11 @@
 use super::Target;
 use super::share::Store;
 use daos_blob::{Blob, BlobId, Kind};
-use daos_common::{Result, wire};
+use daos_common::Result;
 use daos_fabric::{Incoming, Task};
 use daos_journal::{Admission, Keeper};
 use daos_vos::{Memory, PoolConfig, VosPool};
+use daos_wire as wire;
 use std::rc::Rc;
 use uuid::Uuid;
 

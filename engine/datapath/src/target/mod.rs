@@ -32,12 +32,12 @@ use crate::telemetry::{Counters, Metrics, Requests, Traffic};
 use crate::tier::Tiers;
 use daos_blob::{BlobId, Kind, Ring};
 use daos_common::hlc::Clock;
-use daos_common::wire::Opcode;
-use daos_common::wire::pool::{FillProgress, TierSpace};
-use daos_common::wire::tx::TxTarget;
 use daos_common::{Der, Error, Rank, Result};
 use daos_fabric::{Endpoint, FabricConfig, Incoming, Poller, Runtime, Task};
 use daos_vos::{Durability, PoolConfig, VosPool};
+use daos_wire::Opcode;
+use daos_wire::pool::{FillProgress, TierSpace};
+use daos_wire::tx::TxTarget;
 use futures_channel::oneshot;
 use futures_util::poll;
 use handles::Grant;
@@ -396,7 +396,7 @@ impl Target {
     ///
     /// # Errors
     /// `NO_HDL`: there is no such handle; what reaching the pool service says.
-    pub async fn check_handle(&self, pool: Uuid, handle: Uuid) -> Result<daos_common::wire::pool::HandleCheckReply> {
+    pub async fn check_handle(&self, pool: Uuid, handle: Uuid) -> Result<daos_wire::pool::HandleCheckReply> {
         self.service()?.check_handle(pool, handle).await
     }
 
@@ -457,7 +457,7 @@ impl Target {
     ///
     /// # Errors
     /// As [`ServiceLink::fetch_history`].
-    pub async fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Result<daos_common::wire::history::ContHistory> {
+    pub async fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Result<daos_wire::history::ContHistory> {
         self.service()?.fetch_history(pool, cont).await
     }
 
@@ -465,7 +465,7 @@ impl Target {
     ///
     /// # Errors
     /// As [`ServiceLink::scrub_settings`].
-    pub async fn scrub_settings(&self, pool: Uuid) -> Result<daos_common::wire::pool::ScrubReply> {
+    pub async fn scrub_settings(&self, pool: Uuid) -> Result<daos_wire::pool::ScrubReply> {
         self.service()?.scrub_settings(pool).await
     }
 

@@ -4,17 +4,20 @@ use super::Target;
 use super::share::{Opened, Share};
 use crate::object::read::{Run, Source};
 use daos_common::checksum::{Scheme, SumBytes, Sums};
-use daos_common::planted::{self, Bug};
-use daos_common::wire;
-use daos_common::wire::fill::{
+use daos_common::{Der, Epoch, Iod, Result, UnitOid, flags};
+use daos_erasure::Ranges;
+use daos_fabric::Incoming;
+use daos_failpoints as failpoints;
+use daos_failpoints::moment;
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_vos::{Change, Changes, Versions};
+use daos_wire as wire;
+use daos_wire::rebuild::{
     FillCellsReply, FillCellsRequest, FillChange, FillObjectReply, FillObjectRequest, FillOperationsReply,
     FillOperationsRequest,
 };
-use daos_common::wire::tx::TxWrite;
-use daos_common::{Der, Epoch, Iod, Result, UnitOid, flags, moment, moments};
-use daos_erasure::Ranges;
-use daos_fabric::Incoming;
-use daos_vos::{Change, Changes, Versions};
+use daos_wire::tx::TxWrite;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -99,7 +102,7 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
         }
     };
     let (until, mut changes) = (pass.until, Vec::new());
-    let count = if moments::in_small_steps() { CHANGES_SMALL } else { CHANGES };
+    let count = if failpoints::in_small_steps() { CHANGES_SMALL } else { CHANGES };
     let more = match opened.vos.versions(&mut pass.versions, ROOM_BYTES, count)? {
         Some(found) => {
             moment!(VersionsFound, target.address().rank);

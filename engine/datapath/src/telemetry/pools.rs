@@ -1,10 +1,10 @@
 //! What is counted of one pool, under the names that the original gives it.
 
-use daos_common::wire::Opcode;
-use daos_common::wire::object::ListKind;
-use daos_common::wire::tx::{TxPart, TxWrite};
 use daos_metrics::{Counter, Gauge, Metrics};
 use daos_vos::Space;
+use daos_wire::Opcode;
+use daos_wire::object::ListKind;
+use daos_wire::tx::{TxPart, TxWrite};
 use uuid::Uuid;
 
 /// Requests of clients on a pool's share: `pool/<UUID>/ops/<operation>/tgt_<n>`, `…/xferred/update` and `fetch`, `…/vos_space/…`.

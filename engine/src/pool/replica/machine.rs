@@ -5,7 +5,8 @@
 
 use super::{Types, damaged, storage_error};
 use crate::pool::store::{Store, Write};
-use daos_common::{Result, stored, wire};
+use daos_common::{Result, stored};
+use daos_wire as wire;
 use openraft::storage::RaftStateMachine;
 use openraft::{
     EmptyNode, Entry, EntryPayload, ErrorSubject, ErrorVerb, LogId, Membership, OptionalSend, RaftSnapshotBuilder,

@@ -15,8 +15,9 @@ pub mod runtime;
 
 use super::store::{Store, Write};
 use crate::service::Service;
-use daos_common::{Der, Error, Rank, Result, stored, wire};
+use daos_common::{Der, Error, Rank, Result, stored};
 use daos_fabric::Runtime;
+use daos_wire as wire;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{Either, join_all, select};

@@ -2,9 +2,10 @@
 
 use super::Types;
 use crate::service::Service;
-use daos_common::wire::Opcode;
-use daos_common::wire::pool::ReplicateRequest;
-use daos_common::{Der, Error, Rank, Result, wire};
+use daos_common::{Der, Error, Rank, Result};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::pool::ReplicateRequest;
 use openraft::error::{
     Fatal, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable as NotReached,
 };

@@ -11,11 +11,12 @@
 #[cfg(test)]
 mod tests;
 
-use daos_common::wire::mgmt::{GroupMember, GroupVersion, SwimMessage};
-use daos_common::wire::{self, Opcode};
 use daos_common::{Der, Rank, Result};
 use daos_datapath::contact::{Answers, Contact};
 use daos_fabric::{Request, Runtime};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::mgmt::{GroupMember, GroupVersion, SwimMessage};
 use foca::{
     AccumulatingRuntime, Config, Foca, Identity, Member, NoCustomBroadcast, OwnedNotification, PeriodicParams,
     PostcardCodec, State, Timer,

@@ -19,8 +19,9 @@ pub(crate) use map::Event;
 pub(crate) use pages::Rebuilt;
 
 use crate::face::{Durability, PoolConfig};
-use daos_common::planted::{self, Bug};
 use daos_common::{Der, Result};
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
 use map::Map;
 use std::path::Path;
 use std::rc::Rc;

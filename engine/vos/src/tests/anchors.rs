@@ -2,8 +2,8 @@
 
 use super::{config, put, single};
 use crate::VosPool;
-use daos_common::wire::object::{ListKind, Listed, anchor_between};
 use daos_common::{Der, Iod, IodKind, ObjectId, Recx, UnitOid};
+use daos_wire::object::{ListKind, Listed, anchor_between};
 use uuid::Uuid;
 
 /// Aim: in every order of keys, short and long, a listing from a key's anchor begins with it, and with the next one

@@ -2,8 +2,8 @@
 
 use super::{config, get, object, put, single};
 use crate::{Durability, VosCont, VosPool};
-use daos_common::wire::tx::{ReadScope, TxWrite};
 use daos_common::{Der, Error};
+use daos_wire::tx::{ReadScope, TxWrite};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::path::Path;
 use uuid::Uuid;
@@ -143,9 +143,9 @@ fn use_all(pool: &VosPool) -> daos_common::Result<()> {
         let _ = put(&cont, object(0), 300 + number, b"array", &[super::array(b"x", 4, number, 5)], &[1; 20]);
     }
     let _ = get(pool, &cont, object(0), 150, b"array", super::array(b"x", 0, 0, 110));
-    let what = daos_common::wire::object::ListKind::Dkeys;
+    let what = daos_wire::object::ListKind::Dkeys;
     let _ = cont.list(object(0), 100, &what, b"", b"", 1000, 1 << 20);
-    let recxs = daos_common::wire::object::ListKind::Recxs { akey: b"x".to_vec(), kind: None, descending: true };
+    let recxs = daos_wire::object::ListKind::Recxs { akey: b"x".to_vec(), kind: None, descending: true };
     let _ = cont.list(object(0), 100, &recxs, b"array", b"", 1000, 1 << 20);
     use_transactions(&cont);
     drop(cont);

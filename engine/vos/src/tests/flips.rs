@@ -3,8 +3,8 @@
 use super::{config, object};
 use crate::{Aggregation, Fetch, Place, PoolConfig, Scrub, Scrubbed, VosCont, VosPool};
 use daos_common::checksum::{Kind, Scheme, Sums};
-use daos_common::wire::tx::Peek;
 use daos_common::{Epoch, Iod, IodKind, Recx};
+use daos_wire::tx::Peek;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IteratorRandom};
 use std::fs::File;
 use std::os::unix::fs::FileExt;

@@ -5,7 +5,7 @@ use super::crash::{change, stage};
 use super::{config, env, object, single};
 use crate::{Journal, Memory, PAGE_BYTES, Rebuild, VosPool};
 use daos_common::Result;
-use daos_common::wire::tx::TxWrite;
+use daos_wire::tx::TxWrite;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::cell::RefCell;
 use std::path::Path;

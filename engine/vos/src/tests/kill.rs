@@ -3,7 +3,7 @@
 use super::audit::audit;
 use super::{config, env, get, object, put, single};
 use crate::{Durability, TxState, VosPool};
-use daos_common::wire::tx::TxWrite;
+use daos_wire::tx::TxWrite;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::io::{BufRead, BufReader};
 use std::path::Path;

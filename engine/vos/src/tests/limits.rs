@@ -3,10 +3,10 @@
 use super::audit::audit;
 use super::{array, config, get, object, put, single};
 use crate::{Durability, Place, VosCont, VosPool};
-use daos_common::wire::Keys;
-use daos_common::wire::object::{ListKind, Listed};
-use daos_common::wire::tx::TxWrite;
+use daos_common::Keys;
 use daos_common::{Der, Iod, IodKind, Recx};
+use daos_wire::object::{ListKind, Listed};
+use daos_wire::tx::TxWrite;
 use uuid::Uuid;
 
 /// Aim: a full store says NOSPACE, keeps answering, and can still punch and be emptied.

@@ -6,8 +6,8 @@
 
 use super::{array, config, env, object, put, single};
 use crate::{Durability, Item, PoolConfig, Stored, TreePlace, VosCont, VosPool};
-use daos_common::wire::object::{ListKind, Listed};
 use daos_common::{Epoch, Iod, IodKind, Recx, Result, UnitOid};
+use daos_wire::object::{ListKind, Listed};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::ops::Range;
 use std::path::Path;

@@ -4,8 +4,8 @@ use super::audit::audit;
 use super::{array, config, get, object, put, single};
 use crate::{Aggregation, Decision, Durability, TxState, VosPool};
 use daos_common::flags::*;
-use daos_common::wire::tx::{ReadScope, TxRead, TxWrite};
 use daos_common::{Der, Epoch, Iod, OperationId, Recx};
+use daos_wire::tx::{ReadScope, TxRead, TxWrite};
 use uuid::Uuid;
 
 fn update(number: u64, dkey: &[u8], iods: Vec<Iod>, data: &[u8]) -> TxWrite {

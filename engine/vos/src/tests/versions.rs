@@ -3,8 +3,8 @@
 use super::{array, config, get, object, put, single};
 use crate::{Aggregation, Change, Changes, Place, Versions, VosCont, VosPool};
 use daos_common::checksum::{Kind, Scheme, Sums};
-use daos_common::wire::tx::TxWrite;
 use daos_common::{Epoch, Iod, Recx, flags};
+use daos_wire::tx::TxWrite;
 use uuid::Uuid;
 
 fn store(dir: &tempfile::TempDir, name: &str) -> (VosPool, VosCont) {

@@ -10,7 +10,7 @@
 use super::{Character, is_kept};
 use daos_common::acl::Acl;
 use daos_common::props::{self, co};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
 use hdf5_reader::Hdf5File;
 use hdf5_writer::{AttributeBuilder, CompoundField, DatasetBuilder, Datatype, Hdf5Builder, WriteOptions};

@@ -9,7 +9,7 @@ mod hdf5;
 use daos_api::{Container, PropList};
 use daos_common::acl::Acl;
 use daos_common::props::{self, CONTAINER, Settable, co};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
 use serde_json::Value;
 use std::io::Read;

@@ -9,7 +9,7 @@ use daos_cli::Outcome;
 use daos_cli::pools::{Listed, created, list_view, pool_json, query_text, targets_view};
 use daos_common::label::check_label;
 use daos_common::props::{self, POOL, po};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
 use daos_proto::control::expand_numbers;
 use daos_proto::ctl::ScanNvmeReq;

@@ -4,7 +4,7 @@ use crate::context::{CALL_TIMEOUT, Context};
 use clap::Args;
 use daos_cli::{Outcome, Table};
 use daos_common::props::{self, Info, POOL, Settable, po};
-use daos_common::wire::pool::{Prop, PropValue};
+use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result};
 use daos_proto::mgmt::pool_property::Value as WireValue;
 use daos_proto::mgmt::{PoolGetPropReq, PoolProperty, PoolSetPropReq};

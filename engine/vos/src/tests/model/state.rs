@@ -1,8 +1,8 @@
 //! The model: what a store holds, kept in plain maps and lists.
 
 use daos_common::flags::*;
-use daos_common::wire::tx::ReadScope;
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, UnitOid};
+use daos_wire::tx::ReadScope;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) type Version = (Epoch, u64);

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{Decision, FarSpace};
 use daos_common::OperationId;
-use daos_common::wire::tx::{Peek, Premise, ReadScope, TxRead, TxWrite};
+use daos_wire::tx::{Peek, Premise, ReadScope, TxRead, TxWrite};
 
 /// An entry that the store must have, and what its body stands for.
 #[derive(Clone)]

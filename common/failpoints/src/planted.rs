@@ -1,0 +1,123 @@
+//! Bugs that are planted on purpose, to see whether the simulator finds them.
+//!
+//! They are in the code only with the feature `planted`, which nothing but `daos_sim` asks for; else [`is`] is false
+//! wherever it stands. One at a time is switched on, for a thread.
+
+use crate::Moment;
+use std::cell::Cell;
+
+/// A bug.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Bug {
+    /// Participants of a transaction drop what the leader has committed.
+    LostCommit,
+    /// Targets take requests that were placed by an older pool map.
+    StaleMapAccepted,
+    /// Transactions whose leader is lost are aborted, though it may have committed them.
+    SkippedResync,
+    /// The pool service answers before its log has what it answers for.
+    AnsweredBeforeLog,
+    /// Container handles are forgotten when another replica of the pool service takes over.
+    HandlesForgotten,
+    /// The leader of a transaction takes its own clock's epoch, whatever the others say.
+    EpochTooEarly,
+    /// What is sent again is carried out again.
+    ResendAppliedTwice,
+    /// A target that is back keeps what was changed while it was away.
+    FillSkipped,
+    /// A target that is back may be read before it has what it missed.
+    ReadBeforeFilled,
+    /// A participant doesn't hold the keys of what it has prepared.
+    KeysNotHeld,
+    /// An engine that was cut off, or stood still, answers reads as if it hadn't been.
+    ContactIgnored,
+    /// Transactions are committed though what they have read has changed.
+    ReadsNotValidated,
+    /// What a commit stores is not flushed, and goes with the power.
+    CommitNotFlushed,
+    /// Shards that move aren't written where they are to be until they are read there.
+    MovesNotWritten,
+    /// Groups that had too few shards for a rebuild aren't frozen: their empty spares are read.
+    DoubleFaultCountedOnce,
+    /// Shards are where they are to be when the first target has all of its own.
+    FirstFilledIsAll,
+    /// Removal of what has moved away takes shards that haven't.
+    LiveShardsDropped,
+    /// Writes to erasure-coded objects leave their parity as it was.
+    ParityNotUpdated,
+    /// New parity is made as if nothing else were in the stripe.
+    RestOfStripeForgotten,
+    /// Of an erasure-coded group, too, the last shard that was lost counts as having all.
+    LastOneIsEnough,
+    /// A source tells what it has while transactions are under way that were placed by an older map.
+    InFlightMissed,
+    /// When the leader of a transaction is lost, one whole shard speaks for an erasure-coded group.
+    OneSpeaksForAll,
+    /// An engine that was restarted makes shards from old versions as if there were no snapshots.
+    SnapshotsForgotten,
+    /// No rebuild begins or ends while two fault domains are away, whatever the redundancy factor.
+    OneFailureAtATime,
+    /// Transactions read at their epoch without an uncertainty window: they miss what an engine wrote whose clock is ahead.
+    NoUncertaintyWindow,
+}
+
+impl Bug {
+    /// All of them.
+    pub const ALL: [Bug; 25] = [
+        Bug::LostCommit,
+        Bug::StaleMapAccepted,
+        Bug::SkippedResync,
+        Bug::AnsweredBeforeLog,
+        Bug::HandlesForgotten,
+        Bug::EpochTooEarly,
+        Bug::ResendAppliedTwice,
+        Bug::FillSkipped,
+        Bug::ReadBeforeFilled,
+        Bug::KeysNotHeld,
+        Bug::ContactIgnored,
+        Bug::ReadsNotValidated,
+        Bug::CommitNotFlushed,
+        Bug::MovesNotWritten,
+        Bug::DoubleFaultCountedOnce,
+        Bug::FirstFilledIsAll,
+        Bug::LiveShardsDropped,
+        Bug::ParityNotUpdated,
+        Bug::RestOfStripeForgotten,
+        Bug::LastOneIsEnough,
+        Bug::InFlightMissed,
+        Bug::OneSpeaksForAll,
+        Bug::SnapshotsForgotten,
+        Bug::OneFailureAtATime,
+        Bug::NoUncertaintyWindow,
+    ];
+
+    /// Moments around which a fault shows it, where chance hardly finds it; none: any story may.
+    pub fn moments(self) -> &'static [Moment] {
+        match self {
+            Bug::InFlightMissed => &[Moment::AllPrepared, Moment::Decided],
+            Bug::OneSpeaksForAll => &[Moment::AllPrepared],
+            Bug::SnapshotsForgotten => &[Moment::ObjectListed],
+            _ => &[],
+        }
+    }
+}
+
+/// Whether bugs can be switched on.
+pub const AVAILABLE: bool = cfg!(feature = "planted");
+
+thread_local! {
+    static PLANTED: Cell<Option<Bug>> = const { Cell::new(None) };
+}
+
+/// Switches a bug on for this thread, and the one before off.
+pub fn plant(bug: Option<Bug>) {
+    PLANTED.set(bug);
+    #[cfg(feature = "planted")]
+    daos_common::PLANTED.set(bug.map_or("", |bug| format!("{bug:?}").leak()));
+}
+
+/// Whether a bug is switched on.
+#[inline(always)]
+pub fn is(bug: Bug) -> bool {
+    AVAILABLE && PLANTED.get() == Some(bug)
+}

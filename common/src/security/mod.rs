@@ -1,0 +1,3 @@
+//! Access control.
+
+pub mod acl;

@@ -1,0 +1,135 @@
+//! Messages of the data plane: client to engine, engine to engine.
+//!
+//! A request is an [`Opcode`] in the RPC header, a body, and a payload. The body is one of the structs here in
+//! postcard encoding (field order is the format; how it may change stands in `body`). The payload is raw
+//! bytes behind the body (record data), or absent when the data moves by RMA. A reply carries a status (0 or a
+//! negative DER_ number) in the RPC header, and a body and payload likewise; a failed request's body is an
+//! [`ErrorBody`].
+//!
+//! Which context of an engine serves what: context 0 is the service thread (pool, container, management), context
+//! `1 + i` is target `i` (objects).
+#![forbid(unsafe_code)]
+
+mod body;
+pub mod history;
+pub mod mgmt;
+pub mod object;
+pub mod pipeline;
+pub mod pool;
+pub mod rebuild;
+mod rights;
+pub mod tx;
+
+pub use body::{OLDEST, ShortBody, VERSION, decode, decode_stored, encode, encode_behind, encode_short, pool_of};
+pub use rights::Right;
+
+use serde::{Deserialize, Serialize};
+
+/// Data of at most this many bytes travels in the message, more goes by RMA.
+pub const INLINE_MAX_BYTES: usize = 16 * 1024;
+
+macro_rules! opcodes {
+    ($($name:ident = $code:literal, $doc:literal;)*) => {
+        /// What a request asks for.
+        #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+        #[repr(u16)]
+        pub enum Opcode { $(#[doc = $doc] $name = $code,)* }
+
+        impl Opcode {
+            /// Every opcode.
+            pub const ALL: &[Opcode] = &[$(Opcode::$name,)*];
+
+            /// The opcode of a number from the wire.
+            pub fn from_number(number: u16) -> Option<Opcode> {
+                match number { $($code => Some(Opcode::$name),)* _ => None }
+            }
+        }
+    };
+}
+
+opcodes! {
+    RankInfo = 1, "Context 0: [`mgmt::RankInfoRequest`] → [`mgmt::RankInfoReply`].";
+    PoolFind = 2, "Context 0 of a management rank: [`mgmt::PoolFindRequest`] → [`mgmt::PoolFindReply`].";
+    PoolList = 3, "Context 0 of a management rank: [`mgmt::PoolListRequest`] → [`mgmt::PoolListReply`].";
+    TargetCreate = 4, "Engine to engine, context 0: [`mgmt::TargetCreateRequest`] → ().";
+    TargetDestroy = 5, "Engine to engine, context 0: [`mgmt::TargetDestroyRequest`] → ().";
+    Ping = 6, "Any context: () → (); the payload comes back.";
+    MgmtForward = 7, "Engine to pool service, context 0: [`mgmt::ForwardRequest`] → [`mgmt::ForwardReply`].";
+    GroupMap = 8, "Engine to engine, context 0: [`mgmt::GroupMapRequest`] → [`mgmt::GroupVersion`].";
+    Debug = 9, "Context 0: [`mgmt::DebugRequest`] → [`mgmt::DebugReply`].";
+    Swim = 10, "Engine to engine, context 0: [`mgmt::SwimMessage`] → [`mgmt::GroupVersion`].";
+    GroupMapFetch = 11, "Engine to engine, context 0: () → [`mgmt::GroupMapRequest`] with the whole map.";
+    Relay = 12, "Engine to engine, context 0: [`mgmt::RelayRequest`] → [`mgmt::RelayReply`].";
+
+    PoolConnect = 20, "[`pool::PoolConnectRequest`] → [`pool::PoolConnectReply`].";
+    PoolDisconnect = 21, "[`pool::PoolHandleRequest`] → ().";
+    PoolQuery = 22, "[`pool::PoolQueryRequest`] → [`pool::PoolQueryReply`].";
+    PoolAttr = 23, "[`pool::AttrRequest`] → [`pool::AttrReply`].";
+    PoolListCont = 24, "[`pool::PoolHandleRequest`] → [`pool::PoolListContReply`].";
+    PoolEvict = 25, "Server or agent on behalf of dead clients: [`pool::PoolEvictRequest`] → [`pool::PoolEvictReply`].";
+    PoolTargetQuery = 26, "Context 0 of a rank of the pool: [`pool::TargetSpaceRequest`] → [`pool::TargetSpaceReply`].";
+    PoolHandleCheck = 27, "Engine to pool service: [`pool::HandleCheckRequest`] → [`pool::HandleCheckReply`].";
+    PoolHandleRevoke = 28, "Pool service to engines: [`pool::HandleRevokeRequest`] → ().";
+    PoolMapFetch = 29, "[`pool::PoolHandleRequest`] → [`pool::PoolMapReply`].";
+
+    PoolScrub = 30, "Engine to pool service: [`pool::ScrubRequest`] → [`pool::ScrubReply`].";
+    PoolTargetDamaged = 31, "Engine to pool service: [`pool::TargetDamagedRequest`] → ().";
+    PoolReplicate = 32, "Between the replicas of a pool service, context 0: [`pool::ReplicateRequest`] → bytes.";
+
+    PoolMapPush = 33, "Pool service to engines, context 0: [`pool::PoolMapReply`] → ().";
+    PoolTargetMap = 34, "Engine to pool service: [`pool::TargetMapRequest`] → [`pool::PoolMapReply`].";
+    PoolFillPlan = 35, "Engine to pool service: [`rebuild::FillPlanRequest`] → [`rebuild::FillPlanReply`].";
+    PoolTargetFilled = 36, "Engine to pool service: [`rebuild::TargetFilledRequest`] → ().";
+    PoolReplicas = 37, "Pool service to engines, context 0: [`pool::ReplicasRequest`] → whether the rank has a replica.";
+
+    ContChangeAcl = 39, "[`pool::ContChangeAclRequest`] → (). Since version 17.";
+    ContCreate = 40, "[`pool::ContCreateRequest`] → ().";
+    ContDestroy = 41, "[`pool::ContDestroyRequest`] → ().";
+    ContOpen = 42, "[`pool::ContOpenRequest`] → [`pool::ContOpenReply`].";
+    ContClose = 43, "[`pool::ContHandleRequest`] → ().";
+    ContQuery = 44, "[`pool::ContQueryRequest`] → [`pool::ContQueryReply`].";
+    ContSetProp = 45, "[`pool::ContSetPropRequest`] → ().";
+    ContAttr = 46, "[`pool::AttrRequest`] → [`pool::AttrReply`].";
+    ContAllocOids = 47, "[`pool::ContAllocOidsRequest`] → [`pool::ContAllocOidsReply`].";
+    ContSnapCreate = 48, "[`pool::ContSnapCreateRequest`] → [`pool::ContSnapReply`].";
+    ContSnapDestroy = 49, "[`pool::ContSnapDestroyRequest`] → [`pool::ContSnapDestroyReply`].";
+    ContSnapList = 50, "[`pool::ContHandleRequest`] → [`pool::ContSnapListReply`].";
+    ContTargetDestroy = 51, "Pool service to engines, context 0: [`pool::ContTargetDestroyRequest`] → ().";
+    ContHistoryFetch = 52, "Engine to pool service: [`history::ContHistoryRequest`] → [`history::ContHistory`].";
+    ContTargetHistory = 53, "Pool service to engines, context 0: [`history::ContTargetRequest`] → [`history::ContTargetReply`].";
+    ContAggregate = 54, "[`history::ContAggregateRequest`] → [`history::ContProgressReply`].";
+    ContRollback = 55, "[`history::ContRollbackRequest`] → [`history::ContProgressReply`].";
+    ContSnapOit = 56, "[`history::ContSnapOitRequest`] → [`history::ContSnapOitReply`].";
+    ContSnapWait = 57, "[`history::ContSnapWaitRequest`] → [`history::ContSnapWaitReply`].";
+    PoolFilterCont = 58, "[`pool::PoolFilterContRequest`] → [`pool::PoolFilterContReply`].";
+    PoolStopService = 59, "[`pool::PoolHandleRequest`] → ().";
+
+    ObjUpdate = 60, "Context of the target: [`object::ObjUpdateRequest`] → [`object::ObjUpdateReply`].";
+    ObjFetch = 61, "Context of the target: [`object::ObjFetchRequest`] → [`object::ObjFetchReply`].";
+    ObjPunch = 62, "Context of the target: [`object::ObjPunchRequest`] → [`object::ObjUpdateReply`].";
+    ObjList = 63, "Context of the target: [`object::ObjListRequest`] → [`object::ObjListReply`].";
+    ObjQueryKey = 64, "Context of the target: [`object::ObjQueryKeyRequest`] → [`object::ObjQueryKeyReply`].";
+    ObjKeyAnchor = 65, "Context of the target: [`object::ObjKeyAnchorRequest`] → [`object::ObjKeyAnchorReply`].";
+    ObjVerify = 66, "Context of the target: [`object::ObjVerifyRequest`] → [`object::ObjVerifyReply`].";
+    FillList = 67, "Target to target: [`rebuild::FillListRequest`] → [`rebuild::FillListReply`].";
+    FillObject = 68, "Target to target: [`rebuild::FillObjectRequest`] → [`rebuild::FillObjectReply`].";
+    FillOperations = 69, "Target to target: [`rebuild::FillOperationsRequest`] → [`rebuild::FillOperationsReply`].";
+    FillCells = 71, "Target to target: [`rebuild::FillCellsRequest`] → [`rebuild::FillCellsReply`].";
+    ObjPipeline = 70, "Context of the target: [`pipeline::ObjPipelineRequest`] → [`pipeline::ObjPipelineReply`].";
+
+    TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";
+    TxCommit = 81, "Context of the leader: [`tx::TxCommitRequest`] → [`tx::TxCommitReply`].";
+    TxPrepare = 82, "Leader to participant: [`tx::TxPrepareRequest`] → [`tx::TxEpochReply`].";
+    TxDecide = 83, "Leader to participant: [`tx::TxDecideRequest`] → ().";
+    TxStatus = 84, "Participant to leader, or to another: [`tx::TxStatusRequest`] → [`tx::TxStatusReply`].";
+    TxKept = 85, "Participant to leader: [`tx::TxKeptRequest`] → [`tx::TxKeptReply`].";
+    TxValidate = 87, "Context of a target: [`tx::TxValidateRequest`] → (). Since version 17.";
+    TxStage = 86, "Context of a target: [`tx::TxStageRequest`] → ().";
+}
+
+/// Body of a failed reply.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct ErrorBody {
+    /// The message for people; the code is the header's status.
+    pub message: String,
+}

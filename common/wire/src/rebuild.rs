@@ -1,0 +1,225 @@
+//! Filling a target: what it missed while it was away, or is to have in another's place, it fetches from the replicas.
+//!
+//! The pool map has the target as `Up`, or shards on their way to it: from that version on it takes part in their writes. What was
+//! written before, it asks of those who may be read, object by object:
+//!
+//! ```text
+//! target ── FillPlan ────▶ pool service: the containers there are; it drops the others. What was said of it before is void
+//!        ── FillOperations ▶ every target that takes part: the clients' operations that it knows to be done
+//!        ── FillList ────▶ each of them: the objects that it is the source of for the asker
+//!        ── FillObject ──▶ the source: all versions of one, a part at a time, with the epochs that they have there
+//!        ── FillCells ───▶ others of an erasure-coded group: what they have in the same rows
+//!        ── TargetFilled ▶ pool service: the target comes into service; if all have said so, shards are where they are to be
+//! ```
+//!
+//! A source answers once nothing placed by an older map is under way there, so that every write is either in what it
+//! answers or was sent to the target, too.
+
+use super::tx::TxWrite;
+use daos_common::checksum::Scheme;
+use daos_common::placement::Spread;
+use daos_common::{Epoch, Iod, OperationId, Rank, UnitOid};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+/// A filling of a target.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TargetFill {
+    /// The engine.
+    pub rank: Rank,
+    /// The target in it.
+    pub target: u32,
+    /// Version of the map that has lost it: if there is a later one, this is void.
+    pub lost_in: u32,
+    /// [`daos_common::pool_map::PoolMap::moving_since`] of the map that it is filled by.
+    pub moving_since: u32,
+    /// When it began, by the target's clock: of two the later one counts.
+    pub began: Epoch,
+}
+
+/// Asks what is to be filled.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillPlanRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// What begins with the answer. Objects lack something while they are filled, also those that were whole before: until the
+    /// target says anew that it has all, it hasn't.
+    pub fill: Option<TargetFill>,
+}
+
+/// A container to be filled.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillCont {
+    /// The container.
+    pub cont: Uuid,
+    /// Where its objects are.
+    pub spread: Spread,
+    /// How its data is summed; `None`: not at all.
+    pub scheme: Option<Scheme>,
+    /// Records of a cell of erasure-coded objects (`ec_cell_sz`).
+    pub cell: u64,
+}
+
+/// What is to be filled.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillPlanReply {
+    /// The containers that there are.
+    pub containers: Vec<FillCont>,
+}
+
+/// Tells that a target has all it missed, and all that it is to have.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TargetFilledRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// What has ended.
+    pub fill: TargetFill,
+    /// Shards that it is to give away, and that nobody can take: it keeps all it has then.
+    pub stranded: u64,
+    /// Unclean containers that it has left out, because the outcome of a transaction in them can't be found. Since version 17.
+    pub skipped: Vec<Uuid>,
+}
+
+/// Asks a target which operations were carried out, so that one that is sent again to the asker has no effect twice.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillOperationsRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the map that the asker works by.
+    pub map_version: u32,
+    /// Go on behind the slot of this one.
+    pub after: Option<OperationId>,
+}
+
+/// Some of the operations that were carried out.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillOperationsReply {
+    /// The last one of each slot, with its epoch; empty at the end.
+    pub operations: Vec<(OperationId, Epoch)>,
+}
+
+/// Asks a target for the objects that it is the source of.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillListRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the map that the asker works by.
+    pub map_version: u32,
+    /// Where the container's objects are.
+    pub spread: Spread,
+    /// The asker's number in the pool map.
+    pub to: u32,
+    /// Go on behind this one of the source's objects.
+    pub after: Option<UnitOid>,
+}
+
+/// An object to be filled.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillEntry {
+    /// The asker's shard.
+    pub own: UnitOid,
+    /// The source's.
+    pub source: UnitOid,
+    /// When the source's was last changed.
+    pub changed: Epoch,
+    /// What the asker has of it doesn't count.
+    pub blank: bool,
+}
+
+/// Some of a source's objects.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillListReply {
+    /// The objects.
+    pub objects: Vec<FillEntry>,
+    /// Where to go on; `None` at the end.
+    pub next: Option<UnitOid>,
+    /// Everything that was written up to this epoch is in the list.
+    pub epoch: Epoch,
+}
+
+/// Asks for an object's versions.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillObjectRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the map that the asker works by.
+    pub map_version: u32,
+    /// The source's shard.
+    pub oid: UnitOid,
+    /// How the container's data is summed.
+    pub scheme: Option<Scheme>,
+    /// The asker has other data of arrays: it wants to know only which records there are.
+    pub without_records: bool,
+    /// Number of the pass that is to go on; 0: begin one.
+    pub pass: u64,
+}
+
+/// Some of an object's versions, in the order in which they are to be written. The payload is the encoded list of
+/// [`FillChange`]s; the fabric moves a long one by RMA.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillObjectReply {
+    /// Number of the pass; 0: it is complete.
+    pub pass: u64,
+    /// The pass has all versions up to this epoch, and none later.
+    pub until: Epoch,
+    /// Versions up to this epoch are merged.
+    pub aggregated_to: Epoch,
+    /// When a dkey of the source's shard was last created or punched; 0 if that isn't known.
+    pub keys_changed: Epoch,
+}
+
+/// Asks a shard of an erasure-coded object for records of an array, to make those of another from.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillCellsRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the map that the asker works by.
+    pub map_version: u32,
+    /// The shard, or its parity.
+    pub oid: UnitOid,
+    /// The dkey.
+    pub dkey: Vec<u8>,
+    /// The array and the records. Size 0: asks for the size only.
+    pub iod: Iod,
+    /// When.
+    pub epoch: Epoch,
+}
+
+/// Answer to a [`FillCellsRequest`]; the payload is the data, with zeros in holes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillCellsReply {
+    /// The epoch that was asked for, or, without data, the next one whose state is kept.
+    pub epoch: Epoch,
+    /// Versions up to this epoch are merged.
+    pub aggregated_to: Epoch,
+    /// Bytes of a record; 0: there is none.
+    pub size: u64,
+}
+
+/// Writes at one epoch.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FillChange {
+    /// The epoch.
+    pub epoch: Epoch,
+    /// The writes, with the source's shard.
+    pub writes: Vec<TxWrite>,
+}
+
+impl FillChange {
+    /// Bytes of the data that its updates describe, whether it is there or not.
+    pub fn bytes(&self) -> u64 {
+        let iods = self.writes.iter().flat_map(|write| match write {
+            TxWrite::Update { iods, .. } => iods.as_slice(),
+            _ => &[],
+        });
+        iods.map(|iod| iod.data_bytes().unwrap_or(u64::MAX)).fold(0, u64::saturating_add)
+    }
+}
