@@ -181,8 +181,8 @@ fn wrong_regions() {
 #[test]
 fn keys_are_unpredictable() {
     let (runtime, mut memory) = (open(), [0u8; 64]);
-    // SAFETY: `memory` outlives the registrations.
     let key = |_| {
+        // SAFETY: `memory` outlives the registrations.
         unsafe { runtime.endpoint().expose(&[(memory.as_mut_ptr(), 64)], Access::RemoteRead) }.unwrap().descriptors()[0]
             .key
     };
@@ -191,22 +191,24 @@ fn keys_are_unpredictable() {
     assert!(steps.len() > 90, "{keys:?}");
 }
 
-/// Aim: a peer that writes after a transfer was given up doesn't reach the memory, also where no key stops it: over shared memory it
-/// writes by address. Nor does it reach the memory of the next transfer.
+/// Aim: over shared memory, a peer that writes after a transfer was given up reaches neither its memory nor that of the next transfer,
+/// and its write ends.
 #[test]
 fn late_writes_land_nowhere() {
     let config = FabricConfig { provider: "ofi+shm".into(), ..FabricConfig::default() };
     let [owner, writer] = [(); 2].map(|()| Runtime::new(Endpoint::open(&config).unwrap()).unwrap());
     let (peer, data) = (writer.endpoint().peer(&owner.endpoint().uri()).unwrap(), vec![9u8; 1 << 20]);
     let mut memories = [vec![1u8; 1 << 20], vec![1u8; 1 << 20]];
-    // SAFETY: the memory outlives the registration.
     let expose = |memory: &mut [u8]| {
+        // SAFETY: the memory outlives the registration.
         unsafe { owner.endpoint().expose(&[(memory.as_mut_ptr(), memory.len())], Access::RemoteWrite) }.unwrap()
     };
     let write = |remote: &[BulkDesc], len| {
         // SAFETY: `data` outlives the transfer, which is awaited.
         let mut write = std::pin::pin!(unsafe { writer.endpoint().rma_write(&peer, remote, 0, data.as_ptr(), len) });
+        let deadline = std::time::Instant::now() + Duration::from_secs(10);
         while write.as_mut().now_or_never().is_none() {
+            assert!(std::time::Instant::now() < deadline, "a write of {len} bytes never ended");
             owner.endpoint().progress();
             writer.endpoint().progress();
         }

@@ -6,6 +6,7 @@
 
 use super::registration::{Domain, Registration};
 use daos_common::{Der, Result};
+use libfabric_sys as lf;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::ptr::NonNull;
@@ -63,7 +64,7 @@ pub(crate) struct BouncePool {
     /// By the logarithm of their size.
     idle: RefCell<[Vec<Bounce>; usize::BITS as usize]>,
     idle_bytes: Cell<usize>,
-    quarantined: RefCell<VecDeque<Pages>>,
+    quarantined: RefCell<VecDeque<(Option<Registration>, Pages)>>,
 }
 
 impl BouncePool {
@@ -100,20 +101,21 @@ impl BouncePool {
     /// in nothing that is ever read.
     pub(crate) fn quarantine(&self, buffer: Bounce) {
         let Bounce { registration, pages } = buffer;
-        drop(registration);
+        // The shm provider never ends a write to an unknown key. A registration that pins no pages costs nothing to keep.
+        let registration = Some(registration).filter(|_| !self.domain.wants(lf::LF_MR_ALLOCATED));
         // SAFETY: our own mapping, whose content nobody needs.
         unsafe { libc::madvise(pages.start.as_ptr().cast(), pages.len, libc::MADV_DONTNEED) };
         let mut quarantined = self.quarantined.borrow_mut();
         if quarantined.len() == QUARANTINED_MAX {
             quarantined.pop_front();
         }
-        quarantined.push_back(pages);
+        quarantined.push_back((registration, pages));
     }
 }
 
 impl Drop for BouncePool {
     fn drop(&mut self) {
         // Over shared memory a peer writes by address, whether the endpoint is open or not.
-        self.quarantined.take().into_iter().for_each(std::mem::forget);
+        self.quarantined.take().into_iter().for_each(|(_, pages)| std::mem::forget(pages));
     }
 }
