@@ -116,7 +116,8 @@ impl Stranger {
                     read_version: 0,
                     waits: false,
                 };
-                let part = TxPartPlace { target: TxTarget { rank: Rank(0), target: 0 }, len: 0, groups: Vec::new() };
+                let len = encode(&empty_part())?.len() as u64;
+                let part = TxPartPlace { target: TxTarget { rank: Rank(0), target: 0 }, len, groups: Vec::new() };
                 encode(&TxCommitRequest { header, parts: vec![part], peek: None })
             }
             TargetDestroy => encode(&TargetDestroyRequest { pool }),
@@ -142,7 +143,12 @@ impl Stranger {
             let body = self.body(opcode).expect("encodable");
             let code =
                 |uri: &String, payload| self.ask(uri, opcode, body.clone(), payload).err().map(|error| error.code());
-            let payloads: &[&[u8]] = if opcode.right() == Right::Credential { &[b"", b"forged"] } else { &[b""] };
+            let part = encode(&empty_part()).expect("encodable");
+            let payloads: &[&[u8]] = match opcode {
+                Opcode::TxCommit => &[&part],
+                _ if opcode.right() == Right::Credential => &[b"", b"forged"],
+                _ => &[b""],
+            };
             let codes = uris.iter().flat_map(|uri| payloads.iter().map(|payload| code(uri, payload)));
             let mut codes: Vec<Option<Der>> = codes.collect();
             if opcode.right() != Right::Engine {
@@ -161,6 +167,10 @@ impl Stranger {
             assert!(!codes.is_empty() && codes.iter().all(is_right), "{opcode:?}: {codes:?}");
         }
     }
+}
+
+fn empty_part() -> TxPart {
+    TxPart { target: TxTarget { rank: Rank(0), target: 0 }, reads: Vec::new(), writes: Vec::new() }
 }
 
 fn json(system: &Engines, tool: &str, arguments: &[&str]) -> Value {
