@@ -76,6 +76,7 @@ lint: harness
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets -- -D warnings
 	scripts/lint.sh $(STAGE)
+	scripts/layers.py
 
 # .config/nextest.toml says which tests belong to which tier.
 unit: harness
@@ -229,7 +230,7 @@ bench-rooms: setup
 	TMPDIR=/dev/shm cargo bench -q -p daos-vos --bench vos --bench growth
 	mkdir -p target/bench
 	TMPDIR=$(CURDIR)/target/bench cargo bench -q -p daos-blob --bench device
-	TMPDIR=$(CURDIR)/target/bench cargo bench -q -p daos-journal --bench journal
+	TMPDIR=$(CURDIR)/target/bench cargo bench -q -p daos-wal --bench wal
 
 counts: setup
 	@cargo run -q --profile optimised -p daos-counts -- tools/counts/counts.tsv $(if $(RENEW),--renew)

@@ -2,7 +2,7 @@
 # Fuzzes what is read from media, peers and people, with libFuzzer on the stable toolchain: run.sh SECONDS [TARGET...]
 #   store   a target's store: header, log, space maps, trees, records, values, checksums, transactions
 #   device  a device of the data tier: superblock, blob table
-#   journal metadata on block devices: superblocks, log, image
+#   wal     metadata on block devices: superblocks, log, checkpoint
 #   control requests to the management service, and its answers
 #   messages dRPC, messages of the data plane, letters between replicas of the system database
 #   texts   configuration files, arguments of the tools
@@ -12,7 +12,7 @@ set -eu
 top=$(cd "$(dirname "$0")/.." && pwd)
 seconds=${1:?usage: run.sh SECONDS [TARGET...]}
 shift
-[ $# -gt 0 ] || set -- store device journal control messages texts
+[ $# -gt 0 ] || set -- store device wal control messages texts
 out=$top/target/fuzz
 passes="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters"
 passes="$passes -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares"

@@ -9,7 +9,12 @@ mod attrs;
 mod container;
 mod descriptors;
 mod dfs;
+#[doc(hidden)]
+pub mod dfuse;
 mod failure;
+mod filter;
+#[doc(hidden)]
+pub mod host;
 mod info;
 mod kv;
 mod layout;
@@ -21,6 +26,8 @@ mod records;
 mod servers;
 mod snapshot;
 mod together;
+mod transaction;
+mod transfer;
 mod values;
 
 pub use acl::ContAccess;
@@ -31,6 +38,7 @@ pub use daos_common::{Der, Error, ObjectId, Result};
 pub use daos_sys as sys;
 pub use dfs::{DfsAttributes, check_errno, create_posix, query_posix, set_posix_owner};
 pub use failure::note_failure;
+pub use filter::{Filter, FilterPart};
 pub use info::{PoolEntry, PoolInfo, Rebuild, SystemInfo, TargetInfo, TierSpace, list_pools, system_info};
 pub use kv::KeyValue;
 pub use layout::{ObjectLayout, ShardPlace};
@@ -41,6 +49,8 @@ pub use prop::PropList;
 pub use records::Run;
 pub use servers::{Fault, ServerVersion, ping, server_version, set_fault};
 pub use snapshot::{AtSnapshot, Snapshot};
+pub use transaction::{NO_TX, Transaction, TxMode, TxRef, is_transaction, read_epoch};
+pub use transfer::{Buffers, Event, Transfer};
 
 /// Turns the return value of a libdaos call into a result; `what` names the call.
 ///

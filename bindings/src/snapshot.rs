@@ -91,6 +91,7 @@ impl ContRef {
 }
 
 /// Reads what a snapshot has: a transaction to give to reads; closed on drop.
+#[derive(Debug)]
 pub struct AtSnapshot(sys::daos_handle_t);
 
 impl AtSnapshot {

@@ -25,6 +25,12 @@ impl PropList {
         Ok(list)
     }
 
+    /// The four root object ids of a container, 16 bytes each.
+    pub fn roots(&self) -> Option<Vec<u8>> {
+        // SAFETY: the property points to a structure of this size.
+        unsafe { self.bytes(daos_common::props::co::ROOTS, ROOTS_BYTES) }
+    }
+
     /// The value of a property; `None` when this lacks it, and for kinds that have no value form.
     ///
     /// # Errors
@@ -33,8 +39,7 @@ impl PropList {
         Ok(match info.kind {
             Kind::Label | Kind::Principal => self.text(info.number).map(PropValue::Text),
             Kind::Acl => self.acl(info.number)?.map(|acl| PropValue::Bytes(acl.to_bytes())),
-            // SAFETY: the property points to a structure of this size.
-            Kind::Roots => unsafe { self.bytes(info.number, ROOTS_BYTES) }.map(PropValue::Bytes),
+            Kind::Roots => self.roots().map(PropValue::Bytes),
             Kind::Ranks => None,
             _ => self.number(info.number).map(PropValue::Number),
         })

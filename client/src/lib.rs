@@ -1,6 +1,6 @@
 //! What libdaos exposes, in safe Rust: attaching to a system, pools, containers, objects, arrays, events' contexts.
 //!
-//! One operation is one future. It runs on a [`context::Context`] (one fabric endpoint, one executor) that the calling
+//! One operation is one future. It runs on a [`crate::runtime::context::Context`] (one fabric endpoint, one executor) that the calling
 //! thread drives: a blocking call drives its thread's own, an event queue has one that whoever polls drives. There are
 //! no hidden threads. Pools, containers and objects belong to the process and serve every context; they cache nothing
 //! but the pool map and what follows from it, and swap that whole.
@@ -11,50 +11,24 @@
 //! (a context that several threads use under one lock), and `fork` (noticing a forked child).
 #![deny(unsafe_code)]
 
-pub mod agent;
-mod ahead;
-pub mod array;
-mod cells;
-pub mod class;
-mod commit;
-mod confined;
+pub mod api;
+pub mod commit;
 pub mod container;
-pub mod context;
-pub mod enumerate;
-pub mod fork;
-pub mod global;
-pub mod handle;
-mod history;
-pub mod io;
-pub mod keys;
-pub mod memory;
-mod metrics;
 pub mod object;
-pub mod oid;
-pub mod oit;
-mod onward;
-mod operation;
-mod parity;
-mod pieces;
-pub mod ping;
-pub mod pipeline;
 pub mod pool;
-pub mod process;
-mod rpc;
-mod staging;
-pub mod system;
+pub mod read;
+pub mod rpc;
+pub mod runtime;
 #[cfg(test)]
 mod tests;
-pub mod transaction;
-mod uncertainty;
-mod verify;
-pub mod view;
+pub mod tx;
+pub mod write;
 
-pub use array::Array;
-pub use container::Container;
-pub use context::{Context, SharedContext, block_on};
-pub use memory::UserMemory;
-pub use object::Object;
-pub use pool::Pool;
-pub use transaction::Transaction;
-pub use view::View;
+pub use api::array::Array;
+pub use container::handle::Container;
+pub use object::handle::Object;
+pub use pool::handle::Pool;
+pub use runtime::context::{Context, SharedContext, block_on};
+pub use runtime::memory::UserMemory;
+pub use tx::transaction::Transaction;
+pub use tx::view::View;

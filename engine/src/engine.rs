@@ -4,22 +4,26 @@
 //! daos_server, tell it. What fails before that ends the process with a message; afterwards only a panic or the end of
 //! a thread does.
 
-use crate::cli::Options;
-use crate::cores::{self, Cores};
-use crate::drpc::client::ServerClient;
-use crate::drpc::listener;
-use crate::environment::{self, Environment};
-use crate::service::{self, Service, ServiceReady, ServiceSetup};
-use crate::watch::{Event, Signals};
+use crate::dispatch::thread::{ServiceReady, ServiceSetup};
+use crate::dispatch::{link, thread};
+use crate::mgmt::listener;
+use crate::node::server_client::ServerClient;
+use crate::process::cli::Options;
+use crate::process::cores::Cores;
+use crate::process::environment::Environment;
+use crate::process::watch::{Event, Signals};
+use crate::process::{cores, environment};
+use crate::service::state::Service;
 use daos_common::hlc::Clock;
 use daos_common::{Der, Error, Result};
-use daos_datapath::contact::Contact;
-use daos_datapath::faults;
-use daos_datapath::mailbox::Remote;
-use daos_datapath::storage::Storage;
-use daos_datapath::target::{self, Target, TargetReady, TargetSetup};
+use daos_datapath::dispatch::thread::{TargetReady, TargetSetup};
+use daos_datapath::runtime::faults;
+use daos_datapath::runtime::lease::ReadLease;
+use daos_datapath::runtime::mailbox::Remote;
+use daos_datapath::storage::directory::Storage;
+use daos_datapath::storage::tier::Tiers;
 use daos_datapath::telemetry::{Counters, Telemetry};
-use daos_datapath::tier::Tiers;
+use daos_datapath::xstream::state::Target;
 use daos_fabric::FabricConfig;
 use daos_proto::drpc::Server;
 use daos_vos::Durability;
@@ -33,7 +37,7 @@ use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 /// How long a stop may take before the process ends anyway.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What an engine is started with.
 #[derive(Clone, Debug)]
@@ -131,7 +135,7 @@ impl Engine {
             None => (config.storage.as_path(), config.durability),
         };
         let storage = Storage::open(home, &config.storage)?;
-        let (clock, contact) = (Arc::new(Clock::new()), Arc::new(Contact::alone()));
+        let (clock, lease) = (Arc::new(Clock::new()), Arc::new(ReadLease::alone()));
         let (server, callers) = ServerClient::new(&config.socket_dir);
         let telemetry = Telemetry::new(config.instance, config.targets);
         let cores = Cores::find(config.numa_node, config.first_core, config.targets + 1);
@@ -152,7 +156,7 @@ impl Engine {
             server,
             timeout: config.environment.timeout,
             swim: config.environment.swim,
-            contact: contact.clone(),
+            lease: lease.clone(),
             seed: Uuid::new_v4().as_u64_pair().0,
             counters,
             rank: telemetry.rank(),
@@ -163,7 +167,7 @@ impl Engine {
         let fabric = config.environment.fabric.clone();
         // First: context 0 has the fixed port, and a taken one should be found before all else.
         let ServiceReady { uri, remote: service } =
-            starter.start("service", 0, move |ready| service::run(setup, &fabric, ready))?;
+            starter.start("service", 0, move |ready| thread::run(setup, &fabric, ready))?;
         let mut targets = Vec::new();
         for index in 0..config.targets {
             let name = format!("target-{index}");
@@ -178,17 +182,18 @@ impl Engine {
                 fetches: telemetry.requests("fetch", index),
                 pool_metrics: telemetry.pools(),
                 aggregation_gap: config.environment.aggregation_gap,
-                contact: contact.clone(),
+                lease: lease.clone(),
             };
             let fabric = FabricConfig { port: None, ..config.environment.fabric.clone() };
-            targets
-                .push(starter.start::<TargetReady>(&name, 1 + index, move |ready| target::run(setup, &fabric, ready))?);
+            targets.push(starter.start::<TargetReady>(&name, 1 + index, move |ready| {
+                daos_datapath::dispatch::thread::run(setup, &fabric, ready)
+            })?);
         }
         let remotes: Vec<Remote<Target>> = targets.iter().map(|target| target.remote.clone()).collect();
         introduce(&service, targets)?;
         let check = config.check;
         service.ask_blocking(move |service| async move {
-            service.keep_clients_out(check);
+            service.node.keep_clients_out(check);
             service.open_pools().await
         })?;
         let (counters, threads) = (starter.counters, starter.threads);
@@ -252,8 +257,8 @@ impl Engine {
             // A thread that has ended needs no word.
             let _ = target.post(|target| async move { target.stop() });
         }
-        let _ = self.service.post(|service| async move { service.stop() });
-        let deadline = Instant::now() + STOP_PATIENCE;
+        let _ = self.service.post(|service| async move { service.node.stop() });
+        let deadline = Instant::now() + STOP_TIMEOUT;
         self.targets.clear();
         for thread in self.threads {
             let name = thread.thread().name().unwrap_or_default().to_owned();
@@ -273,17 +278,17 @@ impl Engine {
 fn introduce(service: &Remote<Service>, targets: Vec<TargetReady>) -> Result<()> {
     for target in &targets {
         let service = service.clone();
-        target.remote.post(move |target| async move { service::link::connect(&target, service) })?;
+        target.remote.post(move |target| async move { link::connect(&target, service) })?;
     }
     service.ask_blocking(move |service| async move {
-        service.set_targets(targets);
+        service.node.set_targets(targets);
         Ok(())
     })
 }
 
 fn tell_server(service: &Remote<Service>, listener: &Path, instance: u32) -> Result<()> {
     let listener = listener.to_owned();
-    service.post(move |service| async move { service.notify_ready(&listener, instance).await })
+    service.post(move |service| async move { service.node.clone().notify_ready(&listener, instance).await })
 }
 
 /// Starts the threads.

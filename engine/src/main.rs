@@ -2,8 +2,9 @@
 
 use clap::Parser;
 use clap::error::ErrorKind;
-use daos_engine::cli::Options;
-use daos_engine::{engine, logging, watch};
+use daos_engine::engine;
+use daos_engine::process::cli::Options;
+use daos_engine::process::{logging, watch};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

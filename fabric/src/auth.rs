@@ -13,9 +13,9 @@
 //! authenticated nor encrypted. Cost: one HMAC of the body on each side, and 32 bytes; nothing where there is no secret.
 
 use crate::endpoint::{Core, Endpoint};
-use crate::face::{Reply, Request};
 use crate::message::Message;
 use crate::peer::{Peer, PeerEntry};
+use crate::types::{Reply, Request};
 use daos_common::{Der, Result};
 use futures_util::future::Either;
 use hmac::{Hmac, Mac};

@@ -5,15 +5,16 @@
 //! poll, and give the core away between polls as the runtime does.
 
 use crate::buffer::Buffer;
-use crate::ofi::OfiTransport;
+use crate::endpoint::Endpoint;
+use crate::ofi::transport::OfiTransport;
+use crate::runtime::Runtime;
 use crate::transport::{Event, Post, Route, Segment, Transport};
-use crate::{Access, Endpoint, FabricConfig, Request, Runtime};
+use crate::types::{Access, FabricConfig, Request};
 use daos_common::checksum::Kind;
 use daos_common::{Der, Error, Result};
 use daos_wire::object::BulkDesc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -444,7 +445,7 @@ impl Drop for Other {
 struct RpcServer {
     uri: String,
     stop: Arc<AtomicBool>,
-    waker: crate::RemoteWaker,
+    waker: crate::wake::RemoteWaker,
     thread: Option<JoinHandle<()>>,
 }
 

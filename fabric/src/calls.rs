@@ -7,8 +7,9 @@
 //! A call that takes long is asked about ([`Calls::overdue`]); one that its peer doesn't know twice ([`Calls::doubt`]) was
 //! lost on its way, or its answer was. Once is not enough: they may still be coming.
 
+use crate::endpoint::Core;
 use crate::peer::PeerEntry;
-use crate::{Reply, endpoint::Core};
+use crate::types::Reply;
 use daos_common::{Der, Error, Result};
 use std::future::Future;
 use std::pin::Pin;

@@ -1,19 +1,19 @@
 //! The endpoint: calls and answers, matched by id, over a [`Transport`].
 //!
-//! Sending tries at once; what the provider refuses for lack of room or connection waits in its peer's queue ([`crate::tending`]).
+//! Sending tries at once; what the provider refuses for lack of room or connection waits in its peer's queue ([`crate::liveness`]).
 
 use crate::auth::{AUTHENTICATED, Keys};
 use crate::buffer::{BUFFER_BYTES, Buffer};
 use crate::calls::{Call, Calls};
-use crate::face::{Access, Answer, Exposed, FabricConfig, Incoming, Reply, Request, Statistics};
+use crate::liveness::ABSENCE_COUNTS;
 use crate::long::{Offered, check_length};
 use crate::message::{Content, Message};
-use crate::ofi::OfiTransport;
+use crate::ofi::transport::OfiTransport;
 use crate::peer::{Peer, PeerEntry, Waiting};
 use crate::rma::{AtEnd, Direction, Rma, RmaTable};
-use crate::tending::ABSENCE_COUNTS;
 use crate::timers::earlier;
 use crate::transport::{Event, Transport};
+use crate::types::{Access, Answer, Exposed, FabricConfig, Incoming, Reply, Request, Statistics};
 use crate::wire::{HEADER_BYTES, Header, MessageKind, UNKNOWN_CALL};
 use daos_common::{Der, Error, Result};
 use daos_wire::object::BulkDesc;
@@ -72,7 +72,7 @@ pub(crate) struct Core {
     pub(crate) waiting_since: Cell<Instant>,
     /// More is about to be sent.
     pub(crate) gathers: Cell<bool>,
-    /// Those with an open pack, and maybe others.
+    /// Those with an open batch, and maybe others.
     pub(crate) outgoing: RefCell<Vec<Rc<PeerEntry>>>,
     pub(crate) stuck: RefCell<Vec<Rc<PeerEntry>>>,
     events: RefCell<Vec<Event>>,
@@ -81,7 +81,7 @@ pub(crate) struct Core {
     pub(crate) owed: RefCell<FxHashSet<(u64, u64)>>,
     instance: u64,
     pub(crate) keys: Keys,
-    pub(crate) next_tending: RefCell<Instant>,
+    pub(crate) next_check: RefCell<Instant>,
     /// When the last look at what has come ended: a turn reads the clock once.
     pub(crate) looked_at: Cell<Instant>,
     pub(crate) transport: Box<dyn Transport>,
@@ -133,7 +133,7 @@ impl Endpoint {
             owed: RefCell::default(),
             instance: crate::random_u64().max(1),
             keys: Keys::default(),
-            next_tending: RefCell::new(transport.now()),
+            next_check: RefCell::new(transport.now()),
             looked_at: Cell::new(transport.now()),
             transport,
         };
@@ -510,7 +510,7 @@ impl Core {
             happened += self.retry_stuck(ended > 0);
         }
         if self.next_deadline().is_some_and(|deadline| deadline <= now) {
-            happened += self.tend();
+            happened += self.check_liveness();
         }
         happened
     }
@@ -535,11 +535,11 @@ impl Core {
             let calls = self.calls.borrow();
             (calls.next_sweep(), calls.waiting())
         };
-        let tend = *self.next_tending.borrow();
+        let check_liveness = *self.next_check.borrow();
         let stuck = !self.stuck.borrow().is_empty();
         let busy = waiting > 0 || stuck || !self.offers.borrow().is_empty();
         let retry = stuck.then(|| self.now() + RETRY_EVERY);
-        earlier(earlier(sweep, busy.then_some(tend)), earlier(retry, self.next_forgetting.get()))
+        earlier(earlier(sweep, busy.then_some(check_liveness)), earlier(retry, self.next_forgetting.get()))
     }
 
     fn received(self: &Rc<Core>, buffer: Buffer) {

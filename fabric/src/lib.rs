@@ -3,19 +3,7 @@
 //! Called by `daos_engine` (one [`Runtime`] per target thread) and the client library (one per progress context).
 //! Knows nothing of pools or objects: a request is a number, a body and a payload.
 //!
-//! # Rooms
-//! | file | what |
-//! |---|---|
-//! | `endpoint.rs`, `calls.rs`, `peer.rs`, `rma.rs` | calls and answers, bulk transfer |
-//! | `auth.rs` | requests that prove a shared secret |
-//! | `tending.rs` | peers that nothing gets out to, or that are silent |
-//! | `wire.rs` | the header of a message, as a table |
-//! | `packs.rs` | messages that go out together |
-//! | `transport.rs` | the seam below: what the layers above need of a fabric |
-//! | `ofi/` | libfabric as a transport; `ofi/names.rs` says which provider a name means, `ofi/library.rs` from which libfabric |
-//! | `memory.rs` | a network in memory as a transport, with virtual time: [`MemoryNetwork`] |
-//! | `runtime.rs`, `timers.rs`, `wake.rs` | executor, timers, when to spin and when to sleep |
-//! | [`bench`] | what the fabric itself can do, to hold others against |
+//! `README.md` beside this crate has its design.
 //!
 //! # Size of messages
 //! Up to 36 KiB (with the header) a message is one send. A longer one, up to 256 MiB, is sent as a note, and its
@@ -34,36 +22,37 @@
 //! `debug`; it knows no `none`).
 
 mod auth;
+mod batching;
 pub mod bench;
 mod buffer;
 mod calls;
 mod endpoint;
-mod face;
 mod launched;
+mod liveness;
 mod long;
 mod memory;
 mod message;
 mod ofi;
-mod packs;
 mod peer;
 mod peers;
 mod rma;
 mod runtime;
-mod tending;
 mod timers;
 mod transport;
+mod types;
 mod wake;
 mod wire;
 
 pub use async_executor::Task;
 pub use auth::Trust;
 pub use endpoint::Endpoint;
-pub use face::{Access, Exposed, FabricConfig, Incoming, Poller, Reply, Request, Statistics};
 pub use memory::{MemoryConfig, MemoryNetwork, Traffic};
 pub use message::Message;
-pub use ofi::{Offer, canonical_provider, offers};
+pub use ofi::names::canonical_provider;
+pub use ofi::provider::{Offer, offers};
 pub use peer::Peer;
 pub use runtime::Runtime;
+pub use types::{Access, Exposed, FabricConfig, Incoming, Poller, Reply, Request, Statistics};
 pub use wake::RemoteWaker;
 
 /// Random bits from the kernel: new in a forked process too.

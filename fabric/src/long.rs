@@ -1,12 +1,13 @@
 //! Messages that are too long for a buffer: the sender offers the content, the receiver reads it by RMA and releases it.
 
 use crate::endpoint::Core;
-use crate::face::Access;
 use crate::message::Message;
 use crate::peer::PeerEntry;
 use crate::rma::{AtEnd, Direction, Pulled};
 use crate::transport::{Exposure, Held};
-use crate::wire::{self, Header, MAX_MESSAGE_BYTES, MessageKind};
+use crate::types::Access;
+use crate::wire;
+use crate::wire::{Header, MAX_MESSAGE_BYTES, MessageKind};
 use daos_common::{Der, Error, Result};
 use daos_wire::object::BulkDesc;
 use std::rc::Rc;

@@ -13,8 +13,10 @@
 //! | [`MemoryNetwork::crash`] | to it: refused, as by a dead process; from it: gone | fails with UNREACH |
 
 use crate::buffer::{BUFFER_BYTES, Buffer, Pool};
+use crate::endpoint::Endpoint;
+use crate::runtime::Runtime;
 use crate::transport::{Event, Exposure, Held, Post, Reach, Route, Segment, Transport};
-use crate::{Access, Endpoint, Runtime};
+use crate::types::Access;
 use daos_common::{Der, Error, Result};
 use daos_wire::object::BulkDesc;
 use std::cell::{Cell, RefCell};

@@ -1,7 +1,7 @@
 //! Peers: who they are, how they are reached, and what waits to be sent to them.
 
 use crate::auth::Session;
-use crate::packs::Pack;
+use crate::batching::Batch;
 use crate::transport::Route;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -54,7 +54,7 @@ pub(crate) enum Waiting {
     #[default]
     Nothing,
     /// Messages.
-    Pack(Pack),
+    Batch(Batch),
     /// A read or write that has more segments to post: its number.
     Rma(usize),
 }
@@ -70,7 +70,7 @@ pub(crate) struct PeerEntry {
     pub(crate) protocol: Cell<u16>,
     pub(crate) session: Session,
     /// Messages that go out with the next ones.
-    pub(crate) open: RefCell<Option<Pack>>,
+    pub(crate) open: RefCell<Option<Batch>>,
     /// In order; not empty exactly when the peer is in the endpoint's list of stuck peers.
     pub(crate) waiting: RefCell<VecDeque<Waiting>>,
     pub(crate) stuck_since: Cell<Option<Instant>>,

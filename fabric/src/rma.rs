@@ -332,7 +332,9 @@ impl Drop for Rma {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Access, MemoryConfig, MemoryNetwork, Runtime};
+    use crate::memory::{MemoryConfig, MemoryNetwork};
+    use crate::runtime::Runtime;
+    use crate::types::Access;
 
     /// Aim: a transfer counts as an answer that is awaited, for as long as it lasts.
     #[test]

@@ -19,9 +19,9 @@
 //! [`RemoteWaker`] are `Send` and may be used from any thread at any time.
 
 use crate::endpoint::Endpoint;
-use crate::face::Poller;
 use crate::launched::Launched;
 use crate::timers::{Timers, earlier};
+use crate::types::Poller;
 use crate::wake::{RemoteWaker, WakeTarget};
 use async_executor::LocalExecutor;
 use daos_common::Result;

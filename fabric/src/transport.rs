@@ -3,8 +3,8 @@
 //! A transport moves unordered buffers of at most [`crate::buffer::BUFFER_BYTES`] and reads and writes exposed memory
 //! of peers. It never blocks and never calls back: what happened is in the events of [`Transport::poll`].
 
-use crate::Access;
 use crate::buffer::Buffer;
+use crate::types::Access;
 use daos_common::{Error, Result};
 use daos_wire::object::BulkDesc;
 use std::os::fd::RawFd;
@@ -123,7 +123,7 @@ pub(crate) trait Transport {
     /// Has connections to a host that nothing is heard of come back soon after it does.
     fn hurry(&self, _address: &[u8]) {}
     /// Does a bounded step of what [`Transport::hurry`] has begun.
-    fn tend(&self) {}
+    fn check_liveness(&self) {}
     /// Ends connections to a peer at once.
     fn hang_up(&self, _address: &[u8]) {}
     /// The time by which timeouts run.

@@ -234,7 +234,7 @@ fn nothing_left_to_happen() {
 /// Aim: what is sent while more is to come goes out together, once the peer is known to understand it, and so do the answers; a
 /// call that is given up takes no other with it, and garbage behind a message doesn't harm it.
 #[test]
-fn packs() {
+fn batches() {
     let network = MemoryNetwork::new(MemoryConfig::default());
     let server = echo(&network, "server");
     let (runtime, endpoint) = client(&network);

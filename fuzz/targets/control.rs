@@ -4,9 +4,9 @@
 use daos_fuzz::folder;
 use daos_proto::mgmt::JoinReq;
 use daos_proto::mgmt::mgmt_svc_server::MgmtSvcServer;
-use daos_server::access::Guard;
+use daos_server::access::guard::Guard;
 use daos_server::config;
-use daos_server::server::{Running, bind_control, start};
+use daos_server::daemon::{Running, bind_control, start};
 use http_body_util::Full;
 use libfuzzer_sys::fuzz_target;
 use std::cell::RefCell;

@@ -21,7 +21,7 @@ use daos_proto::Message;
 use daos_proto::drpc::frame::{Assembler, datagrams};
 use daos_proto::drpc::{Call, REQUEST_BYTES_MAX, Response};
 use daos_server::system::replica::network::Envelope;
-use daos_server::system::{Change, State};
+use daos_server::system::state::{Change, State};
 use libfuzzer_sys::fuzz_target;
 use serde::{Deserialize, Serialize};
 
@@ -48,8 +48,8 @@ const MESSAGES: &[fn(&[u8])] = messages![
     TargetSpaceReply, HandleCheckRequest, HandleCheckReply, HandleRevokeRequest, AttrRequest, AttrReply, ScrubRequest,
     TargetDamagedRequest, ContCreateRequest, ContDestroyRequest, ContOpenRequest, ContOpenReply, ContHandleRequest,
     ContSnapCreateRequest, ContSnapListReply, PoolFilterContRequest, PoolFilterContReply, ContTargetDestroyRequest,
-    ContHistoryRequest, ContTargetRequest, ContTargetReply, ContAggregateRequest, ContSnapOitRequest, FillPlanRequest, FillPlanReply,
-    TargetFilledRequest, FillOperationsReply, FillListRequest, FillListReply, FillObjectRequest, FillObjectReply, FillCellsRequest,
+    ContHistoryRequest, ContTargetRequest, ContTargetReply, ContAggregateRequest, ContSnapOitRequest, RebuildPlanRequest, RebuildPlanReply,
+    TargetRebuiltRequest, RebuildResendsReply, RebuildScanRequest, RebuildScanReply, RebuildPullRequest, RebuildPullReply, RebuildCellsRequest,
     ObjUpdateRequest, ObjFetchRequest, ObjFetchReply, ObjPunchRequest, ObjListRequest, ObjListReply, ObjQueryKeyRequest,
     ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
     TxStageRequest, TxCommitReply,

@@ -2,7 +2,7 @@
 
 use crate::c::{Length, SgList, elements, key, null};
 use daos_client::UserMemory;
-use daos_client::io::Fetched;
+use daos_client::object::split::Fetched;
 use daos_common::ids::KeyOrder;
 use daos_common::{Der, Iod, IodKind, Iods, Key, ObjectId, Recx, Result};
 use daos_sys::{DAOS_IOD_ARRAY, DAOS_IOD_NONE, DAOS_IOD_SINGLE, DAOS_IOMF_DETAIL};

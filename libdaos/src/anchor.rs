@@ -9,7 +9,7 @@
 //! | `da_buf` 96 | length of the position |
 //! | `da_buf` 100..104 | number of the group |
 
-use daos_client::keys::Anchor;
+use daos_client::object::anchor::Anchor;
 use daos_sys::daos_anchor_t;
 use daos_sys::{DAOS_ANCHOR_TYPE_EOF, DAOS_ANCHOR_TYPE_KEY, DAOS_ANCHOR_TYPE_ZERO};
 

@@ -4,8 +4,9 @@ use crate::api_object::view;
 use crate::c::{Length, Out, SgList, elements, give_global, take_global};
 use crate::call::{Call, answer};
 use crate::handles::{ARRAYS, CONTAINERS};
-use daos_client::array::{Range, TYPE_ARRAY};
-use daos_client::{Array, Object, object};
+use daos_client::api::array::{Range, TYPE_ARRAY};
+use daos_client::object::handle;
+use daos_client::{Array, Object};
 use daos_common::{Der, ObjectId, Result};
 use daos_sys::{d_iov_t, d_sg_list_t, daos_array_iod_t, daos_array_stbuf_t, daos_event_t, daos_handle_t};
 use daos_sys::{daos_obj_id_t, daos_range_t, daos_size_t};
@@ -49,7 +50,7 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(oh, "oh") }?;
             let view = view(th)?;
-            let object = object(coh, oid, object::OPEN_RW)?;
+            let object = object(coh, oid, handle::OPEN_RW)?;
             Ok(move |context| async move {
                 let array = Array::create(&context, view, object, cell_size, chunk_size).await?;
                 place.set(daos_handle_t { cookie: ARRAYS.insert(array)? });

@@ -2,7 +2,7 @@
 
 use crate::call::answer;
 use crate::{handles, log, queue};
-use daos_client::{context, process};
+use daos_client::runtime::{context, process};
 use std::ffi::c_int;
 
 daos_export::export! { Der;

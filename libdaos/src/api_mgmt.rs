@@ -3,8 +3,11 @@
 use crate::c::{Out, OutArray, elements, give_memory, give_text, null, text, text_array};
 use crate::call::{Call, answer};
 use crate::props;
-use daos_client::fork::Shared;
-use daos_client::{block_on, ping, pool, process};
+use daos_client::block_on;
+use daos_client::pool::handle;
+use daos_client::rpc::ping;
+use daos_client::runtime::fork::Shared;
+use daos_client::runtime::process;
 use daos_common::{Der, Rank, Result};
 use daos_sys::{d_rank_t, daos_event_t, daos_mgmt_pool_info_t, daos_rank_uri, daos_size_t, daos_sys_info};
 use daos_wire::mgmt::DebugAction;
@@ -57,7 +60,7 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let places = unsafe { OutArray::new(pools, count.get() as usize) };
             Ok(move |context| async move {
-                let found = pool::list_pools(&context).await?;
+                let found = handle::list_pools(&context).await?;
                 count.set(found.len() as u64);
                 if pools.is_null() {
                     return Ok(());
@@ -82,7 +85,7 @@ daos_export::export! { Der;
         // SAFETY: the contract of `c`.
         let mark = unsafe { text(mark, MARK_BYTES_MAX, "mark") };
         answer(mark.and_then(|mark| {
-            block_on(|context| async move { pool::debug(&context, None, DebugAction::Mark(mark)).await.map(drop) })
+            block_on(|context| async move { handle::debug(&context, None, DebugAction::Mark(mark)).await.map(drop) })
         }))
     }
 
@@ -100,7 +103,7 @@ daos_export::export! { Der;
             unsafe { check_system(grp) }?;
             let rank = (rank != d_rank_t::MAX).then_some(Rank(rank));
             let action = DebugAction::Parameter { key: key_id, value, extra: value_extra };
-            Ok(move |context| async move { pool::debug(&context, rank, action).await.map(drop) })
+            Ok(move |context| async move { handle::debug(&context, rank, action).await.map(drop) })
         })
     }
 
@@ -118,7 +121,7 @@ daos_export::export! { Der;
             let (place, bytes) = unsafe { (Out::required(blobstore_state, "blobstore_state")?, elements(blobstore_uuid, 16)) };
             let uuid = Uuid::from_slice(&bytes).map_err(|_| null("blobstore_uuid"))?;
             Ok(move |context| async move {
-                let state = pool::debug(&context, None, DebugAction::Device(uuid)).await?;
+                let state = handle::debug(&context, None, DebugAction::Device(uuid)).await?;
                 let state = state.ok_or_else(|| Der::NONEXIST.err(format!("no engine has device {uuid}")))?;
                 place.set(state as c_int);
                 Ok(())

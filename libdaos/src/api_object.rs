@@ -5,7 +5,10 @@ use crate::anchor;
 use crate::c::{Length, Out, OutArray, SgList, elements, key};
 use crate::call::{Call, answer};
 use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS};
-use daos_client::keys::{Anchor, GET_AKEY, GET_DKEY, GET_RECX, KeyList};
+use daos_client::object::anchor::Anchor;
+use daos_client::object::handle::OPEN_KEYS_EPOCH;
+use daos_client::read::list::KeyList;
+use daos_client::read::query::{GET_AKEY, GET_DKEY, GET_RECX};
 use daos_client::{Context, Object, UserMemory, View};
 use daos_common::{Der, IodKind, Key, ObjectId, Result};
 use daos_sys::{d_iov_t, d_sg_list_t, daos_anchor_t, daos_epoch_range_t, daos_epoch_t, daos_event_t, daos_handle_t};
@@ -421,7 +424,7 @@ daos_export::export! { Der;
             let place = unsafe { Out::required(epoch, "epoch") }?;
             Ok(move |context| async move {
                 let found = object.query_key(&context, view, 0, Vec::new(), Vec::new()).await?;
-                let age = if object.mode() & daos_client::object::OPEN_KEYS_EPOCH != 0 { found.keys_age } else { 0 };
+                let age = if object.mode() & OPEN_KEYS_EPOCH != 0 { found.keys_age } else { 0 };
                 place.set(found.max_epoch.saturating_sub(age));
                 Ok(())
             })

@@ -7,7 +7,8 @@ use crate::api_object::view;
 use crate::c::{Out, OutArray, key};
 use crate::call::{Call, answer};
 use crate::handles::{CONTAINERS, OBJECTS};
-use daos_client::{Object, block_on, object};
+use daos_client::object::handle;
+use daos_client::{Object, block_on};
 use daos_common::oclass::ObjectClass;
 use daos_common::oclass_registered::ClassAttributes;
 use daos_common::placement::Layout;
@@ -170,7 +171,7 @@ daos_export::export! { Der;
     fn daos_obj_verify(coh: daos_handle_t, oid: daos_obj_id_t, epoch: u64) -> c_int {
         answer((|| {
             let container = CONTAINERS.get(coh.cookie)?;
-            let object = Object::open(&container, ObjectId { lo: oid.lo, hi: oid.hi }, object::OPEN_RO)?;
+            let object = Object::open(&container, ObjectId { lo: oid.lo, hi: oid.hi }, handle::OPEN_RO)?;
             block_on(|context| async move { object.verify(&context, epoch).await.map(drop) })
         })())
     }
@@ -182,7 +183,7 @@ daos_export::export_undeclared! { Der;
         let place = unsafe { Out::required(layout, "layout") };
         answer((|| {
             let (place, container) = (place?, CONTAINERS.get(coh.cookie)?);
-            let object = Object::open(&container, ObjectId { lo: oid.lo, hi: oid.hi }, object::OPEN_RO)?;
+            let object = Object::open(&container, ObjectId { lo: oid.lo, hi: oid.hi }, handle::OPEN_RO)?;
             place.set(give_layout(object.oid(), &*object.layout()?)?);
             Ok(())
         })())

@@ -6,7 +6,8 @@ use crate::api_object::view;
 use crate::c::{Out, OutArray, SgList, elements, key, null};
 use crate::call::{Call, answer};
 use crate::handles::{CONTAINERS, OBJECTS};
-use daos_client::pipeline::{Packer, PipelineFound, PipelineRun};
+use daos_client::api::pipeline::{Packer, PipelineFound, PipelineRun};
+use daos_client::object::anchor::Anchor;
 use daos_common::pipeline::{DataType, Filter, FilterKind, PIPELINE_VERSION, Part, PartKind, Pipeline, Program};
 use daos_common::{Der, Result};
 use daos_sys::{DAOS_ANCHOR_TYPE_ZERO, d_iov_t, d_sg_list_t, daos_anchor_t, daos_event_t, daos_filter_part_t};
@@ -189,7 +190,7 @@ struct Places {
 
 impl Places {
     /// Tells the caller what was found.
-    fn give(&self, found: &PipelineFound, anchor: &daos_client::keys::Anchor, keys: &Packer, values: &Packer) {
+    fn give(&self, found: &PipelineFound, anchor: &Anchor, keys: &Packer, values: &Packer) {
         let columns = self.c_iods.len();
         for (row, record) in found.records.iter().enumerate() {
             let descriptor = daos_key_desc_t { kd_key_len: record.key_bytes, kd_val_type: KEY_TYPE_DKEY };

@@ -3,8 +3,8 @@
 use crate::c::{Out, OutArray, null, text};
 use crate::call::Call;
 use crate::handles::{CONTAINERS, OBJECTS};
-use daos_client::object::{OPEN_RO, OPEN_RW, Object};
-use daos_client::oit::{MARK_MAX_BYTES, OitAnchor, OitEntry};
+use daos_client::api::oit::{MARK_MAX_BYTES, OitAnchor, OitEntry};
+use daos_client::object::handle::{OPEN_RO, OPEN_RW, Object};
 use daos_common::{Der, Error, ObjectId, Result, flags};
 use daos_sys::{
     DAOS_ANCHOR_TYPE_EOF, DAOS_ANCHOR_TYPE_KEY, DAOS_ANCHOR_TYPE_ZERO, DAOS_SNAP_OPT_CR, DAOS_SNAP_OPT_OIT,

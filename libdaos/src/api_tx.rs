@@ -4,9 +4,13 @@ use crate::c::{Out, OutArray, key, null};
 use crate::call::{Call, answer};
 use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS};
 use daos_client::Transaction;
+use daos_client::object::handle::OPEN_KEYS_EPOCH;
+use daos_client::object::handle::OPEN_LIST_AHEAD;
+use daos_client::object::handle::OPEN_NEVER_PUNCHED;
+use daos_client::tx::transaction::READS_APART;
 use daos_common::{Der, Key};
 use daos_sys::{d_iov_t, daos_epoch_t, daos_event_t, daos_handle_t, daos_key_t};
-use daos_wire::tx::Premise;
+use daos_wire::tx::Precondition;
 use std::ffi::c_int;
 
 daos_export::export! { Der;
@@ -97,13 +101,13 @@ daos_export::export! { Der;
     ) -> c_int {
         answer((|| {
             let (transaction, object) = (TRANSACTIONS.get(th.cookie)?, OBJECTS.get(oh.cookie)?);
-            let premise = match akey.is_null() {
-                true => Premise::Absent,
+            let precondition = match akey.is_null() {
+                true => Precondition::Absent,
                 // SAFETY: the contract of `c`.
-                false => unsafe { Premise::Begins { akey: key(akey, "akey")?, bytes: key(bytes, "bytes")?, alone } },
+                false => unsafe { Precondition::Begins { akey: key(akey, "akey")?, bytes: key(bytes, "bytes")?, alone } },
             };
             // SAFETY: the contract of `c`.
-            object.presume(&transaction, unsafe { key(dkey, "dkey") }?, premise)
+            object.presume(&transaction, unsafe { key(dkey, "dkey") }?, precondition)
         })())
     }
 
@@ -127,8 +131,8 @@ daos_export::export! { Der;
 
 // The client knows no header.
 const _: () = assert!(
-    daos_sys::DAOS_TF_READS_APART == daos_client::transaction::READS_APART
-        && daos_sys::DAOS_OO_LIST_AHEAD == daos_client::object::OPEN_LIST_AHEAD
-        && daos_sys::DAOS_OO_KEYS_EPOCH == daos_client::object::OPEN_KEYS_EPOCH
-        && daos_sys::DAOS_OO_NEVER_PUNCHED == daos_client::object::OPEN_NEVER_PUNCHED
+    daos_sys::DAOS_TF_READS_APART == READS_APART
+        && daos_sys::DAOS_OO_LIST_AHEAD == OPEN_LIST_AHEAD
+        && daos_sys::DAOS_OO_KEYS_EPOCH == OPEN_KEYS_EPOCH
+        && daos_sys::DAOS_OO_NEVER_PUNCHED == OPEN_NEVER_PUNCHED
 );

@@ -3,7 +3,7 @@
 use crate::c::{Out, OutArray, elements, null};
 use crate::call::Call;
 use crate::handles::{CONTAINERS, POOLS};
-use daos_client::handle::HandleTable;
+use daos_client::runtime::handle::HandleTable;
 use daos_client::{Container, Context, Pool, UserMemory};
 use daos_common::{Der, Result};
 use daos_sys::{DAOS_ATTR_NAME_MAX, daos_event_t, daos_handle_t};

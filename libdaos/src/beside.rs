@@ -11,7 +11,8 @@
 
 use crate::call::answer;
 use crate::event::Event;
-use daos_client::context::{self, Context, Spawned};
+use daos_client::runtime::context;
+use daos_client::runtime::context::{Context, Spawned};
 use daos_common::{Der, Result};
 use daos_sys::daos_event_t;
 use std::ffi::c_int;

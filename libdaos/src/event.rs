@@ -15,7 +15,7 @@
 
 use crate::handles::QUEUES;
 use crate::queue::Queue;
-use daos_client::process;
+use daos_client::runtime::process;
 use daos_common::{Der, Result};
 use daos_sys::{DAOS_EVS_ABORTED, DAOS_EVS_COMPLETED, DAOS_EVS_READY, DAOS_EVS_RUNNING};
 use daos_sys::{daos_event_comp_cb_t, daos_event_t};

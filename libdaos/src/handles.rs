@@ -1,7 +1,7 @@
 //! The handle tables of the process.
 
 use crate::queue::Queue;
-use daos_client::handle::HandleTable;
+use daos_client::runtime::handle::HandleTable;
 use daos_client::{Array, Container, Object, Pool, Transaction};
 
 pub(crate) static POOLS: HandleTable<Pool> = HandleTable::new(1, "pool");

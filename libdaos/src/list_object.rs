@@ -15,7 +15,7 @@ use crate::api_object::view;
 use crate::c::{Length, Out, OutArray, SgList, null};
 use crate::call::Call;
 use crate::handles::OBJECTS;
-use daos_client::enumerate::{EntryKind, Enumerated, Position};
+use daos_client::api::enumerate::{EntryKind, Enumerated, Position};
 use daos_common::{Der, Result};
 use daos_sys::{daos_anchor_t, daos_event_t, daos_key_desc_t, daos_obj_list_obj_t};
 use std::ffi::c_int;

@@ -28,11 +28,11 @@ const VALID: Duration = Duration::from_secs(1095 * 24 * 3600);
 /// How long before now they begin, for hosts whose clocks are behind.
 const EARLIER: Duration = Duration::from_secs(3600);
 
-/// Makes all files below `dir`/daosCA, good for three years, and gives that folder. Root's are made for the users that packages run server
+/// Makes all files below `dir`/daosCA, good for three years, and gives that directory. Root's are made for the users that packages run server
 /// and agent as, where these are known.
 ///
 /// # Errors
-/// - EXIST: the folder is there already; nothing in it is changed
+/// - EXIST: the directory is there already; nothing in it is changed
 /// - what the file system says, with the path
 pub fn generate(dir: &Path) -> Result<PathBuf> {
     let home = dir.join("daosCA");

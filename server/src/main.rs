@@ -2,7 +2,8 @@
 #![forbid(unsafe_code)]
 
 use daos_server::cli::Cli;
+use daos_server::commands::run;
 
 fn main() -> std::process::ExitCode {
-    daos_cli::parse::<Cli>(std::env::args_os()).map_or_else(|code| code, daos_server::commands::run)
+    daos_cli::parse::<Cli>(std::env::args_os()).map_or_else(|code| code, run::run)
 }

@@ -11,7 +11,7 @@ use daos_proto::control::{Caller, Component, TransportConfig, ask_mgmt};
 use daos_proto::mgmt::*;
 use daos_server::access::credential;
 use daos_server::certs::{Authority, generate};
-use daos_server::system::MemberState;
+use daos_server::system::member::MemberState;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;

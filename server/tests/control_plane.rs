@@ -9,8 +9,9 @@ use daos_proto::ctl::{RanksReq, ScanNvmeReq, SmdQueryReq, StorageFormatReq, Stor
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::*;
 use daos_proto::shared::{ClusterEventReq, RasEvent};
-use daos_server::server;
-use daos_server::system::MemberState;
+use daos_server::base::sys;
+use daos_server::daemon;
+use daos_server::system::member::MemberState;
 use std::time::Duration;
 use support::{Host, configure, until};
 use tokio::net::TcpListener;
@@ -282,7 +283,7 @@ async fn crash_stop_start() {
     host.wait(MemberState::Joined).await;
     let instance = &host.running.server.instances[0];
     let pid = instance.status().pid.unwrap();
-    daos_server::sys::signal(pid, 9);
+    sys::signal(pid, 9);
     until("the engine is back", || {
         let status = instance.status();
         status.state == MemberState::Joined && status.pid != Some(pid)
@@ -340,7 +341,7 @@ async fn excluded_ranks() {
         host.script.lock().unwrap().group.values().all(|map| map.engines.len() == 1)
     })
     .await;
-    daos_server::sys::signal(instance.status().pid.unwrap(), 9);
+    sys::signal(instance.status().pid.unwrap(), 9);
     until("rank 1 is back", || state_of(1) == MemberState::Joined).await;
     host.wait(MemberState::Joined).await;
 
@@ -353,7 +354,7 @@ async fn excluded_ranks() {
     assert_eq!(state_of(1), MemberState::Joined, "there was nothing to clear");
     let done = mgmt.system_exclude(exclude("1", false)).await.unwrap().into_inner();
     assert_eq!(done.results[0].state, "adminexcluded");
-    daos_server::sys::signal(instance.status().pid.unwrap(), 9);
+    sys::signal(instance.status().pid.unwrap(), 9);
     until("rank 1 was refused", || instance.status().info.contains("clear-exclude")).await;
     let start = || SystemStartReq { ranks: "1".into(), ..Default::default() };
     let refused = mgmt.system_start(start()).await.unwrap_err();
@@ -371,15 +372,15 @@ async fn what_is_in_use() {
     let dir = tempfile::tempdir().unwrap();
     let (config, listener) = configure(dir.path(), 0, None).await;
     let second = config.clone();
-    let taken = server::bind_control(&config).await.err().unwrap();
+    let taken = daemon::bind_control(&config).await.err().unwrap();
     assert!(taken.code() == Der::BUSY && taken.message().contains(&config.port.to_string()), "{taken}");
     let host = Host::start(config, listener).await;
     let other = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let busy = server::start(second.clone(), other).await.err().unwrap();
+    let busy = daemon::start(second.clone(), other).await.err().unwrap();
     assert_eq!(busy.code(), Der::BUSY, "{busy}");
     let nowhere = daos_server::config::ServerConfig { socket_dir: dir.path().join("no"), ..second };
     let other = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let missing = server::start(nowhere, other).await.err().unwrap();
+    let missing = daemon::start(nowhere, other).await.err().unwrap();
     assert!(missing.message().contains("socket_dir"), "{missing}");
     host.stop().await;
 }

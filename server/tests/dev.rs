@@ -3,6 +3,7 @@
 //!
 //! The other programs have to be built beside daos_server, as `make system` does.
 
+use daos_server::base::sys;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -98,7 +99,7 @@ fn terminated_in_the_middle() {
     let mut line = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
     assert_eq!(line, "up\n");
-    daos_server::sys::signal(child.id(), 15);
+    sys::signal(child.id(), 15);
     assert_eq!(wait(&mut child).code(), Some(143));
     assert_gone(temp.path(), &memory);
     assert!(processes_with("sleep 986").is_empty());
@@ -127,7 +128,7 @@ fn kept_system_comes_back() {
             assert!(String::from_utf8_lossy(&output.stderr).contains("another `daos_server dev`"));
         }
         // The second time it is killed.
-        daos_server::sys::signal(child.id(), if round == 1 { 9 } else { 2 });
+        sys::signal(child.id(), if round == 1 { 9 } else { 2 });
         wait(&mut child);
         let deadline = Instant::now() + Duration::from_secs(5);
         while !processes_with(place).is_empty() {

@@ -3,9 +3,10 @@
 use crate::world::World;
 use daos_common::pool_map::Wanted;
 use daos_common::{Der, Result};
-use daos_engine::drpc::mgmt as calls;
+use daos_engine::mgmt::calls;
 use daos_proto::drpc::Method;
 use daos_proto::{Message, mgmt};
+use daos_server::system::state::{Change, PoolService, PoolState, State};
 use futures_util::future::{Either, select};
 use std::pin::pin;
 use std::rc::Rc;
@@ -52,8 +53,10 @@ impl World {
         let answer =
             mgmt::PoolCreateResp::decode(answer.as_slice()).map_err(|error| Der::PROTO.err(error.to_string()))?;
         daos_common::Error::from_status(answer.status, "creating the pool")?;
-        self.played.known().pools.insert(label.into(), (uuid, answer.svc_reps));
-        Ok(())
+        let (label, replicas, mgmt::PoolCreateReq { ranks, tier_bytes, .. }) = (label.into(), answer.svc_reps, request);
+        let pool = PoolService { uuid, label, state: PoolState::Ready, replicas, replicas_since: 0, ranks, tier_bytes };
+        let add = |state: &State| Ok((!state.pools.contains_key(&uuid)).then(|| Change::AddPool(pool.clone())));
+        self.management.commit(&self.narrator, add).await.map(drop)
     }
 
     /// Bytes of a pool on each rank.
@@ -63,7 +66,7 @@ impl World {
 
     /// Has an administrator add a rank to a pool that all before it are in; whether the pool service does it.
     pub async fn extend(&self, label: &str, rank: u32) -> bool {
-        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return false };
+        let Some(pool) = self.pool(label) else { return false };
         let hosts = (0..=rank).flat_map(|rank| [1, 2 + rank, 1]);
         let request = mgmt::PoolExtendReq {
             id: pool.to_string(),
@@ -81,7 +84,7 @@ impl World {
 
     /// Has an administrator say what becomes of a rank of a pool; whether the pool service does it.
     pub async fn want(&self, label: &str, rank: u32, wanted: Wanted) -> bool {
-        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return false };
+        let Some(pool) = self.pool(label) else { return false };
         let (id, svc_ranks) = (pool.to_string(), (0..self.engines()).collect());
         let (method, request) = match wanted {
             Wanted::Drained => {
@@ -106,7 +109,7 @@ impl World {
 
     /// Has an administrator destroy a pool on the ranks that run; whether that is done.
     pub async fn destroy_pool(&self, label: &str) -> bool {
-        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return false };
+        let Some(pool) = self.pool(label) else { return false };
         let svc_ranks = (0..self.engines()).filter(|rank| self.service(*rank).is_some()).collect();
         let request = mgmt::PoolDestroyReq { id: pool.to_string(), force: true, svc_ranks, ..Default::default() };
         let answer = self.ask(Method::PoolDestroy, &request.encode_to_vec()).await;

@@ -3,10 +3,10 @@
 use crate::ledger::Deal;
 use crate::register::{Operation, What};
 use crate::world::{World, client_name};
-use daos_client::agent::Agent;
-use daos_client::object::OPEN_RW;
-use daos_client::system::System;
-use daos_client::transaction::READ_ONLY;
+use daos_client::object::handle::OPEN_RW;
+use daos_client::runtime::agent::Agent;
+use daos_client::runtime::system::System;
+use daos_client::tx::transaction::READ_ONLY;
 use daos_client::{Container, Context, Object, Pool, Transaction, UserMemory, View};
 use daos_common::label::ContName;
 use daos_common::oclass::ObjectClass;
@@ -153,7 +153,7 @@ impl Client {
         self.container.set_props(&self.context, vec![Prop { number: co::STATUS, value }]).await
     }
 
-    /// Works on, with pauses, until it has done some steps; no two of a story have the same number.
+    /// Works on, with pauses, until it has done some steps; no two of a run have the same number.
     pub async fn work(&self, world: &World, seed: u64, steps: Range<u32>, deeds: &RefCell<Deeds>) {
         let mut random = StdRng::seed_from_u64(seed ^ u64::from(self.number) << 32 ^ u64::from(steps.start) << 48);
         for step in steps {

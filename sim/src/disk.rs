@@ -38,7 +38,7 @@ pub(crate) fn enter() {
     STORES.set(Some(Vec::new()));
 }
 
-/// What a loss of power does to files below a folder, which nobody has mapped any more; `random` chooses what is left.
+/// What a loss of power does to files below a directory, which nobody has mapped any more; `random` chooses what is left.
 ///
 /// # Errors
 /// What reading and writing the files says.

@@ -14,13 +14,13 @@ mod tests;
 
 use crate::client::Client;
 use crate::world::World;
-use daos_client::agent::Agent;
-use daos_client::system::System;
+use daos_client::runtime::agent::Agent;
+use daos_client::runtime::system::System;
 use daos_client::{Context, Object, Pool, UserMemory, View};
 use daos_common::pool_map::{PoolMap, RankPlace, Wanted};
 use daos_common::{Der, Iod, IodKind, Rank, Result, flags};
-use daos_engine::drpc::mgmt as calls;
-use daos_engine::service::Service;
+use daos_engine::mgmt::calls;
+use daos_engine::service::state::Service;
 use daos_fabric::{MemoryConfig, Traffic};
 use daos_proto::drpc::{GROUP_UPDATE_GAP, Method};
 use daos_proto::{Message, mgmt};
@@ -125,7 +125,7 @@ pub fn measure(engines: u32) -> Result<Vec<Cost>> {
     let measured = std::thread::spawn(move || {
         crate::os::enter(u64::from(engines));
         let config = MemoryConfig { delay_min: DELAY, delay_max: DELAY, ..Default::default() };
-        let world = World::over(config, tempfile::tempdir()?, engines, 1)?;
+        let world = World::over(config, tempfile::tempdir()?, engines, 1, 1)?;
         let mut growth = Growth { world: &world, costs: Vec::new() };
         let told = world.tell(async {
             match select(pin!(growth.steps()), pin!(serve_first(&world))).await {
@@ -153,7 +153,7 @@ impl Growth<'_> {
         }
         let start = async {
             for (rank, service) in services.iter().enumerate() {
-                join(world, rank as u32, service).await;
+                join(world, rank as u32, service).await?;
                 world.sleep(DELAY).await;
             }
             all_know(world).await
@@ -166,7 +166,7 @@ impl Growth<'_> {
         world.kill(last);
         let service = world.open(last).await?;
         let rejoin = async {
-            join(world, last, &service).await;
+            join(world, last, &service).await?;
             all_know(world).await
         };
         self.step("join", rejoin).await?;
@@ -265,10 +265,10 @@ impl Growth<'_> {
 
 /// The part of the daos_server beside the system database: tells its engine, rank 0, of new versions of the group map.
 async fn serve_first(world: &World) {
-    let mut told = world.map_version.get();
+    let mut told = world.state().map_version;
     loop {
-        poll_fn(|_| if world.map_version.get() == told { Poll::Pending } else { Poll::Ready(()) }).await;
-        told = world.map_version.get();
+        poll_fn(|_| if world.state().map_version == told { Poll::Pending } else { Poll::Ready(()) }).await;
+        told = world.state().map_version;
         if let Some(first) = world.service(0) {
             let _ = calls::call(&first, Method::GroupUpdate, &world.group_map().encode_to_vec()).await;
         }
@@ -277,20 +277,17 @@ async fn serve_first(world: &World) {
 }
 
 /// The part of an engine's own daos_server: makes it a member, and sends it the map.
-async fn join(world: &World, rank: u32, service: &Rc<Service>) {
-    let map_version = world.next_version();
-    let uri = service.runtime.endpoint().uri();
-    world.played.known().members.insert(rank, (uri, service.incarnation));
-    let request = mgmt::SetRankReq { rank, map_version, ..Default::default() };
-    let _ = calls::call(service, Method::SetRank, &request.encode_to_vec()).await;
+async fn join(world: &World, rank: u32, service: &Rc<Service>) -> Result<()> {
+    world.join(rank, service).await?;
     let _ = calls::call(service, Method::SetUp, &mgmt::DaosResp::default().encode_to_vec()).await;
     let _ = calls::call(service, Method::GroupUpdate, &world.group_map().encode_to_vec()).await;
+    Ok(())
 }
 
 /// Waits until every engine has the newest group map.
 async fn all_know(world: &World) -> Result<()> {
     let newest = world.group_map().map_version;
-    let knows = |rank| world.service(rank).is_none_or(|service| service.group_version() >= newest);
+    let knows = |rank| world.service(rank).is_none_or(|service| service.cluster.group_version() >= newest);
     until(world, "some lack the group map", || (0..world.engines()).all(knows)).await
 }
 

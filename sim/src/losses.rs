@@ -18,8 +18,9 @@ use daos_common::{Der, Result};
 use daos_failpoints::planted::Bug;
 use daos_wire::pool::RebuildState;
 use futures_util::future::{Either, join, join_all, select};
+use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{Rng, SeedableRng};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -47,7 +48,7 @@ const CLASSES: [&[&str]; 4] = [
 /// # Errors
 /// What setting the system up says; `MISC`: it panicked.
 pub fn tell_alone(seed: u64, bug: Option<Bug>) -> Result<Outcome> {
-    crate::story::alone(seed, bug, move || tell(seed))
+    crate::run::alone(seed, bug, move || tell(seed))
 }
 
 /// The clients of one container.

@@ -1,13 +1,13 @@
-//! `daos_sim`: tells the stories of many seeds, and which of them must not be. `daos_sim growth`: what systems of growing size
+//! `daos_sim`: tells the runs of many seeds, and which of them must not be. `daos_sim growth`: what systems of growing size
 //! cost.
 
 use clap::{Parser, Subcommand};
 use daos_common::{Der, Result};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
-use daos_sim::crossing::Crossing;
+use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
-use daos_sim::{growth, losses, story};
+use daos_sim::{growth, losses, run};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -33,7 +33,7 @@ struct Options {
     /// Runs in which ranks die for good, and the pool has to heal without them
     #[arg(long, conflicts_with = "lost")]
     lasting: bool,
-    /// Plant one bug after another, or this one, and tell stories until it is found; at most `seeds` for each
+    /// Plant one bug after another, or this one, and tell runs until it is found; at most `seeds` for each
     #[arg(long, value_name = "BUG", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     planted: Option<String>,
     /// Print every seed, and what engines and clients log (RUST_LOG)
@@ -117,8 +117,8 @@ fn cross(only: &str, every: usize, jobs: usize) -> ExitCode {
         eprintln!("daos_sim: this build has no moments to wait at; `make sim-crossings` makes one");
         return ExitCode::FAILURE;
     }
-    let is_meant = |crossing: &Crossing| crossing.to_string().contains(only);
-    let list: Vec<Crossing> = Crossing::all().into_iter().filter(is_meant).step_by(every.max(1)).collect();
+    let is_meant = |crossing: &Case| crossing.to_string().contains(only);
+    let list: Vec<Case> = Case::all().into_iter().filter(is_meant).step_by(every.max(1)).collect();
     let (next, bad) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..jobs {
@@ -186,8 +186,8 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
         // It panicked, or got stuck; anything else is no story.
         Err(error) => matches!(error.code(), Der::MISC | Der::TIMEDOUT).then(|| error.to_string()),
     };
-    if !bug.moments().is_empty() {
-        let mut crossings = Crossing::all().into_iter().filter(|it| bug.moments().contains(&it.moment()));
+    if !bug.fail_points().is_empty() {
+        let mut crossings = Case::all().into_iter().filter(|it| bug.fail_points().contains(&it.fail_point()));
         return crossings.find_map(|it| Some((it.to_string(), found(it.tell_alone(Some(bug)))?)));
     }
     if matches!(bug, Bug::OneFailureAtATime | Bug::DoubleFaultCountedOnce) {
@@ -197,13 +197,12 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
     }
     let known = RARELY_FOUND.iter().filter(|(rare, _)| *rare == bug).map(|(_, seed)| *seed);
     let mut seeds = known.chain(options.first..options.first + options.seeds);
-    seeds.find_map(|seed| Some((format!("seed {seed}"), found(story::tell_alone(seed, options.lost, Some(bug)))?)))
+    seeds.find_map(|seed| Some((format!("seed {seed}"), found(run::tell_alone(seed, options.lost, Some(bug)))?)))
 }
 
 /// Whether all was in order.
 fn tell(seed: u64, options: &Options) -> bool {
-    let told =
-        if options.lasting { losses::tell_alone(seed, None) } else { story::tell_alone(seed, options.lost, None) };
+    let told = if options.lasting { losses::tell_alone(seed, None) } else { run::tell_alone(seed, options.lost, None) };
     match told {
         Ok(Outcome { answered, unanswered, faults, took, violations }) => {
             if options.verbose || !violations.is_empty() {

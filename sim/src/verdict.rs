@@ -1,4 +1,4 @@
-//! Whether all is in order after a story: what clients have seen, and all replicas.
+//! Whether all is in order after a run: what clients have seen, and all replicas.
 
 use crate::client::{ACCOUNTS, Client, Deeds, KEYS};
 use crate::ledger;

@@ -1,20 +1,27 @@
 //! The system: engines that start, die, stand still and come back, and all that turns them.
 
+use crate::host::Host;
+use crate::management::Management;
 use crate::os;
-use crate::played::Played;
 use daos_common::hlc::Clock;
 use daos_common::{Der, Result};
-use daos_datapath::contact::Contact;
-use daos_datapath::storage::Storage;
-use daos_datapath::target::{self, Target, TargetReady, TargetSetup};
+use daos_datapath::dispatch::thread::{TargetReady, TargetSetup};
+use daos_datapath::runtime::lease::ReadLease;
+use daos_datapath::storage::directory::Storage;
 use daos_datapath::telemetry::Telemetry;
-use daos_engine::drpc::client::{Caller, ServerClient};
-use daos_engine::drpc::mgmt as calls;
-use daos_engine::service::swim::Timing;
-use daos_engine::service::{self, Service, ServiceSetup};
+use daos_datapath::xstream::state::Target;
+use daos_engine::dispatch::link;
+use daos_engine::dispatch::thread::Opened;
+use daos_engine::dispatch::thread::ServiceSetup;
+use daos_engine::membership::swim::Timing;
+use daos_engine::mgmt::calls;
+use daos_engine::node::server_client::{Caller, ServerClient};
+use daos_engine::service::state::Service;
 use daos_fabric::{MemoryConfig, MemoryNetwork, Runtime};
 use daos_proto::drpc::{Listener, Method, Server};
 use daos_proto::{Message, mgmt};
+use daos_server::system::membership;
+use daos_server::system::state::State;
 use daos_vos::Durability;
 use futures_util::FutureExt;
 use rand::rngs::StdRng;
@@ -33,6 +40,8 @@ use uuid::Uuid;
 pub const SYSTEM: &str = "simulated";
 /// Targets of each engine.
 pub const TARGETS: u32 = 2;
+/// Replicas of the management service.
+pub const MANAGEMENT_REPLICAS: usize = 3;
 /// Between an engine's end and its next start.
 const RESTART: Duration = Duration::from_millis(300);
 /// How far wall clocks are apart at most: a little less than the system bears.
@@ -40,7 +49,7 @@ pub const CLOCKS_APART: Duration = Duration::from_millis(900);
 /// Limit of a request between engines.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How names of folders begin, before the number of the process.
+/// How names of directories begin, before the number of the process.
 const LEFTOVER: &str = "daos_sim-";
 
 /// An engine that runs.
@@ -87,13 +96,14 @@ impl Seat {
 pub struct World {
     /// The network.
     pub network: MemoryNetwork,
-    /// For whoever tells the story: sleeping, and the time.
+    /// For whoever tells the run: sleeping, and the time.
     pub narrator: Runtime,
     directory: TempDir,
     pub(crate) targets: u32,
-    pub(crate) played: Arc<Played>,
+    /// The management service.
+    pub management: Management,
+    host: Arc<Host>,
     seats: Vec<Seat>,
-    pub(crate) map_version: Cell<u32>,
     clients: RefCell<Vec<Runtime>>,
     next_fault: Cell<Duration>,
     _servers: Vec<Server>,
@@ -134,19 +144,27 @@ impl World {
             tempfile::Builder::new().prefix(&format!("{LEFTOVER}{}-", std::process::id())).tempdir_in(folder)?;
         let (delay_max, grain) = (Duration::from_millis(2), Duration::from_micros(20));
         let config = MemoryConfig { seed, delay_max, grain, ..Default::default() };
-        World::over(config, directory, engines, TARGETS)
+        World::over(config, directory, engines, TARGETS, MANAGEMENT_REPLICAS)
     }
 
-    /// Places for so many engines with so many targets each, on a network of this kind; their files are in `directory`.
+    /// Places for so many engines with so many targets each, and so many replicas of the management service, on a network of
+    /// this kind; their files are in `directory`.
     ///
     /// # Errors
     /// As [`World::new`].
-    pub fn over(config: MemoryConfig, directory: TempDir, engines: u32, targets: u32) -> Result<World> {
+    pub fn over(
+        config: MemoryConfig,
+        directory: TempDir,
+        engines: u32,
+        targets: u32,
+        replicas: usize,
+    ) -> Result<World> {
         let network = MemoryNetwork::new(config);
-        let played = Arc::new(Played::default());
+        let management = Management::new(&network, directory.path(), replicas)?;
+        let host = Arc::new(Host::new(management.replicas.clone()));
         let serve = |name: &str| {
             let listener = Listener::bind(directory.path().join(name), 0o600)?;
-            Server::start(listener, played.clone(), name)
+            Server::start(listener, host.clone(), name)
         };
         let servers = vec![serve("daos_server.sock")?, serve("daos_agent.sock")?];
         let seat = |rank: u32| {
@@ -168,8 +186,8 @@ impl World {
             seats: (0..engines).map(seat).collect::<Result<_>>()?,
             network,
             targets,
-            played,
-            map_version: Cell::new(1),
+            management,
+            host,
             clients: RefCell::default(),
             next_fault: Cell::default(),
             _servers: servers,
@@ -215,7 +233,7 @@ impl World {
             if let Poll::Ready(output) = story.as_mut().poll(&mut task) {
                 return Ok(output);
             }
-            let clients = self.clients.borrow().clone();
+            let clients = [self.clients.borrow().clone(), self.management.runtimes()].concat();
             let mut turning: Vec<&Runtime> = clients.iter().chain([&self.narrator]).collect();
             let mut happened: usize = turning.iter().map(|runtime| runtime.turn()).sum();
             let running = self.seats.iter().filter(|seat| !seat.stands_still.get());
@@ -223,14 +241,14 @@ impl World {
                 running.filter_map(|seat| Some((seat, seat.life.borrow().clone()?))).collect();
             for (seat, life) in &lives {
                 os::set_time(now, seat.ahead.get());
-                let runtimes = life.targets.iter().map(|target| &target.runtime).chain([&life.service.runtime]);
+                let runtimes = life.targets.iter().map(|target| &target.runtime).chain([&life.service.node.runtime]);
                 let begun = turning.len();
                 turning.extend(runtimes);
                 happened += turning[begun..].iter().map(|runtime| runtime.turn()).sum::<usize>();
-                let reports = self.played.known().dead.len();
+                let reports = self.host.events().len();
                 happened += life.caller.borrow_mut().serve_waiting();
                 if seat.cut_off.get() {
-                    self.played.known().dead.truncate(reports);
+                    self.host.events().truncate(reports);
                 }
             }
             os::set_time(now, CLOCKS_APART / 2);
@@ -251,7 +269,9 @@ impl World {
     /// What the engine says.
     pub async fn start(&self, rank: u32) -> Result<()> {
         let service = self.open(rank).await?;
-        self.join(rank, &service).await;
+        self.join(rank, &service).await?;
+        self.send_group_map().await;
+        let _ = calls::call(&service, Method::SetUp, &mgmt::DaosResp::default().encode_to_vec()).await;
         Ok(())
     }
 
@@ -263,7 +283,7 @@ impl World {
         let storage = Storage::open(&seat.directory, &seat.directory)?;
         let (server, mut callers) = ServerClient::new(self.directory.path());
         let (clock, telemetry) = (Arc::new(Clock::new()), Telemetry::private(self.targets));
-        let contact = Arc::new(Contact::alone());
+        let lease = Arc::new(ReadLease::alone());
         let setup = ServiceSetup {
             system: SYSTEM.into(),
             clock: clock.clone(),
@@ -273,7 +293,7 @@ impl World {
             server,
             timeout: TIMEOUT,
             swim: Timing::default(),
-            contact: contact.clone(),
+            lease: lease.clone(),
             seed: Uuid::new_v4().as_u64_pair().0,
             counters: Arc::new(telemetry.counters(None)),
             rank: telemetry.rank(),
@@ -282,8 +302,7 @@ impl World {
             devices: Vec::new(),
         };
         let mut names = vec![format!("rank{rank}")];
-        let service::Opened { service, remote, stopped, serving } =
-            service::Opened::new(setup, self.network.open(&names[0])?)?;
+        let Opened { service, remote, stopped, serving } = Opened::new(setup, self.network.open(&names[0])?)?;
         serving.into_iter().for_each(daos_fabric::Task::detach);
         let (mut targets, mut ready) = (Vec::new(), Vec::new());
         for index in 0..self.targets {
@@ -298,18 +317,19 @@ impl World {
                 fetches: telemetry.requests("fetch", index),
                 pool_metrics: telemetry.pools(),
                 aggregation_gap: Duration::from_secs(20),
-                contact: contact.clone(),
+                lease: lease.clone(),
             };
             names.push(format!("rank{rank}-target{index}-life{number}"));
-            let opened = target::Opened::new(setup, self.network.open(&names[index as usize + 1])?)?;
+            let opened =
+                daos_datapath::dispatch::thread::Opened::new(setup, self.network.open(&names[index as usize + 1])?)?;
             opened.serving.into_iter().for_each(daos_fabric::Task::detach);
-            service::link::connect(&opened.target, remote.clone());
+            link::connect(&opened.target, remote.clone());
             ready.push(TargetReady { uri: opened.target.runtime.endpoint().uri(), remote: opened.remote });
             targets.push(opened.target);
         }
-        service.set_targets(ready);
+        service.node.set_targets(ready);
         let life = Rc::new(Life {
-            incarnation: service.incarnation,
+            incarnation: service.node.incarnation,
             service: service.clone(),
             targets,
             caller: RefCell::new(callers.remove(0)),
@@ -322,35 +342,36 @@ impl World {
         Ok(service)
     }
 
-    /// What daos_server does with an engine that is ready.
-    async fn join(&self, rank: u32, service: &Rc<Service>) {
-        let map_version = self.next_version();
-        let uri = service.runtime.endpoint().uri();
-        self.played.known().members.insert(rank, (uri, service.incarnation));
-        let request = mgmt::SetRankReq { rank, map_version, ..Default::default() };
+    /// Makes an engine a member, and tells it its rank. Ranks are given in the order of the first joins.
+    pub(crate) async fn join(&self, rank: u32, service: &Rc<Service>) -> Result<()> {
+        let (uri, incarnation) = (service.node.runtime.endpoint().uri(), service.node.incarnation);
+        let request = mgmt::JoinReq { rank: u32::MAX, uri, incarnation, ..Default::default() };
+        let (uuid, address) = (Uuid::from_u128(u128::from(rank) + 1), format!("host{rank}:1"));
+        let join = |state: &State| membership::on_join(state, &request, (uuid, &address), rank == 0, false);
+        let state = self.management.commit(&self.narrator, join).await?;
+        assert_eq!(state.member_by_uuid(uuid).map(|member| member.rank), Some(rank), "engines first start in order");
+        let request = mgmt::SetRankReq { rank, map_version: state.map_version, ..Default::default() };
         let _ = calls::call(service, Method::SetRank, &request.encode_to_vec()).await;
-        self.spread_group().await;
-        let _ = calls::call(service, Method::SetUp, &mgmt::DaosResp::default().encode_to_vec()).await;
+        Ok(())
     }
 
-    pub(crate) fn next_version(&self) -> u32 {
-        self.map_version.set(self.map_version.get() + 1);
-        self.map_version.get()
+    /// The system database.
+    pub fn state(&self) -> Arc<State> {
+        self.management.replicas.state()
+    }
+
+    /// The pool with this label.
+    pub(crate) fn pool(&self, label: &str) -> Option<Uuid> {
+        self.state().pool_by_label(label).map(|pool| pool.uuid)
     }
 
     /// The group map as daos_server sends it.
     pub(crate) fn group_map(&self) -> mgmt::GroupUpdateReq {
-        let member = |(rank, (uri, incarnation)): (&u32, &(String, u64))| mgmt::group_update_req::Engine {
-            rank: *rank,
-            uri: uri.clone(),
-            incarnation: *incarnation,
-        };
-        let engines = self.played.known().members.iter().map(member).collect();
-        mgmt::GroupUpdateReq { map_version: self.map_version.get(), engines }
+        membership::group_map(&self.state())
     }
 
     /// Tells every engine that answers the group map.
-    async fn spread_group(&self) {
+    async fn send_group_map(&self) {
         let request = self.group_map().encode_to_vec();
         for seat in self.seats.iter().filter(|seat| seat.hears()) {
             let service = seat.service();
@@ -363,15 +384,18 @@ impl World {
     /// Whether all engines run, hear the others and are in the system.
     pub fn all_run(&self) -> bool {
         let runs = |seat: &Seat| seat.life.borrow().is_some() && seat.hears();
-        self.seats.iter().all(runs) && self.played.known().members.len() == self.seats.len()
+        self.seats.iter().all(runs) && self.state().group().count() == self.seats.len()
     }
 
     /// Waits until a rank is in the midst of getting a pool's shards; `None` if none is `within` this time.
     pub async fn filling(&self, label: &str, within: Duration) -> Option<u32> {
-        let (pool, _) = self.played.known().pools.get(label).cloned()?;
+        let pool = self.pool(label)?;
         let until = self.network.elapsed() + within;
         let is_filled = |target: &Rc<Target>| {
-            target.filled(pool).is_ok_and(|progress| progress.objects > 0 && progress.done_permille < 1000)
+            target
+                .shards
+                .rebuilt(pool, target.runtime.now())
+                .is_ok_and(|progress| progress.objects > 0 && progress.done_permille < 1000)
         };
         while self.network.elapsed() < until {
             let is_in_midst = |rank: &u32| {
@@ -388,23 +412,26 @@ impl World {
 
     /// The oldest version of a pool's map that a running target works by.
     pub fn oldest_map(&self, label: &str) -> u32 {
-        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return 0 };
-        let version = |target: &Rc<Target>| target.share(pool).map_or(0, |share| share.map.version());
+        let Some(pool) = self.pool(label) else { return 0 };
+        let version = |target: &Rc<Target>| target.shards.get(pool).map_or(0, |share| share.map.version());
         let lives = self.seats.iter().filter_map(|seat| seat.life.borrow().clone());
         lives.flat_map(|life| life.targets.iter().map(version).collect::<Vec<_>>()).min().unwrap_or_default()
     }
 
     /// Objects that a rank's targets got from others since it was started.
     pub fn filled(&self, label: &str, rank: u32) -> u64 {
-        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return 0 };
+        let Some(pool) = self.pool(label) else { return 0 };
         let life = self.seats[rank as usize].life.borrow();
         let targets = life.iter().flat_map(|life| &life.targets);
-        targets.filter_map(|target| target.filled(pool).ok()).map(|progress| progress.objects).sum()
+        targets
+            .filter_map(|target| target.shards.rebuilt(pool, target.runtime.now()).ok())
+            .map(|progress| progress.objects)
+            .sum()
     }
 
     /// Ranks that are up and have a replica of a pool's service.
     pub fn replicas(&self, label: &str) -> Vec<u32> {
-        let Some((pool, _)) = self.played.known().pools.get(label).cloned() else { return Vec::new() };
+        let Some(pool) = self.pool(label) else { return Vec::new() };
         let has_one = |rank: &u32| self.service(*rank).is_some_and(|service| service.replica(pool).is_ok());
         (0..self.engines()).filter(has_one).collect()
     }
@@ -487,19 +514,17 @@ impl World {
         self.seats[rank as usize].life.borrow().as_ref().map(|life| life.names.clone()).unwrap_or_default()
     }
 
-    /// The part of daos_server: excludes ranks that were found dead, and starts engines again that have ended.
+    /// The part of each host's daos_server: passes RAS events on to the management service, and starts engines again that have ended.
     pub async fn manage(&self) {
         loop {
             self.sleep(Duration::from_millis(100)).await;
-            let dead = std::mem::take(&mut self.played.known().dead);
-            let is_member = |&(rank, incarnation): &(u32, u64)| {
-                self.played.known().members.get(&rank).is_some_and(|(_, now)| *now == incarnation)
-            };
-            let excluded: Vec<u32> = dead.into_iter().filter(is_member).map(|(rank, _)| rank).collect();
-            if !excluded.is_empty() {
-                self.played.known().members.retain(|rank, _| !excluded.contains(rank));
-                self.next_version();
-                self.spread_group().await;
+            let (events, before) = (std::mem::take(&mut *self.host.events()), self.state());
+            for event in events.iter().filter(|event| membership::CHANGING_EVENTS.contains(&event.id)) {
+                let changed = self.management.commit(&self.narrator, |state| membership::on_event(state, event)).await;
+                changed.expect("engines send well-formed events");
+            }
+            if self.state().map_version != before.map_version {
+                self.send_group_map().await;
             }
             for rank in 0..self.engines() {
                 let seat = &self.seats[rank as usize];
@@ -519,10 +544,13 @@ impl World {
             let outsider = |rank: &u32| {
                 let seat = &self.seats[*rank as usize];
                 let incarnation = seat.life.borrow().as_ref().map(|life| life.incarnation);
-                seat.hears() && incarnation.is_some_and(|now| !is_member(&(*rank, now)))
+                seat.hears()
+                    && incarnation.is_some_and(|now| {
+                        !self.state().group().any(|member| (member.rank, member.incarnation) == (*rank, now))
+                    })
             };
             if (0..self.engines()).any(|rank| outsider(&rank)) {
-                self.spread_group().await;
+                self.send_group_map().await;
             }
         }
     }

@@ -5,13 +5,16 @@
 
 use crate::object::{is_object, tag};
 use crate::session::Session;
-use daos_dfs::attr;
-use daos_dfs::dir;
-use daos_dfs::entry::{self, Inode};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::Ids;
-use daos_dfs::names;
-use daos_dfs::node::Node;
+use daos_dfs::layout::entry;
+use daos_dfs::layout::entry::Inode;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::attr;
+use daos_dfs::ops::dir;
+use daos_dfs::ops::lookup;
+use daos_dfs::ops::names;
+use daos_dfs::ops::tree::BATCH;
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -141,13 +144,13 @@ fn remove_hollow(session: &Session, parent: &Node, name: &[u8]) -> Result<()> {
         Ok(_) | Err(Errno(libc::ENOENT | libc::ENOTDIR)) => return Ok(()),
         Err(error) => return Err(error),
     }
-    let folder = match daos_dfs::lookup::lookup_in(dfs, parent, name, libc::O_RDWR | libc::O_NOFOLLOW) {
+    let folder = match lookup::lookup_in(dfs, parent, name, libc::O_RDWR | libc::O_NOFOLLOW) {
         Err(Errno(libc::ENOENT)) => return Ok(()),
         found => found?.node,
     };
     let mut anchor = daos_api::Anchor::default();
     while !anchor.is_eof() {
-        for below in dir::read(dfs, &folder, &mut anchor, daos_dfs::tree::BATCH)?.iter() {
+        for below in dir::read(dfs, &folder, &mut anchor, BATCH)?.iter() {
             remove_hollow(session, &folder, below)?;
         }
     }

@@ -8,11 +8,13 @@ use crate::object::{at_one_moment, describe, is_object};
 use crate::session::{Session, UPLOADS};
 use daos_api::{Anchor, Object, ObjectMode};
 use daos_common::ObjectId;
-use daos_dfs::entry::Inode;
+use daos_dfs::View;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::filter::{EVERYTHING, list};
-use daos_dfs::tree::BATCH;
-use daos_dfs::{View, attr, links};
+use daos_dfs::inode::links;
+use daos_dfs::layout::entry::Inode;
+use daos_dfs::layout::filter::{EVERYTHING, list};
+use daos_dfs::ops::attr;
+use daos_dfs::ops::tree::BATCH;
 use object_store::path::{Path, PathPart};
 use object_store::{ListResult, ObjectMeta};
 use std::sync::Arc;
@@ -50,7 +52,7 @@ impl Folder {
         };
         let (told, anchor) = at_one_moment(session, view, |view| {
             let mut anchor = self.anchor;
-            let found = list(dfs, view.tx(), &object, &EVERYTHING, &mut anchor, BATCH, &mut 0)?;
+            let found = list(dfs.cont, view.tx(), &object, &EVERYTHING, &mut anchor, BATCH, &mut 0)?;
             Ok((tell(view, found.into_iter().filter_map(locate).collect())?, anchor))
         })?;
         self.anchor = anchor;

@@ -11,12 +11,15 @@ use crate::object::{tag, time};
 use crate::session::{Session, UPLOADS};
 use async_trait::async_trait;
 use daos_api::Anchor;
+use daos_api::NO_TX;
 use daos_common::Der;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::Ids;
-use daos_dfs::node::{self, Node, OpenRequest};
-use daos_dfs::superblock::NO_TX;
-use daos_dfs::{dir, io, names};
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::tree::BATCH;
+use daos_dfs::ops::{dir, io, names};
 use futures_util::FutureExt;
 use object_store::path::Path;
 use object_store::{MultipartUpload, PutPayload, PutResult, UploadPart};
@@ -58,7 +61,7 @@ impl Draft {
             OpenRequest { mode: FILE_MODE, flags, class, chunk_bytes, target: None, owner: Ids::of_process() };
         let name = Uuid::new_v4().to_string().into_bytes();
         let (file, uploads) = change::in_folder(session, format!("/{UPLOADS}/new").as_bytes(), |uploads, _| {
-            Ok((node::open(session.dfs(), uploads, &name, request)?.0, uploads.clone()))
+            Ok((open::open(session.dfs(), uploads, &name, request)?.0, uploads.clone()))
         })?;
         let (location, written, placed) = (location.clone(), AtomicU64::new(0), AtomicBool::new(false));
         Ok(Draft { file, uploads, path, location, written, placed, session: session.clone() })
@@ -152,7 +155,7 @@ pub fn remove_abandoned(session: &Session, age: Duration) -> Result<usize> {
         found => found?.node,
     };
     while !anchor.is_eof() {
-        for (name, stat) in dir::read_with_stats(dfs, &uploads, &mut anchor, daos_dfs::tree::BATCH)? {
+        for (name, stat) in dir::read_with_stats(dfs, &uploads, &mut anchor, BATCH)? {
             if SystemTime::now().duration_since(time(stat.mtime)).is_ok_and(|unchanged| unchanged >= age) {
                 match names::remove(dfs, &uploads, &name, false) {
                     Err(Errno(libc::ENOENT)) => {}

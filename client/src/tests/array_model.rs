@@ -1,9 +1,9 @@
 //! Arrays against a plain vector: random writes, reads, punches and sizes over many chunks.
 
 use super::fake::World;
-use crate::array::{Array, Range, TYPE_ARRAY_BYTE};
-use crate::memory::UserMemory;
-use crate::object::{OPEN_RW, Object};
+use crate::api::array::{Array, Range, TYPE_ARRAY_BYTE};
+use crate::object::handle::{OPEN_RW, Object};
+use crate::runtime::memory::UserMemory;
 use daos_fabric::{MemoryConfig, MemoryNetwork};
 
 const CHUNK: u64 = 64;

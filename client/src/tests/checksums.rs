@@ -1,8 +1,8 @@
 //! Data that changes on its way.
 
 use super::fake::World;
-use crate::memory::UserMemory;
-use crate::object::{OPEN_RW, Object};
+use crate::object::handle::{OPEN_RW, Object};
+use crate::runtime::memory::UserMemory;
 use daos_common::checksum::{Kind, Scheme};
 use daos_common::{Der, Iod, IodKind, Recx};
 use daos_fabric::{MemoryConfig, MemoryNetwork};

@@ -1,10 +1,10 @@
 //! An engine that keeps objects in maps, and does to its clients what a test asks for.
 
-use crate::agent::{Agent, AttachInfo};
-use crate::container::{ContParts, Container};
-use crate::context::Context;
-use crate::pool::{Pool, PoolParts};
-use crate::system::System;
+use crate::container::handle::{ContParts, Container};
+use crate::pool::handle::{Pool, PoolParts};
+use crate::runtime::agent::{Agent, AttachInfo};
+use crate::runtime::context::Context;
+use crate::runtime::system::System;
 use daos_common::checksum::{Kind, Scheme};
 use daos_common::pool_map::{PoolMap, RankPlace};
 use daos_common::{Der, Iod, IodKind, ObjectId, OperationId, Rank, Recx, Result};

@@ -1,8 +1,8 @@
 //! What the client does with answers that are not final.
 
 use super::fake::{World, start};
-use crate::memory::UserMemory;
-use crate::object::{OPEN_RO, OPEN_RW, Object};
+use crate::object::handle::{OPEN_RO, OPEN_RW, Object};
+use crate::runtime::memory::UserMemory;
 use daos_common::{Der, Iod, IodKind, Result};
 use daos_fabric::{MemoryConfig, MemoryNetwork};
 use daos_wire::Opcode;

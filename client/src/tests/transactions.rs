@@ -1,15 +1,15 @@
 //! The client's part of transactions: what is sent when, and what each state allows.
 
 use super::fake::{RANK, World, start};
-use crate::keys::Anchor;
-use crate::memory::UserMemory;
-use crate::object::{OPEN_RW, Object};
-use crate::transaction::{READ_ONLY, READS_APART, Status, Transaction, ZERO_COPY};
-use crate::view::View;
+use crate::object::anchor::Anchor;
+use crate::object::handle::{OPEN_RW, Object};
+use crate::runtime::memory::UserMemory;
+use crate::tx::transaction::{READ_ONLY, READS_APART, Status, Transaction, ZERO_COPY};
+use crate::tx::view::View;
 use daos_common::{Der, Iod, IodKind, Result, flags};
 use daos_fabric::{MemoryConfig, MemoryNetwork};
 use daos_wire::Opcode;
-use daos_wire::tx::{Premise, ReadScope, TxWrite};
+use daos_wire::tx::{Precondition, ReadScope, TxWrite};
 use futures_util::future::join;
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ fn one_epoch_and_parts_by_target() {
             let shard = part.target.target;
             let all = part.reads.iter().map(|read| read.oid).chain(part.writes.iter().map(|write| match write {
                 TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. } => *oid,
-                TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere | TxWrite::Staged(_) => {
+                TxWrite::Sums(_) | TxWrite::OutOfLine | TxWrite::Elsewhere | TxWrite::Staged(_) => {
                     panic!("neither checksums nor a data tier")
                 }
             }));
@@ -127,14 +127,14 @@ fn reads_apart() {
     world.run(tx.commit(&world.client)).unwrap();
 }
 
-/// Aim: premises go with the commit, at no epoch. Where nobody would check them, the transaction has to begin again: without writes,
+/// Aim: preconditions go with the commit, at no epoch. Where nobody would check them, the transaction has to begin again: without writes,
 /// and with an engine that can't, which isn't asked twice.
 #[test]
 fn premises() {
     let (world, object) = world();
     let commit = |writes: &[&str]| {
         let tx = open(&world, 0);
-        object.presume(&tx, b"d".into(), Premise::Absent).unwrap();
+        object.presume(&tx, b"d".into(), Precondition::Absent).unwrap();
         writes.iter().for_each(|dkey| world.run(put(&world, &object, &tx, dkey, &mut [1])).unwrap());
         world.run(tx.commit(&world.client)).map_err(|error| (error.code(), tx.status()))
     };

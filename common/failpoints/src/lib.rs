@@ -1,9 +1,9 @@
 //! Fail points: named places in the engine where the simulator stops a task and injects a fault.
 //!
 //! The simulator has the first who comes to one wait there ([`stop_at`]), does what is to happen, and lets it go on. Everything else goes
-//! on meanwhile, of the same engine, too. One moment at a time is watched, for a thread.
+//! on meanwhile, of the same engine, too. One fail point at a time is watched, for a thread.
 //!
-//! As [`crate::planted`], they are in the code only with the feature `planted`; else [`moment!`](crate::moment) is nothing at all.
+//! As [`crate::planted`], they are in the code only with the feature `planted`; else [`fail_point!`](crate::moment) is nothing at all.
 
 #![forbid(unsafe_code)]
 
@@ -17,23 +17,23 @@ use std::task::{Poll, Waker};
 
 /// Where somebody is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Moment {
-    /// A source has told the filled target of an object that it has for it.
+pub enum FailPoint {
+    /// A source has told the rebuilt target of an object that it has for it.
     ObjectListed,
     /// A source has looked up some of an object's versions, and is about to read their data.
     VersionsFound,
-    /// The filled target has dropped an object's old versions, and has written none.
+    /// The rebuilt target has dropped an object's old versions, and has written none.
     OldVersionsDropped,
     /// It has made a shard's change from the cells of others, and hasn't written it.
-    CellsRestored,
+    CellsReconstructed,
     /// It has written some of an object's versions; more are to come.
     PartWritten,
     /// It has written the last.
-    ObjectFilled,
+    ObjectRebuilt,
     /// It has all that it is to have, and is about to tell the pool service.
-    AllFilled,
+    AllRebuilt,
     /// The pool service has heard it.
-    FilledTold,
+    RebuiltReported,
     /// The pool service has made its next map, and nobody knows.
     MapMade,
     /// The next map comes to a rank; others have it, or will.
@@ -42,10 +42,10 @@ pub enum Moment {
     ShardLeaves,
     /// It was dropped.
     ShardLeft,
-    /// Merging is allowed, and about to begin.
-    MergingBegins,
-    /// Some versions are merged.
-    PartMerged,
+    /// Aggregation is allowed, and about to begin.
+    AggregationBegins,
+    /// Some versions are aggregated.
+    PartAggregated,
     /// The client has read what it doesn't overwrite of some rows.
     RowsRead,
     /// A participant of a transaction has prepared its part; others haven't.
@@ -56,31 +56,31 @@ pub enum Moment {
     Decided,
 }
 
-impl Moment {
+impl FailPoint {
     /// All of them.
-    pub const ALL: [Moment; 18] = [
-        Moment::ObjectListed,
-        Moment::VersionsFound,
-        Moment::OldVersionsDropped,
-        Moment::CellsRestored,
-        Moment::PartWritten,
-        Moment::ObjectFilled,
-        Moment::AllFilled,
-        Moment::FilledTold,
-        Moment::MapMade,
-        Moment::MapArrives,
-        Moment::ShardLeaves,
-        Moment::ShardLeft,
-        Moment::MergingBegins,
-        Moment::PartMerged,
-        Moment::RowsRead,
-        Moment::PartPrepared,
-        Moment::AllPrepared,
-        Moment::Decided,
+    pub const ALL: [FailPoint; 18] = [
+        FailPoint::ObjectListed,
+        FailPoint::VersionsFound,
+        FailPoint::OldVersionsDropped,
+        FailPoint::CellsReconstructed,
+        FailPoint::PartWritten,
+        FailPoint::ObjectRebuilt,
+        FailPoint::AllRebuilt,
+        FailPoint::RebuiltReported,
+        FailPoint::MapMade,
+        FailPoint::MapArrives,
+        FailPoint::ShardLeaves,
+        FailPoint::ShardLeft,
+        FailPoint::AggregationBegins,
+        FailPoint::PartAggregated,
+        FailPoint::RowsRead,
+        FailPoint::PartPrepared,
+        FailPoint::AllPrepared,
+        FailPoint::Decided,
     ];
 }
 
-/// Who has come to a moment.
+/// Who has come to a fail point.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Come {
     /// The engine that is there; [`Rank::NONE`]: it is a client.
@@ -92,7 +92,7 @@ pub struct Come {
 /// The moment that is watched.
 #[derive(Default)]
 struct Watch {
-    moment: Option<Moment>,
+    fail_point: Option<FailPoint>,
     /// So many pass by before one has to wait.
     passing: u32,
     come: Option<Come>,
@@ -104,10 +104,10 @@ thread_local! {
     static SMALL_STEPS: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Has whoever comes to a moment after so many others wait there until [`go_on`].
-pub fn stop_at(moment: Moment, others: u32) {
+/// Has whoever comes to a fail point after so many others wait there until [`go_on`].
+pub fn stop_at(fail_point: FailPoint, others: u32) {
     go_on();
-    WATCH.set(Watch { moment: Some(moment), passing: others, ..Watch::default() });
+    WATCH.set(Watch { fail_point: Some(fail_point), passing: others, ..Watch::default() });
 }
 
 /// Who waits, if somebody has come.
@@ -121,7 +121,7 @@ pub fn go_on() {
     before.waiting.into_iter().for_each(Waker::wake);
 }
 
-/// Has work that is done in steps pause after each, however short it was, so that moments lie between them.
+/// Has work that is done in steps pause after each, however short it was, so that fail points lie between them.
 pub fn take_small_steps(small: bool) {
     SMALL_STEPS.set(small);
 }
@@ -132,10 +132,10 @@ pub fn in_small_steps() -> bool {
     crate::planted::AVAILABLE && SMALL_STEPS.get()
 }
 
-/// Comes to a moment: waits there if that is watched, and nobody has come before. To be called by [`moment!`](crate::moment) alone.
-pub async fn pass(moment: Moment, here: Rank, with: Rank) {
+/// Comes to a fail point: waits there if that is watched, and nobody has come before. To be called by [`fail_point!`](crate::moment) alone.
+pub async fn pass(fail_point: FailPoint, here: Rank, with: Rank) {
     let is_meant = WATCH.with_borrow_mut(|watch| {
-        if watch.moment != Some(moment) || watch.come.is_some() {
+        if watch.fail_point != Some(fail_point) || watch.come.is_some() {
             return false;
         }
         if watch.passing > 0 {
@@ -160,26 +160,26 @@ pub async fn pass(moment: Moment, here: Rank, with: Rank) {
     .await;
 }
 
-/// Comes to a [`Moment`](crate::Moment): which one, the engine, and the one that it works with, as far as there are any.
+/// Comes to a [`FailPoint`](crate::Moment): which one, the engine, and the one that it works with, as far as there are any.
 #[cfg(feature = "planted")]
 #[macro_export]
-macro_rules! moment {
-    ($moment:ident) => {
-        $crate::moment!($moment, $crate::Rank::NONE)
+macro_rules! fail_point {
+    ($fail_point:ident) => {
+        $crate::fail_point!($fail_point, $crate::Rank::NONE)
     };
-    ($moment:ident, $here:expr) => {
-        $crate::moment!($moment, $here, $crate::Rank::NONE)
+    ($fail_point:ident, $here:expr) => {
+        $crate::fail_point!($fail_point, $here, $crate::Rank::NONE)
     };
-    ($moment:ident, $here:expr, $with:expr) => {{
+    ($fail_point:ident, $here:expr, $with:expr) => {{
         // What it takes to tell who is there is not held meanwhile.
         let (here, with) = ($here, $with);
-        $crate::pass($crate::Moment::$moment, here, with).await
+        $crate::pass($crate::FailPoint::$fail_point, here, with).await
     }};
 }
 
-/// Comes to a [`Moment`](crate::Moment); nothing in this build.
+/// Comes to a [`FailPoint`](crate::Moment); nothing in this build.
 #[cfg(not(feature = "planted"))]
 #[macro_export]
-macro_rules! moment {
-    ($($moment:tt)*) => {};
+macro_rules! fail_point {
+    ($($fail_point:tt)*) => {};
 }

@@ -3,7 +3,7 @@
 //! They are in the code only with the feature `planted`, which nothing but `daos_sim` asks for; else [`is`] is false
 //! wherever it stands. One at a time is switched on, for a thread.
 
-use crate::Moment;
+use crate::FailPoint;
 use std::cell::Cell;
 
 /// A bug.
@@ -24,13 +24,13 @@ pub enum Bug {
     /// What is sent again is carried out again.
     ResendAppliedTwice,
     /// A target that is back keeps what was changed while it was away.
-    FillSkipped,
+    RebuildSkipped,
     /// A target that is back may be read before it has what it missed.
-    ReadBeforeFilled,
+    ReadBeforeRebuilt,
     /// A participant doesn't hold the keys of what it has prepared.
     KeysNotHeld,
     /// An engine that was cut off, or stood still, answers reads as if it hadn't been.
-    ContactIgnored,
+    LeaseIgnored,
     /// Transactions are committed though what they have read has changed.
     ReadsNotValidated,
     /// What a commit stores is not flushed, and goes with the power.
@@ -40,7 +40,7 @@ pub enum Bug {
     /// Groups that had too few shards for a rebuild aren't frozen: their empty spares are read.
     DoubleFaultCountedOnce,
     /// Shards are where they are to be when the first target has all of its own.
-    FirstFilledIsAll,
+    FirstRebuiltIsAll,
     /// Removal of what has moved away takes shards that haven't.
     LiveShardsDropped,
     /// Writes to erasure-coded objects leave their parity as it was.
@@ -71,15 +71,15 @@ impl Bug {
         Bug::HandlesForgotten,
         Bug::EpochTooEarly,
         Bug::ResendAppliedTwice,
-        Bug::FillSkipped,
-        Bug::ReadBeforeFilled,
+        Bug::RebuildSkipped,
+        Bug::ReadBeforeRebuilt,
         Bug::KeysNotHeld,
-        Bug::ContactIgnored,
+        Bug::LeaseIgnored,
         Bug::ReadsNotValidated,
         Bug::CommitNotFlushed,
         Bug::MovesNotWritten,
         Bug::DoubleFaultCountedOnce,
-        Bug::FirstFilledIsAll,
+        Bug::FirstRebuiltIsAll,
         Bug::LiveShardsDropped,
         Bug::ParityNotUpdated,
         Bug::RestOfStripeForgotten,
@@ -91,12 +91,12 @@ impl Bug {
         Bug::NoUncertaintyWindow,
     ];
 
-    /// Moments around which a fault shows it, where chance hardly finds it; none: any story may.
-    pub fn moments(self) -> &'static [Moment] {
+    /// Moments around which a fault shows it, where chance hardly finds it; none: any run may.
+    pub fn fail_points(self) -> &'static [FailPoint] {
         match self {
-            Bug::InFlightMissed => &[Moment::AllPrepared, Moment::Decided],
-            Bug::OneSpeaksForAll => &[Moment::AllPrepared],
-            Bug::SnapshotsForgotten => &[Moment::ObjectListed],
+            Bug::InFlightMissed => &[FailPoint::AllPrepared, FailPoint::Decided],
+            Bug::OneSpeaksForAll => &[FailPoint::AllPrepared],
+            Bug::SnapshotsForgotten => &[FailPoint::ObjectListed],
             _ => &[],
         }
     }

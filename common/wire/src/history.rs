@@ -1,13 +1,13 @@
-//! The history of containers: snapshots, merging of versions, going back.
+//! The history of containers: snapshots, aggregation of versions, going back.
 //!
-//! The pool service keeps the snapshots; the targets keep the versions. What a target may merge follows from what it was
-//! told last ([`ContHistory`], newest `stamp` wins); a target that was told nothing merges nothing.
+//! The pool service keeps the snapshots; the targets keep the versions. What a target may aggregate follows from what it was
+//! told last ([`ContHistory`], newest `stamp` wins); a target that was told nothing aggregates nothing.
 //!
 //! A snapshot is made in two rounds, so that it holds every write acknowledged before it was asked for, none that began
 //! after it was answered, and never changes:
 //!
 //! ```text
-//! client ── ContSnapCreate ──▶ service ── Hold ──▶ every rank: merge nothing newer from here on; answer with the clock
+//! client ── ContSnapCreate ──▶ service ── Hold ──▶ every rank: aggregate nothing newer from here on; answer with the clock
 //!                                 │  epoch = the latest clock
 //!                                 ├── Close(epoch) ─▶ every rank: clocks go past it, writes under way at or below it end
 //!                                 │  the snapshot is made durable
@@ -26,9 +26,9 @@ pub struct ContHistory {
     pub stamp: Epoch,
     /// Epochs of the snapshots, ascending.
     pub snapshots: Vec<Epoch>,
-    /// A snapshot is being made: nothing may be merged now.
+    /// A snapshot is being made: nothing may be aggregated now.
     pub held: bool,
-    /// The pool's property `reclaim` lets versions be merged in the background.
+    /// The pool's property `reclaim` lets versions be aggregated in the background.
     pub background: bool,
 }
 
@@ -83,7 +83,7 @@ pub struct ContTargetReply {
     pub done: bool,
 }
 
-/// Asks for versions to be merged.
+/// Asks for versions to be aggregated.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ContAggregateRequest {
     /// The pool.

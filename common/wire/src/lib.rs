@@ -78,8 +78,8 @@ opcodes! {
 
     PoolMapPush = 33, "Pool service to engines, context 0: [`pool::PoolMapReply`] → ().";
     PoolTargetMap = 34, "Engine to pool service: [`pool::TargetMapRequest`] → [`pool::PoolMapReply`].";
-    PoolFillPlan = 35, "Engine to pool service: [`rebuild::FillPlanRequest`] → [`rebuild::FillPlanReply`].";
-    PoolTargetFilled = 36, "Engine to pool service: [`rebuild::TargetFilledRequest`] → ().";
+    PoolRebuildPlan = 35, "Engine to pool service: [`rebuild::FillPlanRequest`] → [`rebuild::FillPlanReply`].";
+    PoolTargetRebuilt = 36, "Engine to pool service: [`rebuild::TargetFilledRequest`] → ().";
     PoolReplicas = 37, "Pool service to engines, context 0: [`pool::ReplicasRequest`] → whether the rank has a replica.";
 
     ContChangeAcl = 39, "[`pool::ContChangeAclRequest`] → (). Since version 17.";
@@ -111,10 +111,10 @@ opcodes! {
     ObjQueryKey = 64, "Context of the target: [`object::ObjQueryKeyRequest`] → [`object::ObjQueryKeyReply`].";
     ObjKeyAnchor = 65, "Context of the target: [`object::ObjKeyAnchorRequest`] → [`object::ObjKeyAnchorReply`].";
     ObjVerify = 66, "Context of the target: [`object::ObjVerifyRequest`] → [`object::ObjVerifyReply`].";
-    FillList = 67, "Target to target: [`rebuild::FillListRequest`] → [`rebuild::FillListReply`].";
-    FillObject = 68, "Target to target: [`rebuild::FillObjectRequest`] → [`rebuild::FillObjectReply`].";
-    FillOperations = 69, "Target to target: [`rebuild::FillOperationsRequest`] → [`rebuild::FillOperationsReply`].";
-    FillCells = 71, "Target to target: [`rebuild::FillCellsRequest`] → [`rebuild::FillCellsReply`].";
+    RebuildScan = 67, "Target to target: [`rebuild::FillListRequest`] → [`rebuild::FillListReply`].";
+    RebuildPull = 68, "Target to target: [`rebuild::FillObjectRequest`] → [`rebuild::FillObjectReply`].";
+    RebuildResends = 69, "Target to target: [`rebuild::FillOperationsRequest`] → [`rebuild::FillOperationsReply`].";
+    RebuildCells = 71, "Target to target: [`rebuild::FillCellsRequest`] → [`rebuild::FillCellsReply`].";
     ObjPipeline = 70, "Context of the target: [`pipeline::ObjPipelineRequest`] → [`pipeline::ObjPipelineReply`].";
 
     TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";

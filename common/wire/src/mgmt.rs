@@ -60,7 +60,7 @@ pub struct PoolListReply {
     pub pools: Vec<PoolListEntry>,
 }
 
-/// Creates one rank's share of a pool. Repeating it is harmless.
+/// Creates one rank's shard of a pool. Repeating it is harmless.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TargetCreateRequest {
     /// The pool.
@@ -77,7 +77,7 @@ pub struct TargetCreateRequest {
     pub service_ranks: Vec<Rank>,
 }
 
-/// Destroys one rank's share of a pool. Repeating it is harmless.
+/// Destroys one rank's shard of a pool. Repeating it is harmless.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TargetDestroyRequest {
     /// The pool.

@@ -219,12 +219,12 @@ pub struct TargetSpaceReply {
     /// By target index: SCM, data tier.
     pub targets: Vec<[TierSpace; 2]>,
     /// By target index.
-    pub filled: Vec<FillProgress>,
+    pub filled: Vec<RebuildProgress>,
 }
 
 /// How far a target has come with what it gets from others: shards that move to it, or what it missed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct FillProgress {
+pub struct RebuildProgress {
     /// Objects it got.
     pub objects: u64,
     /// Changes of them.
@@ -680,7 +680,7 @@ pub struct PoolFilterContReply {
     pub containers: Vec<ContInfo>,
 }
 
-/// Tells a rank to drop its share of a container.
+/// Tells a rank to drop its pool shard of a container.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ContTargetDestroyRequest {
     /// The pool.

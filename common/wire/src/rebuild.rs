@@ -1,4 +1,4 @@
-//! Filling a target: what it missed while it was away, or is to have in another's place, it fetches from the replicas.
+//! Rebuilding a target: what it missed while it was away, or is to have in another's place, it fetches from the replicas.
 //!
 //! The pool map has the target as `Up`, or shards on their way to it: from that version on it takes part in their writes. What was
 //! written before, it asks of those who may be read, object by object:
@@ -22,34 +22,34 @@ use daos_common::{Epoch, Iod, OperationId, Rank, UnitOid};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-/// A filling of a target.
+/// A rebuild of a target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct TargetFill {
+pub struct TargetRebuild {
     /// The engine.
     pub rank: Rank,
     /// The target in it.
     pub target: u32,
     /// Version of the map that has lost it: if there is a later one, this is void.
     pub lost_in: u32,
-    /// [`daos_common::pool_map::PoolMap::moving_since`] of the map that it is filled by.
+    /// [`daos_common::pool_map::PoolMap::moving_since`] of the map that it is rebuilt by.
     pub moving_since: u32,
     /// When it began, by the target's clock: of two the later one counts.
     pub began: Epoch,
 }
 
-/// Asks what is to be filled.
+/// Asks what is to be rebuilt.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillPlanRequest {
+pub struct RebuildPlanRequest {
     /// The pool.
     pub pool: Uuid,
-    /// What begins with the answer. Objects lack something while they are filled, also those that were whole before: until the
+    /// What begins with the answer. Objects lack something while they are rebuilt, also those that were whole before: until the
     /// target says anew that it has all, it hasn't.
-    pub fill: Option<TargetFill>,
+    pub fill: Option<TargetRebuild>,
 }
 
-/// A container to be filled.
+/// A container to be rebuilt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillCont {
+pub struct RebuildCont {
     /// The container.
     pub cont: Uuid,
     /// Where its objects are.
@@ -60,20 +60,20 @@ pub struct FillCont {
     pub cell: u64,
 }
 
-/// What is to be filled.
+/// What is to be rebuilt.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillPlanReply {
+pub struct RebuildPlanReply {
     /// The containers that there are.
-    pub containers: Vec<FillCont>,
+    pub containers: Vec<RebuildCont>,
 }
 
 /// Tells that a target has all it missed, and all that it is to have.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct TargetFilledRequest {
+pub struct TargetRebuiltRequest {
     /// The pool.
     pub pool: Uuid,
     /// What has ended.
-    pub fill: TargetFill,
+    pub fill: TargetRebuild,
     /// Shards that it is to give away, and that nobody can take: it keeps all it has then.
     pub stranded: u64,
     /// Unclean containers that it has left out, because the outcome of a transaction in them can't be found. Since version 17.
@@ -82,7 +82,7 @@ pub struct TargetFilledRequest {
 
 /// Asks a target which operations were carried out, so that one that is sent again to the asker has no effect twice.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillOperationsRequest {
+pub struct RebuildResendsRequest {
     /// The pool.
     pub pool: Uuid,
     /// The container.
@@ -95,14 +95,14 @@ pub struct FillOperationsRequest {
 
 /// Some of the operations that were carried out.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillOperationsReply {
+pub struct RebuildResendsReply {
     /// The last one of each slot, with its epoch; empty at the end.
     pub operations: Vec<(OperationId, Epoch)>,
 }
 
 /// Asks a target for the objects that it is the source of.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillListRequest {
+pub struct RebuildScanRequest {
     /// The pool.
     pub pool: Uuid,
     /// The container.
@@ -117,9 +117,9 @@ pub struct FillListRequest {
     pub after: Option<UnitOid>,
 }
 
-/// An object to be filled.
+/// An object to be rebuilt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillEntry {
+pub struct RebuildEntry {
     /// The asker's shard.
     pub own: UnitOid,
     /// The source's.
@@ -132,9 +132,9 @@ pub struct FillEntry {
 
 /// Some of a source's objects.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillListReply {
+pub struct RebuildScanReply {
     /// The objects.
-    pub objects: Vec<FillEntry>,
+    pub objects: Vec<RebuildEntry>,
     /// Where to go on; `None` at the end.
     pub next: Option<UnitOid>,
     /// Everything that was written up to this epoch is in the list.
@@ -143,7 +143,7 @@ pub struct FillListReply {
 
 /// Asks for an object's versions.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillObjectRequest {
+pub struct RebuildPullRequest {
     /// The pool.
     pub pool: Uuid,
     /// The container.
@@ -161,14 +161,14 @@ pub struct FillObjectRequest {
 }
 
 /// Some of an object's versions, in the order in which they are to be written. The payload is the encoded list of
-/// [`FillChange`]s; the fabric moves a long one by RMA.
+/// [`RebuildChange`]s; the fabric moves a long one by RMA.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillObjectReply {
+pub struct RebuildPullReply {
     /// Number of the pass; 0: it is complete.
     pub pass: u64,
     /// The pass has all versions up to this epoch, and none later.
     pub until: Epoch,
-    /// Versions up to this epoch are merged.
+    /// Versions up to this epoch are aggregated.
     pub aggregated_to: Epoch,
     /// When a dkey of the source's shard was last created or punched; 0 if that isn't known.
     pub keys_changed: Epoch,
@@ -176,7 +176,7 @@ pub struct FillObjectReply {
 
 /// Asks a shard of an erasure-coded object for records of an array, to make those of another from.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillCellsRequest {
+pub struct RebuildCellsRequest {
     /// The pool.
     pub pool: Uuid,
     /// The container.
@@ -193,12 +193,12 @@ pub struct FillCellsRequest {
     pub epoch: Epoch,
 }
 
-/// Answer to a [`FillCellsRequest`]; the payload is the data, with zeros in holes.
+/// Answer to a [`RebuildCellsRequest`]; the payload is the data, with zeros in holes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillCellsReply {
+pub struct RebuildCellsReply {
     /// The epoch that was asked for, or, without data, the next one whose state is kept.
     pub epoch: Epoch,
-    /// Versions up to this epoch are merged.
+    /// Versions up to this epoch are aggregated.
     pub aggregated_to: Epoch,
     /// Bytes of a record; 0: there is none.
     pub size: u64,
@@ -206,14 +206,14 @@ pub struct FillCellsReply {
 
 /// Writes at one epoch.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct FillChange {
+pub struct RebuildChange {
     /// The epoch.
     pub epoch: Epoch,
     /// The writes, with the source's shard.
     pub writes: Vec<TxWrite>,
 }
 
-impl FillChange {
+impl RebuildChange {
     /// Bytes of the data that its updates describe, whether it is there or not.
     pub fn bytes(&self) -> u64 {
         let iods = self.writes.iter().flat_map(|write| match write {

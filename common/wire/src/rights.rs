@@ -35,9 +35,9 @@ impl Opcode {
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
             | PoolReplicas => Right::Engine,
-            PoolMapPush | PoolTargetMap | PoolFillPlan | PoolTargetFilled => Right::Engine,
+            PoolMapPush | PoolTargetMap | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory => Right::Engine,
-            FillList | FillObject | FillOperations | FillCells | TxPrepare | TxDecide | TxStatus | TxKept => {
+            RebuildScan | RebuildPull | RebuildResends | RebuildCells | TxPrepare | TxDecide | TxStatus | TxKept => {
                 Right::Engine
             }
         }

@@ -36,8 +36,8 @@
 //! else it could miss one write and see a later one that an engine with a slower clock has made. So transactions are strictly
 //! serialisable. A pool on one rank has one clock, and needs neither.
 //!
-//! A client that believes to know what a dkey holds may send that as a [`Premise`] instead of reading. It is locked and checked where
-//! a read would be, by its contents. An engine that doesn't know premises refuses its part, so that nothing happens; the client
+//! A client that believes to know what a dkey holds may send that as a [`Precondition`] instead of reading. It is locked and checked where
+//! a read would be, by its contents. An engine that doesn't know preconditions refuses its part, so that nothing happens; the client
 //! reads from then on. A leader that refuses tells what it has instead ([`Peek`]), so that the next try needs no read either.
 //!
 //! Large data need not go through the leader. Before the commit the client has each target read its own to its place
@@ -90,7 +90,8 @@ pub enum ReadScope {
         /// The dkey.
         dkey: Key,
         /// What is presumed.
-        premise: Premise,
+        #[serde(rename = "premise")]
+        precondition: Precondition,
     },
 }
 
@@ -114,7 +115,8 @@ impl ReadScope {
 
 /// What a dkey is presumed to hold.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub enum Premise {
+#[serde(rename = "Premise")]
+pub enum Precondition {
     /// Nothing.
     Absent,
     /// An array of bytes that begins with these. They count only where the target has them at hand: not on its data tier, nor with
@@ -172,7 +174,8 @@ pub enum TxWrite {
     Sums(Sums),
     /// The large values of the update that follows are on the data tier, and its data has only the others. In what a target keeps of a
     /// transaction, never in a message.
-    Far,
+    #[serde(rename = "Far")]
+    OutOfLine,
     /// The data of the arrays of the update that follows is with other shards: these records exist, and the update has only the
     /// single values' data.
     Elsewhere,
@@ -363,7 +366,7 @@ impl Peek {
     pub const DKEYS_MAX: usize = 4;
 }
 
-/// What a [`Peek`] has seen, verified by its checksums. It is of no epoch, and may be out of date: good only for another premise.
+/// What a [`Peek`] has seen, verified by its checksums. It is of no epoch, and may be out of date: good only for another precondition.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Peeked {
     /// The object.

@@ -3,11 +3,11 @@
 //!
 //! It holds at most one pool and one container, those opened last.
 
+use daos_api::NO_TX;
 use daos_api::{ContRef, Container, FetchValue, Object, ObjectMode, Pool, PropList, UpdateValue, generate_oid};
 use daos_common::acl::{Acl, OPEN_EVICT_ALL};
 use daos_common::props::co;
 use daos_common::{Der, ObjectId, Result, flags};
-use daos_dfs::superblock::NO_TX;
 use std::io::{BufRead, Write};
 
 /// What is open; the container is closed first.

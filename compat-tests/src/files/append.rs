@@ -2,13 +2,11 @@
 
 use crate::{Place, create, open, pool};
 use daos_api::Container;
-use daos_dfs::entry::PATH_MAX;
-use daos_dfs::io;
-use daos_dfs::mount::Dfs;
-use daos_dfs::node::Node;
-use daos_sys as sys;
+use daos_dfs::layout::entry::PATH_MAX;
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::io;
 use std::process::Command;
-use std::ptr::null_mut;
 
 const PROCESSES: u64 = 4;
 /// Pieces of one process; each has a length of its own.
@@ -85,28 +83,14 @@ fn more_than_a_transaction(dfs: &Dfs) {
 fn append(dfs: &Dfs, file: &Node, bytes: &[u8]) -> u64 {
     // Two parts, to see that a list is taken in order.
     let (first, second) = bytes.split_at(bytes.len() / 3);
-    let mut iovs = [first, second].map(|part| iov(part.as_ptr().cast_mut(), part.len()));
-    let mut list = sys::d_sg_list_t { sg_nr: 2, sg_nr_out: 0, sg_iovs: iovs.as_mut_ptr() };
-    // SAFETY: list and buffers live through the call, which only reads the data.
-    unsafe { io::append(dfs, file, &mut list) }.expect("an append")
+    io::append(dfs, file, daos_api::Buffers::of_parts(&[first, second])).expect("an append")
 }
 
 fn read_all(dfs: &Dfs, file: &Node) -> Vec<u8> {
     let size = file.file().expect("a file").size(dfs.tx).expect("a size");
     let mut bytes = vec![0; size as usize + PATH_MAX];
-    let mut iovs = [iov(bytes.as_mut_ptr(), bytes.len())];
-    let mut list = sys::d_sg_list_t { sg_nr: 1, sg_nr_out: 0, sg_iovs: iovs.as_mut_ptr() };
-    let mut read = 0;
-    // SAFETY: all of it lives through the call, and the buffer is ours alone.
-    unsafe {
-        let ranges = io::whole_range(&mut list, 0).expect("a range");
-        io::read(dfs, file, ranges, &mut list, &mut read, null_mut()).expect("a read");
-    }
+    let read = io::read_at(dfs, file, 0, &mut bytes).expect("a read") as u64;
     assert_eq!(read, size);
     bytes.truncate(read as usize);
     bytes
-}
-
-fn iov(base: *mut u8, bytes: usize) -> sys::d_iov_t {
-    sys::d_iov_t { iov_buf: base.cast(), iov_buf_len: bytes, iov_len: bytes }
 }

@@ -3,10 +3,12 @@
 
 use super::{NOW, pool};
 use daos_api::Container;
+use daos_api::NO_TX;
 use daos_common::flags;
-use daos_dfs::entry::{self, offset};
-use daos_dfs::mount::Dfs;
-use daos_dfs::superblock::{self, NO_TX};
+use daos_dfs::layout::entry;
+use daos_dfs::layout::entry::offset;
+use daos_dfs::layout::superblock;
+use daos_dfs::mount::dfs::Dfs;
 
 pub fn run(what: &str) {
     let name = std::env::var("DAOS_CONT").expect("DAOS_CONT names a container");

@@ -1,9 +1,9 @@
 //! A file that one mount reads at its end while another makes it longer, as by `tail -f`.
 
 use crate::{Place, open};
-use daos_dfs::io;
-use daos_dfs::mount::Ids;
-use daos_dfs::node::{self, OpenRequest};
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::ops::io;
+use daos_dfs::ops::open::OpenRequest;
 
 /// No record lies in two chunks: such a write is two, with a hole for a moment. Reads do.
 const RECORD_BYTES: usize = 16;
@@ -15,7 +15,7 @@ pub fn run() {
     let (writer, reader) = (&place.mount(false), &place.mount(false));
     let (mode, flags, owner) = (libc::S_IFREG | 0o644, libc::O_CREAT | libc::O_RDWR, Ids::of_process());
     let request = OpenRequest { mode, flags, class: 0, chunk_bytes: CHUNK_BYTES, target: None, owner };
-    let (file, _) = node::open(writer, &writer.root, b"log", request).expect("a file");
+    let (file, _) = daos_dfs::ops::open::open(writer, &writer.root, b"log", request).expect("a file");
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| {
             for offset in (0..FILE_BYTES).step_by(RECORD_BYTES) {

@@ -2,12 +2,16 @@
 
 use crate::{Place, create, errno, open};
 use daos_api::{Anchor, Container};
-use daos_dfs::attr::{self, Change};
-use daos_dfs::check::{Wanted, check};
-use daos_dfs::entry::Time;
-use daos_dfs::mount::{Dfs, Ids};
-use daos_dfs::node::Node;
-use daos_dfs::{dir, global, links, lookup, names, xattr};
+use daos_dfs::admin::check::{Wanted, check};
+use daos_dfs::admin::global;
+use daos_dfs::inode::links;
+use daos_dfs::layout::entry::Time;
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::attr;
+use daos_dfs::ops::setattr;
+use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::{dir, lookup, names, xattr};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub fn run() {
@@ -32,8 +36,8 @@ fn lost_names() {
         for (first, others) in [("some", &["some2", "some3"][..]), ("all", &["all2"])] {
             let file = create(&dfs, root, first);
             fill(&dfs, &file);
-            others.iter().for_each(|name| names::link(&dfs, &file, root, name.as_bytes()).expect("a name"));
-            attr::chmod(&dfs, root, Some(first.as_bytes()), 0o640).expect("chmod");
+            others.iter().for_each(|name| links::link(&dfs, &file, root, name.as_bytes()).expect("a name"));
+            setattr::chmod(&dfs, root, Some(first.as_bytes()), 0o640).expect("chmod");
         }
         for name in [&b"some3"[..], b"all", b"all2"] {
             root.directory().expect("the root").object.punch_dkey(dfs.tx, 0, name).expect("a name lost");
@@ -75,19 +79,19 @@ fn one_file_many_names(dfs: &Dfs, other: &Dfs) {
     xattr::set(dfs, &file, b"user.early", b"1", 0).expect("an attribute");
     let early = open(other, theirs, "a", libc::O_RDWR).expect("the file");
     assert_eq!(links_of(dfs, "a"), 1);
-    names::link(dfs, &file, root, b"b").expect("a second name");
-    assert_eq!(errno(names::link(dfs, &file, root, b"b")), libc::EEXIST);
-    assert_eq!(errno(names::link(dfs, root, root, b"c")), libc::EPERM);
+    links::link(dfs, &file, root, b"b").expect("a second name");
+    assert_eq!(errno(links::link(dfs, &file, root, b"b")), libc::EEXIST);
+    assert_eq!(errno(links::link(dfs, root, root, b"c")), libc::EPERM);
     names::mkdir(dfs, root, b"dir", 0o755, 0, Ids::of_process()).expect("a directory");
     let directory = lookup::lookup(dfs, b"/dir", libc::O_RDWR).expect("the directory").node;
-    names::link(dfs, &file, &directory, b"c").expect("a third name");
+    links::link(dfs, &file, &directory, b"c").expect("a third name");
     assert_eq!((links_of(dfs, "a"), links_of(other, "b")), (3, 3));
 
     // Everything that belongs to the file is the same by all names, also through a node opened before there were several.
-    attr::chmod(other, theirs, Some(b"b"), 0o600).expect("chmod");
-    attr::chown(dfs, &directory, Some(b"c"), 77, u32::MAX, 0).expect("chown");
+    setattr::chmod(other, theirs, Some(b"b"), 0o600).expect("chmod");
+    setattr::chown(dfs, &directory, Some(b"c"), 77, u32::MAX, 0).expect("chown");
     let mtime = Time { seconds: 1_000_000_000, nanos: 3 };
-    attr::set(other, &early, Change { mtime: Some(mtime), ..Change::default() }).expect("mtime");
+    setattr::set(other, &early, Change { mtime: Some(mtime), ..Change::default() }).expect("mtime");
     xattr::set(other, &early, b"user.late", b"22", libc::XATTR_CREATE).expect("an attribute");
     for (directory, name) in [(root, &b"a"[..]), (root, b"b"), (&directory, b"c")] {
         let stat = attr::stat(dfs, directory, Some(name)).expect("a stat");
@@ -106,7 +110,7 @@ fn one_file_many_names(dfs: &Dfs, other: &Dfs) {
     assert_eq!(attr::stat_node(other, &passed).expect("a stat").links, 2);
     xattr::remove(other, &passed, b"user.early").expect("an attribute less");
     assert_eq!(errno(xattr::remove(dfs, &file, b"user.early")), libc::ENODATA);
-    names::link(dfs, &file, root, b"a").expect("a name again");
+    links::link(dfs, &file, root, b"a").expect("a name again");
     names::remove(other, theirs, b"b", false).expect("a name less");
     names::remove(dfs, root, b"a", false).expect("a name less");
     assert_eq!(attr::stat(dfs, &directory, Some(b"c")).expect("a stat").links, 1);
@@ -114,7 +118,7 @@ fn one_file_many_names(dfs: &Dfs, other: &Dfs) {
     names::remove(dfs, &directory, b"c", false).expect("the last name");
     assert!(!alive(dfs, &file), "the object outlives its last name");
     assert_eq!(errno(attr::stat_node(dfs, &file)), libc::ENOENT);
-    assert_eq!(errno(names::link(dfs, &file, root, b"z")), libc::ENOENT);
+    assert_eq!(errno(links::link(dfs, &file, root, b"z")), libc::ENOENT);
 }
 
 fn replaced_and_moved(dfs: &Dfs) {
@@ -123,7 +127,7 @@ fn replaced_and_moved(dfs: &Dfs) {
     fill(dfs, &file);
     fill(dfs, &single);
     for name in [&b"m2"[..], b"m3", b"m4"] {
-        names::link(dfs, &file, root, name).expect("a name");
+        links::link(dfs, &file, root, name).expect("a name");
     }
     // Two names of one file: rename(2) does nothing.
     assert_eq!(names::rename(dfs, root, b"m1", root, b"m2").expect("a rename").replaced, None);
@@ -152,8 +156,8 @@ fn whole_trees(dfs: &Dfs) {
     let tree = lookup::lookup(dfs, b"/tree", libc::O_RDWR).expect("the directory").node;
     let file = create(dfs, &tree, "inner");
     fill(dfs, &file);
-    names::link(dfs, &file, &tree, b"inner2").expect("a name");
-    names::link(dfs, &file, root, b"outer").expect("a name");
+    links::link(dfs, &file, &tree, b"inner2").expect("a name");
+    links::link(dfs, &file, root, b"outer").expect("a name");
     names::remove(dfs, root, b"tree", true).expect("the tree goes");
     assert_eq!(links_of(dfs, "outer"), 1);
     assert!(alive(dfs, &file));
@@ -189,7 +193,7 @@ fn concurrent_names(place: &Place, balanced: bool) {
     let dfs = place.mount(balanced);
     let file = create(&dfs, &dfs.root, "shared");
     fill(&dfs, &file);
-    names::link(&dfs, &file, &dfs.root, b"keep").expect("a name");
+    links::link(&dfs, &file, &dfs.root, b"keep").expect("a name");
     std::thread::scope(|scope| {
         for thread in 0..THREADS {
             let mounted = place.mount(balanced);

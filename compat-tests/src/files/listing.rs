@@ -4,9 +4,9 @@ use crate::{NOW, Place, create, errno, open_folder};
 use daos_api::{Anchor, Container};
 use daos_common::flags::OPEN_RW;
 use daos_common::oclass::ObjectClass;
-use daos_dfs::mount::Dfs;
-use daos_dfs::node::Node;
-use daos_dfs::{dir, names};
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::{dir, names};
 use std::time::Duration;
 
 const FILES: usize = 1500;

@@ -15,11 +15,13 @@ mod space;
 mod stale;
 
 use daos_api::{Container, Pool, PropList};
-use daos_dfs::cont;
+use daos_dfs::admin::cont;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::{Dfs, Ids};
-use daos_dfs::node::{self, Node, OpenRequest};
-use daos_dfs::superblock::{Attributes, MODE_BALANCED};
+use daos_dfs::layout::superblock::{Attributes, MODE_BALANCED};
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
 
 /// An epoch for "now" in a mount.
 const NOW: u64 = u64::MAX;
@@ -55,14 +57,14 @@ fn pool() -> Pool {
 fn open(dfs: &Dfs, parent: &Node, name: &str, flags: i32) -> Result<Node> {
     let mode = libc::S_IFREG | 0o644;
     let request = OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target: None, owner: Ids::of_process() };
-    node::open(dfs, parent, name.as_bytes(), request).map(|(node, _)| node)
+    open::open(dfs, parent, name.as_bytes(), request).map(|(node, _)| node)
 }
 
 /// Opens a folder, which is made of a class if it isn't there.
 fn open_folder(dfs: &Dfs, parent: &Node, name: &str, class: u32) -> Node {
     let (mode, flags) = (libc::S_IFDIR | 0o755, libc::O_CREAT | libc::O_RDWR);
     let request = OpenRequest { mode, flags, class, chunk_bytes: 0, target: None, owner: Ids::of_process() };
-    node::open(dfs, parent, name.as_bytes(), request).expect("a folder").0
+    open::open(dfs, parent, name.as_bytes(), request).expect("a folder").0
 }
 
 fn create(dfs: &Dfs, parent: &Node, name: &str) -> Node {

@@ -2,12 +2,13 @@
 //! on a local file system.
 
 use crate::{Place, open};
+use daos_api::NO_TX;
 use daos_dfs::errno::Result;
-use daos_dfs::mount::Ids;
-use daos_dfs::node::{self, OpenRequest};
-use daos_dfs::paths::PathFs;
-use daos_dfs::superblock::NO_TX;
-use daos_dfs::{lookup, names};
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::paths::PathFs;
+use daos_dfs::ops::{lookup, names};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -53,7 +54,7 @@ pub fn run() {
     assert!(deep > STEPS / 50, "only {deep} paths of three names or more have led anywhere");
     replaced(&mounts).expect("a replaced file");
     series(&mounts).expect("a series");
-    surveyed(&mounts).expect("a folder that is read ahead");
+    changed_meanwhile(&mounts).expect("files that change");
     moves_show(&mounts[0]).expect("moves");
     long_way(&mounts[0]).expect("a long way");
 }
@@ -93,8 +94,8 @@ fn series([own, other]: &[PathFs; 2]) -> Result<()> {
     Ok(())
 }
 
-/// Each file has its own size, though it has changed since its entry was read ahead.
-fn surveyed([own, other]: &[PathFs; 2]) -> Result<()> {
+/// Each file has its own size, though another mount changes it right before.
+fn changed_meanwhile([own, other]: &[PathFs; 2]) -> Result<()> {
     const FILES: u64 = 400;
     let name = |number: u64| format!("/many/{number}");
     let size = |number| own.stat(name(number).as_bytes(), 0).ok().map(|stat| stat.size);
@@ -166,8 +167,13 @@ fn act(fs: &PathFs, deed: Deed, path: &str, other: &str) -> Result<()> {
         Deed::Resize { bytes } => resize(lookup::lookup_in(dfs, &parent, &name, libc::O_RDWR)?.node, bytes),
         Deed::Symlink => {
             let (mode, target) = (libc::S_IFLNK, Some(other.as_bytes()));
-            node::open(dfs, &parent, &name, OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target, owner })
-                .map(drop)
+            daos_dfs::ops::open::open(
+                dfs,
+                &parent,
+                &name,
+                OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target, owner },
+            )
+            .map(drop)
         }
         Deed::Remove | Deed::RemoveAll => names::remove(dfs, &parent, &name, matches!(deed, Deed::RemoveAll)).map(drop),
         Deed::Rename => place(other).and_then(|to| names::rename(dfs, &parent, &name, &to.0, &to.1)).map(drop),

@@ -2,10 +2,10 @@
 //! name, and none after.
 
 use crate::{Place, create, errno, open};
-use daos_dfs::mount::Dfs;
-use daos_dfs::names;
-use daos_dfs::node::Node;
-use daos_dfs::superblock::NO_TX;
+use daos_api::NO_TX;
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::names;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::scope;
 

@@ -1,13 +1,12 @@
 //! Space of sparse files, and of the pool.
 
 use crate::{Place, create};
-use daos_dfs::attr::stat_node;
-use daos_dfs::io;
-use daos_dfs::mount::Dfs;
-use daos_dfs::node::Node;
-use daos_dfs::space::of_pool;
-use daos_sys as sys;
-use std::ptr::null_mut;
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::attr::stat_node;
+use daos_dfs::ops::io;
+use daos_dfs::ops::size;
+use daos_dfs::ops::space::of_pool;
 
 const CHUNK: u64 = 1 << 20;
 
@@ -27,13 +26,13 @@ pub fn run() {
     // Far behind: few chunks of many.
     write(&dfs, &file, 5000 * CHUNK, 7);
     holds(&dfs, &file, 1527);
-    daos_dfs::size::punch(&dfs, &file, 100, 200).expect("a hole");
+    size::punch(&dfs, &file, 100, 200).expect("a hole");
     holds(&dfs, &file, 1327);
     // A long file without holes, and one hole of whole chunks.
     let full = create(&dfs, &dfs.root, "full");
     write(&dfs, &full, 0, 12 * CHUNK + 5);
     holds(&dfs, &full, 12 * CHUNK + 5);
-    daos_dfs::size::punch(&dfs, &full, 2 * CHUNK, 3 * CHUNK).expect("a hole");
+    size::punch(&dfs, &full, 2 * CHUNK, 3 * CHUNK).expect("a hole");
     holds(&dfs, &full, 9 * CHUNK + 5);
     let after = of_pool(&dfs).expect("the pool's space");
     assert!(after.free < before.free && after.total == before.total, "{before:?} {after:?}");
@@ -45,12 +44,5 @@ fn holds(dfs: &Dfs, file: &Node, bytes: u64) {
 }
 
 fn write(dfs: &Dfs, file: &Node, offset: u64, bytes: u64) {
-    let mut data = vec![7u8; bytes as usize];
-    let mut iov = sys::d_iov_t { iov_buf: data.as_mut_ptr().cast(), iov_buf_len: data.len(), iov_len: data.len() };
-    let mut list = sys::d_sg_list_t { sg_nr: 1, sg_nr_out: 0, sg_iovs: &mut iov };
-    // SAFETY: list and buffer live through the call, which only reads the data.
-    unsafe {
-        let ranges = io::whole_range(&mut list, offset).expect("a range");
-        io::write(dfs, file, ranges, &mut list, null_mut()).expect("a write");
-    }
+    io::write_at(dfs, file, offset, &vec![7u8; bytes as usize]).expect("a write");
 }

@@ -2,11 +2,13 @@
 //! remembers nothing and presumes nothing.
 
 use crate::{Place, create, errno, open, open_folder};
+use daos_api::NO_TX;
 use daos_dfs::errno::Result;
-use daos_dfs::mount::Dfs;
-use daos_dfs::node::Node;
-use daos_dfs::superblock::NO_TX;
-use daos_dfs::{attr, names, xattr};
+use daos_dfs::inode::links;
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::setattr;
+use daos_dfs::ops::{attr, names, xattr};
 
 /// Something that is done about a name in a folder.
 type Deed = (&'static str, fn(&Dfs, &Node, &str) -> Result<()>);
@@ -15,9 +17,9 @@ const BY_OTHER: [Deed; 8] = [
     ("nothing", |_, _, _| Ok(())),
     ("remove", remove),
     ("move away", |dfs, folder, name| rename(dfs, folder, name, "aside")),
-    ("chmod", |dfs, folder, name| attr::chmod(dfs, folder, Some(name.as_bytes()), 0o600)),
+    ("chmod", |dfs, folder, name| setattr::chmod(dfs, folder, Some(name.as_bytes()), 0o600)),
     ("setxattr", |dfs, folder, name| xattr::set(dfs, &open(dfs, folder, name, libc::O_RDWR)?, b"user.x", b"1", 0)),
-    ("link", |dfs, folder, name| names::link(dfs, &open(dfs, folder, name, libc::O_RDWR)?, folder, b"aside")),
+    ("link", |dfs, folder, name| links::link(dfs, &open(dfs, folder, name, libc::O_RDWR)?, folder, b"aside")),
     ("another file", |dfs, folder, name| {
         let _maybe_there = rename(dfs, folder, name, "aside");
         filled(dfs, folder, name, 3);

@@ -3,9 +3,10 @@
 use crate::{contents, locations, open, variable};
 use daos_api::{Container, Pool};
 use daos_common::acl::{Acl, Entry};
-use daos_dfs::lookup::lookup;
-use daos_dfs::mount::{Dfs, Ids};
-use daos_dfs::{errno::Errno, io, names};
+use daos_dfs::errno::Errno;
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::ops::lookup::lookup;
+use daos_dfs::ops::{io, names};
 use daos_object_store::DaosStore;
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutResult};

@@ -86,17 +86,15 @@ const COSTS: [(&str, [(u32, u32); 2]); 44] = [
     ("lookup with stat, in a series", [(4, 1), (4, 1)]),
     (GUESS_REFUSED, [(5, 2), (5, 2)]),
     ("stat, after a series", [(3, 2), (3, 2)]),
-    // The entry; the commit.
-    ("rename, not seen", [(2, 2), (2, 2)]),
+    // Both names and the attributes at the same time; the commit.
+    ("rename, not seen", [(4, 2), (4, 2)]),
     // A commit whose refusal tells what has the new name; the commit.
     ("replace, not seen", [(2, 2), (2, 2)]),
-    ("replace, neither seen", [(3, 3), (3, 3)]),
-    // Both names and the attributes at the same time; the commit.
+    ("replace, neither seen", [(4, 2), (4, 2)]),
     ("the next such", [(4, 2), (4, 2)]),
     // The entry; the commit of the name and the object.
     ("unlink, not seen", [(2, 2), (2, 2)]),
-    // The directory has been listed meanwhile.
-    ("stat, after many not seen", [(3, 1), (3, 1)]),
+    ("stat, after many not seen", [(3, 2), (3, 2)]),
     // By the first one again, after a commit whose refusal tells the entry.
     ("unlink, replaced", [(2, 2), (2, 2)]),
     // A commit for each.

@@ -27,9 +27,9 @@ pub(crate) const FAULTY: &str = "it is marked faulty and takes no more writes; `
 pub enum Kind {
     /// Large values.
     Data = 0,
-    /// The journal of a store's metadata.
+    /// The WAL of a store's metadata.
     Log = 1,
-    /// The image of a store's metadata.
+    /// The checkpoint of a store's metadata.
     Image = 2,
     /// Memory of a store's metadata that isn't needed just now. Nothing in it counts after the process.
     Memory = 3,

@@ -1,6 +1,6 @@
 //! The data tier: large values on files and block devices, through io_uring with O_DIRECT.
 //!
-//! A [`Device`] (bdev class `file`, `kdev` or `nvme`) holds blobs, each one target's share of one pool. The service thread
+//! A [`Device`] (bdev class `file`, `kdev` or `nvme`) holds blobs, each one target's shard of one pool. The service thread
 //! makes and deletes blobs; each target thread opens its blob with its own [`Ring`] and moves bytes. Called by the
 //! engine and nobody else; knows nothing of keys and values.
 //!

@@ -53,7 +53,7 @@ fn device_at(path: &Path) -> PathBuf {
     if is_spdk() { format!("aio:{}", path.display()).into() } else { path.to_owned() }
 }
 
-/// A formatted file in a folder of its own.
+/// A formatted file in a directory of its own.
 fn formatted(bytes: u64) -> (tempfile::TempDir, PathBuf) {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("bdev");

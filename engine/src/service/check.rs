@@ -1,13 +1,17 @@
-//! What a check of the system wants of ranks: what they have of pools, and repairs. daos_server compares, and decides.
+//! The engine's part of the system checker: reports what a rank has of each pool, and carries out repairs. daos_server compares and
+//! decides.
 //!
 //! An engine that is started for a check (`-C`) has its pools open, with their services, but no client gets at them.
 
-use super::Service;
-use crate::pool::PoolService;
+use super::state::Service;
+use crate::pool::service::PoolService;
+use crate::pool_db::db::PoolDb;
+use crate::service::replicas;
 use daos_common::{Der, Error, Rank, Result};
-use daos_datapath::storage::Storage;
+use daos_datapath::storage::directory::Storage;
 use daos_proto::Message;
-use daos_proto::chk::{LookReq, LookResp, MendReq, PoolLook, RankLook, ServiceLook, mend_req::Deed};
+use daos_proto::chk::mend_req::Deed;
+use daos_proto::chk::{LookReq, LookResp, MendReq, PoolLook, RankLook, ServiceLook};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::DaosResp;
 use daos_wire::Opcode;
@@ -18,36 +22,6 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 impl Service {
-    /// Keeps clients out, or lets them in.
-    pub fn keep_clients_out(&self, closed: bool) {
-        self.closed.set(closed);
-    }
-
-    /// Whether clients are kept out.
-    pub fn keeps_clients_out(&self) -> bool {
-        self.closed.get()
-    }
-
-    /// # Errors
-    /// `BUSY`: a client's operation, and clients are kept out. Targets ask for each new handle whether it is open: they serve none.
-    pub(super) fn check_open(&self, opcode: Opcode) -> Result<()> {
-        use Opcode::*;
-        let is_clients = matches!(
-            opcode,
-            PoolFind | PoolList | PoolConnect | PoolQuery | PoolAttr | PoolListCont | PoolHandleCheck | PoolFilterCont
-        ) || matches!(
-            opcode,
-            ContCreate | ContDestroy | ContOpen | ContQuery | ContSetProp | ContChangeAcl | ContAttr
-        ) || matches!(
-            opcode,
-            ContAllocOids | ContSnapCreate | ContSnapDestroy | ContSnapList | ContSnapOit
-        ) || matches!(opcode, ContSnapWait | ContAggregate | ContRollback);
-        match self.closed.get() && is_clients {
-            true => Err(Der::BUSY.err("the system is being checked; `dmg check disable` ends that")),
-            false => Ok(()),
-        }
-    }
-
     /// What ranks have of pools; without any named, this one.
     ///
     /// # Errors
@@ -74,24 +48,24 @@ impl Service {
     async fn each(self: &Rc<Self>, ranks: &[u32], method: Method, call: &impl Message) -> Vec<(Rank, Result<Vec<u8>>)> {
         let ranks: Vec<Rank> = ranks.iter().copied().map(Rank).collect();
         let request = ForwardRequest { method: method as i32 as u32, body: call.encode_to_vec() };
-        let answers = self.broadcast::<_, ForwardReply>(&ranks, Opcode::MgmtForward, &request).await;
+        let answers = self.cluster.broadcast::<_, ForwardReply>(&ranks, Opcode::MgmtForward, &request).await;
         answers.into_iter().map(|(rank, answer)| (rank, answer.map(|reply| reply.body))).collect()
     }
 
     async fn look_here(self: &Rc<Self>, only: Option<Uuid>) -> Result<RankLook> {
         let mut pools = Vec::new();
-        for (pool, _) in self.storage.pools()? {
+        for (pool, _) in self.node.storage.pools()? {
             if only.is_none_or(|only| only == pool) {
                 pools.push(self.look_at(pool).await);
             }
         }
-        Ok(RankLook { rank: self.rank().0, status: 0, pools })
+        Ok(RankLook { rank: self.node.rank().0, status: 0, pools })
     }
 
     async fn look_at(self: &Rc<Self>, pool: Uuid) -> PoolLook {
-        let seen = self.on_targets(move |target| async move {
-            let containers = target.share(pool)?.store()?.vos.containers()?;
-            Ok((target.space(pool)?.map(|tier| tier.total), containers))
+        let seen = self.node.on_targets(move |target| async move {
+            let containers = target.shards.get(pool)?.store()?.vos.containers()?;
+            Ok((target.shards.space(pool)?.map(|tier| tier.total), containers))
         });
         let (mut tier_bytes, mut damaged_targets, mut containers) = (vec![0, 0], Vec::new(), BTreeSet::new());
         for (index, target) in (0..).zip(seen.await) {
@@ -104,7 +78,7 @@ impl Service {
             }
         }
         let service = self.pools.borrow().get(&pool).map(|replica| match replica {
-            Ok(replica) => replica.look().unwrap_or_else(|error| unreadable(&error)),
+            Ok(replica) => replica.db.look().unwrap_or_else(|error| unreadable(&error)),
             Err(error) => unreadable(error),
         });
         let containers = containers.iter().map(Uuid::to_string).collect();
@@ -126,13 +100,13 @@ impl Service {
             return Ok(DaosResp::default());
         }
         let pool = parse(&request.pool)?;
-        if !self.keeps_clients_out() {
+        if !self.node.keeps_clients_out() {
             return Err(Der::NOTAPPLICABLE.err("nothing is mended while clients are served; run `dmg check enable`"));
         }
         match request.deed {
             Some(Deed::DropShare(_)) => self.target_destroy(TargetDestroyRequest { pool }).await?,
             Some(Deed::DropContainer(which)) => {
-                self.cont_target_destroy(ContTargetDestroyRequest { pool, cont: parse(&which.uuid)? }).await?;
+                self.shards.cont_target_destroy(ContTargetDestroyRequest { pool, cont: parse(&which.uuid)? }).await?;
             }
             Some(Deed::SetService(service)) => {
                 self.set_service(pool, service.replicas.into_iter().map(Rank).collect()).await?;
@@ -146,21 +120,21 @@ impl Service {
     /// if it is alone.
     async fn set_service(self: &Rc<Self>, pool: Uuid, replicas: Vec<Rank>) -> Result<()> {
         let _changing = self.changing.lock().await;
-        let path = Storage::service_path(&self.storage.directory(pool));
-        let is_alone = replicas == [self.rank()];
-        if path.exists() && (is_alone || !replicas.contains(&self.rank())) {
+        let path = Storage::service_path(&self.node.storage.directory(pool));
+        let is_alone = replicas == [self.node.rank()];
+        if path.exists() && (is_alone || !replicas.contains(&self.node.rank())) {
             self.close_replica(pool).await;
             if is_alone {
-                PoolService::stand_alone(&path, pool, self.durability)?;
-                let opened = PoolService::open(self, &path, pool).await;
+                PoolDb::stand_alone(&path, pool, self.node.durability)?;
+                let opened = PoolService::open(&self.cluster, &path, pool).await;
                 self.add_pool(pool, opened.clone());
-                opened?.set_service_ranks(self, &replicas).await?;
+                opened?.db.set_service_ranks(&self.cluster, &replicas).await?;
             } else {
-                super::replicas::remove(&path)?;
+                replicas::remove(&path)?;
             }
         }
-        let record = self.storage.set_service_ranks(pool, replicas, 0)?;
-        self.records.borrow_mut().insert(pool, record);
+        let record = self.node.storage.set_service_ranks(pool, replicas, 0)?;
+        self.shards.records.borrow_mut().insert(pool, record);
         Ok(())
     }
 }

@@ -1,9 +1,9 @@
-//! This rank's replica of a pool's service: it comes and goes on the word of the one that leads.
+//! Creates and deletes this rank's replica of a pool service, as its leader orders.
 
-use super::Service;
-use crate::pool::PoolService;
+use super::state::Service;
+use crate::pool::service::PoolService;
 use daos_common::{Error, Result};
-use daos_datapath::storage::Storage;
+use daos_datapath::storage::directory::Storage;
 use daos_wire::pool::ReplicasRequest;
 use std::path::Path;
 use std::rc::Rc;
@@ -17,24 +17,25 @@ impl Service {
     pub async fn learn_replicas(self: &Rc<Self>, request: ReplicasRequest) -> Result<bool> {
         let _changing = self.changing.lock().await;
         let ReplicasRequest { pool, replicas, since, make } = request;
-        self.service_ranks(pool)?;
-        let (known, path) = (self.storage.record(pool)?, Storage::service_path(&self.storage.directory(pool)));
+        self.shards.service_ranks(pool)?;
+        let (known, path) =
+            (self.node.storage.record(pool)?, Storage::service_path(&self.node.storage.directory(pool)));
         if since >= known.service_since {
-            match (path.exists(), replicas.contains(&self.rank())) {
+            match (path.exists(), replicas.contains(&self.node.rank())) {
                 (true, false) => {
                     self.close_replica(pool).await;
                     remove(&path)?;
                     tracing::info!("pool {pool}: its service is on ranks {replicas:?}, and not here any more");
                 }
                 (false, true) if make => {
-                    PoolService::create(&path, pool, self.rank(), self.durability)?;
-                    self.add_pool(pool, PoolService::open(self, &path, pool).await);
+                    PoolService::create(&path, pool, self.node.rank(), self.node.durability)?;
+                    self.add_pool(pool, PoolService::open(&self.cluster, &path, pool).await);
                 }
                 _ => {}
             }
             if since > known.service_since {
-                let record = self.storage.set_service_ranks(pool, replicas, since)?;
-                self.records.borrow_mut().insert(pool, record);
+                let record = self.node.storage.set_service_ranks(pool, replicas, since)?;
+                self.shards.records.borrow_mut().insert(pool, record);
             }
         }
         Ok(path.exists())

@@ -2,7 +2,7 @@
 
 use super::world::{POOL, World, code, header, operation};
 use daos_common::{Der, Iod, IodKind, Recx, Result, flags, hlc};
-use daos_datapath::storage::Storage;
+use daos_datapath::storage::directory::Storage;
 use daos_fabric::Access;
 use daos_vos::{Durability, VosPool};
 use daos_wire as wire;

@@ -2,7 +2,7 @@
 
 use super::world::{POOL, World, code, fabric, header};
 use daos_common::{Der, Iod, IodKind};
-use daos_datapath::storage::Storage;
+use daos_datapath::storage::directory::Storage;
 use daos_engine::engine::Engine;
 use daos_fabric::Endpoint;
 use daos_proto::drpc::{Client, Method};

@@ -7,7 +7,7 @@ use daos_common::checksum::{Kind, Scheme, Sums};
 use daos_common::props::co;
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Epoch, Iod, IodKind, OperationId, Rank, Result, flags, hlc};
-use daos_datapath::storage::Storage;
+use daos_datapath::storage::directory::Storage;
 use daos_fabric::Access;
 use daos_vos::{Aggregation, Durability, VosPool};
 use daos_wire as wire;
@@ -269,12 +269,12 @@ fn promises_survive_restarts() {
             // Leader, participants, version of the map, operation.
             let promise = (party(0), vec![party(1)], 1u32, OperationId::NONE);
             let body = wire::encode(&(promise, wire::encode(&part).unwrap())).unwrap();
-            prepared.prepare(tx, epoch, &body, &part.writes).unwrap();
+            prepared.dtx().prepare(tx, epoch, &body, &part.writes).unwrap();
         }
         let own = part(handle, 0, &[], &[("own", "mine")]);
         // Who else has to hear.
         let others = wire::encode(&(0u8, vec![target(1)])).unwrap();
-        leader.container(cont, true).unwrap().decide(kept, epoch, &others, &own.writes).unwrap();
+        leader.container(cont, true).unwrap().dtx().decide(kept, epoch, &others, &own.writes).unwrap();
     }
     world.start();
     assert_eq!(get(&world, handle, 1, "kept", 0).unwrap(), "new");
@@ -455,7 +455,7 @@ fn nonsense_is_refused() {
     }
     assert_eq!(code(commit(&world, handle, Uuid::new_v4(), 0, vec![long])), Der::INVAL);
     let mut placed = good.clone();
-    placed.writes.insert(0, TxWrite::Far);
+    placed.writes.insert(0, TxWrite::OutOfLine);
     assert_eq!(code(commit(&world, handle, Uuid::new_v4(), 0, vec![placed])), Der::INVAL);
     for size in [LARGE as u64, 1 << 50, u64::MAX] {
         let mut empty = good.clone();

@@ -156,8 +156,8 @@ fn address_by(call: NameCall, fd: RawFd) -> Option<SocketAddr> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::address::sockaddr_bytes;
     use super::*;
+    use crate::ofi::address::sockaddr_bytes;
     use std::io::Read;
     use std::net::{TcpListener, TcpStream};
 

@@ -13,8 +13,8 @@
 
 use super::bounce::{Bounce, BouncePool};
 use super::registration::{Domain, Registration};
-use crate::Access;
 use crate::transport::{Exposure, Held};
+use crate::types::Access;
 use daos_common::Result;
 use libfabric_sys as lf;
 use std::rc::Rc;

@@ -10,15 +10,12 @@ mod cxi;
 mod exposure;
 mod handles;
 mod library;
-mod names;
+pub(crate) mod names;
 mod open;
-mod provider;
+pub(crate) mod provider;
 mod reach;
 mod registration;
 mod settings;
-mod transport;
+pub(crate) mod transport;
 
 pub(crate) use handles::{Opened, rc_error};
-pub use names::canonical_provider;
-pub use provider::{Offer, offers};
-pub(crate) use transport::OfiTransport;

@@ -1,11 +1,13 @@
 //! Finding the libfabric provider for a configuration, and what this host's providers offer.
 
 use super::address::interface_address;
+use super::handles::rc_error;
 use super::names::{Addressing, OVER_TCP, VERBS, candidates};
-use super::{cxi, library, rc_error, settings};
-use crate::FabricConfig;
+use super::{cxi, library, settings};
+use crate::types::FabricConfig;
 use daos_common::{Der, Error, Result};
-use libfabric_sys::{self as lf, Library};
+use libfabric_sys as lf;
+use libfabric_sys::Library;
 use std::ffi::{CStr, CString};
 use std::sync::OnceLock;
 

@@ -103,8 +103,8 @@ fn meaning(error: i32) -> Reach {
 
 #[cfg(test)]
 mod tests {
-    use super::super::address::sockaddr_bytes;
     use super::*;
+    use crate::ofi::address::sockaddr_bytes;
 
     fn settle(checks: &mut ReachChecks, address: &[u8]) -> Reach {
         for _ in 0..200 {

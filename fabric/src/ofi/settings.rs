@@ -1,7 +1,7 @@
 //! Settings that libfabric takes only from the environment, once, when it is initialised. A variable that is set already stays.
 
 use super::names::VERBS;
-use crate::FabricConfig;
+use crate::types::FabricConfig;
 use std::ffi::{CString, c_int, c_void};
 
 /// Turns the registration cache off when it is 0. The cache keeps a closed region open to peers.

@@ -5,15 +5,17 @@
 
 use super::bounce::{Bounce, BouncePool};
 use super::exposure::{Exposer, Revocation};
+use super::handles::{Opened, rc_error};
 use super::names::{OVER_TCP, canonical_provider};
 use super::open::{Queue, open_av, open_endpoint, own_address, source_address};
 use super::provider::{WriteFence, choose};
 use super::reach::ReachChecks;
 use super::registration::{Domain, MappedKey};
-use super::{Opened, address, connections, rc_error};
+use super::{address, connections};
 use crate::buffer::{BUFFER_BYTES, Buffer, Context, Kind, Pool, Raw, Registrar};
+use crate::ofi::handles;
 use crate::transport::{Event, Exposure, Post, Reach, Route, Segment, Transport};
-use crate::{Access, FabricConfig};
+use crate::types::{Access, FabricConfig};
 use daos_common::{Der, Error, Result};
 use libfabric_sys as lf;
 use std::any::Any;
@@ -199,7 +201,7 @@ impl OfiTransport {
                 // SAFETY: not posted, so still ours.
                 drop(unsafe { Buffer::from_raw(raw, &self.pool) });
                 if rc != -(lf::FI_EAGAIN as isize) {
-                    tracing::warn!(error = super::handles::rc_text(rc as i64), "fabric receive not posted");
+                    tracing::warn!(error = handles::rc_text(rc as i64), "fabric receive not posted");
                 }
                 return;
             }
@@ -342,7 +344,7 @@ impl Transport for OfiTransport {
         // SAFETY: an open address vector, and an entry of it for which no operation is posted any more.
         let rc = unsafe { lf::lf_av_remove(self.av.as_ptr(), route) };
         if rc != 0 {
-            tracing::debug!(error = super::handles::rc_text(rc.into()), "a peer's address stays in the address vector");
+            tracing::debug!(error = handles::rc_text(rc.into()), "a peer's address stays in the address vector");
         }
         if self.is_tcp {
             connections::forget(address);
@@ -505,7 +507,7 @@ impl Transport for OfiTransport {
         self.hurried.borrow_mut().add(address);
     }
 
-    fn tend(&self) {
+    fn check_liveness(&self) {
         self.hurried.borrow_mut().step();
     }
 

@@ -16,7 +16,7 @@
 //! | 48 | 16 B ×2 | pool, container |
 //! | 80 | 64 B | name of the system, padded with NULs |
 
-use crate::dfuse::{READ, WRITE, number};
+use daos_api::dfuse::{READ, WRITE, number};
 use daos_common::ObjectId;
 use std::time::Duration;
 use uuid::Uuid;

@@ -1,10 +1,13 @@
 //! Attributes and extended attributes.
 
 use super::{guard, mount, not_null, open_node, optional_text, parent_of, text};
-use daos_dfs::attr::{self, Change, Stat};
-use daos_dfs::entry::Time;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::xattr;
+use daos_dfs::layout::entry::Time;
+use daos_dfs::ops::attr;
+use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::setattr;
+use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::xattr;
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int, c_void};
@@ -74,7 +77,7 @@ export! { Errno;
             // SAFETY: checked, and the caller's promise.
             unsafe {
                 let change = change_from(&*stbuf.cast::<libc::stat>(), flags)?;
-                store_stat(stbuf, &attr::set(mount(dfs)?, open_node(obj)?, change)?);
+                store_stat(stbuf, &setattr::set(mount(dfs)?, open_node(obj)?, change)?);
             }
             Ok(())
         })
@@ -118,7 +121,7 @@ export! { Errno;
             // SAFETY: the caller's promise.
             unsafe {
                 let mounted = mount(dfs)?;
-                attr::access(mounted, parent_of(mounted, parent)?, optional_text(name), mask)
+                setattr::access(mounted, parent_of(mounted, parent)?, optional_text(name), mask)
             }
         })
     }
@@ -135,7 +138,7 @@ export! { Errno;
             // SAFETY: the caller's promise.
             unsafe {
                 let mounted = mount(dfs)?;
-                attr::chmod(mounted, parent_of(mounted, parent)?, optional_text(name), mode)
+                setattr::chmod(mounted, parent_of(mounted, parent)?, optional_text(name), mode)
             }
         })
     }
@@ -154,7 +157,7 @@ export! { Errno;
             // SAFETY: the caller's promise.
             unsafe {
                 let mounted = mount(dfs)?;
-                attr::chown(mounted, parent_of(mounted, parent)?, optional_text(name), uid, gid, flags)
+                setattr::chown(mounted, parent_of(mounted, parent)?, optional_text(name), uid, gid, flags)
             }
         })
     }
@@ -242,7 +245,7 @@ export! { Errno;
         csize: sys::daos_size_t,
     ) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe { attr::set_inherited(mount(dfs)?, open_node(obj)?, Some(csize), None) })
+        guard(|| unsafe { setattr::set_inherited(mount(dfs)?, open_node(obj)?, Some(csize), None) })
     }
 }
 
@@ -254,6 +257,6 @@ export! { Errno;
         cid: sys::daos_oclass_id_t,
     ) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe { attr::set_inherited(mount(dfs)?, open_node(obj)?, None, Some(cid)) })
+        guard(|| unsafe { setattr::set_inherited(mount(dfs)?, open_node(obj)?, None, Some(cid)) })
     }
 }

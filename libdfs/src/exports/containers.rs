@@ -2,7 +2,9 @@
 
 use super::{guard, not_null, optional_text, text, utf8};
 use daos_api::{ContRef, PoolRef};
-use daos_dfs::check::{self, Wanted};
+use daos_dfs::admin::check;
+use daos_dfs::admin::check::Wanted;
+use daos_dfs::admin::cont;
 use daos_dfs::errno::{Errno, Result};
 use daos_export::export;
 use daos_sys as sys;
@@ -73,7 +75,7 @@ export! { Errno;
                     principal(group, gid, |name, id| sys::daos_acl_principal_to_gid(name, id))?,
                 )
             };
-            daos_dfs::cont::set_owner(ContRef::from_raw(coh), user, group)
+            cont::set_owner(ContRef::from_raw(coh), user, group)
         })
     }
 }

@@ -1,9 +1,13 @@
 //! Reading and writing files.
 
 use super::{guard, mount, not_null, open_node, store};
+use daos_api::{Buffers, Event, Transfer};
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::io;
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::io;
+use daos_dfs::ops::size;
 use daos_export::export;
 use daos_sys as sys;
 use libc::c_int;
@@ -20,7 +24,7 @@ export! { Errno;
         guard(|| {
             not_null(read_size)?;
             // SAFETY: the caller's promise.
-            unsafe { io::read(mount(dfs)?, open_node(obj)?, io::whole_range(sgl, off)?, sgl, read_size, ev) }
+            unsafe { read(mount(dfs)?, open_node(obj)?, Transfer::at(off, Buffers::from_list(sgl)?)?, read_size, ev) }
         })
     }
 }
@@ -38,7 +42,7 @@ export! { Errno;
             not_null(read_size)?;
             not_null(sgl)?;
             // SAFETY: the caller's promise.
-            unsafe { io::read(mount(dfs)?, open_node(obj)?, ranges_of(iod)?, sgl, read_size, ev) }
+            unsafe { read(mount(dfs)?, open_node(obj)?, Transfer::new(ranges_of(iod)?, Buffers::from_list(sgl)?), read_size, ev) }
         })
     }
 }
@@ -52,7 +56,9 @@ export! { Errno;
         ev: *mut sys::daos_event_t,
     ) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe { io::write(mount(dfs)?, open_node(obj)?, io::whole_range(sgl, off)?, sgl, ev) })
+        guard(|| unsafe {
+            io::write(mount(dfs)?, open_node(obj)?, Transfer::at(off, Buffers::from_list(sgl)?)?, Event::from_raw(ev))
+        })
     }
 }
 
@@ -67,8 +73,30 @@ export! { Errno;
         guard(|| {
             not_null(sgl)?;
             // SAFETY: the caller's promise.
-            unsafe { io::write(mount(dfs)?, open_node(obj)?, ranges_of(iod)?, sgl, ev) }
+            unsafe {
+                let transfer = Transfer::new(ranges_of(iod)?, Buffers::from_list(sgl)?);
+                io::write(mount(dfs)?, open_node(obj)?, transfer, Event::from_raw(ev))
+            }
         })
+    }
+}
+
+/// Reads, and stores how many bytes: at once, or with an event before that completes.
+///
+/// # Safety
+/// The mount, the buffers, `size` and the event are valid until then.
+pub(super) unsafe fn read<'a>(
+    dfs: &'a Dfs,
+    node: &Node,
+    transfer: Transfer<'a>,
+    size: *mut u64,
+    event: *mut sys::daos_event_t,
+) -> Result<()> {
+    // SAFETY: the caller's promise.
+    let (tell, event) = unsafe { (move |bytes| store(size, bytes), Event::from_raw(event)) };
+    match event {
+        Some(event) => io::start_read(dfs, node, transfer, event, tell),
+        None => io::read(dfs, node, transfer).map(tell),
     }
 }
 
@@ -76,16 +104,15 @@ export! { Errno;
 ///
 /// # Safety
 /// NULL, or a valid descriptor with `iod_nr` ranges.
-unsafe fn ranges_of(iod: *mut sys::dfs_iod_t) -> Result<Vec<sys::daos_range_t>> {
+unsafe fn ranges_of<'a>(iod: *mut sys::dfs_iod_t) -> Result<&'a [sys::daos_range_t]> {
     // SAFETY: the caller's promise.
     let iod = unsafe { iod.as_ref() }.ok_or(Errno(libc::EINVAL))?;
     if iod.iod_nr == 0 {
-        return Ok(Vec::new());
+        return Ok(&[]);
     }
     not_null(iod.iod_rgs)?;
     // SAFETY: the descriptor has `iod_nr` ranges.
-    let ranges = unsafe { std::slice::from_raw_parts(iod.iod_rgs, iod.iod_nr as usize) };
-    Ok(ranges.iter().map(|range| sys::daos_range_t { rg_idx: range.rg_idx, rg_len: range.rg_len }).collect())
+    Ok(unsafe { std::slice::from_raw_parts(iod.iod_rgs, iod.iod_nr as usize) })
 }
 
 export! { Errno;
@@ -97,7 +124,7 @@ export! { Errno;
         guard(|| {
             not_null(size)?;
             // SAFETY: the caller's promise.
-            unsafe { store(size, daos_dfs::size::of(mount(dfs)?, open_node(obj)?)?) };
+            unsafe { store(size, size::of(mount(dfs)?, open_node(obj)?)?) };
             Ok(())
         })
     }
@@ -136,7 +163,7 @@ export! { Errno;
         len: sys::daos_size_t,
     ) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe { daos_dfs::size::punch(mount(dfs)?, open_node(obj)?, offset, len) })
+        guard(|| unsafe { size::punch(mount(dfs)?, open_node(obj)?, offset, len) })
     }
 }
 

@@ -3,11 +3,11 @@
 use super::attributes::store_stat;
 use super::{c_oid, guard, mount, not_null, open_node, parent_of, store, text};
 use daos_api::Anchor;
-use daos_dfs::entry::NAME_MAX;
 use daos_dfs::errno::Errno;
-use daos_dfs::mount::Ids;
-use daos_dfs::node::name_buffer;
-use daos_dfs::{dir, names};
+use daos_dfs::layout::entry::NAME_MAX;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::name_buffer;
+use daos_dfs::ops::{dir, names};
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int, c_void};

@@ -3,10 +3,12 @@
 use super::directories::store_dirent;
 use super::{c_oid, guard, mount, not_null, open_node, store, text};
 use daos_api::Anchor;
-use daos_dfs::entry::check_name;
+use daos_api::Filter;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::filter::{self, Filter, Predicate};
-use daos_dfs::node::Directory;
+use daos_dfs::layout::entry::check_name;
+use daos_dfs::layout::filter;
+use daos_dfs::layout::filter::Predicate;
+use daos_dfs::mount::node::Directory;
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int};
@@ -75,7 +77,7 @@ export! { Errno;
             unsafe { mount(dfs) }?;
             let wants = |bit: u32| flags & u64::from(bit) != 0;
             let name: Vec<u8> = pred.dp_name.iter().map(|c| *c as u8).take_while(|byte| *byte != 0).collect();
-            let filter = Filter::new(&Predicate {
+            let filter = Predicate::filter(&Predicate {
                 name: wants(sys::DFS_FILTER_NAME).then_some(name),
                 newer_than: wants(sys::DFS_FILTER_NEWER).then_some(pred.dp_newer as u64),
                 filters_directories: wants(sys::DFS_FILTER_INCLUDE_DIRS),
@@ -123,7 +125,7 @@ export! { Errno;
                 while !position.is_eof() && found < limit {
                     let object = &directory.object;
                     for (name, inode) in
-                        filter::list(mounted, mounted.tx, object, filter, &mut position, limit - found, &mut scanned)?
+                        filter::list(mounted.cont, mounted.tx, object, filter, &mut position, limit - found, &mut scanned)?
                     {
                         store_dirent(dirs.add(found), &name, inode.mode);
                         if !oids.is_null() {

@@ -1,7 +1,7 @@
 //! The C functions of `daos_fs.h` and `daos_fs_sys.h`.
 //!
 //! Each checks its pointers, converts, calls the module that does the work and stores the result.
-//! `dfs_t` is a boxed [`Dfs`], `dfs_obj_t` a boxed [`Node`], `dfs_sys_t` a boxed [`daos_dfs::paths::PathFs`]; all are the
+//! `dfs_t` is a boxed [`Dfs`], `dfs_obj_t` a boxed [`Node`], `dfs_sys_t` a boxed [`daos_dfs::ops::paths::PathFs`]; all are the
 //! caller's from the call that gives them to the one that takes them back (`dfs_umount`, `dfs_disconnect`, `dfs_release`).
 
 mod attributes;
@@ -18,8 +18,8 @@ mod sys_mounts;
 
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::Dfs;
-use daos_dfs::node::Node;
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
 use daos_sys as sys;
 use libc::{c_char, c_int};
 use std::ffi::CStr;

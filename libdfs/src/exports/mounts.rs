@@ -3,11 +3,13 @@
 use super::{global_bytes, guard, mount, not_null, optional_text, store, store_global, text, utf8};
 use daos_api::{ContRef, PoolRef, PropList};
 use daos_common::ids::EPOCH_MAX;
+use daos_dfs::admin::{cont, global};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::info::class_or_default;
-use daos_dfs::mount::{Dfs, Moment, Owner};
-use daos_dfs::superblock::{Attributes, HINT_MAX_BYTES};
-use daos_dfs::{cont, global, hints};
+use daos_dfs::layout::ids::prop::LABEL;
+use daos_dfs::layout::superblock::{Attributes, HINT_MAX_BYTES};
+use daos_dfs::mount::dfs::{Dfs, Moment, Owner};
+use daos_dfs::ops::info;
+use daos_dfs::ops::info::class_or_default;
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int};
@@ -89,7 +91,7 @@ export! { Errno;
         guard(|| {
             // SAFETY: the caller's promise.
             let mounted = unsafe { mount(dfs) }?;
-            if mounted.owner != Owner::Caller {
+            if mounted.owner() != Owner::Caller {
                 return Errno::err(libc::EINVAL);
             }
             if mounted.handles_in_use() {
@@ -171,7 +173,7 @@ export! { Errno;
         guard(|| {
             // SAFETY: the caller's promise.
             let mounted = unsafe { mount(dfs) }?;
-            if mounted.owner != Owner::Library {
+            if mounted.owner() != Owner::Library {
                 return Errno::err(libc::EINVAL);
             }
             if mounted.handles_in_use() {
@@ -257,7 +259,7 @@ unsafe fn create_container(
     // SAFETY: the caller's promise.
     let (attributes, mut props) = unsafe { attributes_from(attr) }?;
     if let Some(label) = label {
-        props.set_text(daos_dfs::mount::prop::LABEL, label)?;
+        props.set_text(LABEL, label)?;
     }
     let (made, opened) = cont::create(pool, props, &attributes)?;
     let mode = libc::O_RDWR | attributes.mode as c_int;
@@ -427,7 +429,7 @@ export! { Errno;
         guard(|| {
             not_null(cid)?;
             // SAFETY: the caller's promise.
-            unsafe { store(cid, hints::suggest_class(mount(dfs)?, utf8(text(hint)?)?)?) };
+            unsafe { store(cid, info::suggest_class(mount(dfs)?, utf8(text(hint)?)?)?) };
             Ok(())
         })
     }

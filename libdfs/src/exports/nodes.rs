@@ -4,10 +4,14 @@ use super::attributes::store_stat;
 use super::{
     c_oid, give, global_bytes, guard, mount, not_null, open_node, optional_text, parent_of, store, store_global, text,
 };
+use daos_dfs::admin::global;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::{Dfs, Ids};
-use daos_dfs::node::{self, Node, NodeKind, OpenRequest};
-use daos_dfs::{attr, global, lookup};
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::mount::node::{Node, NodeKind};
+use daos_dfs::ops::info;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::{attr, lookup};
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int};
@@ -133,7 +137,7 @@ export! { Errno;
                     target: optional_text(value),
                     owner: Ids::of_process(),
                 };
-                let (opened, _) = node::open(mounted, parent_of(mounted, parent)?, text(name)?, request)?;
+                let (opened, _) = open::open(mounted, parent_of(mounted, parent)?, text(name)?, request)?;
                 store(obj, give(mounted, opened));
             }
             Ok(())
@@ -255,7 +259,7 @@ export! { Errno;
             not_null(info)?;
             // SAFETY: the caller's promise; the structure is plain data.
             unsafe {
-                let found = daos_dfs::info::of(mount(dfs)?, open_node(obj)?)?;
+                let found = info::of(mount(dfs)?, open_node(obj)?)?;
                 let mut out: sys::dfs_obj_info_t = std::mem::zeroed();
                 out.doi_oid = c_oid(found.oid);
                 out.doi_oclass_id = found.class;

@@ -3,11 +3,12 @@
 use super::attributes::{change_from, store_stat};
 use super::sys_mounts::paths;
 use super::{guard, not_null, text};
-use daos_dfs::attr::{self, Change};
-use daos_dfs::entry::Time;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::node::NodeKind;
-use daos_dfs::xattr;
+use daos_dfs::layout::entry::Time;
+use daos_dfs::mount::node::NodeKind;
+use daos_dfs::ops::setattr;
+use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::xattr;
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int, c_void};
@@ -31,7 +32,7 @@ export! { Errno;
                 // A link itself has no permissions.
                 return Ok(());
             }
-            fs.at_target(path, |parent, name| attr::access(fs.dfs(), parent, name, mask))
+            fs.at_target(path, |parent, name| setattr::access(fs.dfs(), parent, name, mask))
         })
     }
 }
@@ -41,7 +42,7 @@ export! { Errno;
         guard(|| {
             // SAFETY: the caller's promise.
             let (fs, path) = unsafe { (paths(dfs_sys)?, text(path)?) };
-            fs.at_target(path, |parent, name| attr::chmod(fs.dfs(), parent, name, mode))
+            fs.at_target(path, |parent, name| setattr::chmod(fs.dfs(), parent, name, mode))
         })
     }
 }
@@ -57,7 +58,7 @@ export! { Errno;
         guard(|| {
             // SAFETY: the caller's promise.
             let (fs, path) = unsafe { (paths(dfs_sys)?, text(path)?) };
-            fs.at_target(path, |parent, name| attr::chown(fs.dfs(), parent, name, uid, gid, flags))
+            fs.at_target(path, |parent, name| setattr::chown(fs.dfs(), parent, name, uid, gid, flags))
         })
     }
 }
@@ -95,7 +96,7 @@ export! { Errno;
                 let change = change_from(&*stbuf.cast::<libc::stat>(), flags)?;
                 let fs = paths(dfs_sys)?;
                 let found = fs.lookup(text(path)?, libc::O_RDWR | (sflags & libc::O_NOFOLLOW))?;
-                store_stat(stbuf, &attr::set(fs.dfs(), &found.node, change)?);
+                store_stat(stbuf, &setattr::set(fs.dfs(), &found.node, change)?);
             }
             Ok(())
         })
@@ -115,7 +116,7 @@ export! { Errno;
             // SAFETY: as above.
             let mtime = if times.is_null() { Some(Time::now()) } else { time_to_set(unsafe { &*times.add(1) })? };
             let found = fs.lookup(path, libc::O_RDWR | (flags & libc::O_NOFOLLOW))?;
-            attr::set(fs.dfs(), &found.node, Change { mtime, ..Change::default() }).map(drop)
+            setattr::set(fs.dfs(), &found.node, Change { mtime, ..Change::default() }).map(drop)
         })
     }
 }

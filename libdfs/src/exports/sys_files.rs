@@ -3,11 +3,15 @@
 use super::nodes::store_target;
 use super::sys_mounts::paths;
 use super::{give, guard, not_null, open_node, optional_text, store, text};
+use daos_api::{Buffers, Event, Transfer};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::io;
-use daos_dfs::mount::Ids;
-use daos_dfs::node::{self, Node, OpenRequest};
-use daos_dfs::paths::PathFs;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::io;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::paths::PathFs;
+use daos_dfs::ops::size;
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int, c_void};
@@ -41,7 +45,7 @@ fn open(fs: &PathFs, path: &[u8], request: OpenRequest<'_>) -> Result<Node> {
     if request.flags & (libc::O_CREAT | libc::O_NOFOLLOW) != 0 {
         let (parent, name) = fs.parent(path)?;
         if let Some(name) = name {
-            return node::open(fs.dfs(), &parent, &name, request).map(|(node, _)| node);
+            return open::open(fs.dfs(), &parent, &name, request).map(|(node, _)| node);
         }
         if request.flags & libc::O_CREAT != 0 {
             return Errno::err(libc::EEXIST);
@@ -101,7 +105,7 @@ fn create(fs: &PathFs, path: &[u8], mode: u32, class: u32, chunk_bytes: u64, tar
     let (parent, name) = fs.parent(path)?;
     let flags = libc::O_RDWR | libc::O_CREAT | libc::O_EXCL;
     let request = OpenRequest { mode, flags, class, chunk_bytes, target, owner: Ids::of_process() };
-    node::open(fs.dfs(), &parent, &name.ok_or(Errno(libc::EEXIST))?, request).map(drop)
+    open::open(fs.dfs(), &parent, &name.ok_or(Errno(libc::EEXIST))?, request).map(drop)
 }
 
 export! { Errno;
@@ -134,7 +138,10 @@ export! { Errno;
             not_null(buf)?;
             not_null(size)?;
             // SAFETY: checked, and the caller's promise.
-            unsafe { io::read_buffer(paths(dfs_sys)?.dfs(), open_node(obj)?, off, (buf, *size), size, ev) }
+            unsafe {
+                let transfer = Transfer::at(off, Buffers::from_raw(buf, *size as usize))?;
+                super::data::read(paths(dfs_sys)?.dfs(), open_node(obj)?, transfer, size, ev)
+            }
         })
     }
 }
@@ -153,7 +160,10 @@ export! { Errno;
             not_null(size)?;
             // All is written or nothing: `*size` stays as it is.
             // SAFETY: checked, and the caller's promise.
-            unsafe { io::write_buffer(paths(dfs_sys)?.dfs(), open_node(obj)?, off, (buf, *size), ev) }
+            unsafe {
+                let transfer = Transfer::at(off, Buffers::from_raw(buf.cast_mut(), *size as usize))?;
+                io::write(paths(dfs_sys)?.dfs(), open_node(obj)?, transfer, Event::from_raw(ev))
+            }
         })
     }
 }
@@ -168,7 +178,7 @@ export! { Errno;
         guard(|| {
             // SAFETY: the caller's promise.
             let (fs, path) = unsafe { (paths(dfs_sys)?, text(path)?) };
-            daos_dfs::size::punch(fs.dfs(), &fs.lookup(path, libc::O_RDWR)?.node, offset, len)
+            size::punch(fs.dfs(), &fs.lookup(path, libc::O_RDWR)?.node, offset, len)
         })
     }
 }

@@ -3,10 +3,10 @@
 use super::{global_bytes, guard, mounts, not_null, optional_text, store, store_global};
 use daos_api::{ContRef, PoolRef, PropList};
 use daos_common::ids::EPOCH_MAX;
+use daos_dfs::admin::{cont, global};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::{Dfs, Moment, Owner};
-use daos_dfs::paths::PathFs;
-use daos_dfs::{cont, global};
+use daos_dfs::mount::dfs::{Dfs, Moment, Owner};
+use daos_dfs::ops::paths::PathFs;
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int};
@@ -47,7 +47,7 @@ unsafe fn give(out: *mut *mut sys::dfs_sys_t, sflags: c_int, mount: impl FnOnce(
 unsafe fn take(dfs_sys: *mut sys::dfs_sys_t, owner: Owner) -> Result<Box<Dfs>> {
     // SAFETY: the caller's promise.
     let mounted = unsafe { paths(dfs_sys) }?.dfs();
-    if mounted.owner != owner {
+    if mounted.owner() != owner {
         return Errno::err(libc::EINVAL);
     }
     if mounted.handles_in_use() {

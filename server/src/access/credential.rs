@@ -1,6 +1,6 @@
 //! Whether a user is who a credential says: an agent has vouched for it.
 
-use crate::system::now_s;
+use crate::base::time::now_s;
 use daos_common::{Der, Result};
 use daos_proto::Message;
 use daos_proto::auth::{Credential, Sys, Token};

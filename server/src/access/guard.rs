@@ -1,7 +1,9 @@
 //! The guard before all services: lets a call through if the caller's certificate allows it, and writes down what was
 //! done to the system: who, from where, what, on what, and how it ended. Requests' other contents never get there.
 
-use super::rights::{self, Weight};
+use super::rights;
+use super::rights::Weight;
+use crate::base::reason;
 use daos_common::error::shortened;
 use daos_proto::connections::Connection;
 use daos_proto::control::status::error_of;
@@ -93,11 +95,11 @@ where
             let _call = connection.as_ref().map(Connection::call);
             let request = Request::from_parts(head, Body::new(Full::new(body.clone())));
             if weight == Weight::Routine {
-                return crate::reason::kept(inner.call(request)).await;
+                return reason::kept(inner.call(request)).await;
             }
             let subject = subject(&method, body.get(PREFIX_BYTES..).unwrap_or_default());
             let mut line = Line { what: format!("{who} called {method}{subject}"), outcome: String::new() };
-            let (response, outcome) = outcome(&method, crate::reason::kept(inner.call(request)).await?).await;
+            let (response, outcome) = outcome(&method, reason::kept(inner.call(request)).await?).await;
             line.outcome = outcome;
             Ok(response)
         })

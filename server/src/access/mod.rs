@@ -2,8 +2,8 @@
 //! (`rights`), the record of what was done ([`Guard`]), and whether a user is who the agent says ([`credential`]).
 
 pub mod credential;
-mod guard;
-mod incoming;
+pub(crate) mod guard;
+pub(crate) mod incoming;
 mod rights;
 
 pub use guard::Guard;

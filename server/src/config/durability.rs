@@ -3,6 +3,7 @@
 //! The same warnings are given by `daos_server start`, `daos_server config validate` and `dmg storage format`.
 
 use super::{BdevRole, EngineConfig, ServerConfig, TierClass};
+use crate::base::mounts;
 use std::path::Path;
 
 /// `f_type` of tmpfs and of ramfs.
@@ -23,7 +24,7 @@ impl ServerConfig {
     /// A warning if engine `index` has class `dcpm` on a file system without DAX.
     pub fn dax_warning(&self, index: usize) -> Option<String> {
         let mount = &self.engines.get(index).filter(|engine| engine.scm.class == TierClass::Dcpm)?.scm.mount;
-        let has_dax = crate::storage::mount_options(mount)?.split(',').any(|it| matches!(it, "dax" | "dax=always"));
+        let has_dax = mounts::mount_options(mount)?.split(',').any(|it| matches!(it, "dax" | "dax=always"));
         (!has_dax).then(|| {
             format!("engine {index}: {} is of class dcpm and has no DAX, so every commit waits for msync; mount it with -o dax", mount.display())
         })

@@ -4,7 +4,7 @@
 //! level, replica addresses have their port. `yaml` knows the shape of the file, `resolve` the rules.
 
 mod durability;
-mod resolve;
+pub(crate) mod resolve;
 #[cfg(test)]
 pub(crate) mod tests;
 mod unused;

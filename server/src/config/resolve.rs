@@ -5,6 +5,8 @@ use super::{
     AutoFaulty, BdevRole, BdevTier, ControlMetadata, DEFAULT_CLIENT_CERT_DIR, DEFAULT_PORT, DEFAULT_SOCKET_DIR,
     DEFAULT_SYSTEM, EngineConfig, LogMask, SCM_SIZE_MIN_GIB, SYSTEM_NAME_MAX, ScmTier, ServerConfig, TierClass,
 };
+use crate::base::sys;
+use crate::config::unused;
 use daos_common::Result;
 use daos_proto::control::{Component, TransportConfig};
 use daos_proto::yaml::{Key, Transport, error_at, line_of, nearest};
@@ -24,7 +26,7 @@ const LOG_MASK_MAX: usize = 1023;
 /// # Errors
 /// `INVAL` naming file, line and what was expected.
 pub fn resolve(mut raw: RawServer, path: &Path) -> Result<ServerConfig> {
-    let (rules, unused_keys) = (Rules { path }, super::unused::warning(&raw));
+    let (rules, unused_keys) = (Rules { path }, unused::warning(&raw));
     let name = rules.system_name(raw.name.as_ref())?;
     let port = rules.port(raw.port.as_ref(), "port", 1)?.unwrap_or(DEFAULT_PORT);
     let replicas = rules.replicas(raw.mgmt_svc_replicas.as_deref(), raw.access_points.as_deref(), port)?;
@@ -203,7 +205,7 @@ impl Rules<'_> {
         fn given(key: &Option<Spanned<String>>) -> Option<&Spanned<String>> {
             key.as_ref().filter(|text| !text.value.is_empty())
         }
-        let own = || format!("/{}", crate::sys::host_name());
+        let own = || format!("/{}", sys::host_name());
         let path = match (given(&raw.fault_path), given(&raw.fault_cb)) {
             (Some(_), Some(callback)) => {
                 return self.fail(line_of(callback), "fault_cb can't be set together with fault_path");
@@ -581,7 +583,7 @@ impl Rules<'_> {
     }
 }
 
-/// How others are reached, and the folder of certificates by which credentials are checked.
+/// How others are reached, and the directory of certificates by which credentials are checked.
 fn transport(raw: Option<Transport>) -> (TransportConfig, PathBuf) {
     let mut common = raw.unwrap_or_default();
     let dir = common.client_cert_dir.take().map_or_else(|| DEFAULT_CLIENT_CERT_DIR.into(), |dir| dir.value.into());

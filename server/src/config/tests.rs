@@ -1,6 +1,8 @@
 //! Aim: every key of daos_server.yml is read, and every mistake gets a message with file, line and remedy.
 
 use super::*;
+use crate::config::unused;
+use crate::config::yaml::RawServer;
 use std::path::Path;
 
 /// A configuration with one engine on `dir`, as a test of other modules needs it.
@@ -40,11 +42,11 @@ fn with_engine(rest: &str) -> String {
 /// Aim: keys without effect are named once, whatever their level, and a key isn't mistaken for its opposite.
 #[test]
 fn keys_without_effect() {
-    let warning = |text: &str| super::unused::warning(&daos_proto::yaml::parse(text, Path::new("s.yml")).unwrap());
+    let warning = |text: &str| unused::warning(&daos_proto::yaml::parse(text, Path::new("s.yml")).unwrap());
     assert_eq!(warning("name: x\nengines:\n- nr_xs_helpers: 0\n"), None);
     let text = "nr_hugepages: 8\nengines:\n- nr_xs_helpers: 2\n- nr_xs_helpers: 2\n  storage:\n  - bdev_number: 1\n";
     assert!(warning(text).unwrap().ends_with(": bdev_number, nr_hugepages, nr_xs_helpers"));
-    let opposite = daos_proto::yaml::parse::<super::yaml::RawServer>("enable_vmd: true", Path::new("s.yml"));
+    let opposite = daos_proto::yaml::parse::<RawServer>("enable_vmd: true", Path::new("s.yml"));
     assert!(opposite.err().unwrap().message().contains("says the opposite"));
 }
 

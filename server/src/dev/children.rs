@@ -1,6 +1,6 @@
 //! The processes of a `dev` system other than the engine: agent, tools, the user's command.
 
-use crate::sys;
+use crate::base::sys;
 use daos_common::{Der, Error, Result};
 use std::ffi::OsString;
 use std::os::unix::process::{CommandExt, ExitStatusExt};

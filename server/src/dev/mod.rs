@@ -10,17 +10,20 @@
 mod children;
 mod site;
 
+use crate::base::sys;
 use crate::cli::DevArgs;
+use crate::config::resolve::check_log_mask;
 use crate::config::{
     AutoFaulty, BdevRole, BdevTier, ControlMetadata, EngineConfig, LogMask, SYSTEM_NAME_MAX, ScmTier, ServerConfig,
-    TierClass, check_log_mask,
+    TierClass,
 };
-use crate::engine_process::{PROGRAM as ENGINE, find_program};
-use crate::instance::Instance;
+use crate::engine::instance::Instance;
+use crate::engine::process::{PROGRAM as ENGINE, find_program};
+use crate::mgmt::Mgmt;
 use crate::mgmt::pool_size::{DATA_TARGET_MIN, SCM_TARGET_MIN};
-use crate::server::{self, Server};
-use crate::system::MemberState;
-use crate::{log, sys};
+use crate::node::server::Server;
+use crate::system::member::MemberState;
+use crate::{daemon, log};
 use children::{Agent, Environment, UserCommand, end_descendants, run_tool};
 use daos_common::{Der, Error, Result};
 use daos_proto::control::{Component, TransportConfig};
@@ -189,7 +192,7 @@ async fn live(
     }
     log::start(&config, false)?;
     write_client_files(&settings, site)?;
-    let running = server::start(config, listener).await?;
+    let running = daemon::start(config, listener).await?;
     site.save(&settings)?;
     let environment = environment(args, site);
     let mut agent = match Agent::start(&programs.agent, &site.path("daos_agent.yml"), &site.log("agent.log")) {
@@ -227,7 +230,7 @@ async fn live(
     outcome
 }
 
-async fn stop(running: server::Running, site: &Site) {
+async fn stop(running: daemon::Running, site: &Site) {
     match site.keeps {
         true => running.stop().await,
         // Its data is thrown away: nothing to write down in order.
@@ -482,7 +485,7 @@ async fn make_pool(args: &DevArgs, server: &Arc<Server>, settings: &Settings) ->
         ],
         ..Default::default()
     };
-    let response = server.mgmt().pool_create(request).await?;
+    let response = Mgmt::new(Arc::clone(server)).pool_create(request).await?;
     Error::from_status(response.status, format!("creating pool {:?}", args.pool)).map(|()| true)
 }
 

@@ -15,6 +15,7 @@
 //! memory tier in /dev/shm if there is room, and all of it is removed at the end. What a killed system left behind is
 //! removed by the next one: its lock is free.
 
+use crate::base::durable;
 use crate::cli::DevArgs;
 use daos_common::{Der, Error, Result};
 use rustix::fs::{FlockOperation, flock};
@@ -119,7 +120,7 @@ impl Site {
     pub fn scm(&self, engine: u32) -> Result<PathBuf> {
         let scm = self.scm.with_file_name(numbered("scm", engine));
         make_private(&scm)?;
-        // Nothing is mounted on a folder that holds something.
+        // Nothing is mounted on a directory that holds something.
         std::fs::write(scm.join("dev"), "").map_err(|error| Error::from(error).at(scm.display()))?;
         Ok(scm)
     }
@@ -155,7 +156,7 @@ impl Site {
     /// What the file system says.
     pub fn save(&self, settings: &Settings) -> Result<()> {
         let text = serde_json::to_vec_pretty(settings).map_err(|error| Der::MISC.err(error.to_string()))?;
-        crate::durable::replace(&self.path("dev.json"), &text)
+        durable::replace(&self.path("dev.json"), &text)
     }
 
     /// Removes what isn't to stay.

@@ -1,12 +1,10 @@
 //! What a client needs to reach the system.
 
 use super::Mgmt;
+use crate::base::network::{DEVICE_CLASS_ETHERNET, device_class};
 use daos_common::{Der, Result};
 use daos_proto::control::DAOS_VERSION;
 use daos_proto::mgmt::{BuildInfo, ClientNetHint, GetAttachInfoReq, GetAttachInfoResp, get_attach_info_resp};
-
-/// Class of a network device about which nothing is known (`ARPHRD_ETHER` of Linux).
-const DEVICE_CLASS_ETHERNET: u32 = 1;
 
 impl Mgmt {
     /// Addresses of engines (all, or those of the management service's hosts) and hints for the client's fabric.
@@ -69,10 +67,4 @@ impl Mgmt {
             ..Default::default()
         }
     }
-}
-
-/// The kernel's class of a network interface (1 Ethernet, 32 InfiniBand, 772 loopback).
-pub fn device_class(interface: &str) -> u32 {
-    let path = format!("/sys/class/net/{interface}/type");
-    std::fs::read_to_string(path).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(DEVICE_CLASS_ETHERNET)
 }

@@ -4,35 +4,16 @@
 //! again; one that an administrator excluded may not, until the exclusion is cleared.
 
 use super::Mgmt;
-use super::system_ops::{Selection, select, self_heal_policy};
-use crate::system::{Change, Member, MemberState, State, now_s, ranks};
+use super::system_ops::{Selection, select};
+use crate::base::time::now_s;
+use crate::system::member::{Member, MemberState};
+use crate::system::ranks;
+use crate::system::state::{Change, State};
 use daos_common::{Der, Result};
 use daos_proto::mgmt::{SystemExcludeReq, SystemExcludeResp};
-use daos_proto::shared::{RankResult, RasEvent};
+use daos_proto::shared::RankResult;
 
 impl Mgmt {
-    /// Excludes a rank that was found dead, if it is still the engine that the event is about, and if the system property
-    /// `self_heal` has `exclude`.
-    ///
-    /// # Errors
-    /// Those of the database.
-    pub(super) async fn exclude_dead(&self, event: &RasEvent) -> Result<()> {
-        let exclude = |state: &State| {
-            let is_current = state.members.get(&event.rank).is_some_and(|it| it.incarnation == event.incarnation);
-            if !is_current || !self_heal_policy(state).split(';').any(|word| word == "exclude") {
-                return Ok(None);
-            }
-            let was_stopped = state.members.get(&event.rank).is_some_and(|it| it.state == MemberState::Stopped);
-            let why = if was_stopped { "it was stopped, and the other ranks went on without it" } else { &event.msg };
-            let excluded = state.member_becoming(event.rank, MemberState::Excluded, why);
-            if excluded.is_some() {
-                tracing::warn!("rank {} is excluded: {}", event.rank, event.msg);
-            }
-            Ok(excluded.map(Change::UpdateMember))
-        };
-        self.replica()?.commit(exclude).await.map(drop)
-    }
-
     /// Keeps ranks out of the system, or lets those that were kept out join again.
     ///
     /// # Errors

@@ -2,8 +2,9 @@
 //! changed while ranks were dead.
 
 use super::Mgmt;
-use super::system_ops::self_heal_policy;
-use crate::system::{Change, MemberState, PoolState};
+use crate::system::member::MemberState;
+use crate::system::properties::self_heal_policy;
+use crate::system::state::{Change, PoolState};
 use daos_common::{Der, Error, Result};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::{
@@ -23,8 +24,9 @@ impl Mgmt {
             let status: GetGroupStatusResp = self.ask_engine(&[], Method::GroupStatusGet, &query).await?;
             Error::from_status(status.status, "asking for dead ranks")?;
             for rank in status.dead_ranks {
-                let dead =
-                    |state: &crate::system::State| state.member_becoming(rank, MemberState::Excluded, "found dead");
+                let dead = |state: &crate::system::state::State| {
+                    state.member_becoming(rank, MemberState::Excluded, "found dead")
+                };
                 self.replica()?.commit(|state| Ok(dead(state).map(Change::UpdateMember))).await?;
             }
         }

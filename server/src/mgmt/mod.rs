@@ -6,9 +6,7 @@
 
 pub mod attach;
 pub mod check;
-pub mod domains;
 mod erase;
-pub mod events;
 mod exclude;
 mod heal;
 mod join;
@@ -18,15 +16,16 @@ mod pool_ops;
 pub mod pool_size;
 mod replace;
 mod secret;
-mod service;
+pub(crate) mod service;
 mod system_ops;
 
-pub use service::Replicas;
-
-use crate::server::Server;
-use crate::system::{State, System};
+use crate::node::server::Server;
+use crate::system::System;
+use crate::system::state::State;
 use daos_common::{Der, Result};
 use std::sync::Arc;
+
+pub use service::Replicas;
 
 /// The management service's operations.
 #[derive(Clone)]
@@ -82,29 +81,10 @@ fn strip_version(sys: &str) -> &str {
     }
 }
 
-/// Seconds since 1970 as `YYYY-MM-DDThh:mm:ss.000+00:00`, the form of times in management messages.
-pub fn timestamp(seconds: u64) -> String {
-    let (days, rest) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = civil_date(days);
-    format!("{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}.000+00:00", rest / 3600, rest / 60 % 60, rest % 60)
-}
-
-/// Date of a day since 1970-01-01 in the Gregorian calendar: years are taken to begin in March, so that the leap day
-/// is the last of a year.
-fn civil_date(days: u64) -> (u64, u64, u64) {
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    (era * 400 + year_of_era + u64::from(month <= 2), month, day)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::time::timestamp;
 
     /// Aim: dates, leap days included.
     #[test]

@@ -4,9 +4,12 @@
 //! anything and removed after everything is destroyed, so that a crash in between leaves a trace that a repeated
 //! request finds.
 
+use super::Mgmt;
 use super::pool_size::{Place, Wish, per_rank};
-use super::{Mgmt, domains};
-use crate::system::{Change, MemberState, PoolService, PoolState, State, now_s};
+use crate::base::time::now_s;
+use crate::system::domains;
+use crate::system::member::MemberState;
+use crate::system::state::{Change, PoolService, PoolState, State};
 use daos_common::label::check_label;
 use daos_common::{Der, Error, Result};
 use daos_proto::Message;

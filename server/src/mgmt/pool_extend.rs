@@ -1,8 +1,9 @@
 //! Adding ranks to a pool; for all pools: draining ranks, taking them back in, stopping and starting rebuilds.
 
+use super::Mgmt;
 use super::system_ops::select;
-use super::{Mgmt, domains};
-use crate::system::{Change, PoolService, PoolState, ranks};
+use crate::system::state::{Change, PoolService, PoolState};
+use crate::system::{domains, ranks};
 use daos_common::{Der, Error, Result};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::{

@@ -2,7 +2,8 @@
 
 use super::Mgmt;
 use super::pool::label_of;
-use crate::system::{Change, PoolService, PoolState, State};
+use crate::system::properties;
+use crate::system::state::{Change, PoolService, PoolState, State};
 use daos_common::label::check_label;
 use daos_common::{Der, Error, Result};
 use daos_proto::Message;
@@ -103,7 +104,7 @@ impl Mgmt {
         if response.state() == PoolServiceState::Creating {
             response.state = PoolServiceState::Ready as i32;
         }
-        response.sys_self_heal_policy = super::system_ops::self_heal_policy(&state);
+        response.sys_self_heal_policy = properties::self_heal_policy(&state);
         Ok(response)
     }
 

@@ -2,34 +2,15 @@
 
 use super::Mgmt;
 use super::join::peer_address;
-use crate::system::{Member, MemberState, PoolState, State, ranks};
+use crate::system::membership::predecessor;
+use crate::system::ranks;
+use crate::system::state::PoolState;
 use daos_common::{Der, Error, Result};
 use daos_proto::mgmt::{JoinReq, PoolQueryReq};
 use std::net::IpAddr;
 
 /// Asks a pool for the ranks with targets in service (`DAOS_PIB` bit).
 const ASK_ENABLED: u64 = 1 << 2;
-
-/// The member whose place an engine with these addresses takes. Of the fabric's it is the port that counts: hosts that are known by their
-/// names can get other addresses.
-pub(super) fn predecessor<'a>(state: &'a State, address: &str, uri: &str) -> Option<&'a Member> {
-    let port = uri.rsplit(':').next();
-    state.members.values().find(|other| other.address == address && other.uri.rsplit(':').next() == port)
-}
-
-/// The new member in the place of the old one.
-///
-/// # Errors
-/// `EXCLUDED`: an administrator keeps that rank out.
-pub(super) fn take_place(old: &Member, new: Member) -> Result<Member> {
-    match old.state {
-        MemberState::AdminExcluded => Err(Der::EXCLUDED.err(format!(
-            "rank {} was excluded by an administrator; `dmg system clear-exclude` lets it be replaced",
-            old.rank
-        ))),
-        _ => Ok(Member { rank: old.rank, ..new }),
-    }
-}
 
 impl Mgmt {
     /// Checks that no pool takes the replaced rank for one in service: it would be read from.

@@ -6,7 +6,8 @@
 //! release carry them along.
 
 use super::Mgmt;
-use crate::system::{Change, MemberState, State};
+use crate::system::member::MemberState;
+use crate::system::state::{Change, State};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use daos_common::{Der, Result};
@@ -73,7 +74,7 @@ fn is_enforced(state: &State) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::system::Member;
+    use crate::system::member::Member;
 
     fn member(rank: u32, incarnation: u64, state: MemberState) -> Member {
         let (uuid, text) = (Uuid::from_u128(rank.into()), String::new);

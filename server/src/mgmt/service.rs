@@ -1,7 +1,9 @@
 //! The management service on gRPC. Methods that aren't here answer UNIMPLEMENTED.
 
 use super::Mgmt;
-use crate::server::Server;
+use crate::base::reason;
+use crate::node::server::Server;
+use crate::system::events;
 use daos_common::{Der, Result};
 use daos_proto::control::status::{Elsewhere, numbered, status_of};
 use daos_proto::drpc::Method;
@@ -34,7 +36,7 @@ impl MgmtSvc for Mgmt {
     async fn cluster_event(&self, request: Request<ClusterEventReq>) -> Result<Response<ClusterEventResp>, Status> {
         let request = request.into_inner();
         if let Some(event) = &request.event {
-            super::events::log(event);
+            events::log(event);
         }
         self.answer(Mgmt::cluster_event(self, &request).await)
     }
@@ -248,7 +250,7 @@ impl Mgmt {
             Ok(message) => {
                 let status = Answer::decode(message.encode_to_vec().as_slice()).map_or(0, |answer| answer.status);
                 // Other numbers there mean something else.
-                let engines = crate::reason::of_status(status.min(0) as i32, "the engines' part");
+                let engines = reason::of_status(status.min(0) as i32, "the engines' part");
                 return engines.map(|()| Response::new(message)).map_err(|error| numbered(&error));
             }
             Err(error) => error,
@@ -276,7 +278,7 @@ impl Mgmt {
         R: Send + 'static,
         Fut: Future<Output = Result<R>> + Send + 'static,
     {
-        match tokio::spawn(crate::reason::kept(run(self.clone(), request.into_inner()))).await {
+        match tokio::spawn(reason::kept(run(self.clone(), request.into_inner()))).await {
             Ok(result) => result,
             Err(error) => Err(Der::CANCELED.err(format!("the operation was cut off: {error}"))),
         }

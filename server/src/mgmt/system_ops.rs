@@ -2,9 +2,13 @@
 
 use super::Mgmt;
 use super::exclude::select_operable;
-use crate::system::{Change, Member, MemberState, State, ranks};
+use crate::base::time;
+use crate::system::member::{Member, MemberState};
+use crate::system::properties::{READ_ONLY, SETTABLE, check_property, property, self_heal_policy};
+use crate::system::ranks;
+use crate::system::state::{Change, State};
 use daos_common::{Der, Result};
-use daos_proto::control::{daos_version, status::error_of};
+use daos_proto::control::status::error_of;
 use daos_proto::ctl::{RanksReq, RanksResp};
 use daos_proto::mgmt::{
     DaosResp, LeaderQueryReq, LeaderQueryResp, SystemGetAttrReq, SystemGetAttrResp, SystemGetPropReq,
@@ -19,11 +23,6 @@ use std::time::Duration;
 const HOST_LIMIT: Duration = Duration::from_secs(120);
 /// Longest name and value of an attribute, bytes.
 const ATTRIBUTE_MAX: usize = 4096;
-/// Properties that can be set, with their defaults.
-const SETTABLE: [(&str, &str); 3] =
-    [("pool_scrub_mode", "off"), ("pool_scrub_thresh", "0"), ("self_heal", "exclude;pool_exclude;pool_rebuild")];
-/// Properties that can only be read.
-const READ_ONLY: [&str; 2] = ["daos_version", "daos_system"];
 
 /// What a host's engines are to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -263,43 +262,6 @@ fn named(
         .collect()
 }
 
-fn property(state: &State, key: &str) -> Option<String> {
-    match key {
-        "daos_version" => Some(daos_version()),
-        "daos_system" => Some(state.system.clone()),
-        _ => {
-            let default = SETTABLE.iter().find(|(name, _)| *name == key)?.1;
-            Some(state.properties.get(key).cloned().unwrap_or_else(|| default.to_string()))
-        }
-    }
-}
-
-fn check_property(name: &str, value: &str) -> Result<()> {
-    let allowed = match name {
-        "pool_scrub_mode" => matches!(value, "off" | "lazy" | "timed"),
-        "pool_scrub_thresh" => value.parse::<u64>().is_ok(),
-        "self_heal" => {
-            value == "none" || value.split(';').all(|word| matches!(word, "exclude" | "pool_exclude" | "pool_rebuild"))
-        }
-        _ if READ_ONLY.contains(&name) => {
-            return Err(Der::INVAL.err(format!("system property {name} can't be set")));
-        }
-        _ => {
-            let names: Vec<&str> = SETTABLE.iter().map(|(name, _)| *name).collect();
-            return Err(Der::INVAL.err(format!("unknown system property {name:?}; there are {}", names.join(", "))));
-        }
-    };
-    match allowed {
-        true => Ok(()),
-        false => Err(Der::INVAL.err(format!("system property {name}: {value:?} is not allowed"))),
-    }
-}
-
-/// The system's self-heal policy.
-pub(super) fn self_heal_policy(state: &State) -> String {
-    property(state, "self_heal").unwrap_or_default()
-}
-
 /// The members that ranks and hosts name; all where neither does.
 ///
 /// # Errors
@@ -335,7 +297,7 @@ fn system_member(member: &Member) -> SystemMember {
         fabric_contexts: member.contexts,
         info: member.info.clone(),
         fault_domain: member.fault_domain.clone(),
-        last_update: super::timestamp(member.updated_s),
+        last_update: time::timestamp(member.updated_s),
         secondary_fabric_uris: Vec::new(),
     }
 }

@@ -4,10 +4,11 @@
 //! system's database leads answers, others say which one that is. However many look, the system is asked once in [`FRESH`].
 
 use crate::mgmt::Mgmt;
-use crate::server::Server;
+use crate::node::server::Server;
 use daos_common::{Error, Result};
 use daos_metrics::http::{Answer, HTML, JSON};
-use daos_metrics::scrape::{self, Family};
+use daos_metrics::scrape;
+use daos_metrics::scrape::Family;
 use daos_proto::mgmt::pool_rebuild_status::State as Rebuild;
 use daos_proto::mgmt::{ListPoolsReq, PoolQueryReq, PoolQueryResp, SystemQueryReq};
 use futures_util::future::join_all;

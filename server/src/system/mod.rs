@@ -4,33 +4,33 @@
 //! leading one decides on changes, by [`System::commit`].
 
 pub mod checker;
+pub mod domains;
+pub mod events;
 pub mod member;
+pub mod membership;
+pub mod properties;
 pub mod ranks;
 pub mod replica;
 pub mod state;
+
+use daos_common::{Der, Result};
+use replica::files::Files;
+use replica::types::Proposal;
+use replica::{Request, hosted};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+use tokio::sync::{mpsc, oneshot, watch};
 
 pub use checker::Checker;
 pub use member::{Member, MemberState};
 pub use replica::{Place, Standing};
 pub use state::{Change, PoolService, PoolState, State};
 
-use daos_common::{Der, Result};
-use replica::files::Files;
-use replica::{Proposal, Request};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
-use tokio::sync::{mpsc, oneshot, watch};
-
 /// Requests that wait for the replica's thread.
 const REQUESTS_MAX: usize = 256;
 /// How long an election may take.
 const ELECTION: Duration = Duration::from_secs(10);
-
-/// Seconds since 1970.
-pub fn now_s() -> u64 {
-    std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs())
-}
 
 /// A replica of the database. Shared by all requests.
 pub struct System {
@@ -41,7 +41,7 @@ pub struct System {
     /// What ends the replica's thread, and the thread.
     running: Mutex<Option<(oneshot::Sender<()>, JoinHandle<()>)>>,
     /// Changes are decided on one after the other: each on what the last has left.
-    turn: tokio::sync::Mutex<()>,
+    serial: tokio::sync::Mutex<()>,
 }
 
 impl System {
@@ -50,6 +50,24 @@ impl System {
     /// # Errors
     /// `DF_INVAL` when what is there can't be read or belongs to another system; what the file system says.
     pub fn open(place: Place) -> Result<System> {
+        let caller = place.caller.clone();
+        let (mut system, runner) = System::load(place)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (stop, stopped) = oneshot::channel();
+        let run = move || {
+            let host = std::rc::Rc::new(hosted::Hosted { caller, clients: Default::default() });
+            let replica = Box::pin(runner.run(host.clone(), host));
+            tokio::task::LocalSet::new().block_on(&runtime, futures_util::future::select(replica, stopped));
+        };
+        system.running = Mutex::new(Some((stop, std::thread::Builder::new().name("system".to_owned()).spawn(run)?)));
+        Ok(system)
+    }
+
+    /// As [`System::open`], without a thread: the caller runs the replica.
+    ///
+    /// # Errors
+    /// As [`System::open`].
+    pub fn load(place: Place) -> Result<(System, replica::Runner)> {
         let content = Files::new(&place.dir)?.load(&place.address)?;
         let other = content.as_ref().and_then(|content| content.image.as_ref()).map(|image| &image.state.system);
         if let Some(other) = other.filter(|other| **other != place.system) {
@@ -62,32 +80,14 @@ impl System {
         let (requests, inbox) = mpsc::channel(REQUESTS_MAX);
         let (state_out, state) = watch::channel(Arc::new(State::new(&place.system)));
         let (standing_out, standing) = watch::channel(Standing::default());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (stop, stopped) = oneshot::channel();
-        let own = place.clone();
-        let run = move || {
-            let failure = standing_out.clone();
-            // To be cut off anywhere is nothing that it can't bear: it may be killed as well.
-            let replica = async {
-                tokio::select! {
-                    outcome = replica::run(own, inbox, state_out, standing_out, content) => outcome,
-                    _ = stopped => Ok(()),
-                }
-            };
-            if let Err(error) = tokio::task::LocalSet::new().block_on(&runtime, replica) {
-                tracing::error!("system database: {error}");
-                failure.send_modify(|standing| standing.failure = Some(error));
-            }
+        let runner = replica::Runner {
+            place: place.clone(),
+            requests: inbox,
+            state: state_out,
+            standing: standing_out,
+            content,
         };
-        let thread = std::thread::Builder::new().name("system".to_owned()).spawn(run)?;
-        Ok(System {
-            place,
-            state,
-            standing,
-            requests,
-            running: Mutex::new(Some((stop, thread))),
-            turn: tokio::sync::Mutex::new(()),
-        })
+        Ok((System { place, state, standing, requests, running: Mutex::new(None), serial: Default::default() }, runner))
     }
 
     /// The state as this replica knows it; a snapshot that later changes don't touch. The newest if it leads.
@@ -131,7 +131,7 @@ impl System {
     /// Those of `decide` and of the change itself: the state is as before then. `NOTLEADER`: another replica leads; the
     /// change may have been made all the same if it led before.
     pub async fn commit(&self, decide: impl Fn(&State) -> Result<Option<Change>>) -> Result<Arc<State>> {
-        let _turn = self.turn.lock().await;
+        let _serial = self.serial.lock().await;
         loop {
             let state = self.state();
             let decided = decide(&state).and_then(|change| match change {

@@ -5,6 +5,7 @@
 
 use super::checker::Checker;
 use super::member::{Member, MemberState};
+use crate::base::time;
 use daos_common::{Der, Result};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -255,7 +256,7 @@ impl State {
         if !member.state.may_become(next) || (member.state == next && member.info == info) {
             return None;
         }
-        Some(Member { state: next, info: info.to_string(), updated_s: super::now_s(), ..member.clone() })
+        Some(Member { state: next, info: info.to_string(), updated_s: time::now_s(), ..member.clone() })
     }
 }
 

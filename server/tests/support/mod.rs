@@ -7,8 +7,9 @@ use daos_proto::drpc::{AsyncClient, AsyncHandler, Listener, Method, Module, Peer
 use daos_proto::mgmt::*;
 use daos_proto::srv::NotifyReadyReq;
 use daos_server::config::{self, ServerConfig};
-use daos_server::server::{self, Running};
-use daos_server::system::MemberState;
+use daos_server::daemon;
+use daos_server::daemon::Running;
+use daos_server::system::member::MemberState;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -142,7 +143,7 @@ impl Host {
     pub async fn start(config: ServerConfig, listener: TcpListener) -> Host {
         let address = listener.local_addr().unwrap().to_string();
         let socket_dir = config.socket_dir.clone();
-        let running = server::start(config, listener).await.unwrap();
+        let running = daemon::start(config, listener).await.unwrap();
         let script = Arc::new(Mutex::new(Script::default()));
         let mut fakes = Vec::new();
         for instance in &running.server.instances {

@@ -2,18 +2,20 @@
 
 use super::*;
 use daos_common::Rank;
+use daos_server::system::member::MemberState;
+use daos_server::system::state::{Change, State};
 use daos_wire::Opcode;
 use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
 
-/// Tells a story of a system whose engines have all joined, in a thread of its own.
+/// Tells a run of a system whose engines have all joined, in a thread of its own.
 fn tell<S: AsyncFn(&World) -> Result<()> + Send + 'static>(engines: u32, story: S) {
     let told = std::thread::spawn(move || {
         crate::os::enter(1);
         let config = MemoryConfig { delay_min: DELAY, delay_max: DELAY, ..Default::default() };
-        let world = World::over(config, tempfile::tempdir().unwrap(), engines, 1).unwrap();
+        let world = World::over(config, tempfile::tempdir().unwrap(), engines, 1, 1).unwrap();
         let whole = async {
             for rank in 0..engines {
-                join(&world, rank, &world.open(rank).await?).await;
+                join(&world, rank, &world.open(rank).await?).await?;
             }
             all_know(&world).await?;
             world.sleep(Duration::from_secs(2)).await;
@@ -31,12 +33,12 @@ fn tell<S: AsyncFn(&World) -> Result<()> + Send + 'static>(engines: u32, story: 
 }
 
 fn version(world: &World, rank: u32) -> u32 {
-    world.service(rank).map_or(0, |service| service.group_version())
+    world.service(rank).map_or(0, |service| service.cluster.group_version())
 }
 
 /// Ranks that lack the newest map, of those that run.
 fn behind(world: &World) -> Vec<u32> {
-    let newest = world.map_version.get();
+    let newest = world.state().map_version;
     (0..world.engines()).filter(|&rank| world.service(rank).is_some() && version(world, rank) < newest).collect()
 }
 
@@ -55,7 +57,7 @@ fn a_map_gets_around_the_dead() {
             world.kill(39);
             world.open(39).await?
         })
-        .await;
+        .await?;
         world.sleep(Duration::from_millis(300)).await;
         let lacking = behind(world);
         assert!(lacking.iter().all(|rank| [3, 13, 14, 15, 16, 20].contains(rank)), "{lacking:?}");
@@ -67,8 +69,9 @@ fn a_map_gets_around_the_dead() {
         world.sleep(Duration::from_secs(3)).await;
         assert_eq!(behind(world), [0; 0]);
 
-        world.played.known().members.remove(&30);
-        let excluded = world.next_version();
+        let exclude =
+            |state: &State| Ok(state.member_becoming(30, MemberState::Excluded, "").map(Change::UpdateMember));
+        let excluded = world.management.commit(&world.narrator, exclude).await?.map_version;
         world.sleep(Duration::from_secs(3)).await;
         assert!(version(world, 30) >= excluded, "an excluded engine hasn't heard of it");
         Ok(())
@@ -80,10 +83,10 @@ fn a_map_gets_around_the_dead() {
 fn a_request_gets_around_the_dead() {
     tell(40, async |world| {
         let first = world.service(0).unwrap();
-        let (ranks, request) = (first.group_ranks(), RankInfoRequest { system: String::new() });
+        let (ranks, request) = (first.cluster.group_ranks(), RankInfoRequest { system: String::new() });
         for dead in [&[][..], &[1, 5, 6], &[1, 5, 6, 30]] {
             dead.iter().for_each(|&rank| world.kill(rank));
-            let answers = first.broadcast::<_, RankInfoReply>(&ranks, Opcode::RankInfo, &request).await;
+            let answers = first.cluster.broadcast::<_, RankInfoReply>(&ranks, Opcode::RankInfo, &request).await;
             assert_eq!(answers.len(), 40);
             for (asked, (rank, answer)) in ranks.iter().zip(answers) {
                 assert_eq!((*asked, answer.is_err()), (rank, dead.contains(&rank.0)), "{answer:?}");

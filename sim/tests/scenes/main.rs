@@ -1,7 +1,8 @@
-//! Stories that are written by hand, each in a simulated system of its own.
+//! Runs that are written by hand, each in a simulated system of its own.
 
-mod filling;
+mod management;
 mod reading;
+mod rebuild;
 mod writing;
 
 use daos_sim::client::Client;
@@ -17,7 +18,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// Sets a world with so many ranks up, some with the replicas of the pool's service, and tells a story in it about objects of a class.
+    /// Sets a world with so many ranks up, some with the replicas of the pool's service, and tells a run in it about objects of a class.
     fn play(ranks: u32, replicas: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
         tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
         daos_sim::os::enter(1);

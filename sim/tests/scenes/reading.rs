@@ -4,7 +4,7 @@ use crate::Scene;
 use crate::writing::content;
 use daos_client::{UserMemory, View};
 use daos_common::{Der, Iod, IodKind, Recx, Result};
-use daos_datapath::storage::Storage;
+use daos_datapath::storage::directory::Storage;
 use daos_sim::client::Client;
 use std::os::unix::fs::FileExt;
 

@@ -1,9 +1,9 @@
 //! What merging versions in the background costs those who write meanwhile: the slowest of a hundred updates.
 
 use crate::Setting;
+use crate::interleave::{part, take};
 use crate::objects::open;
 use crate::report::Row;
-use crate::turns::{part, take};
 use daos_api::{ContRef, Container, PoolRef, PropList, UpdateValue, check};
 use daos_common::flags::OPEN_RW;
 use daos_common::{Der, Result};

@@ -2,9 +2,9 @@
 //! one without.
 
 use crate::Setting;
+use crate::interleave::take;
 use crate::objects::{Parts, latency, open};
 use crate::report::Row;
-use crate::turns::take;
 use daos_api::{Container, PoolRef, PropList};
 use daos_common::Result;
 use daos_common::checksum::Kind;

@@ -2,9 +2,9 @@
 //! threads copy more than one: memory has a limit, too.
 
 use crate::Setting;
+use crate::interleave::take;
 use crate::report::{Goal, Row};
 use crate::store::{Copies, Store, Value, dkey};
-use crate::turns::take;
 use daos_common::{Der, Result};
 use std::sync::Barrier;
 use std::time::Instant;

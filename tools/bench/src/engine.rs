@@ -2,9 +2,9 @@
 //! `daos_server dev`, by which it finds the engine.
 
 use crate::Setting;
+use crate::interleave::{Series, take};
 use crate::objects;
 use crate::report::{Goal, Row};
-use crate::turns::{Series, take};
 use daos_api::{Container, FetchValue, PoolRef};
 use daos_common::{Der, Result};
 use daos_sys::DAOS_TX_NONE;

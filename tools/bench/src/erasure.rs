@@ -1,9 +1,9 @@
 //! Making parity, in bytes of data per second, beside copying the data.
 
 use crate::Setting;
+use crate::interleave::take;
 use crate::limits::memcpy;
 use crate::report::{Goal, Row};
-use crate::turns::take;
 use daos_common::oclass::ObjectClass;
 use daos_common::{Der, Result};
 use daos_erasure::{Codec, Stripes};

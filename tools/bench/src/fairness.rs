@@ -6,9 +6,9 @@
 
 use crate::Setting;
 use crate::engine::{find, memory_kib};
+use crate::interleave::{Series, part, take};
 use crate::objects::{Parts, open};
 use crate::report::{Goal, Row};
-use crate::turns::{Series, part, take};
 use daos_api::{ContRef, Container, FetchValue, Object, PoolRef, PropList, UpdateValue};
 use daos_common::flags::OPEN_RW;
 use daos_common::{Der, Result};

@@ -7,9 +7,9 @@
 //! A mount that has seen a file has less to do for stat, rename and unlink. So these are also measured by one that hasn't.
 
 use crate::Setting;
+use crate::interleave::{Series, take};
 use crate::limits::{Bare, SMALL_BYTES};
 use crate::report::{Goal, Row};
-use crate::turns::{Series, take};
 use crate::worker::{ENTRIES, FILES, LISTS, PINGS, STEPS, Step, Worker};
 use daos_common::Result;
 use std::time::Instant;

@@ -2,9 +2,9 @@
 //! is, where nothing is sent, and served by nbdkit over loopback TCP.
 
 use crate::Setting;
+use crate::interleave::take;
 use crate::objects::Parts;
 use crate::report::{Goal, Row};
-use crate::turns::take;
 use daos_api::{Container, PoolRef};
 use daos_common::{Der, Error, Result};
 use std::net::TcpListener;

@@ -5,10 +5,10 @@
 //! that log, Redis loses all; the figure is there to compare with.
 
 use crate::Setting;
+use crate::interleave::take;
 use crate::queue::Queue;
 use crate::redis::{Redis, Request};
 use crate::report::{Goal, Row};
-use crate::turns::take;
 use daos_api::{ContRef, Container, PoolRef, check, generate_oid};
 use daos_common::{Der, ObjectId, Result, oclass};
 use daos_sys as sys;

@@ -12,6 +12,7 @@ mod erasure;
 mod fairness;
 mod files;
 mod fio;
+mod interleave;
 mod kv;
 mod limits;
 mod objects;
@@ -22,7 +23,6 @@ mod report;
 mod rocksdb;
 mod start;
 mod store;
-mod turns;
 mod worker;
 
 use clap::{Args, Parser, Subcommand};

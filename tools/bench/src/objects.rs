@@ -1,10 +1,10 @@
 //! Objects and arrays: latency with one operation under way, rate with 32, bandwidth of parts of 1 MiB with 8.
 
 use crate::Setting;
+use crate::interleave::{Series, median, take};
 use crate::limits::Bare;
 use crate::queue::Queue;
 use crate::report::{Goal, Row};
-use crate::turns::{Series, median, take};
 use daos_api::{
     Array, ContRef, Container, FetchValue, Object, ObjectMode, PoolRef, PropList, UpdateValue, generate_oid,
 };

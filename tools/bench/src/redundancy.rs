@@ -1,9 +1,9 @@
 //! What replicas and erasure code cost: arrays of such classes beside one of class S1, on six engines or more.
 
 use crate::Setting;
+use crate::interleave::take;
 use crate::objects::Parts;
 use crate::report::Row;
-use crate::turns::take;
 use daos_api::{Container, Pool, PoolRef, PropList};
 use daos_common::Result;
 use daos_common::flags::OPEN_RW;

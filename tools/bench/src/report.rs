@@ -1,6 +1,6 @@
 //! The figures with their limits and what is to be reached, as a table and as JSON.
 
-use crate::turns::Series;
+use crate::interleave::Series;
 use daos_common::{Der, Error, Result};
 use serde::{Deserialize, Serialize};
 use std::fmt;

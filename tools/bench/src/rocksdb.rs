@@ -3,9 +3,9 @@
 //! copies of as many bytes as a value takes in VOS, to and from places as far apart.
 
 use crate::Setting;
+use crate::interleave::take;
 use crate::report::{Goal, Row};
 use crate::store::{Copies, Store, Value, dkey};
-use crate::turns::take;
 use daos_common::{Der, Error, Result};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};

@@ -2,9 +2,9 @@
 //! and `daos_pool_connect`. Messages are counted in the library's log.
 
 use crate::Setting;
+use crate::interleave::{Series, median, take};
 use crate::limits::{Bare, SMALL_BYTES};
 use crate::report::{Goal, Row};
-use crate::turns::{Series, median, take};
 use daos_common::{Der, Error, Result};
 use std::process::Command;
 

@@ -5,8 +5,8 @@
 //! copies the data too, and fetches keys in the order in which it wrote them.
 
 use crate::Setting;
+use crate::interleave::{Series, take};
 use crate::report::{Goal, Row};
-use crate::turns::{Series, take};
 use daos_common::{Der, Iod, IodKind, ObjectId, Result, UnitOid};
 use daos_vos::{Durability, PoolConfig, VosCont, VosPool};
 use std::hint::black_box;

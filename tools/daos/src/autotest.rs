@@ -5,11 +5,11 @@
 //! it goes on with what it has written: a slow pool passes, with smaller figures.
 
 use crate::{Open, Tool, open_cont};
+use daos_api::NO_TX;
 use daos_api::{Container, FetchValue, Object, ObjectMode, Pool, PropList, UpdateValue, generate_oid};
 use daos_cli::{Outcome, Spinner, Table};
 use daos_common::props::co;
 use daos_common::{Der, ObjectId, Result};
-use daos_dfs::superblock::NO_TX;
 use serde_json::json;
 use std::time::{Duration, Instant};
 

@@ -6,6 +6,7 @@
 use crate::preserve::Character;
 use crate::transfer::{Address, address, check_whole, plain};
 use crate::{Open, Tool, cont, files, open_cont};
+use daos_api::NO_TX;
 use daos_api::{
     Anchor, AtSnapshot, ContRef, Container, FetchValue, Keys, Object, ObjectMode, ObjectTable, PropList, UpdateValue,
 };
@@ -13,7 +14,6 @@ use daos_cli::{Meter, Outcome};
 use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, ObjectId, Result};
-use daos_dfs::superblock::NO_TX;
 use daos_dfs::uns;
 use daos_sys::daos_handle_t;
 use serde_json::json;

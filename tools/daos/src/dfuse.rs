@@ -1,8 +1,8 @@
 //! `daos filesystem query` and `evict`: what dfuse has in memory.
 
+use daos_api::dfuse::{self, Usage};
 use daos_cli::Outcome;
 use daos_common::{Der, Error, Result};
-use daos_dfs::dfuse::{self, Usage};
 use serde_json::json;
 use std::fs::File;
 use std::io;

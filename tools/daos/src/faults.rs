@@ -7,7 +7,7 @@ use daos_common::{Der, Result};
 use daos_tool::cli::{Fault, Faults};
 use serde_json::Value;
 
-/// The faults that engines can make, with upstream's names and numbers (`engine/datapath/src/faults.rs`).
+/// The faults that engines can make, with upstream's names and numbers (`engine/datapath/src/runtime/faults.rs`).
 const PLACES: &[(&str, u64)] = &[
     ("DAOS_SHARD_OBJ_FAIL", 0x1_0003),
     ("DAOS_OBJ_UPDATE_NOSPACE", 0x1_0004),

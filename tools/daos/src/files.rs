@@ -2,12 +2,19 @@
 
 use daos_api::Anchor;
 use daos_common::Der;
-use daos_dfs::attr::{self, Change, Stat};
 use daos_dfs::errno::Errno;
-use daos_dfs::mount::Ids;
-use daos_dfs::node::{self, Node, NodeKind, OpenRequest};
-use daos_dfs::paths::PathFs;
-use daos_dfs::{dir, entry, io, links, lookup, names, size, xattr};
+use daos_dfs::inode::links;
+use daos_dfs::layout::entry;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::{Node, NodeKind};
+use daos_dfs::ops::attr;
+use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::paths::PathFs;
+use daos_dfs::ops::setattr;
+use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::{dir, io, lookup, names, size, xattr};
 use daos_tool::copy::tree::{Attributes, Directory, Entry, File, Kind, Time};
 use std::any::Any;
 use std::io::{Error, ErrorKind, Result};
@@ -32,7 +39,7 @@ impl Open {
         let mode = if kind == libc::S_IFDIR { 0o700 } else { 0o600 };
         let request =
             OpenRequest { mode: kind | mode, flags, class: 0, chunk_bytes: 0, target, owner: Ids::of_process() };
-        let (node, _) = node::open(self.fs.dfs(), &self.node, name, request).map_err(failure)?;
+        let (node, _) = open::open(self.fs.dfs(), &self.node, name, request).map_err(failure)?;
         Ok(Open { fs: self.fs.clone(), node: Arc::new(node) })
     }
 }
@@ -128,7 +135,7 @@ impl Directory for Open {
         if matches!(kind, libc::S_IFCHR | libc::S_IFBLK) && !rustix::process::geteuid().is_root() {
             return Err(failure(Errno(libc::EPERM)));
         }
-        let made = node::make_special(self.fs.dfs(), &self.node, name, kind, device, Ids::of_process());
+        let made = open::make_special(self.fs.dfs(), &self.node, name, kind, device, Ids::of_process());
         Open { fs: self.fs.clone(), node: Arc::new(made.map_err(failure)?.0) }.set_like(entry)
     }
 
@@ -169,7 +176,7 @@ impl File for Open {
 
 impl Open {
     fn set(&self, change: Change) -> Result<()> {
-        attr::change_only(self.fs.dfs(), &self.node, change).map_err(failure)
+        setattr::change_only(self.fs.dfs(), &self.node, change).map_err(failure)
     }
 
     fn look_up(&self, name: &[u8]) -> Result<Node> {

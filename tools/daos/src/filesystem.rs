@@ -5,11 +5,16 @@ use daos_api::{Container, Pool};
 use daos_cli::Outcome;
 use daos_common::{Der, Result};
 use daos_dfs::errno::Errno;
-use daos_dfs::mount::{Dfs, Ids};
-use daos_dfs::node::{self, Node, OpenRequest};
-use daos_dfs::paths::PathFs;
-use daos_dfs::superblock::Attributes;
-use daos_dfs::{attr, info, uns};
+use daos_dfs::layout::superblock::Attributes;
+use daos_dfs::layout::superblock::MODE_BALANCED;
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::info;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::paths::PathFs;
+use daos_dfs::ops::setattr;
+use daos_dfs::uns;
 use daos_tool::cli::{ContArgs, ContName, FileArgs, Filesystem};
 use daos_tool::{options, view};
 use serde_json::Value;
@@ -25,7 +30,7 @@ pub struct Mounted {
 /// Mounts a container, balanced or not.
 pub fn mount(pool: Pool, cont: Container, how: Open) -> Result<Mounted> {
     let access = if matches!(how, Open::Write) { libc::O_RDWR } else { libc::O_RDONLY };
-    let flags = access | daos_dfs::superblock::MODE_BALANCED as i32;
+    let flags = access | MODE_BALANCED as i32;
     let dfs = Dfs::mount(pool.as_ref(), cont.as_ref(), flags, daos_common::ids::EPOCH_MAX).map_err(files::error)?;
     let fs = Arc::new(PathFs::new(Box::new(dfs)).map_err(files::error)?);
     Ok(Mounted { fs, cont, pool })
@@ -57,7 +62,7 @@ impl Tool {
                 let bits = u32::from_str_radix(&mode, 8).ok().filter(|bits| *bits <= 0o7777);
                 let bits = bits.ok_or_else(|| Der::INVAL.err(format!("--mode {mode:?}: expected octal digits")))?;
                 self.on_file(&file, Open::Write, |fs, path| {
-                    fs.at_target(path, |parent, name| attr::chmod(fs.dfs(), parent, name, bits))?;
+                    fs.at_target(path, |parent, name| setattr::chmod(fs.dfs(), parent, name, bits))?;
                     Ok(Outcome::new(Value::Null, ""))
                 })
             }
@@ -89,7 +94,7 @@ impl Tool {
     fn hand_down(&self, file: &FileArgs, change: (Option<u64>, Option<u32>)) -> Result<Outcome> {
         self.on_file(file, Open::Write, |fs, path| {
             let node = fs.lookup(path, libc::O_RDWR)?.node;
-            attr::set_inherited(fs.dfs(), &node, change.0, change.1)?;
+            setattr::set_inherited(fs.dfs(), &node, change.0, change.1)?;
             Ok(Outcome::new(Value::Null, ""))
         })
     }
@@ -129,7 +134,7 @@ pub fn place(which: &ContArgs, dfs_path: Option<&str>) -> Result<(String, String
 /// Sets what a directory hands down. A file that isn't there is made with that instead: one that is has it for good.
 fn set_attributes(fs: &PathFs, path: &[u8], (chunk, class): (Option<u64>, Option<u32>)) -> Result<Outcome, Errno> {
     match fs.lookup(path, libc::O_RDWR) {
-        Ok(found) => attr::set_inherited(fs.dfs(), &found.node, chunk, class)?,
+        Ok(found) => setattr::set_inherited(fs.dfs(), &found.node, chunk, class)?,
         Err(Errno(libc::ENOENT)) => {
             make_file(fs, path, chunk.unwrap_or(0), class.unwrap_or(0))?;
         }
@@ -143,5 +148,5 @@ fn make_file(fs: &PathFs, path: &[u8], chunk_bytes: u64, class: u32) -> Result<N
     let flags = libc::O_RDWR | libc::O_CREAT | libc::O_EXCL;
     let (mode, owner) = (libc::S_IFREG | 0o664, Ids::of_process());
     let request = OpenRequest { mode, flags, class, chunk_bytes, target: None, owner };
-    node::open(fs.dfs(), &parent, &name.ok_or(Errno(libc::EEXIST))?, request).map(|(node, _)| node)
+    open::open(fs.dfs(), &parent, &name.ok_or(Errno(libc::EEXIST))?, request).map(|(node, _)| node)
 }

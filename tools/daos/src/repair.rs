@@ -5,8 +5,8 @@ use crate::{Open, Tool, files, names, open_exclusively};
 use daos_api::{Container, Pool};
 use daos_cli::Outcome;
 use daos_common::{Der, Result};
-use daos_dfs::repair;
-use daos_dfs::superblock::Attributes;
+use daos_dfs::admin::repair;
+use daos_dfs::layout::superblock::Attributes;
 use daos_tool::cli::{ContArgs, FileArgs};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use daos_cli::{Outcome, Table};
 use daos_common::props::PropValue;
 use daos_common::props::{self, CONT_LAYOUTS, Info as Property, Json};
 use daos_common::{Result, hlc, oclass};
-use daos_dfs::info::Info;
+use daos_dfs::ops::info::Info;
 use serde_json::{Value, json};
 use uuid::Uuid;
 

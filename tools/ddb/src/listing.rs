@@ -21,7 +21,7 @@ impl Listing<'_> {
     /// `DF_INVAL`: damage; `IO`: `out`.
     pub fn print(&self, place: &TreePlace, indent: usize, out: &mut dyn Write) -> Result<()> {
         let (mut number, mut result) = (0, Ok(()));
-        self.pool.items(place, &mut |item| {
+        self.pool.inspect().items(place, &mut |item| {
             let text = self.text(place, &item);
             result = writeln!(out, "{:indent$}[{number}] {text}", "").map_err(Into::into);
             number += 1;
@@ -39,7 +39,7 @@ impl Listing<'_> {
     /// `DF_INVAL`: damage.
     pub fn json(&self, place: &TreePlace) -> Result<Value> {
         let (mut all, mut result) = (Vec::new(), Ok(()));
-        self.pool.items(place, &mut |item| {
+        self.pool.inspect().items(place, &mut |item| {
             let mut value = as_json(place, &item);
             if let Some(below) = self.below(place, item) {
                 match self.json(&below) {

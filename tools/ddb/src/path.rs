@@ -163,7 +163,7 @@ pub fn parse(pool: &VosPool, path: &str) -> Result<Target> {
 
 fn nth(pool: &VosPool, place: &TreePlace, index: u64) -> Result<Item> {
     let (mut at, mut found) = (0, None);
-    pool.items(place, &mut |item| {
+    pool.inspect().items(place, &mut |item| {
         found = (at == index).then_some(item);
         at += 1;
         found.is_none()

@@ -81,26 +81,27 @@ impl<'a> Session<'a> {
             Command::Rm { path } => {
                 let pool = self.pool_to_change()?;
                 let place = whole(&parse(pool, &path)?)?;
-                pool.remove(&place)?;
+                pool.inspect().remove(&place)?;
                 Ok(Outcome::new(json!({ "removed": place.to_string() }), format!("removed {place}")))
             }
             Command::IlogDump { path } => self.ilog_dump(&path),
             Command::DtxDump { active, committed, path } => self.dtx_dump(&path, active == committed, active),
             Command::DtxActAbort { path, dtx_id } => {
-                let aborted = container(self.pool_to_change()?, &path)?.abort_prepared(dtx_id)?;
+                let aborted = container(self.pool_to_change()?, &path)?.dtx().abort_prepared(dtx_id)?;
                 let missing = || Der::NONEXIST.err(format!("no transaction {dtx_id} waits for its outcome there"));
                 aborted.then(Outcome::default).ok_or_else(missing)
             }
             Command::DtxCmtClear { path } => {
                 let cont = container(self.pool_to_change()?, &path)?;
-                let committed = cont.transactions()?.into_iter().filter(|entry| entry.state == TxState::Committed);
+                let committed =
+                    cont.dtx().transactions()?.into_iter().filter(|entry| entry.state == TxState::Committed);
                 let ids: Vec<uuid::Uuid> = committed.map(|entry| entry.tx).collect();
-                cont.forget(&ids)?;
+                cont.dtx().forget(&ids)?;
                 Ok(Outcome::new(json!({ "forgotten": ids.len() }), format!("{} transactions forgotten", ids.len())))
             }
             Command::VeaDump => {
                 let mut table = Table::new(&["Offset", "Blocks"]);
-                let runs = self.pool()?.free_blob_runs();
+                let runs = self.pool()?.inspect().free_blob_runs();
                 runs.iter().for_each(|(offset, bytes)| table.row([offset.to_string(), (bytes / 4096).to_string()]));
                 let all: Vec<Value> = runs.iter().map(|run| json!({ "offset": run.0, "bytes": run.1 })).collect();
                 Ok(Outcome::new(Value::Array(all), table.render()))
@@ -140,7 +141,7 @@ impl<'a> Session<'a> {
 
     fn superblock(&self) -> Result<Outcome> {
         let pool = self.pool()?;
-        let (block, space, newest) = (pool.superblock(), pool.space(), pool.newest_epoch()?);
+        let (block, space, newest) = (pool.inspect().superblock(), pool.space(), pool.newest_epoch()?);
         let containers = pool.containers()?.len();
         let json = json!({
             "pool": block.pool.to_string(),
@@ -193,7 +194,7 @@ impl<'a> Session<'a> {
 
     fn ilog_dump(&self, path: &str) -> Result<Outcome> {
         let pool = self.pool()?;
-        let epochs = pool.punches(&whole(&parse(pool, path)?)?)?;
+        let epochs = pool.inspect().punches(&whole(&parse(pool, path)?)?)?;
         let lines = epochs.iter().enumerate();
         let text: String =
             lines.map(|(at, epoch)| format!("Index: {at}\n\tStatus: PUNCHED\n\tEpoch: {epoch}\n")).collect();
@@ -203,7 +204,7 @@ impl<'a> Session<'a> {
     fn dtx_dump(&self, path: &str, all: bool, active: bool) -> Result<Outcome> {
         let mut table = Table::new(&["ID", "State", "Epoch", "Bytes"]);
         let mut list = Vec::new();
-        for entry in container(self.pool()?, path)?.transactions()? {
+        for entry in container(self.pool()?, path)?.dtx().transactions()? {
             let waits = entry.state == TxState::Prepared;
             if !all && waits != active {
                 continue;

@@ -76,7 +76,7 @@ fn request(pool: &VosPool, target: &Target) -> Result<(Epoch, Iod)> {
 fn kind_of(pool: &VosPool, target: &Target) -> Result<Option<IodKind>> {
     let above = daos_vos::TreePlace { akey: None, ..target.place.clone() };
     let mut found = None;
-    let listed = pool.items(&above, &mut |item| match item {
+    let listed = pool.inspect().items(&above, &mut |item| match item {
         Item::Key { key, kind } if Some(&key) == target.place.akey.as_ref() => {
             found = kind;
             false

@@ -6,10 +6,10 @@
 use crate::handles::locked;
 use crate::inodes::{FIRST_OF_CONTAINERS, ROOT};
 use daos_api::Pool;
-use daos_dfs::attr::Stat;
-use daos_dfs::entry::Time;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::Ids;
+use daos_dfs::layout::entry::Time;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::ops::attr::Stat;
 use std::sync::Mutex;
 use uuid::Uuid;
 

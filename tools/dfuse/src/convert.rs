@@ -1,7 +1,7 @@
 //! Attributes and times between libdfs's form and the kernel's.
 
-use daos_dfs::attr::Stat;
-use daos_dfs::entry::Time;
+use daos_dfs::layout::entry::Time;
+use daos_dfs::ops::attr::Stat;
 use fuser::{FileAttr, FileType, INodeNo};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -5,13 +5,18 @@ use crate::inodes::{Inode, Standing};
 use crate::links;
 use crate::revalidate::has_moved;
 use crate::tree::{Content, Tree};
-use daos_dfs::attr::{self, Change, Stat};
-use daos_dfs::entry::{self, Time};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::Ids;
-use daos_dfs::node::NodeKind;
-use daos_dfs::removed::{self, stale};
-use daos_dfs::xattr;
+use daos_dfs::layout::entry;
+use daos_dfs::layout::entry::Time;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::NodeKind;
+use daos_dfs::ops::attr;
+use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::removed;
+use daos_dfs::ops::removed::stale;
+use daos_dfs::ops::setattr;
+use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::xattr;
 use fuser::FopenFlags;
 use std::sync::Arc;
 use std::time::Instant;
@@ -46,7 +51,7 @@ fn is_removed_here(inode: &Inode) -> bool {
 /// # Errors
 /// EPERM; ESTALE: another client has removed or replaced it.
 pub fn change(inode: &Inode, change: Change) -> Result<Stat> {
-    let stat = match attr::change(&inode.volume.dfs, &inode.node, change) {
+    let stat = match setattr::change(&inode.volume.dfs, &inode.node, change) {
         // A removed directory or FIFO has nothing but what is remembered here.
         Err(Errno(libc::ENOENT)) if is_removed_here(inode) && change.size.is_none() => {
             let last = inode.stat();

@@ -3,8 +3,8 @@
 use crate::inodes::Inode;
 use crate::lease::Role;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::held::Hold;
-use daos_dfs::listing::Listing;
+use daos_dfs::mount::open_files::Hold;
+use daos_dfs::ops::listing::Listing;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

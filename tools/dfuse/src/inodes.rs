@@ -7,9 +7,9 @@
 use crate::lease::Leases;
 use crate::volume::Volume;
 use daos_common::ObjectId;
-use daos_dfs::attr::Stat;
-use daos_dfs::location::Location;
-use daos_dfs::node::{Node, NodeKind};
+use daos_dfs::layout::location::Location;
+use daos_dfs::mount::node::{Node, NodeKind};
+use daos_dfs::ops::attr::Stat;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

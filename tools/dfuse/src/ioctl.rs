@@ -1,4 +1,4 @@
-//! The ioctls of a mount: its memory, for `daos filesystem query` and `evict` ([`daos_dfs::dfuse`]), and direct I/O for the
+//! The ioctls of a mount: its memory, for `daos filesystem query` and `evict` ([`daos_api::dfuse`]), and direct I/O for the
 //! interception libraries ([`daos_dfs::direct`]).
 
 use crate::handles::{Handle, Handles};
@@ -6,11 +6,11 @@ use crate::inodes::{Inode, ROOT};
 use crate::kernel::in_thread;
 use crate::lease::Role;
 use crate::tree::Tree;
-use daos_dfs::dfuse::{EVICT, NO_STATISTICS, QUERY, USER, Usage};
+use daos_api::dfuse::{EVICT, NO_STATISTICS, QUERY, USER, Usage};
 use daos_dfs::direct::{self, Description, Lease};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::Ids;
-use daos_dfs::removed;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::ops::removed;
 use fuser::ReplyIoctl;
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -14,7 +14,8 @@
 use crate::inodes::Inode;
 use crate::volume::Volume;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::locks::{Blocker, Lease, Lock, RENEW_EVERY};
+use daos_dfs::ops::locks::Lock;
+use daos_dfs::ops::locks::{Blocker, Lease, RENEW_EVERY};
 use fuser::ReplyEmpty;
 use std::collections::HashMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};

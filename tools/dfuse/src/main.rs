@@ -27,7 +27,7 @@ mod volume;
 use catalog::Catalog;
 use daos_common::{Der, Error, Result};
 use daos_dfs::errno::Errno;
-use daos_dfs::mount::Moment;
+use daos_dfs::mount::dfs::Moment;
 use daos_dfs::uns;
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use locks::LockDesk;

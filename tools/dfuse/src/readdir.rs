@@ -1,12 +1,12 @@
-//! Reading a directory for the kernel: `.` and `..`, then the entries from a position on ([`daos_dfs::listing`]).
+//! Reading a directory for the kernel: `.` and `..`, then the entries from a position on ([`daos_dfs::ops::listing`]).
 
 use crate::catalog::{Catalog, Found};
 use crate::handles::{Handle, locked};
 use crate::inodes::{FIRST_OF_CONTAINERS, Inode, ROOT};
 use crate::tree::Tree;
 use daos_dfs::errno::Result;
-use daos_dfs::listing::Listing;
-use daos_dfs::lookup;
+use daos_dfs::ops::listing::Listing;
+use daos_dfs::ops::lookup;
 use std::sync::Arc;
 
 /// Position of the first entry.

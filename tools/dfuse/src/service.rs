@@ -14,14 +14,17 @@ use crate::locks::{FLOCK_BYTE, LockDesk};
 use crate::readdir::{self, Name};
 use crate::revalidate::has_moved;
 use crate::tree::{Content, Tree};
-use daos_dfs::attr::{Change, Stat};
-use daos_dfs::entry::{self, Time};
-use daos_dfs::locks::Lock;
-use daos_dfs::mount::Ids;
-use daos_dfs::node::NodeKind;
-use daos_dfs::removed::stale;
-use daos_dfs::space::PoolSpace;
-use daos_dfs::{errno, io, size, xattr};
+use daos_dfs::errno;
+use daos_dfs::layout::entry;
+use daos_dfs::layout::entry::Time;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::NodeKind;
+use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::locks::Lock;
+use daos_dfs::ops::removed::stale;
+use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::space::PoolSpace;
+use daos_dfs::ops::{io, size, xattr};
 use fuser::{
     Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig,
     LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus,

@@ -8,17 +8,21 @@ use crate::kernel::{Kernel, in_thread};
 use crate::links::{self, Links, Way};
 use crate::revalidate::{Retries, has_moved, retries_lookups};
 use crate::volume::{Access, Volume};
+use daos_api::NO_TX;
 use daos_common::ObjectId;
-use daos_dfs::attr::{self, Stat};
-use daos_dfs::entry::{self, NAME_MAX};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::links::Home;
-use daos_dfs::location::Location;
-use daos_dfs::mount::Ids;
-use daos_dfs::node::{self, Node, OpenRequest};
-use daos_dfs::removed::stale;
-use daos_dfs::superblock::NO_TX;
-use daos_dfs::{lookup, names};
+use daos_dfs::inode::links::Home;
+use daos_dfs::layout::entry;
+use daos_dfs::layout::entry::NAME_MAX;
+use daos_dfs::layout::location::Location;
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::attr;
+use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::removed::stale;
+use daos_dfs::ops::{lookup, names};
 use fuser::RenameFlags;
 use std::sync::Arc;
 
@@ -228,13 +232,13 @@ impl Tree {
         let (volume, (mode, owner)) = (&parent.volume, inherited(parent, mode, owner));
         let (node, inode) = match content {
             Content::Device(number) if ![libc::S_IFREG, libc::S_IFDIR].contains(&(mode & libc::S_IFMT)) => {
-                node::make_special(&volume.dfs, &parent.node, name, mode, number.into(), owner)?
+                open::make_special(&volume.dfs, &parent.node, name, mode, number.into(), owner)?
             }
             _ => {
                 let target = if let Content::Target(target) = content { Some(target) } else { None };
                 let flags = volume.open_flags() | libc::O_CREAT | libc::O_EXCL;
                 let request = OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target, owner };
-                node::open(&volume.dfs, &parent.node, name, request)?
+                open::open(&volume.dfs, &parent.node, name, request)?
             }
         };
         Ok(self.inodes.remember(volume, node, attr::of_new(&volume.dfs, &inode)))
@@ -246,7 +250,7 @@ impl Tree {
     /// ENOSPC.
     pub fn make_unnamed(&self, parent: &Inode, mode: u32, owner: Ids) -> Result<Arc<Inode>> {
         let (volume, (mode, owner)) = (&parent.volume, inherited(parent, mode, owner));
-        let (node, inode) = node::make_unnamed(&volume.dfs, &parent.node, mode, owner)?;
+        let (node, inode) = open::make_unnamed(&volume.dfs, &parent.node, mode, owner)?;
         Ok(self.inodes.remember(volume, node, attr::of_new(&volume.dfs, &inode)))
     }
 
@@ -333,7 +337,7 @@ impl Tree {
     pub fn link(&self, inode: &Inode, parent: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
         check_length(name)?;
         let (volume, node) = (same_volume(inode, parent)?, &inode.node);
-        names::link_unnamed(&volume.dfs, node, &parent.node, name)?;
+        daos_dfs::inode::links::link_unnamed(&volume.dfs, node, &parent.node, name)?;
         let (stat, linked) =
             (attr::stat_node(&volume.dfs, node).map_err(stale)?, node.duplicate(&volume.dfs, node.flags)?);
         linked.set_location(Location::new(parent.node.oid, name));

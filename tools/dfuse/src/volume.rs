@@ -1,12 +1,13 @@
 //! A container that is open for a mount: the mounted one, or one that a link or a pool's directory leads to.
 
 use crate::caching::Caching;
-use daos_dfs::cont;
+use daos_dfs::admin::cont;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::locks::Locks;
-use daos_dfs::mount::{Dfs, Moment};
-use daos_dfs::space::{self, PoolSpace};
-use daos_dfs::superblock::{Attributes, MODE_BALANCED};
+use daos_dfs::layout::superblock::{Attributes, MODE_BALANCED};
+use daos_dfs::mount::dfs::{Dfs, Moment};
+use daos_dfs::ops::locks::Locks;
+use daos_dfs::ops::space;
+use daos_dfs::ops::space::PoolSpace;
 use std::ops::Deref;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};

@@ -10,10 +10,12 @@ use daos_api::{Anchor, PoolRef};
 use daos_compat_tests::checks::content::content;
 use daos_compat_tests::checks::ledger::{Change, Ledger, Outcome, State};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::{Dfs, Ids};
-use daos_dfs::node::{Node, OpenRequest};
-use daos_dfs::superblock::MODE_BALANCED;
-use daos_dfs::{dir, io, names, node};
+use daos_dfs::layout::superblock::MODE_BALANCED;
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::{dir, io, names};
 use rand::Rng;
 use rand::rngs::StdRng;
 
@@ -45,7 +47,7 @@ impl<'a> Files<'a> {
         let name = format!("files-{}", setup.index);
         let request = request(libc::S_IFDIR | 0o755, libc::O_CREAT | libc::O_RDWR, session.class());
         let directory =
-            session.until_done("mkdir", || node::open(&dfs, &dfs.root, name.as_bytes(), request).map(|(node, _)| node));
+            session.until_done("mkdir", || open::open(&dfs, &dfs.root, name.as_bytes(), request).map(|(node, _)| node));
         let mut files = Files { session, dfs, directory, ledger: setup.ledger(), names: Vec::new(), names_made: 0 };
         files.take_names();
         files
@@ -71,7 +73,7 @@ impl<'a> Files<'a> {
 
     fn open(&self, name: &str, flags: i32) -> Result<Node> {
         let request = request(libc::S_IFREG | 0o644, flags, self.session.class());
-        node::open(&self.dfs, &self.directory, name.as_bytes(), request).map(|(node, _)| node)
+        open::open(&self.dfs, &self.directory, name.as_bytes(), request).map(|(node, _)| node)
     }
 
     fn create(&mut self, random: &mut StdRng, name: &str) {

@@ -16,7 +16,7 @@ mod tree;
 use crate::c::Session;
 use crate::random::Random;
 use daos_api::Pool;
-use daos_dfs::check::{Wanted, check};
+use daos_dfs::admin::check::{Wanted, check};
 use local::Local;
 use mounted::Mounted;
 use operation::{At, Operation, Source};

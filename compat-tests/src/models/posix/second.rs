@@ -5,10 +5,14 @@ use super::operation::{At, Operation};
 use super::seen::{Answer, Seen};
 use daos_api::{Container, Pool};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::{Dfs, Ids};
-use daos_dfs::node::{self, Node, OpenRequest};
-use daos_dfs::superblock::MODE_BALANCED;
-use daos_dfs::{io, links, lookup, names};
+use daos_dfs::inode::links;
+use daos_dfs::layout::superblock::MODE_BALANCED;
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::size;
+use daos_dfs::ops::{io, lookup, names};
 
 /// A mount of `daos_dfs`. The handles are closed after it.
 pub struct Second {
@@ -38,7 +42,7 @@ impl Second {
         let owner = Ids::of_process();
         let request =
             OpenRequest { mode: libc::S_IFREG, flags: libc::O_RDWR, class: 0, chunk_bytes: 0, target: None, owner };
-        Ok(node::open(&self.dfs, &self.directory(&at.directory)?, &bytes(&at.name), request)?.0)
+        Ok(open::open(&self.dfs, &self.directory(&at.directory)?, &bytes(&at.name), request)?.0)
     }
 
     /// Runs one of the calls that are for this mount.
@@ -62,9 +66,7 @@ impl Second {
                 let end = file.file()?.size(self.dfs.tx)?;
                 return io::append_bytes(&self.dfs, &file, &data(end, *length)).map(Seen::Size);
             }
-            Operation::Hole { at, offset, length } => {
-                daos_dfs::size::punch_hole(&self.dfs, &self.file(at)?, *offset, *length)?
-            }
+            Operation::Hole { at, offset, length } => size::punch_hole(&self.dfs, &self.file(at)?, *offset, *length)?,
             other => unreachable!("{other:?} is in the C API"),
         }
         Ok(Seen::Done)

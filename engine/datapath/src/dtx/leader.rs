@@ -1,24 +1,27 @@
-//! The leader: prepares the others, decides, tells them.
+//! DTX leader: two-phase commit. It prepares the participants, decides, and tells them the outcome.
 //!
 //! The decision is one step of the leader's own store: its part's writes and an entry that says "committed, and these have
 //! to hear". Before it nothing has happened anywhere that an abort would not undo; after it the transaction is
-//! committed, whatever crashes. The entry stays until all have heard ([`super::after`]). A client whose answer was lost gets it
+//! committed, whatever crashes. The entry stays until all have heard ([`crate::dtx::committed`]). A client whose answer was lost gets it
 //! when it asks again: the store knows the operation.
 //!
 //! An abort is told to those that may have prepared, and the client hears why only when they have heard: without this target
 //! they would take it for committed. While that goes on, a client that sends the transaction again is asked to come back;
 //! participants that can't be reached find out by themselves.
 
-use super::orphans::has_lost;
-use super::{Anchor, Kept, Session, Transactions, check_part};
-use crate::target::Target;
-use crate::target::share::{Opened, Share};
+use super::anchor::Anchor;
+use super::resync::has_lost;
+use super::session::Session;
+use crate::dtx::committed;
+use crate::io::validate::check_part;
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::shard::transactions::{Kept, Led, Transactions};
+use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Error, Result, stored};
 use daos_fabric::Incoming;
-use daos_failpoints::moment;
-use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
-use daos_vos::{Decision, FarSpace, Known, TxState};
+use daos_failpoints::{fail_point, planted};
+use daos_vos::{Decision, Known, OutOfLine, TxState};
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::tx::{
@@ -35,27 +38,19 @@ use std::time::Duration;
 use uuid::Uuid;
 
 /// Patience with a participant's answer.
-const PREPARE_PATIENCE: Duration = Duration::from_secs(4);
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Patience with one attempt to tell a participant the outcome.
-const TELL_PATIENCE: Duration = Duration::from_secs(5);
+const TELL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long participants are told of an abort before they are left to ask.
-const ABORT_PATIENCE: Duration = Duration::from_secs(30);
+const ABORT_TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// How long the client waits for those who have prepared to hear of an abort.
-const REFUSAL_PATIENCE: Duration = Duration::from_secs(8);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(8);
 /// Transactions with participants that a target leads at once: others' messages must still get in.
 const LEADING_MAX: usize = 256;
 /// The version of the protocol since which transactions hold a dkey together. At older participants they could wait in a circle.
 const JOINS_SINCE: u16 = 14;
-
-/// A transaction that this target leads.
-pub(super) enum Led {
-    /// It is being committed; who waits for the end of that.
-    Running(Vec<oneshot::Sender<()>>),
-    /// It was aborted, and the others are being told.
-    Aborting,
-}
 
 /// Commits a transaction.
 pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
@@ -81,15 +76,15 @@ pub async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>>
         }
         Begun::Here(running) => {
             session.check_map(header, &own)?;
-            let _placed = session.share.placed_by(header.map_version);
+            let _placed = session.shard.placed_by(header.map_version);
             if header.read_version != 0 && header.read_version != header.map_version {
                 return Err(Der::TX_RESTART.err("the pool map has changed since the transaction read"));
             }
             session.check_sums(target, &own)?;
             session.make_space_for_removal(target, &own).await;
-            let mut far = session.move_far(target, header, &mut own).await?;
-            let _room = session.share.store()?.admit(payload.len() as u64 + far.arena_bytes()).await?;
-            let may_join = || others.iter().all(|(to, _)| target.knows_to_speak(*to, JOINS_SINCE));
+            let mut far = session.move_out_of_line(target, header, &mut own).await?;
+            let _room = session.shard.store()?.admit(payload.len() as u64 + far.arena_bytes()).await?;
+            let may_join = || others.iter().all(|(to, _)| target.peers.knows_to_speak(*to, JOINS_SINCE));
             session.until_free(target, header, |locks| locks.must_queue(&own, may_join)).await?;
             let decided = match others {
                 [] => alone(target, &session, header, (&own, &mut far)),
@@ -142,7 +137,7 @@ enum Begun {
 }
 
 /// Stands for a transaction under way; dropped, it is over.
-struct Running {
+pub(crate) struct Running {
     dtx: Rc<Transactions>,
     tx: Uuid,
 }
@@ -183,12 +178,12 @@ fn wake(led: Option<Led>) {
 async fn begin(session: &Session, header: &TxHeader) -> Result<Begun> {
     let (Opened { vos, dtx }, tx) = (&session.opened, header.tx);
     loop {
-        match vos.outcome(tx)? {
+        match vos.dtx().outcome(tx)? {
             Some(entry) if entry.state == TxState::Committed => return Ok(Begun::Committed(entry.epoch)),
             Some(_) => return Err(Der::INPROGRESS.err(format!("transaction {tx} is prepared for another leader"))),
             None => {}
         }
-        match vos.operation(header.operation)? {
+        match vos.resends().operation(header.operation)? {
             Known::New => {}
             Known::Done(epoch) => return Ok(Begun::Committed(epoch)),
             Known::Over => return Err(Der::CANCELED.err("a transaction that its client has given up")),
@@ -216,18 +211,18 @@ fn alone(
     target: &Rc<Target>,
     session: &Session,
     header: &TxHeader,
-    (part, far): (&TxPart, &mut FarSpace),
+    (part, far): (&TxPart, &mut OutOfLine),
 ) -> Result<Epoch> {
     target.clock.merge(header.read_epoch)?;
     let Opened { vos, dtx } = &session.opened;
     dtx.locks.check(part)?;
     let checked = if planted::is(Bug::ReadsNotValidated) { &[] } else { part.reads.as_slice() };
     let (epoch, reads) = (target.clock.now(), (header.read_epoch, checked));
-    let _under_way = session.share.history(session.cont).begin_write(epoch)?;
+    let _under_way = session.shard.history(session.cont).begin_write(epoch)?;
     let decision = Decision { tx: header.tx, epoch, operation: header.operation, body: None, found_at: 0 };
-    let epoch = vos.validate_and_decide(&decision, reads, &part.writes, far)?;
+    let epoch = vos.dtx().validate_and_decide(&decision, reads, &part.writes, far)?;
     target.counters.committed.add(1);
-    session.share.traffic.took_part(part, true);
+    session.shard.traffic.took_part(part, true);
     Ok(epoch)
 }
 
@@ -269,7 +264,7 @@ async fn together(
     target: &Rc<Target>,
     session: &Session,
     header: &TxHeader,
-    (own, far): (&TxPart, &mut FarSpace),
+    (own, far): (&TxPart, &mut OutOfLine),
     others: &Others<'_>,
     running: Running,
 ) -> Result<Epoch> {
@@ -277,31 +272,31 @@ async fn together(
     let attempt = target.clock.now();
     let first = session.take(target, header, own)?;
     // A snapshot of now or later waits for the outcome, and so does aggregation.
-    let under_way = session.share.history(session.cont).begin_write(first);
+    let under_way = session.shard.history(session.cont).begin_write(first);
     let locked = Locked { dtx: &session.opened.dtx, tx: header.tx };
     let under_way = under_way?;
     let (leader, participants) = others.parties().ok_or_else(|| Der::INVAL.err("a transaction without parts"))?;
     let request = TxPrepareRequest { header: header.clone(), leader, attempt, participants, heard: Vec::new() };
-    let after = &session.opened.dtx.after;
+    let after = &session.opened.dtx.committed;
     let answers = join_all(others.parts.iter().map(|(to, part)| {
         let request = TxPrepareRequest { heard: after.take_heard(*to), ..request.clone() };
-        while_there(&session.share, *to, ask(target, *to, request, part))
+        while_there(&session.shard, *to, ask(target, *to, request, part))
     }));
     let (answers, targets) = (answers.await, others.targets());
-    moment!(AllPrepared, target.address().rank, targets[0].rank);
+    fail_point!(AllPrepared, target.address().rank, targets[0].rank);
     let decided = decide(target, session, header, (own, far), (first, &answers), &targets);
     drop(locked);
     drop(under_way);
     match decided {
         Ok(epoch) => {
             target.counters.committed.add(1);
-            session.share.traffic.took_part(own, true);
+            session.shard.traffic.took_part(own, true);
             tracing::debug!("transaction {} is committed at epoch {epoch}", header.tx);
             // Before that a crash could forget the decision.
-            session.share.store()?.settled().await?;
-            moment!(Decided, target.address().rank, targets[0].rank);
+            session.shard.store()?.settled().await?;
+            fail_point!(Decided, target.address().rank, targets[0].rank);
             let news = News { tx: header.tx, attempt, outcome: TxOutcome::Committed(epoch), found_at: 0 };
-            deliver(target, &session.share, session.cont, news, targets);
+            deliver(target, &session.shard, session.cont, news, targets);
             Ok(epoch)
         }
         Err(error) => {
@@ -313,12 +308,12 @@ async fn together(
             }
             running.abort();
             let news = News { tx: header.tx, attempt, outcome: TxOutcome::Aborted, found_at: 0 };
-            let heard = tell_all(target, &session.share, session.cont, news, told);
+            let heard = tell_all(target, &session.shard, session.cont, news, told);
             if is_silence(&error) || error.code() == Der::INPROGRESS {
-                session.share.check_map_version(header.map_version)?;
+                session.shard.check_map_version(header.map_version)?;
                 return Err(error);
             }
-            match select(heard, Box::pin(target.runtime.sleep(REFUSAL_PATIENCE))).await {
+            match select(heard, Box::pin(target.runtime.sleep(REFUSAL_TIMEOUT))).await {
                 Either::Left((Ok(()), _)) => Err(error),
                 _ => Err(Der::INPROGRESS.err(format!("not all know yet that a transaction is aborted: {error}"))),
             }
@@ -326,19 +321,19 @@ async fn together(
     }
 }
 
-fn has_failed(share: &Share, target: TxTarget) -> bool {
-    share.map.target(target).is_some_and(|target| target.state.failed())
+fn has_failed(shard: &PoolShard, target: TxTarget) -> bool {
+    shard.map.target(target).is_some_and(|target| target.state.failed())
 }
 
 /// What a target answers, unless the pool map loses it meanwhile.
 ///
 /// # Errors
 /// `UNREACH`: it does; what the answer says.
-async fn while_there<T>(share: &Share, to: TxTarget, answer: impl Future<Output = Result<T>>) -> Result<T> {
+async fn while_there<T>(shard: &PoolShard, to: TxTarget, answer: impl Future<Output = Result<T>>) -> Result<T> {
     let mut answer = pin!(answer);
     loop {
-        let changed = share.map.changed();
-        if has_failed(share, to) {
+        let changed = shard.map.changed();
+        if has_failed(shard, to) {
             return Err(Der::UNREACH.err(format!("target {} of rank {} is out of service", to.target, to.rank)));
         }
         if let Either::Left((answer, _)) = select(answer.as_mut(), changed).await {
@@ -350,7 +345,7 @@ async fn while_there<T>(share: &Share, to: TxTarget, answer: impl Future<Output 
 /// Has a participant prepare its encoded part.
 async fn ask(target: &Target, to: TxTarget, request: TxPrepareRequest, part: &[u8]) -> Result<Epoch> {
     let request = wire::encode(&request)?;
-    let reply = target.call_target(to, Opcode::TxPrepare, &request, part, PREPARE_PATIENCE).await;
+    let reply = target.peers.call(to, Opcode::TxPrepare, &request, part, PREPARE_TIMEOUT).await;
     // That it can't read its part is an answer, and will be the same next time.
     let reply = reply.map_err(|error| match error.code() {
         Der::PROTO => Der::NOTSUPPORTED.err(format!("a participant is of an older version: {}", error.message())),
@@ -364,7 +359,7 @@ fn decide(
     target: &Target,
     session: &Session,
     header: &TxHeader,
-    (own, far): (&TxPart, &mut FarSpace),
+    (own, far): (&TxPart, &mut OutOfLine),
     epochs: (Epoch, &[Result<Epoch>]),
     others: &[TxTarget],
 ) -> Result<Epoch> {
@@ -382,7 +377,7 @@ fn decide(
     target.clock.merge(epoch)?;
     let body = stored::encode(&Kept::Led { others: others.to_vec() })?;
     let decision = Decision { tx: header.tx, epoch, operation: header.operation, body: Some(&body), found_at: 0 };
-    session.opened.vos.validate_and_decide(&decision, (0, &[]), &own.writes, far)
+    session.opened.vos.dtx().validate_and_decide(&decision, (0, &[]), &own.writes, far)
 }
 
 /// Of several refusals the one that tells the client most: what lets it do better, else that somebody is silent, for
@@ -413,28 +408,28 @@ pub(super) struct News {
 }
 
 /// Tells participants the outcome, in the background, until all have heard.
-pub(super) fn deliver(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, news: News, others: Vec<TxTarget>) {
-    drop(tell_all(target, share, cont, news, others));
+pub(super) fn deliver(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, news: News, others: Vec<TxTarget>) {
+    drop(tell_all(target, shard, cont, news, others));
 }
 
 /// As [`deliver`]; what it gives resolves when all have heard.
 fn tell_all(
     target: &Rc<Target>,
-    share: &Rc<Share>,
+    shard: &Rc<PoolShard>,
     cont: Uuid,
     news: News,
     others: Vec<TxTarget>,
 ) -> oneshot::Receiver<()> {
-    let anchor = Anchor::new(target, share, cont);
+    let anchor = Anchor::new(target, shard, cont);
     let (sender, heard) = oneshot::channel();
     let task = async move {
         let told = join_all(others.iter().map(|to| tell(&anchor, *to, news))).await;
         let all = told.iter().all(|told| *told);
-        let Some((target, share, opened)) = anchor.all() else { return };
+        let Some((target, shard, opened)) = anchor.all() else { return };
         match news.outcome {
             TxOutcome::Committed(_) if all => {
-                opened.dtx.after.all_heard(&opened, news.tx, &others);
-                opened.dtx.tidy_later(&target, &share, cont);
+                opened.dtx.committed.all_heard(&opened.vos, news.tx, &others);
+                committed::tidy_later(&opened.dtx, &target, &shard, cont);
             }
             TxOutcome::Committed(_) => {}
             _ => drop(opened.dtx.led.borrow_mut().remove(&news.tx)),
@@ -448,7 +443,7 @@ fn tell_all(
     heard
 }
 
-/// Whether it has heard; everything is given up when the share is closed, an abort after a while.
+/// Whether it has heard; everything is given up when the pool shard is closed, an abort after a while.
 ///
 /// Of an abort the pool's lost targets needn't hear: they ask when they are back. Until all others have, the transaction can't
 /// be tried again.
@@ -462,19 +457,19 @@ async fn tell(anchor: &Anchor, to: TxTarget, news: News) -> bool {
         else {
             return false;
         };
-        let telling = target.call_target(to, Opcode::TxDecide, &body, &[], TELL_PATIENCE);
-        let told = match (outcome, anchor.share.upgrade()) {
-            (TxOutcome::Aborted, Some(share)) => while_there(&share, to, telling).await,
+        let telling = target.peers.call(to, Opcode::TxDecide, &body, &[], TELL_TIMEOUT);
+        let told = match (outcome, anchor.shard.upgrade()) {
+            (TxOutcome::Aborted, Some(shard)) => while_there(&shard, to, telling).await,
             _ => telling.await,
         };
         match told {
             Ok(_) => return true,
             Err(error) => tracing::debug!("transaction {tx}: {error}"),
         }
-        if outcome == TxOutcome::Aborted && anchor.share.upgrade().is_some_and(|share| has_failed(&share, to)) {
+        if outcome == TxOutcome::Aborted && anchor.shard.upgrade().is_some_and(|shard| has_failed(&shard, to)) {
             return true;
         }
-        if outcome == TxOutcome::Aborted && target.runtime.now().duration_since(began) > ABORT_PATIENCE {
+        if outcome == TxOutcome::Aborted && target.runtime.now().duration_since(began) > ABORT_TIMEOUT {
             return false;
         }
         let resting = target.runtime.sleep(pause);
@@ -490,18 +485,18 @@ async fn tell(anchor: &Anchor, to: TxTarget, news: News) -> bool {
 /// `STALE`: this target is the leader no more, but was lost meanwhile; others may have decided without it.
 pub async fn status(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
     let request: TxStatusRequest = wire::decode(incoming.message.body())?;
-    let share = target.share(request.pool)?;
-    share.store()?;
-    target.ensure_map(&share, request.lost_in).await?;
+    let shard = target.shards.get(request.pool)?;
+    shard.store()?;
+    target.ensure_map(&shard, request.lost_in).await?;
     let as_leader = request.lost_in == 0;
-    let lost_since = |version| has_lost(&share, target.address(), version).is_some();
+    let lost_since = |version| has_lost(&shard, target.address(), version).is_some();
     if as_leader && request.placed_by.is_some_and(lost_since) {
         return Err(Der::STALE.err(format!("target {} has been lost since", target.index)));
     }
     // What is not open has no transaction under way; it may hold one that is committed.
-    let outcome = match share.existing(request.cont)? {
+    let outcome = match shard.existing(request.cont)? {
         None => TxOutcome::Aborted,
-        Some(Opened { vos, dtx }) => match vos.outcome(request.tx)? {
+        Some(Opened { vos, dtx }) => match vos.dtx().outcome(request.tx)? {
             Some(entry) if entry.state == TxState::Committed => TxOutcome::Committed(entry.epoch),
             Some(entry) if !as_leader => TxOutcome::Prepared(entry.epoch),
             _ if as_leader && matches!(dtx.led.borrow().get(&request.tx), Some(Led::Running(_))) => {

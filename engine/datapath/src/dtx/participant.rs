@@ -1,23 +1,27 @@
-//! A participant: promises the leader that its part can be committed, and waits for the outcome.
+//! DTX participant: prepares its part, which promises the leader that it can be committed, and waits for the outcome.
 //!
 //! The promise is an entry in VOS and locks on the part's keys. It ends with the leader's word (TxDecide), or with the
 //! answer to this target's own question (TxStatus), which it asks after [`FIRST_QUESTION`] and then ever more seldom, also
-//! after a restart. If the pool map has lost the leader, the other participants are asked ([`super::orphans`]).
+//! after a restart. If the pool map has lost the leader, the other participants are asked ([`crate::dtx::resync`]).
 //!
 //! A leader may try a transaction again after it gave one try up. What it says of an earlier try then must not
 //! undo a later one, however late it arrives: each try has a number, and an abort counts only for a try not after its own.
 
-use super::after::Followed;
+use super::anchor::Anchor;
 use super::leader::{News, deliver};
-use super::orphans::{self, find_outcome};
-use super::{Anchor, Kept, Prepared, PreparedBody, Promise, Session, check_part};
-use crate::target::Target;
-use crate::target::share::{Opened, Share};
+use super::resync;
+use super::resync::find_outcome;
+use super::session::Session;
+use crate::dtx::committed;
+use crate::io::validate::check_part;
+use crate::shard::committed::Followed;
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::shard::transactions::{Kept, Prepared, PreparedBody, Promise};
+use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Result, stored};
 use daos_fabric::{Incoming, Task};
-use daos_failpoints::moment;
-use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
+use daos_failpoints::{fail_point, planted};
 use daos_vos::{Decision, TxState};
 use daos_wire as wire;
 use daos_wire::tx::{TxDecideRequest, TxEpochReply, TxOutcome, TxPart, TxPrepareRequest, TxStatusRequest};
@@ -41,17 +45,17 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
     target.check_addressee(part.target).await?;
     let header = &request.header;
     let session = Session::open(target, header, &part).await?;
-    session.opened.dtx.after.end(&session.opened, request.heard);
+    session.opened.dtx.committed.end(&session.opened.vos, request.heard);
     let dtx = &session.opened.dtx;
-    if session.opened.vos.outcome(header.tx)?.is_some_and(|entry| entry.state == TxState::Committed) {
+    if session.opened.vos.dtx().outcome(header.tx)?.is_some_and(|entry| entry.state == TxState::Committed) {
         return Err(Der::INPROGRESS.err(format!("transaction {} is committed here", header.tx)));
     }
-    let (mut far, mut _room) = (session.opened.vos.far_space(), None);
+    let (mut far, mut _room) = (session.opened.vos.out_of_line(), None);
     if dtx.prepared(header.tx).is_none() {
         session.check_sums(target, &part)?;
         session.make_space_for_removal(target, &part).await;
-        far = session.move_far(target, header, &mut part).await?;
-        _room = session.share.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
+        far = session.move_out_of_line(target, header, &mut part).await?;
+        _room = session.shard.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
         session.until_free(target, header, |locks| locks.blocks(&part)).await?;
     }
     // From here on nothing else runs. A transaction that others have found an outcome of, without this target's promise, is
@@ -76,13 +80,13 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         let encoded = stored::encode(&body);
         let promise = body.promise;
         let vos = &session.opened.vos;
-        let kept = encoded.and_then(|body| vos.prepare_with(header.tx, epoch, &body, &part.writes, &mut far));
+        let kept = encoded.and_then(|body| vos.dtx().prepare_with(header.tx, epoch, &body, &part.writes, &mut far));
         if let Err(error) = kept {
             dtx.locks.give_back(header.tx);
             return Err(error);
         }
-        session.share.traffic.took_part(&part, false);
-        let _watch = watch(target, &session.share, session.cont, header.tx, FIRST_QUESTION);
+        session.shard.traffic.took_part(&part, false);
+        let _watch = watch(target, &session.shard, session.cont, header.tx, FIRST_QUESTION);
         let prepared = Prepared { promise, attempt: Cell::new(request.attempt), epoch, part, _watch };
         let before = dtx.prepared.borrow_mut().insert(header.tx, Rc::new(prepared));
         assert!(before.is_none(), "transaction {} is prepared twice", header.tx);
@@ -90,7 +94,7 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
             dtx.locks.give_back(header.tx);
         }
         target.counters.prepared.add(1);
-        moment!(PartPrepared, target.address().rank, dtx.prepared.borrow()[&header.tx].promise.leader.target.rank);
+        fail_point!(PartPrepared, target.address().rank, dtx.prepared.borrow()[&header.tx].promise.leader.target.rank);
     }
     wire::encode(&TxEpochReply { epoch: target.clock.now() })
 }
@@ -98,31 +102,31 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
 /// Takes the leader's word. A transaction that is not prepared here has been dealt with before.
 pub fn decide(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
     let request: TxDecideRequest = wire::decode(incoming.message.body())?;
-    let share = target.share(request.pool)?;
-    share.store()?;
-    if let Some(opened) = share.known(request.cont) {
+    let shard = target.shards.get(request.pool)?;
+    shard.store()?;
+    if let Some(opened) = shard.known(request.cont) {
         let word = Word { attempt: request.attempt, outcome: request.outcome, found_at: request.found_at };
-        settle(target, &share, request.cont, &opened, request.tx, word)?;
+        settle(target, &shard, request.cont, &opened, request.tx, word)?;
     }
     wire::encode(&())
 }
 
 /// Asks from time to time, and when the pool map changes, until the outcome is known.
-pub(super) fn watch(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, tx: Uuid, first: Duration) -> Task<()> {
-    let (anchor, runtime) = (Anchor::new(target, share, cont), target.runtime.clone());
-    let mut changed = share.map.changed();
+pub(super) fn watch(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, tx: Uuid, first: Duration) -> Task<()> {
+    let (anchor, runtime) = (Anchor::new(target, shard, cont), target.runtime.clone());
+    let mut changed = shard.map.changed();
     let mut pause = first;
     let task = async move {
         loop {
             select(Box::pin(runtime.sleep(pause)), changed).await;
             pause = (pause * 2).clamp(FIRST_QUESTION, LAST_QUESTION);
-            let Some((target, share, opened)) = anchor.all() else { return };
-            changed = share.map.changed();
+            let Some((target, shard, opened)) = anchor.all() else { return };
+            changed = shard.map.changed();
             let Some(prepared) = opened.dtx.prepared(tx) else { return };
             drop(opened);
-            let word = Box::pin(find_out(&target, &share, cont, (tx, &prepared))).await;
+            let word = Box::pin(find_out(&target, &shard, cont, (tx, &prepared))).await;
             let Some((_, opened)) = anchor.here() else { return };
-            let settled = word.and_then(|word| settle(&target, &share, cont, &opened, tx, word));
+            let settled = word.and_then(|word| settle(&target, &shard, cont, &opened, tx, word));
             if let Err(error) = settled {
                 tracing::debug!("transaction {tx}: {error}");
             }
@@ -142,20 +146,20 @@ struct Word {
 
 async fn find_out(
     target: &Rc<Target>,
-    share: &Rc<Share>,
+    shard: &Rc<PoolShard>,
     cont: Uuid,
     (tx, prepared): (Uuid, &Prepared),
 ) -> Result<Word> {
     // After a restart the map may be old.
-    target.ensure_map(share, prepared.promise.map_version).await?;
-    if let Some(version) = prepared.promise.orphaned(share, cont) {
-        let outcome = find_outcome(target, share, cont, (tx, prepared), version).await?;
+    target.ensure_map(shard, prepared.promise.map_version).await?;
+    if let Some(version) = resync::orphaned(&prepared.promise, shard, cont) {
+        let outcome = find_outcome(target, shard, cont, (tx, prepared), version).await?;
         return Ok(Word { outcome, attempt: Epoch::MAX, found_at: target.clock.now() });
     }
     let attempt = prepared.attempt.get();
-    let placed_by = prepared.promise.needs_no_leader(share).then_some(prepared.promise.map_version);
-    let question = TxStatusRequest { pool: share.pool, cont, tx, placed_by, lost_in: 0 };
-    let outcome = orphans::ask(target, prepared.promise.leader.target, &question).await?;
+    let placed_by = resync::needs_no_leader(&prepared.promise, shard).then_some(prepared.promise.map_version);
+    let question = TxStatusRequest { pool: shard.pool, cont, tx, placed_by, lost_in: 0 };
+    let outcome = resync::ask(target, prepared.promise.leader.target, &question).await?;
     Ok(Word { outcome, attempt, found_at: 0 })
 }
 
@@ -163,7 +167,7 @@ async fn find_out(
 ///
 /// # Errors
 /// As `VosCont::commit_prepared`; the transaction stays prepared then, and is asked for again.
-fn settle(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, tx: Uuid, word: Word) -> Result<()> {
+fn settle(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, opened: &Opened, tx: Uuid, word: Word) -> Result<()> {
     let (dtx, vos) = (&opened.dtx, &opened.vos);
     let Some(prepared) = dtx.prepared(tx) else { return Ok(()) };
     let is_locked = dtx.locks.epoch_of(tx) == Some(prepared.epoch) || planted::is(Bug::KeysNotHeld);
@@ -171,14 +175,14 @@ fn settle(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, t
     match word.outcome {
         TxOutcome::Undecided | TxOutcome::Prepared(_) => return Ok(()),
         TxOutcome::Aborted if word.attempt < prepared.attempt.get() => return Ok(()),
-        TxOutcome::Aborted => drop(vos.abort_prepared(tx)?),
-        TxOutcome::Committed(_) if planted::is(Bug::LostCommit) => drop(vos.abort_prepared(tx)?),
+        TxOutcome::Aborted => drop(vos.dtx().abort_prepared(tx)?),
+        TxOutcome::Committed(_) if planted::is(Bug::LostCommit) => drop(vos.dtx().abort_prepared(tx)?),
         // Committed before it was prepared: the message came late, all of it was done before.
-        TxOutcome::Committed(epoch) if epoch < prepared.epoch => drop(vos.abort_prepared(tx)?),
+        TxOutcome::Committed(epoch) if epoch < prepared.epoch => drop(vos.dtx().abort_prepared(tx)?),
         TxOutcome::Committed(epoch) => {
             // The decision stands, however far this host's clock is behind: what comes next is after it.
             target.clock.start_after(epoch)?;
-            prepared.commit(target, share, (cont, opened), (tx, epoch), word.found_at)?;
+            commit(&prepared, target, shard, (cont, opened), (tx, epoch), word.found_at)?;
             dtx.newest.set(dtx.newest.get().max(epoch));
         }
     }
@@ -187,49 +191,47 @@ fn settle(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, t
     Ok(())
 }
 
-impl Prepared {
-    /// Carries out the part, and keeps what others may ask for.
-    fn commit(
-        &self,
-        target: &Rc<Target>,
-        share: &Rc<Share>,
-        (cont, opened): (Uuid, &Opened),
-        (tx, epoch): (Uuid, Epoch),
-        found_at: Epoch,
-    ) -> Result<()> {
-        let Promise { leader, participants, map_version, operation } = &self.promise;
-        let (own, leader) = (target.address(), leader.target);
-        let participants = participants.iter().map(|party| party.target);
-        let kept = match found_at != 0 {
-            // Whoever was away may still ask, the leader too.
-            true => Kept::Led { others: participants.filter(|other| *other != own).chain([leader]).collect() },
-            false => Kept::Followed { leader, participants: participants.collect(), map_version: *map_version },
-        };
-        let body = stored::encode(&kept)?;
-        let decision = Decision { tx, epoch, operation: *operation, body: Some(&body), found_at };
-        opened.vos.commit_decided(&decision, &self.part.writes)?;
-        tracing::debug!("transaction {tx} is committed at epoch {epoch} on target {} of rank {}", own.target, own.rank);
-        match kept {
-            Kept::Led { others } => {
-                tracing::info!(
-                    "transaction {tx} is committed without its leader, target {} of rank {}",
-                    leader.target,
-                    leader.rank
-                );
-                deliver(
-                    target,
-                    share,
-                    cont,
-                    News { tx, attempt: Epoch::MAX, outcome: TxOutcome::Committed(epoch), found_at },
-                    others,
-                );
-            }
-            Kept::Followed { leader, participants, map_version } => {
-                let since = target.runtime.now();
-                opened.dtx.after.follow(tx, Followed { leader, participants, map_version, epoch, since });
-                opened.dtx.tidy_later(target, share, cont);
-            }
+/// Carries out the part, and keeps what others may ask for.
+fn commit(
+    prepared: &Prepared,
+    target: &Rc<Target>,
+    shard: &Rc<PoolShard>,
+    (cont, opened): (Uuid, &Opened),
+    (tx, epoch): (Uuid, Epoch),
+    found_at: Epoch,
+) -> Result<()> {
+    let Promise { leader, participants, map_version, operation } = &prepared.promise;
+    let (own, leader) = (target.address(), leader.target);
+    let participants = participants.iter().map(|party| party.target);
+    let kept = match found_at != 0 {
+        // Whoever was away may still ask, the leader too.
+        true => Kept::Led { others: participants.filter(|other| *other != own).chain([leader]).collect() },
+        false => Kept::Followed { leader, participants: participants.collect(), map_version: *map_version },
+    };
+    let body = stored::encode(&kept)?;
+    let decision = Decision { tx, epoch, operation: *operation, body: Some(&body), found_at };
+    opened.vos.dtx().commit_decided(&decision, &prepared.part.writes)?;
+    tracing::debug!("transaction {tx} is committed at epoch {epoch} on target {} of rank {}", own.target, own.rank);
+    match kept {
+        Kept::Led { others } => {
+            tracing::info!(
+                "transaction {tx} is committed without its leader, target {} of rank {}",
+                leader.target,
+                leader.rank
+            );
+            deliver(
+                target,
+                shard,
+                cont,
+                News { tx, attempt: Epoch::MAX, outcome: TxOutcome::Committed(epoch), found_at },
+                others,
+            );
         }
-        Ok(())
+        Kept::Followed { leader, participants, map_version } => {
+            let since = target.runtime.now();
+            opened.dtx.committed.follow(tx, Followed { leader, participants, map_version, epoch, since });
+            committed::tidy_later(&opened.dtx, target, shard, cont);
+        }
     }
+    Ok(())
 }

@@ -1,13 +1,15 @@
-//! What a share's transactions go on with when it is opened.
+//! DTX recovery: resumes a pool shard's transactions when it is opened.
 //!
 //! Those that are prepared hold their keys again before the first request comes in, and ask their leaders at once. Those
 //! that are committed are told to their participants again, or kept for them.
 
-use super::after::Followed;
 use super::leader::{News, deliver};
-use super::{Kept, Prepared, PreparedBody, participant};
-use crate::target::Target;
-use crate::target::share::{Opened, Share};
+use super::participant;
+use crate::dtx::committed;
+use crate::shard::committed::Followed;
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::shard::transactions::{Kept, Prepared, PreparedBody};
+use crate::xstream::state::Target;
 use daos_common::{Der, Error, Result, stored};
 use daos_vos::{TxEntry, TxState};
 use daos_wire::tx::TxOutcome;
@@ -16,26 +18,26 @@ use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Takes up the transactions of a share that was just opened.
+/// Takes up the transactions of a pool shard that was just opened.
 ///
 /// # Errors
 /// `DF_INVAL`: an entry cannot be read.
-pub fn recover(target: &Rc<Target>, share: &Rc<Share>) -> Result<()> {
-    let vos = &share.store()?.vos;
+pub fn recover(target: &Rc<Target>, shard: &Rc<PoolShard>) -> Result<()> {
+    let vos = &shard.store()?.vos;
     for cont in vos.containers()? {
-        let entries = vos.container(cont, false)?.transactions()?;
+        let entries = vos.container(cont, false)?.dtx().transactions()?;
         if entries.is_empty() {
             continue;
         }
-        let opened = share.opened(cont)?;
+        let opened = shard.opened(cont)?;
         for entry in entries {
-            take_up(target, share, cont, &opened, entry)?;
+            take_up(target, shard, cont, &opened, entry)?;
         }
     }
     Ok(())
 }
 
-fn take_up(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, entry: TxEntry) -> Result<()> {
+fn take_up(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, opened: &Opened, entry: TxEntry) -> Result<()> {
     let damaged = |error: Error| Der::DF_INVAL.err(format!("entry of transaction {}: {error}", entry.tx));
     match entry.state {
         TxState::Prepared if opened.dtx.prepared(entry.tx).is_some() => {
@@ -52,7 +54,7 @@ fn take_up(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, 
                 leader.rank
             );
             opened.dtx.locks.restore(entry.tx, entry.epoch, &part);
-            let _watch = participant::watch(target, share, cont, entry.tx, Duration::ZERO);
+            let _watch = participant::watch(target, shard, cont, entry.tx, Duration::ZERO);
             let prepared = Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, _watch };
             opened.dtx.prepared.borrow_mut().insert(entry.tx, Rc::new(prepared));
         }
@@ -61,13 +63,13 @@ fn take_up(target: &Rc<Target>, share: &Rc<Share>, cont: Uuid, opened: &Opened, 
                 // It may have been found without its leader.
                 let (outcome, found_at) = (TxOutcome::Committed(entry.epoch), target.clock.now());
                 let news = News { tx: entry.tx, attempt: 0, outcome, found_at };
-                deliver(target, share, cont, news, others);
+                deliver(target, shard, cont, news, others);
             }
             Kept::Followed { leader, participants, map_version } => {
                 let (epoch, since) = (entry.epoch, target.runtime.now());
                 let followed = Followed { leader, participants, map_version, epoch, since };
-                opened.dtx.after.follow(entry.tx, followed);
-                opened.dtx.tidy_later(target, share, cont);
+                opened.dtx.committed.follow(entry.tx, followed);
+                committed::tidy_later(&opened.dtx, target, shard, cont);
             }
         },
     }

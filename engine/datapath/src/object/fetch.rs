@@ -4,11 +4,14 @@
 //! data tier the device's buffer is what the provider reads. Checksums are answered as they are stored, without a look at the
 //! data; only where a part of a chunk is wanted all of it is read and summed.
 
-use super::read::{Source, blob_of};
-use super::transfer::{self, Remote, Step};
-use super::{Scope, Session, check_iods, check_key, check_regions, decode, fail, regions, reply, strided};
-use crate::faults;
-use crate::target::Target;
+use super::session::{Scope, Session};
+use crate::io::read::{Source, blob_of};
+use crate::io::reply::{decode, fail, reply};
+use crate::io::transfer::{Remote, Step};
+use crate::io::validate::{check_iods, check_key, check_regions, regions};
+use crate::io::{strided, transfer};
+use crate::runtime::faults;
+use crate::xstream::state::Target;
 use daos_common::checksum::{Kind, SumBytes};
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, flags};
 use daos_fabric::Incoming;
@@ -29,6 +32,7 @@ const TURN_PIECES: usize = 512;
 /// Pieces of the data tier below this size are read together, and about so many bytes of them at a time.
 const SMALL_BYTES: u64 = 16 << 10;
 const BATCH_BYTES: u64 = 1 << 20;
+
 /// Zeros behind holes and unused room; an inline answer has at most [`INLINE_MAX_BYTES`].
 static ZEROS: [u8; INLINE_MAX_BYTES] = [0; INLINE_MAX_BYTES];
 
@@ -77,7 +81,7 @@ struct Found<'a> {
     reply: RefCell<ObjFetchReply>,
     pieces: SmallVec<[Piece; 1]>,
     bytes: u64,
-    /// Records of the journal that have to be durable before the answer.
+    /// Records of the WAL that have to be durable before the answer.
     needs: u64,
 }
 
@@ -156,7 +160,7 @@ async fn find_in_slices(
 /// Replaces the stored checksums in `sums` for parts of chunks in the arena by new ones. A part's chunk is verified whole.
 async fn sum_parts(source: &Source<'_>, fetch: &Fetch, checks: &Checks, sums: &mut [u8]) -> Result<()> {
     let Some(kind) = checks.kind else { return Ok(()) };
-    let vos = &source.share.store()?.vos;
+    let vos = &source.shard.store()?.vos;
     let (mut verified, mut since_turn) = (None, 0);
     for (index, chunk) in checks.chunks.iter().enumerate().filter(|(_, chunk)| !chunk.is_whole()) {
         let Place::Arena { len, .. } = chunk.stored else { continue };
@@ -247,7 +251,7 @@ fn lay_out(
 /// Writes the data into the peer's memory.
 async fn push(target: &Target, incoming: &Incoming, found: &Found<'_>, regions: &[BulkDesc]) -> Result<()> {
     let held = target.budget.take(incoming.peer(), found.bytes).await;
-    let store = found.session.share.store()?;
+    let store = found.session.shard.store()?;
     let remote = Remote { endpoint: target.runtime.endpoint(), peer: incoming.peer(), regions };
     let (small, plain): (Vec<&Piece>, Vec<&Piece>) = found.pieces.iter().partition(|piece| piece.is_small_and_far());
     let push = |step| match step {
@@ -338,7 +342,7 @@ impl Found<'_> {
 
     /// Waits until nobody can lose again what it says.
     async fn may_be_told(&self) -> Result<()> {
-        self.session.share.store()?.wait(self.needs).await
+        self.session.shard.store()?.wait(self.needs).await
     }
 
     /// What has to be read of the data tier for a piece: for a part of a chunk, all of that.
@@ -352,7 +356,7 @@ impl Found<'_> {
     /// Reads pieces of the data tier ([`strided`]); their data, one behind the other. Chunks of which a part is wanted are verified,
     /// and the part gets a checksum of its own.
     async fn read_far(&self, target: &Target, pieces: &[&Piece]) -> Result<Vec<u8>> {
-        let blob = blob_of(self.session.share.store()?)?;
+        let blob = blob_of(self.session.shard.store()?)?;
         let (mut order, mut bytes) = (Vec::with_capacity(pieces.len()), 0);
         for piece in pieces {
             order.push((self.stored(piece), bytes, *piece));
@@ -408,7 +412,7 @@ impl Found<'_> {
     }
 
     fn answer_inline(&self, target: &Target, incoming: Incoming, far: &[u8]) {
-        let vos = match self.session.share.store() {
+        let vos = match self.session.shard.store() {
             Ok(store) => &store.vos,
             Err(error) => return fail(target, incoming, &error),
         };
@@ -451,7 +455,7 @@ impl Found<'_> {
     fn count(&self, target: &Target) {
         target.counters.fetches.add(1);
         target.counters.bytes_read.add(self.bytes);
-        self.session.share.traffic.fetched(self.bytes);
+        self.session.shard.traffic.fetched(self.bytes);
     }
 }
 

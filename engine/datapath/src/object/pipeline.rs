@@ -1,4 +1,4 @@
-//! Pipelines: records are read and judged where they are, and only what the caller wants of them travels.
+//! Pipelines: records are filtered and aggregated on the target, and only the results travel.
 //!
 //! A record is read dkey by dkey at one epoch. Of a value that no filter reads and that is too large for the message only
 //! the size is told; the caller fetches it.
@@ -7,9 +7,12 @@
 //! when its answer is full, so that none holds the target for long; others get their turn in between.
 
 use super::query::ANCHOR_MAX_BYTES;
-use super::read::Run;
-use super::{Scope, Session, check_iods, check_key, decode};
-use crate::target::Target;
+use super::session::{Scope, Session};
+use crate::io::read::Run;
+use crate::io::reply::decode;
+use crate::io::transfer;
+use crate::io::validate::{check_iods, check_key};
+use crate::xstream::state::Target;
 use daos_common::pipeline::{Aggregates, AkeyValue, Program, Record};
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result};
 use daos_fabric::Incoming;
@@ -212,7 +215,7 @@ impl Scan<'_> {
         if bytes == 0 {
             return Ok(start..start);
         }
-        data.reserve(super::transfer::length(bytes)?);
+        data.reserve(transfer::length(bytes)?);
         let source = self.session.source(self.target, dkey, akey);
         let gather = |run: Run<'_>| match run {
             Run::Bytes(bytes) => data.extend_from_slice(bytes),

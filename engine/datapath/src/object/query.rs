@@ -1,7 +1,10 @@
 //! Lists and key queries.
 
-use super::{Scope, Session, check_key, count, decode};
-use crate::target::Target;
+use super::count;
+use super::session::{Scope, Session};
+use crate::io::reply::decode;
+use crate::io::validate::check_key;
+use crate::xstream::state::Target;
 use daos_common::{Der, Result, flags};
 use daos_fabric::Incoming;
 use daos_wire as wire;
@@ -55,7 +58,7 @@ pub async fn list(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
     }
     reply.epoch = told;
     target.counters.lists.add(1);
-    session.share.traffic.listed(&request.what);
+    session.shard.traffic.listed(&request.what);
     wire::encode(&reply)
 }
 
@@ -88,7 +91,7 @@ pub async fn query_key(target: &Rc<Target>, incoming: &Incoming) -> Result<wire:
         reply.records = count::records(target, &session, epoch, &request.akey).await?;
     }
     target.counters.lists.add(1);
-    session.share.traffic.queried();
+    session.shard.traffic.queried();
     wire::encode_short(&reply)
 }
 

@@ -3,26 +3,22 @@
 //! Cost: a look at the object's newest epoch, if it has not changed since the transaction began. Else a look-up of the key. A read of a
 //! whole shard that has changed after the window visits its dkeys, once for each transaction.
 
-use super::{Scope, Session, check_key, decode};
-use crate::dtx::locks::Locks;
-use crate::target::Target;
+use super::session::{Scope, Session};
+use crate::io::reply::decode;
+use crate::io::validate::check_key;
+use crate::shard::locks::Locks;
+use crate::xstream::state::Target;
 use daos_common::hlc::MAX_OFFSET;
-use daos_common::{Der, Epoch, Result, UnitOid};
+use daos_common::{Der, Epoch, Result};
 use daos_fabric::Incoming;
 use daos_vos::Scan;
 use daos_wire as wire;
 use daos_wire::object::ObjHeader;
 use daos_wire::tx::{ReadScope, TxValidateRequest};
-use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::rc::Rc;
 
 /// Scans of whole shards whose result is kept, for each container.
 const SCANS_KEPT: usize = 64;
-
-/// Shards that have no version in the window after an epoch, which is past.
-#[derive(Default)]
-pub struct Certain(RefCell<VecDeque<(UnitOid, Epoch)>>);
 
 /// Checks the reads of a transaction that has no writes.
 pub async fn validate(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
@@ -34,10 +30,10 @@ pub async fn validate(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8
     }
     let session = Session::open(target, &header).await?;
     session.grant.check_read()?;
-    target.catch_up(&session.share).await?;
-    session.share.check_map_version(header.map_version)?;
+    target.catch_up(&session.shard).await?;
+    session.shard.check_map_version(header.map_version)?;
     session.check_certain(target, &header, scopes).await?;
-    target.check_contact(&session.share)?;
+    target.check_lease(&session.shard)?;
     wire::encode(&())
 }
 
@@ -70,10 +66,13 @@ impl Session {
                 ReadScope::Dkey(dkey) | ReadScope::Akey { dkey, .. } => Some(dkey.as_slice()),
                 ReadScope::Object | ReadScope::Presumed { .. } => None,
             };
-            self.dtx.wait_while(target, |locks: &Locks| locks.blocks_read(self.oid, dkey, prepared_until)).await?;
+            target
+                .lock_waiters
+                .wait_while(&self.dtx.locks, |locks: &Locks| locks.blocks_read(self.oid, dkey, prepared_until))
+                .await?;
             let has_changed = match scope {
                 ReadScope::Object => self.shard_changed_in(target, window).await?,
-                scope => self.cont.changed_in(self.oid, &scope, window)?,
+                scope => self.cont.conflicts().changed_in(self.oid, &scope, window)?,
             };
             if has_changed {
                 let oid = self.oid.oid;
@@ -90,7 +89,7 @@ impl Session {
             return Ok(false);
         }
         loop {
-            match self.cont.shard_changed_in(self.oid, window, &after)? {
+            match self.cont.conflicts().shard_changed_in(self.oid, window, &after)? {
                 Scan::Changed => return Ok(true),
                 Scan::Unchanged => break,
                 Scan::GoesOnAfter(dkey) => after = dkey,

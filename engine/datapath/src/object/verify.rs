@@ -1,5 +1,5 @@
-//! Verification: reads all data of a dkey where it is, so that damage shows itself, and sums it up, so that replicas can be
-//! compared without moving their data.
+//! Object verification: reads all data of a dkey, which finds damage, and returns a digest, so that replicas can be compared without
+//! moving their data.
 //!
 //! The records of an array are hashed in windows of at most about [`WINDOW_BYTES`], at multiples of the window's size.
 //! What extents they were written by makes no difference.
@@ -7,9 +7,11 @@
 //! Cost: one read of everything; a part of at most [`PART_BYTES`] a request, so that no request holds the target for long.
 
 use super::query::ANCHOR_MAX_BYTES;
-use super::read::Run;
-use super::{Scope, Session, check_key, decode};
-use crate::target::Target;
+use super::session::{Scope, Session};
+use crate::io::read::Run;
+use crate::io::reply::decode;
+use crate::io::validate::check_key;
+use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result};
 use daos_fabric::Incoming;
 use daos_wire as wire;

@@ -13,14 +13,14 @@
 //! | `io/ops/update/latency/tgt_<n>`, `io/ops/fetch/latency/tgt_<n>` | gauge with statistics | time of the last request in the engine, µs; a distribution below it |
 //! | `io/ops/update/active/tgt_<n>`, `io/ops/fetch/active/tgt_<n>` | gauge | requests in progress |
 //! | `service/<counter>` | counter | those of the service thread |
-//! | `pool/<UUID>/…` | | of a pool's shares ([`Traffic`], [`Scrubs`]) and of its service where it leads ([`ServiceOps`]) |
+//! | `pool/<UUID>/…` | | of a pool's pool shards ([`Traffic`], [`Scrubs`]) and of its service where it leads ([`ServiceOps`]) |
 //! | `nvme/<UUID>/…` | | see [`DeviceMetrics`] |
 //!
 //! Cost of a request: two readings of the clock and a dozen words written, no lock.
 
-mod devices;
-mod pools;
-mod scrub;
+pub(crate) mod devices;
+pub(crate) mod pools;
+pub(crate) mod scrub;
 
 pub use daos_metrics::{Gauge, Metrics, Requests};
 pub use devices::DeviceMetrics;

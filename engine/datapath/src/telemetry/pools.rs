@@ -1,4 +1,4 @@
-//! What is counted of one pool, under the names that the original gives it.
+//! Metrics of one pool, under upstream's names.
 
 use daos_metrics::{Counter, Gauge, Metrics};
 use daos_vos::Space;
@@ -7,7 +7,7 @@ use daos_wire::object::ListKind;
 use daos_wire::tx::{TxPart, TxWrite};
 use uuid::Uuid;
 
-/// Requests of clients on a pool's share: `pool/<UUID>/ops/<operation>/tgt_<n>`, `…/xferred/update` and `fetch`, `…/vos_space/…`.
+/// Requests of clients on a pool's pool shard: `pool/<UUID>/ops/<operation>/tgt_<n>`, `…/xferred/update` and `fetch`, `…/vos_space/…`.
 #[derive(Debug)]
 pub struct Traffic {
     updates: Counter,
@@ -26,7 +26,7 @@ pub struct Traffic {
 }
 
 impl Traffic {
-    /// That of a share on a target.
+    /// That of a pool shard on a target.
     pub fn new(metrics: &Metrics, pool: Uuid, target: u32) -> Traffic {
         let metrics = metrics.of_pool(pool);
         let counter =
@@ -98,7 +98,7 @@ impl Traffic {
         }
     }
 
-    /// The space of the share is so now.
+    /// The space of the pool shard is so now.
     pub fn set_space(&self, space: &Space) {
         let used = |all: u64, free: u64| all.saturating_sub(free);
         let Space { arena_total, arena_free, blob_total, blob_free } = *space;

@@ -1,13 +1,17 @@
 //! What tests ask of a whole store: that the consistency check finds nothing, and a digest of what it holds.
 
 use crate::VosPool;
-use crate::arena::{Arena, Mem, UNIT};
-use crate::reclaim::{containers_root, first_destroyed};
-use crate::record::{Record, VALUE_HEADER, Value, key_bytes};
-use crate::store::Tier;
-use crate::sums::Row;
-use crate::transactions::{cont_tail, promised};
-use crate::tree::{Entry, Tree};
+use crate::dtx::table::promised;
+use crate::index::btree::Tree;
+use crate::index::btree::inspect::Entry;
+use crate::index::checksums::Row;
+use crate::index::container::{cont_tail, containers_root, first_destroyed};
+use crate::index::keys::{VALUE_HEADER, Value};
+use crate::media::arena::Arena;
+use crate::media::arena::format::UNIT;
+use crate::media::bytes::Mem;
+use crate::media::record::{Record, key_bytes};
+use crate::media::run::Tier;
 use daos_common::IodKind;
 use xxhash_rust::xxh3::Xxh3;
 

@@ -1,12 +1,16 @@
 //! The consistency check finds each kind of damage and says where it is.
 
 use super::{array, config, object, put, single};
-use crate::arena::{Mem, set_word, word};
-use crate::check::check;
-use crate::record::{self, Record};
-use crate::seal;
-use crate::space_map::{LINE_BYTES, LINE_UNITS, flip};
-use crate::store::State;
+use crate::index::btree::KeyTree;
+use crate::index::container;
+use crate::index::keys;
+use crate::maintenance::check::check;
+use crate::media::bitmap::{LINE_BYTES, LINE_UNITS, flip};
+use crate::media::bytes::{Mem, set_word, word};
+use crate::media::checksum;
+use crate::media::record::{Record, set_word_of};
+use crate::media::run::Tier;
+use crate::media::tx::State;
 use crate::{Durability, Fault, VosPool};
 use daos_common::UnitOid;
 use std::path::Path;
@@ -27,30 +31,30 @@ fn make(path: &Path) {
     }
     put(&cont, object(2), 500, b"d", &[array(b"x", 1, 1 << 20, 9000)], &[1; 9000]).unwrap();
     cont.punch(object(3), 410, &[b"gone"], &[], 0).unwrap();
-    cont.prepare(Uuid::from_u128(1), 600, b"what is promised", &[]).unwrap();
+    cont.dtx().prepare(Uuid::from_u128(1), 600, b"what is promised", &[]).unwrap();
     assert!(pool.check().is_sound());
 }
 
 /// Offsets of the records on the way to a key.
-struct Way {
+struct LastReserved {
     cont: u64,
-    object: u64,
-    dkey: u64,
+    pub(crate) object: u64,
+    pub(crate) dkey: u64,
     akey: u64,
 }
 
-fn way(state: &State, oid: UnitOid, dkey: &[u8], akey: &[u8]) -> Way {
+fn way(state: &State, oid: UnitOid, dkey: &[u8], akey: &[u8]) -> LastReserved {
     let mem = &state.arena;
-    let root = crate::reclaim::containers_root(mem).unwrap();
-    let cont = crate::tree::KeyTree::first(mem, root).unwrap().unwrap();
-    let cont = crate::tree::KeyTree::entry(mem, &cont).unwrap()[3];
+    let root = container::containers_root(mem).unwrap();
+    let cont = KeyTree::first(mem, root).unwrap().unwrap();
+    let cont = KeyTree::entry(mem, &cont).unwrap()[3];
     let below = |off: u64, order, key: &[u8]| {
         let root = Record::read(mem, off).unwrap().root;
-        record::look_up(mem, root, order, key, &record::probe(order, key).unwrap()).unwrap()
+        keys::look_up(mem, root, order, key, &keys::probe(order, key).unwrap()).unwrap()
     };
-    let object = record::find_object(mem, cont, oid).unwrap();
+    let object = keys::find_object(mem, cont, oid).unwrap();
     let dkey = below(object, oid.oid.dkey_order(), dkey);
-    Way { cont, object, dkey, akey: below(dkey, oid.oid.akey_order(), akey) }
+    LastReserved { cont, object, dkey, akey: below(dkey, oid.oid.akey_order(), akey) }
 }
 
 /// Changes bytes of the arena behind its back.
@@ -62,16 +66,16 @@ fn poke(state: &mut State, off: u64, change: impl FnOnce(&mut [u8])) {
 
 /// Sets a word of a record as the store would.
 fn set(state: &mut State, off: u64, index: usize, value: u64) {
-    poke(state, off, |bytes| record::set_word_of(&mut bytes[..32], off, index, value).unwrap());
+    poke(state, off, |bytes| set_word_of(&mut bytes[..32], off, index, value).unwrap());
 }
 
-/// Changes words of a piece that is sealed, and seals it again.
+/// Changes words of a piece that is checksummed, and checksums it again.
 fn reseal<const N: usize>(state: &mut State, off: u64, host: usize, change: impl FnOnce(&mut [u64; N])) {
     poke(state, off, |bytes| {
         let mut words: [u64; N] = std::array::from_fn(|index| word(bytes, index * 8));
-        assert!(seal::open(&mut words, host));
+        assert!(checksum::open(&mut words, host));
         change(&mut words);
-        seal::close(&mut words, host);
+        checksum::close(&mut words, host);
         words.iter().enumerate().for_each(|(index, value)| set_word(bytes, index * 8, *value));
     });
 }
@@ -83,7 +87,7 @@ fn each_kind_of_damage_is_found() {
     let path = dir.path().join("vos-0");
     make(&path);
     let good = std::fs::read(&path).unwrap();
-    type Damage = fn(&mut State, &Way);
+    type Damage = fn(&mut State, &LastReserved);
     let cases: [(&str, Fault, Damage); 14] = [
         ("a bit set in the arena's map", Fault::Leak, |state, _| {
             let last = (state.arena.layout().map_units - 1) / LINE_UNITS;
@@ -109,9 +113,9 @@ fn each_kind_of_damage_is_found() {
             set(state, way.akey, Record::ROOT, 1 << 40);
         }),
         ("an extent where none can begin", Fault::OutOfRange, |state, _| {
-            let array = self::way(state, object(2), b"d", b"x").akey;
+            let array = way(state, object(2), b"d", b"x").akey;
             let tree = Record::read(&state.arena, array).unwrap().root;
-            let leaf = word(state.arena.view(tree + 40, 56).unwrap(), 24) % seal::LIMIT;
+            let leaf = word(state.arena.view(tree + 40, 56).unwrap(), 24) % checksum::LIMIT;
             reseal::<5>(state, leaf + 40, 3, |entry| entry[3] += 8);
         }),
         ("two entries exchanged", Fault::Order, |state, way| {
@@ -128,8 +132,8 @@ fn each_kind_of_damage_is_found() {
         }),
         ("a bit of a key", Fault::Checksum, |state, way| poke(state, way.dkey + 32, |bytes| bytes[3] ^= 4)),
         ("a bit of a transaction", Fault::Checksum, |state, way| {
-            let tree = crate::transactions::cont_tail(&state.arena, way.cont).unwrap().root;
-            let entry = word(state.arena.view(tree, 40).unwrap(), 16 + 16) % seal::LIMIT;
+            let tree = container::cont_tail(&state.arena, way.cont).unwrap().root;
+            let entry = word(state.arena.view(tree, 40).unwrap(), 16 + 16) % checksum::LIMIT;
             poke(state, entry + 32, |bytes| bytes[3] ^= 4);
         }),
         ("an epoch forgotten", Fault::Contradiction, |state, _| {
@@ -166,7 +170,7 @@ fn places_and_counts() {
     assert_eq!((counts.containers, counts.destroyed, counts.objects), (1, 0, 3));
     assert_eq!((counts.dkeys, counts.akeys, counts.singles, counts.transactions), (302, 301, 300, 1));
     assert_eq!((counts.extents, counts.blob_bytes, report.newest_epoch), (301, (6 * 2 + 3) * 4096, 600));
-    let free = pool.inner().state.borrow().free_bytes(crate::store::Tier::Arena);
+    let free = pool.inner().state.borrow().space.free_bytes(Tier::Arena);
     assert_eq!(counts.arena_bytes, (1 << 20) - free);
     let parts = check(&pool.inner().state.borrow(), 64);
     assert!(parts.is_sound());

@@ -14,11 +14,15 @@
 
 use super::audit::audit;
 use super::{config, env, object, put, single};
-use crate::arena::{Event, RECORD_OPENING};
-use crate::{Aggregation, Decision, Durability, FarSpace, PoolConfig, TxState, VosCont, VosPool};
+use crate::media::arena::RECORD_OPENING;
+use crate::media::arena::map::Event;
+use crate::media::bytes;
+use crate::{Aggregation, Decision, Durability, OutOfLine, PoolConfig, TxState, VosCont, VosPool};
 use daos_common::{Iod, IodKind, OperationId, Recx};
 use daos_wire::tx::TxWrite;
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Instant;
@@ -64,7 +68,7 @@ fn writes_of(body: &[u8], mut stage: impl FnMut(&[Iod], &[u8])) -> Vec<TxWrite> 
 }
 
 /// Adds places to `space`, and fills those in the arena.
-pub(super) fn stage(cont: &VosCont, space: &mut FarSpace, iods: &[Iod], mut data: &[u8]) {
+pub(super) fn stage(cont: &VosCont, space: &mut OutOfLine, iods: &[Iod], mut data: &[u8]) {
     let mut staged = cont.stage(iods).unwrap();
     for index in 0..staged.places().len() {
         let place = staged.places()[index];
@@ -76,26 +80,26 @@ pub(super) fn stage(cont: &VosCont, space: &mut FarSpace, iods: &[Iod], mut data
 
 /// One random change of a transaction's state.
 fn change_transaction(rng: &mut StdRng, pool: &VosPool, cont: &VosCont) -> daos_common::Result<()> {
-    let entries = cont.transactions()?;
+    let entries = cont.dtx().transactions()?;
     // As the engine's clock has it: never where versions were merged.
-    let epoch = pool.newest_epoch()?.max(cont.aggregated_to()?) + rng.random_range(1..300);
+    let epoch = pool.newest_epoch()?.max(cont.conflicts().aggregated_to()?) + rng.random_range(1..300);
     let body = rng.random::<u64>().to_le_bytes();
     let Some(entry) = entries.choose(rng).filter(|_| entries.len() > 5 || rng.random_bool(0.5)) else {
-        let (tx, far) = (Uuid::from_u128(rng.random()), &mut cont.far_space());
+        let (tx, far) = (Uuid::from_u128(rng.random()), &mut cont.out_of_line());
         let writes = writes_of(&body, |iods, data| stage(cont, far, iods, data));
         let decision = Decision { tx, epoch, operation: OperationId::NONE, body: Some(&body), found_at: 0 };
         return match rng.random_range(0..4) {
             0 => cont.apply_with(epoch, &writes, far),
-            1 => cont.validate_and_decide(&decision, (0, &[]), &writes, far).map(drop),
-            _ => cont.prepare_with(tx, epoch, &body, &writes, far).map(drop),
+            1 => cont.dtx().validate_and_decide(&decision, (0, &[]), &writes, far).map(drop),
+            _ => cont.dtx().prepare_with(tx, epoch, &body, &writes, far).map(drop),
         };
     };
     let writes = writes_of(&entry.body, |_, _| ());
     match (entry.state, rng.random_range(0..5)) {
-        (TxState::Committed, _) => cont.forget(&[entry.tx]),
-        (TxState::Prepared, 0) => cont.abort_prepared(entry.tx).map(drop),
-        (TxState::Prepared, 1) => cont.decide(entry.tx, epoch, &body, &writes).map(drop),
-        (TxState::Prepared, _) => cont.commit_prepared(entry.tx, epoch, &writes).map(drop),
+        (TxState::Committed, _) => cont.dtx().forget(&[entry.tx]),
+        (TxState::Prepared, 0) => cont.dtx().abort_prepared(entry.tx).map(drop),
+        (TxState::Prepared, 1) => cont.dtx().decide(entry.tx, epoch, &body, &writes).map(drop),
+        (TxState::Prepared, _) => cont.dtx().commit_prepared(entry.tx, epoch, &writes).map(drop),
     }
 }
 
@@ -142,7 +146,7 @@ impl Medium {
                 let off = *off as usize;
                 self.current[off..off + bytes.len()].copy_from_slice(bytes);
                 for word in off / 8..(off + bytes.len()).div_ceil(8) {
-                    let value = crate::arena::word(&self.current, word * 8);
+                    let value = bytes::word(&self.current, word * 8);
                     self.loose.entry(word).or_default().0.push(value);
                 }
             }
@@ -156,7 +160,7 @@ impl Medium {
                 let durable = &mut self.durable;
                 self.loose.retain(|word, (values, flushed)| {
                     if *flushed > 0 {
-                        crate::arena::set_word(durable, word * 8, values[*flushed - 1]);
+                        bytes::set_word(durable, word * 8, values[*flushed - 1]);
                         values.drain(..std::mem::take(flushed));
                     }
                     !values.is_empty()
@@ -170,7 +174,7 @@ impl Medium {
         let mut image = self.durable.clone();
         for (word, (values, _)) in &self.loose {
             if rng.random_bool(lucky) {
-                crate::arena::set_word(&mut image, word * 8, values[rng.random_range(0..values.len())]);
+                bytes::set_word(&mut image, word * 8, values[rng.random_range(0..values.len())]);
             }
         }
         image

@@ -4,7 +4,8 @@ use super::{config, get, object, put, single};
 use crate::{Durability, VosCont, VosPool};
 use daos_common::{Der, Error};
 use daos_wire::tx::{ReadScope, TxWrite};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::path::Path;
 use uuid::Uuid;
 
@@ -60,7 +61,7 @@ fn wrong_files_are_refused() {
 /// Aim: bytes flipped anywhere behind the header give errors or wrong data, but no panic and no endless loop.
 #[test]
 fn damage_inside_never_crashes() {
-    let seed = super::env("VOS_SEED", rand::random());
+    let seed = crate::tests::env("VOS_SEED", rand::random());
     println!("VOS_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
@@ -70,7 +71,8 @@ fn damage_inside_never_crashes() {
     for number in 0..200u64 {
         put(&cont, object(number % 3), number + 1, &number.to_le_bytes(), &[single(b"a", 8)], &number.to_le_bytes())
             .unwrap();
-        put(&cont, object(0), number + 1, b"array", &[super::array(b"x", 4, number * 3 % 100, 5)], &[1; 20]).unwrap();
+        put(&cont, object(0), number + 1, b"array", &[crate::tests::array(b"x", 4, number * 3 % 100, 5)], &[1; 20])
+            .unwrap();
     }
     let write = |data: &[u8]| TxWrite::Update {
         oid: object(1),
@@ -82,8 +84,8 @@ fn damage_inside_never_crashes() {
     for number in 0..40u128 {
         let (tx, epoch) = (Uuid::from_u128(number), 300 + number as u64);
         match number % 2 {
-            0 => drop(cont.prepare(tx, epoch, &[7; 200], &[write(&[8; 300])]).unwrap()),
-            _ => drop(cont.decide(tx, epoch, &[9; 20], &[write(&[8; 100])]).unwrap()),
+            0 => drop(cont.dtx().prepare(tx, epoch, &[7; 200], &[write(&[8; 300])]).unwrap()),
+            _ => drop(cont.dtx().decide(tx, epoch, &[9; 20], &[write(&[8; 100])]).unwrap()),
         }
     }
     let layout = pool.inner().state.borrow().arena.layout().clone();
@@ -108,24 +110,24 @@ fn damage_inside_never_crashes() {
 }
 
 fn use_transactions(cont: &VosCont) {
-    let _ = cont.transactions();
+    let _ = cont.dtx().transactions();
     let writes = [TxWrite::Punch { oid: object(2), dkeys: vec![b"tx".to_vec()], akeys: Vec::new(), flags: 0 }];
     let scope = |dkey: &[u8]| ReadScope::Dkey(dkey.to_vec());
     for number in 0..50u64 {
         let tx = Uuid::from_u128(number.into());
-        let _ = cont.outcome(tx);
+        let _ = cont.dtx().outcome(tx);
         let _ = match number % 8 {
-            0 => cont.commit_prepared(tx, 400, &writes).map(drop),
-            2 => cont.abort_prepared(tx).map(drop),
-            4 => cont.decide(tx, 401, b"", &writes).map(drop),
-            6 => cont.prepare(tx, 402, b"other", &writes).map(drop),
-            _ => cont.forget(&[tx]),
+            0 => cont.dtx().commit_prepared(tx, 400, &writes).map(drop),
+            2 => cont.dtx().abort_prepared(tx).map(drop),
+            4 => cont.dtx().decide(tx, 401, b"", &writes).map(drop),
+            6 => cont.dtx().prepare(tx, 402, b"other", &writes).map(drop),
+            _ => cont.dtx().forget(&[tx]),
         };
-        let _ = cont.changed_since(object(number % 3), &scope(&number.to_le_bytes()), 100);
+        let _ = cont.conflicts().changed_since(object(number % 3), &scope(&number.to_le_bytes()), 100);
     }
     let recxs = vec![daos_common::Recx { idx: 0, nr: 100 }];
     let array = ReadScope::Akey { dkey: b"array".to_vec(), akey: b"x".to_vec(), recxs };
-    let _ = cont.newest_change(object(0), &array);
+    let _ = cont.conflicts().newest_change(object(0), &array);
     let _ = cont.aggregate(&mut crate::Aggregation::new(0..=250), 200);
     for (oid, _) in cont.objects(None, 100).unwrap_or_default() {
         let mut pass = crate::Versions::new(oid, u64::MAX);
@@ -140,9 +142,9 @@ fn use_all(pool: &VosPool) -> daos_common::Result<()> {
     for number in 0..60u64 {
         let _ = get(pool, &cont, object(number % 3), u64::MAX, &number.to_le_bytes(), single(b"a", 0));
         let _ = put(&cont, object(number % 3), 300, &number.to_le_bytes(), &[single(b"a", 8)], &[0; 8]);
-        let _ = put(&cont, object(0), 300 + number, b"array", &[super::array(b"x", 4, number, 5)], &[1; 20]);
+        let _ = put(&cont, object(0), 300 + number, b"array", &[crate::tests::array(b"x", 4, number, 5)], &[1; 20]);
     }
-    let _ = get(pool, &cont, object(0), 150, b"array", super::array(b"x", 0, 0, 110));
+    let _ = get(pool, &cont, object(0), 150, b"array", crate::tests::array(b"x", 0, 0, 110));
     let what = daos_wire::object::ListKind::Dkeys;
     let _ = cont.list(object(0), 100, &what, b"", b"", 1000, 1 << 20);
     let recxs = daos_wire::object::ListKind::Recxs { akey: b"x".to_vec(), kind: None, descending: true };
@@ -164,7 +166,7 @@ fn damaged_entries_are_noticed() {
     let pool = VosPool::create(&config(&path, 16 << 20)).unwrap();
     let cont = pool.container(Uuid::nil(), true).unwrap();
     let tx = Uuid::from_u128(5);
-    cont.prepare(tx, 0x1234_5678_9abc, b"what was prepared, at length", &[]).unwrap();
+    cont.dtx().prepare(tx, 0x1234_5678_9abc, b"what was prepared, at length", &[]).unwrap();
     drop((pool, cont));
     let good = std::fs::read(&path).unwrap();
     let body = good.windows(17).position(|bytes| bytes == b"what was prepared").unwrap();
@@ -176,10 +178,10 @@ fn damaged_entries_are_noticed() {
         let pool = VosPool::open(&path, Durability::Process).unwrap();
         let cont = pool.container(Uuid::nil(), false).unwrap();
         for error in [
-            cont.outcome(tx).unwrap_err(),
-            cont.transactions().unwrap_err(),
-            cont.commit_prepared(tx, u64::MAX, &[]).unwrap_err(),
-            cont.abort_prepared(tx).unwrap_err(),
+            cont.dtx().outcome(tx).unwrap_err(),
+            cont.dtx().transactions().unwrap_err(),
+            cont.dtx().commit_prepared(tx, u64::MAX, &[]).unwrap_err(),
+            cont.dtx().abort_prepared(tx).unwrap_err(),
         ] {
             assert_eq!(error.code(), Der::DF_INVAL, "{error}");
             assert!(error.message().contains("transaction") || error.message().contains("damaged"), "{error}");

@@ -5,7 +5,9 @@ use crate::{Aggregation, Fetch, Place, PoolConfig, Scrub, Scrubbed, VosCont, Vos
 use daos_common::checksum::{Kind, Scheme, Sums};
 use daos_common::{Epoch, Iod, IodKind, Recx};
 use daos_wire::tx::Peek;
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IteratorRandom};
+use rand::rngs::StdRng;
+use rand::seq::IteratorRandom;
+use rand::{Rng, SeedableRng};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use uuid::Uuid;
@@ -55,7 +57,7 @@ impl Media {
 
     /// Writes the epoch's number to bytes of an array of the dkey `d`.
     fn put(&mut self, epoch: Epoch, idx: u64, nr: u64) {
-        let iods = [super::array(b"array", 1, idx, nr)];
+        let iods = [crate::tests::array(b"array", 1, idx, nr)];
         let data = vec![epoch as u8; nr as usize];
         let sums = Sums::of(self.scheme, &iods, &[&data]).unwrap();
         let mut update = self.cont.reserve_summed(object(1), epoch, b"d", 0, &iods, Some(&sums)).unwrap();
@@ -172,8 +174,8 @@ impl Media {
 /// part, cut by aggregation, in snapshots; and sound data is never called damaged.
 #[test]
 fn flipped_bits_are_found() {
-    let seed = super::env("VOS_SEED", rand::random());
-    let flips = super::env("VOS_FLIPS", 3000);
+    let seed = crate::tests::env("VOS_SEED", rand::random());
+    let flips = crate::tests::env("VOS_FLIPS", 3000);
     println!("VOS_SEED={seed} VOS_FLIPS={flips}");
     let dir = tempfile::tempdir().unwrap();
     let (mut injected, mut found) = ([0u64; 2], [0u64; 2]);
@@ -223,7 +225,7 @@ fn aggregation_keeps_damage_visible() {
     let mut media = Media::new(dir.path(), scheme, 7);
     media.put(1, 0, 5000);
     media.put(2, 1000, 2000);
-    let all = || [super::array(b"array", 0, 0, 5000)];
+    let all = || [crate::tests::array(b"array", 0, 0, 5000)];
     let fetch = media.cont.fetch(object(1), 9, b"d", 0, &all()).unwrap();
     let tail = fetch.iods[0].places[2];
     media.flip(tail, 100, 4);
@@ -247,7 +249,7 @@ fn peeks_tell_nothing_damaged() {
     media.put(1, 0, 5000);
     media.put(2, 2, 2);
     let peek = |media: &Media, bytes| media.cont.peek(object(1), b"d", &Peek { akey: b"array".into(), bytes }).unwrap();
-    let fetch = media.cont.fetch(object(1), 9, b"d", 0, &[super::array(b"array", 1, 0, 6)]).unwrap();
+    let fetch = media.cont.fetch(object(1), 9, b"d", 0, &[crate::tests::array(b"array", 1, 0, 6)]).unwrap();
     for place in &fetch.iods[0].places {
         assert_eq!(peek(&media, 6), Some(vec![1, 1, 2, 2, 1, 1]));
         media.flip(*place, 1, 4);

@@ -2,11 +2,13 @@
 //!
 //! `VOS_SEED` replays a run, `VOS_STEPS` lengthens it.
 
-use super::{audit::audit, config, env, object};
+use super::audit::audit;
+use super::{config, env, object};
 use crate::{Aggregation, Discard, Durability, Place, PoolConfig, VosCont, VosPool};
 use daos_common::ids::EPOCH_MAX;
 use daos_common::{Epoch, Iod};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -70,7 +72,7 @@ impl World {
             0..6 => {
                 let len = if self.rng.random_bool(0.1) { 7000 } else { self.rng.random_range(0..200) };
                 let value = vec![fill; len];
-                self.write(key, super::single(b"v", len as u64), &value);
+                self.write(key, crate::tests::single(b"v", len as u64), &value);
                 self.head.entry(key).or_default().value = value;
             }
             6..18 => {
@@ -80,7 +82,7 @@ impl World {
                 let nr = self.rng.random_range(1..=longest).min(RECORDS - lo);
                 let punch = self.rng.random_bool(0.15);
                 let size = if punch { 0 } else { RECORD_BYTES[number] };
-                let iod = super::array(&[b'a' + number as u8], size, lo, nr);
+                let iod = crate::tests::array(&[b'a' + number as u8], size, lo, nr);
                 self.write(key, iod, &vec![fill; (nr * size) as usize]);
                 let array = &mut self.head.entry(key).or_default().arrays[number];
                 for at in lo..lo + nr {
@@ -121,9 +123,12 @@ impl World {
         let none = Content::default();
         for key in (1..4).flat_map(|object| (0..3).map(move |dkey| (object, dkey))) {
             let content = expected.get(&key).unwrap_or(&none);
-            assert!(self.bytes(key, epoch, super::single(b"v", 0)) == content.value, "{key:?} at {epoch}: value");
+            assert!(
+                self.bytes(key, epoch, crate::tests::single(b"v", 0)) == content.value,
+                "{key:?} at {epoch}: value"
+            );
             for (number, record) in RECORD_BYTES.into_iter().enumerate() {
-                let found = self.bytes(key, epoch, super::array(&[b'a' + number as u8], record, 0, RECORDS));
+                let found = self.bytes(key, epoch, crate::tests::array(&[b'a' + number as u8], record, 0, RECORDS));
                 let byte = |at: u64| content.arrays[number].get(&(at / record)).copied().unwrap_or(0);
                 let wrong = (0..RECORDS * record).find(|at| found[*at as usize] != byte(*at));
                 assert!(wrong.is_none(), "{key:?} at {epoch}: array {number}, byte {wrong:?}");
@@ -229,8 +234,8 @@ fn partial_overwrites_return_their_space() {
     let empty = pool.space().arena_free;
     for epoch in 1..=4000 {
         let at = rng.random_range(0..192 * 1024);
-        let iod = super::array(b"a", 1, at, 64 * 1024);
-        super::put(&cont, object(1), epoch, b"d", &[iod], &[7; 64 * 1024]).unwrap();
+        let iod = crate::tests::array(b"a", 1, at, 64 * 1024);
+        crate::tests::put(&cont, object(1), epoch, b"d", &[iod], &[7; 64 * 1024]).unwrap();
         if epoch % 50 == 0 {
             let mut pass = Aggregation::new(0..=epoch);
             while !cont.aggregate(&mut pass, 10).unwrap() {}
@@ -248,7 +253,7 @@ fn a_pass_goes_on_from_an_earlier_one() {
     let pool = VosPool::create(&config(&dir.path().join("vos"), 16 << 20)).unwrap();
     let cont = pool.container(Uuid::from_u128(5), true).unwrap();
     let put = |number: u64, epoch: Epoch| {
-        super::put(&cont, object(number), epoch, b"d", &[super::single(b"v", 100)], &[1; 100]).unwrap()
+        crate::tests::put(&cont, object(number), epoch, b"d", &[crate::tests::single(b"v", 100)], &[1; 100]).unwrap()
     };
     for epoch in 1..=10 {
         put(epoch % 2, epoch);

@@ -9,11 +9,12 @@ const CONT: Uuid = Uuid::from_u128(3);
 
 fn items(pool: &VosPool, place: &TreePlace) -> Vec<Item> {
     let mut all = Vec::new();
-    pool.items(place, &mut |item| {
-        all.push(item);
-        true
-    })
-    .unwrap();
+    pool.inspect()
+        .items(place, &mut |item| {
+            all.push(item);
+            true
+        })
+        .unwrap();
     all
 }
 
@@ -45,7 +46,7 @@ fn lists_every_version() {
         let of = |item: &Item| matches!(item, Item::Single { epoch, size, .. } if epoch == size);
         assert!(singles[..3].iter().all(of) && singles.len() == 4);
         assert_eq!(singles[3], Item::Single { epoch: 6, size: 0, stored: Stored::Punched });
-        assert_eq!(pool.punches(&place).unwrap(), [5]);
+        assert_eq!(pool.inspect().punches(&place).unwrap(), [5]);
         place.akey = Some(b"an array".to_vec());
         let extents = items(&pool, &place);
         assert!(
@@ -71,21 +72,21 @@ fn removes_branches() {
     }
     let dkey = key(&8u64.to_le_bytes());
     let akey = TreePlace { object: Some(object(0)), dkey: dkey.clone(), akey: key(b"a"), ..all.clone() };
-    pool.remove(&akey).unwrap();
-    assert_eq!(pool.remove(&akey).unwrap_err().code(), Der::NONEXIST);
+    pool.inspect().remove(&akey).unwrap();
+    assert_eq!(pool.inspect().remove(&akey).unwrap_err().code(), Der::NONEXIST);
     let value = |akey| get(&pool, &cont, object(0), 9, &8u64.to_le_bytes(), single(akey, 0)).unwrap().len();
     assert_eq!((value(b"a"), value(b"b")), (0, 200));
-    pool.remove(&TreePlace { object: Some(object(0)), dkey, ..all.clone() }).unwrap();
+    pool.inspect().remove(&TreePlace { object: Some(object(0)), dkey, ..all.clone() }).unwrap();
     assert_eq!(value(b"b"), 0);
     assert!(pool.check().is_sound());
-    pool.remove(&TreePlace { object: Some(object(1)), ..all.clone() }).unwrap();
+    pool.inspect().remove(&TreePlace { object: Some(object(1)), ..all.clone() }).unwrap();
     assert_eq!(items(&pool, &all).len(), 1);
-    pool.remove(&TreePlace { object: Some(object(0)), ..all.clone() }).unwrap();
+    pool.inspect().remove(&TreePlace { object: Some(object(0)), ..all.clone() }).unwrap();
     assert_eq!(pool.space(), empty);
     drop(cont);
-    pool.remove(&all).unwrap();
+    pool.inspect().remove(&all).unwrap();
     assert_eq!(items(&pool, &TreePlace::default()), []);
-    assert_eq!(pool.remove(&TreePlace::default()).unwrap_err().code(), Der::INVAL);
+    assert_eq!(pool.inspect().remove(&TreePlace::default()).unwrap_err().code(), Der::INVAL);
     assert!(pool.check().is_sound());
 }
 
@@ -102,7 +103,7 @@ fn looking_changes_nothing() {
     let before = std::fs::read(&path).unwrap();
     let pool = VosPool::open(&path, Durability::Scratch).unwrap();
     assert_eq!(busy(Durability::Process), Some(Der::BUSY));
-    pool.remove(&TreePlace { container: Some(CONT), ..TreePlace::default() }).unwrap();
+    pool.inspect().remove(&TreePlace { container: Some(CONT), ..TreePlace::default() }).unwrap();
     assert_eq!(items(&pool, &TreePlace::default()), []);
     drop(pool);
     assert!(std::fs::read(&path).unwrap() == before);

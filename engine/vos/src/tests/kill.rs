@@ -4,7 +4,8 @@ use super::audit::audit;
 use super::{config, env, get, object, put, single};
 use crate::{Durability, TxState, VosPool};
 use daos_wire::tx::TxWrite;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use uuid::Uuid;
@@ -36,10 +37,12 @@ fn killed_child() {
     let mut number = get(&pool, &cont, object(1), u64::MAX, b"last", single(b"n", 0)).unwrap();
     number.resize(8, 0);
     let mut number = u64::from_le_bytes(number.try_into().unwrap());
-    for entry in cont.transactions().unwrap() {
+    for entry in cont.dtx().transactions().unwrap() {
         match entry.state {
-            TxState::Prepared => drop(cont.commit_prepared(entry.tx, entry.epoch, &numbered(3, &entry.body)).unwrap()),
-            TxState::Committed => cont.forget(&[entry.tx]).unwrap(),
+            TxState::Prepared => {
+                cont.dtx().commit_prepared(entry.tx, entry.epoch, &numbered(3, &entry.body)).unwrap();
+            }
+            TxState::Committed => cont.dtx().forget(&[entry.tx]).unwrap(),
         }
     }
     loop {
@@ -48,12 +51,12 @@ fn killed_child() {
         let data = [bytes, bytes].concat();
         put(&cont, object(2), number, &(number % 1000).to_le_bytes(), &[single(b"n", 8)], &bytes).unwrap();
         put(&cont, object(1), number, b"last", &[single(b"n", 8), single(b"m", 8)], &data).unwrap();
-        cont.prepare(prepared_id(number), number, &bytes, &numbered(3, &bytes)).unwrap();
-        cont.decide(decided_id(number), number, &bytes, &numbered(4, &bytes)).unwrap();
+        cont.dtx().prepare(prepared_id(number), number, &bytes, &numbered(3, &bytes)).unwrap();
+        cont.dtx().decide(decided_id(number), number, &bytes, &numbered(4, &bytes)).unwrap();
         println!("acknowledged {number}");
         let last = (number - 1).to_le_bytes();
-        cont.commit_prepared(prepared_id(number - 1), number, &numbered(3, &last)).unwrap();
-        cont.forget(&[decided_id(number - 1)]).unwrap();
+        cont.dtx().commit_prepared(prepared_id(number - 1), number, &numbered(3, &last)).unwrap();
+        cont.dtx().forget(&[decided_id(number - 1)]).unwrap();
         if number.is_multiple_of(5000) {
             // Room for more: everything is written anew from here on.
             pool.destroy_container(CONT).unwrap();
@@ -106,10 +109,10 @@ fn survives_kill_9() {
         let bytes = acknowledged.to_le_bytes();
         let written = |oid| get(&pool, &cont, object(oid), u64::MAX, &bytes, single(b"n", 0)).unwrap() == bytes;
         // A number later, the one is committed and the other forgotten.
-        let prepared = cont.outcome(prepared_id(acknowledged)).unwrap();
+        let prepared = cont.dtx().outcome(prepared_id(acknowledged)).unwrap();
         assert!(prepared.as_ref().is_none_or(|entry| entry.state == TxState::Prepared && entry.body == bytes));
         assert_ne!(prepared.is_some(), written(3), "prepared transaction {acknowledged}");
-        let decided = cont.outcome(decided_id(acknowledged)).unwrap();
+        let decided = cont.dtx().outcome(decided_id(acknowledged)).unwrap();
         assert!(written(4) && (number > acknowledged || decided.is_some()), "decided transaction {acknowledged}");
         for old in acknowledged.saturating_sub(900).max(1)..=acknowledged {
             let dkey = (old % 1000).to_le_bytes();

@@ -3,8 +3,7 @@
 use super::audit::audit;
 use super::{array, config, get, object, put, single};
 use crate::{Durability, Place, VosCont, VosPool};
-use daos_common::Keys;
-use daos_common::{Der, Iod, IodKind, Recx};
+use daos_common::{Der, Iod, IodKind, Keys, Recx};
 use daos_wire::object::{ListKind, Listed};
 use daos_wire::tx::TxWrite;
 use uuid::Uuid;
@@ -180,25 +179,25 @@ fn prepared_space_is_kept() {
     let ids: Vec<Uuid> = (0..6).map(Uuid::from_u128).collect();
     let writes = |number: usize| [value(&[number as u8 + 1], 300_000 + number, number as u8), value(b"s", 9, 1)];
     for (number, tx) in ids.iter().enumerate() {
-        cont.prepare(*tx, 10 + number as u64, b"body", &writes(number)).unwrap();
+        cont.dtx().prepare(*tx, 10 + number as u64, b"body", &writes(number)).unwrap();
     }
     fill(&cont, 0);
     let space = pool.space();
     let large = [value(b"large", 2 << 20, 1)];
     for error in [
         cont.apply(20, &large).unwrap_err(),
-        cont.decide(Uuid::max(), 20, b"", &large).unwrap_err(),
-        cont.prepare(Uuid::max(), 20, b"", &large).unwrap_err(),
-        cont.prepare(Uuid::max(), 20, &[0; 2 << 20], &[]).unwrap_err(),
-        cont.commit_prepared(ids[0], 20, &[value(b"large", 4 << 20, 1)]).unwrap_err(),
+        cont.dtx().decide(Uuid::max(), 20, b"", &large).unwrap_err(),
+        cont.dtx().prepare(Uuid::max(), 20, b"", &large).unwrap_err(),
+        cont.dtx().prepare(Uuid::max(), 20, &[0; 2 << 20], &[]).unwrap_err(),
+        cont.dtx().commit_prepared(ids[0], 20, &[value(b"large", 4 << 20, 1)]).unwrap_err(),
     ] {
         assert_eq!(error.code(), Der::NOSPACE);
         assert_eq!(pool.space(), space);
     }
-    assert_eq!(cont.transactions().unwrap().len(), 6);
-    assert!(cont.commit_prepared(ids[0], 30, &writes(0)).unwrap());
+    assert_eq!(cont.dtx().transactions().unwrap().len(), 6);
+    assert!(cont.dtx().commit_prepared(ids[0], 30, &writes(0)).unwrap());
     fill(&cont, 10_000_000);
-    assert!(cont.commit_prepared(ids[1], 30, &writes(1)).unwrap());
+    assert!(cont.dtx().commit_prepared(ids[1], 30, &writes(1)).unwrap());
     let space = pool.space();
     for (at, tx) in ids.iter().enumerate().take(4).skip(2) {
         drop((pool, cont));
@@ -208,10 +207,10 @@ fn prepared_space_is_kept() {
             assert_eq!(pool.space(), space);
         }
         fill(&cont, 20_000_000 + at as u64 * 1_000_000);
-        assert!(cont.commit_prepared(*tx, 30, &writes(at)).unwrap());
+        assert!(cont.dtx().commit_prepared(*tx, 30, &writes(at)).unwrap());
     }
-    assert!(cont.abort_prepared(ids[4]).unwrap());
-    assert_eq!(cont.decide(ids[5], 30, b"", &writes(5)).unwrap(), 30);
+    assert!(cont.dtx().abort_prepared(ids[4]).unwrap());
+    assert_eq!(cont.dtx().decide(ids[5], 30, b"", &writes(5)).unwrap(), 30);
     for number in [0, 1, 2, 3, 5] {
         let found = get(&pool, &cont, object(1), 30, &[number + 1], single(b"a", 0)).unwrap();
         assert!(found.len() == 300_000 + usize::from(number) && found.iter().all(|byte| *byte == number));
@@ -229,8 +228,8 @@ fn long_lists() {
     let cont = pool.container(Uuid::nil(), true).unwrap();
     let writes: Vec<TxWrite> = (0..10_000u32).map(|number| value(&(number % 5000).to_le_bytes(), 8, 1)).collect();
     cont.apply(3, &writes).unwrap();
-    cont.prepare(Uuid::nil(), 4, b"", &writes).unwrap();
-    assert!(cont.commit_prepared(Uuid::nil(), 5, &writes).unwrap());
+    cont.dtx().prepare(Uuid::nil(), 4, b"", &writes).unwrap();
+    assert!(cont.dtx().commit_prepared(Uuid::nil(), 5, &writes).unwrap());
     let mut same = vec![value(b"d", 1, 1); 1 << 16];
     same[(1 << 16) - 1] = value(b"d", 1, 2);
     cont.apply(6, &same).unwrap();

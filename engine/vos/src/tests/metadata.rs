@@ -8,7 +8,8 @@ use super::{array, config, env, object, put, single};
 use crate::{Durability, Item, PoolConfig, Stored, TreePlace, VosCont, VosPool};
 use daos_common::{Epoch, Iod, IodKind, Recx, Result, UnitOid};
 use daos_wire::object::{ListKind, Listed};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::ops::Range;
 use std::path::Path;
 use uuid::Uuid;
@@ -33,29 +34,32 @@ fn make(path: &Path) -> VosPool {
         }
     }
     cont.punch(object(0), 150, &[&7u64.to_be_bytes()], &[], 0).unwrap();
-    cont.prepare(Uuid::from_u128(1), 600, b"what is promised", &[]).unwrap();
-    cont.decide(Uuid::from_u128(2), 601, b"what is decided", &[]).unwrap();
+    cont.dtx().prepare(Uuid::from_u128(1), 600, b"what is promised", &[]).unwrap();
+    cont.dtx().decide(Uuid::from_u128(2), 601, b"what is decided", &[]).unwrap();
     pool
 }
 
 /// The bytes of values in the arena: their bits are not metadata.
 fn data_of(pool: &VosPool, place: &TreePlace, all: &mut Vec<Range<u64>>) {
     let mut below = Vec::new();
-    pool.items(place, &mut |item| {
-        match item {
-            Item::Container(container) => below.push(TreePlace { container: Some(container), ..place.clone() }),
-            Item::Object { oid, .. } => below.push(TreePlace { object: Some(oid), ..place.clone() }),
-            Item::Key { key, .. } if place.dkey.is_none() => below.push(TreePlace { dkey: Some(key), ..place.clone() }),
-            Item::Key { key, .. } => below.push(TreePlace { akey: Some(key), ..place.clone() }),
-            Item::Single { size, stored: Stored::Arena(off), .. } => all.push(off..off + size),
-            Item::Extent { recx, record_bytes, stored: Stored::Arena(off), .. } => {
-                all.push(off..off + recx.nr * record_bytes);
+    pool.inspect()
+        .items(place, &mut |item| {
+            match item {
+                Item::Container(container) => below.push(TreePlace { container: Some(container), ..place.clone() }),
+                Item::Object { oid, .. } => below.push(TreePlace { object: Some(oid), ..place.clone() }),
+                Item::Key { key, .. } if place.dkey.is_none() => {
+                    below.push(TreePlace { dkey: Some(key), ..place.clone() })
+                }
+                Item::Key { key, .. } => below.push(TreePlace { akey: Some(key), ..place.clone() }),
+                Item::Single { size, stored: Stored::Arena(off), .. } => all.push(off..off + size),
+                Item::Extent { recx, record_bytes, stored: Stored::Arena(off), .. } => {
+                    all.push(off..off + recx.nr * record_bytes);
+                }
+                Item::Single { .. } | Item::Extent { .. } => {}
             }
-            Item::Single { .. } | Item::Extent { .. } => {}
-        }
-        true
-    })
-    .unwrap();
+            true
+        })
+        .unwrap();
     below.iter().for_each(|place| data_of(pool, place, all));
 }
 
@@ -70,8 +74,8 @@ fn contents(pool: &VosPool) -> Result<u64> {
     let mut digest = Xxh3::new();
     for cont in pool.containers()? {
         let cont = pool.container(cont, false)?;
-        cont.transactions()?.iter().for_each(|entry| digest.update(format!("{entry:?}").as_bytes()));
-        digest.update(&cont.aggregated_to()?.to_le_bytes());
+        cont.dtx().transactions()?.iter().for_each(|entry| digest.update(format!("{entry:?}").as_bytes()));
+        digest.update(&cont.conflicts().aggregated_to()?.to_le_bytes());
         for epoch in [140, 180, Epoch::MAX] {
             let Listed::Objects(objects) = cont.list(object(0), epoch, &ListKind::Objects, b"", b"", 100, 0)?.entries
             else {

@@ -4,9 +4,11 @@
 //! `VOS_SOAK_STEPS` says how long (50 million are about a day of a busy target), `VOS_SEED` replays a run.
 
 use super::{array, config, env, get, object, put, single};
+use crate::media::run::Tier;
 use crate::{Aggregation, Durability, VosCont, VosPool};
 use daos_common::{Der, Epoch, Iod, IodKind, Recx};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::path::PathBuf;
 use std::time::Instant;
 use uuid::Uuid;
@@ -159,7 +161,7 @@ impl Soak {
         let report = self.pool.check();
         assert!(report.is_sound(), "{}", report.findings[0]);
         let state = self.pool.inner().state.borrow();
-        assert_eq!(report.counts.arena_bytes, ARENA - state.free_bytes(crate::store::Tier::Arena));
+        assert_eq!(report.counts.arena_bytes, ARENA - state.space.free_bytes(Tier::Arena));
         self.checks += 1;
     }
 
@@ -176,7 +178,7 @@ impl Soak {
         {
             self.passes.pop();
             if self.passes.is_empty() {
-                self.used.push(ARENA - self.pool.inner().state.borrow().free_bytes(crate::store::Tier::Arena));
+                self.used.push(ARENA - self.pool.inner().state.borrow().space.free_bytes(Tier::Arena));
             }
         }
     }

@@ -41,7 +41,7 @@ fn nothing_comes_back_into_a_punched_object() {
     cont.apply(7, &writes).unwrap();
     cont.apply(8, &[punch(&[], &[], 0)]).unwrap();
     assert_eq!(cont.apply(9, &writes).unwrap_err().code(), Der::NONEXIST);
-    assert_eq!(cont.prepare(id(1), 9, b"", &writes).unwrap_err().code(), Der::NONEXIST);
+    assert_eq!(cont.dtx().prepare(id(1), 9, b"", &writes).unwrap_err().code(), Der::NONEXIST);
     let value = [single(b"a", 1)];
     let alone = cont.reserve_update(object(1), 9, b"e", COND_NEVER_PUNCHED | COND_DKEY_INSERT, &value);
     assert_eq!(alone.err().unwrap().code(), Der::NONEXIST);
@@ -84,12 +84,12 @@ fn a_list_is_one_step() {
         update(1, b"d", vec![array(b"r", 2, 3, 2)], b"2233"),
         update(1, b"d", vec![array(b"r", 2, 4, 1)], b"44"),
     ];
-    cont.prepare(id(1), 7, b"", &writes).unwrap();
+    cont.dtx().prepare(id(1), 7, b"", &writes).unwrap();
     assert_eq!((audit(&pool), value(7, b"a")), (audit(&pool), Vec::new()));
-    assert!(cont.abort_prepared(id(1)).unwrap());
+    assert!(cont.dtx().abort_prepared(id(1)).unwrap());
     let before = pool.space();
-    cont.prepare(id(1), 7, b"", &writes).unwrap();
-    assert!(cont.abort_prepared(id(1)).unwrap());
+    cont.dtx().prepare(id(1), 7, b"", &writes).unwrap();
+    assert!(cont.dtx().abort_prepared(id(1)).unwrap());
     assert_eq!(pool.space(), before);
     cont.apply(7, &writes).unwrap();
     assert_eq!((value(7, b"a"), value(7, b"b"), value(6, b"a")), (b"three".to_vec(), Vec::new(), Vec::new()));
@@ -100,7 +100,7 @@ fn a_list_is_one_step() {
         punch(&[], &[], 0),
         update_if(COND_DKEY_UPDATE, b"d", vec![single(b"a", 1)], b"1"),
     ];
-    assert_eq!(cont.prepare(id(1), 9, b"", &more).unwrap_err().code(), Der::NONEXIST);
+    assert_eq!(cont.dtx().prepare(id(1), 9, b"", &more).unwrap_err().code(), Der::NONEXIST);
     assert_eq!(cont.apply(9, &more).unwrap_err().code(), Der::NONEXIST);
     assert_eq!(audit(&pool), before);
     let code = |write: TxWrite| cont.apply(9, &[write]).unwrap_err().code();
@@ -126,31 +126,31 @@ fn prepared_entries() {
     let pool = VosPool::create(&config(&path, 16 << 20)).unwrap();
     let cont = pool.container(Uuid::nil(), true).unwrap();
     let writes = [update_if(COND_DKEY_INSERT, b"d", vec![single(b"a", 3)], b"abc")];
-    assert_eq!(cont.prepare(id(1), 5, b"body", &writes).unwrap(), 5);
-    assert_eq!(cont.prepare(id(1), 8, b"body", &writes).unwrap(), 5, "a resend");
-    assert_eq!(cont.prepare(id(1), 8, b"other", &writes).unwrap_err().code(), Der::TX_ID_REUSED);
-    assert_eq!(cont.prepare(id(2), 6, b"second", &writes).unwrap(), 6);
-    assert_eq!(cont.forget(&[id(1)]).unwrap_err().code(), Der::INVAL);
-    assert_eq!(cont.oldest_prepared().unwrap(), Some(5));
-    let all = cont.transactions().unwrap();
+    assert_eq!(cont.dtx().prepare(id(1), 5, b"body", &writes).unwrap(), 5);
+    assert_eq!(cont.dtx().prepare(id(1), 8, b"body", &writes).unwrap(), 5, "a resend");
+    assert_eq!(cont.dtx().prepare(id(1), 8, b"other", &writes).unwrap_err().code(), Der::TX_ID_REUSED);
+    assert_eq!(cont.dtx().prepare(id(2), 6, b"second", &writes).unwrap(), 6);
+    assert_eq!(cont.dtx().forget(&[id(1)]).unwrap_err().code(), Der::INVAL);
+    assert_eq!(cont.dtx().oldest_prepared().unwrap(), Some(5));
+    let all = cont.dtx().transactions().unwrap();
     assert!(get(&pool, &cont, object(1), 9, b"d", single(b"a", 0)).unwrap().is_empty());
     let digest = audit(&pool);
     drop((pool, cont));
     let pool = VosPool::open(&path, Durability::Process).unwrap();
     let cont = pool.container(Uuid::nil(), false).unwrap();
-    assert_eq!((audit(&pool), cont.transactions().unwrap()), (digest, all));
+    assert_eq!((audit(&pool), cont.dtx().transactions().unwrap()), (digest, all));
     assert_eq!(pool.newest_epoch().unwrap(), 6);
-    let entry = cont.outcome(id(1)).unwrap().unwrap();
+    let entry = cont.dtx().outcome(id(1)).unwrap().unwrap();
     assert_eq!((entry.tx, entry.epoch, entry.state, &entry.body[..]), (id(1), 5, TxState::Prepared, &b"body"[..]));
-    assert_eq!(cont.commit_prepared(id(1), 4, &writes).unwrap_err().code(), Der::INVAL);
-    assert!(cont.commit_prepared(id(1), 9, &writes).unwrap());
-    assert!(!cont.commit_prepared(id(1), 9, &writes).unwrap());
+    assert_eq!(cont.dtx().commit_prepared(id(1), 4, &writes).unwrap_err().code(), Der::INVAL);
+    assert!(cont.dtx().commit_prepared(id(1), 9, &writes).unwrap());
+    assert!(!cont.dtx().commit_prepared(id(1), 9, &writes).unwrap());
     assert_eq!(get(&pool, &cont, object(1), 9, b"d", single(b"a", 0)).unwrap(), b"abc");
     assert!(get(&pool, &cont, object(1), 8, b"d", single(b"a", 0)).unwrap().is_empty());
-    assert!(cont.abort_prepared(id(2)).unwrap());
-    assert!(!cont.abort_prepared(id(2)).unwrap());
-    assert_eq!((cont.transactions().unwrap(), cont.oldest_prepared().unwrap()), (Vec::new(), None));
-    assert_eq!(cont.prepare(id(3), 10, b"", &writes).unwrap_err().code(), Der::EXIST);
+    assert!(cont.dtx().abort_prepared(id(2)).unwrap());
+    assert!(!cont.dtx().abort_prepared(id(2)).unwrap());
+    assert_eq!((cont.dtx().transactions().unwrap(), cont.dtx().oldest_prepared().unwrap()), (Vec::new(), None));
+    assert_eq!(cont.dtx().prepare(id(3), 10, b"", &writes).unwrap_err().code(), Der::EXIST);
     audit(&pool);
 }
 
@@ -162,32 +162,32 @@ fn committed_entries() {
     let pool = VosPool::create(&config(&path, 16 << 20)).unwrap();
     let cont = pool.container(Uuid::nil(), true).unwrap();
     let writes = [update_if(COND_DKEY_INSERT, b"d", vec![single(b"a", 3)], b"abc")];
-    assert_eq!(cont.decide(id(1), 5, b"parts", &writes).unwrap(), 5);
-    assert_eq!(cont.decide(id(1), 9, b"parts", &writes).unwrap(), 5, "a resend");
-    assert_eq!(cont.decide(id(2), 9, b"parts", &writes).unwrap_err().code(), Der::EXIST);
-    assert_eq!(cont.abort_prepared(id(1)).unwrap_err().code(), Der::ALREADY);
-    assert_eq!(cont.prepare(id(1), 9, b"parts", &writes).unwrap_err().code(), Der::ALREADY);
-    assert!(!cont.commit_prepared(id(1), 9, &writes).unwrap());
+    assert_eq!(cont.dtx().decide(id(1), 5, b"parts", &writes).unwrap(), 5);
+    assert_eq!(cont.dtx().decide(id(1), 9, b"parts", &writes).unwrap(), 5, "a resend");
+    assert_eq!(cont.dtx().decide(id(2), 9, b"parts", &writes).unwrap_err().code(), Der::EXIST);
+    assert_eq!(cont.dtx().abort_prepared(id(1)).unwrap_err().code(), Der::ALREADY);
+    assert_eq!(cont.dtx().prepare(id(1), 9, b"parts", &writes).unwrap_err().code(), Der::ALREADY);
+    assert!(!cont.dtx().commit_prepared(id(1), 9, &writes).unwrap());
     let read = |dkey: &[u8]| TxRead { oid: object(1), scope: ReadScope::Dkey(dkey.to_vec()) };
     let more = [update(1, b"e", vec![single(b"a", 1)], b"e")];
-    let mut space = cont.far_space();
+    let mut space = cont.out_of_line();
     let none = &mut space;
-    let stale = cont.validate_and_decide(&by(3, 9), (4, &[read(b"e"), read(b"d")]), &more, none);
+    let stale = cont.dtx().validate_and_decide(&by(3, 9), (4, &[read(b"e"), read(b"d")]), &more, none);
     assert_eq!(stale.unwrap_err().code(), Der::TX_RESTART);
-    assert_eq!(cont.validate_and_decide(&by(3, 9), (5, &[read(b"e"), read(b"d")]), &more, none).unwrap(), 9);
-    assert_eq!(cont.validate_and_decide(&by(3, 10), (4, &[read(b"d")]), &more, none).unwrap(), 9, "a resend");
-    cont.prepare(id(4), 11, b"own part", &[]).unwrap();
-    assert_eq!(cont.decide(id(4), 12, b"parts", &[]).unwrap(), 12);
+    assert_eq!(cont.dtx().validate_and_decide(&by(3, 9), (5, &[read(b"e"), read(b"d")]), &more, none).unwrap(), 9);
+    assert_eq!(cont.dtx().validate_and_decide(&by(3, 10), (4, &[read(b"d")]), &more, none).unwrap(), 9, "a resend");
+    cont.dtx().prepare(id(4), 11, b"own part", &[]).unwrap();
+    assert_eq!(cont.dtx().decide(id(4), 12, b"parts", &[]).unwrap(), 12);
     let digest = audit(&pool);
     drop((pool, cont, space));
     let pool = VosPool::open(&path, Durability::Process).unwrap();
     let cont = pool.container(Uuid::nil(), false).unwrap();
     assert_eq!(audit(&pool), digest);
-    let entry = cont.outcome(id(4)).unwrap().unwrap();
+    let entry = cont.dtx().outcome(id(4)).unwrap().unwrap();
     assert_eq!((entry.epoch, entry.state, &entry.body[..]), (12, TxState::Committed, &b"parts"[..]));
     assert_eq!(pool.newest_epoch().unwrap(), 12);
-    cont.forget(&[id(1), id(77), id(4), id(1)]).unwrap();
-    let left: Vec<_> = cont.transactions().unwrap().into_iter().map(|entry| entry.tx).collect();
+    cont.dtx().forget(&[id(1), id(77), id(4), id(1)]).unwrap();
+    let left: Vec<_> = cont.dtx().transactions().unwrap().into_iter().map(|entry| entry.tx).collect();
     assert_eq!(left, [id(3)]);
     audit(&pool);
 }
@@ -198,7 +198,7 @@ fn newest_changes() {
     let dir = tempfile::tempdir().unwrap();
     let pool = VosPool::create(&config(&dir.path().join("vos-0"), 16 << 20)).unwrap();
     let cont = pool.container(Uuid::nil(), true).unwrap();
-    let newest = |scope: ReadScope| cont.newest_change(object(1), &scope).unwrap();
+    let newest = |scope: ReadScope| cont.conflicts().newest_change(object(1), &scope).unwrap();
     let dkey = |dkey: &[u8]| ReadScope::Dkey(dkey.to_vec());
     let akey = |dkey: &[u8], akey: &[u8], recxs: &[(u64, u64)]| ReadScope::Akey {
         dkey: dkey.to_vec(),
@@ -225,15 +225,15 @@ fn newest_changes() {
     assert_eq!((newest(akey(b"d", b"a", &[])), newest(dkey(b"d")), newest(dkey(b"e"))), (201, 201, 106));
     cont.punch(object(1), 202, &[], &[], 0).unwrap();
     assert_eq!((newest(akey(b"e", b"a", &[])), newest(dkey(b"none")), newest(ReadScope::Object)), (202, 202, 202));
-    assert!(cont.changed_since(object(1), &dkey(b"e"), 201).unwrap());
-    assert!(!cont.changed_since(object(1), &dkey(b"e"), 202).unwrap());
-    assert_eq!(cont.newest_change(object(2), &ReadScope::Object).unwrap(), 0);
-    assert_eq!(cont.newest_change(object(1), &dkey(b"")).unwrap_err().code(), Der::INVAL);
+    assert!(cont.conflicts().changed_since(object(1), &dkey(b"e"), 201).unwrap());
+    assert!(!cont.conflicts().changed_since(object(1), &dkey(b"e"), 202).unwrap());
+    assert_eq!(cont.conflicts().newest_change(object(2), &ReadScope::Object).unwrap(), 0);
+    assert_eq!(cont.conflicts().newest_change(object(1), &dkey(b"")).unwrap_err().code(), Der::INVAL);
     // All of it goes away, and with it what tells of it.
     while !cont.aggregate(&mut Aggregation::new(0..=300), 100).unwrap() {}
-    assert_eq!((newest(ReadScope::Object), cont.aggregated_to().unwrap()), (0, 300));
-    assert!(cont.changed_since(object(1), &dkey(b"e"), 299).unwrap());
-    assert!(!cont.changed_since(object(1), &dkey(b"e"), 300).unwrap());
+    assert_eq!((newest(ReadScope::Object), cont.conflicts().aggregated_to().unwrap()), (0, 300));
+    assert!(cont.conflicts().changed_since(object(1), &dkey(b"e"), 299).unwrap());
+    assert!(!cont.conflicts().changed_since(object(1), &dkey(b"e"), 300).unwrap());
 }
 
 /// Aim: aggregation stays before what is prepared, and nothing is prepared or decided where it has been.
@@ -246,10 +246,10 @@ fn aggregation_waits_for_prepared() {
     for epoch in [10, 20, 30, 40] {
         put(&cont, object(1), epoch, b"d", &[single(b"a", 1)], &[epoch as u8]).unwrap();
     }
-    cont.prepare(id(1), 25, b"", &[update(1, b"d", vec![single(b"a", 1)], b"x")]).unwrap();
+    cont.dtx().prepare(id(1), 25, b"", &[update(1, b"d", vec![single(b"a", 1)], b"x")]).unwrap();
     let mut pass = Aggregation::new(0..=50);
     while !cont.aggregate(&mut pass, 100).unwrap() {}
-    assert_eq!((pass.last(), cont.aggregated_to().unwrap()), (24, 24));
+    assert_eq!((pass.last(), cont.conflicts().aggregated_to().unwrap()), (24, 24));
     let value = |cont: &crate::VosCont, pool: &VosPool, epoch| {
         get(pool, cont, object(1), epoch, b"d", single(b"a", 0)).unwrap()
     };
@@ -257,19 +257,19 @@ fn aggregation_waits_for_prepared() {
         (value(&cont, &pool, 15), value(&cont, &pool, 24), value(&cont, &pool, 35)),
         (vec![], vec![20], vec![30])
     );
-    assert_eq!(cont.prepare(id(2), 24, b"", &[]).unwrap_err().code(), Der::TX_RESTART);
-    assert_eq!(cont.decide(id(2), 24, b"", &[]).unwrap_err().code(), Der::TX_RESTART);
-    cont.commit_prepared(id(1), 26, &[update(1, b"d", vec![single(b"a", 1)], b"x")]).unwrap();
+    assert_eq!(cont.dtx().prepare(id(2), 24, b"", &[]).unwrap_err().code(), Der::TX_RESTART);
+    assert_eq!(cont.dtx().decide(id(2), 24, b"", &[]).unwrap_err().code(), Der::TX_RESTART);
+    cont.dtx().commit_prepared(id(1), 26, &[update(1, b"d", vec![single(b"a", 1)], b"x")]).unwrap();
     while !cont.aggregate(&mut Aggregation::new(0..=50), 100).unwrap() {}
     assert_eq!((value(&cont, &pool, 26), value(&cont, &pool, 50)), (vec![], vec![40]));
     drop((pool, cont));
     let pool = VosPool::open(&path, Durability::Process).unwrap();
     let cont = pool.container(Uuid::nil(), false).unwrap();
-    assert_eq!(cont.aggregated_to().unwrap(), 50);
+    assert_eq!(cont.conflicts().aggregated_to().unwrap(), 50);
     // A pass at an epoch that nothing is at.
-    cont.prepare(id(3), 60, b"", &[]).unwrap();
+    cont.dtx().prepare(id(3), 60, b"", &[]).unwrap();
     let mut pass = Aggregation::new(60..=70);
     assert!(cont.aggregate(&mut pass, 1).unwrap());
-    assert_eq!((pass.last(), cont.aggregated_to().unwrap()), (59, 50));
+    assert_eq!((pass.last(), cont.conflicts().aggregated_to().unwrap()), (59, 50));
     audit(&pool);
 }

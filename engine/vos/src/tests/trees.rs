@@ -3,11 +3,15 @@
 use super::audit::entries;
 use super::config;
 use crate::VosPool;
-use crate::extent::{Data, Piece, Query, put_extent, visible, visible_descending};
-use crate::record::Version;
-use crate::tree::{KeyTree, Probe};
-use crate::tx::{Room, Tx};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use crate::index::btree::{KeyTree, Probe};
+use crate::index::evtree;
+use crate::index::evtree::{Data, Piece, Query, put_extent, visible, visible_descending};
+use crate::media::arena::Arena;
+use crate::media::record::Version;
+use crate::media::run::Room;
+use crate::media::tx::Tx;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 
 /// A key whose last words are seldom needed.
@@ -20,7 +24,7 @@ fn random_key(rng: &mut StdRng) -> [u64; 3] {
 /// Aim: insertions, removals, seeks and steps agree with a `BTreeMap`, and all invariants and the space hold.
 #[test]
 fn key_tree_is_a_sorted_map() {
-    let seed = super::env("VOS_SEED", rand::random());
+    let seed = crate::tests::env("VOS_SEED", rand::random());
     println!("VOS_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
@@ -86,7 +90,7 @@ fn key_tree_is_a_sorted_map() {
         }
         tx.commit().unwrap();
     }
-    assert_eq!(state.report().arena_free, free);
+    assert_eq!(state.space.report().arena_free, free);
 }
 
 /// Aim: rising keys fill their nodes.
@@ -110,7 +114,7 @@ const RECORDS: u64 = 1500;
 /// Aim: visible pieces, upwards, downwards and with a limit, agree with painting record by record.
 #[test]
 fn extents_agree_with_painting() {
-    let seed = super::env("VOS_SEED", rand::random());
+    let seed = crate::tests::env("VOS_SEED", rand::random());
     println!("VOS_SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
@@ -140,7 +144,7 @@ fn extents_agree_with_painting() {
     }
 }
 
-fn check_query(rng: &mut StdRng, mem: &crate::arena::Arena, root: u64, extents: &[(u64, u64, Version, bool)]) {
+fn check_query(rng: &mut StdRng, mem: &Arena, root: u64, extents: &[(u64, u64, Version, bool)]) {
     let lo = rng.random_range(0..RECORDS);
     let hi = rng.random_range(lo..=RECORDS);
     let epoch = rng.random_range(0..220);
@@ -171,5 +175,5 @@ fn check_query(rng: &mut StdRng, mem: &crate::arena::Arena, root: u64, extents: 
     assert_eq!(flat(&down), expected(from, hi));
     assert!(down.len() >= 3 || expected(0, from).is_empty());
     let any = extents.iter().any(|extent| !extent.3 && extent.2.epoch <= epoch && extent.2 > floor);
-    assert_eq!(crate::extent::any_data(mem, root, epoch, floor).unwrap(), any);
+    assert_eq!(evtree::any_data(mem, root, epoch, floor).unwrap(), any);
 }

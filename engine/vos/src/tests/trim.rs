@@ -2,7 +2,8 @@
 
 use super::{config, object, single};
 use crate::{Place, PoolConfig, VosPool};
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use uuid::Uuid;

@@ -1,28 +1,24 @@
 //! Paths that stand for containers: making and removing them, together with their containers or not.
 //!
-//! A path is a directory for a POSIX container and an empty file for any other, with the attribute [`resolve::XATTR`].
+//! A path is a directory for a POSIX container and an empty file for any other, with the attribute [`crate::uns::resolve::XATTR`].
 //! Inside a dfuse mount both are entries of the mounted file system, and dfuse shows the container in their place.
 
-use super::resolve::{self, LAYOUTS, Options};
+use super::resolve;
+use super::resolve::{LAYOUTS, Options};
+use crate::admin::cont;
 use crate::errno::{Errno, Result};
-use crate::superblock::Attributes;
+use crate::layout::superblock::Attributes;
 use daos_api::{Container, PoolRef, PropList};
 use daos_common::acl::{Acl, Entry, Principal, perm};
 use daos_common::flags;
 use daos_common::props::co;
-use daos_sys as sys;
-use std::ffi::{CStr, CString};
 use std::fs;
-use std::os::fd::AsRawFd;
-use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
 use uuid::Uuid;
 
 /// Number of the POSIX layout.
 pub const POSIX: u32 = 1;
-/// Magic number of FUSE in `statfs`.
-const FUSE_MAGIC: i64 = 0x6573_5546;
 
 /// A container to create.
 pub struct Wanted {
@@ -66,7 +62,7 @@ pub fn create(pool: PoolRef, path: &Path, wanted: Wanted) -> Result<Uuid> {
 /// EEXIST: the label is taken; EINVAL, EPERM, ENOSPC.
 pub fn create_container(pool: PoolRef, mut wanted: Wanted) -> Result<Uuid> {
     if wanted.layout == POSIX {
-        return Ok(crate::cont::create(pool, wanted.props, &wanted.attributes)?.0);
+        return Ok(cont::create(pool, wanted.props, &wanted.attributes)?.0);
     }
     if !wanted.props.has(co::LAYOUT_TYPE) {
         wanted.props.set_number(co::LAYOUT_TYPE, wanted.layout.into());
@@ -148,12 +144,7 @@ impl<'a> NewEntry<'a> {
     }
 
     fn set_attribute(mut self, value: &[u8]) -> Result<()> {
-        let path = CString::new(self.path.as_os_str().as_bytes()).map_err(|_| Errno(libc::EINVAL))?;
-        let (at, bytes) = (value.as_ptr().cast(), value.len());
-        // SAFETY: both strings are NUL-terminated, and the value has its length.
-        if unsafe { libc::lsetxattr(path.as_ptr(), resolve::XATTR.as_ptr(), at, bytes, 0) } != 0 {
-            return Err(std::io::Error::last_os_error().into());
-        }
+        daos_api::host::set_xattr(self.path, resolve::XATTR, value)?;
         self.kept = true;
         Ok(())
     }
@@ -173,40 +164,16 @@ fn remove_entry(path: &Path, layout: u32) -> Result<()> {
 
 /// The user who runs dfuse, if the directory above a path is in a dfuse mount.
 fn dfuse_user(path: &Path) -> Result<Option<u32>> {
-    let above = fs::File::open(resolve::above(path))?;
-    // SAFETY: plain data.
-    let mut info: libc::statfs = unsafe { std::mem::zeroed() };
-    // SAFETY: the descriptor is open, and `info` live.
-    if unsafe { libc::fstatfs(above.as_raw_fd(), &mut info) } != 0 {
-        return Err(std::io::Error::last_os_error().into());
-    }
-    let mut ids = [0u32; 2];
-    // SAFETY: the request writes two ids. Another file system over FUSE refuses it.
-    let is_dfuse = info.f_type as i64 == FUSE_MAGIC
-        && unsafe { libc::ioctl(above.as_raw_fd(), crate::dfuse::USER as _, ids.as_mut_ptr()) } == 0;
-    Ok(is_dfuse.then_some(ids[0]))
+    Ok(daos_api::dfuse::user(std::os::fd::AsFd::as_fd(&fs::File::open(resolve::above(path))?))?)
 }
 
 /// Lets a user read and write a container, and see its properties.
 fn give_access(pool: PoolRef, cont: Uuid, uid: u32) -> Result<()> {
-    // SAFETY: it can't fail.
-    if uid == unsafe { libc::geteuid() } {
+    if uid == daos_api::host::effective_ids().0 {
         return Ok(());
     }
     let permissions = perm::READ | perm::WRITE | perm::GET_PROP;
-    let entry = Entry::allow(Principal::User(principal(uid)?), permissions);
+    let entry = Entry::allow(Principal::User(daos_api::host::principal(uid)?), permissions);
     let cont = Container::open(pool, &cont.to_string(), flags::OPEN_RW as u32)?;
     Ok(cont.as_ref().update_acl(&Acl::new(vec![entry])?)?)
-}
-
-/// The name of a user in access control lists.
-fn principal(uid: u32) -> Result<String> {
-    let mut name = std::ptr::null_mut();
-    // SAFETY: `name` is live; on success it is a C string from malloc that is ours.
-    unsafe {
-        daos_api::check(sys::daos_acl_uid_to_principal(uid, &mut name), "daos_acl_uid_to_principal")?;
-        let text = CStr::from_ptr(name).to_string_lossy().into_owned();
-        libc::free(name.cast());
-        Ok(text)
-    }
 }

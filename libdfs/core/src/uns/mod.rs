@@ -3,8 +3,8 @@
 //! A path is either direct (`daos://pool/container/dir/file`) or lies on a file system at or below an entry whose extended
 //! attribute `user.daos` names pool and container by their UUIDs. Called by `libduns.so` and the tools.
 
-mod links;
-mod resolve;
+pub(crate) mod links;
+pub(crate) mod resolve;
 
 pub use links::{POSIX, Wanted, create, create_container, destroy, link, pool_uuid};
 pub use resolve::{Options, Resolved, above, parse_attribute, resolve, resolve_below};

@@ -1,7 +1,6 @@
 //! From a path to pool, container and the path within.
 
 use crate::errno::{Errno, Result};
-use std::ffi::CString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use uuid::Uuid;
@@ -20,7 +19,7 @@ pub const LAYOUTS: [&str; 9] = ["UNKNOWN", "POSIX", "HDF5", "PYTHON", "SPARK", "
 pub struct Options {
     /// The path is `/pool/container/...` with UUIDs.
     pub no_prefix: bool,
-    /// Only the path itself may carry the attribute, no folder above it.
+    /// Only the path itself may carry the attribute, no directory above it.
     pub no_reverse_lookup: bool,
     /// The path is direct; the file system is not looked at.
     pub no_check_path: bool,
@@ -42,7 +41,7 @@ pub struct Resolved {
 /// Resolves a path.
 ///
 /// # Errors
-/// EINVAL: neither direct nor on a file system; ENODATA: no folder above it is a container's; errno of the look-ups.
+/// EINVAL: neither direct nor on a file system; ENODATA: no directory above it is a container's; errno of the look-ups.
 pub fn resolve(path: &Path, options: Options) -> Result<Resolved> {
     let bytes = path.as_os_str().as_bytes();
     if bytes.is_empty() {
@@ -161,14 +160,7 @@ fn on_file_system(path: &Path, no_reverse_lookup: bool) -> Result<Resolved> {
 /// # Errors
 /// ENODATA: it has none; errno of the look.
 pub fn attribute(path: &Path) -> Result<Vec<u8>> {
-    let path = CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno(libc::EINVAL))?;
-    let mut value = [0u8; XATTR_MAX_BYTES];
-    // SAFETY: both strings are NUL-terminated and the buffer has the length given.
-    let size = unsafe { libc::lgetxattr(path.as_ptr(), XATTR.as_ptr(), value.as_mut_ptr().cast(), value.len()) };
-    match usize::try_from(size) {
-        Ok(size) => Ok(value[..size].to_vec()),
-        Err(_) => Err(std::io::Error::last_os_error().into()),
-    }
+    Ok(daos_api::host::get_xattr(path, XATTR, &mut [0; XATTR_MAX_BYTES])?.to_vec())
 }
 
 #[cfg(test)]

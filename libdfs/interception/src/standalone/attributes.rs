@@ -10,11 +10,13 @@ use super::{cwd, data, session};
 use crate::calls::check_memory;
 use crate::hook::raw;
 use daos_common::ObjectId;
-use daos_dfs::attr::{self, Change, Stat};
-use daos_dfs::entry::{NAME_MAX, Time, XATTR_MAX};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::removed::stale;
-use daos_dfs::{space, xattr};
+use daos_dfs::layout::entry::{NAME_MAX, Time, XATTR_MAX};
+use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::removed::stale;
+use daos_dfs::ops::setattr;
+use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::{space, xattr};
 use std::sync::atomic::Ordering::SeqCst;
 
 /// `f_type` of dfuse's file systems.
@@ -194,7 +196,7 @@ fn truncate(file: &OpenFile, size: u64) -> Result<()> {
 /// Changes attributes that may be changed.
 fn change(file: &OpenFile, is_allowed: Result<()>, change: Change) -> Result<()> {
     file.connection.check_writable().and(is_allowed)?;
-    attr::change_only(&file.connection.dfs, &file.node, Change { touch: true, ..change }).map_err(stale)?;
+    setattr::change_only(&file.connection.dfs, &file.node, Change { touch: true, ..change }).map_err(stale)?;
     if file.is_directory() && change.mtime.is_none() {
         permissions::note_change();
     } else if change.mode.is_some_and(|mode| mode & (libc::S_ISUID | libc::S_ISGID) != 0) {

@@ -17,7 +17,7 @@ use crate::hook::raw;
 use crate::report;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::{io, size};
+use daos_dfs::ops::{io, size};
 use std::ops::Range;
 use std::sync::atomic::Ordering::SeqCst;
 

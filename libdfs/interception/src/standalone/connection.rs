@@ -1,14 +1,14 @@
 //! The container without a mount: connected when first touched, and anew in a forked child.
 
-use super::orphans;
+use super::unlinked;
 use crate::process::{self, locked};
 use crate::settings::{self, Standalone};
 use crate::{library, programs, report};
-use daos_dfs::cont;
+use daos_dfs::admin::cont;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::{Dfs, Moment};
-use daos_dfs::node::Node;
-use daos_dfs::superblock::{Attributes, MODE_BALANCED};
+use daos_dfs::layout::superblock::{Attributes, MODE_BALANCED};
+use daos_dfs::mount::dfs::{Dfs, Moment};
+use daos_dfs::mount::node::Node;
 use std::sync::{Arc, Mutex};
 
 /// The mounted container of this process.
@@ -53,7 +53,7 @@ pub fn get() -> Result<&'static Connection> {
         // ENOENT would say that the file isn't there.
         Errno(if errno == libc::ENOENT { libc::ENODEV } else { errno })
     })?;
-    dfs.share_open_files(orphans::keep);
+    dfs.share_open_files(unlinked::keep);
     let root = Arc::new(dfs.root.duplicate(&dfs, dfs.root.flags)?);
     programs::watch_thread();
     Ok(known.insert(Box::leak(Box::new(Connection { dfs, root, generation }))))

@@ -10,12 +10,12 @@ use crate::hook::gate::Frame;
 use crate::hook::raw;
 use crate::{process, report};
 use daos_api::ObjectMode;
-use daos_dfs::attr::{self, Change};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::links::Home;
-use daos_dfs::removed::stale;
-use daos_dfs::{io, size};
-use std::ptr::null_mut;
+use daos_dfs::inode::links::Home;
+use daos_dfs::ops::removed::stale;
+use daos_dfs::ops::setattr;
+use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::{io, size};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 /// Most bytes of one `sendfile` or `copy_file_range`; programs call again.
@@ -64,11 +64,12 @@ pub fn transfer(descriptor: &Descriptor, transfer: &Transfer) -> Result<usize> {
 }
 
 fn read(file: &OpenFile, transfer: &Transfer, offset: u64) -> Result<usize> {
-    let (range, mut read) = (range_of(offset, transfer.bytes as u64)?, 0);
+    let range = range_of(offset, transfer.bytes as u64)?;
     cache::write_back_range(file, offset..offset + range.rg_len)?;
-    // SAFETY: the list, the program's buffers and the size are live, and the call blocks.
-    transfer.with_list(|list| unsafe {
-        io::read(&file.connection.dfs, &file.node, vec![range], list, &mut read, null_mut())
+    let read = transfer.with_list(|list| {
+        // SAFETY: the list and the program's buffers are live, and the call blocks.
+        let buffers = unsafe { daos_api::Buffers::from_list(list) }?;
+        io::read(&file.connection.dfs, &file.node, daos_api::Transfer::new(&[range], buffers))
     })?;
     Ok(read as usize)
 }
@@ -78,12 +79,11 @@ fn write(file: &OpenFile, transfer: &Transfer, offset: Option<u64>) -> Result<u6
     let (dfs, node, bytes) = (&file.connection.dfs, &file.node, transfer.bytes as u64);
     check_limit(|| Ok(offset.map_or_else(|| size::of(dfs, node), Ok)?.saturating_add(bytes)))?;
     drop_set_id(file)?;
-    // SAFETY: the list and the program's buffers are live, and the calls block.
-    let store = |list| unsafe {
-        match offset {
-            Some(offset) => io::write(dfs, node, vec![range_of(offset, bytes)?], list, null_mut()).map(|()| offset),
-            None => io::append(dfs, node, list),
-        }
+    let store = |list| {
+        // SAFETY: the list and the program's buffers are live, and the calls block.
+        let buffers = unsafe { daos_api::Buffers::from_list(list) }?;
+        let Some(offset) = offset else { return io::append(dfs, node, buffers) };
+        io::write(dfs, node, daos_api::Transfer::new(&[range_of(offset, bytes)?], buffers), None).map(|()| offset)
     };
     cache::changing(file, || transfer.with_list(store), |cache, offset| cache.written(*offset, transfer))
 }
@@ -118,7 +118,7 @@ fn drop_set_id(file: &OpenFile) -> Result<()> {
     let (_, inode) = Home::find(dfs, dfs.tx, &file.node, ObjectMode::ReadOnly).map_err(stale)?;
     let mode = Some(User::effective().without_set_id(&inode)).filter(|mode| *mode != inode.mode);
     if mode.is_some() {
-        attr::change_only(dfs, &file.node, Change { mode, ..Change::default() })?;
+        setattr::change_only(dfs, &file.node, Change { mode, ..Change::default() })?;
     }
     file.without_set_id.store(changes, Relaxed);
     Ok(())

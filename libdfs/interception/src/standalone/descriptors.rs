@@ -4,15 +4,15 @@ use super::attributes::{self, inode_number, put, put_bytes};
 use super::open_file::{self, Descriptor};
 use super::placeholder::{self, Name};
 use super::walk::Spot;
-use super::{cache, data, orphans};
+use super::{cache, data, unlinked};
 use crate::calls::{Outcome, TRANSFERS, Transfer, at_work, note_foreign};
 use crate::hook::gate::{FOREIGN, Frame};
 use crate::hook::raw;
 use crate::process::{self, locked};
 use crate::{library, mounted, report};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::listing::Listing;
-use daos_dfs::size;
+use daos_dfs::ops::listing::Listing;
+use daos_dfs::ops::size;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 /// The calls, beside reads and writes.
@@ -172,7 +172,7 @@ pub fn close(frame: &mut Frame, name: Name) -> Outcome {
         let [first, second, third, ..] = frame.arguments;
         let result = raw::numbers(frame.call(), first, second, third);
         // A borrower leaves its slots to others.
-        if !process::is_borrower() && orphans::closed(name) && library::is_attached() {
+        if !process::is_borrower() && unlinked::closed(name) && library::is_attached() {
             open_file::forget(name);
         }
         if frame.call() == libc::SYS_close { written } else { Ok(()) }.map(|()| Outcome::Done(result))

@@ -5,7 +5,7 @@
 
 use super::cache::{self, Pages, Source};
 use super::open_file::Descriptor;
-use super::{orphans, placeholder};
+use super::{placeholder, unlinked};
 use crate::calls::{Outcome, at_work};
 use crate::hook::gate::Frame;
 use crate::hook::raw;
@@ -134,7 +134,7 @@ fn remap(
 /// After a part of a mapping has ended. As on any file system, only `msync` and `fsync` return the errors of writing back.
 fn release(mapping: &Mapping) {
     let _ = write_back(mapping);
-    Pages::at(mapping.cache).and_then(Pages::free_if_unmapped).into_iter().for_each(orphans::destroy_if_closed);
+    Pages::at(mapping.cache).and_then(Pages::free_if_unmapped).into_iter().for_each(unlinked::destroy_if_closed);
 }
 
 fn write_back(mapping: &Mapping) -> Result<()> {

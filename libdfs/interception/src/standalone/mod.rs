@@ -19,13 +19,13 @@ mod maps;
 mod names;
 mod open;
 mod open_file;
-mod orphans;
 mod outside;
 mod paths;
 mod permissions;
 mod placeholder;
 mod programs;
 mod session;
+mod unlinked;
 mod walk;
 
 use crate::calls::Outcome;
@@ -98,6 +98,6 @@ pub fn leave() {
     if session::get().is_some() {
         maps::write_back_all();
         maps::unmap_orphans();
-        orphans::close_all();
+        unlinked::close_all();
     }
 }

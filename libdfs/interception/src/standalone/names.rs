@@ -1,15 +1,18 @@
 //! Making, removing, linking and renaming, with Linux's reasons to refuse in Linux's order.
 
 use super::connection::Connection;
-use super::orphans;
 use super::permissions::{self, User};
+use super::unlinked;
 use super::walk::Spot;
 use crate::process;
-use daos_dfs::entry::{Inode, PATH_MAX};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::Ids;
-use daos_dfs::node::{self, Node, OpenRequest};
-use daos_dfs::{ancestry, links, names};
+use daos_dfs::inode::links;
+use daos_dfs::layout::entry::{Inode, PATH_MAX};
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::{ancestry, names};
 
 /// Name, mode and owner of a new entry at a spot. That the name is taken comes before all other reasons to refuse.
 ///
@@ -48,9 +51,9 @@ pub fn make(mut spot: Spot, mode: u32, target: &[u8], device: u32) -> Result<()>
         libc::S_IFREG | libc::S_IFLNK => {
             let flags = libc::O_CREAT | libc::O_EXCL | libc::O_RDWR;
             let request = OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target: Some(target), owner };
-            node::open(dfs, spot.parent(), &name, request).map(drop)
+            open::open(dfs, spot.parent(), &name, request).map(drop)
         }
-        _ => node::make_special(dfs, spot.parent(), &name, mode, device.into(), owner).map(drop),
+        _ => open::make_special(dfs, spot.parent(), &name, mode, device.into(), owner).map(drop),
     }
 }
 
@@ -111,7 +114,7 @@ fn remove(spot: &Spot, name: &[u8], check: impl Fn(&Inode, Result<()>) -> Result
     let removed = names::remove_if(&spot.connection.dfs, spot.parent(), name, false, |inode| {
         check(inode, check_removal(spot, inode))
     });
-    orphans::settle();
+    unlinked::settle();
     removed.map(drop)
 }
 
@@ -146,7 +149,7 @@ pub fn link(mut old: Spot, mut new: Spot) -> Result<()> {
         return Err(unless_taken(&mut new, Errno(libc::EPERM)));
     }
     let may_be_unnamed = old.open.is_some_and(|(_, flags)| flags & (libc::O_TMPFILE | libc::O_EXCL) == libc::O_TMPFILE);
-    let add = if may_be_unnamed { names::link_unnamed } else { names::link };
+    let add = if may_be_unnamed { links::link_unnamed } else { links::link };
     add(&new.connection.dfs, &file.node, new.parent(), &name).map_err(|error| unless_taken(&mut new, error))
 }
 
@@ -170,7 +173,7 @@ pub fn rename(old: &Spot, mut new: Spot, flags: u32) -> Result<()> {
     }
     let check = |_, moved: &Inode, replaced: Option<&Inode>| check_move(old, &new, moved, replaced, flags);
     let renamed = names::rename_if(dfs, (old.parent(), from), (new.parent(), &to), check);
-    orphans::settle();
+    unlinked::settle();
     if renamed?.replaced.is_some() {
         // It may have been a directory.
         permissions::note_change();

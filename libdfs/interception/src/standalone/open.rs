@@ -5,9 +5,10 @@ use super::permissions::User;
 use super::walk::{Last, Spot};
 use super::{data, names, placeholder};
 use crate::report;
-use daos_dfs::entry::Inode;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::node::{self, OpenRequest};
+use daos_dfs::layout::entry::Inode;
+use daos_dfs::ops::open;
+use daos_dfs::ops::open::OpenRequest;
 use std::sync::Arc;
 
 /// The flags that count with O_PATH.
@@ -104,7 +105,7 @@ fn create(spot: &mut Spot, mode: u32) -> Result<OpenFile> {
     let (name, mode, owner) = names::new_entry(spot, libc::S_IFREG | mode & 0o7777)?;
     let flags = libc::O_CREAT | libc::O_EXCL | libc::O_RDWR;
     let request = OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target: None, owner };
-    let (node, inode) = node::open(&spot.connection.dfs, spot.parent(), &name, request)?;
+    let (node, inode) = open::open(&spot.connection.dfs, spot.parent(), &name, request)?;
     Ok(OpenFile::new(spot.connection, Arc::new(node), inode))
 }
 
@@ -118,6 +119,6 @@ fn create_unnamed(spot: &mut Spot, flags: i32, mode: u32) -> Result<OpenFile> {
     user.check(&directory.inode, libc::W_OK | libc::X_OK)?;
     let umask = crate::process::with(|process| process.umask);
     let (mode, owner) = user.new_entry(&directory.inode, libc::S_IFREG | mode & 0o7777, umask);
-    let (node, inode) = node::make_unnamed(&spot.connection.dfs, &directory.node, mode, owner)?;
+    let (node, inode) = open::make_unnamed(&spot.connection.dfs, &directory.node, mode, owner)?;
     Ok(OpenFile::new(spot.connection, Arc::new(node), inode))
 }

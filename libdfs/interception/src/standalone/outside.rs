@@ -9,7 +9,7 @@ use super::connection::served;
 use super::cwd;
 use super::placeholder::{self, Name};
 use crate::hook::raw;
-use daos_dfs::entry::PATH_MAX;
+use daos_dfs::layout::entry::PATH_MAX;
 use std::ffi::CStr;
 
 /// Symlinks followed in one path.

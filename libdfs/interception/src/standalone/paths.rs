@@ -12,7 +12,7 @@ use crate::hook::gate::Frame;
 use crate::hook::raw;
 use crate::{process, report};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::reader::Reader;
+use daos_dfs::ops::walk::Reader;
 use std::sync::atomic::Ordering::SeqCst;
 
 /// What tells a call whether to follow a symlink at the end of its path.

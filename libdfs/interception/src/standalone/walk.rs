@@ -3,7 +3,7 @@
 //! It goes name by name, through symlinks, out of the container and in again ([`super::outside`]). A directory that the path starts at
 //! is what it is, wherever it has been moved to.
 //!
-//! Cost: a message for each name, and one round trip for all that this process has seen ([`daos_dfs::reader`]).
+//! Cost: a message for each name, and one round trip for all that this process has seen ([`daos_dfs::ops::walk`]).
 
 use super::connection::{self, Connection, served};
 use super::cwd;
@@ -11,13 +11,15 @@ use super::open_file::{Descriptor, OpenFile};
 use super::outside::{self, LINKS_MAX, Start};
 use super::permissions::{self, User};
 use daos_api::ObjectMode;
-use daos_dfs::attr::{self, Stat};
-use daos_dfs::entry::{Inode, NAME_MAX};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::links::{self, Home};
-use daos_dfs::node::{Node, NodeKind};
-use daos_dfs::reader::{Entry, Reader};
-use daos_dfs::{ancestry, removed};
+use daos_dfs::inode::links;
+use daos_dfs::inode::links::Home;
+use daos_dfs::layout::entry::{Inode, NAME_MAX};
+use daos_dfs::mount::node::{Node, NodeKind};
+use daos_dfs::ops::attr;
+use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::walk::{Entry, Reader};
+use daos_dfs::ops::{ancestry, removed};
 use std::collections::VecDeque;
 use std::sync::Arc;
 

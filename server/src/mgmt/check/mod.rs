@@ -9,27 +9,28 @@ mod compare;
 mod run;
 
 use super::Mgmt;
-use crate::system::checker::{Checker, Finding};
-use crate::system::{Change, MemberState, PoolState, State, now_s, ranks};
-use daos_common::{Der, Error, Result};
+use crate::base::time;
+use crate::base::time::now_s;
+use crate::system::checker::{Checker, Finding, classes, policies};
+use crate::system::member::MemberState;
+use crate::system::ranks;
+use crate::system::state::{Change, PoolState, State};
+use daos_common::{Der, Result};
 use daos_proto::chk::{
-    CheckFlag as Flag, CheckInconsistAction as Action, CheckInconsistClass as Class, CheckInstStatus as Status,
-    CheckPoolStatus as PoolStatus, CheckReport, CheckScanPhase as Phase,
+    CheckFlag as Flag, CheckInconsistAction as Action, CheckInstStatus as Status, CheckPoolStatus as PoolStatus,
+    CheckReport, CheckScanPhase as Phase,
 };
 use daos_proto::mgmt::{
     CheckActReq, CheckActResp, CheckDisableReq, CheckEnableReq, CheckGetPolicyReq, CheckGetPolicyResp,
-    CheckInconsistPolicy, CheckQueryInconsist, CheckQueryPool, CheckQueryReq, CheckQueryResp, CheckQueryTarget,
-    CheckQueryTime, CheckSetPolicyReq, CheckStartReq, CheckStartResp, CheckStopReq, CheckStopResp, DaosResp,
-    SystemStartReq, SystemStopReq,
+    CheckInconsistPolicy, CheckQueryPool, CheckQueryReq, CheckQueryResp, CheckQueryTarget, CheckQueryTime,
+    CheckSetPolicyReq, CheckStartReq, CheckStartResp, CheckStopReq, CheckStopResp, DaosResp, SystemStartReq,
+    SystemStopReq,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
 
-pub use run::Checking;
-
-/// Result of a finding of a dry run (`CheckResult`).
-const DRY_RUN: i32 = 1;
+pub use crate::node::checking::Checking;
 
 impl Mgmt {
     /// Starts all engines for a check.
@@ -285,25 +286,6 @@ fn pool_of(state: &State, id: &str) -> Result<Uuid> {
     }
 }
 
-/// All classes of findings.
-fn classes() -> impl Iterator<Item = i32> {
-    (Class::CicPoolLessSvcWithQuorum as i32..=Class::CicObjDataInconsist as i32)
-        .filter(|it| Class::try_from(*it).is_ok())
-}
-
-/// What a request says is to be done about findings, by their class.
-///
-/// # Errors
-/// `INVAL`: no such class or action.
-fn policies(asked: &[CheckInconsistPolicy]) -> Result<BTreeMap<i32, i32>> {
-    let policies = asked.iter().map(|policy| (policy.inconsist_cas, policy.inconsist_act));
-    let is_known = |class: i32, action| classes().any(|known| known == class) && Action::try_from(action).is_ok();
-    match policies.clone().find(|(class, action)| !is_known(*class, *action)) {
-        Some((class, action)) => Err(Der::INVAL.err(format!("no policy: class {class}, action {action}"))),
-        None => Ok(policies.collect()),
-    }
-}
-
 fn action_name(action: i32) -> &'static str {
     Action::try_from(action).map_or("no action", |action| action.as_str_name())
 }
@@ -345,75 +327,11 @@ fn report(number: u64, finding: &Finding) -> CheckReport {
         pool_uuid: finding.pool.to_string(),
         pool_label: finding.label.clone(),
         cont_uuid: finding.container.map(|cont| cont.to_string()).unwrap_or_default(),
-        timestamp: super::timestamp(finding.found_s),
+        timestamp: time::timestamp(finding.found_s),
         msg: finding.text.clone(),
         act_choices: finding.choices.iter().map(|(action, _)| *action).collect(),
         act_details: texts.clone(),
         act_msgs: texts,
         ..Default::default()
     }
-}
-
-impl crate::system::checker::PoolCheck {
-    /// Whether nothing more happens by itself, or by a decision.
-    fn is_over(&self) -> bool {
-        let going_on = [PoolStatus::CpsUnchecked, PoolStatus::CpsChecking, PoolStatus::CpsPending];
-        !going_on.map(|status| status as i32).contains(&self.status)
-    }
-}
-
-impl Checker {
-    /// Notes that a check of pools begins. What was found about them before is forgotten, and with [`Flag::CfReset`] everything; what
-    /// was to be decided about others can't be any more.
-    fn begin(&mut self, pools: &BTreeSet<Uuid>, flags: u32, policies: BTreeMap<i32, i32>) {
-        if flags & Flag::CfReset as u32 != 0 {
-            self.findings.clear();
-        }
-        self.findings.retain(|_, finding| !pools.contains(&finding.pool));
-        for finding in self.findings.values_mut().filter(|it| it.action == Action::CiaInteract as i32) {
-            finding.action = Action::CiaStale as i32;
-        }
-        // What was switched on stays so until it is switched off.
-        let kept = |on: Flag, off: Flag| match flags & off as u32 != 0 {
-            true => 0,
-            false => (flags | self.flags) & on as u32,
-        };
-        let kept = kept(Flag::CfFailout, Flag::CfNoFailout) | kept(Flag::CfAuto, Flag::CfNoAuto);
-        self.flags = kept | flags & (Flag::CfDryrun as u32 | Flag::CfOrphanPool as u32);
-        self.policies_used = self.policies.clone();
-        self.policies_used.extend(policies);
-        (self.status, self.began_s, self.ended_s) = (Status::CisRunning as i32, now_s(), 0);
-        self.pools = pools.iter().map(|pool| (*pool, Default::default())).collect();
-    }
-
-    /// Whether a flag is set.
-    fn has(&self, flag: Flag) -> bool {
-        self.flags & flag as u32 != 0
-    }
-
-    fn count(&self, wanted: impl Fn(&Finding) -> bool) -> CheckQueryInconsist {
-        let mut counted = CheckQueryInconsist::default();
-        for finding in self.findings.values().filter(|finding| wanted(finding)) {
-            counted.total += 1;
-            match (finding.result, Action::try_from(finding.action)) {
-                (..0, _) => counted.failed += 1,
-                (_, Ok(Action::CiaIgnore)) => counted.ignored += 1,
-                (_, Ok(Action::CiaInteract | Action::CiaStale)) => {}
-                _ => counted.repaired += 1,
-            }
-        }
-        counted
-    }
-
-    /// Notes a finding, under the next number.
-    fn add(&mut self, finding: Finding) {
-        let last = self.findings.last_key_value().map_or(0, |(number, _)| *number);
-        // Times of begin are apart: numbers of earlier checks don't come again.
-        self.findings.insert(last.max(self.began_s << 20) + 1, finding);
-    }
-}
-
-/// What an outcome is in a report.
-fn result_of(outcome: &Result<(), Error>) -> i32 {
-    outcome.as_ref().err().map_or(0, Error::rc)
 }

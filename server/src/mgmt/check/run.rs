@@ -4,15 +4,16 @@
 //! phases until that is done.
 
 use super::compare::{Choice, Found, Known, PHASES, Repair};
-use super::{DRY_RUN, result_of};
+use crate::base::time::now_s;
 use crate::mgmt::Mgmt;
 use crate::mgmt::pool::PROP_LABEL;
-use crate::system::checker::{Checker, Finding};
-use crate::system::{Change, MemberState, PoolService, State, now_s};
+use crate::system::checker::{Checker, DRY_RUN, Finding, result_of};
+use crate::system::member::MemberState;
+use crate::system::state::{Change, PoolService, State};
 use daos_common::{Der, Error, Result};
 use daos_proto::chk::{
-    CheckFlag as Flag, CheckInconsistAction as Action, CheckInstStatus as Status, CheckPoolStatus as PoolStatus,
-    CheckScanPhase as Phase, LookReq, LookResp, MendReq, RankLook, mend_req,
+    CheckFlag as Flag, CheckInconsistAction as Action, CheckPoolStatus as PoolStatus, CheckScanPhase as Phase, LookReq,
+    LookResp, MendReq, RankLook, mend_req,
 };
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::{
@@ -20,45 +21,14 @@ use daos_proto::mgmt::{
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::sync::OwnedMutexGuard;
 use uuid::Uuid;
 
 /// How long the service of a pool may take to find a leader, and between looks.
 const ELECTION: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(250);
-
-/// The check that is under way on this server, if one is.
-#[derive(Default)]
-pub struct Checking {
-    serial: Arc<Mutex<()>>,
-    stops: AtomicBool,
-}
-
-impl Checking {
-    /// # Errors
-    /// `ALREADY`: one is under way.
-    pub(super) fn begin(&self) -> Result<OwnedMutexGuard<()>> {
-        let serial = Arc::clone(&self.serial).try_lock_owned();
-        let serial =
-            serial.map_err(|_| Der::ALREADY.err("a check is under way; `dmg check query` says how far it is"))?;
-        self.stops.store(false, Ordering::Relaxed);
-        Ok(serial)
-    }
-
-    /// Has it stop, and waits until it has.
-    pub(super) async fn stop(&self) {
-        self.stops.store(true, Ordering::Relaxed);
-        drop(self.serial.lock().await);
-    }
-
-    /// Whether what the database has of a check is true: one is under way, or waits for decisions.
-    pub(super) fn is_alive(&self, checker: &Checker) -> bool {
-        let mut waiting = checker.pools.values().filter(|check| !check.is_over());
-        self.serial.try_lock().is_err() || waiting.all(|check| check.status == PoolStatus::CpsPending as i32)
-    }
-}
 
 impl Mgmt {
     /// Pools that ranks have and the database doesn't.
@@ -300,56 +270,5 @@ impl Found {
             found_s: now_s(),
             choices: self.choices.into_iter().map(|choice| (choice.action as i32, choice.text)).collect(),
         }
-    }
-}
-
-impl Checker {
-    fn enter(&mut self, pool: Uuid, phase: Phase, status: PoolStatus) {
-        let check = self.pools.entry(pool).or_default();
-        (check.phase, check.status) = (phase as i32, status as i32);
-        if check.began_s == 0 {
-            check.began_s = now_s();
-        }
-        if check.is_over() {
-            check.ended_s = now_s();
-        }
-    }
-
-    fn fail(&mut self, pool: Uuid, error: &Error) {
-        let phase = self.pools.get(&pool).and_then(|check| Phase::try_from(check.phase).ok());
-        self.enter(pool, phase.unwrap_or(Phase::CspPrepare), PoolStatus::CpsFailed);
-        self.add(Finding {
-            class: daos_proto::chk::CheckInconsistClass::CicUnknown as i32,
-            action: Action::CiaIgnore as i32,
-            result: error.rc(),
-            pool,
-            label: String::new(),
-            rank: None,
-            target: None,
-            container: None,
-            text: format!("it can't be checked: {error}"),
-            found_s: now_s(),
-            choices: Vec::new(),
-        });
-    }
-
-    /// Whether an administrator has to decide something about a pool before its check can go on.
-    fn waits(&self, pool: Uuid) -> bool {
-        let is_open = |finding: &Finding| finding.pool == pool && finding.action == Action::CiaInteract as i32;
-        !self.has(Flag::CfDryrun) && self.findings.values().any(is_open)
-    }
-
-    /// Notes that nothing more happens by itself.
-    fn end(&mut self) {
-        let has = |status: PoolStatus| self.pools.values().any(|check| check.status == status as i32);
-        if has(PoolStatus::CpsPending) {
-            return;
-        }
-        let status = match (has(PoolStatus::CpsFailed), self.pools.values().any(|check| !check.is_over())) {
-            (true, _) => Status::CisFailed,
-            (false, true) => Status::CisStopped,
-            (false, false) => Status::CisCompleted,
-        };
-        (self.status, self.ended_s) = (status as i32, now_s());
     }
 }

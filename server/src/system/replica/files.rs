@@ -1,7 +1,7 @@
 //! What a replica keeps in its directory.
 //!
 //! `daos_system.json` is the newest snapshot: one line `{"schema":2,"crc64":N}`, then an [`Image`] as JSON. The file is
-//! replaced as a whole ([`crate::durable`]). Schema 1 has a [`State`] alone, of a system whose database had one replica.
+//! replaced as a whole ([`crate::base::durable`]). Schema 1 has a [`State`] alone, of a system whose database had one replica.
 //!
 //! `daos_system.log` is what came behind it, a sequence of records, of which [`Record::Start`] is the first:
 //!
@@ -15,8 +15,8 @@
 //! Each is synced before the next is begun. So one that isn't whole, with no whole one behind it, was never acknowledged:
 //! it is cut off. Anything else is damage, and refused.
 
-use super::{Entry, LogId, Vote};
-use crate::durable;
+use super::types::{Entry, LogId, Vote};
+use crate::base::durable;
 use crate::system::state::{SCHEMA_VERSION, State};
 use daos_common::{Der, Error, Result};
 use openraft::{BasicNode, CommittedLeaderId, Membership, StoredMembership};
@@ -266,7 +266,7 @@ impl Files {
         }
     }
 
-    fn read_log(&self) -> Result<Option<(Start, BTreeMap<u64, Entry>)>> {
+    pub(super) fn read_log(&self) -> Result<Option<(Start, BTreeMap<u64, Entry>)>> {
         let path = self.dir.join(LOG);
         let Some(content) = read(&path)? else { return Ok(None) };
         let mut rest = content.as_slice();
@@ -419,8 +419,8 @@ fn checksum(parts: &[&[u8]]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::system::MemberState;
-    use crate::system::replica::Types;
+    use crate::system::member::MemberState;
+    use crate::system::replica::types::Types;
     use crate::system::state::{Change, PoolState};
 
     /// Aim: what is stored changes only with a new version and its fixtures.

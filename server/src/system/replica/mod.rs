@@ -1,85 +1,60 @@
-//! A replica of the system database: Raft (openraft) over [`files`], on a thread of its own, since its futures can't change
-//! threads. Others talk to it by [`Request`]s and read what it publishes.
+//! A replica of the system database: Raft (`daos_raft`) over [`files`]. Its futures can't change threads, so others talk to it by
+//! [`Request`]s and read what it publishes.
 //!
-//! The first of `mgmt_svc_replicas` founds the database, unless another one has it already. The leader takes in the others as
-//! soon as they answer, two at a time: whose storage isn't formatted yet doesn't. One whose storage was formatted anew comes back under
+//! The first of `mgmt_svc_replicas` founds the database, unless another one has it already. The leader adds the others as soon as they
+//! answer, which they do once their storage is formatted, and two at a time. One whose storage was formatted anew comes back under
 //! another number, in place of the old.
-//!
-//! A replica that was cut off must not end the leader's turn when it is back, by a vote that it has asked for in vain: it
-//! asks for none unless most others miss their leader, too.
 
 pub mod files;
+pub(crate) mod hosted;
 mod log;
 mod machine;
 pub mod network;
 #[cfg(test)]
 mod tests;
+pub mod types;
 
-use crate::system::state::State;
+use super::state::State;
 use daos_common::{Der, Error, Result};
 use daos_proto::control::Caller;
+use daos_raft::{Executor, LogContent, Node, Settings};
 use files::{Content, Database, Files};
+use futures_util::StreamExt;
+use futures_util::future::{LocalBoxFuture, join_all};
+use futures_util::stream::FuturesUnordered;
 use log::Log;
-pub use machine::Proposal;
-use machine::{Machine, apply};
-use network::{Envelope, Message, Network, Presence};
-use openraft::error::{ClientWriteError, Fatal, RaftError};
-use openraft::raft::AppendEntriesResponse;
-use openraft::{
-    AnyError, BasicNode, ChangeMembers, Config, ErrorSubject, ErrorVerb, Raft, ServerState, Snapshot, SnapshotPolicy,
-    StorageError, StorageIOError, TokioRuntime,
-};
-use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
+use machine::Machine;
+use network::{Envelope, Link, Message, Network, Presence};
+use openraft::BasicNode;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
+use types::{Proposal, Types};
 
-/// Between signs of life of a leader.
-const HEARTBEAT_MS: u64 = 500;
-/// Silence after which another replica wants to lead: the longer one, and from this to that on top.
-const ELECTION_MS: (u64, u64) = (1000, 2000);
-/// So long after it has heard of a majority a leader answers without asking: shorter than the silence that another one needs.
+const SETTINGS: Settings = Settings {
+    heartbeat_ms: 500,
+    election_ms: (1000, 2000),
+    missed_heartbeats: 3,
+    snapshot_entries: 128,
+    kept_entries: 32,
+};
+/// Leader lease: so long after a quorum has answered, a leader serves reads without asking. Shorter than an election takes.
 const LEASE: Duration = Duration::from_millis(1500);
 /// The same for the only replica: nobody else can lead.
 const ALONE: Duration = Duration::from_secs(3600);
-/// Silence after which a replica misses its leader, and how often it looks.
-const MISSED: Duration = Duration::from_millis(3 * HEARTBEAT_MS);
-const LOOK: Duration = Duration::from_millis(HEARTBEAT_MS / 2);
+/// Between renewals of the lease.
+const RENEWAL: Duration = Duration::from_millis(SETTINGS.heartbeat_ms / 2);
 /// How long a replica that is asked who it is may take.
 const HELLO: Duration = Duration::from_secs(2);
-/// How often a leader looks for replicas to take in.
+/// How often a leader looks for replicas to add.
 const TAKE_IN: Duration = Duration::from_secs(1);
-/// How long a new replica may take to get what there is.
-const FILL: Duration = Duration::from_secs(60);
-/// The longest that sending the whole state may take.
-const SNAPSHOT_MS: u64 = 30_000;
-/// How long a leader waits for a majority.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// Entries after which there is a new snapshot, and those that are kept for replicas that are behind.
-const LOG_ENTRIES: u64 = 128;
-const LOG_KEPT: u64 = 32;
-
-openraft::declare_raft_types!(
-    /// What openraft is used with here. A proposal is answered with whether it took effect.
-    pub Types:
-        D = Proposal,
-        R = bool,
-        NodeId = u64,
-        Node = BasicNode,
-        Entry = openraft::Entry<Types>,
-        SnapshotData = Arc<State>,
-        AsyncRuntime = TokioRuntime,
-);
-
-/// An entry of the log.
-pub type Entry = openraft::Entry<Types>;
-/// Term, leader and index of an entry.
-pub type LogId = openraft::LogId<u64>;
-/// Whom a replica follows.
-pub type Vote = openraft::Vote<u64>;
+/// How long a new replica may take to catch up.
+const CATCH_UP: Duration = Duration::from_secs(60);
+/// How long a leader waits for a quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where a replica is, and which.
 #[derive(Clone, Debug)]
@@ -130,33 +105,52 @@ pub enum Request {
     Answer(Vec<u8>, oneshot::Sender<Result<Vec<u8>>>),
 }
 
-/// Runs a replica until `requests` is closed.
-///
-/// # Errors
-/// `DF_INVAL` when what is in the directory can't be read, or belongs to another system; what the file system says.
-pub async fn run(
-    place: Place,
-    mut requests: mpsc::Receiver<Request>,
-    state: watch::Sender<Arc<State>>,
-    standing: watch::Sender<Standing>,
-    content: Option<Content>,
-) -> Result<()> {
-    let files = Files::new(&place.dir)?;
-    let mut content = match content {
-        Some(content) => content,
-        None => begin(&files, &place).await?,
-    };
-    loop {
-        let log = Log::open(&files, &content)?;
-        let machine = Machine::open(&files, &log, &content, state.clone());
-        let replica = Replica::start(&place, content.start.replica, log, machine, standing.clone()).await?;
-        let newer = replica.serve(&mut requests).await;
-        // A task that panicked has ended, too.
-        let _ = replica.raft.shutdown().await;
-        let Some(newer) = newer else { return Ok(()) };
-        tracing::warn!("the system database was recovered elsewhere: what this replica has is replaced");
-        content = files.clear(Some(newer))?;
-        state.send_replace(Arc::new(State::new(&place.system)));
+/// A replica that has been loaded and is yet to run.
+pub struct Runner {
+    pub(super) place: Place,
+    pub(super) requests: mpsc::Receiver<Request>,
+    pub(super) state: watch::Sender<Arc<State>>,
+    pub(super) standing: watch::Sender<Standing>,
+    pub(super) content: Option<Content>,
+}
+
+impl Runner {
+    /// Runs it until its [`crate::system::System`] is dropped, or it fails. It may be dropped at any point, as it may be killed.
+    pub async fn run(mut self, executor: Rc<dyn Executor>, link: Rc<dyn Link>) {
+        if let Err(error) = self.try_run(executor, link).await {
+            tracing::error!("system database: {error}");
+            self.standing.send_modify(|standing| standing.failure = Some(error));
+        }
+    }
+
+    async fn try_run(&mut self, executor: Rc<dyn Executor>, link: Rc<dyn Link>) -> Result<()> {
+        let (files, place) = (Files::new(&self.place.dir)?, &self.place);
+        let mut content = match self.content.take() {
+            Some(content) => content,
+            None => begin(&files, place, Network { link: link.clone(), log: None }).await?,
+        };
+        loop {
+            let Content { image, start, entries } = content;
+            let (id, logged) = (start.replica, LogContent { vote: start.vote, purged: start.purged, entries });
+            let log = Log::open(&files, start)?;
+            let machine = Machine::open(&files, &log, image, self.state.clone());
+            let network = Network { link: link.clone(), log: Some(log.clone()) };
+            let raft = Node::start(
+                (id, SETTINGS),
+                (executor.clone(), rand::random()),
+                (log.clone(), logged),
+                machine,
+                network.clone(),
+            );
+            let raft = raft.await.map_err(|error| error.at("system database"))?;
+            let replica = Replica { id, place, raft, executor: &*executor, log, network, standing: &self.standing };
+            let newer = replica.serve(&mut self.requests).await;
+            replica.raft.stop().await;
+            let Some(newer) = newer else { return Ok(()) };
+            tracing::warn!("the system database was recovered elsewhere: what this replica has is replaced");
+            content = files.clear(Some(newer))?;
+            self.state.send_replace(Arc::new(State::new(&place.system)));
+        }
     }
 }
 
@@ -171,23 +165,20 @@ pub fn recover(place: &Place) -> Result<Content> {
     let Some(Content { image: Some(image), entries, .. }) = content else {
         return Err(Der::NONEXIST.err(format!("{} has no system database", place.dir.display())));
     };
-    let (mut state, mut last) = (Arc::new(image.state), image.last);
-    for entry in entries.values().filter(|entry| Some(entry.log_id) > image.last) {
-        apply(&mut state, entry);
-        last = Some(entry.log_id);
-    }
     let database = Database { recoveries: image.database.recoveries + 1, ..image.database };
-    files.found(&place.address, database, Arc::unwrap_or_clone(state), last)
+    let (mut applied, mut state) = machine::unpack(image);
+    let newer = entries.into_values().filter(|entry| Some(entry.log_id) > applied.log).collect();
+    machine::apply(&mut applied, &mut state, newer);
+    files.found(&place.address, database, Arc::unwrap_or_clone(state), applied.log)
 }
 
 /// A first start: the first of the replicas founds the database, unless another one has it.
-async fn begin(files: &Files, place: &Place) -> Result<Content> {
+async fn begin(files: &Files, place: &Place, network: Network) -> Result<Content> {
     if place.replicas.first() != Some(&place.address) {
         return files.clear(None);
     }
-    let network = Network::new(place.caller.clone(), || None);
-    let asked = place.others().map(|address| network.ask::<Presence>(address, Message::Hello, HELLO));
-    let mut present = futures_util::future::join_all(asked).await.into_iter().flatten();
+    let asked = place.others().map(|address| network.hello(address, HELLO));
+    let mut present = join_all(asked).await.into_iter().flatten();
     if present.any(|other| other.database.is_some()) {
         tracing::info!("other replicas have the system database: they fill this one");
         return files.clear(None);
@@ -196,95 +187,59 @@ async fn begin(files: &Files, place: &Place) -> Result<Content> {
     files.found(&place.address, database, State::new(&place.system), None)
 }
 
-struct Replica {
+struct Replica<'a> {
     id: u64,
-    place: Place,
-    raft: Raft<Types>,
+    place: &'a Place,
+    raft: Rc<Node<Types>>,
+    executor: &'a dyn Executor,
     log: Log,
     network: Network,
-    standing: watch::Sender<Standing>,
-    /// When a leader was last heard.
-    heard: Cell<Instant>,
+    standing: &'a watch::Sender<Standing>,
 }
 
-impl Replica {
-    async fn start(
-        place: &Place,
-        id: u64,
-        log: Log,
-        machine: Machine,
-        standing: watch::Sender<Standing>,
-    ) -> Result<Rc<Replica>> {
-        let config = Config {
-            cluster_name: place.system.clone(),
-            heartbeat_interval: HEARTBEAT_MS,
-            election_timeout_min: ELECTION_MS.0,
-            election_timeout_max: ELECTION_MS.1,
-            install_snapshot_timeout: SNAPSHOT_MS,
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(LOG_ENTRIES),
-            max_in_snapshot_log_to_keep: LOG_KEPT,
-            enable_elect: false,
-            ..Config::default()
-        };
-        let known = log.clone();
-        let network = Network::new(place.caller.clone(), move || known.database());
-        let raft = Raft::new(id, Arc::new(config), network.clone(), log.clone(), machine).await;
-        let raft = raft.map_err(|error| Der::IO.err(error.to_string()).at("system database"))?;
-        let (place, heard) = (place.clone(), Cell::new(Instant::now()));
-        Ok(Rc::new(Replica { id, place, raft, log, network, standing, heard }))
-    }
-
+impl Replica<'_> {
     /// Serves until nobody wants it any more, or the database was recovered elsewhere: that one.
-    async fn serve(self: &Rc<Self>, requests: &mut mpsc::Receiver<Request>) -> Option<Database> {
-        // Ends with this function.
-        let mut duties = tokio::task::JoinSet::new();
-        let (watching, electing, founding) = (Rc::clone(self), Rc::clone(self), Rc::clone(self));
-        duties.spawn_local(async move { watching.watch().await });
-        duties.spawn_local(async move { electing.hold_back().await });
-        duties.spawn_local(async move { founding.take_in_others().await });
+    async fn serve(&self, requests: &mut mpsc::Receiver<Request>) -> Option<Database> {
         let (overtaken, mut newer) = mpsc::channel(1);
+        let mut duties = FuturesUnordered::<LocalBoxFuture<()>>::new();
+        duties.push(Box::pin(self.watch()));
+        duties.push(Box::pin(self.take_in_others()));
         loop {
             let request = tokio::select! {
-                request = requests.recv() => request,
+                biased;
                 Some(database) = newer.recv() => return Some(database),
+                Some(()) = duties.next() => continue,
+                request = requests.recv() => request?,
             };
-            let request = request?;
-            let (own, overtaken) = (Rc::clone(self), overtaken.clone());
-            // None waits for another. Who no longer waits for an answer needs none.
-            duties.spawn_local(async move {
+            let overtaken = overtaken.clone();
+            // None waits for another. A caller may have stopped waiting.
+            duties.push(Box::pin(async move {
                 match request {
-                    Request::Propose(proposal, answer) => drop(answer.send(own.propose(proposal).await)),
-                    Request::Confirm(answer) => drop(answer.send(own.confirm().await)),
-                    Request::Down(answer) => drop(answer.send(Ok(own.down().await))),
-                    Request::Answer(json, answer) => drop(answer.send(own.answer(&json, overtaken).await)),
+                    Request::Propose(proposal, answer) => drop(answer.send(self.propose(proposal).await)),
+                    Request::Confirm(answer) => drop(answer.send(self.confirm().await)),
+                    Request::Down(answer) => drop(answer.send(Ok(self.down().await))),
+                    Request::Answer(json, answer) => drop(answer.send(self.answer(&json, overtaken).await)),
                 }
-            });
-            while duties.try_join_next().is_some() {}
+            }));
         }
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<bool> {
-        match tokio::time::timeout(PATIENCE, self.raft.client_write(proposal)).await {
-            Ok(Ok(done)) => Ok(done.data),
-            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(not_leader()),
-            Ok(Err(error)) => Err(Der::IO.err(error.to_string()).at("system database")),
-            Err(_) => Err(Der::NOTLEADER.err("most replicas of the system database don't answer")),
-        }
+        let outcome = self.raft.within(QUORUM_TIMEOUT, async { self.raft.propose(proposal)?.await }).await;
+        let outcome = outcome.ok_or_else(|| Der::NOTLEADER.err("most replicas of the system database don't answer"))?;
+        outcome.map_err(|error| if error.code() == Der::NOTLEADER { not_leader() } else { error.at("system database") })
     }
 
     async fn confirm(&self) -> Result<()> {
-        match tokio::time::timeout(PATIENCE, self.raft.ensure_linearizable()).await {
-            Ok(Ok(_)) => Ok(()),
-            _ => Err(not_leader()),
-        }
+        self.raft.within(QUORUM_TIMEOUT, self.raft.confirm()).await.and_then(Result::ok).ok_or_else(not_leader)
     }
 
     async fn down(&self) -> Vec<String> {
         let others = self.place.others().map(|address| async move {
-            let answer = self.network.ask::<Presence>(address, Message::Hello, HELLO).await;
+            let answer = self.network.hello(address, HELLO).await;
             answer.is_err().then(|| address.clone())
         });
-        futures_util::future::join_all(others).await.into_iter().flatten().collect()
+        join_all(others).await.into_iter().flatten().collect()
     }
 
     /// Answers a message of another replica.
@@ -314,98 +269,45 @@ impl Replica {
                 Der::UNREACH.err(format!("{place}: the storage of the replica that was here was formatted anew"))
             );
         }
-        let out_of_service =
-            |error: &dyn std::fmt::Display| Der::IO.err(format!("the replica is out of service: {error}"));
         match message {
-            Message::Append(request) => {
-                let answer = self.raft.append_entries(request).await.map_err(|error| out_of_service(&error))?;
-                if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-                    self.heard.set(Instant::now());
-                }
-                serde_json::to_vec(&answer)
+            Message::Hello => {
+                let misses_leader = self.raft.misses_leader();
+                serde_json::to_vec(&Presence { replica: self.id, database: self.log.database(), misses_leader })
             }
-            Message::Vote(request) => {
-                serde_json::to_vec(&self.raft.vote(request).await.map_err(|error| out_of_service(&error))?)
-            }
-            Message::Snapshot { vote, meta, state } => {
-                self.heard.set(Instant::now());
-                let snapshot = Snapshot { meta, snapshot: Box::new(Arc::new(*state)) };
-                let answer = self.raft.install_full_snapshot(vote, snapshot).await;
-                serde_json::to_vec(&answer.map_err(|error| out_of_service(&error))?)
-            }
-            Message::Hello => serde_json::to_vec(&self.presence()),
+            message => serde_json::to_vec(&self.raft.receive(message).await?),
         }
         .map_err(wrong)
     }
 
-    fn presence(&self) -> Presence {
-        Presence { replica: self.id, database: self.log.database(), misses_leader: self.misses_leader() }
-    }
-
-    /// Whether no leader has been heard for long, and this isn't one.
-    fn misses_leader(&self) -> bool {
-        self.heard.get().elapsed() >= MISSED && self.raft.server_metrics().borrow().state != ServerState::Leader
-    }
-
-    /// The voters.
+    /// The addresses of the voters.
     fn voters(&self) -> BTreeMap<u64, String> {
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow();
-        let membership = metrics.membership_config.membership();
-        let address = |id: &u64| membership.get_node(id).map(|node| node.addr.clone()).unwrap_or_default();
-        membership.voter_ids().map(|id| (id, address(&id))).collect()
-    }
-
-    /// Of which groups most voters have to agree: two while replicas are replaced, the new one last.
-    fn groups(&self) -> Vec<BTreeSet<u64>> {
-        self.raft.server_metrics().borrow().membership_config.membership().get_joint_config().clone()
-    }
-
-    /// Lets the replica ask for votes only while most of them miss their leader.
-    async fn hold_back(&self) {
-        loop {
-            let can_ask = self.misses_leader() && {
-                let others = self.voters().into_iter().filter(|(id, _)| *id != self.id);
-                let asked = others.map(|(_, address)| async move {
-                    let answer = self.network.ask::<Presence>(&address, Message::Hello, LOOK).await;
-                    answer.ok().filter(|other| other.misses_leader).map(|other| other.replica)
-                });
-                let answers = futures_util::future::join_all(asked).await;
-                let agree: BTreeSet<u64> = answers.into_iter().flatten().chain([self.id]).collect();
-                // While replicas are replaced, both groups count, each by itself.
-                self.groups().iter().all(|group| 2 * group.intersection(&agree).count() > group.len())
-            };
-            self.raft.runtime_config().elect(can_ask);
-            tokio::time::sleep(LOOK).await;
-        }
+        self.raft.voters().into_iter().map(|(id, node)| (id, node.addr)).collect()
     }
 
     /// Publishes how this replica stands.
     async fn watch(&self) {
-        let mut metrics = self.raft.server_metrics();
+        let mut metrics = self.raft.raft().server_metrics();
         // The term in which it leads and has what former leaders promised.
         let mut caught_up = None;
         loop {
             let (term, leader, leads) = {
                 let metrics = metrics.borrow_and_update();
-                (metrics.vote.leader_id.term, metrics.current_leader, metrics.state == ServerState::Leader)
+                (metrics.vote.leader_id.term, metrics.current_leader, metrics.state.is_leader())
             };
             if leads && caught_up != Some(term) {
                 // Entries that aren't agreed on yet may be in the log. This comes behind them.
                 let last = Proposal { base: 0, change: None };
                 caught_up = self.propose(last).await.is_ok().then_some(term);
             }
-            let asked = Instant::now();
+            let asked = self.executor.now();
             let leads = leads && caught_up == Some(term) && self.confirm().await.is_ok();
             let leader = match leader {
                 Some(id) if id == self.id => Some(self.place.address.clone()).filter(|_| leads),
-                Some(id) => self.voters().get(&id).cloned().filter(|_| !self.misses_leader()),
+                Some(id) => self.voters().get(&id).cloned().filter(|_| !self.raft.misses_leader()),
                 None => None,
             };
-            let failure = match &self.raft.metrics().borrow().running_state {
-                Ok(()) | Err(Fatal::Stopped) => None,
-                Err(fatal) => Some(Der::IO.err(format!("the system database is out of service: {fatal}"))),
-            };
+            let failure =
+                self.raft.failure().map(|why| Der::IO.err(format!("the system database is out of service: {why}")));
             let voters = self.voters().len();
             let lease = if voters == 1 { ALONE } else { LEASE };
             self.publish(Standing {
@@ -415,9 +317,8 @@ impl Replica {
                 voters,
                 failure,
             });
-            tokio::select! {
-                changed = metrics.changed() => if changed.is_err() { return },
-                () = tokio::time::sleep(LOOK) => {}
+            if let Some(Err(_)) = self.raft.within(RENEWAL, metrics.changed()).await {
+                return;
             }
         }
     }
@@ -440,8 +341,8 @@ impl Replica {
     async fn take_in_others(&self) {
         let mut said = None;
         loop {
-            tokio::time::sleep(TAKE_IN).await;
-            if self.raft.server_metrics().borrow().state != ServerState::Leader {
+            self.executor.sleep(TAKE_IN).await;
+            if !self.raft.is_leader() {
                 continue;
             }
             match self.take_in_present().await {
@@ -456,15 +357,12 @@ impl Replica {
 
     /// Their number stays odd: a second one alone would only be one more that must not fail.
     async fn take_in_present(&self) -> Result<()> {
-        if let [_, .., goal] = self.groups().as_slice() {
-            // An earlier leader didn't come to the end of it.
-            self.change_voters(goal.clone()).await?;
-        }
+        self.raft.finish_change().await?;
         let (mut voters, mut ready) = (self.voters(), Vec::new());
         for address in self.place.others() {
-            let Ok(other) = self.network.ask::<Presence>(address, Message::Hello, HELLO).await else { continue };
+            let Ok(other) = self.network.hello(address, HELLO).await else { continue };
             if !voters.contains_key(&other.replica) {
-                self.fill(&other, address).await.map_err(|error| error.at(address))?;
+                self.add_learner(&other, address).await.map_err(|error| error.at(address))?;
                 ready.push((other.replica, address));
             }
         }
@@ -481,40 +379,26 @@ impl Replica {
         if ready.is_empty() {
             return Ok(());
         }
-        self.change_voters(voters.keys().copied().collect()).await?;
+        self.raft.change_voters(voters.keys().copied().collect()).await?;
         let addresses: Vec<&str> = voters.values().map(String::as_str).collect();
         tracing::info!("the system database has the replicas {}", addresses.join(", "));
         Ok(())
     }
 
-    async fn change_voters(&self, voters: BTreeSet<u64>) -> Result<()> {
-        let changed = self.raft.change_membership(ChangeMembers::ReplaceAllVoters(voters), false).await;
-        changed.map(drop).map_err(|error| Der::AGAIN.err(error.to_string()))
-    }
-
     /// Gives a new replica all there is, before it counts.
-    async fn fill(&self, other: &Presence, address: &str) -> Result<()> {
+    async fn add_learner(&self, other: &Presence, address: &str) -> Result<()> {
         let (ours, theirs) = (self.log.database().map(|it| it.id), other.database.map(|it| it.id));
         if theirs.is_some() && theirs != ours {
             return Err(Der::DF_INVAL.err("it has the database of another system"));
         }
-        let membership = Arc::clone(&self.raft.server_metrics().borrow().membership_config);
-        if membership.membership().get_node(&other.replica).is_some() {
+        if self.raft.members().membership().get_node(&other.replica).is_some() {
             return Ok(());
         }
-        let filling = self.raft.add_learner(other.replica, BasicNode::new(address), true);
-        match tokio::time::timeout(FILL, filling).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(Der::AGAIN.err(error.to_string())),
-            Err(_) => Err(Der::TIMEDOUT.err(format!("it didn't get all within {FILL:?}"))),
-        }
+        let added = self.raft.within(CATCH_UP, self.raft.add_learner(other.replica, BasicNode::new(address))).await;
+        added.ok_or_else(|| Der::TIMEDOUT.err(format!("it didn't catch up within {CATCH_UP:?}")))?
     }
 }
 
 fn not_leader() -> Error {
     Der::NOTLEADER.err("this replica of the system database doesn't lead")
-}
-
-fn storage_error(subject: ErrorSubject<u64>, verb: ErrorVerb, error: &Error) -> StorageError<u64> {
-    StorageIOError::new(subject, verb, AnyError::error(error)).into()
 }

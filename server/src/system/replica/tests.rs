@@ -1,9 +1,11 @@
 //! Files against a model, and replicas that are killed, on real connections.
 
+use super::Place;
 use super::files::{Content, Database, FORMER, Files, LOG, Record, SNAPSHOT};
 use super::network::{Envelope, Message, Presence};
-use super::{Entry, LogId, Place, Proposal, Vote};
+use super::types::{Entry, LogId, Proposal, Vote};
 use crate::system::System;
+use crate::system::replica;
 use crate::system::state::{Change, State};
 use daos_common::{Der, Result};
 use daos_proto::control::status::status_of;
@@ -232,7 +234,7 @@ async fn acknowledged_changes_outlive_leaders() {
     }
 
     hosts.iter().for_each(Host::kill);
-    super::recover(&hosts[2].place).unwrap();
+    replica::recover(&hosts[2].place).unwrap();
     // Two of the others could still agree on something, and would lose it: it goes on before they are back.
     hosts[2].start();
     set(&hosts[2..], "recovered", 1).await;

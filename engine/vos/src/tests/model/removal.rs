@@ -56,10 +56,10 @@ fn removals(seed: u64) {
         run.commit_prepared();
         run.compare(20);
     }
-    for entry in run.cont.transactions().unwrap() {
+    for entry in run.cont.dtx().transactions().unwrap() {
         match entry.state {
-            TxState::Prepared => assert!(run.cont.abort_prepared(entry.tx).unwrap()),
-            TxState::Committed => run.cont.forget(&[entry.tx]).unwrap(),
+            TxState::Prepared => assert!(run.cont.dtx().abort_prepared(entry.tx).unwrap()),
+            TxState::Committed => run.cont.dtx().forget(&[entry.tx]).unwrap(),
         }
     }
     run.entries.clear();

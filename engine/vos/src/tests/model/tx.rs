@@ -1,9 +1,9 @@
 //! Transactions against the model: lists of writes, entries, and the newest changes.
 
 use super::*;
-use crate::{Decision, FarSpace};
+use crate::{Decision, OutOfLine};
 use daos_common::OperationId;
-use daos_wire::tx::{Peek, Premise, ReadScope, TxRead, TxWrite};
+use daos_wire::tx::{Peek, Precondition, ReadScope, TxRead, TxWrite};
 
 /// An entry that the store must have, and what its body stands for.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ fn after(model: &Model, epoch: Epoch, writes: &[TxWrite], conditions: bool) -> s
                 }
                 model.update(*oid, epoch, dkey, iods, pieces);
             }
-            TxWrite::Sums(_) | TxWrite::Far | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
+            TxWrite::Sums(_) | TxWrite::OutOfLine | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
             TxWrite::Punch { oid, dkeys, akeys, flags } => {
                 if conditions && *flags != 0 && !model.punched_exists(*oid, epoch, dkeys, akeys) {
                     return Err(Der::NONEXIST);
@@ -87,8 +87,8 @@ impl Run {
 
     /// The writes as the store gets them: of some lists, large values or all of an update are in their places before.
     /// `None`: a tier is full.
-    fn stored(&mut self, writes: &[TxWrite]) -> Option<(Vec<TxWrite>, FarSpace)> {
-        let (mut stored, mut space) = (Vec::new(), self.cont.far_space());
+    fn stored(&mut self, writes: &[TxWrite]) -> Option<(Vec<TxWrite>, OutOfLine)> {
+        let (mut stored, mut space) = (Vec::new(), self.cont.out_of_line());
         let moves_any = self.rng.random_bool(0.7);
         for write in writes {
             let mut write = write.clone();
@@ -116,7 +116,7 @@ impl Run {
                     self.blobs[offset as usize..][..bytes.len()].copy_from_slice(&bytes);
                 }
                 if !moves.is_empty() {
-                    stored.push(TxWrite::Far);
+                    stored.push(TxWrite::OutOfLine);
                 }
             }
             stored.push(write);
@@ -228,38 +228,38 @@ impl Run {
         let body: Vec<u8> = (0..self.rng.random_range(0..300)).map(|_| self.rng.random()).collect();
         let tx = self.new_id();
         if self.stable > 0 && self.rng.random_bool(0.1) {
-            let refused = self.cont.prepare(tx, self.rng.random_range(1..self.stable + 1), &body, &writes);
+            let refused = self.cont.dtx().prepare(tx, self.rng.random_range(1..self.stable + 1), &body, &writes);
             assert_eq!(refused.unwrap_err().code(), Der::TX_RESTART);
             return;
         }
         let expected = after(&self.model, epoch, &writes, true);
         let Some((stored, mut far)) = self.stored(&writes) else { return self.full += 1 };
-        let result = self.cont.prepare_with(tx, epoch, &body, &stored, &mut far).map_err(|error| error.code());
+        let result = self.cont.dtx().prepare_with(tx, epoch, &body, &stored, &mut far).map_err(|error| error.code());
         if self.check_writes(&writes, &result.map(|at| assert_eq!(at, epoch)), &expected) {
             let entry = TxEntry { tx, epoch, state: TxState::Prepared, body: body.clone() };
             self.entries.insert(tx, Kept { entry, writes: writes.clone(), stored });
-            assert_eq!(self.cont.prepare(tx, epoch + 1, &body, &writes).unwrap(), epoch);
+            assert_eq!(self.cont.dtx().prepare(tx, epoch + 1, &body, &writes).unwrap(), epoch);
         }
     }
 
     pub(super) fn commit_prepared(&mut self) {
         let Some(tx) = self.entry(TxState::Prepared) else {
             let tx = self.entry(TxState::Committed).unwrap_or_else(|| self.new_id());
-            assert!(!self.cont.commit_prepared(tx, 50, &[]).unwrap());
+            assert!(!self.cont.dtx().commit_prepared(tx, 50, &[]).unwrap());
             return;
         };
         let Kept { entry, writes, stored } = self.entries[&tx].clone();
         let epoch = self.rng.random_range(entry.epoch..62);
         let expected = after(&self.model, epoch, &writes, false);
-        let result = self.cont.commit_prepared(tx, epoch, &stored).map_err(|error| error.code());
+        let result = self.cont.dtx().commit_prepared(tx, epoch, &stored).map_err(|error| error.code());
         self.late_full += u64::from(result == Err(Der::NOSPACE));
         if self.check_writes(&writes, &result.map(|done| assert!(done)), &expected) {
             self.model = expected.unwrap();
             self.entries.remove(&tx);
-            assert!(!self.cont.commit_prepared(tx, epoch, &writes).unwrap());
+            assert!(!self.cont.dtx().commit_prepared(tx, epoch, &writes).unwrap());
         } else if result != Err(Der::NOSPACE) {
             // Nobody keeps others off its keys here, so that it may never succeed.
-            assert!(self.cont.abort_prepared(tx).unwrap());
+            assert!(self.cont.dtx().abort_prepared(tx).unwrap());
             self.entries.remove(&tx);
         }
     }
@@ -267,12 +267,12 @@ impl Run {
     fn abort_prepared(&mut self) {
         match self.entry(TxState::Prepared) {
             Some(tx) => {
-                assert!(self.cont.abort_prepared(tx).unwrap());
+                assert!(self.cont.dtx().abort_prepared(tx).unwrap());
                 self.entries.remove(&tx);
             }
             None => {
                 let tx = self.new_id();
-                assert!(!self.cont.abort_prepared(tx).unwrap());
+                assert!(!self.cont.dtx().abort_prepared(tx).unwrap());
             }
         }
     }
@@ -280,14 +280,14 @@ impl Run {
     fn decide(&mut self) {
         if let Some(tx) = self.entry(TxState::Committed).filter(|_| self.rng.random_bool(0.3)) {
             let writes = self.writes();
-            assert_eq!(self.cont.decide(tx, 59, b"again", &writes).unwrap(), self.entries[&tx].entry.epoch);
+            assert_eq!(self.cont.dtx().decide(tx, 59, b"again", &writes).unwrap(), self.entries[&tx].entry.epoch);
             return;
         }
         // Of its own part, prepared, or of one that isn't.
         let prepared = self.entry(TxState::Prepared).filter(|_| self.rng.random_bool(0.2));
         let (tx, writes, (stored, mut far)) = match prepared {
             Some(tx) => {
-                (tx, self.entries[&tx].writes.clone(), (self.entries[&tx].stored.clone(), self.cont.far_space()))
+                (tx, self.entries[&tx].writes.clone(), (self.entries[&tx].stored.clone(), self.cont.out_of_line()))
             }
             None => {
                 let writes = self.writes();
@@ -303,7 +303,7 @@ impl Run {
             true => after(&self.model, epoch, &writes, true),
             false => Err(Der::TX_RESTART),
         };
-        let result = self.cont.validate_and_decide(
+        let result = self.cont.dtx().validate_and_decide(
             &Decision { tx, epoch, operation: OperationId::NONE, body: Some(&body), found_at: 0 },
             (read_epoch, &reads),
             &stored,
@@ -322,7 +322,7 @@ impl Run {
         let mut all: Vec<Uuid> = self.entries.values().filter(of_state).map(|kept| kept.entry.tx).collect();
         all.truncate(self.rng.random_range(0..all.len() + 1));
         all.push(self.new_id());
-        self.cont.forget(&all).unwrap();
+        self.cont.dtx().forget(&all).unwrap();
         all.iter().for_each(|tx| drop(self.entries.remove(tx)));
         self.check_entries();
     }
@@ -334,14 +334,14 @@ impl Run {
             _ => self.entry(TxState::Committed),
         };
         let tx = tx.unwrap_or_else(|| self.new_id());
-        assert_eq!(self.cont.outcome(tx).unwrap(), self.entries.get(&tx).map(|kept| kept.entry.clone()));
+        assert_eq!(self.cont.dtx().outcome(tx).unwrap(), self.entries.get(&tx).map(|kept| kept.entry.clone()));
     }
 
     /// That the store has just the entries that it must have.
     pub(super) fn check_entries(&self) {
         let kept: Vec<TxEntry> = self.entries.values().map(|kept| kept.entry.clone()).collect();
-        assert_eq!(self.cont.transactions().unwrap(), kept);
-        assert_eq!(self.cont.oldest_prepared().unwrap(), self.oldest_prepared());
+        assert_eq!(self.cont.dtx().transactions().unwrap(), kept);
+        assert_eq!(self.cont.dtx().oldest_prepared().unwrap(), self.oldest_prepared());
     }
 
     pub(super) fn oldest_prepared(&self) -> Option<Epoch> {
@@ -354,19 +354,24 @@ impl Run {
         const NOW: Epoch = Epoch::MAX;
         let oid = self.oid();
         let name = self.dkey(oid);
-        let holds = |premise| {
-            !self.cont.changed_since(oid, &ReadScope::Presumed { dkey: name[..].into(), premise }, 0).unwrap()
+        let holds = |precondition| {
+            !self
+                .cont
+                .conflicts()
+                .changed_since(oid, &ReadScope::Presumed { dkey: name[..].into(), precondition }, 0)
+                .unwrap()
         };
         let found = self.model.objects.get(&oid).and_then(|object| object.find(&name, NOW));
-        assert_eq!(holds(Premise::Absent), !found.is_some_and(|(dkey, floor)| dkey.exists(NOW, floor)));
+        assert_eq!(holds(Precondition::Absent), !found.is_some_and(|(dkey, floor)| dkey.exists(NOW, floor)));
         let Some((dkey, floor)) = found else { return };
         let is_only = dkey.akeys.values().filter(|akey| akey.exists(NOW, floor)).count() == 1;
         for (akey, stored) in &dkey.akeys {
             let records: Vec<_> = (0..self.rng.random_range(1..8)).map(|at| stored.record(at, NOW, floor)).collect();
             let is_whole = records.iter().all(|record| matches!(record, Some((_, [_]))));
             let mut bytes: Vec<u8> = records.iter().map(|record| record.map_or(0, |(_, bytes)| bytes[0])).collect();
-            let begins =
-                |bytes: &[u8], alone| holds(Premise::Begins { akey: akey[..].into(), bytes: bytes.to_vec(), alone });
+            let begins = |bytes: &[u8], alone| {
+                holds(Precondition::Begins { akey: akey[..].into(), bytes: bytes.to_vec(), alone })
+            };
             assert_eq!((begins(&bytes, false), begins(&bytes, true)), (is_whole, is_whole && is_only));
             let peek = Peek { akey: akey[..].into(), bytes: bytes.len() as u64 };
             assert_eq!(self.cont.peek(oid, &name, &peek).unwrap().as_ref(), is_whole.then_some(&bytes));
@@ -378,12 +383,17 @@ impl Run {
     fn newest_change(&mut self) {
         let oid = self.oid();
         let scope = self.scope(oid);
-        let (found, expected) = (self.cont.newest_change(oid, &scope).unwrap(), self.model.newest_change(oid, &scope));
+        let (found, expected) =
+            (self.cont.conflicts().newest_change(oid, &scope).unwrap(), self.model.newest_change(oid, &scope));
         assert!(found == expected || (found.max(expected) <= self.stable), "{found}, not {expected}: {scope:?}");
         let epoch = self.rng.random_range(0..65);
         let changed = epoch < self.stable || expected > epoch;
-        assert_eq!(self.cont.changed_since(oid, &scope, epoch).unwrap(), changed, "{scope:?} since {epoch}");
-        assert_eq!(self.cont.aggregated_to().unwrap(), self.stable);
+        assert_eq!(
+            self.cont.conflicts().changed_since(oid, &scope, epoch).unwrap(),
+            changed,
+            "{scope:?} since {epoch}"
+        );
+        assert_eq!(self.cont.conflicts().aggregated_to().unwrap(), self.stable);
         self.uncertainty_window(oid, &scope);
     }
 
@@ -393,11 +403,11 @@ impl Run {
         let mut from = Vec::new();
         let found = loop {
             match scope {
-                ReadScope::Object => match self.cont.shard_changed_in(oid, window, &from).unwrap() {
+                ReadScope::Object => match self.cont.conflicts().shard_changed_in(oid, window, &from).unwrap() {
                     crate::Scan::GoesOnAfter(dkey) => from = dkey,
                     scan => break scan == crate::Scan::Changed,
                 },
-                _ => break self.cont.changed_in(oid, scope, window).unwrap(),
+                _ => break self.cont.conflicts().changed_in(oid, scope, window).unwrap(),
             }
         };
         assert_eq!(found, self.model.newest_change_until(oid, scope, window.1) > after, "{scope:?} in {window:?}");

@@ -1,8 +1,9 @@
 //! Copies of objects, made from their versions, against the model.
 
-use super::super::{audit::audit, env};
 use super::*;
 use crate::Change;
+use crate::tests::audit::audit;
+use crate::tests::env;
 
 /// A random history, without what belongs to prepared transactions.
 fn history(dir: &std::path::Path, seed: u64, steps: u64) -> Run {
@@ -166,8 +167,8 @@ fn copy(seed: u64, steps: u64) {
     }
     audit(&copy.pool);
     copy.stable = source.stable;
-    copy.cont.note_aggregated(copy.stable).unwrap();
-    assert_eq!(copy.cont.aggregated_to().unwrap(), copy.stable);
+    copy.cont.conflicts().note_aggregated(copy.stable).unwrap();
+    assert_eq!(copy.cont.conflicts().aggregated_to().unwrap(), copy.stable);
     if copy.stable > 0 {
         copy.aggregate_to(copy.stable);
     }

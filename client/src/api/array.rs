@@ -1,0 +1,583 @@
+//! Arrays: one-dimensional, of cells of one size, cut into chunks that are dkeys.
+//!
+//! | what | where |
+//! |---|---|
+//! | cell `i` | dkey `i / chunk + 1` (u64), akey `0` (one byte), array of records of the cell size, index `i % chunk` |
+//! | metadata (type ARRAY only) | dkey 0, akey `0`, single value: u64 magic, u64 cell bytes, u64 chunk cells |
+//!
+//! The parts of a read or write that lie in different chunks run concurrently, at most [`CONCURRENT_CHUNKS`] at once.
+//!
+//! A read that finds no data up to its end asks for the array's size: beside the fetches if the handle has seen the end before, else
+//! after them. What lies between a chunk's data and that size is a hole, or was written after the fetch. So it is fetched once more,
+//! unless the array is known not to have changed. A read is not of one moment: if the array grows and is cut again during one, zeros
+//! may stand for what was there in between.
+
+use crate::object::anchor::Anchor;
+use crate::object::handle::{OPEN_NEVER_PUNCHED, Object};
+use crate::object::split::Fetched;
+use crate::read::list::KeyList;
+use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
+use crate::runtime::context::Context;
+use crate::runtime::memory::UserMemory;
+use crate::tx::view::View;
+use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
+use daos_wire::object::ObjQueryKeyReply;
+use futures_util::StreamExt;
+use futures_util::future::join;
+use smallvec::smallvec;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Chunks of one operation under way at once.
+pub const CONCURRENT_CHUNKS: usize = 64;
+const METADATA_MAGIC: u64 = 0xdaca_55a9_daca_55a9;
+const METADATA_BYTES: usize = 24;
+const AKEY: &[u8] = b"0";
+/// Asks for the last extent of the last chunk.
+const END: u64 = GET_MAX | GET_DKEY | GET_RECX;
+/// Object type with metadata (`DAOS_OT_ARRAY`).
+pub const TYPE_ARRAY: u8 = 11;
+/// Object type of bytes without metadata (`DAOS_OT_ARRAY_BYTE`).
+pub const TYPE_ARRAY_BYTE: u8 = 13;
+/// Extents of more cells than this are not counted as tiny (`DAOS_ARRAY_RG_LEN_THD`).
+const TINY_RANGE_CELLS: u64 = 16;
+/// Tiny ranges that one call may have (`DAOS_ARRAY_LIST_IO_LIMIT`).
+const TINY_RANGES_MAX: usize = 16 * 1024;
+
+/// Reads in a row of an array that shrinks during each.
+const READ_TRIES: u32 = 4;
+
+/// An open array.
+pub struct Array {
+    object: Arc<Object>,
+    cell_bytes: u64,
+    chunk_cells: AtomicU64,
+    /// Size and newest change as they were told last, unless that is known to be out of date.
+    last_end: Mutex<Option<(u64, Epoch)>>,
+}
+
+/// A range of cells.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Range {
+    /// First cell.
+    pub index: u64,
+    /// Number of cells.
+    pub cells: u64,
+}
+
+/// How much a read got.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ReadCount {
+    /// Cells within the array, holes among them.
+    pub read: u64,
+    /// Cells behind its end.
+    pub short: u64,
+}
+
+/// Size and newest change of an array.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ArrayStat {
+    /// Cells.
+    pub size: u64,
+    /// Newest epoch at which it was written.
+    pub max_epoch: Epoch,
+    /// Cells that hold data; 0 where nobody asked for them.
+    pub stored: u64,
+}
+
+/// What happened to the size of an array during a read.
+enum Size {
+    Steady,
+    /// It was cut or removed: what was found before that would look like the end of a shorter array.
+    Shrunk,
+}
+
+/// What of an operation falls in one chunk.
+struct ChunkPart {
+    dkey: u64,
+    recxs: Vec<Recx>,
+    memory: UserMemory,
+}
+
+impl Array {
+    /// Creates an array of type ARRAY and opens it: writes its metadata.
+    ///
+    /// # Errors
+    /// `INVAL`: not an array type, or a size of 0; `EXIST`: it is there already; as [`Object::update`].
+    pub async fn create(
+        context: &Rc<Context>,
+        view: impl Into<View>,
+        object: Arc<Object>,
+        cell_bytes: u64,
+        chunk_cells: u64,
+    ) -> Result<Arc<Array>> {
+        let array = Array::with_attributes(object, cell_bytes, chunk_cells)?;
+        let mut metadata = [0u8; METADATA_BYTES];
+        for (place, value) in metadata.chunks_exact_mut(8).zip([METADATA_MAGIC, cell_bytes, chunk_cells]) {
+            place.copy_from_slice(&value.to_le_bytes());
+        }
+        let memory = [UserMemory::of_buffer(&mut metadata)];
+        let (conditions, dkey) = (flags::COND_DKEY_INSERT | flags::COND_AKEY_INSERT, dkey_of(0));
+        array.object.update(context, view, conditions, dkey, smallvec![metadata_iod()], &memory).await?;
+        Ok(array)
+    }
+
+    /// Opens an array of type ARRAY: reads its metadata.
+    ///
+    /// # Errors
+    /// `INVAL`: another type; `NONEXIST`: not created; `NO_PERM`: what is there is no array metadata.
+    pub async fn open(context: &Rc<Context>, view: impl Into<View>, object: Arc<Object>) -> Result<Arc<Array>> {
+        if object.oid().type_byte() != TYPE_ARRAY {
+            return Err(Der::INVAL.err(format!("object {} keeps no array attributes; name them", object.oid())));
+        }
+        let mut metadata = [0u8; METADATA_BYTES];
+        let memory = [UserMemory::of_buffer(&mut metadata)];
+        let (conditions, dkey) = (flags::COND_DKEY_FETCH | flags::COND_AKEY_FETCH, dkey_of(0));
+        object.fetch(context, view, conditions, dkey, smallvec![metadata_iod()], &memory).await?;
+        let word = |at: usize| u64::from_le_bytes(std::array::from_fn(|byte| metadata[at * 8 + byte]));
+        let (magic, cell_bytes, chunk_cells) = (word(0), word(1), word(2));
+        if magic != METADATA_MAGIC || cell_bytes == 0 || chunk_cells == 0 {
+            return Err(Der::NO_PERM.err(format!("object {} is not an array", object.oid())));
+        }
+        Array::with_attributes(object, cell_bytes, chunk_cells)
+    }
+
+    /// An array whose attributes the caller knows; sends nothing.
+    ///
+    /// # Errors
+    /// `INVAL`: not an array type, or a size of 0.
+    pub fn with_attributes(object: Arc<Object>, cell_bytes: u64, chunk_cells: u64) -> Result<Arc<Array>> {
+        let oid = object.oid();
+        if !(TYPE_ARRAY..=TYPE_ARRAY_BYTE).contains(&oid.type_byte()) || cell_bytes == 0 || chunk_cells == 0 {
+            return Err(Der::INVAL.err(format!(
+                "object {oid} of type {} as an array of {chunk_cells} cells of {cell_bytes} bytes a chunk",
+                oid.type_byte()
+            )));
+        }
+        Ok(Arc::new(Array { object, cell_bytes, chunk_cells: AtomicU64::new(chunk_cells), last_end: Mutex::default() }))
+    }
+
+    /// The object.
+    pub fn object(&self) -> &Arc<Object> {
+        &self.object
+    }
+
+    /// Bytes of a cell.
+    pub fn cell_bytes(&self) -> u64 {
+        self.cell_bytes
+    }
+
+    /// Cells of a chunk.
+    pub fn chunk_cells(&self) -> u64 {
+        self.chunk_cells.load(Ordering::Relaxed)
+    }
+
+    /// Changes the chunk size of this handle; right only while the array is empty.
+    pub fn set_chunk_cells(&self, chunk_cells: u64) {
+        self.chunk_cells.store(chunk_cells.max(1), Ordering::Relaxed);
+    }
+
+    /// Writes the ranges from `memory`.
+    ///
+    /// # Errors
+    /// `INVAL`: ranges and memory of different length; `NOTSUPPORTED`: too many tiny ranges; as [`Object::update`].
+    pub async fn write(
+        &self,
+        context: &Rc<Context>,
+        view: impl Into<View>,
+        ranges: &[Range],
+        memory: &UserMemory,
+    ) -> Result<()> {
+        self.check_lengths(ranges, memory)?;
+        self.update(context, &view.into(), self.split(ranges, Some(memory))?, self.cell_bytes).await
+    }
+
+    /// Punches the ranges: they read as holes. Chunks that are punched whole are gone, but for the first, whose epoch stays.
+    ///
+    /// # Errors
+    /// As [`Array::write`].
+    pub async fn punch(&self, context: &Rc<Context>, view: impl Into<View>, ranges: &[Range]) -> Result<()> {
+        let (view, chunk) = (&view.into(), self.chunk_cells());
+        let is_whole = |part: &ChunkPart| part.dkey != 1 && part.recxs == [Recx { idx: 0, nr: chunk }];
+        let (whole, parts): (Vec<_>, Vec<_>) = self.split(ranges, None)?.into_iter().partition(is_whole);
+        let punches = whole.iter().map(|part| self.object.punch_dkey(context, view, 0, dkey_of(part.dkey).into()));
+        finish_all(punches).await?;
+        self.update(context, view, parts, 0).await
+    }
+
+    async fn update(&self, context: &Rc<Context>, view: &View, parts: Vec<ChunkPart>, record_bytes: u64) -> Result<()> {
+        *self.last_end() = None;
+        let mut updates = parts.into_iter().map(|part| async move {
+            let iod = self.iod(part.recxs, record_bytes);
+            self.object
+                .update(context, view, self.conditions(), dkey_of(part.dkey), smallvec![iod], &[part.memory])
+                .await
+        });
+        if updates.len() == 1
+            && let Some(only) = updates.next()
+        {
+            return only.await;
+        }
+        finish_all(updates).await.map(drop)
+    }
+
+    /// Reads the ranges into `memory`. In an array of bytes holes read as zero, cells behind the end leave the memory
+    /// as it is, and the count tells them apart; in others holes and what is behind the end leave it as it is.
+    ///
+    /// # Errors
+    /// As [`Array::write`], [`Object::fetch`].
+    pub async fn read(
+        &self,
+        context: &Rc<Context>,
+        view: impl Into<View>,
+        ranges: &[Range],
+        memory: &UserMemory,
+    ) -> Result<ReadCount> {
+        let view = &view.into();
+        self.check_lengths(ranges, memory)?;
+        let mut tries_left = READ_TRIES;
+        loop {
+            tries_left -= 1;
+            match self.read_once(context, view, ranges, memory).await? {
+                (_, Size::Shrunk) if tries_left > 0 => {}
+                (count, _) => return Ok(count),
+            }
+        }
+    }
+
+    async fn read_once(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        ranges: &[Range],
+        memory: &UserMemory,
+    ) -> Result<(ReadCount, Size)> {
+        let parts = self.split(ranges, Some(memory))?;
+        let wanted = ranges.iter().map(|range| range.cells).sum();
+        if self.object.oid().type_byte() != TYPE_ARRAY_BYTE {
+            self.fetch(context, view, &parts).await?;
+            return Ok((ReadCount { read: wanted, short: 0 }, Size::Steady));
+        }
+        let end = ranges.iter().filter(|range| range.cells > 0).map(|range| range.index + range.cells).max();
+        let before = self.last_end().filter(|_| matches!(view, View::Newest));
+        let (mut found, beside) = match before {
+            Some((size, _)) if end > Some(size) => {
+                let (found, size) = Box::pin(join(self.fetch(context, view, &parts), self.size(context, view))).await;
+                (found?, size.ok())
+            }
+            _ => (self.fetch(context, view, &parts).await?, None),
+        };
+        let seen = parts.iter().zip(&found).filter_map(|(part, found)| self.data_end(part, found)).max();
+        let has_gap = |size| parts.iter().zip(&found).any(|(part, found)| self.ends_early(part, found, size));
+        let (size, is_unchanged) = match beside {
+            _ if end <= seen => {
+                if beside.is_some() {
+                    // Who reads just what others add needs no size.
+                    *self.last_end() = None;
+                }
+                (0, false)
+            }
+            // With a gap it may be of the time before the array was cut.
+            Some(size) if !has_gap(size) && seen <= Some(size) => (size, false),
+            _ => self.stat(context, view).await.map(|stat| (stat.size, before == Some((stat.size, stat.max_epoch))))?,
+        };
+        let change = if end > seen && seen > Some(size) { Size::Shrunk } else { Size::Steady };
+        let size = size.max(seen.unwrap_or(0));
+        if matches!(view, View::Newest) && !is_unchanged && has_gap(size) {
+            let early = parts.iter().zip(&mut found).filter(|(part, found)| self.ends_early(part, found, size));
+            let again =
+                early.map(async |(part, found)| self.fetch_part(context, view, part).await.map(|new| *found = new));
+            Box::pin(finish_all(again)).await?;
+        }
+        for (part, found) in parts.iter().zip(&found) {
+            self.zero_holes(part, found, size);
+        }
+        let short = ranges.iter().map(|range| (range.index + range.cells).saturating_sub(size).min(range.cells)).sum();
+        Ok((ReadCount { read: wanted - short, short }, change))
+    }
+
+    async fn fetch(&self, context: &Rc<Context>, view: &View, parts: &[ChunkPart]) -> Result<Vec<Fetched>> {
+        match parts {
+            [only] => Ok(vec![self.fetch_part(context, view, only).await?]),
+            _ => finish_all_in_order(parts.iter().map(|part| self.fetch_part(context, view, part))).await,
+        }
+    }
+
+    async fn fetch_part(&self, context: &Rc<Context>, view: &View, part: &ChunkPart) -> Result<Fetched> {
+        let (iod, memory) = (self.iod(part.recxs.clone(), self.cell_bytes), std::slice::from_ref(&part.memory));
+        let mut found = self.object.fetch(context, view, 0, dkey_of(part.dkey), smallvec![iod], memory).await?;
+        Ok(found.pop().unwrap_or_default())
+    }
+
+    /// Whether `part` has cells behind all that a fetch found, and before the array's end at `size`.
+    fn ends_early(&self, part: &ChunkPart, found: &Fetched, size: u64) -> bool {
+        let (first, data_end) = ((part.dkey - 1) * self.chunk_cells(), self.data_end(part, found).unwrap_or(0));
+        part.recxs.iter().any(|recx| data_end.max(first + recx.idx) < size.min(first + recx.idx + recx.nr))
+    }
+
+    fn last_end(&self) -> MutexGuard<'_, Option<(u64, Epoch)>> {
+        self.last_end.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Index behind the last cell that a fetch of `part` found.
+    fn data_end(&self, part: &ChunkPart, found: &Fetched) -> Option<u64> {
+        let end = found.present.iter().map(|recx| recx.idx + recx.nr).max()?;
+        Some((part.dkey - 1) * self.chunk_cells() + end)
+    }
+
+    /// Zeroes what of `part` holds no data and lies before the array's end at `size`.
+    fn zero_holes(&self, part: &ChunkPart, found: &Fetched, size: u64) {
+        let first = (part.dkey - 1) * self.chunk_cells();
+        let limit = size.saturating_sub(first);
+        let (mut present, mut before) = (found.present.iter().peekable(), 0);
+        for recx in &part.recxs {
+            let end = recx.idx + recx.nr;
+            let mut at = recx.idx;
+            let zero = |from: u64, to: u64| {
+                let to = to.min(limit);
+                if from < to {
+                    let offset = (before + from - recx.idx) * self.cell_bytes;
+                    part.memory.zero(offset, (to - from) * self.cell_bytes);
+                }
+            };
+            while let Some(data) = present.next_if(|data| data.idx >= recx.idx && data.idx < end) {
+                zero(at, data.idx);
+                at = data.idx.saturating_add(data.nr).min(end);
+            }
+            zero(at, end);
+            before += recx.nr;
+        }
+    }
+
+    /// Size in cells: behind the last one that was written.
+    ///
+    /// # Errors
+    /// As [`Object::query_key`].
+    pub async fn size(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<u64> {
+        Ok(self.stat(context, view).await?.size)
+    }
+
+    /// Size and newest change.
+    ///
+    /// # Errors
+    /// As [`Object::query_key`].
+    pub async fn stat(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<ArrayStat> {
+        Ok(self.told(self.object.query_key(context, view, END, Vec::new(), AKEY.to_vec()).await?))
+    }
+
+    /// Size, newest change, and how many cells hold data.
+    ///
+    /// # Errors
+    /// As [`Object::query_key`].
+    pub async fn stat_stored(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<ArrayStat> {
+        Ok(self.told(self.object.query_and_count(context, view, END, AKEY.to_vec()).await?))
+    }
+
+    fn told(&self, found: ObjQueryKeyReply) -> ArrayStat {
+        let dkey = found.dkey.as_deref().and_then(|dkey| dkey.try_into().ok()).map_or(0, u64::from_le_bytes);
+        let size = match (dkey, found.recx) {
+            (0, _) | (_, None) => 0,
+            (dkey, Some(recx)) => {
+                (dkey - 1).saturating_mul(self.chunk_cells()).saturating_add(recx.idx).saturating_add(recx.nr)
+            }
+        };
+        *self.last_end() = Some((size, found.max_epoch));
+        ArrayStat { size, max_epoch: found.max_epoch, stored: found.records }
+    }
+
+    /// Truncates or extends the array to `size` cells: punches what lies behind, and makes sure that the last cell
+    /// exists. The array's time of change always moves, as ftruncate(2) has it; the first chunk is never punched whole,
+    /// so that this time stays.
+    ///
+    /// # Errors
+    /// As [`Object::update`], [`Object::list_dkeys`].
+    pub async fn set_size(&self, context: &Rc<Context>, view: impl Into<View>, size: u64) -> Result<()> {
+        let view = &view.into();
+        let chunk = self.chunk_cells();
+        // The chunk that will be the last one, and the last cell's index in it.
+        let (last_dkey, last_cell) = match size.checked_sub(1) {
+            Some(last) => (last / chunk + 1, last % chunk),
+            None => (0, 0),
+        };
+        let mut anchor = Anchor::default();
+        let (mut last_exists, mut marked, mut room) = (false, false, 32 * 1024);
+        while !anchor.eof {
+            match self.object.list_dkeys(context, view, &mut anchor, 4096, room).await? {
+                KeyList::TooBig(bytes) => room = bytes,
+                KeyList::Keys(dkeys) => {
+                    let dkeys = dkeys.iter().filter_map(|dkey| dkey.try_into().ok()).map(u64::from_le_bytes);
+                    let cuts = dkeys.filter(|dkey| *dkey != 0 && *dkey >= last_dkey).collect::<Vec<_>>();
+                    last_exists |= cuts.contains(&last_dkey);
+                    marked |= cuts.contains(&1);
+                    let cuts = cuts.into_iter().map(|dkey| self.cut_chunk(context, view, dkey, last_dkey, last_cell));
+                    finish_all(cuts).await?;
+                }
+            }
+        }
+        if size == 0 {
+            // An array that was never written has nothing to cut, but its time moves too.
+            return if marked { Ok(()) } else { self.cut_chunk(context, view, 1, last_dkey, last_cell).await };
+        }
+        if last_exists && self.cell_exists(context, view, last_dkey, last_cell).await? {
+            return Ok(());
+        }
+        let mut cell = vec![0u8; self.cell_bytes as usize];
+        let memory = [UserMemory::of_buffer(&mut cell)];
+        let iod = self.iod(vec![Recx { idx: last_cell, nr: 1 }], self.cell_bytes);
+        self.object.update(context, view, self.conditions(), dkey_of(last_dkey), smallvec![iod], &memory).await
+    }
+
+    /// Removes from a chunk what lies behind the array's new end. Where that is nothing, the cell behind the chunk is
+    /// punched, which nobody reads: it carries the time of the change.
+    async fn cut_chunk(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        dkey: u64,
+        last_dkey: u64,
+        last_cell: u64,
+    ) -> Result<()> {
+        let chunk = self.chunk_cells();
+        let from = if dkey == last_dkey { last_cell + 1 } else { 0 };
+        if from == 0 && dkey != 1 {
+            return self.object.punch_dkey(context, view, 0, dkey_of(dkey).into()).await;
+        }
+        let iod = self.iod(vec![Recx { idx: from, nr: (chunk - from).max(1) }], 0);
+        self.object.update(context, view, self.conditions(), dkey_of(dkey), smallvec![iod], &[]).await
+    }
+
+    /// The first cell at or behind `index` that holds data, if there is one. Two messages in a row at most.
+    ///
+    /// # Errors
+    /// As [`Object::fetch`], [`Object::query_key`].
+    pub async fn next_data(&self, context: &Rc<Context>, view: impl Into<View>, index: u64) -> Result<Option<u64>> {
+        let (view, chunk) = (&view.into(), self.chunk_cells());
+        let dkey = index / chunk + 1;
+        if let Some(first) = self.present(context, view, dkey, index % chunk).await?.first() {
+            return Ok(Some((dkey - 1) * chunk + first.idx));
+        }
+        let found = self.object.query_from(context, view, dkey_of(dkey + 1).into(), AKEY.to_vec()).await?;
+        let dkey = found.dkey.as_deref().and_then(|dkey| dkey.try_into().ok()).map(u64::from_le_bytes);
+        Ok(dkey.zip(found.recx).map(|(dkey, first)| (dkey - 1).saturating_mul(chunk).saturating_add(first.idx)))
+    }
+
+    /// The first cell at or behind `index` that holds no data: behind the array's end at the latest. A message for each
+    /// chunk before it, many at the same time.
+    ///
+    /// # Errors
+    /// As [`Object::fetch`].
+    pub async fn next_hole(&self, context: &Rc<Context>, view: impl Into<View>, index: u64) -> Result<u64> {
+        let (view, chunk) = (&view.into(), self.chunk_cells());
+        let (mut dkey, mut from, mut together) = (index / chunk + 1, index % chunk, 1);
+        loop {
+            let dkeys = dkey..dkey.saturating_add(together);
+            let looks = dkeys.clone().map(|at| self.present(context, view, at, if at == dkey { from } else { 0 }));
+            for (at, present) in dkeys.zip(finish_all_in_order(looks).await?) {
+                let joined = |end: u64, recx: &Recx| if recx.idx <= end { end.max(recx.idx + recx.nr) } else { end };
+                let end = present.iter().fold(from, joined);
+                if end < chunk {
+                    return Ok((at - 1).saturating_mul(chunk).saturating_add(end));
+                }
+                from = 0;
+            }
+            dkey += together;
+            together = (together * 4).min(CONCURRENT_CHUNKS as u64);
+        }
+    }
+
+    /// The extents of a chunk that hold data, from a cell on.
+    async fn present(&self, context: &Rc<Context>, view: &View, dkey: u64, from: u64) -> Result<Vec<Recx>> {
+        let iod = self.iod(vec![Recx { idx: from, nr: self.chunk_cells() - from }], 0);
+        let mut found = self.object.fetch(context, view, 0, dkey_of(dkey), smallvec![iod], &[]).await?;
+        Ok(found.pop().unwrap_or_default().present)
+    }
+
+    async fn cell_exists(&self, context: &Rc<Context>, view: &View, dkey: u64, cell: u64) -> Result<bool> {
+        let iod = self.iod(vec![Recx { idx: cell, nr: 1 }], 0);
+        let found = self.object.fetch(context, view, 0, dkey_of(dkey), smallvec![iod], &[]).await?;
+        // A fetch of sizes names the akey's record size, also for a hole: only present data counts.
+        Ok(found.first().is_some_and(|found| found.size > 0 && !found.present.is_empty()))
+    }
+
+    /// The conditions of every update.
+    fn conditions(&self) -> u64 {
+        if self.object.mode() & OPEN_NEVER_PUNCHED != 0 { flags::COND_NEVER_PUNCHED } else { 0 }
+    }
+
+    fn iod(&self, recxs: Vec<Recx>, size: u64) -> Iod {
+        Iod { akey: AKEY.into(), kind: IodKind::Array, size, recxs, flags: 0 }
+    }
+
+    fn check_lengths(&self, ranges: &[Range], memory: &UserMemory) -> Result<()> {
+        let cells = ranges.iter().try_fold(0u64, |sum, range| sum.checked_add(range.cells));
+        let bytes = cells.and_then(|cells| cells.checked_mul(self.cell_bytes));
+        if bytes != Some(memory.len()) {
+            return Err(Der::INVAL.err(format!(
+                "array {}: {bytes:?} bytes of ranges, {} bytes of memory",
+                self.object.oid(),
+                memory.len()
+            )));
+        }
+        Ok(())
+    }
+
+    /// Cuts ranges at chunk borders; ranges that fall in one chunk become one part, unless they overlap.
+    fn split(&self, ranges: &[Range], memory: Option<&UserMemory>) -> Result<Vec<ChunkPart>> {
+        let tiny = || ranges.iter().filter(|range| range.cells <= TINY_RANGE_CELLS).count();
+        if ranges.len() > TINY_RANGES_MAX && tiny() > TINY_RANGES_MAX {
+            return Err(Der::NOTSUPPORTED.err(format!("more than {TINY_RANGES_MAX} ranges of a few cells in one call")));
+        }
+        let chunk = self.chunk_cells();
+        let mut parts: Vec<ChunkPart> = Vec::new();
+        let mut part_of: HashMap<u64, usize> = HashMap::new();
+        let mut offset = 0;
+        for range in ranges {
+            range.index.checked_add(range.cells).ok_or_else(|| {
+                Der::INVAL.err(format!("array range of {} cells from {} overflows", range.cells, range.index))
+            })?;
+            let (mut index, mut left) = (range.index, range.cells);
+            while left > 0 {
+                let (dkey, idx) = (index / chunk + 1, index % chunk);
+                let nr = left.min(chunk - idx);
+                let recx = Recx { idx, nr };
+                let bytes = nr * self.cell_bytes;
+                let piece = memory.map_or_else(UserMemory::default, |memory| memory.slice(offset, bytes));
+                // In increasing order the targets need no check for overlaps; anything else goes by itself.
+                let joins = |part: &ChunkPart| part.recxs.last().is_some_and(|last| last.idx + last.nr <= idx);
+                match part_of.get(&dkey).filter(|&&at| joins(&parts[at])) {
+                    Some(&at) => {
+                        parts[at].recxs.push(recx);
+                        parts[at].memory.extend(&piece);
+                    }
+                    None => {
+                        part_of.insert(dkey, parts.len());
+                        parts.push(ChunkPart { dkey, recxs: vec![recx], memory: piece });
+                    }
+                }
+                (index, left, offset) = (index + nr, left - nr, offset + bytes);
+            }
+        }
+        Ok(parts)
+    }
+}
+
+fn dkey_of(number: u64) -> Key {
+    Key::from(&number.to_le_bytes())
+}
+
+fn metadata_iod() -> Iod {
+    Iod { akey: AKEY.into(), kind: IodKind::Single, size: METADATA_BYTES as u64, recxs: Vec::new(), flags: 0 }
+}
+
+/// Runs all to their end, so that none touches the caller's memory afterwards; the first error, if there is one.
+async fn finish_all<T>(work: impl IntoIterator<Item = impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
+    let stream = futures_util::stream::iter(work).buffer_unordered(CONCURRENT_CHUNKS);
+    stream.collect::<Vec<_>>().await.into_iter().collect()
+}
+
+async fn finish_all_in_order<T>(work: impl IntoIterator<Item = impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
+    let stream = futures_util::stream::iter(work).buffered(CONCURRENT_CHUNKS);
+    stream.collect::<Vec<_>>().await.into_iter().collect()
+}

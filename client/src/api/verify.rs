@@ -1,0 +1,308 @@
+//! Object verification: every shard reads all its data, and replicas are compared by digest.
+//!
+//! Of an erasure-coded one all shards must know the same keys, records and single values; and what each has of a row must follow
+//! from what the others have. That is computed here, so all data travels.
+
+use crate::object::anchor::Anchor;
+use crate::object::handle::{Object, ShardRequest};
+use crate::object::route::Route;
+use crate::object::split::Akeys;
+use crate::read::fetch::Whom;
+use crate::runtime::context::Context;
+use crate::runtime::memory::UserMemory;
+use crate::tx::view::View;
+use daos_common::{Der, Epoch, Error, Iod, IodKind, Keys, Recx, Result, flags};
+use daos_erasure::Codec;
+use daos_wire::object::{KEY_MAX_BYTES, ListKind, Listed, ObjVerifyReply, ObjVerifyRequest};
+use daos_wire::{Opcode, decode, encode};
+use smallvec::smallvec;
+use std::rc::Rc;
+
+/// Dkeys that are listed at once.
+const DKEYS_AT_ONCE: u32 = 512;
+/// Data that is compared at once, of an erasure-coded object.
+const WINDOW_BYTES: u64 = 4 << 20;
+/// How often an object is verified as it is now, if that can't be read to the end.
+const TURNS: u32 = 5;
+/// A key that every kind of object can have.
+const ANY_KEY: [u8; 8] = [0; 8];
+
+/// What a verification has read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Verified {
+    /// Akeys, each counted once per replica.
+    pub akeys: u64,
+    /// Bytes of data.
+    pub bytes: u64,
+    /// Sum of the hashes; the same in all replicas.
+    sum: u128,
+}
+
+impl Object {
+    /// Reads everything that the object holds at `epoch` (0 or 2^64-1: now), on all its shards, and compares replicas.
+    /// An object without data is sound.
+    ///
+    /// # Errors
+    /// `MISMATCH`: replicas differ; `IO`, `CSUM`, `DF_INVAL`: damage that reading has found; `DATA_LOSS`: no shard of a
+    /// group is in service; `TX_RESTART`: versions of that epoch are merged; `UNREACH`; `TIMEDOUT`.
+    pub async fn verify(&self, context: &Rc<Context>, epoch: Epoch) -> Result<Verified> {
+        if !matches!(epoch, 0 | Epoch::MAX) {
+            return self.verify_at(context, epoch).await;
+        }
+        let mut turns = 1;
+        loop {
+            let now = self.verify_part(context, Route::Group(0), 0, &ANY_KEY, (Vec::new(), 0)).await?.epoch;
+            match self.verify_at(context, now).await {
+                // It took so long that versions of that epoch are merged.
+                Err(error) if error.code() == Der::TX_RESTART && turns < TURNS => turns += 1,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    async fn verify_at(&self, context: &Rc<Context>, epoch: Epoch) -> Result<Verified> {
+        let layout = self.layout()?;
+        if let Some(codec) = self.codec() {
+            let mut total = Verified::default();
+            for group in 0..layout.groups {
+                let shards = layout.group(group).iter().filter(|place| !place.failed && !place.rebuilding);
+                let shards: Vec<u32> = shards.map(|place| place.shard).collect();
+                if shards.len() < layout.needed as usize {
+                    let text = format!("object {}: {} shards of group {group} to verify", self.oid(), shards.len());
+                    return Err(Der::DATA_LOSS.err(text));
+                }
+                Coded { object: self, context, codec, epoch, first: group * layout.group_size, shards }
+                    .verify(&mut total)
+                    .await?;
+            }
+            return Ok(total);
+        }
+        let mut total = Verified::default();
+        for group in 0..layout.groups {
+            let mut first: Option<(u32, Verified)> = None;
+            for place in layout.group(group).iter().filter(|place| !place.failed && !place.rebuilding) {
+                let found = self.verify_shard(context, epoch, place.shard).await?;
+                total.akeys += found.akeys;
+                total.bytes += found.bytes;
+                match first {
+                    Some((shard, other)) if other != found => {
+                        let (oid, second) = (self.oid(), place.shard);
+                        return Err(Der::MISMATCH.err(format!("object {oid}: shards {shard} and {second} differ")));
+                    }
+                    _ => first = first.or(Some((place.shard, found))),
+                }
+            }
+            if first.is_none() {
+                return Err(Der::DATA_LOSS.err(format!("object {}: no shard of group {group} to verify", self.oid())));
+            }
+        }
+        Ok(total)
+    }
+
+    async fn verify_shard(&self, context: &Rc<Context>, epoch: Epoch, shard: u32) -> Result<Verified> {
+        let route = Route::Shard(shard);
+        let (mut anchor, mut found) = (Anchor::default(), Verified::default());
+        while !anchor.eof {
+            let (what, limit) = (ListKind::Dkeys, DKEYS_AT_ONCE);
+            let listed =
+                self.list(context, &epoch.into(), route, what, Vec::new(), &anchor, limit, KEY_MAX_BYTES).await?;
+            let Listed::Keys(dkeys) = listed.entries else { return Err(self.malformed()) };
+            for dkey in dkeys.iter() {
+                let mut from = (Vec::new(), 0);
+                loop {
+                    let part = self.verify_part(context, route, epoch, dkey, from).await?;
+                    found.akeys += part.akeys;
+                    found.bytes += part.bytes;
+                    found.sum = found.sum.wrapping_add(part.sum);
+                    match part.next {
+                        Some(next) => from = next,
+                        None => break,
+                    }
+                }
+            }
+            anchor.position = listed.anchor;
+            anchor.eof = listed.eof;
+        }
+        Ok(found)
+    }
+
+    async fn verify_part(
+        &self,
+        context: &Rc<Context>,
+        route: Route,
+        epoch: Epoch,
+        dkey: &[u8],
+        (akeys_anchor, record): (Vec<u8>, u64),
+    ) -> Result<ObjVerifyReply> {
+        let request = ShardRequest::new(route, Opcode::ObjVerify, 0, epoch);
+        let encode = |header| {
+            let (dkey, akeys_anchor) = (dkey.to_vec(), akeys_anchor.clone());
+            encode(&ObjVerifyRequest { header, dkey, akeys_anchor, record })
+        };
+        let reply: ObjVerifyReply = decode(self.call_shard(context, request, encode).await?.message.body())?;
+        Ok(reply)
+    }
+}
+
+/// A group of an erasure-coded object.
+struct Coded<'a> {
+    object: &'a Object,
+    context: &'a Rc<Context>,
+    codec: &'a Codec,
+    epoch: Epoch,
+    /// Its first shard.
+    first: u32,
+    /// Those that are whole.
+    shards: Vec<u32>,
+}
+
+impl Coded<'_> {
+    async fn verify(&self, total: &mut Verified) -> Result<()> {
+        let mut dkeys = Anchor::default();
+        while !dkeys.eof {
+            for dkey in self.keys(ListKind::Dkeys, b"", &mut dkeys).await?.iter() {
+                let mut akeys = Anchor::default();
+                while !akeys.eof {
+                    for akey in self.keys(ListKind::Akeys, dkey, &mut akeys).await?.iter() {
+                        total.akeys += 1;
+                        total.bytes += self.akey(dkey, akey).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn differ(&self, shard: u32, what: &str) -> Error {
+        let (oid, first) = (self.object.oid(), self.shards[0]);
+        Der::MISMATCH.err(format!("object {oid}: shards {first} and {shard} differ in {what}"))
+    }
+
+    /// The next keys, which all shards must have.
+    async fn keys(&self, what: ListKind, dkey: &[u8], anchor: &mut Anchor) -> Result<Keys> {
+        let mut first = None;
+        for shard in &self.shards {
+            let (view, route) = (View::At(self.epoch), Route::Shard(*shard));
+            let listed = self.object.list(
+                self.context,
+                &view,
+                route,
+                what.clone(),
+                dkey.to_vec(),
+                anchor,
+                DKEYS_AT_ONCE,
+                KEY_MAX_BYTES,
+            );
+            let listed = listed.await?;
+            match &first {
+                None => first = Some(listed),
+                Some(other) if other.entries != listed.entries => return Err(self.differ(*shard, "their keys")),
+                Some(_) => {}
+            }
+        }
+        let Some(first) = first else { return Ok(Keys::default()) };
+        (anchor.position, anchor.eof) = (first.anchor, first.eof);
+        match first.entries {
+            Listed::Keys(keys) => Ok(keys),
+            _ => Err(self.object.malformed()),
+        }
+    }
+
+    /// Compares an akey; bytes of its data.
+    async fn akey(&self, dkey: &[u8], akey: &[u8]) -> Result<u64> {
+        let (mut anchor, mut done, mut bytes) = (Anchor::default(), 0, 0);
+        while !anchor.eof {
+            let (view, keys) = (View::At(self.epoch), (dkey.to_vec(), akey.to_vec()));
+            let listed =
+                self.object.list_recxs(self.context, &view, keys.0, keys.1, None, false, &mut anchor, DKEYS_AT_ONCE);
+            for extent in listed.await?.recxs {
+                if extent.recx == (Recx { idx: 0, nr: 1 }) && self.is_single(dkey, akey, extent.size).await? {
+                    return Ok(extent.size);
+                }
+                let end = extent.recx.idx + extent.recx.nr;
+                done = done.max(extent.recx.idx);
+                while done < end {
+                    // Whole stripes, but not much at once.
+                    let stripe = self.codec.stripes().records();
+                    let records = (WINDOW_BYTES / extent.size.max(1) / stripe).max(1) * stripe;
+                    let window = Recx { idx: done / stripe * stripe, nr: records };
+                    bytes += self.rows(dkey, akey, extent.size, window).await?;
+                    done = window.idx + window.nr;
+                }
+            }
+        }
+        Ok(bytes)
+    }
+
+    /// Whether an akey has a single value; then all shards must have it.
+    async fn is_single(&self, dkey: &[u8], akey: &[u8], size: u64) -> Result<bool> {
+        let iod = Iod { akey: akey.into(), kind: IodKind::Single, size, recxs: Vec::new(), flags: 0 };
+        let mut first = None;
+        for shard in &self.shards {
+            let found = self.read(*shard, false, dkey, &iod, size).await?;
+            match &first {
+                None if found.0 == 0 => return Ok(false),
+                None => first = Some(found),
+                Some(other) if *other != found => return Err(self.differ(*shard, "a single value")),
+                Some(_) => {}
+            }
+        }
+        Ok(true)
+    }
+
+    /// Compares what shards know of whole stripes, and what they have of them.
+    async fn rows(&self, dkey: &[u8], akey: &[u8], size: u64, window: Recx) -> Result<u64> {
+        let stripes = self.codec.stripes();
+        let iod = |recxs| Iod { akey: akey.into(), kind: IodKind::Array, size, recxs, flags: 0 };
+        let (whole, rows) = (iod(vec![window]), stripes.whole_rows(window));
+        let (mut known, mut records, mut all) = (None, 0, Vec::new());
+        for shard in &self.shards {
+            let (_, present, _) = self.read(*shard, false, dkey, &whole, 0).await?;
+            match &known {
+                None => {
+                    records = present.iter().map(|recx| recx.nr).sum();
+                    known = Some(present);
+                }
+                Some(other) if *other != present => return Err(self.differ(*shard, "their records")),
+                Some(_) => {}
+            }
+            let index = shard - self.first;
+            let recxs = match index < stripes.columns() {
+                true => stripes.in_column(index, rows.clone()).map(|cell| cell.recx).collect(),
+                false => vec![Recx { idx: rows.start, nr: rows.end - rows.start }],
+            };
+            let (of_parity, room) = (index >= stripes.columns(), (rows.end - rows.start) * size);
+            all.push((index, self.read(*shard, of_parity, dkey, &iod(recxs), room).await?.2));
+        }
+        let all: Vec<(u32, &[u8])> = all.iter().map(|(index, rows)| (*index, rows.as_slice())).collect();
+        let (enough, rest) = all.split_at(stripes.columns() as usize);
+        for (index, rows) in rest {
+            if self.codec.restore(*index, enough)?[..] != rows[..] {
+                let (oid, shard, idx) = (self.object.oid(), self.first + index, window.idx);
+                let text =
+                    format!("object {oid}: shard {shard} doesn't follow from the others in the rows of record {idx}");
+                return Err(Der::MISMATCH.err(text));
+            }
+        }
+        Ok(records * size)
+    }
+
+    /// Size, present parts and bytes of what a shard has itself; without room, of what it knows.
+    async fn read(
+        &self,
+        shard: u32,
+        of_parity: bool,
+        dkey: &[u8],
+        iod: &Iod,
+        room: u64,
+    ) -> Result<(u64, Vec<Recx>, Vec<u8>)> {
+        let mut buffer = vec![0; room as usize];
+        let akeys =
+            Akeys { iods: smallvec![iod.clone()], rooms: smallvec![room], data: UserMemory::of_buffer(&mut buffer) };
+        let whom = Whom { route: Route::Shard(shard), of_parity, has_substitute: false };
+        let (view, flags) = (View::At(self.epoch), if room > 0 { flags::HERE } else { 0 });
+        let (mut found, _) = self.object.fetch_shard(self.context, &view, (flags, whom), dkey, &akeys).await?;
+        let found = found.pop().unwrap_or_default();
+        Ok((found.size, found.present, buffer))
+    }
+}

@@ -1,0 +1,331 @@
+//! Commits of transactions: parts by target, the leader, retries.
+//!
+//! The parts are made anew for every attempt, by the newest pool map. An attempt whose answer was lost may have taken
+//! effect; every target that took part in it knows then, so that another leader answers as the first would have.
+//!
+//! What is written to a replicated object is in the part of every replica, what was read of it in that of every whole one: each
+//! knows of all changes before they are acknowledged, and each speaks for the others if they are lost. Shards of erasure-coded
+//! objects get all changes, too, but each only its part of the data ([`crate::commit::parity`]). A change outside any
+//! transaction is one of its own then ([`Object::change_replicas`]).
+
+use super::parity::ShardPart;
+use super::staging::{Draft, Staging, UNSTAGED_MAX_BYTES, Update};
+use super::{parity, read_only};
+use crate::container::handle::Container;
+use crate::object::handle::Object;
+use crate::object::route;
+use crate::object::route::{Route, beyond_redundancy};
+use crate::pool::targets::TargetRequest;
+use crate::read::fetch::DAMAGED_MAX;
+use crate::rpc::retry::Retry;
+use crate::runtime::context::Context;
+use crate::runtime::operation::Operation;
+use crate::tx::sets::{Change, Committing, Layouts, Write};
+use crate::tx::transaction::{RESTARTS_MAX, Transaction, pause_before};
+use daos_common::checksum::Sums;
+use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
+use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags};
+use daos_wire::tx::{
+    PARTS_MAX_BYTES, Peek, Precondition, ReadScope, TxCommitReply, TxCommitRequest, TxGroup, TxHeader, TxRead,
+    TxTarget, TxWrite, encode_parts,
+};
+use daos_wire::{Opcode, decode, encode};
+use rustc_hash::FxHashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// Commits, and gives the epoch. Targets that know the operation have carried it out.
+pub(crate) async fn commit(
+    context: &Rc<Context>,
+    container: &Arc<Container>,
+    work: &mut Committing,
+    operation: &Operation,
+) -> Result<Epoch> {
+    let presumes = work.reads.iter().any(|read| read.scope.is_presumed());
+    let has_to_read = || Der::TX_RESTART.err("an engine of an older version can't check what a transaction presumes");
+    if context.lacks_preconditions.get() && presumes {
+        return Err(has_to_read());
+    }
+    let (mut retry, mut is_first) = (Retry::patient(context), true);
+    loop {
+        let (map_version, mut drafts) = match parts(container, work) {
+            Err(error) if error.code() == Der::UNREACH => {
+                Box::pin(container.pool.look_for_map(context)).await;
+                retry.patiently(context, error).await.map_err(beyond_redundancy)?;
+                continue;
+            }
+            parts => parts?,
+        };
+        let large = drafts.iter().map(Draft::large_bytes).sum();
+        check_size(large)?;
+        if std::mem::take(&mut is_first) && large > UNSTAGED_MAX_BYTES {
+            let staging = Staging { context, container, operation: operation.id(), timeout: retry.remaining() / 2 };
+            Box::pin(staging.run(&mut drafts)).await;
+        }
+        let staged: u64 = drafts.iter().map(Draft::staged_bytes).sum();
+        let (parts, payload) = encode_parts(drafts.into_iter().map(Draft::finish))?;
+        // It has to fit when it is sent again, too.
+        check_size(staged + payload.len() as u64)?;
+        let leader = parts.first().map(|place| place.target).ok_or_else(|| Der::INVAL.err("nothing to commit"))?;
+        let header = TxHeader {
+            pool: container.pool.uuid,
+            cont_handle: container.handle,
+            map_version,
+            tx: operation.transaction(),
+            operation: operation.id(),
+            read_epoch: work.read_epoch,
+            read_version: work.read_version,
+            waits: work.waits,
+        };
+        let body = encode(&TxCommitRequest { header, parts, peek: peek(work) })?;
+        let (payload, timeout) = ([payload.as_slice()], retry.remaining());
+        let request = TargetRequest {
+            to: leader,
+            others: &|| false,
+            writes_back: false,
+            opcode: Opcode::TxCommit,
+            body,
+            payload: &payload,
+            timeout,
+        };
+        let sent = context.send_to_target(&container.pool, request).await;
+        let error = match sent {
+            Ok(reply) => {
+                let TxCommitReply { epoch, instead } = decode(reply.message.body())?;
+                if instead.is_empty() {
+                    return Ok(epoch);
+                }
+                work.instead = instead;
+                return Err(
+                    Der::TX_RESTART.err("a dkey isn't as the transaction presumes, or another one is at work on it")
+                );
+            }
+            Err(error) if matches!(error.code(), Der::PROTO | Der::NOTSUPPORTED) && presumes => {
+                context.lacks_preconditions.set(true);
+                return Err(has_to_read());
+            }
+            Err(error) => error.at(format_args!("transaction {}", operation.transaction())),
+        };
+        if !Box::pin(container.pool.was_stale(context, map_version, &error)).await? {
+            Box::pin(container.pool.back_off(context, &mut retry, error)).await?;
+        }
+    }
+}
+
+/// What to ask for in case of a refusal: the dkeys that a transaction presumes are taken to be alike.
+fn peek(work: &Committing) -> Option<Peek> {
+    work.reads.iter().find_map(|read| match &read.scope {
+        ReadScope::Presumed { precondition: Precondition::Begins { akey, bytes, .. }, .. } => {
+            Some(Peek { akey: akey.clone(), bytes: bytes.len() as u64 })
+        }
+        _ => None,
+    })
+}
+
+fn check_size(bytes: u64) -> Result<()> {
+    if bytes > PARTS_MAX_BYTES as u64 {
+        return Err(Der::REC2BIG.err(format!("a transaction of {bytes} bytes; at most {PARTS_MAX_BYTES}")));
+    }
+    Ok(())
+}
+
+impl Object {
+    /// Changes all replicas, or none, as this operation.
+    ///
+    /// # Errors
+    /// As [`Object::update`]; `REC2BIG`: more than a transaction may hold.
+    pub(crate) async fn change_replicas(
+        &self,
+        context: &Rc<Context>,
+        mut operation: Operation,
+        route: Route,
+        change: Change,
+    ) -> Result<()> {
+        let mut writes = vec![Write { oid: self.oid(), route, change }];
+        let (mut damaged, mut restarts) = (0, 0);
+        let epoch = loop {
+            let (reads, parity, instead) = (Vec::new(), Vec::new(), Vec::new());
+            let layouts = Layouts::from_iter([(self.oid(), self.current_layout().into_owned())]);
+            let mut work =
+                Committing { read_epoch: 0, read_version: 0, reads, writes, layouts, parity, waits: true, instead };
+            let outcome = match parity::complete(context, self.container(), &mut work).await {
+                Ok(()) => commit(context, self.container(), &mut work, &operation).await,
+                Err(error) => Err(error),
+            };
+            match outcome {
+                Err(error) if error.code() == Der::CSUM && damaged < DAMAGED_MAX => {
+                    tracing::warn!("{error}; it is sent again");
+                    damaged += 1;
+                }
+                // Something in the same rows has changed in between.
+                Err(error) if error.code() == Der::TX_RESTART && restarts < RESTARTS_MAX => {
+                    restarts += 1;
+                    let pause = pause_before(restarts as u32, Uuid::new_v4().as_u64_pair().0);
+                    context.runtime().sleep(pause).await;
+                }
+                outcome => break outcome?,
+            }
+            (writes, operation) = (work.writes, Operation::begin(context));
+        };
+        self.container().see_epoch(epoch);
+        Ok(())
+    }
+}
+
+/// Places anew what was placed by an older pool map than the newest; the oldest version that any is of then.
+fn renew(container: &Container, layouts: &mut Layouts) -> Result<u32> {
+    let newest = container.pool.map_version();
+    for (oid, layout) in layouts.iter_mut().filter(|(_, layout)| layout.version < newest) {
+        *layout = route::place(container, *oid)?;
+    }
+    Ok(layouts.values().map(|layout| layout.version).min().unwrap_or(newest))
+}
+
+fn address(oid: ObjectId, place: &ShardPlace) -> (TxTarget, UnitOid) {
+    let target = TxTarget { rank: place.rank, target: place.index };
+    (target, UnitOid { oid, shard: place.shard, layout: LAYOUT_VERSION })
+}
+
+/// A redundancy group of an object.
+#[derive(Clone, Copy)]
+struct Group {
+    oid: ObjectId,
+    index: u32,
+    /// [`TxGroup::needed`].
+    needed: u32,
+}
+
+impl Group {
+    fn of(layout: &Layout, oid: ObjectId, route: Route) -> Group {
+        Group { oid, index: route::group_of(layout, route).0, needed: layout.needed }
+    }
+}
+
+/// The parts of a transaction, and where they are.
+#[derive(Default)]
+struct Parts {
+    parts: Vec<Draft>,
+    index_of: FxHashMap<TxTarget, usize>,
+    groups: FxHashMap<(ObjectId, u32), TxGroup>,
+}
+
+impl Parts {
+    /// The part of a shard's target, which speaks for the shard's group unless the shard is incomplete.
+    fn of(&mut self, target: TxTarget, group: Group, place: &ShardPlace) -> &mut Draft {
+        let number = self.groups.len() as u32;
+        let group = *self.groups.entry((group.oid, group.index)).or_insert(TxGroup { number, needed: group.needed });
+        let index = *self.index_of.entry(target).or_insert_with(|| {
+            self.parts.push(Draft::new(target));
+            self.parts.len() - 1
+        });
+        let draft = &mut self.parts[index];
+        if !place.rebuilding && !draft.groups.contains(&group) {
+            draft.groups.push(group);
+        }
+        draft
+    }
+}
+
+/// The version of the pool map, and the parts by target: that of the first write first.
+fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft>)> {
+    let version = renew(container, &mut work.layouts)?;
+    let mut parts = Parts::default();
+    let with_punch = if is_removal(work) { flags::WITH_PUNCH } else { 0 };
+    for write in &work.writes {
+        let (stripes, data) = (container.stripes(write.oid), &write.change.memory());
+        let sums = match (&write.change, container.scheme, stripes) {
+            (Change::Update { iods, .. }, Some(scheme), None) => {
+                Some(Sums::of(scheme, iods, &data.as_slices(data.len()))?)
+            }
+            _ => None,
+        };
+        let layout = &work.layouts[&write.oid];
+        let group = Group::of(layout, write.oid, write.route);
+        for place in route::replicas(layout, write.oid, write.route)? {
+            let (target, oid) = address(write.oid, &place);
+            let (draft, index) = (parts.of(target, group, &place), place.shard % layout.group_size);
+            let share = stripes.map(|stripes| ShardPart { oid, index, stripes, scheme: container.scheme });
+            match &write.change {
+                Change::Update { dkey, flags, iods, .. } => {
+                    let flags = checked(*flags, place.rebuilding) | with_punch;
+                    let update = Update { oid, dkey, flags, iods, elsewhere: false, data };
+                    match share {
+                        Some(share) => share.of_update(&update, draft)?,
+                        None => draft.add(&update, sums.clone()),
+                    }
+                }
+                Change::Punch { dkeys, akeys, flags } => {
+                    let flags = checked(*flags, place.rebuilding);
+                    let punch = TxWrite::Punch { oid, dkeys: dkeys.clone(), akeys: akeys.clone(), flags };
+                    match share {
+                        Some(share) => share.of_punch(punch, &mut draft.part.writes),
+                        None => draft.part.writes.push(punch),
+                    }
+                }
+            }
+        }
+    }
+    for parity in &work.parity {
+        let Some(stripes) = container.stripes(parity.oid) else { continue };
+        let layout = &work.layouts[&parity.oid];
+        let group = Group::of(layout, parity.oid, parity.route);
+        for place in route::replicas(layout, parity.oid, parity.route)? {
+            let (target, oid) = address(parity.oid, &place);
+            let share = ShardPart { oid, index: place.shard % layout.group_size, stripes, scheme: container.scheme };
+            share.of_parity(parity, parts.of(target, group, &place))?;
+        }
+    }
+    for read in &work.reads {
+        let layout = &work.layouts[&read.oid];
+        let group = Group::of(layout, read.oid, read.route);
+        for place in route::replicas(layout, read.oid, read.route)?.iter().filter(|place| !place.rebuilding) {
+            let (target, oid) = address(read.oid, place);
+            parts.of(target, group, place).part.reads.push(TxRead { oid, scope: read.scope.clone() });
+        }
+    }
+    Ok((version, parts.parts))
+}
+
+/// Whether a transaction punches something and writes little else, as the removal of a file with its bookkeeping does.
+fn is_removal(work: &Committing) -> bool {
+    const WRITTEN_MAX_BYTES: u64 = 4096;
+    work.writes.iter().any(|write| matches!(write.change, Change::Punch { .. }))
+        && work.writes.iter().map(|write| write.change.memory().len()).sum::<u64>() <= WRITTEN_MAX_BYTES
+}
+
+/// The flags of a write for a shard; one that is `incomplete` can't check conditions.
+fn checked(flags: u64, incomplete: bool) -> u64 {
+    if incomplete { flags & !flags::COND_MASK } else { flags }
+}
+
+impl Transaction {
+    /// Commits it.
+    ///
+    /// # Errors
+    /// `ALREADY`: it is committed; `INPROGRESS`: its commit is under way; `NO_PERM`: it was aborted, or failed and was
+    /// not restarted; `TX_RESTART`: something that it read has changed, restart it; `TIMEDOUT`,
+    /// `UNREACH`: whether it took effect is not known; `NOSPACE`; `NO_HDL`: the container was closed. It ends
+    /// with any of them but `ALREADY`, `INPROGRESS`, `NO_PERM` and `TX_RESTART`.
+    pub async fn commit(&self, context: &Rc<Context>) -> Result<()> {
+        let Some(mut committing) = self.state().begin_commit(self.fixed.is_some())? else { return Ok(()) };
+        let outcome = match self.container.upgrade() {
+            Some(container) if committing.writes.is_empty() => {
+                Box::pin(read_only::validate(context, &container, &committing)).await.map(|()| committing.read_epoch)
+            }
+            Some(container) => {
+                let operation = Operation::begin(context);
+                match parity::complete(context, &container, &mut committing).await {
+                    Ok(()) => commit(context, &container, &mut committing, &operation).await,
+                    Err(error) => Err(error),
+                }
+            }
+            None => Err(Der::NO_HDL.err("the container was closed")),
+        };
+        self.state().end_commit(&outcome, committing.instead);
+        if let (Ok(epoch), Some(container)) = (&outcome, self.container.upgrade()) {
+            container.see_epoch(*epoch);
+        }
+        outcome.map(drop)
+    }
+}

@@ -1,0 +1,8 @@
+//! Container handles, object classes and object IDs.
+
+pub mod class;
+pub mod clocks;
+pub(crate) mod epochs;
+pub mod handle;
+pub mod oid;
+pub mod placement;

@@ -1,0 +1,89 @@
+//! Making object ids: the class from the caller, or from the container's redundancy and the pool's size.
+
+use super::handle::Container;
+use crate::pool::handle::Pool;
+use crate::runtime::context::Context;
+use daos_common::oclass::{ObjectClass, Surroundings};
+use daos_common::pool_map::DomainKind;
+use daos_common::props::{Prop, PropValue, co, po};
+use daos_common::{Der, ObjectId, Result, oclass, props};
+use std::rc::Rc;
+
+impl Container {
+    /// The id for the 96 user bits in `user` (`daos_obj_generate_oid`): type `otype`, class `class`, or one chosen for
+    /// the type and `hints` when that is 0.
+    ///
+    /// # Errors
+    /// `INVAL`: no such type or class, or the pool is too small for it. A class that was registered in the container and
+    /// that this process has not seen yet is asked for: as [`Container::query`].
+    pub fn generate_oid(&self, user: ObjectId, otype: u8, class: u32, hints: u32) -> Result<ObjectId> {
+        oclass::generate_oid(user, otype, self.resolve_class(class)?, hints, &self.surroundings()?)
+    }
+
+    /// That an object may be opened; whether it may be written only if it exists. That is so of a class below the redundancy factor in
+    /// a container of the first release, which may have such objects.
+    ///
+    /// # Errors
+    /// `INVAL`: its class is below the factor of any other container.
+    pub(crate) fn check_class(&self, oid: ObjectId) -> Result<bool> {
+        match self.check_factor(oid) {
+            Ok(()) => Ok(false),
+            Err(error) if self.enforces_factor() => Err(error),
+            Err(_) => Ok(true),
+        }
+    }
+
+    fn enforces_factor(&self) -> bool {
+        props::unpack_status(self.number_prop(co::STATUS).unwrap_or(0)).1 & props::STATUS_ENFORCES_FACTOR != 0
+    }
+
+    /// That an object's class tolerates as many failures as the redundancy factor says.
+    ///
+    /// # Errors
+    /// `INVAL`.
+    pub(crate) fn check_factor(&self, oid: ObjectId) -> Result<()> {
+        let factor = self.number_prop(co::REDUN_FAC).unwrap_or(0);
+        match ObjectClass::from_id(oid.class()) {
+            Ok(class) if u64::from(class.tolerated_failures()) < factor => Err(Der::INVAL.err(format!(
+                "object class {class} survives {} failures, but the container has rd_fac {factor}; choose another class, or a \
+                 container with a lower rd_fac",
+                class.tolerated_failures()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// What decides the classes of its objects: the pool as it was when the container was made, so that an id made again is the same.
+    pub(crate) fn surroundings(&self) -> Result<Surroundings> {
+        let factor = u32::try_from(self.number_prop(co::REDUN_FAC).unwrap_or(0)).unwrap_or(0);
+        Ok(self.placer()?.surroundings(factor, self.reserved_targets))
+    }
+}
+
+impl Pool {
+    /// Names the first object of a container that is to be created with `props`, unless they do: layouts such as PYTHON's
+    /// start from it.
+    ///
+    /// # Errors
+    /// `INVAL`: the pool is too small for the redundancy factor; as [`Pool::query`].
+    pub(crate) async fn add_root(&self, context: &Rc<Context>, props: &mut Vec<Prop>) -> Result<()> {
+        if props::get(props, co::ROOTS).is_none() {
+            let level = DomainKind::of_property(props::number(props, co::REDUN_LVL));
+            let factor = match props::get(props, co::REDUN_FAC) {
+                Some(_) => props::number(props, co::REDUN_FAC),
+                None => props::number(&self.query(context, false, vec![po::REDUN_FAC]).await?.props, po::REDUN_FAC),
+            };
+            let factor = u32::try_from(factor).unwrap_or(0);
+            let surroundings = Surroundings::of_pool(&self.map(), level, factor, reserved_targets());
+            let root = oclass::generate_oid(ObjectId::default(), 0, 0, 0, &surroundings)?;
+            let roots = [root, ObjectId::default(), ObjectId::default(), ObjectId::default()];
+            props.push(Prop { number: co::ROOTS, value: PropValue::Bytes(props::pack_roots(&roots)) });
+        }
+        Ok(())
+    }
+}
+
+/// What the environment says of targets that "as many as fit" leaves free.
+pub(crate) fn reserved_targets() -> u32 {
+    std::env::var("D_GX_RESERVED").ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0)
+}

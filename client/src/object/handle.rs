@@ -1,0 +1,269 @@
+//! Objects: opening, the layout over targets, requests to shards.
+//!
+//! An [`Object`] caches its layout for one version of the pool map; a request that a target answers with STALE makes
+//! the pool fetch its map, and the object is placed anew. What is read of a replicated object comes from the first replica
+//! that answers with sound data. Small reads begin with the leader, which knows of outcomes first; large ones with any, so that
+//! all share the load. Changes of one are transactions ([`crate::commit::send`]), and so they are of an erasure-coded one
+//! ([`crate::commit::parity`]), whose arrays are read from several shards ([`crate::read::ec`]).
+
+use super::listed_keys::ListedKeys;
+use super::route::{Route, beyond_redundancy, changes_by_transaction, pick, pick_but, place};
+use crate::container::handle::Container;
+use crate::pool::targets::TargetRequest;
+use crate::rpc::retry::Retry;
+use crate::runtime::context::Context;
+use crate::runtime::fork::Shared;
+use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace, dkey_hash};
+use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags, hash};
+use daos_erasure::Codec;
+use daos_fabric::Reply;
+use daos_wire::Opcode;
+use daos_wire::object::ObjHeader;
+use daos_wire::tx::TxTarget;
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Opened for reading (`DAOS_OO_RO`).
+pub const OPEN_RO: u32 = 1 << 1;
+/// Opened for reading and writing (`DAOS_OO_RW`).
+pub const OPEN_RW: u32 = 1 << 2;
+/// Opened exclusively (`DAOS_OO_EXCL`).
+pub const OPEN_EXCLUSIVE: u32 = 1 << 3;
+/// Listings of its dkeys may miss what others change while they go on, and take fewer messages. For libdfs: in no header.
+pub const OPEN_LIST_AHEAD: u32 = 1 << 31;
+/// In no header, for directories of libdfs: the object's newest epoch is the one at which a dkey was last created or punched.
+pub const OPEN_KEYS_EPOCH: u32 = 1 << 30;
+/// In no header, for files of libdfs: writes to the array fail with NONEXIST once it has been punched.
+pub const OPEN_NEVER_PUNCHED: u32 = 1 << 29;
+
+/// An open object.
+pub struct Object {
+    pub(crate) container: Arc<Container>,
+    pub(crate) oid: ObjectId,
+    mode: u32,
+    /// By the pool map of its opening: as long as that holds, no lock is taken.
+    first: Arc<Layout>,
+    layout: Shared<Arc<Layout>>,
+    /// If it is erasure-coded.
+    codec: Option<Codec>,
+    /// Dkeys that a listing has yet to ask for.
+    pub(crate) ahead: Shared<Option<Box<ListedKeys>>>,
+    /// It is written only if it was before, and that isn't known yet ([`Container::check_class`]).
+    pub(crate) must_exist: AtomicBool,
+}
+
+/// A request to one shard.
+pub(crate) struct ShardRequest<'a> {
+    /// Whether the target may write to the caller's memory.
+    pub(crate) writes_back: bool,
+    pub(crate) route: Route,
+    pub(crate) opcode: Opcode,
+    pub(crate) flags: u64,
+    pub(crate) epoch: Epoch,
+    pub(crate) payload: &'a [&'a [u8]],
+    /// It is about the parity that the shard has.
+    pub(crate) of_parity: bool,
+    /// Others can make up for the shard: one that isn't there or is silent isn't waited for.
+    pub(crate) has_substitute: bool,
+}
+
+impl ShardRequest<'_> {
+    /// One without payload, whose answer comes in a message.
+    pub(crate) fn new(route: Route, opcode: Opcode, flags: u64, epoch: Epoch) -> Self {
+        let (of_parity, has_substitute) = (false, false);
+        ShardRequest { route, opcode, flags, epoch, payload: &[], writes_back: false, of_parity, has_substitute }
+    }
+}
+
+impl Object {
+    /// Opens an object; sends nothing.
+    ///
+    /// # Errors
+    /// `INVAL`: no such class, the pool is too small for it, or it is below the container's redundancy factor.
+    pub fn open(container: &Arc<Container>, oid: ObjectId, mode: u32) -> Result<Arc<Object>> {
+        // libdfs chooses the classes of new objects itself, and its old ones may be empty.
+        let must_exist = container.check_class(oid)? && mode & (OPEN_KEYS_EPOCH | OPEN_NEVER_PUNCHED) == 0;
+        let object = Object::at(container, oid, mode, place(container, oid)?);
+        object.must_exist.store(must_exist, Ordering::Relaxed);
+        Ok(object)
+    }
+
+    /// Opens one that was placed before, by any pool map.
+    pub(crate) fn at(container: &Arc<Container>, oid: ObjectId, mode: u32, layout: Arc<Layout>) -> Arc<Object> {
+        let codec = container.stripes(oid).map(Codec::new);
+        Arc::new(Object {
+            container: container.clone(),
+            oid,
+            mode,
+            first: layout.clone(),
+            layout: Shared::new(layout),
+            codec,
+            ahead: Shared::new(None),
+            must_exist: AtomicBool::new(false),
+        })
+    }
+
+    /// Its container.
+    pub fn container(&self) -> &Arc<Container> {
+        &self.container
+    }
+
+    /// Its id.
+    pub fn oid(&self) -> ObjectId {
+        self.oid
+    }
+
+    /// The mode it was opened with.
+    pub fn mode(&self) -> u32 {
+        self.mode
+    }
+
+    /// The code of an erasure-coded one.
+    pub(crate) fn codec(&self) -> Option<&Codec> {
+        self.codec.as_ref()
+    }
+
+    /// Number of redundancy groups.
+    pub fn groups(&self) -> u32 {
+        self.current_layout().groups
+    }
+
+    /// Shards of a group.
+    pub fn group_size(&self) -> u32 {
+        self.current_layout().group_size
+    }
+
+    /// Where its shards are now.
+    ///
+    /// # Errors
+    /// `INVAL`: the pool's map has become too small for its class; `NO_HDL`: its container's handle was closed.
+    pub fn layout(&self) -> Result<Arc<Layout>> {
+        self.borrow_layout().map(Cow::into_owned)
+    }
+
+    /// As [`Object::layout`].
+    pub(crate) fn borrow_layout(&self) -> Result<Cow<'_, Arc<Layout>>> {
+        self.container.check_open()?;
+        let layout = self.current_layout();
+        if layout.version >= self.container.pool.map_version() {
+            return Ok(layout);
+        }
+        let fresh = place(&self.container, self.oid)?;
+        *self.layout.write() = fresh.clone();
+        Ok(Cow::Owned(fresh))
+    }
+
+    /// Checks that it may be written.
+    ///
+    /// # Errors
+    /// `NO_PERM`.
+    pub fn check_writable(&self) -> Result<()> {
+        match self.mode & (OPEN_RW | OPEN_EXCLUSIVE) {
+            0 => Err(Der::NO_PERM.err(format!("object {} is open for reading only", self.oid))),
+            _ => Ok(()),
+        }
+    }
+
+    /// The hash that routes a dkey.
+    pub(crate) fn route(&self, dkey: &[u8]) -> Result<Route> {
+        if dkey.is_empty() {
+            return Err(Der::INVAL.err(format!("object {}: empty dkey", self.oid)));
+        }
+        Ok(Route::Dkey(dkey_hash(self.oid, dkey)?))
+    }
+
+    /// Sends a request to a shard until it is answered for good. `encode` makes the body around the header; it is
+    /// called again when the pool map has changed. `AGAIN` is the answer to a change of what several targets have.
+    pub(crate) async fn call_shard(
+        &self,
+        context: &Rc<Context>,
+        request: ShardRequest<'_>,
+        encode: impl Fn(ObjHeader) -> Result<Vec<u8>>,
+    ) -> Result<Reply> {
+        let mut retry = Retry::new(context);
+        // Shards whose ranks refuse connections or are silent, and those whose data is damaged.
+        let mut silent = Vec::new();
+        let mut is_first = true;
+        // The same each time: who has sent damaged data is asked to look at it.
+        let from = match request.route {
+            Route::Dkey(hash) if request.writes_back => hash::mix(hash, context.slots().session()) as usize,
+            _ => 0,
+        };
+        loop {
+            let timeout = if std::mem::take(&mut is_first) { retry.limit() } else { retry.remaining() };
+            let layout = self.borrow_layout()?;
+            let is_change = matches!(request.opcode, Opcode::ObjUpdate | Opcode::ObjPunch);
+            if is_change && changes_by_transaction(&layout, self.oid, request.route) {
+                return Err(Der::AGAIN.err(format!("object {}: several targets have it", self.oid)));
+            }
+            for rank in context.silent_ranks() {
+                silent.extend(layout.shards.iter().filter(|place| place.rank == rank).map(|place| place.shard));
+            }
+            // In a newer map those may be all there are.
+            let heard = pick_but(&layout, self.oid, request.route, from, &silent);
+            let heard =
+                if request.has_substitute { heard } else { heard.or_else(|_| pick(&layout, self.oid, request.route)) };
+            let place = match heard {
+                Ok(place) => place,
+                Err(error) if request.has_substitute => return Err(error),
+                Err(error) => {
+                    Box::pin(self.container.pool.look_for_map(context)).await;
+                    Box::pin(retry.patiently(context, error)).await.map_err(beyond_redundancy)?;
+                    continue;
+                }
+            };
+            let body = encode(self.header(&layout, &place, &request))?;
+            let others = || {
+                request.has_substitute
+                    || pick_but(&layout, self.oid, request.route, 0, &[&silent[..], &[place.shard]].concat()).is_ok()
+            };
+            let (opcode, payload) = (request.opcode, request.payload);
+            let to = TxTarget { rank: place.rank, target: place.index };
+            let asked =
+                TargetRequest { to, others: &others, writes_back: request.writes_back, opcode, body, payload, timeout };
+            let sent = context.send_to_target(&self.container.pool, asked).await;
+            let error = match sent {
+                Ok(reply) => return Ok(reply),
+                Err(error) => error.at(format_args!("object {}", self.oid)),
+            };
+            if Box::pin(self.container.pool.was_stale(context, layout.version, &error)).await? {
+                continue;
+            }
+            if error.code() == Der::TX_RESTART && request.flags & flags::UNCERTAIN != 0 {
+                self.container.note_ahead(to);
+            }
+            if request.has_substitute {
+                return Err(error);
+            }
+            if matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::CSUM | Der::IO) && others() {
+                silent.push(place.shard);
+                tracing::debug!("{error}; another replica is asked");
+                continue;
+            }
+            silent.clear();
+            Box::pin(self.container.pool.back_off(context, &mut retry, error)).await?;
+        }
+    }
+
+    fn header(&self, layout: &Layout, place: &ShardPlace, request: &ShardRequest<'_>) -> ObjHeader {
+        let oid = UnitOid { oid: self.oid, shard: place.shard, layout: LAYOUT_VERSION };
+        ObjHeader {
+            pool: self.container.pool.uuid,
+            cont_handle: self.container.handle,
+            oid: if request.of_parity { oid.parity() } else { oid },
+            map_version: layout.version,
+            epoch: request.epoch,
+            flags: request.flags,
+        }
+    }
+
+    /// The newest layout that it has, which may be by an old pool map.
+    pub(crate) fn current_layout(&self) -> Cow<'_, Arc<Layout>> {
+        match self.first.version >= self.container.pool.map_version() {
+            true => Cow::Borrowed(&self.first),
+            false => Cow::Owned(self.layout.read().clone()),
+        }
+    }
+}

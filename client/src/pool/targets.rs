@@ -1,0 +1,101 @@
+//! Requests to a pool's targets: what to do when one is silent, or has a newer pool map.
+
+use super::handle::Pool;
+use crate::rpc::retry::{Retry, is_passing};
+use crate::rpc::send::{Asked, CLOSING_GRACE, SILENCE};
+use crate::runtime::context::Context;
+use daos_common::{Der, Error, Result};
+use daos_fabric::{Reply, Request};
+use daos_wire::Opcode;
+use daos_wire::tx::TxTarget;
+use futures_util::future::{Either, select};
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+impl Pool {
+    /// Whether a target refused a request because map `version` is stale, and a newer one is here now to place it by.
+    pub(crate) async fn was_stale(&self, context: &Rc<Context>, version: u32, error: &Error) -> Result<bool> {
+        if error.code() != Der::STALE {
+            return Ok(false);
+        }
+        self.refresh_map(context, version).await?;
+        Ok(self.map_version() > version)
+    }
+
+    /// As [`Retry::after`], for the error of a target: one that doesn't answer may have left the pool.
+    pub(crate) async fn back_off(&self, context: &Rc<Context>, retry: &mut Retry, error: Error) -> Result<()> {
+        if is_passing(error.code()) {
+            self.look_for_map(context).await;
+        }
+        retry.after(context, error).await
+    }
+}
+
+/// A request to a target of a pool.
+pub(crate) struct TargetRequest<'a> {
+    pub(crate) to: TxTarget,
+    /// Whether others can answer it.
+    pub(crate) others: &'a dyn Fn() -> bool,
+    /// Whether the target may write to the caller's memory.
+    pub(crate) writes_back: bool,
+    pub(crate) opcode: Opcode,
+    pub(crate) body: Vec<u8>,
+    pub(crate) payload: &'a [&'a [u8]],
+    pub(crate) timeout: Duration,
+}
+
+impl Context {
+    /// As [`Context::send`], to a target of a pool. It isn't waited for any longer when it is silent and others can answer
+    /// instead, or the pool's newest map is without it; nothing of it comes to the caller's memory afterwards.
+    ///
+    /// # Errors
+    /// `TIMEDOUT`: so it is.
+    pub(crate) async fn send_to_target(self: &Rc<Self>, pool: &Pool, request: TargetRequest<'_>) -> Result<Reply> {
+        let TargetRequest { to, others, writes_back, opcode, body, payload, timeout } = request;
+        let (request, asked) = (Request { opcode: opcode as u16, body, payload, timeout }, Asked::default());
+        let silence = || asked.0.borrow().as_ref().map_or(Duration::ZERO, |peer| self.endpoint().silence(peer));
+        let addressee = (to.rank, to.target + 1, opcode);
+        let mut sending = pin!(match self.known_peer(to.rank, to.target + 1) {
+            Some(peer) => Either::Left(self.ask(peer, request, addressee, &asked)),
+            None => Either::Right(Box::pin(self.send_watched(addressee, request, &asked))),
+        });
+        let answer = loop {
+            // The endpoint has a call looked at now and then while it waits.
+            let mut is_new = true;
+            let answer = poll_fn(|task| match sending.as_mut().poll(task) {
+                Poll::Ready(answer) => Poll::Ready(Some(answer)),
+                Poll::Pending if !std::mem::take(&mut is_new) && silence() >= SILENCE => Poll::Ready(None),
+                Poll::Pending => Poll::Pending,
+            });
+            if let Some(answer) = answer.await {
+                break Some(answer);
+            }
+            if others() {
+                break None;
+            }
+            if let Either::Left((answer, _)) = select(sending.as_mut(), Box::pin(pool.look_for_map(self))).await {
+                break Some(answer);
+            }
+            if !pool.map().find_target(to.rank, to.target).is_ok_and(|target| target.state.takes_part()) {
+                break None;
+            }
+        };
+        let error = match answer {
+            Some(Err(error)) if error.code() == Der::TIMEDOUT => error,
+            Some(answer) => return answer,
+            None => {
+                self.note_silence(to.rank);
+                Der::TIMEDOUT.err(format!("{opcode:?}: rank {} is silent", to.rank))
+            }
+        };
+        // The target is stuck, not dead, and may be in the middle of a write.
+        if let Some(peer) = asked.0.take().filter(|_| writes_back) {
+            self.endpoint().hang_up(&peer);
+            self.runtime().sleep(CLOSING_GRACE).await;
+        }
+        Err(error)
+    }
+}

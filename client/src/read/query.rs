@@ -1,0 +1,247 @@
+//! Key queries: the largest or smallest dkey, akey or extent of an object, over all its groups.
+
+use super::fan_out::CONCURRENT_SHARDS;
+use super::list::KeyList;
+use crate::object::anchor::Anchor;
+use crate::object::handle::{OPEN_NEVER_PUNCHED, Object, ShardRequest};
+use crate::object::route::Route;
+use crate::runtime::context::Context;
+use crate::tx::view::View;
+use daos_common::ids::KeyOrder;
+use daos_common::{Der, Recx, Result};
+use daos_wire::object::{ObjQueryKeyReply, ObjQueryKeyRequest};
+use daos_wire::tx::ReadScope;
+use daos_wire::{Opcode, decode, encode};
+use futures_util::StreamExt;
+use smallvec::SmallVec;
+use std::rc::Rc;
+use std::sync::atomic::Ordering;
+
+/// Ask for the largest (`DAOS_GET_MAX`).
+pub const GET_MAX: u64 = 1 << 0;
+/// Ask for the smallest (`DAOS_GET_MIN`).
+pub const GET_MIN: u64 = 1 << 1;
+/// Ask for the dkey (`DAOS_GET_DKEY`).
+pub const GET_DKEY: u64 = 1 << 2;
+/// Ask for the akey (`DAOS_GET_AKEY`).
+pub const GET_AKEY: u64 = 1 << 3;
+/// Ask for the record extent (`DAOS_GET_RECX`).
+pub const GET_RECX: u64 = 1 << 4;
+
+/// A key query as each shard gets it.
+#[derive(Clone, Copy)]
+struct Ask<'a> {
+    what: u64,
+    dkey: &'a [u8],
+    akey: &'a [u8],
+    count: bool,
+}
+
+/// Drops the answers that groups of a file gave before a punch that another group has seen: half of a removed file would look like a
+/// shorter one. Files are punched by transactions, so the epoch is the same in all groups.
+pub(crate) fn drop_answers_before_punch(replies: &mut SmallVec<[ObjQueryKeyReply; 4]>) {
+    let punched_at = replies.iter().map(|reply| reply.punched_at).max().unwrap_or(0);
+    replies.retain(|reply| reply.max_epoch >= punched_at);
+}
+
+/// The answer for an object by those of its groups.
+pub(crate) fn merged(replies: SmallVec<[ObjQueryKeyReply; 4]>, what: u64) -> ObjQueryKeyReply {
+    let newest = |of: fn(&ObjQueryKeyReply) -> u64| replies.iter().map(of).max().unwrap_or(0);
+    let (max_epoch, punched_at) = (newest(|reply| reply.max_epoch), newest(|reply| reply.punched_at));
+    let keys_age = max_epoch - newest(|reply| reply.max_epoch.saturating_sub(reply.keys_age));
+    let (mut best, mut records) = (ObjQueryKeyReply::default(), 0u64);
+    for reply in replies {
+        records = records.saturating_add(reply.records);
+        if is_better(&reply, &best, what) {
+            best = reply;
+        }
+    }
+    ObjQueryKeyReply { max_epoch, records, keys_age, punched_at, ..best }
+}
+
+/// Whether a shard's answer beats the best so far: by dkey, then akey, then extent.
+pub(crate) fn is_better(reply: &ObjQueryKeyReply, best: &ObjQueryKeyReply, what: u64) -> bool {
+    let integer = |key: &Option<Vec<u8>>| -> Option<u64> {
+        key.as_deref().and_then(|key| key.try_into().ok()).map(u64::from_le_bytes)
+    };
+    let end = |recx: &Option<Recx>| recx.map(|recx| recx.idx);
+    let rank = |reply: &ObjQueryKeyReply| {
+        let dkey = if what & GET_DKEY != 0 { integer(&reply.dkey) } else { None };
+        let akey = if what & GET_AKEY != 0 { integer(&reply.akey) } else { None };
+        (dkey, akey, end(&reply.recx))
+    };
+    let found = |reply: &ObjQueryKeyReply| rank(reply) != (None, None, None);
+    match (found(reply), found(best)) {
+        (false, _) => false,
+        (true, false) => true,
+        (true, true) if what & GET_MAX != 0 => rank(reply) > rank(best),
+        (true, true) => rank(reply) < rank(best),
+    }
+}
+
+impl Object {
+    pub(crate) async fn is_empty(&self, context: &Rc<Context>, view: &View) -> Result<bool> {
+        let mut anchor = Anchor::default();
+        while !anchor.eof {
+            match self.list_dkeys(context, view, &mut anchor, 1, 1).await? {
+                KeyList::Keys(keys) if keys.is_empty() => {}
+                _ => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Finds the largest or smallest dkey, akey or record (`what`: `GET_*` bits; 0 asks for the newest epoch only).
+    /// Without `GET_DKEY` the dkey is given, without `GET_AKEY` the akey; what is given besides makes no difference.
+    ///
+    /// # Errors
+    /// `INVAL`: keys that are not integers are asked for, or the bits make no sense; `UNREACH`; `TIMEDOUT`.
+    pub async fn query_key(
+        &self,
+        context: &Rc<Context>,
+        view: impl Into<View>,
+        what: u64,
+        dkey: Vec<u8>,
+        akey: Vec<u8>,
+    ) -> Result<ObjQueryKeyReply> {
+        let dkey = if what & GET_DKEY == 0 { dkey } else { Vec::new() };
+        self.query(context, &view.into(), what, dkey, akey, false).await
+    }
+
+    /// The least dkey at or above `dkey` in which the array `akey` has records, with the first of them.
+    ///
+    /// # Errors
+    /// As [`Object::query_key`].
+    pub async fn query_from(
+        &self,
+        context: &Rc<Context>,
+        view: impl Into<View>,
+        dkey: Vec<u8>,
+        akey: Vec<u8>,
+    ) -> Result<ObjQueryKeyReply> {
+        self.query(context, &view.into(), GET_MIN | GET_DKEY | GET_RECX, dkey, akey, false).await
+    }
+
+    /// As [`Object::query_key`], and counts the records that the array `akey` holds over all dkeys: in the same messages.
+    ///
+    /// # Errors
+    /// As [`Object::query_key`].
+    pub async fn query_and_count(
+        &self,
+        context: &Rc<Context>,
+        view: impl Into<View>,
+        what: u64,
+        akey: Vec<u8>,
+    ) -> Result<ObjQueryKeyReply> {
+        self.query(context, &view.into(), what, Vec::new(), akey, true).await
+    }
+
+    async fn query(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        what: u64,
+        dkey: Vec<u8>,
+        akey: Vec<u8>,
+        count: bool,
+    ) -> Result<ObjQueryKeyReply> {
+        self.check_query(what)?;
+        let ask = Ask { what, dkey: &dkey, akey: &akey, count };
+        let (has_dkey, groups) = (what & GET_DKEY == 0 && !dkey.is_empty(), self.groups());
+        if has_dkey || groups == 1 {
+            let route = if has_dkey { self.route(&dkey)? } else { Route::Group(0) };
+            return self.query_group(context, view, route, ask).await;
+        }
+        let queries = (0..groups).map(|group| self.query_group(context, view, Route::Group(group), ask));
+        let mut replies = futures_util::stream::iter(queries).buffer_unordered(CONCURRENT_SHARDS);
+        let mut found = SmallVec::<[_; 4]>::new();
+        while let Some(reply) = replies.next().await {
+            found.push(reply?);
+        }
+        if self.mode() & OPEN_NEVER_PUNCHED != 0 {
+            drop_answers_before_punch(&mut found);
+        }
+        Ok(merged(found, what))
+    }
+
+    async fn query_group(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        route: Route,
+        Ask { what, dkey, akey, count }: Ask<'_>,
+    ) -> Result<ObjQueryKeyReply> {
+        let scope = match what & (GET_DKEY | GET_AKEY | GET_RECX) {
+            GET_RECX => ReadScope::Akey { dkey: dkey.to_vec(), akey: akey.to_vec(), recxs: Vec::new() },
+            bits if bits != 0 && bits & GET_DKEY == 0 => ReadScope::Dkey(dkey.to_vec()),
+            _ => ReadScope::Object,
+        };
+        let reading = view.begin_read(context, self, route, [scope]).await?;
+        let (flags, epoch) = (reading.flags, reading.epoch);
+        let request = ShardRequest::new(route, Opcode::ObjQueryKey, flags, epoch);
+        let encode =
+            |header| encode(&ObjQueryKeyRequest { header, what, dkey: dkey.to_vec(), akey: akey.to_vec(), count });
+        decode(reading.end(self.call_shard(context, request, encode).await)?.message.body())
+    }
+
+    fn check_query(&self, what: u64) -> Result<()> {
+        let (wanted, direction) = (what & (GET_DKEY | GET_AKEY | GET_RECX), what & (GET_MIN | GET_MAX));
+        if what == 0 {
+            return Ok(());
+        }
+        let integer = (what & GET_DKEY == 0 || self.oid().dkey_order() == KeyOrder::Integer)
+            && (what & GET_AKEY == 0 || self.oid().akey_order() == KeyOrder::Integer);
+        if wanted == 0 || direction.count_ones() != 1 || !integer {
+            return Err(Der::INVAL.err(format!("object {}: key query {what:#x} makes no sense on it", self.oid())));
+        }
+        Ok(())
+    }
+}
+
+impl Object {
+    /// That an object whose class is below the container's redundancy factor isn't a new one.
+    ///
+    /// # Errors
+    /// `INVAL`: it is; as [`Object::query_key`].
+    pub(crate) async fn check_exists(&self, context: &Rc<Context>) -> Result<()> {
+        if self.query_key(context, View::Newest, 0, Vec::new(), Vec::new()).await?.max_epoch == 0 {
+            self.container.check_factor(self.oid)?;
+        }
+        self.must_exist.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reply(dkey: Option<u64>, idx: Option<u64>) -> ObjQueryKeyReply {
+        let dkey = dkey.map(|dkey| dkey.to_le_bytes().to_vec());
+        ObjQueryKeyReply { dkey, recx: idx.map(|idx| Recx { idx, nr: 1 }), ..ObjQueryKeyReply::default() }
+    }
+
+    /// Aim: shards without an answer never win; the largest and the smallest dkey do, as numbers and not as bytes.
+    #[test]
+    fn best_shard_wins() {
+        let (none, small, large) = (reply(None, None), reply(Some(255), Some(9)), reply(Some(256), Some(1)));
+        let (max, min) = (GET_MAX | GET_DKEY | GET_RECX, GET_MIN | GET_DKEY | GET_RECX);
+        assert!(is_better(&large, &small, max) && !is_better(&small, &large, max));
+        assert!(is_better(&small, &large, min) && !is_better(&large, &small, min));
+        assert!(!is_better(&none, &small, min) && is_better(&small, &none, min));
+    }
+
+    /// Aim: a group's answer from before a punch of the object doesn't count, and the newest change of keys is that of any group.
+    #[test]
+    fn answers_around_a_punch() {
+        let before = ObjQueryKeyReply { max_epoch: 5, records: 9, ..reply(Some(1), Some(8)) };
+        let punched = ObjQueryKeyReply { max_epoch: 7, punched_at: 7, ..reply(None, None) };
+        let what = GET_MAX | GET_DKEY | GET_RECX;
+        let mut replies = [before.clone(), punched.clone()].into_iter().collect();
+        drop_answers_before_punch(&mut replies);
+        assert_eq!(merged(replies, what), punched);
+        let updated = ObjQueryKeyReply { max_epoch: 20, keys_age: 18, ..reply(None, None) };
+        let both = merged([before, updated].into_iter().collect(), what);
+        assert_eq!((both.max_epoch, both.keys_age, both.records), (20, 15, 9));
+    }
+}

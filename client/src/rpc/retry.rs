@@ -1,0 +1,163 @@
+//! Retry policy: which errors are retried, with exponential back-off, and until when.
+
+use crate::runtime::context::Context;
+use daos_common::{Der, Error, Result};
+use daos_wire::Opcode;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// How long a rank may refuse connections before an operation fails.
+const UNREACHABLE_LIMIT: Duration = Duration::from_secs(4);
+/// How long a rank of a service may take to answer before the next one is asked; twice as long in each further round.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
+const FIRST_PAUSE: Duration = Duration::from_millis(2);
+const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+
+/// The retry state of one operation.
+pub(crate) struct Retry {
+    began: Instant,
+    limit: Duration,
+    /// Pauses made, all and since the rank became unreachable. They count beside the clock, which need not be the
+    /// fabric's.
+    paused: Duration,
+    unreachable: Option<(Instant, Duration)>,
+    unreachable_limit: Duration,
+    pause: Duration,
+    /// The endpoint's absence when it was last looked at.
+    absence: Duration,
+}
+
+impl Retry {
+    pub(crate) fn new(context: &Context) -> Retry {
+        let limit = context.system().operation_timeout();
+        let (began, paused) = (Instant::now(), Duration::ZERO);
+        let unreachable_limit = UNREACHABLE_LIMIT;
+        Retry {
+            began,
+            limit,
+            paused,
+            unreachable: None,
+            unreachable_limit,
+            pause: FIRST_PAUSE,
+            absence: context.endpoint().absence(),
+        }
+    }
+
+    /// For an operation whose outcome matters more than an early answer: a rank that refuses connections may take all the
+    /// time that the operation has.
+    pub(crate) fn patient(context: &Context) -> Retry {
+        let retry = Retry::new(context);
+        Retry { unreachable_limit: retry.limit, ..retry }
+    }
+
+    /// Time that the operation has in all.
+    pub(crate) fn limit(&self) -> Duration {
+        self.limit
+    }
+
+    /// Time left for the operation.
+    pub(crate) fn remaining(&self) -> Duration {
+        self.limit.saturating_sub(self.spent()).max(Duration::from_millis(1))
+    }
+
+    /// Waits before another attempt, or gives the error back because there must be none.
+    pub(crate) async fn after(&mut self, context: &Rc<Context>, error: Error) -> Result<()> {
+        self.excuse_absence(context);
+        if !self.allows(&error) {
+            return Err(error);
+        }
+        self.pause(context, &error).await;
+        Ok(())
+    }
+
+    /// As [`Retry::after`], for as long as the operation has time: it waits for the pool to have a target in service again,
+    /// which its service looks after.
+    pub(crate) async fn patiently(&mut self, context: &Rc<Context>, error: Error) -> Result<()> {
+        self.excuse_absence(context);
+        if self.spent() >= self.limit {
+            return Err(error);
+        }
+        self.pause(context, &error).await;
+        Ok(())
+    }
+
+    async fn pause(&mut self, context: &Rc<Context>, error: &Error) {
+        tracing::debug!("retrying in {:?}: {error}", self.pause);
+        let due = Instant::now() + self.pause + LONGEST_PAUSE;
+        context.runtime().sleep(self.pause).await;
+        // Whether or not the endpoint has counted it.
+        self.excuse(Instant::now().saturating_duration_since(due));
+        self.absence = context.endpoint().absence();
+        self.paused += self.pause;
+        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+    }
+
+    /// Time in which the program did not poll is none that the operation had.
+    fn excuse_absence(&mut self, context: &Context) {
+        let before = std::mem::replace(&mut self.absence, context.endpoint().absence());
+        self.excuse(self.absence - before);
+    }
+
+    fn excuse(&mut self, time: Duration) {
+        let now = Instant::now();
+        self.began = now.min(self.began + time);
+        self.unreachable.iter_mut().for_each(|(since, _)| *since = now.min(*since + time));
+    }
+
+    fn spent(&self) -> Duration {
+        self.began.elapsed().max(self.paused)
+    }
+
+    fn allows(&mut self, error: &Error) -> bool {
+        if self.spent() >= self.limit {
+            return false;
+        }
+        match error.code() {
+            Der::UNREACH => {
+                let (since, paused) = *self.unreachable.get_or_insert((Instant::now(), self.paused));
+                since.elapsed().max(self.paused - paused) < self.unreachable_limit
+            }
+            code => {
+                self.unreachable = None;
+                is_passing(code)
+            }
+        }
+    }
+}
+
+/// Whether an answer may change by itself in a short while.
+pub(crate) fn is_passing(code: Der) -> bool {
+    matches!(
+        code,
+        Der::UNREACH
+            | Der::TIMEDOUT
+            | Der::INPROGRESS
+            | Der::SHUTDOWN
+            | Der::OOG
+            | Der::TX_BUSY
+            | Der::OVERLOAD_RETRY
+            | Der::NOREPLY
+            | Der::HG
+            | Der::STALE
+            | Der::NOTLEADER
+            | Der::NOTREPLICA
+    )
+}
+
+/// Whether another rank of a service may answer instead.
+pub(crate) fn is_elsewhere(code: Der) -> bool {
+    matches!(code, Der::UNREACH | Der::TIMEDOUT | Der::NOTLEADER | Der::NOTREPLICA)
+}
+
+/// Whether a request to a service takes no long time, and does no harm when it is sent again though it was carried out.
+pub(crate) fn may_repeat(opcode: Opcode) -> bool {
+    !matches!(
+        opcode,
+        Opcode::ContDestroy
+            | Opcode::ContSnapCreate
+            | Opcode::ContSnapDestroy
+            | Opcode::ContAggregate
+            | Opcode::ContRollback
+            | Opcode::PoolStopService
+    )
+}

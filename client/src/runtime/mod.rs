@@ -1,0 +1,12 @@
+//! The process: attachment to a system, forks, progress contexts, handles and user memory.
+
+pub mod agent;
+pub(crate) mod confined;
+pub mod context;
+pub mod fork;
+pub mod handle;
+pub mod memory;
+pub(crate) mod metrics;
+pub(crate) mod operation;
+pub mod process;
+pub mod system;

@@ -1,0 +1,65 @@
+//! Operation IDs, by which a target recognises a resend however late it comes.
+
+use super::context::Context;
+use daos_common::OperationId;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use uuid::Uuid;
+
+/// The slots of a context.
+pub(crate) struct Slots {
+    session: u64,
+    made: Cell<u32>,
+    /// Free ones, each with its next sequence. The last that came back is used first, so that targets know of few.
+    free: RefCell<Vec<(u32, u32)>>,
+}
+
+/// An operation under way; it has its slot as long as this lives. It ends before that only for the client: a target that
+/// it still comes to, late, may carry it out, or knows from the next one in the slot that it is over.
+pub(crate) struct Operation {
+    context: Rc<Context>,
+    slot: u32,
+    sequence: u32,
+}
+
+impl Slots {
+    /// Of a new session.
+    pub(crate) fn new() -> Slots {
+        // 0 is no session.
+        Slots { session: Uuid::new_v4().as_u64_pair().0 | 1, made: Cell::new(0), free: RefCell::default() }
+    }
+
+    /// The session: a random number.
+    pub(crate) fn session(&self) -> u64 {
+        self.session
+    }
+}
+
+impl Operation {
+    /// Begins one.
+    pub(crate) fn begin(context: &Rc<Context>) -> Operation {
+        let slots = context.slots();
+        let (slot, sequence) =
+            slots.free.borrow_mut().pop().unwrap_or_else(|| (slots.made.replace(slots.made.get() + 1), 1));
+        Operation { context: context.clone(), slot, sequence }
+    }
+
+    /// Its identity, the same in every resend.
+    pub(crate) fn id(&self) -> OperationId {
+        OperationId { session: self.context.slots().session, slot: self.slot, sequence: self.sequence }
+    }
+
+    /// Identity of the transaction that it commits.
+    pub(crate) fn transaction(&self) -> Uuid {
+        Uuid::from_u64_pair(self.context.slots().session, u64::from(self.slot) << 32 | u64::from(self.sequence))
+    }
+}
+
+impl Drop for Operation {
+    fn drop(&mut self) {
+        // A slot whose sequences are used up is not used again.
+        if let Some(next) = self.sequence.checked_add(1) {
+            self.context.slots().free.borrow_mut().push((self.slot, next));
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! The read set and the write set of a transaction, as its commit gets them.
+
+use crate::object::route::Route;
+use crate::runtime::memory::UserMemory;
+use daos_common::placement::Layout;
+use daos_common::{Epoch, Iod, Iods, Key, ObjectId};
+use daos_erasure::Rows;
+use daos_wire::tx::{Peeked, ReadScope};
+use rustc_hash::FxHashMap;
+use std::sync::Arc;
+
+/// Something read in one group of an object.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(crate) struct Read {
+    pub(crate) oid: ObjectId,
+    pub(crate) route: Route,
+    pub(crate) scope: ReadScope,
+}
+
+/// A write in one group of an object.
+#[derive(Clone)]
+pub(crate) struct Write {
+    pub(crate) oid: ObjectId,
+    pub(crate) route: Route,
+    pub(crate) change: Change,
+}
+
+/// What a write does.
+#[derive(Clone)]
+pub(crate) enum Change {
+    Update { dkey: Key, flags: u64, iods: Iods, data: Data },
+    Punch { dkeys: Vec<Vec<u8>>, akeys: Vec<Vec<u8>>, flags: u64 },
+}
+
+impl Change {
+    /// Its data, which is valid as long as it lives.
+    pub(crate) fn memory(&self) -> UserMemory {
+        match self {
+            Change::Update { data: Data::Copied(bytes), .. } => UserMemory::of_bytes(bytes),
+            Change::Update { data: Data::Borrowed(memory), .. } => memory.clone(),
+            Change::Punch { .. } => UserMemory::default(),
+        }
+    }
+}
+
+/// Data of an update.
+#[derive(Clone)]
+pub(crate) enum Data {
+    Copied(Vec<u8>),
+    /// In the application's memory, until the commit.
+    Borrowed(UserMemory),
+}
+
+/// Where the objects of a transaction were last found: placing one anew takes as long as it has shards, in a large pool a millisecond.
+pub(crate) type Layouts = FxHashMap<ObjectId, Arc<Layout>>;
+
+/// What a commit sends.
+pub(crate) struct Committing {
+    pub(crate) read_epoch: Epoch,
+    pub(crate) read_version: u32,
+    pub(crate) reads: Vec<Read>,
+    pub(crate) writes: Vec<Write>,
+    /// Of all objects that are read or written.
+    pub(crate) layouts: Layouts,
+    /// Of the erasure-coded objects that are written ([`crate::commit::parity`]).
+    pub(crate) parity: Vec<Parity>,
+    /// `TxHeader::waits`.
+    pub(crate) waits: bool,
+    /// What the leader has told with a refusal.
+    pub(crate) instead: Vec<Peeked>,
+}
+
+/// New parity of one array.
+pub(crate) struct Parity {
+    pub(crate) oid: ObjectId,
+    pub(crate) route: Route,
+    pub(crate) dkey: Vec<u8>,
+    /// Its extents are rows.
+    pub(crate) iod: Iod,
+    /// The rows, by parity shard.
+    pub(crate) rows: Vec<Rows>,
+}

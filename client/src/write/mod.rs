@@ -1,0 +1,5 @@
+//! Update and punch: sent directly, added to a transaction, or made one.
+
+pub mod punch;
+pub(crate) mod split;
+pub mod update;

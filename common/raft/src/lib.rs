@@ -1,0 +1,22 @@
+//! Raft for the pool service and the system database: openraft, with the policy that both add to it.
+//!
+//! - **Pre-vote** ([`Node::start`]): a rejoining replica must not raise the term and depose a healthy leader.
+//! - **Guarded proposals** ([`Applied::advance`]): a proposal takes effect only on the version that it was derived from.
+//! - **Membership change** ([`Node::change_voters`]): by joint consensus, which a new leader finishes before it starts another.
+//!
+//! Storage ([`LogStore`], [`StateMachine`]), transport ([`Transport`]), tasks and time ([`Executor`]) are traits, so the same code runs
+//! in an engine, in `daos_server` and in the simulator. This crate does no I/O and defines no encoding.
+
+mod log;
+mod machine;
+mod network;
+mod node;
+mod runtime;
+mod types;
+
+pub use log::{LogContent, LogStore};
+pub use machine::{Applied, StateMachine};
+pub use network::{Message, Reply, Transport};
+pub use node::{Node, Settings};
+pub use runtime::{DriverRuntime, Executor};
+pub use types::{Guarded, Types};

@@ -1,0 +1,136 @@
+//! The Raft state machine, with guarded proposals.
+//!
+//! A proposal takes effect only on the version that it was derived from. So none takes effect twice, and none that a deposed leader
+//! built on entries that were lost.
+
+use crate::types::{Guarded, Types, write_error};
+use daos_common::{Der, Result};
+use openraft::storage::RaftStateMachine;
+use openraft::{
+    Entry, EntryPayload, ErrorSubject, LogId, Node, NodeId, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageError,
+    StoredMembership,
+};
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::rc::Rc;
+
+/// How far a log has been applied.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub struct Applied<I: NodeId, N: Node> {
+    /// The last entry.
+    pub log: Option<LogId<I>>,
+    /// The replicas.
+    pub membership: StoredMembership<I, N>,
+    /// Number of proposals that took effect.
+    pub version: u64,
+}
+
+impl<I: NodeId, N: Node> Applied<I, N> {
+    /// Passes over entries, and calls `apply` with each proposal whose base is the current version. Whether each took effect.
+    pub fn advance<C: Types<NodeId = I, Node = N>>(
+        &mut self,
+        entries: impl IntoIterator<Item = Entry<C>>,
+        mut apply: impl FnMut(C::D) -> bool,
+    ) -> Vec<bool> {
+        let step = |entry: Entry<C>| {
+            self.log = Some(entry.log_id);
+            let took_effect = match entry.payload {
+                EntryPayload::Blank => false,
+                EntryPayload::Normal(proposal) => proposal.base() == self.version && apply(proposal),
+                EntryPayload::Membership(membership) => {
+                    self.membership = StoredMembership::new(self.log.clone(), membership);
+                    false
+                }
+            };
+            self.version += u64::from(took_effect);
+            took_effect
+        };
+        entries.into_iter().map(step).collect()
+    }
+
+    /// A snapshot of the state at this point.
+    pub fn snapshot<C: Types<NodeId = I, Node = N>>(self, data: C::SnapshotData) -> Snapshot<C> {
+        let snapshot_id = self.version.to_string();
+        let meta = SnapshotMeta { last_log_id: self.log, last_membership: self.membership, snapshot_id };
+        Snapshot { meta, snapshot: Box::new(data) }
+    }
+}
+
+/// The replicated state. An error stops the replica.
+#[allow(clippy::missing_errors_doc)]
+pub trait StateMachine<C: Types>: Clone + 'static {
+    /// How far it is.
+    fn applied(&self) -> Applied<C::NodeId, C::Node>;
+
+    /// Applies committed entries, by [`Applied::advance`].
+    fn apply(&self, entries: Vec<Entry<C>>) -> Result<Vec<bool>>;
+
+    /// Makes a snapshot. Afterwards the log up to it may be compacted.
+    fn snapshot(&self) -> impl Future<Output = Result<Snapshot<C>>>;
+
+    /// Replaces the state by the leader's snapshot.
+    fn install(&self, snapshot: &Snapshot<C>) -> Result<()>;
+
+    /// The snapshot that it was loaded from, if it is stored as one.
+    fn loaded_snapshot(&self) -> Option<Snapshot<C>> {
+        None
+    }
+}
+
+/// A state machine as openraft uses it, with its newest snapshot. Clones are the same.
+#[derive(Clone)]
+pub(crate) struct Machine<C: Types, S> {
+    pub(crate) state: S,
+    pub(crate) snapshot: Rc<RefCell<Option<Snapshot<C>>>>,
+}
+
+type Stored<C, T> = Result<T, StorageError<<C as openraft::RaftTypeConfig>::NodeId>>;
+type Position<I, N> = (Option<LogId<I>>, StoredMembership<I, N>);
+
+impl<C: Types, S: StateMachine<C>> RaftSnapshotBuilder<C> for Machine<C, S> {
+    async fn build_snapshot(&mut self) -> Stored<C, Snapshot<C>> {
+        let built = self.state.snapshot().await.map_err(write_error(ErrorSubject::Snapshot(None)))?;
+        // A newer one may have been installed meanwhile.
+        if self.snapshot.borrow().as_ref().is_none_or(|known| known.meta.last_log_id <= built.meta.last_log_id) {
+            self.snapshot.replace(Some(built.clone()));
+        }
+        Ok(built)
+    }
+}
+
+impl<C: Types, S: StateMachine<C>> RaftStateMachine<C> for Machine<C, S> {
+    type SnapshotBuilder = Self;
+
+    async fn applied_state(&mut self) -> Stored<C, Position<C::NodeId, C::Node>> {
+        let Applied { log, membership, .. } = self.state.applied();
+        Ok((log, membership))
+    }
+
+    async fn apply<I: IntoIterator<Item = Entry<C>>>(&mut self, entries: I) -> Stored<C, Vec<bool>> {
+        self.state.apply(entries.into_iter().collect()).map_err(write_error(ErrorSubject::StateMachine))
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self {
+        self.clone()
+    }
+
+    async fn begin_receiving_snapshot(&mut self) -> Stored<C, Box<C::SnapshotData>> {
+        Err(write_error(ErrorSubject::Snapshot(None))(Der::NOSYS.err("snapshots are sent whole, not in chunks")))
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta<C::NodeId, C::Node>,
+        snapshot: Box<C::SnapshotData>,
+    ) -> Stored<C, ()> {
+        let snapshot = Snapshot { meta: meta.clone(), snapshot };
+        self.state.install(&snapshot).map_err(write_error(ErrorSubject::StateMachine))?;
+        self.snapshot.replace(Some(snapshot));
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Stored<C, Option<Snapshot<C>>> {
+        Ok(self.snapshot.borrow().clone())
+    }
+}

@@ -1,0 +1,113 @@
+//! The request loop of a target: admission control, then dispatch by opcode.
+
+use crate::dtx;
+use crate::io::reply;
+use crate::rebuild::{scan, source};
+use crate::runtime::access;
+use crate::runtime::mailbox::yield_now;
+use crate::xstream::state::Target;
+use daos_common::Der;
+use daos_fabric::Incoming;
+use daos_wire::Opcode;
+use futures_util::poll;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::Poll;
+
+/// Others get their turn after so many requests.
+const REQUESTS_PER_TURN: u32 = 16;
+
+/// Takes requests as long as there is room for them. One that has to wait for something goes on as a task of its own; the
+/// others, most, need no memory but that of the one before.
+pub(crate) async fn accept(target: Rc<Target>) {
+    let endpoint = target.runtime.endpoint().clone();
+    let (mut place, mut in_a_row) = (None, 0);
+    loop {
+        let incoming = endpoint.accept().await;
+        target.load.accepted.set(target.load.accepted.get() + 1);
+        let (own, peer, is_slack) = (target.clone(), incoming.peer().clone(), target.load.requests.is_slack());
+        let request = async move {
+            let _held = if is_slack { None } else { Some(Box::pin(own.load.requests.take(incoming.peer(), 1)).await) };
+            serve(&own, incoming).await;
+        };
+        let mut request = match place.take() {
+            None => Box::pin(request),
+            Some(mut place) => {
+                Pin::set(&mut place, request);
+                place
+            }
+        };
+        match poll!(request.as_mut()) {
+            Poll::Ready(()) => place = Some(request),
+            Poll::Pending => {
+                // Most requests end at once, and are never counted.
+                let held = is_slack.then(|| target.load.requests.force(&peer, 1));
+                let counted = async move {
+                    request.await;
+                    drop(held);
+                };
+                target.runtime.spawn(counted).detach();
+            }
+        }
+        in_a_row += 1;
+        if in_a_row == REQUESTS_PER_TURN {
+            in_a_row = 0;
+            yield_now().await;
+        }
+    }
+}
+
+/// Each request has room for the largest of these futures: only those of updates, fetches and queries aren't in boxes of their own.
+async fn serve(target: &Rc<Target>, incoming: Incoming) {
+    if let Err(error) = access::check_sender(&incoming) {
+        return reply::fail(target, incoming, &error);
+    }
+    let opcode = Opcode::from_number(incoming.opcode);
+    match opcode {
+        Some(Opcode::Ping) => ping(incoming),
+        Some(
+            opcode @ (Opcode::TxEpoch
+            | Opcode::TxStage
+            | Opcode::TxCommit
+            | Opcode::TxPrepare
+            | Opcode::TxDecide
+            | Opcode::TxStatus
+            | Opcode::TxKept),
+        ) => {
+            let is_clients = matches!(opcode, Opcode::TxCommit | Opcode::TxPrepare);
+            target.load.served.set(target.load.served.get() + u64::from(is_clients));
+            Box::pin(dtx::serve(target, opcode, incoming)).await;
+        }
+        Some(Opcode::RebuildScan) => {
+            let outcome = Box::pin(scan::list(target, &incoming)).await;
+            reply::answer(target, incoming, outcome).await;
+        }
+        Some(Opcode::RebuildResends) => {
+            let outcome = Box::pin(source::operations(target, &incoming)).await;
+            reply::answer(target, incoming, outcome).await;
+        }
+        Some(Opcode::RebuildCells) => match Box::pin(source::cells(target, &incoming)).await {
+            Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
+            Err(error) => reply::fail(target, incoming, &error),
+        },
+        Some(Opcode::RebuildPull) => match Box::pin(source::object(target, &incoming)).await {
+            Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
+            Err(error) => reply::fail(target, incoming, &error),
+        },
+        Some(opcode) => {
+            target.load.served.set(target.load.served.get() + 1);
+            crate::object::serve(target, opcode, incoming).await;
+        }
+        None => {
+            target.counters.malformed.add(1);
+            let number = incoming.opcode;
+            incoming.fail(&Der::UNREG.err(format!("no operation has the number {number}")));
+        }
+    }
+}
+
+/// Answers a ping: the payload comes back.
+pub fn ping(incoming: Incoming) {
+    let payload = incoming.message.payload().to_vec();
+    incoming.reply(&[], &[&payload]);
+}

@@ -1,0 +1,109 @@
+//! Out-of-line values of a transaction: large ones are written to the data tier before their part is prepared or committed.
+
+use super::session::Session;
+use crate::io::read::blob_of;
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::xstream::state::Target;
+use daos_common::{Der, OperationId, Result};
+use daos_vos::{OutOfLine, Place};
+use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
+use futures_util::future::join_all;
+use std::ops::Range;
+
+impl Session {
+    /// As [`move_out_of_line`], of a part.
+    ///
+    /// # Errors
+    /// As [`move_out_of_line`].
+    pub(super) async fn move_out_of_line(
+        &self,
+        target: &Target,
+        header: &TxHeader,
+        part: &mut TxPart,
+    ) -> Result<OutOfLine> {
+        move_out_of_line(
+            target,
+            &self.shard,
+            &self.opened,
+            (header.operation, self.opened.vos.out_of_line()),
+            &mut part.writes,
+        )
+        .await
+    }
+}
+
+/// Moves the large values of writes to the data tier: durable when this returns. The writes keep the data of the others.
+/// The space has also what `operation` has staged for them.
+///
+/// # Errors
+/// `NOSPACE`; `IO`; `INPROGRESS`, `INVAL`: that is gone, or something else.
+pub async fn move_out_of_line(
+    target: &Target,
+    shard: &PoolShard,
+    opened: &Opened,
+    (operation, mut space): (OperationId, OutOfLine),
+    writes: &mut Vec<TxWrite>,
+) -> Result<OutOfLine> {
+    let (mut elsewhere, mut sums, mut staged, mut moved) = (false, None, None, Vec::new());
+    for (at, write) in writes.iter_mut().enumerate() {
+        match write {
+            TxWrite::Elsewhere => elsewhere = true,
+            TxWrite::Sums(of_next) => sums = Some(&*of_next),
+            TxWrite::Staged(id) => staged = Some(*id),
+            TxWrite::OutOfLine | TxWrite::Punch { .. } => {}
+            TxWrite::Update { iods, data, .. } => {
+                let (iods, sums) = (with_data(iods, std::mem::take(&mut elsewhere)), sums.take());
+                if let Some(id) = staged.take() {
+                    space.add(opened.dtx.staging.take(operation, id, &iods, sums)?);
+                    continue;
+                }
+                let moves = space.take(&iods)?;
+                if !moves.is_empty() {
+                    write_out_of_line(target, shard, data, &moves).await?;
+                    *data = without(data, moves.into_iter().map(|(_, range)| range));
+                    moved.push(at);
+                }
+            }
+        }
+    }
+    if !moved.is_empty() {
+        let marked =
+            |(at, write)| moved.binary_search(&at).is_ok().then_some(TxWrite::OutOfLine).into_iter().chain([write]);
+        *writes = writes.drain(..).enumerate().flat_map(marked).collect();
+    }
+    Ok(space)
+}
+
+async fn write_out_of_line(
+    target: &Target,
+    shard: &PoolShard,
+    data: &[u8],
+    moves: &[(Place, Range<usize>)],
+) -> Result<()> {
+    let none = || Der::IO.err("the store names the data tier, but the engine has none");
+    let (blob, ring) = (blob_of(shard.store()?)?, target.media.ring().ok_or_else(none)?);
+    if moves.iter().any(|(_, range)| range.end > data.len()) {
+        return Err(Der::INVAL.err("a transaction has less data than it describes"));
+    }
+    let mut writes = Vec::with_capacity(moves.len());
+    for (place, range) in moves {
+        let Place::Blob { offset, len } = *place else { continue };
+        let mut buffer = ring.buffer(range.len());
+        buffer.copy_from_slice(&data[range.clone()]);
+        target.counters.bytes_blob.add(len);
+        writes.push(blob.write(offset, buffer));
+    }
+    // Also after an error to the end: nobody may get the space while the device writes to it.
+    join_all(writes).await.into_iter().collect()
+}
+
+/// `data` without some ranges of it, which are in order.
+fn without(data: &[u8], ranges: impl Iterator<Item = Range<usize>>) -> Vec<u8> {
+    let (mut rest, mut at) = (Vec::new(), 0);
+    for range in ranges {
+        rest.extend_from_slice(&data[at..range.start]);
+        at = range.end;
+    }
+    rest.extend_from_slice(&data[at..]);
+    rest
+}

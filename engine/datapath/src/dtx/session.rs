@@ -1,0 +1,135 @@
+//! What a transaction's message opens, and the checks that leader and participants both make.
+
+use crate::background::aggregation;
+use crate::shard::handles::Grant;
+use crate::shard::locks::Locks;
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::xstream::state::Target;
+use daos_common::{Der, Epoch, Result};
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
+use std::rc::Rc;
+use uuid::Uuid;
+
+/// What a message of a client's transaction is about, its rights checked.
+pub(crate) struct Session {
+    pub(crate) shard: Rc<PoolShard>,
+    pub(crate) grant: Grant,
+    pub(crate) cont: Uuid,
+    pub(crate) opened: Opened,
+}
+
+impl Session {
+    /// On a full target, frees what earlier removals left before their reserved space runs out.
+    pub(crate) async fn make_space_for_removal(&self, target: &Rc<Target>, part: &TxPart) {
+        /// Well within the time that a leader waits for a participant.
+        const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
+        const WANTED_BYTES: u64 = 64 << 10;
+        if self.opened.vos.is_short_of_removal_space() && daos_vos::is_removal(&part.writes) {
+            let deadline = std::time::Instant::now() + TIMEOUT;
+            Box::pin(aggregation::relieve(target, &self.shard, WANTED_BYTES, deadline)).await;
+        }
+    }
+
+    pub(crate) async fn open(target: &Rc<Target>, header: &TxHeader, part: &TxPart) -> Result<Session> {
+        let (shard, grant) = target.grant(header.pool, header.cont_handle).await?;
+        target.ensure_map(&shard, header.map_version).await?;
+        if shard.map.has_losses() {
+            Box::pin(target.confirm_unclean(&shard, grant.cont)).await;
+        }
+        if !part.writes.is_empty() {
+            grant.check_write()?;
+        }
+        if !part.reads.is_empty() {
+            grant.check_read()?;
+            target.catch_up(&shard).await?;
+            if header.read_epoch == 0 && !part.reads.iter().all(|read| read.scope.is_presumed()) {
+                return Err(Der::INVAL.err(format!("transaction {} has read at no epoch", header.tx)));
+            }
+        }
+        // After the await: from here on the container cannot be destroyed under the request.
+        let opened = shard.opened(grant.cont)?;
+        shard.history(grant.cont).check_serving()?;
+        Ok(Session { shard, grant, cont: grant.cont, opened })
+    }
+
+    /// That a part was placed by the newest map, and its shards may be used by that.
+    ///
+    /// # Errors
+    /// `STALE`; as [`crate::shard::pool_map::KnownMap::check_usable`].
+    pub(crate) fn check_map(&self, header: &TxHeader, part: &TxPart) -> Result<()> {
+        self.shard.check_map_version(header.map_version)?;
+        if !self.shard.map.has_losses() {
+            return Ok(());
+        }
+        let written = part.writes.iter().filter_map(|write| match write {
+            TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. } => Some(*oid),
+            _ => None,
+        });
+        self.shard.map.check_usable(self.cont, written.chain(part.reads.iter().map(|read| read.oid)))
+    }
+
+    /// That the data of a part has checksums as the container has them, and is what they were made of, if it is to be verified.
+    /// What is staged was verified then.
+    ///
+    /// # Errors
+    /// `CSUM`; `INVAL`.
+    pub(crate) fn check_sums(&self, target: &Target, part: &TxPart) -> Result<()> {
+        let (mut sums, mut elsewhere, mut is_staged) = (None, false, false);
+        for write in &part.writes {
+            match write {
+                TxWrite::Elsewhere => elsewhere = true,
+                TxWrite::Staged(_) => is_staged = true,
+                TxWrite::Sums(of_next) => sums = Some(of_next),
+                TxWrite::OutOfLine => return Err(Der::INVAL.err("a message says where a transaction's data is stored")),
+                TxWrite::Punch { .. } => (sums, elsewhere) = (None, false),
+                TxWrite::Update { iods, data, .. } => {
+                    self.grant.check_scheme(sums)?;
+                    let has_data = !std::mem::take(&mut is_staged);
+                    let verified = sums.take().filter(|_| has_data && self.grant.verify_updates);
+                    let iods = with_data(iods, std::mem::take(&mut elsewhere));
+                    if let Err(error) = verified.map_or(Ok(()), |sums| sums.verify(&iods, data)) {
+                        target.counters.damaged_updates.add(u64::from(error.code() == Der::CSUM));
+                        return Err(error);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits while `blocked` says so, if the transaction is one that waits.
+    ///
+    /// # Errors
+    /// `TX_BUSY`: it takes too long.
+    pub(crate) async fn until_free(
+        &self,
+        target: &Target,
+        header: &TxHeader,
+        blocked: impl Fn(&Locks) -> bool,
+    ) -> Result<()> {
+        match header.waits {
+            true => target.lock_waiters.wait_while(&self.opened.dtx.locks, blocked).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Locks a part, whose data is checked, and checks what it read; the epoch at or after which it takes effect.
+    ///
+    /// # Errors
+    /// `TX_RESTART`: something read has changed, or another transaction is at work on it.
+    pub(crate) fn take(&self, target: &Target, header: &TxHeader, part: &TxPart) -> Result<Epoch> {
+        // What the client has seen is before what it changes, also where no read of it came by here.
+        target.clock.merge(header.read_epoch)?;
+        let (dtx, vos) = (&self.opened.dtx, &self.opened.vos);
+        let epoch = target.clock.now();
+        dtx.locks.take(header.tx, epoch, part)?;
+        let reads = if planted::is(Bug::ReadsNotValidated) { &[] } else { part.reads.as_slice() };
+        let valid = vos.conflicts().validate(header.read_epoch, reads);
+        if valid.is_err() {
+            dtx.locks.give_back(header.tx);
+        }
+        valid.map(|()| epoch)
+    }
+}

@@ -1,0 +1,34 @@
+//! Decoding a request and answering it.
+
+use crate::xstream::state::Target;
+use daos_common::{Der, Error, Result};
+use daos_fabric::Incoming;
+use daos_wire as wire;
+use serde::de::DeserializeOwned;
+
+/// Answers a request when all that it may tell of is durable.
+pub(crate) async fn answer<B: AsRef<[u8]>>(target: &Target, incoming: Incoming, outcome: Result<B>) {
+    let outcome = target.settled(&incoming).await.and(outcome);
+    reply(target, incoming, outcome);
+}
+
+/// Answers a request at once.
+pub(crate) fn reply<B: AsRef<[u8]>>(target: &Target, incoming: Incoming, outcome: Result<B>) {
+    match outcome {
+        Ok(body) => incoming.reply(body.as_ref(), &[]),
+        Err(error) => fail(target, incoming, &error),
+    }
+}
+
+pub(crate) fn fail(target: &Target, incoming: Incoming, error: &Error) {
+    target.counters.errors.add(1);
+    if error.code() == Der::PROTO {
+        target.counters.malformed.add(1);
+    }
+    tracing::debug!("operation {}: {error}", incoming.opcode);
+    incoming.fail(error);
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(target: &Target, incoming: &Incoming) -> Result<T> {
+    wire::decode(incoming.message.body()).map_err(|error| error.at(format!("target {}", target.index)))
+}

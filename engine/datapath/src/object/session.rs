@@ -1,0 +1,163 @@
+//! What the header of an object request opens: pool shard, container, rights, and the epoch to read or write at.
+
+use crate::io::read::Source;
+use crate::runtime::faults;
+use crate::shard::epochs::History;
+use crate::shard::handles::Grant;
+use crate::shard::locks::{Locks, Newest};
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::shard::transactions::Transactions;
+use crate::xstream::state::Target;
+use daos_common::ids::EPOCH_MAX;
+use daos_common::oclass::ObjectClass;
+use daos_common::{Der, Epoch, Result, UnitOid, flags};
+use daos_vos::VosCont;
+use daos_wire::object::{ObjFetchRequest, ObjHeader};
+use daos_wire::tx::ReadScope;
+use std::rc::Rc;
+
+/// An epoch that is further ahead than this, an hour, is no clock's: a program has made it up to read the present, as upstream lets it.
+const FAR_FUTURE: Epoch = 3600 * daos_common::hlc::MAX_OFFSET;
+
+/// What the header of a request opens.
+pub(crate) struct Session {
+    pub(crate) shard: Rc<PoolShard>,
+    pub(crate) grant: Grant,
+    pub(crate) cont: VosCont,
+    pub(crate) dtx: Rc<Transactions>,
+    pub(crate) history: Rc<History>,
+    pub(crate) oid: UnitOid,
+}
+
+impl Session {
+    pub(crate) async fn open(target: &Rc<Target>, header: &ObjHeader) -> Result<Session> {
+        let (shard, grant) = target.grant(header.pool, header.cont_handle).await?;
+        target.ensure_map(&shard, header.map_version).await?;
+        if shard.map.has_losses() {
+            Box::pin(target.confirm_unclean(&shard, grant.cont)).await;
+            shard.check_map_version(header.map_version)?;
+            shard.map.check_usable(grant.cont, std::iter::once(header.oid))?;
+        }
+        shard.check_map_version(header.map_version)?;
+        // After the awaits: from here on the container cannot be destroyed under the request.
+        let Opened { vos: cont, dtx } = shard.opened(grant.cont)?;
+        let history = shard.history(grant.cont);
+        history.check_serving()?;
+        if faults::strikes(faults::SHARD_FAIL) {
+            return Err(Der::IO.err("an injected fault"));
+        }
+        Ok(Session { shard, grant, cont, dtx, history, oid: header.oid })
+    }
+
+    /// The epoch to write at: the caller's, or this moment. One further ahead than a peer's clock may be is refused, so
+    /// that what a store remembers as its newest epoch follows the time of day.
+    pub(crate) fn write_epoch(target: &Target, header: &ObjHeader) -> Result<Epoch> {
+        match header.epoch {
+            0 => Ok(target.clock.now()),
+            EPOCH_MAX => Err(Der::INVAL.err("an update at epoch 2^64-1")),
+            epoch => target.clock.merge(epoch).map(|()| epoch),
+        }
+    }
+
+    /// The epoch to read at and the one to report: 0 and the largest mean the newest. Waits while the answer about
+    /// `scope` depends on the outcome of a transaction. No change gets this epoch or an earlier one afterwards: the read
+    /// can be repeated.
+    ///
+    /// # Errors
+    /// `INPROGRESS`: the engine is cut off from the others; `TX_BUSY`: the outcome takes too long; `HLC_SYNC`: the epoch is further ahead than a peer's clock may be;
+    /// `TX_RESTART`: an epoch whose state is no longer kept, or a version in its uncertainty window.
+    pub(crate) async fn read_epoch(
+        &self,
+        target: &Rc<Target>,
+        header: &ObjHeader,
+        scope: Scope<'_>,
+    ) -> Result<(Epoch, Epoch)> {
+        // Others may be written without this target.
+        let has_others = || is_protected(self.oid) || self.shard.map.is_moving();
+        if has_others() {
+            target.catch_up(&self.shard).await?;
+            self.shard.check_map_version(header.map_version)?;
+        }
+        let asked = match header.epoch {
+            0 | EPOCH_MAX => EPOCH_MAX,
+            epoch if epoch.saturating_sub(FAR_FUTURE) > target.clock.now() => EPOCH_MAX,
+            epoch => {
+                target.clock.merge(epoch)?;
+                epoch
+            }
+        };
+        if header.flags & flags::UNCERTAIN != 0 && asked != EPOCH_MAX {
+            let scopes: Vec<_> = match scope {
+                Scope::Fetched(request) => ReadScope::of_fetch(header.flags, &request.dkey, &request.iods).collect(),
+                scope => scope.read_scope().into_iter().collect(),
+            };
+            Box::pin(self.check_certain(target, header, scopes)).await?;
+        }
+        let blocks = |locks: &Locks, epoch| match scope {
+            Scope::Dkey(dkey) => locks.blocks_read(self.oid, Some(dkey), epoch),
+            Scope::Fetched(request) => locks.blocks_read(self.oid, Some(&request.dkey), epoch),
+            Scope::Object => locks.blocks_read(self.oid, None, epoch),
+            Scope::Container => locks.blocks_listing(epoch),
+        };
+        let (mut epoch, mut newest) = (asked, Newest::default());
+        let blocked = |locks: &Locks| {
+            if asked != EPOCH_MAX {
+                return blocks(locks, asked);
+            }
+            let found = newest.epoch(|| target.clock.now(), |at| blocks(locks, at));
+            epoch = found.unwrap_or(asked);
+            found.is_none()
+        };
+        target.lock_waiters.wait_while(&self.dtx.locks, blocked).await?;
+        if epoch != EPOCH_MAX {
+            // An epoch that the caller hasn't asked for is no reason to restart.
+            let kept = self.history.check_read(&self.cont, epoch);
+            kept.map_err(|error| if epoch == asked { error } else { Der::TX_BUSY.err(error.message()) })?;
+        }
+        if has_others() {
+            target.check_lease(&self.shard)?;
+        }
+        let told = if epoch == EPOCH_MAX { target.clock.now() } else { epoch };
+        if header.flags & flags::IN_TRANSACTION != 0 {
+            self.shard.store()?.remember(told)?;
+        }
+        Ok((epoch, told))
+    }
+
+    /// Waits while a transaction holds one of the dkeys, or anything of the shard (`None`).
+    ///
+    /// # Errors
+    /// `TX_BUSY`: it takes too long.
+    pub(crate) async fn until_free<K: AsRef<[u8]>>(&self, target: &Target, dkeys: Option<&[K]>) -> Result<()> {
+        target.lock_waiters.wait_while(&self.dtx.locks, |locks| locks.blocks_change(self.oid, dkeys)).await
+    }
+
+    pub(crate) fn check_write(&self) -> Result<()> {
+        self.grant.check_write()?;
+        match is_protected(self.oid) {
+            false => Ok(()),
+            true => Err(Der::INVAL.err(format!("object {}: a change of it is one of all its group", self.oid.oid))),
+        }
+    }
+
+    /// A value of the session's object.
+    pub(crate) fn source<'a>(&'a self, target: &'a Target, dkey: &'a [u8], akey: &'a [u8]) -> Source<'a> {
+        Source { target, shard: &self.shard, cont: self.grant.cont, oid: self.oid, dkey, akey }
+    }
+}
+
+/// How much of a shard a read looks at.
+#[derive(Clone, Copy)]
+pub(crate) enum Scope<'a> {
+    Dkey(&'a [u8]),
+    /// Some records of a dkey.
+    Fetched(&'a ObjFetchRequest),
+    Object,
+    /// Shards of the container on this target.
+    Container,
+}
+
+/// Whether others have something of the same data.
+fn is_protected(oid: UnitOid) -> bool {
+    ObjectClass::from_id(oid.oid.class()).is_ok_and(|class| class.is_replicated() || class.is_erasure())
+}

@@ -1,0 +1,7 @@
+//! Rebuild, reintegration, drain and extension: scan on the sources, pull on the destination, then reclaim.
+
+pub mod pull;
+pub(crate) mod reclaim;
+pub(crate) mod reconstruct;
+pub mod scan;
+pub mod source;

@@ -1,0 +1,664 @@
+//! Rebuild, the pulling side: a target that is reintegrated, or gets shards of others, pulls them from the surviving replicas.
+//!
+//! `daos_wire::rebuild` has the protocol. An object that its source hasn't changed since this target failed is kept. Otherwise all
+//! versions up to the source's epoch are discarded and written again with their original epochs. That is idempotent, so after any error
+//! the rebuild starts over.
+//!
+//! It skips finished objects. With each one, VOS durably logs the epoch at which the pool map of its rebuild was made
+//! ([`daos_vos::RebuildLog`]). The invariants:
+//!
+//! - All older versions are here: the source knew that map, so its clock had passed that epoch, and no write placed by an older map was
+//!   in flight.
+//! - All newer versions are written here too, as long as this target takes part and placement doesn't change. Otherwise the object is
+//!   pulled again if it has changed since, which is safe because writers that omit this target use a later map, and so later epochs.
+//! - The log entry is removed before the object's data. None is written once there is a newer map, by which the object may be due for
+//!   reclaim ([`crate::rebuild::reclaim`]).
+//!
+//! Cost: a small commit per object; on resumption a tree lookup instead of an RPC. The log is dropped when the target is in service.
+
+use super::reconstruct::Reconstruction;
+use super::source::await_older_transactions;
+use crate::background::gc;
+use crate::dtx::out_of_line;
+use crate::rebuild::reclaim;
+use crate::runtime::budget::Budget;
+use crate::runtime::variables;
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::xstream::state::Target;
+use daos_common::oclass::ObjectClass;
+use daos_common::placement::{LAYOUT_VERSION, ShardPlace};
+use daos_common::pool_map::{ComponentState, PoolMap, Wanted};
+use daos_common::{Der, Epoch, OperationId, Result, UnitOid, pool_map};
+use daos_erasure::Stripes;
+use daos_failpoints::planted::Bug;
+use daos_failpoints::{fail_point, planted};
+use daos_vos::{Discard, Times};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::pool::RebuildProgress;
+use daos_wire::rebuild::{
+    RebuildChange, RebuildCont, RebuildEntry, RebuildPlanReply, RebuildPullReply, RebuildPullRequest,
+    RebuildResendsReply, RebuildResendsRequest, RebuildScanReply, RebuildScanRequest, TargetRebuild,
+    TargetRebuiltRequest,
+};
+use daos_wire::tx::{TxTarget, TxWrite};
+use futures_channel::oneshot;
+use futures_util::future::{join, select, try_join_all};
+use futures_util::stream;
+use futures_util::stream::StreamExt;
+use std::cell::Cell;
+use std::collections::HashSet;
+use std::pin::pin;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use uuid::Uuid;
+
+/// Before another attempt.
+const RETRY: Duration = Duration::from_millis(500);
+/// How often the pool's service is told that this target has all: another replica may lead it by now.
+const REMIND: Duration = Duration::from_secs(2);
+/// Patience with a source's answer.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// Other targets that are asked at once what they have for this one.
+const ASKED_AT_ONCE: usize = 32;
+/// Objects looked at in one step.
+const LOOK: usize = 512;
+/// Objects that are rebuilt at once.
+const OBJECTS: usize = 4;
+/// Changes of each that are made from what other shards have at once, and the bytes that all of them may have.
+const AHEAD: usize = 16;
+const AHEAD_BYTES: u64 = 8 << 20;
+/// Percent of the time that rebuilding takes while clients are served, unless the environment says otherwise, and the longest rest.
+const PART: u32 = 50;
+const REST_MAX: Duration = Duration::from_secs(1);
+/// How long it works at a stretch, at least: a sleep takes longer than it is told to.
+const STINT: Duration = Duration::from_millis(1);
+/// So long after a client's request the next one is expected.
+const LINGERS: Duration = Duration::from_millis(100);
+/// Steps of removal before others get their turn.
+const SLICE: usize = 16;
+
+/// Starts what a new pool map calls for.
+pub(crate) fn on_new_map(target: &Rc<Target>, shard: &Rc<PoolShard>) {
+    match shard.map.all_rebuild() || target.own_state(shard) == Some(ComponentState::Up) {
+        true => begin(target, shard),
+        false => reclaim::begin(target, shard),
+    }
+}
+
+/// Begins to rebuild a pool shard, unless that is under way.
+pub(super) fn begin(target: &Rc<Target>, shard: &Rc<PoolShard>) {
+    if shard.rebuilding.replace(true) {
+        return;
+    }
+    shard.rebuilt.take();
+    let (runtime, own, began) = (target.runtime.clone(), target.runtime.clone(), target.clock.now());
+    let (target, shard) = (Rc::downgrade(target), Rc::downgrade(shard));
+    let task = async move {
+        let mut done = Rebuilt { began, ..Rebuilt::default() };
+        while let Some((outcome, changed)) = attempt(&target, &shard, &mut done).await {
+            let pause = match outcome {
+                Ok(()) => REMIND,
+                Err(error) => {
+                    tracing::info!("rebuild is tried again: {error}");
+                    RETRY
+                }
+            };
+            select(Box::pin(own.sleep(pause)), changed).await;
+        }
+        if let Some(shard) = shard.upgrade() {
+            shard.rebuilding.set(false);
+        }
+        if let (Some(target), Some(shard)) = (target.upgrade(), shard.upgrade())
+            && let Err(error) = forget(&target, &shard).await
+        {
+            tracing::warn!("pool {}: the rebuild log is not removed: {error}", shard.pool);
+        }
+    };
+    runtime.spawn(task).detach();
+}
+
+/// Drops the notes of what was rebuilt, once this target is in service.
+async fn forget(target: &Rc<Target>, shard: &Rc<PoolShard>) -> Result<()> {
+    let is_whole = || !shard.rebuilding.get() && target.own_state(shard).is_some_and(ComponentState::in_service);
+    for cont in shard.store()?.vos.containers()? {
+        while is_whole()
+            && let Some(opened) = shard.existing(cont)?
+        {
+            let _room = shard.store()?.admit(0).await?;
+            if !opened.vos.rebuild_log().forget_rebuilt()? {
+                break;
+            }
+            target.runtime.sleep(Duration::ZERO).await;
+        }
+    }
+    Ok(())
+}
+
+/// When shards began to move, and a target was lost: as long as both are the same, it gets all writes.
+type Since = (u32, u32);
+
+/// What was rebuilt since this began.
+#[derive(Default)]
+struct Rebuilt {
+    /// Since when the target gets all writes, and when the first map was made by which it was rebuilt then.
+    since: Option<(Since, Epoch)>,
+    /// All that there is to have.
+    all: Option<Since>,
+    /// Objects that were rebuilt, and those that had been before.
+    objects: usize,
+    kept: usize,
+    /// Containers that were left out.
+    skipped: Vec<Uuid>,
+    /// When the last rebuilding began.
+    began: Epoch,
+}
+
+/// Rebuilds what is missing and says so, and resolves when the map changes; `None` when there is nothing to be rebuilt any more.
+async fn attempt(
+    target: &Weak<Target>,
+    shard: &Weak<PoolShard>,
+    done: &mut Rebuilt,
+) -> Option<(Result<()>, oneshot::Receiver<()>)> {
+    let (target, shard) = (target.upgrade()?, shard.upgrade()?);
+    let (changed, map) = (shard.map.changed(), shard.map.get()?);
+    let own =
+        shard.map.target(target.address()).filter(|own| own.state.takes_part() && own.wanted != Wanted::Excluded)?;
+    if own.state != ComponentState::Up && !shard.map.all_rebuild() {
+        return None;
+    }
+    if map.stopped {
+        return Some((Ok(()), changed));
+    }
+    let part = variables::number("DAOS_REBUILD_SHARE", 100).unwrap_or_else(|error| {
+        tracing::warn!("{error}; {PART} is taken");
+        None
+    });
+    let part = part.filter(|part| *part > 0).map_or(PART, |part| part as u32);
+    let pace = Pace::new(part, &target);
+    let rebuilding = Rebuilding { target: &target, shard: &shard, map, own, room: Budget::new(AHEAD_BYTES), pace };
+    let outcome =
+        rebuilding.run(done).await.map_err(|error| error.at(format!("target {}, pool {}", target.index, shard.pool)));
+    Some((outcome, changed))
+}
+
+/// One attempt.
+struct Rebuilding<'a> {
+    target: &'a Rc<Target>,
+    shard: &'a Rc<PoolShard>,
+    map: Arc<PoolMap>,
+    own: pool_map::Target,
+    /// For what is made ahead.
+    room: Rc<Budget>,
+    pace: Pace,
+}
+
+/// Leaves time to clients.
+struct Pace {
+    /// Percent of the time that rebuilding may take while they are served (`DAOS_REBUILD_SHARE`).
+    part: u32,
+    /// Their requests when it was last looked, and until when more are expected.
+    served: Cell<u64>,
+    expected: Cell<Instant>,
+    /// When the last rest ended, or ends.
+    since: Cell<Instant>,
+}
+
+impl Pace {
+    fn new(part: u32, target: &Target) -> Pace {
+        let now = target.runtime.now();
+        Pace { part, served: Cell::new(target.load.served.get()), expected: Cell::new(now), since: Cell::new(now) }
+    }
+
+    /// Rests for as long as what was done since the last time is worth, if clients are there; others get their turn
+    /// anyway.
+    async fn keep(&self, target: &Target) {
+        let (now, served) = (target.runtime.now(), target.load.served.get());
+        if self.served.replace(served) != served {
+            self.expected.set(now + LINGERS);
+        }
+        if self.since.get() <= now {
+            let worked = now.duration_since(self.since.get());
+            if worked < STINT {
+                return;
+            }
+            let rest = worked * (100 - self.part) / self.part;
+            self.since.set(now + if self.expected.get() <= now { Duration::ZERO } else { rest.min(REST_MAX) });
+        }
+        target.runtime.sleep(self.since.get().duration_since(now)).await;
+    }
+}
+
+/// Some of an object's versions.
+struct Versions {
+    answer: RebuildPullReply,
+    changes: Vec<RebuildChange>,
+}
+
+impl Rebuilding<'_> {
+    async fn run(&self, done: &mut Rebuilt) -> Result<()> {
+        let (pool, moving_since, lost_in) = (self.shard.pool, self.map.moving_since, self.own.out_version);
+        if done.since.is_none_or(|(since, _)| since != (moving_since, lost_in)) {
+            done.since = Some(((moving_since, lost_in), self.map.made_at));
+        }
+        // Where shards leave, everything is there.
+        let is_whole = self.map.leaving && self.own.state != ComponentState::Up;
+        let mut stranded = 0;
+        if !is_whole && done.all != Some((moving_since, lost_in)) {
+            if self.own.state == ComponentState::Drain {
+                stranded = self.stranded().await?;
+            }
+            if stranded == 0 {
+                done.began = self.target.clock.now();
+                self.pull(done).await?;
+                done.all = Some((moving_since, lost_in));
+            }
+        }
+        let has_all = is_whole || done.all == Some((moving_since, lost_in));
+        assert!(has_all || stranded > 0, "a target reports a rebuild that it hasn't finished");
+        let told = TargetRebuiltRequest { pool, fill: self.as_told(done), stranded, skipped: done.skipped.clone() };
+        fail_point!(AllRebuilt, self.own.rank);
+        let heard = self.target.service.get()?.target_rebuilt(told).await;
+        fail_point!(RebuiltReported, self.own.rank);
+        if heard.is_err() {
+            // Others may have come back since, who have more.
+            done.all = None;
+        }
+        heard
+    }
+
+    /// What the pool service is told of this.
+    fn as_told(&self, done: &Rebuilt) -> TargetRebuild {
+        let TxTarget { rank, target } = self.target.address();
+        let (lost_in, moving_since) = (self.own.out_version, self.map.moving_since);
+        TargetRebuild { rank, target, lost_in, moving_since, began: done.began }
+    }
+
+    /// How many shards are here for which no other domain is left.
+    async fn stranded(&self) -> Result<u64> {
+        let pool = self.shard.pool;
+        let plan: RebuildPlanReply = self.target.service.get()?.rebuild_plan(pool, None).await?;
+        let mut stranded = 0;
+        for cont in &plan.containers {
+            let Some(opened) = self.shard.existing(cont.cont)? else { continue };
+            let (placer, mut after) = (self.shard.map.locator(cont.cont, cont.spread)?, None);
+            loop {
+                let objects = opened.vos.objects(after, LOOK)?;
+                after = objects.last().map(|(oid, _)| *oid);
+                for (oid, _) in objects.iter().filter(|(oid, _)| !oid.is_parity() && oid.layout == LAYOUT_VERSION) {
+                    let layout = placer.layout(oid.oid)?;
+                    let is_here = |place: &&ShardPlace| place.shard == oid.shard && place.target == self.own.id;
+                    let stays = !layout.moving.iter().any(|place| place.shard == oid.shard);
+                    stranded += u64::from(stays && layout.shards.iter().any(|place| is_here(&place)));
+                }
+                if objects.len() < LOOK {
+                    break;
+                }
+                self.target.runtime.sleep(Duration::ZERO).await;
+            }
+        }
+        Ok(stranded)
+    }
+
+    async fn pull(&self, done: &mut Rebuilt) -> Result<()> {
+        let (pool, pull) = (self.shard.pool, Some(self.as_told(done)));
+        // First what is here, then what there should be: none that was made since is dropped.
+        let here = self.shard.store()?.vos.containers()?;
+        let plan: RebuildPlanReply = self.target.service.get()?.rebuild_plan(pool, pull).await?;
+        for cont in here.into_iter().filter(|cont| plan.containers.iter().all(|it| it.cont != *cont)) {
+            gc::destroy_container(self.target, pool, cont).await?;
+        }
+        (done.objects, done.kept, done.skipped) = (0, 0, Vec::new());
+        self.shard.rebuild_began.set(Some(self.target.runtime.now()));
+        let all = plan.containers.len();
+        for (number, cont) in plan.containers.iter().enumerate() {
+            let come_to = |permille: usize| {
+                let done_permille = ((number * 1000 + permille) / all.max(1)) as u32;
+                self.shard.rebuilt.set(RebuildProgress { done_permille, ..self.shard.rebuilt.get() });
+            };
+            if self.shard.map.excludes(cont.cont) {
+                continue;
+            }
+            match self.pull_container(cont, done, come_to).await {
+                Err(error) if error.code() == Der::RF => {
+                    tracing::warn!("pool {pool}: rebuild leaves out container {}: {}", cont.cont, error.message());
+                    done.skipped.push(cont.cont);
+                }
+                rebuilt => rebuilt.map_err(|error| error.at(format!("container {}", cont.cont)))?,
+            }
+        }
+        self.shard.store()?.settled().await?;
+        self.shard
+            .rebuilt
+            .set(RebuildProgress { done_permille: 1000, ..self.shard.progress(self.target.runtime.now()) });
+        self.shard.rebuild_began.take();
+        let (target, Rebuilt { objects, kept, .. }) = (self.target.index, done);
+        tracing::info!(
+            "target {target}: rebuild of pool {pool} is done here; {objects} objects were rebuilt, {kept} had been before"
+        );
+        Ok(())
+    }
+
+    /// Tells `come_to` how much is done, as far as it knows: of the sources, and of the objects that those have which it asked last.
+    async fn pull_container(&self, cont: &RebuildCont, done: &mut Rebuilt, come_to: impl Fn(usize)) -> Result<()> {
+        assert!(self.own.state.takes_part(), "only a target that gets all writes can catch up");
+        let opened = self.shard.opened(cont.cont)?;
+        // What this target promised before it was lost, it may have to write yet.
+        let are_over = || Ok(opened.dtx.is_past(self.own.out_version));
+        await_older_transactions(self.target, self.shard, cont.cont, are_over).await?;
+        let (mut visited, mut listed) = (HashSet::new(), Epoch::MAX);
+        // While shards move also this one: where one of a group leaves, another may come.
+        let is_asked = |it: &&pool_map::Target| it.id != self.own.id || self.shard.map.all_rebuild();
+        let taking_part = self.map.targets.iter().filter(|it| it.state.takes_part()).filter(is_asked);
+        let mut sources: Vec<_> = taking_part.map(|it| TxTarget { rank: it.rank, target: it.index }).collect();
+        // Each begins elsewhere: a source finds out what it has for others while it is asked.
+        let first = self.own.id as usize % sources.len().max(1);
+        sources.rotate_left(first);
+        let mut asked = 0;
+        for some in sources.chunks(ASKED_AT_ONCE) {
+            // Most have nothing for this target.
+            let first = |source: &TxTarget| {
+                let (source, opened) = (*source, &opened);
+                async move {
+                    if source != self.target.address() {
+                        self.learn_operations(source, cont, opened).await?;
+                    }
+                    Ok::<_, daos_common::Error>((source, self.list(source, cont, None).await?))
+                }
+            };
+            let replies = try_join_all(some.iter().map(first)).await?;
+            let (mut looked_at, mut known) = (0, replies.iter().map(|(_, reply)| reply.objects.len()).sum::<usize>());
+            for (source, mut reply) in replies {
+                listed = listed.min(reply.epoch);
+                loop {
+                    visited.extend(reply.objects.iter().flat_map(|entry| [entry.own, entry.own.parity()]));
+                    let count = reply.objects.len();
+                    let look = |objects: usize| {
+                        let part = some.len() * 1000 * (looked_at + objects) / known.max(1);
+                        come_to((asked * 1000 + part) / sources.len());
+                    };
+                    self.pull_objects(source, cont, &opened, reply.objects, done, look).await?;
+                    looked_at += count;
+                    let Some(after) = reply.next else { break };
+                    reply = self.list(source, cont, Some(after)).await?;
+                    known += reply.objects.len();
+                }
+            }
+            asked += some.len();
+            come_to(asked * 1000 / sources.len());
+        }
+        self.drop_the_rest(cont, &opened, &visited, listed).await
+    }
+
+    async fn learn_operations(&self, source: TxTarget, cont: &RebuildCont, opened: &Opened) -> Result<()> {
+        let (pool, map_version, mut after) = (self.shard.pool, self.map.version, None);
+        loop {
+            let request = RebuildResendsRequest { pool, cont: cont.cont, map_version, after };
+            let body = wire::encode(&request)?;
+            let reply = self.target.peers.call(source, Opcode::RebuildResends, &body, &[], TIMEOUT).await?;
+            let done = wire::decode::<RebuildResendsReply>(reply.message.body())?.operations;
+            let Some((last, _)) = done.last() else { return Ok(()) };
+            after = Some(*last);
+            let _room = self.shard.store()?.admit(0).await?;
+            opened.vos.resends().learn_operations(&done)?;
+        }
+    }
+
+    async fn list(&self, source: TxTarget, cont: &RebuildCont, after: Option<UnitOid>) -> Result<RebuildScanReply> {
+        let (pool, map_version, to) = (self.shard.pool, self.map.version, self.own.id);
+        let request = RebuildScanRequest { pool, cont: cont.cont, map_version, spread: cont.spread, to, after };
+        let body = wire::encode(&request)?;
+        let reply = self.target.peers.call(source, Opcode::RebuildScan, &body, &[], TIMEOUT).await?;
+        wire::decode(reply.message.body())
+    }
+
+    /// Rebuilds objects of one source, several at once, and tells `look` how many of them are done.
+    async fn pull_objects(
+        &self,
+        source: TxTarget,
+        cont: &RebuildCont,
+        opened: &Opened,
+        entries: Vec<RebuildEntry>,
+        done: &mut Rebuilt,
+        look: impl Fn(usize),
+    ) -> Result<()> {
+        let all = entries.len();
+        let (since, mut missing) = (done.since.map_or(Epoch::MAX, |(_, made_at)| made_at), Vec::new());
+        for entry in entries {
+            let before = if entry.blank { 0 } else { self.own.whole_until };
+            if entry.changed <= before || planted::is(Bug::RebuildSkipped) {
+                continue;
+            }
+            match opened.vos.rebuild_log().rebuilt_until(&made_of(cont, &entry)?)? {
+                Some(rebuilt) if rebuilt >= since.min(entry.changed) => done.kept += 1,
+                _ => missing.push(entry),
+            }
+        }
+        let whole = all - missing.len();
+        let pull = |entry: RebuildEntry| async move { self.pull_object(source, cont, opened, &entry).await };
+        let mut rebuilding = pin!(stream::iter(missing).map(pull).buffer_unordered(OBJECTS));
+        let mut count = whole;
+        while let Some(rebuilt) = rebuilding.next().await {
+            rebuilt?;
+            (count, done.objects) = (count + 1, done.objects + 1);
+            look(count);
+        }
+        Ok(())
+    }
+
+    /// Rebuilds an object.
+    async fn pull_object(
+        &self,
+        source: TxTarget,
+        cont: &RebuildCont,
+        opened: &Opened,
+        entry: &RebuildEntry,
+    ) -> Result<()> {
+        fail_point!(ObjectListed, self.own.rank, source.rank);
+        let restore = self.restore(cont, opened, entry)?;
+        let ask = |pass| self.ask_versions(source, cont, entry, restore.is_some(), pass);
+        let mut versions = ask(0).await?;
+        let until = versions.answer.until;
+        let (own, changed, since) = (entry.own, entry.changed, self.own.whole_until);
+        tracing::debug!(
+            "target {}: shard {} of object {} is rebuilt from rank {}, target {}, up to {until}; changed at {changed}, whole until {since}",
+            self.target.index,
+            own.shard,
+            own.oid,
+            source.rank,
+            source.target,
+        );
+        // It may be the source of others as soon as it has this, with what is written by a clock that is ahead.
+        self.target.clock.start_after(until)?;
+        self.remove(opened, own, until).await?;
+        if restore.is_some() {
+            self.remove(opened, own.parity(), until).await?;
+        }
+        fail_point!(OldVersionsDropped, self.own.rank, source.rank);
+        let progress = self.shard.rebuilt.get();
+        self.shard.rebuilt.set(RebuildProgress { objects: progress.objects + 1, ..progress });
+        loop {
+            let Versions { answer, changes } = versions;
+            // The next ones come while these are written.
+            let next = async {
+                match answer.pass {
+                    0 => Ok(None),
+                    pass => ask(pass).await.map(Some),
+                }
+            };
+            let (written, next) = join(self.write_all(opened, own, restore.as_ref(), changes), next).await;
+            written?;
+            let room = self.shard.store()?.admit(0).await?;
+            opened.vos.conflicts().note_aggregated(answer.aggregated_to)?;
+            drop(room);
+            match next? {
+                Some(more) => {
+                    fail_point!(PartWritten, self.own.rank, source.rank);
+                    versions = more;
+                }
+                None => {
+                    fail_point!(ObjectRebuilt, self.own.rank, source.rank);
+                    let times = Times { changed, keys_changed: answer.keys_changed, until };
+                    return self.finish(opened, &made_of(cont, entry)?, times).await;
+                }
+            }
+        }
+    }
+
+    /// Notes that all of some objects is here, with their source's `times`; without room for that they are rebuilt again if need be.
+    async fn finish(&self, opened: &Opened, objects: &[UnitOid], times: Times) -> Result<()> {
+        let _room = self.shard.store()?.admit(0).await?;
+        // This target may be the next source.
+        objects.iter().try_for_each(|oid| opened.vos.take_times(*oid, times))?;
+        // By a newer map they may be on their way out already.
+        if self.shard.map.version() != self.map.version {
+            return Ok(());
+        }
+        match opened.vos.rebuild_log().note_rebuilt(objects, self.map.made_at) {
+            Err(error) if error.code() != Der::NOSPACE => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    async fn ask_versions(
+        &self,
+        source: TxTarget,
+        cont: &RebuildCont,
+        entry: &RebuildEntry,
+        without_records: bool,
+        pass: u64,
+    ) -> Result<Versions> {
+        let (pool, map_version) = (self.shard.pool, self.map.version);
+        let (cont, oid, scheme) = (cont.cont, entry.source, cont.scheme);
+        let request = RebuildPullRequest { pool, cont, map_version, oid, scheme, without_records, pass };
+        let body = wire::encode(&request)?;
+        let reply = self.target.peers.call(source, Opcode::RebuildPull, &body, &[], TIMEOUT).await?;
+        let answer = wire::decode(reply.message.body())?;
+        Ok(Versions { answer, changes: wire::decode(reply.message.payload())? })
+    }
+
+    /// Writes changes, made anew where they come from another shard.
+    async fn write_all(
+        &self,
+        opened: &Opened,
+        own: UnitOid,
+        restore: Option<&Reconstruction<'_>>,
+        changes: Vec<RebuildChange>,
+    ) -> Result<()> {
+        let progress = self.shard.rebuilt.get();
+        self.shard.rebuilt.set(RebuildProgress { records: progress.records + changes.len() as u64, ..progress });
+        let make = |change: RebuildChange| async move {
+            let Some(restore) = restore else { return Ok((change, None)) };
+            let held = self.room.take(change.bytes()).await;
+            let own = restore.own(change).await?;
+            fail_point!(CellsReconstructed, self.own.rank);
+            Ok::<_, daos_common::Error>((own, Some(held)))
+        };
+        let mut changes = pin!(stream::iter(changes).map(make).buffered(AHEAD));
+        while let Some(made) = changes.next().await {
+            let (change, _held) = made?;
+            self.write(opened, own, change).await?;
+            self.pace.keep(self.target).await;
+        }
+        Ok(())
+    }
+
+    /// What it takes to make an object from one that another shard is the source of, if shards differ.
+    fn restore<'f>(
+        &'f self,
+        cont: &'f RebuildCont,
+        opened: &'f Opened,
+        entry: &RebuildEntry,
+    ) -> Result<Option<Reconstruction<'f>>> {
+        let Some(stripes) = stripes(cont, entry)? else { return Ok(None) };
+        let layout = self.shard.map.locator(cont.cont, cont.spread)?.layout(entry.own.oid)?;
+        Reconstruction::new((self.target, self.shard), (cont, opened), entry.own, stripes, &layout).map(Some)
+    }
+
+    async fn write(&self, opened: &Opened, own: UnitOid, change: RebuildChange) -> Result<()> {
+        let RebuildChange { epoch, mut writes } = change;
+        let mut bytes = 0;
+        for write in &mut writes {
+            match write {
+                TxWrite::Update { oid, data, .. } => {
+                    bytes += data.len() as u64;
+                    *oid = if oid.is_parity() { own.parity() } else { own };
+                }
+                TxWrite::Punch { oid, .. } => *oid = if oid.is_parity() { own.parity() } else { own },
+                TxWrite::Sums(_) | TxWrite::OutOfLine | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
+            }
+        }
+        let _room = self.shard.store()?.admit(bytes).await?;
+        let mut far = out_of_line::move_out_of_line(
+            self.target,
+            self.shard,
+            opened,
+            (OperationId::NONE, opened.vos.rebuild_space()),
+            &mut writes,
+        )
+        .await?;
+        opened.vos.apply_with(epoch, &writes, &mut far)
+    }
+
+    /// Removes what an object has that is not later than `until`.
+    async fn remove(&self, opened: &Opened, oid: UnitOid, until: Epoch) -> Result<()> {
+        let mut pass = Discard::object(oid, until);
+        loop {
+            let room = self.shard.store()?.admit(0).await?;
+            if opened.vos.discard(&mut pass, SLICE)? {
+                return Ok(());
+            }
+            drop(room);
+            self.target.runtime.sleep(Duration::ZERO).await;
+        }
+    }
+
+    /// Removes objects that the sources no longer had at `listed`.
+    async fn drop_the_rest(
+        &self,
+        cont: &RebuildCont,
+        opened: &Opened,
+        visited: &HashSet<UnitOid>,
+        listed: Epoch,
+    ) -> Result<()> {
+        let (placer, mut after) = (self.shard.map.locator(cont.cont, cont.spread)?, None);
+        loop {
+            // By a newer map other groups may be frozen than those that the sources have left out.
+            self.shard.check_map_version(self.map.version)?;
+            let objects = opened.vos.objects(after, LOOK)?;
+            after = objects.last().map(|(oid, _)| *oid);
+            for (oid, _) in objects.iter().filter(|(oid, _)| !visited.contains(oid)) {
+                let layout = placer.layout(oid.oid)?;
+                let group = oid.place() / layout.group_size.max(1);
+                let is_same = |it: &ShardPlace| it.shard == oid.place() && !it.failed && !it.rebuilding;
+                // Without a source nothing is listed, whatever there is. A frozen group that can't be recovered is empty from now on.
+                let has_source =
+                    layout.can_read(group) || layout.group(group).iter().any(is_same) || placer.recovers(*oid);
+                let mut places = layout.places(group);
+                let is_rebuilt = places.any(|it| it.target == self.own.id && it.rebuilding && it.shard == oid.place());
+                if has_source && is_rebuilt {
+                    self.remove(opened, *oid, listed).await?;
+                }
+            }
+            if objects.len() < LOOK {
+                return Ok(());
+            }
+            self.target.runtime.sleep(Duration::ZERO).await;
+        }
+    }
+}
+
+/// How an object is made from others, if its source is a shard with other data.
+fn stripes(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Option<Stripes>> {
+    if entry.own == entry.source {
+        return Ok(None);
+    }
+    Ok(Stripes::of(ObjectClass::from_id(entry.own.oid.class())?, cont.cell))
+}
+
+/// The objects that an entry stands for: the parity of a shard is made with it, but copied on its own.
+fn made_of(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Vec<UnitOid>> {
+    let own = entry.own;
+    Ok(if stripes(cont, entry)?.is_some() { vec![own, own.parity()] } else { vec![own] })
+}

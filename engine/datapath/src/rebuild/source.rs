@@ -1,0 +1,247 @@
+//! Rebuild, the serving side: sends all versions of an object, EC cells and the resend table to a target that pulls them.
+
+use crate::io::read::{Run, Source};
+use crate::shard::locks::Locks;
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::shard::pull_cursors::Pass;
+use crate::xstream::state::Target;
+use daos_common::checksum::{Scheme, SumBytes, Sums};
+use daos_common::{Der, Epoch, Iod, Result, UnitOid, flags};
+use daos_erasure::Ranges;
+use daos_fabric::Incoming;
+use daos_failpoints as failpoints;
+use daos_failpoints::planted::Bug;
+use daos_failpoints::{fail_point, planted};
+use daos_vos::{Change, Changes, Versions};
+use daos_wire as wire;
+use daos_wire::rebuild::{
+    RebuildCellsReply, RebuildCellsRequest, RebuildChange, RebuildPullReply, RebuildPullRequest, RebuildResendsReply,
+    RebuildResendsRequest,
+};
+use daos_wire::tx::TxWrite;
+use std::rc::Rc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Data and changes in one answer; they are read in one go, and requests of clients wait meanwhile.
+const ROOM_BYTES: u64 = 1 << 20;
+const CHANGES: usize = 128;
+/// Changes when steps are to be small.
+const CHANGES_SMALL: usize = 4;
+/// About what a change takes in an answer besides its data.
+const AROUND_CHANGE: usize = 256;
+/// Operations in one answer.
+const OPERATIONS: usize = 4096;
+/// How long a request waits for what was placed by older maps.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout of a request for cells.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(4);
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// Lists operations that were carried out here.
+///
+/// # Errors
+/// As [`crate::rebuild::scan::list`].
+pub async fn operations(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
+    let request: RebuildResendsRequest = wire::decode(incoming.message.body())?;
+    let (_, opened) = open(target, request.pool, request.cont, request.map_version).await?;
+    wire::encode(&RebuildResendsReply { operations: opened.vos.resends().operations(request.after, OPERATIONS)? })
+}
+
+/// Gives some of an object's versions: the answer's payload behind its body, of which the length is told.
+///
+/// # Errors
+/// As [`crate::rebuild::scan::list`]; `NONEXIST`: the pass was given up; `CSUM`: a version is damaged.
+pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>, usize)> {
+    let request: RebuildPullRequest = wire::decode(incoming.message.body())?;
+    let (shard, opened) = open(target, request.pool, request.cont, request.map_version).await?;
+    let mut pass = match request.pass {
+        0 => {
+            let until = target.clock.now();
+            let blocks = |locks: &Locks| locks.blocks_read(request.oid, None, until);
+            if !planted::is(Bug::InFlightMissed) {
+                target.lock_waiters.wait_while(&opened.dtx.locks, blocks).await?;
+            }
+            let (cont, oid, used) = (request.cont, request.oid, target.runtime.now());
+            let versions = Versions::new(oid, until);
+            let versions = if request.without_records { versions.without_records() } else { versions };
+            Pass { cont, oid, versions, until, used }
+        }
+        number => {
+            let found = shard.passes.passes.borrow_mut().remove(&number);
+            let is_right = |pass: &Pass| pass.cont == request.cont && pass.oid == request.oid;
+            found.filter(is_right).ok_or_else(|| Der::NONEXIST.err("that pass over an object was given up"))?
+        }
+    };
+    let (until, mut changes) = (pass.until, Vec::new());
+    let count = if failpoints::in_small_steps() { CHANGES_SMALL } else { CHANGES };
+    let more = match opened.vos.versions(&mut pass.versions, ROOM_BYTES, count)? {
+        Some(found) => {
+            fail_point!(VersionsFound, target.address().rank);
+            let RebuildPullRequest { cont, oid, scheme, without_records, .. } = request;
+            let reading = Reading { target, shard: &shard, cont, oid, scheme, without_records };
+            changes = reading.changes(found).await?;
+            true
+        }
+        None => false,
+    };
+    pass.used = target.runtime.now();
+    let pass = if more { shard.passes.put(pass) } else { 0 };
+    let aggregated_to = opened.vos.conflicts().aggregated_to()?;
+    let keys_changed = opened.vos.keys_changed(request.oid)?;
+    let mut answer = wire::encode(&RebuildPullReply { pass, until, aggregated_to, keys_changed })?;
+    let body_len = answer.len();
+    let data = changes.iter().flat_map(|change| &change.writes).map(|write| match write {
+        TxWrite::Update { data, .. } => data.len(),
+        _ => 0,
+    });
+    answer.reserve(data.sum::<usize>() + changes.len() * AROUND_CHANGE);
+    Ok((wire::encode_behind(answer, &changes)?, body_len))
+}
+
+/// Gives records of an erasure-coded object: the answer's payload behind its body, of which the length is told.
+///
+/// # Errors
+/// As [`crate::rebuild::scan::list`]; `CSUM`: they are damaged; `INVAL`: a bad key.
+pub async fn cells(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>, usize)> {
+    let RebuildCellsRequest { pool, cont, map_version, oid, dkey, iod, epoch } = wire::decode(incoming.message.body())?;
+    let (shard, opened) = open(target, pool, cont, map_version).await?;
+    // Nothing is written at or before that any more.
+    target.clock.merge(epoch)?;
+    if !planted::is(Bug::InFlightMissed) {
+        target.lock_waiters.wait_while(&opened.dtx.locks, |locks| locks.blocks_read(oid, Some(&dkey), epoch)).await?;
+    }
+    let history = shard.history(cont);
+    if !history.is_known() && !planted::is(Bug::SnapshotsForgotten) {
+        history.learn(target.service.get()?.fetch_history(pool, cont).await?);
+    }
+    let (kept, aggregated_to) = (history.kept_from(&opened.vos, epoch)?, opened.vos.conflicts().aggregated_to()?);
+    if kept != epoch {
+        let body = wire::encode(&RebuildCellsReply { epoch: kept, aggregated_to, size: 0 })?;
+        let body_len = body.len();
+        return Ok((body, body_len));
+    }
+    let fetch = opened.vos.fetch(oid, epoch, &dkey, flags::HERE, std::slice::from_ref(&iod))?;
+    let (size, records) = (fetch.iods.first().map_or(0, |found| found.size), iod.recxs.iter().map(|recx| recx.nr));
+    let mut data = wire::encode(&RebuildCellsReply { epoch, aggregated_to, size })?;
+    let body_len = data.len();
+    let wanted = records.fold(0, u64::saturating_add).saturating_mul(iod.size);
+    data.try_reserve_exact(wanted as usize).map_err(|_| Der::NOMEM.err(format!("no memory for {wanted} bytes")))?;
+    if iod.size != 0 {
+        let source = Source { target, shard: &shard, cont, oid, dkey: &dkey, akey: &iod.akey };
+        let add = |run: Run<'_>| match run {
+            Run::Bytes(bytes) => data.extend_from_slice(bytes),
+            Run::Hole(len) => data.resize(data.len() + len as usize, 0),
+        };
+        source.each_run(&fetch, 0, add).await?;
+    }
+    Ok((data, body_len))
+}
+
+/// Opens a container when all that was placed by maps older than `version` is over, and if there is none newer.
+///
+/// # Errors
+/// `STALE`: there is; as [`await_older_transactions`].
+pub(super) async fn open(target: &Rc<Target>, pool: Uuid, cont: Uuid, version: u32) -> Result<(Rc<PoolShard>, Opened)> {
+    let shard = target.shards.get(pool)?;
+    shard.store()?;
+    target.ensure_map(&shard, version).await?;
+    shard.check_map_version(version)?;
+    let is_past = || shard.check_map_version(version).map(|()| shard.is_past(cont, version));
+    if !planted::is(Bug::InFlightMissed) {
+        await_older_transactions(target, &shard, cont, is_past).await?;
+    }
+    let opened = shard.opened(cont)?;
+    Ok((shard, opened))
+}
+
+/// Waits until the transactions of a container are over that a rebuild has to see the outcome of.
+///
+/// # Errors
+/// `INPROGRESS`: it takes too long; `RF`: it does, and may for ever, since the container is unclean. Those of `are_over`.
+pub(super) async fn await_older_transactions(
+    target: &Target,
+    shard: &PoolShard,
+    cont: Uuid,
+    are_over: impl Fn() -> Result<bool>,
+) -> Result<()> {
+    let mut waited = Duration::ZERO;
+    while !are_over()? {
+        if waited >= OUTCOME_TIMEOUT {
+            let code = if shard.map.health().is_unclean(cont) { Der::RF } else { Der::INPROGRESS };
+            return Err(code.err("the outcome of a transaction that was placed by an older pool map is not known yet"));
+        }
+        target.runtime.sleep(PAUSE).await;
+        waited += PAUSE;
+    }
+    Ok(())
+}
+
+/// Reads the data of versions.
+struct Reading<'a> {
+    target: &'a Rc<Target>,
+    shard: &'a Rc<PoolShard>,
+    cont: Uuid,
+    oid: UnitOid,
+    scheme: Option<Scheme>,
+    without_records: bool,
+}
+
+impl Reading<'_> {
+    async fn changes(&self, found: Changes) -> Result<Vec<RebuildChange>> {
+        let Changes { changes, data: fetch } = found;
+        let mut all = Vec::with_capacity(changes.len());
+        for change in changes {
+            let change = match change {
+                Change::Punch { epoch, dkey, akey } => {
+                    let (dkeys, akeys) = (dkey.into_iter().collect(), akey.into_iter().collect());
+                    RebuildChange { epoch, writes: vec![TxWrite::Punch { oid: self.oid, dkeys, akeys, flags: 0 }] }
+                }
+                Change::Update { epoch, dkey, iod, elsewhere: true, .. } => {
+                    if self.without_records && all.last_mut().is_some_and(|last| joins(last, epoch, &dkey, &iod)) {
+                        continue;
+                    }
+                    let sums = self.scheme.map(|scheme| Sums { scheme, bytes: SumBytes::new() }).map(TxWrite::Sums);
+                    let (oid, iods, data) = (self.oid, vec![iod], Vec::new());
+                    let update = TxWrite::Update { oid, dkey: dkey.into(), flags: 0, iods: iods.into(), data };
+                    RebuildChange {
+                        epoch,
+                        writes: [TxWrite::Elsewhere].into_iter().chain(sums).chain([update]).collect(),
+                    }
+                }
+                Change::Update { epoch, dkey, iod, data: index, .. } => {
+                    let mut data = Vec::with_capacity(iod.data_bytes()? as usize);
+                    let (target, shard, cont, oid) = (self.target, self.shard, self.cont, self.oid);
+                    let source = Source { target, shard, cont, oid, dkey: &dkey, akey: &iod.akey };
+                    let mut keep = |run: Run<'_>| match run {
+                        Run::Bytes(bytes) => data.extend_from_slice(bytes),
+                        Run::Hole(_) => {}
+                    };
+                    source.each_run(&fetch, index, &mut keep).await?;
+                    let iods = vec![iod];
+                    let sums = self.scheme.map(|scheme| Sums::of(scheme, &iods, &[&data])).transpose()?;
+                    let update =
+                        TxWrite::Update { oid: self.oid, dkey: dkey.into(), flags: 0, iods: iods.into(), data };
+                    RebuildChange { epoch, writes: sums.map(TxWrite::Sums).into_iter().chain([update]).collect() }
+                }
+            };
+            all.push(change);
+        }
+        Ok(all)
+    }
+}
+
+/// Adds records of an array to a change, if that is of the same epoch and array: what a shard has itself of an update, and what
+/// it only knows of.
+fn joins(change: &mut RebuildChange, epoch: Epoch, dkey: &[u8], iod: &Iod) -> bool {
+    let Some(TxWrite::Update { dkey: other, iods, .. }) = change.writes.last_mut() else { return false };
+    let [known] = iods.as_mut_slice() else { return false };
+    let is_same = change.epoch == epoch && **other == *dkey && known.akey == iod.akey && known.kind == iod.kind;
+    if !is_same || known.size != iod.size || iod.size == 0 {
+        return false;
+    }
+    let mut records = Ranges::default();
+    known.recxs.iter().chain(&iod.recxs).for_each(|recx| records.add(recx.idx, recx.idx + recx.nr));
+    known.recxs = records.settle().recxs();
+    true
+}

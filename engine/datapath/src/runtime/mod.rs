@@ -1,0 +1,11 @@
+//! What every thread of the engine needs: admission control, the clock, the read lease, mailboxes and settings.
+
+pub mod access;
+pub mod admission;
+pub mod budget;
+pub mod clock;
+pub mod faults;
+pub mod lease;
+pub mod mailbox;
+pub mod slots;
+pub mod variables;

@@ -1,0 +1,13 @@
+//! The state of pool shards. Data only: nothing here sends a message or starts a task.
+
+pub mod committed;
+pub mod epochs;
+pub mod handles;
+pub mod locks;
+pub mod pool_map;
+pub mod pool_shard;
+pub mod pull_cursors;
+pub mod scan_cache;
+pub mod staged;
+pub mod table;
+pub mod transactions;

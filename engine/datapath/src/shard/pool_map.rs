@@ -1,0 +1,221 @@
+//! A pool shard's copy of the pool map and of its containers' health, with cached placement.
+
+use daos_common::health::{Frozen, Health};
+use daos_common::placement::{Layout, Placer, Spread};
+use daos_common::pool_map::PoolMap;
+use daos_common::{Der, ObjectId, Rank, Result, UnitOid, health, pool_map};
+use daos_wire::pool::PoolMapReply;
+use daos_wire::tx::TxTarget;
+use futures_channel::oneshot;
+use futures_util::future::{LocalBoxFuture, Shared};
+use rustc_hash::FxHashMap;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// A version of a pool's map, with the health of its containers.
+#[derive(Clone)]
+pub struct Published {
+    /// The map.
+    pub map: Arc<PoolMap>,
+    /// What goes with it.
+    pub health: Arc<Health>,
+}
+
+impl From<PoolMapReply> for Published {
+    fn from(news: PoolMapReply) -> Published {
+        Published { map: Arc::new(news.map), health: Arc::new(news.health) }
+    }
+}
+
+/// Where rebuild and reclaim find the shards of a container's objects: by the map, but frozen groups where they were.
+pub struct Locator {
+    placer: Rc<Placer>,
+    frozen: Option<Rc<Frozen>>,
+}
+
+impl Locator {
+    /// The layout of an object.
+    ///
+    /// # Errors
+    /// As [`Placer::layout`].
+    pub fn layout(&self, oid: ObjectId) -> Result<Layout> {
+        let mut layout = self.placer.layout(oid)?;
+        if let Some(frozen) = &self.frozen {
+            frozen.apply(oid, &mut layout);
+        }
+        Ok(layout)
+    }
+
+    /// Whether a shard is of a frozen group that is being recovered.
+    pub fn recovers(&self, oid: UnitOid) -> bool {
+        self.frozen.as_ref().is_some_and(|frozen| frozen.is_recovering() && frozen.holds(oid))
+    }
+}
+
+/// The map of a pool shard's pool.
+#[derive(Default)]
+pub struct KnownMap {
+    map: RefCell<Option<Arc<PoolMap>>>,
+    health: RefCell<Arc<Health>>,
+    is_moving: Cell<bool>,
+    is_recovering: Cell<bool>,
+    /// Some container is unclean, or has frozen groups.
+    has_losses: Cell<bool>,
+    frozen: RefCell<FxHashMap<Uuid, Option<Rc<Frozen>>>>,
+    /// Where the targets of each rank begin in it: a transaction looks up each participant.
+    firsts: RefCell<FxHashMap<Rank, u32>>,
+    placers: RefCell<HashMap<Spread, Rc<Placer>>>,
+    waiting: RefCell<Vec<oneshot::Sender<()>>>,
+    /// The lease generation in which the pool service confirmed it.
+    pub(crate) confirmed: Cell<Option<u64>>,
+    /// Under way to the pool service, for the generation.
+    pub(crate) confirming: RefCell<Option<(u64, Confirmation)>>,
+}
+
+pub(crate) type Confirmation = Shared<LocalBoxFuture<'static, Result<()>>>;
+
+impl KnownMap {
+    /// Its version; 0 before there is one.
+    pub fn version(&self) -> u32 {
+        self.map.borrow().as_ref().map_or(0, |map| map.version)
+    }
+
+    /// The map, once there is one.
+    pub fn get(&self) -> Option<Arc<PoolMap>> {
+        self.map.borrow().clone()
+    }
+
+    /// Whether shards are on their way to other targets.
+    pub fn is_moving(&self) -> bool {
+        self.is_moving.get()
+    }
+
+    /// Whether all targets take part in a rebuild: shards move, or frozen groups are being recovered.
+    pub fn all_rebuild(&self) -> bool {
+        self.is_moving.get() || self.is_recovering.get()
+    }
+
+    /// The health of the containers.
+    pub fn health(&self) -> Arc<Health> {
+        self.health.borrow().clone()
+    }
+
+    /// Whether some container is unclean, or has frozen groups.
+    pub fn has_losses(&self) -> bool {
+        self.has_losses.get()
+    }
+
+    /// Whether all groups of a container are frozen, so that rebuild and reclaim have nothing to do in it.
+    pub fn excludes(&self, cont: Uuid) -> bool {
+        self.get().is_some_and(|map| self.health.borrow().losses.excludes(&map, cont))
+    }
+
+    fn frozen(&self, cont: Uuid) -> Result<Option<Rc<Frozen>>> {
+        if let Some(frozen) = self.frozen.borrow().get(&cont) {
+            return Ok(frozen.clone());
+        }
+        let Some(map) = self.get() else { return Ok(None) };
+        let frozen = self.health.borrow().losses.frozen(&map, cont)?.map(Rc::new);
+        self.frozen.borrow_mut().insert(cont, frozen.clone());
+        Ok(frozen)
+    }
+
+    /// That shards of a container may be read and written.
+    ///
+    /// # Errors
+    /// `RF`: the container is unclean; `INPROGRESS`: one is of a frozen group.
+    pub fn check_usable(&self, cont: Uuid, mut shards: impl Iterator<Item = UnitOid>) -> Result<()> {
+        if self.health.borrow().is_unclean(cont) {
+            return Err(health::unclean(cont));
+        }
+        match self.frozen(cont)?.and_then(|frozen| shards.find(|oid| frozen.holds(*oid))) {
+            None => Ok(()),
+            Some(UnitOid { oid, .. }) => Err(Der::INPROGRESS.err(format!(
+                "object {oid} is frozen: it has lost more shards than its class tolerates. It is recovered when their ranks are \
+                 back, or without them when container {cont} is set healthy (daos container set-prop status:healthy)"
+            ))),
+        }
+    }
+
+    /// Takes a map if it is newer; whether it was.
+    pub(crate) fn learn(&self, Published { map, health }: Published) -> bool {
+        if map.version <= self.version() {
+            return false;
+        }
+        self.is_moving.set(map.is_moving());
+        self.is_recovering.set(health.losses.recovering(&map).next().is_some());
+        self.has_losses.set(!health.losses.is_empty() || !health.unclean.is_empty());
+        self.health.replace(health);
+        self.frozen.borrow_mut().clear();
+        let firsts = map.targets.iter().filter(|target| target.index == 0);
+        self.firsts.replace(firsts.map(|target| (target.rank, target.id)).collect());
+        self.map.replace(Some(map));
+        self.placers.borrow_mut().clear();
+        for waiter in self.waiting.take() {
+            // Who waits no longer needs no word.
+            let _ = waiter.send(());
+        }
+        true
+    }
+
+    /// Resolves when there is a newer map.
+    pub fn changed(&self) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        let mut waiting = self.waiting.borrow_mut();
+        // Not each time: every transaction that was prepared lately is among them.
+        if waiting.len() == waiting.capacity() {
+            waiting.retain(|waiter| !waiter.is_canceled());
+            let left = waiting.len();
+            waiting.reserve(left);
+        }
+        waiting.push(sender);
+        receiver
+    }
+
+    /// The map as the pool has it for a target; `None` if there is no map or no such target.
+    pub fn target(&self, target: TxTarget) -> Option<pool_map::Target> {
+        let id = self.firsts.borrow().get(&target.rank)?.checked_add(target.target)?;
+        self.map.borrow().as_ref()?.targets.get(id as usize).filter(|found| found.rank == target.rank).cloned()
+    }
+
+    /// Whether the pool is on one rank alone, as far as is known.
+    pub(crate) fn is_local(&self) -> bool {
+        self.firsts.borrow().len() < 2
+    }
+
+    /// Finds the shards of a container.
+    ///
+    /// # Errors
+    /// `INPROGRESS`: there is no map yet; `INVAL`.
+    pub fn locator(&self, cont: Uuid, spread: Spread) -> Result<Locator> {
+        Ok(Locator { placer: self.placer(spread)?, frozen: self.frozen(cont)? })
+    }
+
+    fn placer(&self, spread: Spread) -> Result<Rc<Placer>> {
+        if let Some(placer) = self.placers.borrow().get(&spread) {
+            return Ok(placer.clone());
+        }
+        let map = self.get().ok_or_else(|| Der::INPROGRESS.err("the pool's map is not known yet"))?;
+        let placer = Rc::new(Placer::of(&map, spread)?);
+        self.placers.borrow_mut().insert(spread, placer.clone());
+        Ok(placer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: a new map wakes all who still wait, and those who don't don't pile up.
+    #[test]
+    fn waiters_that_left_are_forgotten() {
+        let known = KnownMap::default();
+        let mut left: Vec<_> = (0..10_000).map(|_| known.changed()).step_by(100).collect();
+        assert!(known.waiting.borrow().len() <= 4 * left.len());
+        known.learn(Published { map: Arc::new(PoolMap { version: 1, ..PoolMap::default() }), health: Arc::default() });
+        assert!(left.iter_mut().all(|waiter| waiter.try_recv() == Ok(Some(()))));
+    }
+}

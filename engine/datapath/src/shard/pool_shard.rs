@@ -1,0 +1,258 @@
+//! Pool shard: one target's part of a pool, with its store, open containers, handles and rebuild state.
+
+use super::epochs::History;
+use super::handles::Handles;
+use super::pool_map::KnownMap;
+use super::pull_cursors::PullCursors;
+use super::scan_cache::ScanCache;
+use super::transactions::Transactions;
+use crate::storage::store::Store;
+use crate::telemetry::pools::Traffic;
+use daos_common::pool_map::{ComponentState, PoolMap};
+use daos_common::{Der, Error, Result};
+use daos_fabric::Runtime;
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_vos::VosCont;
+use daos_wire::pool::RebuildProgress;
+use rustc_hash::{FxHashMap, FxHashSet};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use uuid::Uuid;
+
+/// How long the destruction of a container waits for requests on it.
+const DESTROY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// An open container. Cheap to clone.
+#[derive(Clone)]
+pub struct Opened {
+    /// Its part of the store.
+    pub vos: VosCont,
+    /// Its transactions.
+    pub dtx: Rc<Transactions>,
+}
+
+/// One pool shard.
+pub struct PoolShard {
+    /// The pool.
+    pub pool: Uuid,
+    /// Its metrics.
+    pub traffic: Traffic,
+    /// Container handles known here.
+    pub handles: Handles,
+    /// The pool's map.
+    pub map: KnownMap,
+    /// What others are being rebuilt with.
+    pub passes: PullCursors,
+    /// What others are to be rebuilt with.
+    pub scan_cache: ScanCache,
+    /// This one is being rebuilt.
+    pub rebuilding: Cell<bool>,
+    /// How far that has come, or the last time came.
+    pub rebuilt: Cell<RebuildProgress>,
+    /// When that began, unless it has ended.
+    pub rebuild_began: Cell<Option<Instant>>,
+    /// Shards that have moved away are being dropped here.
+    pub reclaiming_shards: Cell<bool>,
+    /// The moves as of which they were dropped ([`PoolMap::moved_in`]).
+    pub reclaimed_as_of: Cell<u32>,
+    store: Result<Store>,
+    map_version: Cell<u32>,
+    /// Transactions under way that this target leads, by the version of the map that they were placed by.
+    placed: RefCell<BTreeMap<u32, usize>>,
+    containers: RefCell<FxHashMap<Uuid, Opened>>,
+    dying: RefCell<FxHashSet<Uuid>>,
+    pub(crate) reclaiming: Cell<bool>,
+    histories: RefCell<FxHashMap<Uuid, Rc<History>>>,
+}
+
+impl PoolShard {
+    /// A pool shard, or why it is out of service.
+    pub fn new(pool: Uuid, traffic: Traffic, store: Result<Store>) -> PoolShard {
+        PoolShard {
+            pool,
+            traffic,
+            handles: Handles::default(),
+            map: KnownMap::default(),
+            passes: PullCursors::default(),
+            scan_cache: ScanCache::default(),
+            rebuilding: Cell::new(false),
+            rebuilt: Cell::default(),
+            rebuild_began: Cell::default(),
+            reclaiming_shards: Cell::new(false),
+            reclaimed_as_of: Cell::new(0),
+            store,
+            map_version: Cell::new(0),
+            placed: RefCell::default(),
+            containers: RefCell::default(),
+            dying: RefCell::default(),
+            reclaiming: Cell::new(false),
+            histories: RefCell::default(),
+        }
+    }
+
+    /// The store.
+    ///
+    /// # Errors
+    /// Why the pool shard is out of service.
+    pub fn store(&self) -> Result<&Store> {
+        self.store.as_ref().map_err(Error::clone)
+    }
+
+    /// Takes note of a version of the pool's map.
+    pub fn learn_map_version(&self, version: u32) {
+        self.map_version.set(self.map_version.get().max(version));
+    }
+
+    /// # Errors
+    /// `STALE`: the sender placed by an older map than this target knows.
+    pub fn check_map_version(&self, version: u32) -> Result<()> {
+        let known = self.map_version.get();
+        if version < known && !planted::is(Bug::StaleMapAccepted) {
+            return Err(Der::STALE.err(format!("pool {}: map version {version}, now {known}", self.pool)));
+        }
+        Ok(())
+    }
+
+    /// Stands for a transaction under way that was placed by this version of the map.
+    pub fn placed_by(self: &Rc<Self>, version: u32) -> Placed {
+        *self.placed.borrow_mut().entry(version).or_default() += 1;
+        Placed { shard: self.clone(), version }
+    }
+
+    /// Whether nothing is under way in a container that was placed by a map older than `version`.
+    pub fn is_past(&self, cont: Uuid, version: u32) -> bool {
+        let leads_older = self.placed.borrow().keys().next().is_some_and(|oldest| *oldest < version);
+        !leads_older && self.containers.borrow().get(&cont).is_none_or(|opened| opened.dtx.is_past(version))
+    }
+
+    /// How far its rebuild is, or what the last one did.
+    pub fn progress(&self, now: Instant) -> RebuildProgress {
+        let progress = self.rebuilt.get();
+        let elapsed_ms = self.rebuild_began.get().map_or(progress.elapsed_ms, |began| (now - began).as_millis() as u64);
+        RebuildProgress { elapsed_ms, ..progress }
+    }
+
+    /// Whether versions may be aggregated: not while a target is being rebuilt, for what hides nothing any more may hide something
+    /// there.
+    pub fn may_aggregate(&self) -> bool {
+        let is_rebuilt = |map: Arc<PoolMap>| map.count_targets(&[ComponentState::Up]) == 0;
+        !self.rebuilding.get() && !self.map.all_rebuild() && self.map.get().is_none_or(is_rebuilt)
+    }
+
+    /// A container of the pool shard; made here when it is touched first.
+    ///
+    /// # Errors
+    /// `CONT_DESTROYING`; `NOSPACE`; why the pool shard is out of service.
+    pub fn opened(&self, cont: Uuid) -> Result<Opened> {
+        if self.dying.borrow().contains(&cont) {
+            return Err(Der::CONT_DESTROYING.err(format!("container {cont} is being destroyed")));
+        }
+        if let Some(found) = self.containers.borrow().get(&cont) {
+            return Ok(found.clone());
+        }
+        Ok(self.keep(cont, self.store()?.vos.container(cont, true)?))
+    }
+
+    /// As [`PoolShard::opened`], for the store alone.
+    ///
+    /// # Errors
+    /// As [`PoolShard::opened`].
+    pub fn container(&self, cont: Uuid) -> Result<VosCont> {
+        Ok(self.opened(cont)?.vos)
+    }
+
+    /// A container of the pool shard that is there already.
+    ///
+    /// # Errors
+    /// As [`PoolShard::opened`].
+    pub fn existing(&self, cont: Uuid) -> Result<Option<Opened>> {
+        if self.dying.borrow().contains(&cont) {
+            return Ok(None);
+        }
+        if let Some(found) = self.known(cont) {
+            return Ok(Some(found));
+        }
+        match self.store()?.vos.container(cont, false) {
+            Ok(vos) => Ok(Some(self.keep(cont, vos))),
+            Err(error) if error.code() == Der::NONEXIST => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// A container that was opened before.
+    pub fn known(&self, cont: Uuid) -> Option<Opened> {
+        self.containers.borrow().get(&cont).cloned()
+    }
+
+    fn keep(&self, cont: Uuid, vos: VosCont) -> Opened {
+        let opened = Opened { vos, dtx: Rc::default() };
+        self.containers.borrow_mut().insert(cont, opened.clone());
+        opened
+    }
+
+    /// The history of a container of the pool shard.
+    pub fn history(&self, cont: Uuid) -> Rc<History> {
+        let mut histories = self.histories.borrow_mut();
+        histories.entry(cont).or_insert_with(|| Rc::new(History::new(cont))).clone()
+    }
+
+    /// Forgets every handle.
+    pub fn revoke_all(&self) {
+        self.handles.revoke_where(|_| true);
+    }
+
+    /// Makes a container unreachable, when requests on it are done.
+    ///
+    /// # Errors
+    /// `BUSY`: they go on for too long; why the pool shard is out of service.
+    pub async fn destroy_container(&self, cont: Uuid, runtime: &Runtime) -> Result<()> {
+        self.handles.revoke_where(|grant| grant.cont == cont);
+        let held = self.containers.borrow_mut().remove(&cont);
+        held.iter().for_each(|held| held.dtx.staging.clear());
+        let added = self.dying.borrow_mut().insert(cont);
+        let outcome = self.destroy_when_idle(cont, runtime).await;
+        if let (Err(_), Some(held)) = (&outcome, held) {
+            // It lives on, and with it what its transactions hold.
+            self.containers.borrow_mut().insert(cont, held);
+        }
+        if added {
+            self.dying.borrow_mut().remove(&cont);
+            self.histories.borrow_mut().remove(&cont);
+        }
+        outcome
+    }
+
+    async fn destroy_when_idle(&self, cont: Uuid, runtime: &Runtime) -> Result<()> {
+        let deadline = runtime.now() + DESTROY_TIMEOUT;
+        loop {
+            match self.store()?.vos.destroy_container(cont) {
+                Err(error) if error.code() == Der::BUSY && runtime.now() < deadline => {
+                    runtime.sleep(Duration::from_millis(2)).await;
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+}
+
+/// See [`PoolShard::placed_by`].
+pub struct Placed {
+    shard: Rc<PoolShard>,
+    version: u32,
+}
+
+impl Drop for Placed {
+    fn drop(&mut self) {
+        let mut placed = self.shard.placed.borrow_mut();
+        if let Some(count) = placed.get_mut(&self.version) {
+            *count -= 1;
+            if *count == 0 {
+                placed.remove(&self.version);
+            }
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Creates and opens the stores of one target, on the memory tier or, with MD-on-SSD, on block devices.
+
+use super::store::{Kept, Store};
+use super::tier::Tiers;
+use daos_blob::{Blob, BlobId, Kind, Ring};
+use daos_common::{Der, Result};
+use daos_fabric::Runtime;
+use daos_vos::{Durability, Memory, PoolConfig, VosPool};
+use daos_wal::Keeper;
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The devices of a store: log, checkpoint.
+type Devices = (Blob, Blob);
+
+/// The devices of one target, on which it creates and opens the stores of its pool shards.
+pub struct Media {
+    target: u32,
+    runtime: Runtime,
+    tier: RefCell<Option<Arc<Tiers>>>,
+    ring: Option<Ring>,
+    durability: Durability,
+    /// The memory tier's directory.
+    memory: PathBuf,
+    /// Whether block devices keep the metadata (MD-on-SSD).
+    pub(crate) has_wal: bool,
+}
+
+impl Media {
+    pub(crate) fn new(
+        target: u32,
+        runtime: &Runtime,
+        block: Option<(Arc<Tiers>, Ring)>,
+        durability: Durability,
+        memory: PathBuf,
+    ) -> Media {
+        let (tier, ring) = block.unzip();
+        let has_wal = tier.as_ref().is_some_and(|tier| tier.keep_metadata());
+        Media { target, runtime: runtime.clone(), tier: RefCell::new(tier), ring, durability, memory, has_wal }
+    }
+
+    /// The ring to the block devices.
+    pub(crate) fn ring(&self) -> Option<&Ring> {
+        self.ring.as_ref()
+    }
+
+    /// Lets go of the block devices.
+    pub(crate) fn close(&self) {
+        self.tier.take();
+    }
+
+    /// Creates the store of a new pool shard and closes it again.
+    ///
+    /// # Errors
+    /// As [`VosPool::create`].
+    pub async fn create_store(&self, config: PoolConfig) -> Result<()> {
+        if let Some((log, image)) = self.metadata_devices(config.pool)? {
+            return Keeper::create(&config, &self.arena_memory(config.pool)?, log, image).await.map(drop);
+        }
+        let config = PoolConfig { durability: self.durability, ..config };
+        VosPool::create(&config).map(drop).map_err(|error| error.at(config.path.display()))
+    }
+
+    pub(crate) async fn open_store(&self, pool: Uuid, path: &Path, blob_bytes: u64) -> Result<Store> {
+        let kept = match self.metadata_devices(pool)? {
+            Some(devices) => Some(self.open_with_wal(pool, devices).await?),
+            None => None,
+        };
+        let vos = match &kept {
+            Some(kept) => kept.keeper.vos().clone(),
+            None => VosPool::open(path, self.durability)?,
+        };
+        if vos.pool() != pool {
+            return Err(Der::DF_INVAL.err(format!("the store belongs to pool {}, not {pool}", vos.pool())));
+        }
+        let id = BlobId { pool, target: self.target, kind: Kind::Data };
+        let blob = match (self.tier.borrow().as_ref(), &self.ring) {
+            (Some(tier), Some(ring)) if blob_bytes > 0 => Some(tier.blob(id, ring)?),
+            _ if blob_bytes > 0 => {
+                return Err(
+                    Der::NONEXIST.err("the pool has data on the data tier, but the engine was started without (-n)")
+                );
+            }
+            _ => None,
+        };
+        Ok(Store { vos, blob, kept })
+    }
+
+    /// The WAL and the checkpoint of a pool shard; `None`: its metadata is in the memory tier.
+    fn metadata_devices(&self, pool: Uuid) -> Result<Option<Devices>> {
+        let tier = self.tier.borrow();
+        let Some((tier, ring)) = tier.as_ref().filter(|tier| tier.keep_metadata()).zip(self.ring.as_ref()) else {
+            return Ok(None);
+        };
+        let blob = |kind| tier.blob(BlobId { pool, target: self.target, kind }, ring);
+        Ok(Some((blob(Kind::Log)?, blob(Kind::Image)?)))
+    }
+
+    /// Where the arena's memory comes from.
+    fn arena_memory(&self, pool: Uuid) -> Result<Memory> {
+        let on_device = match self.tier.borrow().as_ref() {
+            Some(tier) => tier.memory(pool, self.target)?,
+            None => None,
+        };
+        Ok(on_device.unwrap_or_else(|| Memory::File(self.memory.join(format!("{pool}-{}.arena", self.target)))))
+    }
+
+    async fn open_with_wal(&self, pool: Uuid, (log, image): Devices) -> Result<Kept> {
+        let keeper = Rc::new(Keeper::open(&self.arena_memory(pool)?, log, image).await?);
+        let (writing, saving, runtime) = (keeper.clone(), keeper.clone(), self.runtime.clone());
+        let loops = [
+            self.runtime.spawn(async move { writing.write_log().await }),
+            self.runtime.spawn(async move { saving.checkpoints(|pause| runtime.sleep(pause)).await }),
+        ];
+        Ok(Kept { keeper, _loops: loops })
+    }
+}

@@ -1,0 +1,10 @@
+//! A target thread (upstream: xstream): the state that it owns, and its links to the service thread and to other targets.
+
+pub mod count_cache;
+pub mod load;
+pub mod lock_waiters;
+pub mod map_sync;
+pub mod peers;
+pub mod resends;
+pub mod service_link;
+pub mod state;

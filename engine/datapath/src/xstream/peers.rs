@@ -1,0 +1,91 @@
+//! RPCs from a target to other targets, of this engine or another.
+
+use super::service_link::ServiceSlot;
+use daos_common::{Der, Rank, Result};
+use daos_fabric::{Peer, Reply, Request, Runtime};
+use daos_wire::Opcode;
+use daos_wire::tx::TxTarget;
+use futures_util::future::{Either, select};
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Addresses of ranks' contexts, asked for when they are needed.
+pub struct Peers {
+    runtime: Runtime,
+    service: Rc<ServiceSlot>,
+    contexts: RefCell<HashMap<Rank, Vec<Peer>>>,
+}
+
+impl Peers {
+    pub(crate) fn new(runtime: &Runtime, service: &Rc<ServiceSlot>) -> Peers {
+        Peers { runtime: runtime.clone(), service: service.clone(), contexts: RefCell::default() }
+    }
+
+    /// Sends a request to a target. A rank that was restarted since it was last called is looked for once. `timeout` is for
+    /// each of finding it and its answer.
+    ///
+    /// # Errors
+    /// What the target answers; `UNREACH`, `TIMEDOUT`; `OOG`: the rank is not in the group map; `BAD_TARGET`.
+    pub async fn call(
+        &self,
+        to: TxTarget,
+        opcode: Opcode,
+        body: &[u8],
+        payload: &[u8],
+        timeout: Duration,
+    ) -> Result<Reply> {
+        for last in [false, true] {
+            let peer = match self.known_peer(to) {
+                Some(known) => known?,
+                None => self.peer_within(to, timeout).await?,
+            };
+            let payload = [payload];
+            let request = Request { opcode: opcode as u16, body: body.to_vec(), payload: &payload, timeout };
+            match self.runtime.endpoint().call_authenticated(&peer, request).await {
+                Err(error) if error.code() == Der::UNREACH => {
+                    self.contexts.borrow_mut().remove(&to.rank);
+                    if last {
+                        return Err(error.at(format_args!("{opcode:?} to rank {}, target {}", to.rank, to.target)));
+                    }
+                }
+                answer => {
+                    return answer.map_err(|error| error.at(format_args!("rank {}, target {}", to.rank, to.target)));
+                }
+            }
+        }
+        Err(Der::UNREACH.into())
+    }
+
+    async fn peer_within(&self, to: TxTarget, timeout: Duration) -> Result<Peer> {
+        let (finding, late) = (Box::pin(self.peer_of(to)), Box::pin(self.runtime.sleep(timeout)));
+        match select(finding, late).await {
+            Either::Left((found, _)) => found,
+            Either::Right(_) => Err(Der::TIMEDOUT.err(format!("rank {} does not tell its addresses", to.rank))),
+        }
+    }
+
+    /// Whether a target is known to speak this version of the protocol, or a later one.
+    pub fn knows_to_speak(&self, to: TxTarget, version: u16) -> bool {
+        matches!(self.known_peer(to), Some(Ok(peer)) if peer.protocol() >= version)
+    }
+
+    fn known_peer(&self, to: TxTarget) -> Option<Result<Peer>> {
+        self.contexts.borrow().get(&to.rank).map(|contexts| of_target(contexts, to))
+    }
+
+    async fn peer_of(&self, to: TxTarget) -> Result<Peer> {
+        let uris = self.service.get()?.context_uris(to.rank).await?;
+        let endpoint = self.runtime.endpoint();
+        let contexts = uris.iter().map(|uri| endpoint.peer(uri)).collect::<Result<Vec<_>>>()?;
+        let found = of_target(&contexts, to);
+        self.contexts.borrow_mut().insert(to.rank, contexts);
+        found
+    }
+}
+
+fn of_target(contexts: &[Peer], to: TxTarget) -> Result<Peer> {
+    let none = || Der::BAD_TARGET.err(format!("rank {} has no target {}", to.rank, to.target));
+    contexts.get(to.target as usize + 1).cloned().ok_or_else(none)
+}

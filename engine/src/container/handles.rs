@@ -1,0 +1,156 @@
+//! Container handles: open, close, evict.
+
+use crate::container::state::ContService;
+use crate::membership::cluster::Cluster;
+use crate::pool_db::db::user_of;
+use crate::pool_db::props;
+use crate::pool_db::records::{Change, ContHandle, Container};
+use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, OPEN_RO_MDSTATS, perm};
+use daos_common::checksum::Scheme;
+use daos_common::props::{Prop, co};
+use daos_common::{Der, Result, acl, flags};
+use daos_wire::pool::{ContOpenReply, ContOpenRequest, HandleCheckReply};
+use std::rc::Rc;
+use uuid::Uuid;
+
+impl ContService {
+    /// Opens a handle.
+    ///
+    /// # Errors
+    /// `NO_HDL`: the pool handle; `NONEXIST`; `NO_PERM`: the container's ACL, which alone decides (a pool open for
+    /// reading may have containers open for writing); `BUSY`: exclusive, now or wanted, or the container is being
+    /// rolled back; `RF`: some of its data can't be reached, and `OPEN_FORCE` isn't given; `INVAL`: flags; `NOSPACE`.
+    pub async fn cont_open(&self, cluster: &Rc<Cluster>, request: ContOpenRequest) -> Result<ContOpenReply> {
+        acl::check_cont_open_flags(request.flags)?;
+        if request.cont_handle.is_nil() {
+            return Err(Der::INVAL.err("a nil container handle"));
+        }
+        let pool_handle = self.db.handle(request.handle)?;
+        let (uuid, mut cont) = self.find(&request.cont)?;
+        if self.is_resent_open(&request, uuid)? {
+            return self.open_reply(request.cont_handle);
+        }
+        if let Some(epoch) = cont.rolling_back {
+            return Err(Der::BUSY.err(format!("container {uuid} is being rolled back to {epoch}; try again later")));
+        }
+        if request.flags & flags::OPEN_FORCE == 0 {
+            self.pool_map.check_clean(uuid, &cont)?;
+        }
+        let user = user_of(&pool_handle);
+        let (owner, list) = props::security(&cont.props, props::CONT_SECURITY)?;
+        let access = acl::cont_access(&list, &owner, &user, request.flags)?;
+        let evicted = self.to_evict(&request, uuid, &user.name);
+        self.check_cont_exclusive(request.flags, uuid, &evicted)?;
+        if request.flags & OPEN_RO_MDSTATS == 0 {
+            cont.open_time = cluster.node.clock.now();
+        }
+        let flags = request.flags & (flags::OPEN_RO | flags::OPEN_RW | flags::OPEN_EX | OPEN_RO_MDSTATS);
+        let handle = ContHandle { cont: uuid, pool_handle: request.handle, flags, permissions: access.permissions };
+        let mut changes: Vec<Change> = evicted.iter().map(|handle| Change::ContHandle(*handle, None)).collect();
+        changes.push(Change::ContHandle(request.cont_handle, Some(handle)));
+        changes.push(Change::Cont(uuid, Some(cont)));
+        self.db.change(changes)?;
+        self.db.revoke(cluster, evicted).await;
+        self.open_reply(request.cont_handle)
+    }
+
+    fn is_resent_open(&self, request: &ContOpenRequest, cont: Uuid) -> Result<bool> {
+        match self.db.state.borrow().cont_handles.get(&request.cont_handle) {
+            Some(open) if open.cont == cont && open.pool_handle == request.handle => Ok(true),
+            Some(_) => Err(Der::EXIST.err(format!("container handle {} is open for another", request.cont_handle))),
+            None => Ok(false),
+        }
+    }
+
+    fn open_reply(&self, cont_handle: Uuid) -> Result<ContOpenReply> {
+        let (handle, cont) = self.opened(cont_handle)?;
+        let cont = self.pool_map.with_health_and_flags(cont);
+        Ok(ContOpenReply {
+            cont: handle.cont,
+            label: props::label(&cont.props, co::LABEL).to_owned(),
+            props: visible(&cont, handle.permissions),
+            snapshots: cont.snapshot_epochs(),
+            open_time: cont.open_time,
+            modify_time: cont.modify_time,
+            scheme: Scheme::of_container(&cont.props),
+            founders: cont.founders,
+            other_handles: self.handles_of(handle.cont).len() as u32 - 1,
+        })
+    }
+
+    /// Handles that this open evicts: all, or the user's own.
+    fn to_evict(&self, request: &ContOpenRequest, cont: Uuid, user: &str) -> Vec<Uuid> {
+        let state = self.db.state.borrow();
+        let same_user = |handle: &ContHandle| state.handles.get(&handle.pool_handle).is_some_and(|by| by.user == user);
+        let chosen = |handle: &ContHandle| {
+            handle.cont == cont
+                && (request.flags & OPEN_EVICT_ALL != 0 || (request.flags & OPEN_EVICT != 0 && same_user(handle)))
+        };
+        state.cont_handles.iter().filter(|(_, handle)| chosen(handle)).map(|(uuid, _)| *uuid).collect()
+    }
+
+    fn check_cont_exclusive(&self, wanted: u64, cont: Uuid, evicted: &[Uuid]) -> Result<()> {
+        let state = self.db.state.borrow();
+        let others = state.cont_handles.iter().filter(|(uuid, open)| open.cont == cont && !evicted.contains(uuid));
+        let (mut count, mut exclusive) = (0, false);
+        for (_, open) in others {
+            count += 1;
+            exclusive |= open.flags & flags::OPEN_EX != 0;
+        }
+        if exclusive {
+            return Err(Der::BUSY.err(format!("container {cont} is open exclusively")));
+        }
+        if wanted & flags::OPEN_EX != 0 && count > 0 {
+            return Err(
+                Der::BUSY.err(format!("container {cont} cannot be opened exclusively: {count} handles are open"))
+            );
+        }
+        Ok(())
+    }
+
+    /// Closes a handle. One that isn't open is no error.
+    ///
+    /// # Errors
+    /// `NOSPACE`, `IO`.
+    pub async fn cont_close(&self, cluster: &Rc<Cluster>, cont_handle: Uuid) -> Result<()> {
+        let Ok(handle) = self.db.cont_handle(cont_handle) else { return Ok(()) };
+        let mut changes = vec![Change::ContHandle(cont_handle, None)];
+        if handle.flags & OPEN_RO_MDSTATS == 0 {
+            changes.extend(self.db.touched(cluster, handle.cont));
+        }
+        self.db.change(changes)?;
+        self.db.revoke(cluster, vec![cont_handle]).await;
+        Ok(())
+    }
+}
+
+/// The properties that a handle may see. Who reads or writes data gets those that lay it out; the owners go with the properties
+/// and with the ACL.
+pub(super) fn visible(cont: &Container, permissions: u64) -> Vec<Prop> {
+    let all = perm::GET_PROP | perm::READ | perm::WRITE;
+    let needed = |number: u32| match number {
+        co::ACL => perm::GET_ACL,
+        co::OWNER | co::OWNER_GROUP => all | perm::GET_ACL,
+        _ => all,
+    };
+    cont.props.iter().filter(|prop| permissions & needed(prop.number) != 0).cloned().collect()
+}
+
+impl ContService {
+    /// What an open container handle allows on data.
+    ///
+    /// # Errors
+    /// `NO_HDL`; `INPROGRESS`: the container is being rolled back.
+    pub(crate) fn check_handle(&self, cluster: &Cluster, handle: Uuid) -> Result<HandleCheckReply> {
+        use daos_common::acl::perm;
+        let found = self.db.cont_handle(handle)?;
+        let history = self.history(cluster, found.cont)?;
+        let may = |permission: u64, flag: u64| if found.permissions & permission != 0 { flag } else { 0 };
+        let flags = may(perm::READ, flags::OPEN_RO) | may(perm::WRITE, flags::OPEN_RW);
+        let state = self.db.state.borrow();
+        let props = state.conts.get(&found.cont).map_or(&[][..], |cont| &cont.props);
+        let verify_updates = daos_common::props::number(props, co::CSUM_SERVER_VERIFY) != 0;
+        let (cont, scheme, map_version) = (found.cont, Scheme::of_container(props), self.db.map_version());
+        Ok(HandleCheckReply { cont, flags, map_version, history, scheme, verify_updates })
+    }
+}

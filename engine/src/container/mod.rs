@@ -1,0 +1,8 @@
+//! The container service: lifecycle, handles, snapshots and rollback.
+
+pub(crate) mod filter;
+pub(crate) mod handles;
+pub(crate) mod lifecycle;
+pub(crate) mod rollback;
+pub(crate) mod snapshot;
+pub mod state;

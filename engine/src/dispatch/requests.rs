@@ -1,0 +1,92 @@
+//! The request loop of context 0.
+
+use super::reply::encode;
+use super::{access, debug, pool};
+use crate::mgmt::calls;
+use crate::service::state::Service;
+use daos_common::{Der, Result};
+use daos_datapath::dispatch::requests::ping;
+use daos_datapath::runtime::budget::Budget;
+use daos_fabric::Incoming;
+use daos_wire as wire;
+use daos_wire::Opcode;
+use futures_util::future::LocalBoxFuture;
+use std::rc::Rc;
+
+/// Requests worked on at once; more wait in the fabric.
+const IN_FLIGHT_REQUESTS: u64 = 4096;
+
+/// Takes requests as long as there is room for them, each into a task of its own.
+pub(crate) async fn accept(service: Rc<Service>) {
+    let endpoint = service.node.runtime.endpoint().clone();
+    let requests = Budget::new(IN_FLIGHT_REQUESTS);
+    loop {
+        let held = requests.take(1).await;
+        let incoming = endpoint.accept().await;
+        let own = service.clone();
+        let task = async move {
+            serve(&own, incoming).await;
+            drop(held);
+        };
+        service.node.runtime.spawn(task).detach();
+    }
+}
+
+async fn serve(service: &Rc<Service>, incoming: Incoming) {
+    if incoming.opcode == Opcode::Ping as u16 {
+        return ping(incoming);
+    }
+    let outcome = match Opcode::from_number(incoming.opcode) {
+        Some(opcode) => {
+            tracing::debug!("{opcode:?}");
+            match access::authorize(service, opcode, &incoming).await {
+                Ok(()) => execute(service.clone(), opcode, incoming.message.body().to_vec()).await,
+                Err(error) => Err(error),
+            }
+        }
+        None => Err(Der::UNREG.err(format!("no operation has the number {}", incoming.opcode))),
+    };
+    service.counters.service_requests.add(1);
+    match outcome {
+        Ok(body) => incoming.reply(&body, &[]),
+        Err(error) => {
+            service.counters.errors.add(1);
+            if matches!(error.code(), Der::PROTO | Der::UNREG) {
+                service.counters.malformed.add(1);
+            }
+            tracing::debug!("operation {}: {error}", incoming.opcode);
+            incoming.fail(&error);
+        }
+    }
+}
+
+/// Carries out an operation of context 0, whoever asks for it.
+pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxFuture<'static, Result<Vec<u8>>> {
+    Box::pin(async move {
+        let served_early = matches!(opcode, Opcode::RankInfo | Opcode::GroupMap | Opcode::GroupMapFetch);
+        if !served_early && !service.up.get() {
+            return Err(Der::INPROGRESS.err("the engine is not up yet; daos_server has not released it"));
+        }
+        access::check_open(&service, opcode)?;
+        match opcode {
+            Opcode::RankInfo => encode(service.node.rank_info(&wire::decode(&body)?)),
+            Opcode::GroupMap => encode(Ok(service.cluster.learn_group(wire::decode(&body)?))),
+            Opcode::GroupMapFetch => encode(Ok(service.cluster.whole_group())),
+            Opcode::Relay => encode(service.cluster.relay_here(wire::decode(&body)?).await),
+            Opcode::Swim => encode(service.cluster.hear_swim(&wire::decode(&body)?)),
+            Opcode::Debug => encode(debug::debug(&service, wire::decode(&body)?).await),
+            Opcode::PoolFind => encode(service.node.pool_find(wire::decode(&body)?).await),
+            Opcode::PoolList => encode(service.node.pool_list(wire::decode(&body)?).await),
+            Opcode::TargetCreate => encode(service.target_create(wire::decode(&body)?).await),
+            Opcode::TargetDestroy => encode(service.target_destroy(wire::decode(&body)?).await),
+            Opcode::MgmtForward => encode(calls::forwarded(&service, wire::decode(&body)?).await),
+            Opcode::PoolTargetQuery => encode(service.shards.target_space(wire::decode(&body)?).await),
+            Opcode::PoolHandleRevoke => encode(service.shards.handle_revoke(wire::decode(&body)?).await),
+            Opcode::ContTargetHistory => encode(service.shards.cont_history(wire::decode(&body)?).await),
+            Opcode::PoolReplicas => encode(service.learn_replicas(wire::decode(&body)?).await),
+            Opcode::PoolMapPush => encode(service.shards.learn_pool_map(wire::decode(&body)?).await),
+            Opcode::ContTargetDestroy => encode(service.shards.cont_target_destroy(wire::decode(&body)?).await),
+            _ => pool::execute(&service, opcode, &body).await,
+        }
+    })
+}

@@ -1,0 +1,10 @@
+//! Management calls of daos_server, by dRPC.
+
+pub mod answer;
+pub mod calls;
+pub(crate) mod devices;
+pub mod listener;
+pub(crate) mod pool_create;
+pub(crate) mod pool_extend;
+pub(crate) mod pool_view;
+pub(crate) mod pools;

@@ -1,0 +1,215 @@
+//! Creation of a pool: pool shards and replicas of the service on its ranks, then the pool's own records, proposed by this one.
+
+use super::pool_view::props_of;
+use super::pools::{destroy_everywhere, parse};
+use crate::pool::service::PoolService;
+use crate::pool_db::props::Creation;
+use crate::pool_db::reconfiguration::{replicas_wanted, spread};
+use crate::service::state::Service;
+use daos_common::acl::{Acl, Entry, Ownership};
+use daos_common::label::check_label;
+use daos_common::pool_map::{DomainKind, PoolMap, RankPlace};
+use daos_common::props::{Prop, PropValue, po};
+use daos_common::{Der, Rank, Result, props};
+use daos_proto::mgmt;
+use daos_wire::Opcode;
+use daos_wire::mgmt::TargetCreateRequest;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How long a rank of a new pool may be missing from the group map, and between looks at that.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const LOOK: Duration = Duration::from_millis(20);
+
+/// Carries out POOL_CREATE. Repeating it for a pool that was made gives the same answer.
+///
+/// # Errors
+/// `INVAL`: UUID, ranks, sizes, fault domains, properties or ACL; `OOG`: a rank that isn't in the group; `NOSPACE`;
+/// `CANCELED`: it is destroyed meanwhile; what a rank says. Nothing is left of the pool then.
+pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Result<mgmt::PoolCreateResp> {
+    let pool = parse(&request.uuid)?;
+    if service.node.rank() == Rank::NONE {
+        return Err(Der::INPROGRESS.err("this engine has no rank yet"));
+    }
+    if let Ok(there) = service.pool(pool) {
+        return Ok(answer(&service, &there, &request));
+    }
+    let ranks = until_known(&service, || ranks(&service, &request)).await?;
+    let (props, map) = (properties(&request)?, map(&service, &request, &ranks)?);
+    let [scm_bytes, data_bytes] = tier_bytes(&request.tier_bytes)?;
+    let shares = TargetCreateRequest {
+        pool,
+        scm_bytes,
+        data_bytes,
+        data_threshold_bytes: props::number(&props, po::DATA_THRESH),
+        meta_in_part: is_in_part(&request),
+        service_ranks: service_ranks(&service, &map, &props),
+    };
+    let made = make(&service, &ranks, &shares, map, props).await;
+    if let Err(error) = made {
+        if let Err(left) = destroy_everywhere(&service, pool, ranks).await {
+            tracing::error!("pool {pool}: what was made of it cannot be removed: {left}");
+        }
+        return Err(error.at(format!("creating pool {pool}")));
+    }
+    let there = service.pool(pool)?;
+    tracing::info!("pool {pool} ({:?}) is made on {} ranks", there.db.label(), ranks.len());
+    Ok(answer(&service, &there, &request))
+}
+
+async fn make(
+    service: &Rc<Service>,
+    ranks: &[Rank],
+    shares: &TargetCreateRequest,
+    map: PoolMap,
+    props: Vec<Prop>,
+) -> Result<()> {
+    service.cluster.broadcast_all::<_, ()>(ranks, Opcode::TargetCreate, shares).await?;
+    let (pool, service_ranks, created) = (shares.pool, shares.service_ranks.clone(), service.node.clock.now());
+    let replica = service.replica(pool)?;
+    replica.found(&service.cluster, Creation { pool, map, props, service_ranks, created }).await?;
+    replica.pool_map.push_map(&service.cluster);
+    Ok(())
+}
+
+/// Ranks for the replicas of the service: this one, then those that share the fewest hosts with the others. As many as the
+/// redundancy factor says, but an odd number: an even one survives no more losses.
+fn service_ranks(service: &Service, map: &PoolMap, props: &[Prop]) -> Vec<Rank> {
+    let others = map.ranks().filter(|rank| *rank != service.node.rank()).collect();
+    let mut chosen = spread(map, vec![service.node.rank()], others, replicas_wanted(props));
+    chosen.truncate((chosen.len() - 1) / 2 * 2 + 1);
+    chosen
+}
+
+/// What `ask` says of ranks. Those that have just joined may be known to daos_server, and here only a moment later.
+pub(super) async fn until_known<T>(service: &Rc<Service>, ask: impl Fn() -> Result<T>) -> Result<T> {
+    let mut waited = Duration::ZERO;
+    loop {
+        match ask() {
+            Err(error) if matches!(error.code(), Der::OOG | Der::UNREACH) && waited < TIMEOUT => {
+                service.node.runtime.sleep(LOOK).await;
+                waited += LOOK;
+            }
+            answer => return answer,
+        }
+    }
+}
+
+fn ranks(service: &Service, request: &mgmt::PoolCreateReq) -> Result<Vec<Rank>> {
+    let known = service.cluster.group_ranks();
+    let ranks: Vec<Rank> = match request.ranks.is_empty() {
+        true if known.is_empty() => vec![service.node.rank()],
+        true => known.clone(),
+        false => request.ranks.iter().map(|&rank| Rank(rank)).collect(),
+    };
+    self::known(service, &ranks)?;
+    if !ranks.contains(&service.node.rank()) {
+        // The service's replica stands on a rank of the pool, and it is made here.
+        return Err(Der::INVAL.err(format!("the pool is asked of rank {}, which it is not on", service.node.rank())));
+    }
+    Ok(ranks)
+}
+
+/// That ranks are in the group.
+///
+/// # Errors
+/// `OOG`; `INVAL`: the number that stands for no rank.
+pub(super) fn known(service: &Service, ranks: &[Rank]) -> Result<()> {
+    if ranks.contains(&Rank::NONE) {
+        return Err(Der::INVAL.err(format!("there is no rank {}", Rank::NONE)));
+    }
+    let known = service.cluster.group_ranks();
+    match ranks.iter().find(|rank| **rank != service.node.rank() && !known.contains(rank)) {
+        Some(rank) => Err(Der::OOG.err(format!("rank {rank} is not in the group map"))),
+        None => Ok(()),
+    }
+}
+
+/// Whether not all metadata is to be in memory.
+fn is_in_part(request: &mgmt::PoolCreateReq) -> bool {
+    request.mem_ratio > 0.0 && request.mem_ratio < 1.0
+}
+
+/// Bytes on each rank: SCM, data tier.
+///
+/// # Errors
+/// `INVAL`.
+pub(super) fn tier_bytes(tiers: &[u64]) -> Result<[u64; 2]> {
+    match tiers {
+        [scm] => Ok([*scm, 0]),
+        [scm, data] => Ok([*scm, *data]),
+        other => Err(Der::INVAL.err(format!("{} tiers; a pool has one or two", other.len()))),
+    }
+}
+
+fn map(service: &Service, request: &mgmt::PoolCreateReq, ranks: &[Rank]) -> Result<PoolMap> {
+    let targets = service.node.uris().len().saturating_sub(1) as u32;
+    let map = match request.fault_domains.is_empty() {
+        true => {
+            let place = |&rank: &Rank| RankPlace { rank, targets, fault_domain: String::new() };
+            PoolMap::from_ranks(1, &ranks.iter().map(place).collect::<Vec<_>>())?
+        }
+        false => PoolMap::from_fault_domains(1, &request.fault_domains, targets)?,
+    };
+    let mut placed: Vec<Rank> = map.ranks().collect();
+    let mut asked = ranks.to_vec();
+    placed.sort();
+    asked.sort();
+    if placed != asked {
+        return Err(Der::INVAL.err(format!("the fault domains name ranks {placed:?}, the request {asked:?}")));
+    }
+    Ok(map)
+}
+
+fn properties(request: &mgmt::PoolCreateReq) -> Result<Vec<Prop>> {
+    let mut asked = props_of(&request.properties)?;
+    if let Some(PropValue::Text(label)) = props::get(&asked, po::LABEL) {
+        check_label(label)?;
+    }
+    if let Some(losses) = request.num_svc_reps.checked_sub(1).map(|others| u64::from(others / 2)) {
+        // The property is what counts later, when replicas are replaced.
+        props::merge(&mut asked, &[Prop { number: po::SVC_REDUN_FAC, value: PropValue::Number(losses.min(4)) }]);
+    }
+    let principal = |name: &str| if name.is_empty() { "NOBODY@".to_owned() } else { name.to_owned() };
+    let owner = Ownership { user: principal(&request.user), group: principal(&request.user_group) };
+    let acl = match request.acl.is_empty() {
+        true => Acl::default_pool(),
+        false => Acl::new(request.acl.iter().map(|text| Entry::parse(text)).collect::<Result<_>>()?)?,
+    };
+    Creation::props(&asked, owner, &acl)
+}
+
+/// How many hosts may fail while most replicas of a service are left.
+fn hosts_survived(map: &PoolMap, replicas: &[Rank]) -> u32 {
+    let mut by_host = std::collections::BTreeMap::<u32, usize>::new();
+    for domain in map.domains.iter().filter(|it| it.kind == DomainKind::Rank && replicas.contains(&Rank(it.id))) {
+        *by_host.entry(domain.parent).or_default() += 1;
+    }
+    let mut counts: Vec<usize> = by_host.into_values().collect();
+    counts.sort_unstable_by(|a, b| b.cmp(a));
+    let lost = counts.into_iter().scan(0, |lost, count| {
+        *lost += count;
+        Some(*lost)
+    });
+    lost.take_while(|lost| 2 * lost < replicas.len()).count() as u32
+}
+
+fn answer(service: &Service, pool: &PoolService, request: &mgmt::PoolCreateReq) -> mgmt::PoolCreateResp {
+    let numbers = |ranks: Vec<Rank>| ranks.into_iter().map(|rank| rank.0).collect();
+    let mut tier_bytes = request.tier_bytes.clone();
+    tier_bytes.resize(2, 0);
+    mgmt::PoolCreateResp {
+        status: 0,
+        svc_ldr: service.node.rank().0,
+        svc_reps: numbers(pool.db.service_ranks()),
+        tgt_ranks: numbers(pool.db.map().ranks().collect()),
+        mem_file_bytes: match is_in_part(request) {
+            true => (tier_bytes[0] as f64 * f64::from(request.mem_ratio)) as u64,
+            false => tier_bytes[0],
+        },
+        tier_bytes,
+        rd_fac: Some(props::number(&pool.db.props(), po::REDUN_FAC) as u32),
+        svc_survives: Some(hosts_survived(&pool.db.map(), &pool.db.service_ranks())),
+        md_on_ssd_active: service.node.tiers().is_ok_and(|tiers| tiers.keep_metadata()),
+    }
+}

@@ -1,0 +1,88 @@
+//! Extension of a pool: pool shards of it are made on further ranks, which then come into its map and get their part of the data. A
+//! rank whose storage was replaced gets a pool shard anew.
+
+use super::pool_create::{known, tier_bytes, until_known};
+use crate::pool::service::PoolService;
+use crate::service::state::Service;
+use daos_common::props::po;
+use daos_common::{Rank, Result, props};
+use daos_proto::mgmt;
+use daos_wire::Opcode;
+use daos_wire::mgmt::TargetCreateRequest;
+use std::rc::Rc;
+
+/// Carries out POOL_EXTEND. Ranks that the pool is on already are passed over.
+///
+/// # Errors
+/// `INVAL`: ranks, sizes, fault domains; `OOG`: a rank that isn't in the group; `NOSPACE`; `BUSY`: others move, try again; what a
+/// rank says. The pool's map is as it was then; ranks may keep empty shares, which another attempt takes.
+pub async fn extend(
+    service: Rc<Service>,
+    pool: Rc<PoolService>,
+    request: mgmt::PoolExtendReq,
+) -> Result<mgmt::PoolExtendResp> {
+    let (uuid, map) = (pool.db.pool(), pool.db.map());
+    let is_new = |rank: &Rank| !map.ranks().any(|other| other == *rank);
+    let ranks: Vec<Rank> = request.ranks.iter().map(|&rank| Rank(rank)).filter(is_new).collect();
+    let done = mgmt::PoolExtendResp { status: 0, tier_bytes: request.tier_bytes.clone() };
+    if ranks.is_empty() {
+        return Ok(done);
+    }
+    until_known(&service, || known(&service, &ranks)).await?;
+    let targets = service.node.uris().len().saturating_sub(1) as u32;
+    // What can't be is better known before anything is made.
+    map.clone().extend(&request.fault_domains, targets)?;
+    let shares = shares(&service, &pool, &request.tier_bytes)?;
+    let at = |error: daos_common::Error| error.at(format!("adding ranks to pool {uuid}"));
+    // What was made stays if something fails, for the next attempt: these ranks may be in the map by now, by another leader's word.
+    service.cluster.broadcast_all::<_, ()>(&ranks, Opcode::TargetCreate, &shares).await.map_err(at)?;
+    pool.pool_map.extend(&service.cluster, &request.fault_domains, targets).await.map_err(at)?;
+    tracing::info!("pool {uuid} grows by ranks {ranks:?}");
+    Ok(done)
+}
+
+/// The pool shard that further ranks are to make.
+fn shares(service: &Service, pool: &PoolService, bytes: &[u64]) -> Result<TargetCreateRequest> {
+    let [scm_bytes, data_bytes] = tier_bytes(bytes)?;
+    let tiers = service.node.tiers().ok().filter(|tiers| tiers.keep_metadata());
+    Ok(TargetCreateRequest {
+        pool: pool.db.pool(),
+        scm_bytes,
+        data_bytes,
+        data_threshold_bytes: props::number(&pool.db.props(), po::DATA_THRESH),
+        meta_in_part: tiers.map(|tiers| tiers.memory(pool.db.pool(), 0)).transpose()?.flatten().is_some(),
+        service_ranks: pool.db.service_ranks(),
+    })
+}
+
+/// Carries out POOL_REINT.
+///
+/// # Errors
+/// As [`PoolService::reintegrate`] and [`PoolService::take_in_anew`].
+pub async fn reintegrate(
+    service: Rc<Service>,
+    pool: Rc<PoolService>,
+    request: mgmt::PoolReintReq,
+) -> Result<mgmt::PoolReintResp> {
+    let rank = Rank(request.rank);
+    if pool.db.map().ranks().any(|other| other == rank) {
+        until_known(&service, || service.cluster.check_up(rank)).await?;
+    }
+    match pool.pool_map.is_bare(&service.cluster, rank).await {
+        true => {
+            let mut share = shares(&service, &pool, &request.tier_bytes)?;
+            // A replica of the pool's service that has forgotten what it agreed to must not agree to something else.
+            share.service_ranks.retain(|other| *other != rank);
+            let make = async {
+                service
+                    .cluster
+                    .call_rank::<_, ()>(rank, Opcode::TargetCreate, &share)
+                    .await
+                    .map_err(|error| error.at("its pool shard"))
+            };
+            pool.pool_map.take_in_anew(&service.cluster, rank, make).await?;
+        }
+        false => pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx).await?,
+    }
+    Ok(mgmt::PoolReintResp::default())
+}

@@ -1,0 +1,171 @@
+//! [`PoolService`]: opening a replica, founding the service, and taking over as its leader.
+
+use crate::container::state::ContService;
+use crate::membership::cluster::Cluster;
+use crate::pool_db::db::{LOOK, PoolDb};
+use crate::pool_db::props::Creation;
+use crate::pool_db::records::{Change, FORMAT_WITHOUT_LOSSES, Meta, State};
+use crate::pool_map::state::MapService;
+use crate::rsvc::replica::Replica;
+use crate::rsvc::store::Store;
+use daos_common::{Der, Rank, Result};
+use daos_datapath::runtime::clock;
+use daos_datapath::telemetry::ServiceOps;
+use daos_failpoints::planted;
+use daos_failpoints::planted::Bug;
+use daos_vos::Durability;
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// One pool's service, as far as it is on this rank.
+pub struct PoolService {
+    /// Its replicated records.
+    pub db: Rc<PoolDb>,
+    /// Changes of the pool map.
+    pub pool_map: Rc<MapService>,
+    /// Its containers.
+    pub containers: Rc<ContService>,
+    /// Its metrics.
+    pub operations: ServiceOps,
+}
+
+impl PoolService {
+    /// Makes a replica of a new pool's service at `path`.
+    ///
+    /// # Errors
+    /// `EXIST`; `NOSPACE`; `IO`.
+    pub fn create(path: &Path, pool: Uuid, rank: Rank, durability: Durability) -> Result<()> {
+        Store::create(path, pool, durability, &Replica::first_records(rank)?).map(drop)
+    }
+
+    /// Takes up the replica at `path`. One that is alone leads when this returns.
+    ///
+    /// # Errors
+    /// As [`Store::open`]; `DF_INVAL`, `DF_INCOMPT`: its records.
+    pub async fn open(cluster: &Rc<Cluster>, path: &Path, pool: Uuid) -> Result<Rc<PoolService>> {
+        let store = Store::open(path, pool, cluster.node.durability)?;
+        let replica = Replica::open(cluster, pool, store).await.map_err(|error| error.at(path.display()))?;
+        let db = Rc::new(PoolDb { pool, replica, state: RefCell::default() });
+        let (reports, absent, map_waits, holds, returning) = Default::default();
+        let pool_map = Rc::new(MapService { db: db.clone(), reports, absent, map_waits });
+        let containers = Rc::new(ContService { db: db.clone(), pool_map: pool_map.clone(), holds, returning });
+        let own = Rc::new(PoolService {
+            db,
+            pool_map,
+            containers,
+            operations: ServiceOps::new(&cluster.node.pool_metrics, pool),
+        });
+        if own.db.replica.is_alone() {
+            own.take_over(cluster).await.map_err(|error| error.at(path.display()))?;
+        }
+        cluster.node.runtime.spawn(own.clone().lead(cluster.clone())).detach();
+        Ok(own)
+    }
+
+    /// Founds the service of a new pool; what is there already stays.
+    ///
+    /// # Errors
+    /// `INVAL`: a property; `TIMEDOUT`: too few of the other replicas answer; `CANCELED`: the pool is destroyed meanwhile; `NOSPACE`,
+    /// `IO`.
+    pub async fn found(self: &Rc<Self>, cluster: &Rc<Cluster>, creation: Creation) -> Result<()> {
+        self.try_to_found(cluster, creation).await.map_err(|error| match self.db.replica.failure() {
+            Some(failure) => Der::IO.err(failure),
+            None if self.db.replica.is_stopped() => Der::CANCELED.err("another request destroys it"),
+            None => error,
+        })
+    }
+
+    async fn try_to_found(self: &Rc<Self>, cluster: &Rc<Cluster>, creation: Creation) -> Result<()> {
+        let Creation { pool, mut map, props, service_ranks, created } = creation;
+        map.make_at(created);
+        self.db.replica.found(&service_ranks).await?;
+        let began = cluster.node.runtime.now();
+        while !self.db.replica.leads() && !self.db.replica.has_ended() {
+            if cluster.node.runtime.now().duration_since(began) > cluster.node.timeout {
+                return Err(Der::TIMEDOUT.err(format!("ranks {service_ranks:?} don't agree on a leader")));
+            }
+            cluster.node.runtime.sleep(LOOK).await;
+        }
+        let create = async {
+            match self.db.is_founded() {
+                true => Ok(()),
+                false => {
+                    self.db.change(vec![
+                        Change::Meta(Meta { format: FORMAT_WITHOUT_LOSSES, pool, service_ranks, created }),
+                        Change::Map(map),
+                        Change::Props(props),
+                    ])?;
+                    cluster.node.runtime.spawn(self.pool_map.clone().watch_ranks(cluster.clone())).detach();
+                    Ok(())
+                }
+            }
+        };
+        self.db.answer(create).await
+    }
+
+    /// Leads whenever this replica is elected.
+    async fn lead(self: Rc<Self>, cluster: Rc<Cluster>) {
+        while self.db.replica.elected().await {
+            if let Err(error) = self.take_over(&cluster).await
+                && !self.db.replica.has_ended()
+            {
+                tracing::warn!("pool {}: this replica cannot lead yet: {error}", self.db.pool);
+                cluster.node.runtime.sleep(Duration::from_millis(100)).await;
+            }
+        }
+        if let Some(failure) = self.db.replica.failure() {
+            cluster
+                .node
+                .report_pool_failure(self.db.pool, format!("this rank's replica of the service has ended: {failure}"));
+            tracing::error!("pool {}: this rank's replica of the service has ended: {failure}", self.db.pool);
+        }
+    }
+
+    async fn take_over(self: &Rc<Self>, cluster: &Rc<Cluster>) -> Result<()> {
+        let (version, records) = self.db.replica.newest().await?;
+        let mut state = if records.is_empty() { State::default() } else { State::from_records(&records)? };
+        if planted::is(Bug::HandlesForgotten) {
+            state.cont_handles.clear();
+        }
+        // A snapshot taken before a restart must not be later than what is written after it.
+        clock::start_after(&cluster.node.clock, state.newest_time(), self.db.pool)?;
+        self.db.state.replace(state);
+        self.db.replica.begin(version);
+        if self.db.is_founded() {
+            tracing::info!("pool {}: this rank leads its service", self.db.pool);
+            self.pool_map.push_map(cluster);
+            self.resume(cluster);
+            cluster.node.runtime.spawn(self.pool_map.clone().watch_ranks(cluster.clone())).detach();
+        }
+        Ok(())
+    }
+
+    /// Takes up what an earlier run left unfinished.
+    fn resume(self: &Rc<Self>, cluster: &Rc<Cluster>) {
+        let dying: Vec<Uuid> =
+            self.db.state.borrow().conts.iter().filter(|(_, cont)| cont.destroying).map(|(uuid, _)| *uuid).collect();
+        for cont in dying {
+            let (own, other) = (self.clone(), cluster.clone());
+            cluster.node.runtime.spawn(async move { own.containers.finish_destroy(&other, cont).await }).detach();
+        }
+        self.containers.resume_rollbacks(cluster);
+    }
+
+    /// Ends it, on the word of an open pool handle: it answers no more changes, and its store can be opened anew.
+    ///
+    /// # Errors
+    /// `NO_HDL`.
+    pub async fn step_down(&self, handle: Uuid) -> Result<()> {
+        self.db.handle(handle)?;
+        self.stop().await;
+        Ok(())
+    }
+
+    /// Ends it; the replica can be taken up anew.
+    pub async fn stop(&self) {
+        self.db.replica.stop().await;
+    }
+}

@@ -1,0 +1,59 @@
+//! Changes of pool properties and of the ACL.
+
+use super::service::PoolService;
+use crate::membership::cluster::Cluster;
+use crate::pool_db::props::{check_changes, warn_of_idle};
+use crate::pool_db::records::Change;
+use daos_common::acl::{Acl, Ownership};
+use daos_common::label::check_label;
+use daos_common::props::{POOL, Prop, PropValue, po};
+use daos_common::{Result, props};
+use std::rc::Rc;
+
+impl PoolService {
+    /// Changes pool properties, on an administrator's word.
+    ///
+    /// # Errors
+    /// `INVAL`, `NO_PERM`: names the property; `NOSPACE`.
+    pub async fn set_props(&self, cluster: &Rc<Cluster>, changes: &[Prop]) -> Result<()> {
+        check_changes(changes, POOL, &[])?;
+        warn_of_idle(changes);
+        if let Some(PropValue::Text(label)) = props::get(changes, po::LABEL) {
+            check_label(label)?;
+        }
+        let mut all = self.db.props();
+        props::merge(&mut all, changes);
+        let has_new_reserve = props::number(&all, po::SPACE_RB) != props::number(&self.db.props(), po::SPACE_RB);
+        if !has_new_reserve {
+            return self.db.change(vec![Change::Props(all)]);
+        }
+        // Targets get it with the map.
+        let mut map = self.db.map();
+        map.next_version()?;
+        self.pool_map.publish(cluster, map, self.pool_map.losses(), vec![Change::Props(all)]).await
+    }
+
+    /// The pool's ACL with its owner.
+    ///
+    /// # Errors
+    /// `DF_INVAL`: damaged.
+    pub fn acl(&self) -> Result<(Ownership, Acl)> {
+        self.db.security()
+    }
+
+    /// Changes the ACL.
+    ///
+    /// # Errors
+    /// `INVAL`: a permission that means nothing on a pool; what `edit` says; `NOSPACE`.
+    pub fn change_acl(&self, edit: impl FnOnce(&mut Acl) -> Result<()>) -> Result<(Ownership, Acl)> {
+        let (owner, mut acl) = self.db.security()?;
+        edit(&mut acl)?;
+        let mut all = self.db.props();
+        let value = PropValue::Bytes(acl.to_bytes());
+        let change = Prop { number: po::ACL, value };
+        props::validate_all(std::slice::from_ref(&change))?;
+        props::merge(&mut all, &[change]);
+        self.db.change(vec![Change::Props(all)])?;
+        Ok((owner, acl))
+    }
+}

@@ -1,0 +1,180 @@
+//! Service replica reconfiguration: replaces the replicas of a pool service that are lost for good, and adds some as the pool grows, up
+//! to the number that its redundancy factor asks for.
+//!
+//! The leader does it ([`PoolDb::watch_replicas`]): it tells all ranks where the replicas are, and hears which of them exist. A replica
+//! whose storage was lost is removed from the voters, because without its log it could vote against what it has acknowledged. Its rank
+//! may then get a new one.
+
+use super::records::{Change, Meta};
+use crate::membership::cluster::Cluster;
+use crate::pool_db::db::PoolDb;
+use daos_common::pool_map::{ComponentState, DomainKind, PoolMap};
+use daos_common::props::{Prop, po};
+use daos_common::{Der, Rank, Result, props};
+use daos_wire::Opcode;
+use daos_wire::pool::ReplicasRequest;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Between looks at the replicas.
+const LOOK: Duration = Duration::from_secs(2);
+
+/// What ranks have said since the replicas are where they are.
+#[derive(Default)]
+struct Heard {
+    /// Which ranks that are, by the log.
+    since: Option<u64>,
+    /// Who knows it.
+    knows: BTreeSet<Rank>,
+    /// Whose replica is gone.
+    bare: BTreeSet<Rank>,
+}
+
+impl PoolDb {
+    /// Looks after the replicas as long as this one leads in this tenure.
+    pub(crate) async fn watch_replicas(self: Rc<Self>, cluster: Rc<Cluster>) {
+        let (tenure, mut heard) = (self.replica.tenure(), Heard::default());
+        loop {
+            cluster.node.runtime.sleep(LOOK).await;
+            if !self.replica.leads() || self.replica.tenure() != tenure {
+                return;
+            }
+            if cluster.has_lease()
+                && let Err(error) = self.look_at_replicas(&cluster, &mut heard).await
+            {
+                tracing::warn!("pool {}: its service gets no other replicas yet: {error}", self.pool);
+            }
+        }
+    }
+
+    async fn look_at_replicas(&self, cluster: &Rc<Cluster>, heard: &mut Heard) -> Result<()> {
+        let Some((since, replicas)) = self.replica.settle_members().await? else { return Ok(()) };
+        if heard.since != Some(since) {
+            *heard = Heard { since: Some(since), ..Heard::default() };
+            self.note_replicas(cluster, since, &replicas).await?;
+        }
+        let map = self.map();
+        let is_there =
+            |rank: &Rank| *rank == cluster.node.rank() || (cluster.is_member(*rank) && !cluster.is_dead(*rank));
+        let all_are = |rank: &Rank, state| map.targets_of(*rank).iter().all(|target| target.state == state);
+        // One that was away may have lost what it had.
+        heard.knows.retain(|rank| is_there(rank) && !all_are(rank, ComponentState::Down));
+        let asked: Vec<Rank> = map.ranks().filter(|rank| is_there(rank) && !heard.knows.contains(rank)).collect();
+        let mut request = ReplicasRequest { pool: self.pool, replicas: replicas.clone(), since, make: false };
+        for (rank, answer) in cluster.broadcast::<_, bool>(&asked, Opcode::PoolReplicas, &request).await {
+            let has_one = match answer {
+                // It has nothing of the pool.
+                Err(error) if error.code() == Der::NONEXIST => false,
+                Err(error) => {
+                    tracing::debug!("pool {}: where its service is, rank {rank} doesn't know: {error}", self.pool);
+                    continue;
+                }
+                Ok(has_one) => has_one,
+            };
+            heard.knows.insert(rank);
+            if !has_one && replicas.contains(&rank) {
+                heard.bare.insert(rank);
+            }
+        }
+        let wanted = replicas_wanted(&self.state.borrow().props);
+        let ready = heard.knows.iter().copied().filter(|rank| all_are(rank, ComponentState::UpIn)).collect();
+        let next = replacements(&map, &replicas, &heard.bare, ready, wanted);
+        if next == replicas {
+            return Ok(());
+        }
+        let new: Vec<Rank> = next.iter().copied().filter(|rank| !replicas.contains(rank)).collect();
+        // The log has at least this length when they count.
+        (request.since, request.replicas, request.make) = (since + 1, next.clone(), true);
+        cluster.broadcast_all::<_, bool>(&new, Opcode::PoolReplicas, &request).await?;
+        self.replica.change_members(&new, &next).await?;
+        tracing::info!("pool {}: its service is on ranks {next:?}, it was on {replicas:?}", self.pool);
+        Ok(())
+    }
+
+    /// Makes known where the replicas are: to the pool's records, from which clients hear it, and to daos_server.
+    async fn note_replicas(&self, cluster: &Rc<Cluster>, since: u64, replicas: &[Rank]) -> Result<()> {
+        let meta = self.state.borrow().meta.clone();
+        let is_news = |meta: &Meta| {
+            meta.service_ranks.iter().collect::<BTreeSet<_>>() != replicas.iter().collect::<BTreeSet<_>>()
+        };
+        if let Some(meta) = meta.filter(is_news) {
+            self.change(vec![Change::Meta(Meta { service_ranks: replicas.to_vec(), ..meta })])?;
+            self.settled().await?;
+        }
+        cluster.node.report_replicas(self.pool, since, replicas);
+        Ok(())
+    }
+}
+
+/// How many replicas a pool with these properties is to have.
+pub fn replicas_wanted(props: &[Prop]) -> usize {
+    2 * props::number(props, po::SVC_REDUN_FAC) as usize + 1
+}
+
+/// The ranks that are to have the replicas, in order. Those that have one keep it while they are in the pool, or while nobody can take
+/// their place. `ready`: who could have one.
+fn replacements(map: &PoolMap, replicas: &[Rank], bare: &BTreeSet<Rank>, ready: Vec<Rank>, wanted: usize) -> Vec<Rank> {
+    let is_out = |rank: Rank| map.targets_of(rank).iter().all(|target| target.state == ComponentState::DownOut);
+    let (lost, kept): (Vec<Rank>, Vec<Rank>) =
+        replicas.iter().filter(|rank| !bare.contains(rank)).partition(|rank| is_out(**rank));
+    let (count, wanted) = (kept.len(), wanted.max(replicas.len()));
+    let others = ready.into_iter().filter(|rank| !replicas.contains(rank)).collect();
+    let mut chosen = spread(map, kept, others, wanted);
+    let missing = replicas.len().saturating_sub(chosen.len());
+    chosen.extend(lost.into_iter().take(missing));
+    // An even number survives no more losses.
+    if chosen.len().is_multiple_of(2) && chosen.len() > count {
+        chosen.pop();
+    }
+    chosen.sort_unstable();
+    chosen
+}
+
+/// `chosen` and so many of the `others` that there are `wanted`: those that share the fewest hosts with the ones before them.
+pub fn spread(map: &PoolMap, mut chosen: Vec<Rank>, mut others: Vec<Rank>, wanted: usize) -> Vec<Rank> {
+    let place = |rank: Rank| map.domains.iter().find(|domain| domain.kind == DomainKind::Rank && domain.id == rank.0);
+    let host = |rank: Rank| place(rank).map(|domain| domain.parent);
+    while chosen.len() < wanted && !others.is_empty() {
+        let shared = |rank: &Rank| chosen.iter().filter(|other| host(**other) == host(*rank)).count();
+        let best = (0..others.len()).min_by_key(|index| shared(&others[*index])).unwrap_or(0);
+        chosen.push(others.remove(best));
+    }
+    chosen
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use daos_common::pool_map::RankPlace;
+
+    fn ranks(numbers: impl IntoIterator<Item = u32>) -> Vec<Rank> {
+        numbers.into_iter().map(Rank).collect()
+    }
+
+    /// Aim: whoever is lost is replaced, one place at a time if need be; nobody goes without a successor but one whose replica is gone.
+    #[test]
+    fn lost_replicas_are_replaced() {
+        let places: Vec<_> = (0..6)
+            .map(|rank| RankPlace { rank: Rank(rank), targets: 1, fault_domain: format!("/host{rank}") })
+            .collect();
+        let next = |replicas: &[u32], bare: &[u32], out: &[u32], ready: &[u32], wanted| {
+            let mut map = PoolMap::from_ranks(1, &places).unwrap();
+            map.targets
+                .iter_mut()
+                .filter(|it| out.contains(&it.rank.0))
+                .for_each(|it| it.state = ComponentState::DownOut);
+            let [replicas, bare, ready] = [replicas, bare, ready].map(|numbers| ranks(numbers.iter().copied()));
+            replacements(&map, &replicas, &bare.into_iter().collect(), ready, wanted)
+        };
+        assert_eq!(next(&[0, 1, 2], &[], &[], &[0, 1, 2, 3], 3), ranks(0..3));
+        assert_eq!(next(&[0, 1, 2], &[], &[2], &[0, 1, 3], 3), ranks([0, 1, 3]));
+        assert_eq!(next(&[0, 1, 2], &[], &[2], &[0, 1], 3), ranks(0..3));
+        assert_eq!(next(&[0, 1, 2, 3, 4], &[], &[2, 3], &[0, 1, 4, 5], 5), ranks([0, 1, 2, 4, 5]));
+        assert_eq!(next(&[0, 1, 2], &[2], &[], &[0, 1, 2], 3), ranks(0..2));
+        assert_eq!(next(&[0, 1], &[], &[], &[0, 1, 2], 3), ranks(0..3));
+        assert_eq!(next(&[0], &[], &[], &[0, 1], 5), ranks([0]));
+        assert_eq!(next(&[0], &[], &[], &[0, 1, 2, 3], 5), ranks(0..3));
+        assert_eq!(next(&[0, 1, 2], &[], &[], &[], 1), ranks(0..3));
+    }
+}

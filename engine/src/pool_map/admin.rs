@@ -1,0 +1,207 @@
+//! Exclusion, drain, reintegration and extension on an administrator's command.
+
+use crate::membership::cluster::Cluster;
+use crate::pool_map::state::MapService;
+use daos_common::oclass::{ObjectClass, Redundancy};
+use daos_common::placement::Placer;
+use daos_common::pool_map::{PoolMap, Target, Wanted};
+use daos_common::props::{co, number};
+use daos_common::{Der, Rank, Result, oclass};
+use std::future::Future;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How long an administrator waits for targets to go; they do anyway.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(50);
+/// Object type of files (`DAOS_OT_ARRAY_BYTE`).
+const OTYPE_FILE: u8 = 13;
+
+impl MapService {
+    /// Takes targets of a rank out of service (none named: all), for as long as nobody takes them in again; others get their shards.
+    ///
+    /// # Errors
+    /// `NONEXIST`: the pool has no such target; `RF`: too many fault domains would be away, and it isn't forced;
+    /// `NOTLEADER`; `NOSPACE`.
+    pub async fn exclude(&self, cluster: &Rc<Cluster>, rank: Rank, targets: &[u32], force: bool) -> Result<()> {
+        let ids = self.without(cluster, rank, targets, Wanted::Excluded, force).await?;
+        let (mut waited, is_out) = (Duration::ZERO, |id: &u32| self.db.map().targets[*id as usize].state.failed());
+        while waited < TIMEOUT && !ids.iter().all(is_out) {
+            cluster.node.runtime.sleep(PAUSE).await;
+            waited += PAUSE;
+        }
+        Ok(())
+    }
+
+    /// Has targets of a rank (none named: all) give all their shards to others, and go then, until somebody takes them in again.
+    ///
+    /// # Errors
+    /// As [`MapService::exclude`].
+    pub async fn drain(&self, cluster: &Rc<Cluster>, rank: Rank, targets: &[u32]) -> Result<()> {
+        self.without(cluster, rank, targets, Wanted::Drained, false).await.map(drop)
+    }
+
+    async fn without(
+        &self,
+        cluster: &Rc<Cluster>,
+        rank: Rank,
+        targets: &[u32],
+        wanted: Wanted,
+        force: bool,
+    ) -> Result<Vec<u32>> {
+        let mut map = self.db.map();
+        let ids = chosen(&map, rank, targets)?;
+        let mut without = map.clone();
+        without.lose(&ids, 0)?;
+        if wanted == Wanted::Drained && !self.can_read_files(&without)? {
+            return Err(Der::RF.err(format!(
+                "without rank {rank} fewer fault domains are left than erasure-coded files are read from; bring others back first"
+            )));
+        }
+        let has_others = map.ranks().any(|other| other != rank);
+        if !force && has_others && without.version != map.version && !self.is_within_limit(&without) {
+            return Err(Der::RF.err(format!(
+                "without rank {rank} more fault domains are away than the pool survives; wait for the rebuild of the others (dmg \
+                 pool query says when), bring them back, or force it"
+            )));
+        }
+        if map.want(&ids, wanted)? {
+            self.change_map(cluster, map).await?;
+        }
+        Ok(ids)
+    }
+
+    /// Whether there are as many domains as it takes to read files of the class that containers have by default.
+    fn can_read_files(&self, map: &PoolMap) -> Result<bool> {
+        let state = self.db.state.borrow();
+        for cont in state.conts.values().filter(|cont| !cont.destroying) {
+            let (spread, factor) = (cont.spread(), number(&cont.props, co::REDUN_FAC) as u32);
+            let class = oclass::choose(OTYPE_FILE, 0, &Placer::of(map, spread)?.surroundings(factor, 0));
+            if let Ok(Redundancy::Erasure { data, .. }) = class.map(ObjectClass::redundancy)
+                && map.domains_in_service(spread.level) < u32::from(data)
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Takes targets of a rank back into service (none named: all): they get what they missed.
+    ///
+    /// # Errors
+    /// `NONEXIST`; `UNREACH`: the rank isn't there; `NOTLEADER`; `NOSPACE`.
+    pub async fn reintegrate(&self, cluster: &Rc<Cluster>, rank: Rank, targets: &[u32]) -> Result<()> {
+        let mut map = self.db.map();
+        let ids = chosen(&map, rank, targets)?;
+        cluster.check_up(rank)?;
+        match map.want(&ids, Wanted::In)? {
+            true => self.change_map(cluster, map).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Takes a rank back into service that has nothing of the pool any more; `make` gives it an empty share. It gets all that others
+    /// have; what had no other copy is lost.
+    ///
+    /// # Errors
+    /// `BUSY`: the pool takes it for a rank in service; those of `make`; `NOTLEADER`; `NOSPACE`.
+    pub async fn take_in_anew(
+        &self,
+        cluster: &Rc<Cluster>,
+        rank: Rank,
+        make: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
+        let mut map = self.db.map();
+        let ids = chosen(&map, rank, &[])?;
+        if ids.iter().any(|id| !map.targets[*id as usize].state.failed()) {
+            return Err(
+                Der::BUSY.err(format!("rank {rank} has lost its pool shards; exclude it first (dmg pool exclude)"))
+            );
+        }
+        // It must not come in with its empty share before the map says that it lacks everything.
+        if map.want(&ids, Wanted::Excluded)? {
+            self.change_map(cluster, map).await?;
+        }
+        make.await?;
+        let mut map = self.db.map();
+        ids.iter().for_each(|id| map.targets[*id as usize].whole_until = 0);
+        if !map.want(&ids, Wanted::In)? {
+            map.next_version()?;
+        }
+        let mut losses = self.losses();
+        losses.wipe(&ids);
+        self.publish(cluster, map, losses, Vec::new()).await?;
+        tracing::warn!("pool {}: rank {rank} begins with empty storage; what had no other copy is lost", self.db.pool);
+        Ok(())
+    }
+
+    /// Whether a rank that is up has nothing of the pool.
+    pub async fn is_bare(&self, cluster: &Rc<Cluster>, rank: Rank) -> bool {
+        let is_other = rank != cluster.node.rank() && cluster.is_member(rank);
+        is_other && self.reach(cluster, rank).await.is_err_and(|error| error.code() == Der::NONEXIST)
+    }
+
+    /// Has rebuilding wait until something else changes, or somebody has it go on.
+    ///
+    /// # Errors
+    /// As [`PoolMap::stop_filling`]; `NOTLEADER`; `NOSPACE`.
+    pub async fn stop_rebuild(&self, cluster: &Rc<Cluster>) -> Result<()> {
+        let mut map = self.db.map();
+        match map.stop_filling(true)? {
+            true => self.change_map(cluster, map).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Has rebuilding go on that was stopped, and others take over at once from those that are away, whatever the pool's `self_heal` says.
+    ///
+    /// # Errors
+    /// `RF`: nothing was stopped, and no target is in service; `NOTLEADER`; `NOSPACE`.
+    pub async fn start_rebuild(&self, cluster: &Rc<Cluster>) -> Result<()> {
+        let mut map = self.db.map();
+        let mut changed = map.stop_filling(false)?;
+        let away: Vec<u32> = map.targets.iter().filter(|it| it.awaits_rebuild()).map(|it| it.id).collect();
+        if !away.is_empty() && !map.leaving {
+            match map.targets.iter().any(Target::is_read) {
+                true => changed |= map.give_up(&away)?,
+                false if changed => {}
+                false => return Err(Der::RF.err("no target is in service to rebuild from; bring some back")),
+            }
+        }
+        match changed {
+            true => self.change_map(cluster, map).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Adds ranks to the map, by a tree of the fault domains of all ([`PoolMap::extend`]); they must have shards of the pool. They
+    /// get their part of the data then.
+    ///
+    /// # Errors
+    /// `INVAL`: the tree; `BUSY`: shards are on their way for long; `NOTLEADER`; `NOSPACE`.
+    pub async fn extend(&self, cluster: &Rc<Cluster>, tree: &[u32], targets: u32) -> Result<()> {
+        let mut waited = Duration::ZERO;
+        loop {
+            let mut map = self.db.map();
+            match map.extend(tree, targets) {
+                Ok(true) => return self.change_map(cluster, map).await,
+                Ok(false) => return Ok(()),
+                Err(error) if error.code() != Der::BUSY || waited >= TIMEOUT => return Err(error),
+                Err(_) => {
+                    cluster.node.runtime.sleep(PAUSE).await;
+                    waited += PAUSE;
+                }
+            }
+        }
+    }
+}
+
+fn chosen(map: &PoolMap, rank: Rank, targets: &[u32]) -> Result<Vec<u32>> {
+    if map.targets_of(rank).is_empty() {
+        return Err(Der::NONEXIST.err(format!("the pool is not on rank {rank}")));
+    }
+    match targets {
+        [] => Ok(map.targets_of(rank).iter().map(|target| target.id).collect()),
+        some => some.iter().map(|index| map.find_target(rank, *index).map(|target| target.id)).collect(),
+    }
+}

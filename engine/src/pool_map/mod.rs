@@ -1,0 +1,10 @@
+//! Changes of the pool map: exclusion, rebuild, reintegration, drain and extension.
+
+pub(crate) mod admin;
+pub(crate) mod publish;
+pub(crate) mod rebuild;
+pub(crate) mod scrub;
+pub(crate) mod self_heal;
+pub mod space;
+pub mod state;
+pub(crate) mod unclean;

@@ -1,0 +1,132 @@
+//! Publishing a new pool map version: its effect on containers' health, and its distribution to the ranks.
+//!
+//! Map and health ([`daos_common::health`]) change in one log entry and travel in one message. So no target serves by a map without
+//! knowing which groups it must refuse.
+
+use crate::membership::cluster::Cluster;
+use crate::pool_db::records::{Change, FORMAT_VERSION, Meta};
+use crate::pool_map::state::MapService;
+use daos_common::health::{Health, Losses};
+use daos_common::pool_map::PoolMap;
+use daos_common::props::{number, po};
+use daos_common::{Der, Rank, Result};
+use daos_failpoints::fail_point;
+use daos_wire::Opcode;
+use daos_wire::pool::PoolMapReply;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Timeout of asking whether a rank serves the pool.
+const REACH_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl MapService {
+    /// The frozen groups.
+    pub(crate) fn losses(&self) -> Losses {
+        self.db.state.borrow().losses.clone()
+    }
+
+    /// Makes a map the pool's, and sends it to all who can hear it.
+    ///
+    /// # Errors
+    /// `NOTLEADER`; `NOSPACE`.
+    pub(super) async fn change_map(&self, cluster: &Rc<Cluster>, map: PoolMap) -> Result<()> {
+        self.publish(cluster, map, self.losses(), Vec::new()).await
+    }
+
+    /// As [`MapService::change_map`], with new frozen groups and other changes that go with it. Containers that have lost too much by
+    /// this map become unclean.
+    ///
+    /// # Errors
+    /// As [`MapService::change_map`].
+    pub(crate) async fn publish(
+        &self,
+        cluster: &Rc<Cluster>,
+        mut map: PoolMap,
+        mut losses: Losses,
+        mut changes: Vec<Change>,
+    ) -> Result<()> {
+        let (old_map, old_losses) = (self.db.map(), self.losses());
+        assert!(map.version > old_map.version, "a changed map has a new version");
+        losses.retain(|cont| self.db.state.borrow().conts.get(&cont).is_some_and(|cont| !cont.destroying));
+        losses.recover_where_safe(&map);
+        if losses.begins_recovery(&map, (&old_losses, &old_map)) {
+            // Targets that have reported haven't looked at these groups.
+            map.moving_since = map.version;
+        }
+        let is_changed = |cont| changes.iter().any(|change| matches!(change, Change::Cont(other, _) if *other == cont));
+        let unclean: Vec<_> = self.newly_unclean(&map).into_iter().filter(|(cont, _)| !is_changed(*cont)).collect();
+        changes.extend(unclean.iter().map(|(uuid, cont)| Change::Cont(*uuid, Some(cont.clone()))));
+        if losses != old_losses {
+            let older = self.db.state.borrow().meta.clone().filter(|meta| meta.format < FORMAT_VERSION);
+            changes.extend(older.map(|meta| Change::Meta(Meta { format: FORMAT_VERSION, ..meta })));
+            changes.push(Change::Losses(losses.clone()));
+        }
+        map.make_at(cluster.node.clock.now());
+        changes.push(Change::Map(map.clone()));
+        self.db.change(changes)?;
+        // Before the await: later changes may be proposed meanwhile, and those can still be taken back.
+        let news = self.news();
+        self.db.settled().await?;
+        self.map_waits.take();
+        fail_point!(MapMade, cluster.rank());
+        push_map(cluster, news, map.ranks().filter(|rank| !cluster.is_dead(*rank)).collect());
+        for (cont, _) in unclean {
+            cluster.node.report_unclean(self.db.pool, cont);
+        }
+        self.report_rebuild(cluster, (&old_map, &old_losses), (&map, &losses));
+        Ok(())
+    }
+
+    /// The map with what targets have to know beside it.
+    pub(super) fn news(&self) -> PoolMapReply {
+        let map = self.db.map();
+        let rebuild_reserve = number(&self.db.state.borrow().props, po::SPACE_RB).min(100) as u8;
+        let health =
+            Health { losses: self.losses(), unclean: self.unclean(), accepted: self.accepted(&map), rebuild_reserve };
+        PoolMapReply { pool: self.db.pool, map, health }
+    }
+
+    /// Sends the map to all its ranks that live; it can't be taken back.
+    pub fn push_map(&self, cluster: &Rc<Cluster>) {
+        let news = self.news();
+        let ranks = news.map.ranks().filter(|rank| !cluster.is_dead(*rank)).collect();
+        push_map(cluster, news, ranks);
+    }
+
+    /// That a rank lives, and serves the pool again: writes wait for targets that are back.
+    ///
+    /// # Errors
+    /// `NONEXIST`: it has nothing of the pool; others: it doesn't.
+    pub(super) async fn reach(&self, cluster: &Rc<Cluster>, rank: Rank) -> Result<()> {
+        let news = self.news();
+        if cluster.is_dead(rank) {
+            return Err(Der::UNREACH.err(format!("rank {rank} is taken for dead")));
+        }
+        self.db.settled().await?;
+        cluster.call_rank_within(rank, Opcode::PoolMapPush, &news, REACH_TIMEOUT).await
+    }
+
+    /// The map, for an engine that will trust in it as long as it isn't cut off.
+    ///
+    /// # Errors
+    /// `INPROGRESS`: it counts as dead, and the map may be about to lose it.
+    pub(crate) fn map_for(&self, cluster: &Cluster, rank: Rank) -> Result<PoolMapReply> {
+        match cluster.is_dead(rank) {
+            true => Err(Der::INPROGRESS.err(format!("pool {}: rank {rank} is taken for dead", self.db.pool))),
+            false => Ok(self.news()),
+        }
+    }
+}
+
+/// Sends a pool's map to some ranks, in the background: who misses it fetches it when a client comes with it.
+pub fn push_map(cluster: &Rc<Cluster>, news: PoolMapReply, ranks: Vec<Rank>) {
+    let (own, pool) = (cluster.clone(), news.pool);
+    let task = async move {
+        for (rank, answer) in own.broadcast::<_, ()>(&ranks, Opcode::PoolMapPush, &news).await {
+            if let Err(error) = answer {
+                tracing::debug!("pool {pool}: rank {rank} has not got map version {}: {error}", news.map.version);
+            }
+        }
+    };
+    cluster.node.runtime.spawn(task).detach();
+}

@@ -1,0 +1,76 @@
+//! [`MapService`]: the leader's volatile state for changing the pool map.
+
+use crate::pool_db::db::PoolDb;
+use daos_common::Rank;
+use daos_common::pool_map::{ComponentState, PoolMap, Target, Wanted};
+use daos_datapath::runtime::variables;
+use daos_wire::rebuild::TargetRebuild;
+use futures_channel::oneshot;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use uuid::Uuid;
+
+/// How long a rank may be missing from the system before it counts as dead, if it has not been there since this engine started:
+/// others may still be on their way.
+pub(crate) const ABSENCE: Duration = Duration::from_secs(60);
+pub(crate) const REBUILD_DELAY_MAX_S: u64 = 86_400;
+/// Seconds that a dead rank is waited for before its shards are rebuilt, unless `DAOS_REBUILD_DELAY` says otherwise. If restarts took
+/// longer, all that it has would be moved twice.
+pub(crate) const REBUILD_DELAY_S: u64 = 30;
+
+/// Changes a pool's map, and drives the rebuilds that follow.
+pub struct MapService {
+    pub(crate) db: Rc<PoolDb>,
+    /// What targets have reported of the rebuild.
+    pub(crate) reports: RefCell<BTreeMap<u32, Report>>,
+    /// What the leader has seen of the ranks that are away.
+    pub(crate) absent: RefCell<Absent>,
+    /// Dropped when the map changes, which wakes the task that watches the ranks.
+    pub(crate) map_waits: RefCell<Option<oneshot::Sender<()>>>,
+}
+
+/// What the leader has seen of ranks that aren't in service.
+#[derive(Default)]
+pub(crate) struct Absent {
+    /// Since when they are not in the system.
+    pub(crate) missing: BTreeMap<Rank, Instant>,
+    /// Since when they have targets that are `Down`.
+    down: BTreeMap<Rank, Instant>,
+    /// Those that have been so for [`REBUILD_DELAY_S`].
+    overdue: BTreeSet<Rank>,
+    /// When the last target was excluded by an administrator.
+    pub(crate) excluded_at: Option<Instant>,
+    /// Whether `self_heal` forbade rebuilds at the last look.
+    pub(super) is_rebuild_off: bool,
+}
+
+impl Absent {
+    /// Whether a target that has failed is no longer expected back at once.
+    pub(super) fn is_lasting(&self, target: &Target) -> bool {
+        !target.awaits_rebuild() || target.wanted == Wanted::Excluded || self.overdue.contains(&target.rank)
+    }
+
+    pub(crate) fn note_down(&mut self, map: &PoolMap, now: Instant) {
+        let is_down = |target: &&Target| target.state == ComponentState::Down;
+        let down: BTreeSet<Rank> = map.targets.iter().filter(is_down).map(|target| target.rank).collect();
+        self.down = down.into_iter().map(|rank| (rank, self.down.get(&rank).copied().unwrap_or(now))).collect();
+        let delay_s = || setting("DAOS_REBUILD_DELAY", REBUILD_DELAY_S, REBUILD_DELAY_MAX_S);
+        let is_overdue = |(_, since): &(&Rank, &Instant)| now.duration_since(**since).as_secs() >= delay_s();
+        self.overdue = self.down.iter().filter(is_overdue).map(|(rank, _)| *rank).collect();
+    }
+}
+
+/// What a target has reported.
+pub(crate) struct Report {
+    pub(crate) fill: TargetRebuild,
+    /// Once it has all that it is to have: the containers that it has left out.
+    pub(crate) done: Option<Vec<Uuid>>,
+}
+
+/// A number of the engine's environment.
+pub(crate) fn setting(name: &str, default: u64, most: u64) -> u64 {
+    let found = variables::number(name, most).inspect_err(|error| tracing::warn!("{error}; {default} is taken"));
+    found.ok().flatten().unwrap_or(default)
+}

@@ -1,0 +1,160 @@
+//! Unclean containers: those that have lost more fault domains at once than their redundancy factor covers.
+//!
+//! As upstream, an unclean container opens only by force, its handles get `RF` for all data, and it stays so until somebody sets its
+//! status to healthy. That accepts the failures up to then, and has its frozen groups recovered with what is there.
+//!
+//! Unlike upstream, a rank that is back before its rebuild is due leaves no mark: until then only opens are refused.
+
+use crate::membership::cluster::Cluster;
+use crate::pool_db::records::{Change, Container};
+use crate::pool_map::state::MapService;
+use daos_common::pool_map::PoolMap;
+use daos_common::props::{
+    Prop, PropValue, STATUS_ACCEPTED, STATUS_ENFORCES_FACTOR, STATUS_HEALTHY, STATUS_UNCLEAN, co, number,
+};
+use daos_common::{Der, Result, props};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use uuid::Uuid;
+
+/// The status property of a container.
+#[derive(Clone, Copy)]
+pub(crate) struct Status {
+    is_unclean: bool,
+    flags: u16,
+    /// Failures up to this version of the map don't count: the container was made later, or they were accepted.
+    pub(super) since: u32,
+}
+
+impl Status {
+    /// Of a container that is made on this version of the map.
+    pub(crate) fn new(version: u32) -> Status {
+        Status { is_unclean: false, flags: STATUS_ENFORCES_FACTOR, since: version }
+    }
+
+    pub(crate) fn of(cont: &Container) -> Status {
+        let (state, flags, since) = props::unpack_status(number(&cont.props, co::STATUS));
+        Status { is_unclean: state == STATUS_UNCLEAN, flags, since }
+    }
+
+    pub(crate) fn set(self, props: &mut Vec<Prop>) {
+        let state = if self.is_unclean { STATUS_UNCLEAN } else { STATUS_HEALTHY };
+        let value = PropValue::Number(props::pack_status(state, self.flags, self.since));
+        props::merge(props, &[Prop { number: co::STATUS, value }]);
+    }
+}
+
+impl MapService {
+    /// Whether a container is unclean, or would be if the ranks that are away stayed so.
+    fn is_unclean(&self, cont: &Container) -> bool {
+        let status = Status::of(cont);
+        let exceeds = |map: &PoolMap| map.exceeds_factor(cont.spread().level, cont.factor(), status.since, |_| true);
+        status.is_unclean || self.db.state.borrow().map.as_ref().is_some_and(exceeds)
+    }
+
+    /// The containers that become unclean by a map, as they are then.
+    pub(super) fn newly_unclean(&self, map: &PoolMap) -> Vec<(Uuid, Container)> {
+        if !map.targets.iter().any(|target| target.state.failed()) {
+            return Vec::new();
+        }
+        let (state, absent) = (self.db.state.borrow(), self.absent.borrow());
+        let mut verdicts = std::collections::HashMap::new();
+        let mut exceeds = |cont: &Container| {
+            let key @ (level, factor, since) = (cont.spread().level, cont.factor(), Status::of(cont).since);
+            *verdicts.entry(key).or_insert_with(|| map.exceeds_factor(level, factor, since, |it| absent.is_lasting(it)))
+        };
+        let found = state.live_conts().filter(|(_, cont)| !Status::of(cont).is_unclean && exceeds(cont));
+        let marked = |(uuid, cont): (Uuid, &Container)| {
+            let mut cont = cont.clone();
+            Status { is_unclean: true, ..Status::of(&cont) }.set(&mut cont.props);
+            (uuid, cont)
+        };
+        found.map(marked).collect()
+    }
+
+    /// [`daos_common::health::Health::unclean`].
+    pub(super) fn unclean(&self) -> Vec<Uuid> {
+        self.db
+            .state
+            .borrow()
+            .live_conts()
+            .filter(|(_, cont)| Status::of(cont).is_unclean)
+            .map(|(uuid, _)| uuid)
+            .collect()
+    }
+
+    /// [`daos_common::health::Health::accepted`].
+    pub(super) fn accepted(&self, map: &PoolMap) -> BTreeMap<Uuid, u32> {
+        let first = map.targets.iter().filter(|target| target.state.failed()).map(|target| target.out_version).min();
+        let counts =
+            |status: &Status| status.flags & STATUS_ACCEPTED != 0 && first.is_some_and(|it| it <= status.since);
+        let state = self.db.state.borrow();
+        let all = state.live_conts().map(|(uuid, cont)| (uuid, Status::of(cont)));
+        all.filter(|(_, status)| counts(status)).map(|(uuid, status)| (uuid, status.since)).collect()
+    }
+
+    /// That a container has all its data.
+    ///
+    /// # Errors
+    /// `RF`.
+    pub(crate) fn check_clean(&self, uuid: Uuid, cont: &Container) -> Result<()> {
+        match self.is_unclean(cont) {
+            true => Err(daos_common::health::unclean(uuid)),
+            false => Ok(()),
+        }
+    }
+
+    /// A container's properties as a query shows them: with its health as it is now.
+    pub(crate) fn with_health(&self, cont: Container) -> Container {
+        self.with_status(cont, 0)
+    }
+
+    /// As [`MapService::with_health`], for the library that opens it.
+    pub(crate) fn with_health_and_flags(&self, cont: Container) -> Container {
+        let flags = Status::of(&cont).flags & STATUS_ENFORCES_FACTOR;
+        self.with_status(cont, flags)
+    }
+
+    fn with_status(&self, mut cont: Container, flags: u16) -> Container {
+        Status { is_unclean: self.is_unclean(&cont), flags, since: self.db.map_version() }.set(&mut cont.props);
+        cont
+    }
+
+    /// Stores a container whose status was `before`, and has been set by somebody.
+    ///
+    /// # Errors
+    /// `INVAL`: no such status; `NOTLEADER`; `NOSPACE`.
+    pub(crate) async fn set_status(
+        &self,
+        cluster: &Rc<Cluster>,
+        (uuid, mut cont): (Uuid, Container),
+        before: Status,
+    ) -> Result<()> {
+        let state = props::unpack_status(number(&cont.props, co::STATUS)).0;
+        if ![STATUS_HEALTHY, STATUS_UNCLEAN].contains(&state) {
+            return Err(Der::INVAL.err(format!("a container's status is healthy or unclean, not {state}")));
+        }
+        let (mut map, mut losses) = (self.db.map(), self.losses());
+        let status = match state == STATUS_UNCLEAN {
+            true => Status { is_unclean: true, ..before },
+            false => Status { is_unclean: false, flags: before.flags | STATUS_ACCEPTED, since: map.version },
+        };
+        status.set(&mut cont.props);
+        let changes = vec![Change::Cont(uuid, Some(cont))];
+        let is_well = !losses.affects(uuid) && map.targets.iter().all(|target| !target.state.failed());
+        if is_well && status.is_unclean == before.is_unclean {
+            return self.db.change(changes);
+        }
+        if !status.is_unclean {
+            losses.accept(&map, uuid);
+        }
+        map.next_version()?;
+        self.publish(cluster, map, losses, changes).await?;
+        tracing::warn!(
+            "pool {}: container {uuid} is set {}",
+            self.db.pool,
+            if status.is_unclean { "unclean" } else { "healthy" }
+        );
+        Ok(())
+    }
+}

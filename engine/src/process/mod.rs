@@ -1,0 +1,7 @@
+//! The process: command line, environment, log, CPU cores and signals.
+
+pub mod cli;
+pub(crate) mod cores;
+pub mod environment;
+pub mod logging;
+pub mod watch;

@@ -1,0 +1,132 @@
+//! Creating, opening and destroying pools on this rank: their shards, and the replica of their service.
+
+use super::state::Service;
+use crate::pool::service::PoolService;
+use daos_common::{Error, Result};
+use daos_datapath::dispatch::shards;
+use daos_datapath::runtime::variables;
+use daos_datapath::storage::directory::{PoolRecord, Storage};
+use daos_wire::mgmt::{TargetCreateRequest, TargetDestroyRequest};
+use std::rc::Rc;
+use uuid::Uuid;
+
+impl Service {
+    /// Opens what the engine's directory holds, after removing what interrupted operations left. A pool shard or service
+    /// that cannot be opened is out of service by itself.
+    ///
+    /// # Errors
+    /// `IO`: the directory cannot be read or cleaned.
+    pub async fn open_pools(self: &Rc<Self>) -> Result<()> {
+        self.node.storage.clean()?;
+        if let Some(tier) = self.node.tier.borrow().as_ref() {
+            tier.delete(|pool| self.node.storage.has(pool));
+        }
+        if variables::text("DAOS_START_POOLS").is_some_and(|value| ["0", "false", "no"].contains(&value.as_str())) {
+            tracing::warn!("pools are not started (DAOS_START_POOLS)");
+            return Ok(());
+        }
+        for (pool, record) in self.node.storage.pools()? {
+            match record {
+                Ok(record) => self.open_pool(pool, record).await,
+                Err(error) => tracing::error!("pool {pool} is out of service: {error}"),
+            }
+        }
+        Ok(())
+    }
+
+    async fn open_pool(self: &Rc<Self>, pool: Uuid, record: PoolRecord) {
+        self.shards.records.borrow_mut().insert(pool, record.clone());
+        let directory = self.node.storage.directory(pool);
+        let blob_bytes = record.blob_bytes;
+        let opened = self.node.on_targets(move |target| {
+            let path = Storage::target_path(&directory, target.index);
+            async move { shards::open_shard(&target, pool, path, blob_bytes).await }
+        });
+        let failed = opened.await.iter().filter(|outcome| outcome.is_err()).count();
+        if failed > 0 {
+            self.node.report_pool_failure(pool, format!("{failed} targets cannot open their pool shards"));
+        }
+        let path = Storage::service_path(&self.node.storage.directory(pool));
+        if path.exists() {
+            let service = PoolService::open(&self.cluster, &path, pool).await;
+            if let Err(error) = &service {
+                self.node.report_pool_failure(pool, error.to_string());
+            }
+            self.add_pool(pool, service);
+        }
+        tracing::info!("pool {pool} is open on {} targets", self.node.targets.borrow().len() - failed);
+    }
+
+    /// Makes the service of a pool step down, on the word of a client that has the pool open. The replica is taken up again
+    /// at once, with what the store says; what was under way is answered NOTLEADER and tried again by its client.
+    ///
+    /// # Errors
+    /// `NO_HDL`; `NOTREPLICA`, `NONEXIST`; what opening the store says, and the service is out of service then.
+    pub async fn stop_pool_service(self: &Rc<Self>, pool: Uuid, handle: Uuid) -> Result<()> {
+        self.pool(pool)?.step_down(handle).await?;
+        let path = Storage::service_path(&self.node.storage.directory(pool));
+        let reopened = PoolService::open(&self.cluster, &path, pool).await;
+        let outcome = reopened.as_ref().map(|_| ()).map_err(Error::clone);
+        self.add_pool(pool, reopened);
+        tracing::info!("the service of pool {pool} has stepped down and taken over again");
+        outcome
+    }
+
+    /// Makes this rank's shard of a pool. One that is there is no error.
+    ///
+    /// # Errors
+    /// `INVAL`: too small; `NOSPACE`; `NONEXIST`: data bytes without a data tier; `IO`.
+    pub async fn target_create(self: &Rc<Self>, request: TargetCreateRequest) -> Result<()> {
+        let _changing = self.changing.lock().await;
+        let pool = request.pool;
+        if self.node.storage.has(pool) {
+            if !self.shards.records.borrow().contains_key(&pool) {
+                let record = self.node.storage.record(pool)?;
+                self.open_pool(pool, record).await;
+            }
+            return Ok(());
+        }
+        let targets = self.node.targets.borrow().len() as u32;
+        let config = self.shards.store_config(&request, targets)?;
+        let newborn = self.node.storage.begin(pool)?;
+        let record = PoolRecord::new(targets, config.blob_bytes, request.service_ranks);
+        let made = self
+            .shards
+            .make_stores(&newborn, &config, request.meta_in_part)
+            .await
+            .and_then(|()| match record.service_ranks.contains(&self.node.rank()) {
+                true => {
+                    PoolService::create(&Storage::service_path(&newborn), pool, self.node.rank(), self.node.durability)
+                }
+                false => Ok(()),
+            })
+            .and_then(|()| self.node.storage.finish(pool, &record));
+        if let Err(error) = made {
+            self.node.storage.abandon(pool);
+            self.shards.delete_blobs(pool);
+            return Err(error.at(format!("creating pool {pool}")));
+        }
+        self.open_pool(pool, record).await;
+        Ok(())
+    }
+
+    /// Deletes this rank's shard of a pool, and the service if its replica is here. Absent is no error.
+    ///
+    /// # Errors
+    /// `BUSY`: requests on it do not end; `IO`.
+    pub async fn target_destroy(&self, request: TargetDestroyRequest) -> Result<()> {
+        let _changing = self.changing.lock().await;
+        let pool = request.pool;
+        self.close_replica(pool).await;
+        let closed = self.node.on_targets(move |target| async move { shards::close_shard(&target, pool).await });
+        closed.await.into_iter().collect::<Result<()>>()?;
+        self.shards.records.borrow_mut().remove(&pool);
+        self.shards.maps.borrow_mut().remove(&pool);
+        if let Some(remains) = self.node.storage.delete(pool)? {
+            self.node.apart(move || remains.remove()).await;
+        }
+        self.shards.delete_blobs(pool);
+        tracing::info!("pool {pool} is deleted");
+        Ok(())
+    }
+}

@@ -1,0 +1,87 @@
+//! [`Service`]: the parts of the service thread, and the replicas of pool services that are on this rank.
+
+use crate::membership::cluster::Cluster;
+use crate::node::state::Node;
+use crate::pool::service::PoolService;
+use crate::shards::state::RankPools;
+use daos_common::{Der, Result};
+use daos_datapath::telemetry::Counters;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// State of the service thread.
+pub struct Service {
+    /// This engine.
+    pub node: Rc<Node>,
+    /// The other engines.
+    pub cluster: Rc<Cluster>,
+    /// This rank's shards of pools.
+    pub shards: Rc<RankPools>,
+    pub(crate) counters: Arc<Counters>,
+    pub(crate) up: Cell<bool>,
+    /// The replicas of pool services that are here.
+    pub(crate) pools: RefCell<HashMap<Uuid, Result<Rc<PoolService>>>>,
+    /// Held while pools are made or deleted on this rank: one at a time.
+    pub(crate) changing: futures_util::lock::Mutex<()>,
+}
+
+impl Service {
+    /// Drops all that is under way, and gives the engine's directory back: another engine may take it. Not to be called from
+    /// a task of the service.
+    pub fn close(&self) {
+        self.pools.borrow_mut().clear();
+        // Those of the replicas hold their stores.
+        self.node.runtime.cancel_tasks();
+        self.node.tier.take();
+        self.node.storage.release();
+    }
+
+    /// Opens the engine for service.
+    pub fn set_up(self: &Rc<Self>) {
+        self.up.set(true);
+        self.cluster.watch_engines();
+    }
+
+    /// The pool service of a pool whose leading replica is here.
+    ///
+    /// # Errors
+    /// As [`Service::replica`]; `NOTLEADER`: another leads, or none yet.
+    pub fn pool(&self, pool: Uuid) -> Result<Rc<PoolService>> {
+        let replica = self.replica(pool)?;
+        match replica.db.leads() && replica.db.is_founded() {
+            true => Ok(replica),
+            false => {
+                Err(Der::NOTLEADER.err(format!("rank {} doesn't lead the service of pool {pool}", self.node.rank())))
+            }
+        }
+    }
+
+    /// The replica of a pool's service that is here.
+    ///
+    /// # Errors
+    /// `NONEXIST`: no such pool on this rank; `NOTREPLICA`: its service is elsewhere; why it is out of service.
+    pub fn replica(&self, pool: Uuid) -> Result<Rc<PoolService>> {
+        match self.pools.borrow().get(&pool) {
+            Some(Ok(service)) => Ok(service.clone()),
+            Some(Err(error)) => Err(error.clone()),
+            None => match self.shards.records.borrow().get(&pool) {
+                Some(record) => {
+                    let ranks = &record.service_ranks;
+                    Err(Der::NOTREPLICA.err(format!("the service of pool {pool} is on ranks {ranks:?}")))
+                }
+                None => Err(Der::NONEXIST.err(format!("pool {pool} is not on rank {}", self.node.rank.get()))),
+            },
+        }
+    }
+
+    /// Puts a pool service in place.
+    pub fn add_pool(&self, pool: Uuid, service: Result<Rc<PoolService>>) {
+        if let Err(error) = &service {
+            tracing::error!("the service of pool {pool} is out of service: {error}");
+        }
+        self.pools.borrow_mut().insert(pool, service);
+    }
+}

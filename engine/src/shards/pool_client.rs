@@ -1,0 +1,83 @@
+//! Client of the pool services: finds the leader among a pool's replicas, and asks it for this rank's targets.
+
+use crate::shards::state::RankPools;
+use daos_common::{Der, Error, Result};
+use daos_wire::Opcode;
+use daos_wire::history::{ContHistory, ContHistoryRequest};
+use daos_wire::pool::{HandleCheckReply, HandleCheckRequest, ScrubReply, ScrubRequest, TargetDamagedRequest};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::rc::Rc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// How long a rank of a pool service may take to answer before the next one is asked.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Whether an error says that another replica should be asked.
+pub fn is_elsewhere(error: &Error) -> bool {
+    matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::NOTLEADER | Der::NOTREPLICA | Der::OOG)
+}
+
+impl RankPools {
+    /// Asks the pool service which epochs of a container are still needed.
+    ///
+    /// # Errors
+    /// As [`RankPools::check_handle`]; `NONEXIST`: there is no such container.
+    pub async fn fetch_history(self: &Rc<Self>, pool: Uuid, cont: Uuid) -> Result<ContHistory> {
+        self.ask_pool_service(pool, Opcode::ContHistoryFetch, &ContHistoryRequest { pool, cont }).await
+    }
+
+    /// Asks the pool service how the pool's data is to be scrubbed.
+    ///
+    /// # Errors
+    /// As [`RankPools::check_handle`].
+    pub async fn scrub_settings(self: &Rc<Self>, pool: Uuid) -> Result<ScrubReply> {
+        self.ask_pool_service(pool, Opcode::PoolScrub, &ScrubRequest { pool }).await
+    }
+
+    /// Tells the pool service that a target of this rank damages data.
+    ///
+    /// # Errors
+    /// As [`RankPools::check_handle`]; `BUSY`: the target is out of service.
+    pub async fn report_damaged(self: &Rc<Self>, pool: Uuid, target: u32) -> Result<()> {
+        let request = TargetDamagedRequest { pool, rank: self.node.rank(), target };
+        self.ask_pool_service(pool, Opcode::PoolTargetDamaged, &request).await
+    }
+
+    /// Whether a container handle is open: asked of the pool service, here or elsewhere.
+    ///
+    /// # Errors
+    /// `NO_HDL`; what reaching the pool service says.
+    pub async fn check_handle(self: &Rc<Self>, pool: Uuid, handle: Uuid) -> Result<HandleCheckReply> {
+        let request = HandleCheckRequest { pool, cont_handle: handle };
+        self.ask_pool_service(pool, Opcode::PoolHandleCheck, &request).await
+    }
+
+    pub(crate) async fn ask_pool_service<Q: Serialize, R: DeserializeOwned>(
+        self: &Rc<Self>,
+        pool: Uuid,
+        opcode: Opcode,
+        request: &Q,
+    ) -> Result<R> {
+        let ranks = self.service_ranks(pool)?;
+        let limit = if ranks.len() > 1 { self.node.timeout.min(TIMEOUT) } else { self.node.timeout };
+        let mut answered = false;
+        for rank in ranks {
+            match self.cluster.call_rank_within(rank, opcode, request, limit).await {
+                Err(error) if is_elsewhere(&error) => {
+                    answered |= error.code() == Der::NOTLEADER;
+                    tracing::debug!("pool {pool}: {error}");
+                }
+                outcome => {
+                    self.note_leader(pool, rank);
+                    return outcome;
+                }
+            }
+        }
+        match answered {
+            true => Err(Der::INPROGRESS.err(format!("the service of pool {pool} is choosing a leader"))),
+            false => Err(Der::UNREACH.err(format!("no rank of the service of pool {pool} can be reached"))),
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Cache of pool maps, and their distribution to this engine's targets.
+
+use crate::shards::state::RankPools;
+use daos_common::Result;
+use daos_datapath::shard::pool_map::Published;
+use daos_failpoints::fail_point;
+use daos_wire::Opcode;
+use daos_wire::pool::{PoolMapReply, TargetMapRequest};
+use daos_wire::rebuild::{RebuildPlanReply, RebuildPlanRequest, TargetRebuild, TargetRebuiltRequest};
+use std::rc::Rc;
+use uuid::Uuid;
+
+impl RankPools {
+    /// A pool's map, at least of a version.
+    ///
+    /// # Errors
+    /// As [`RankPools::check_handle`].
+    pub async fn pool_map(self: &Rc<Self>, pool: Uuid, version: u32) -> Result<Published> {
+        let known = self.maps.borrow().get(&pool).cloned();
+        if let Some(map) = known.filter(|known| known.map.version >= version) {
+            return Ok(map);
+        }
+        self.newest_pool_map(pool).await
+    }
+
+    /// A pool's map as the pool service has it now.
+    ///
+    /// # Errors
+    /// `INPROGRESS`: it takes this engine for dead and may be about to go on without it; as [`RankPools::check_handle`].
+    pub async fn newest_pool_map(self: &Rc<Self>, pool: Uuid) -> Result<Published> {
+        let request = TargetMapRequest { pool, rank: self.node.rank() };
+        let reply: PoolMapReply = self.ask_pool_service(pool, Opcode::PoolTargetMap, &request).await?;
+        reply.map.validate()?;
+        Ok(self.keep_map(reply))
+    }
+
+    fn keep_map(&self, news: PoolMapReply) -> Published {
+        let (pool, news, mut maps) = (news.pool, Published::from(news), self.maps.borrow_mut());
+        let known = maps.entry(pool).or_insert_with(|| news.clone());
+        if known.map.version < news.map.version {
+            *known = news;
+        }
+        known.clone()
+    }
+
+    /// Asks the pool service what there is to be rebuilt, and tells it which rebuild begins with that.
+    ///
+    /// # Errors
+    /// As [`RankPools::check_handle`]; `STALE`: there is nothing to be rebuilt so any more.
+    pub async fn rebuild_plan(self: &Rc<Self>, pool: Uuid, fill: Option<TargetRebuild>) -> Result<RebuildPlanReply> {
+        self.ask_pool_service(pool, Opcode::PoolRebuildPlan, &RebuildPlanRequest { pool, fill }).await
+    }
+
+    /// Tells the pool service that a target of this rank has all it missed.
+    ///
+    /// # Errors
+    /// As [`RankPools::check_handle`]; as the pool service answers.
+    pub async fn target_rebuilt(self: &Rc<Self>, told: TargetRebuiltRequest) -> Result<()> {
+        self.ask_pool_service(told.pool, Opcode::PoolTargetRebuilt, &told).await
+    }
+
+    /// Takes a map that the pool service sends.
+    ///
+    /// # Errors
+    /// `INVAL`: no sound map; `NONEXIST`: the pool is not on this rank.
+    pub async fn learn_pool_map(&self, news: PoolMapReply) -> Result<()> {
+        let pool = news.pool;
+        self.service_ranks(pool)?;
+        news.map.validate()?;
+        fail_point!(MapArrives, self.rank());
+        let (rank, map) = (self.node.rank(), self.keep_map(news));
+        let learned = self.node.on_targets(move |target| {
+            let map = map.clone();
+            async move {
+                target.set_rank(rank);
+                let shard = target.shards.get(pool)?;
+                target.learn_map(&shard, map)
+            }
+        });
+        learned.await.into_iter().collect()
+    }
+}

@@ -1,0 +1,157 @@
+//! Operations on a pool's shards, carried out on all targets of this rank.
+
+use crate::shards::state::RankPools;
+use daos_blob::{BlobId, Kind};
+use daos_common::{Der, Error, Result};
+use daos_datapath::background::aggregation;
+use daos_datapath::background::gc;
+use daos_datapath::storage::directory::Storage;
+use daos_vos::PoolConfig;
+use daos_wire::history::{ContTargetReply, ContTargetRequest};
+use daos_wire::mgmt::TargetCreateRequest;
+use daos_wire::pool::{ContTargetDestroyRequest, HandleRevokeRequest, TargetSpaceReply, TargetSpaceRequest};
+use std::path::Path;
+use uuid::Uuid;
+
+/// Smallest SCM share of a target.
+pub const SCM_MIN_BYTES: u64 = 16 << 20;
+/// Sizes are rounded down to this.
+const UNIT_BYTES: u64 = 4096;
+
+impl RankPools {
+    /// Has every target of this rank act on a container's history.
+    ///
+    /// # Errors
+    /// Of the first target that fails.
+    pub async fn cont_history(&self, request: ContTargetRequest) -> Result<ContTargetReply> {
+        let ContTargetRequest { pool, cont, action } = request;
+        let acted = self.node.on_targets(move |target| {
+            let action = action.clone();
+            async move { aggregation::act_on_history(&target, pool, cont, action).await }
+        });
+        let mut done = true;
+        for outcome in acted.await {
+            done &= outcome?;
+        }
+        Ok(ContTargetReply { clock: self.node.clock.now(), done })
+    }
+
+    pub(crate) fn store_config(&self, request: &TargetCreateRequest, targets: u32) -> Result<PoolConfig> {
+        let share = |bytes: u64| bytes / u64::from(targets.max(1)) / UNIT_BYTES * UNIT_BYTES;
+        let (arena_bytes, blob_bytes) = (share(request.scm_bytes), share(request.data_bytes));
+        if arena_bytes < SCM_MIN_BYTES {
+            let message = format!(
+                "{} bytes of SCM over {targets} targets: each needs {SCM_MIN_BYTES} bytes or more",
+                request.scm_bytes
+            );
+            return Err(Der::INVAL.err(message));
+        }
+        let keeps_metadata = self.node.tiers().is_ok_and(|tiers| tiers.keep_metadata());
+        if request.meta_in_part && !keeps_metadata {
+            return Err(
+                Der::INVAL.err("only metadata on SSD can be larger than memory, and this engine has none there")
+            );
+        }
+        let (_, free) = self.node.storage.space()?;
+        if request.scm_bytes > free && !request.meta_in_part {
+            return Err(Der::NOSPACE.err(format!("{} bytes of SCM wanted, {free} free", request.scm_bytes)));
+        }
+        let has_data = self.node.tier.borrow().as_ref().is_some_and(|tier| tier.has(Kind::Data));
+        if blob_bytes > 0 && !has_data {
+            return Err(Der::NONEXIST.err("bytes of the data tier wanted, but this engine has no data tier"));
+        }
+        Ok(PoolConfig {
+            path: Path::new("").to_owned(),
+            pool: request.pool,
+            arena_bytes,
+            blob_bytes,
+            blob_threshold_bytes: request.data_threshold_bytes,
+            durability: self.node.durability,
+        })
+    }
+
+    pub(crate) async fn make_stores(&self, newborn: &Path, config: &PoolConfig, meta_in_part: bool) -> Result<()> {
+        self.make_blobs(config, meta_in_part)?;
+        let (newborn, config) = (newborn.to_owned(), config.clone());
+        let made = self.node.on_targets(move |target| {
+            let path = Storage::target_path(&newborn, target.index);
+            let config = PoolConfig { path, ..config.clone() };
+            async move { target.media.create_store(config).await }
+        });
+        made.await.into_iter().collect()
+    }
+
+    fn make_blobs(&self, config: &PoolConfig, meta_in_part: bool) -> Result<()> {
+        let tier = self.node.tier.borrow();
+        let Some(tier) = tier.as_ref() else { return Ok(()) };
+        for target in 0..self.node.targets.borrow().len() as u32 {
+            let id = |kind| BlobId { pool: config.pool, target, kind };
+            if config.blob_bytes > 0 {
+                tier.create(id(Kind::Data), config.blob_bytes)?;
+            }
+            if tier.keep_metadata() {
+                tier.create(id(Kind::Log), daos_wal::log_bytes(config.arena_bytes))?;
+                tier.create(id(Kind::Image), daos_wal::checkpoint::checkpoint_bytes(config.arena_bytes))?;
+            }
+            if meta_in_part {
+                tier.create(id(Kind::Memory), config.arena_bytes)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn delete_blobs(&self, pool: Uuid) {
+        if let Some(tier) = self.node.tier.borrow().as_ref() {
+            tier.delete(|other| other != pool);
+        }
+    }
+
+    /// Space of this rank's targets.
+    ///
+    /// # Errors
+    /// `NONEXIST`: the pool is not on this rank.
+    pub async fn target_space(&self, request: TargetSpaceRequest) -> Result<TargetSpaceReply> {
+        let pool = request.pool;
+        self.service_ranks(pool)?;
+        let seen = self
+            .node
+            .on_targets(move |target| async move {
+                Ok((target.shards.space(pool), target.shards.rebuilt(pool, target.runtime.now())?))
+            })
+            .await;
+        let mut reply = TargetSpaceReply { targets: Vec::new(), filled: Vec::new() };
+        for target in seen {
+            let (space, filled) = target.unwrap_or_else(|_: Error| (Ok(Default::default()), Default::default()));
+            // A pool shard that is out of service has no space to offer.
+            reply.targets.push(space.unwrap_or_default());
+            reply.filled.push(filled);
+        }
+        Ok(reply)
+    }
+
+    /// Makes this rank's targets forget container handles; they have when this returns.
+    ///
+    /// # Errors
+    /// `SHUTDOWN`.
+    pub async fn handle_revoke(&self, request: HandleRevokeRequest) -> Result<()> {
+        let revoked = self.node.on_targets(move |target| {
+            let (pool, handles) = (request.pool, request.cont_handles.clone());
+            async move {
+                target.shards.revoke(pool, &handles);
+                Ok(())
+            }
+        });
+        revoked.await.into_iter().collect()
+    }
+
+    /// Drops this rank's part of a container.
+    ///
+    /// # Errors
+    /// As [`Target::destroy_container`], of the first target that fails.
+    pub async fn cont_target_destroy(&self, request: ContTargetDestroyRequest) -> Result<()> {
+        let ContTargetDestroyRequest { pool, cont } = request;
+        let destroyed =
+            self.node.on_targets(move |target| async move { gc::destroy_container(&target, pool, cont).await });
+        destroyed.await.into_iter().collect()
+    }
+}

@@ -1,0 +1,5 @@
+//! The handles that the engine uses.
+
+pub(crate) mod container;
+pub(crate) mod md_on_ssd;
+pub(crate) mod pool;

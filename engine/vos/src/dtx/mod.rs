@@ -1,0 +1,7 @@
+//! One target's part of distributed transactions (DTX).
+
+pub(crate) mod apply;
+pub(crate) mod conflicts;
+pub(crate) mod out_of_line;
+pub(crate) mod precondition;
+pub(crate) mod table;

@@ -1,0 +1,12 @@
+//! Work beside the data path: aggregation, garbage collection, discard, rebuild, scrubbing and checking.
+
+pub(crate) mod aggregation;
+pub(crate) mod check;
+pub(crate) mod coalesce;
+pub(crate) mod discard;
+pub(crate) mod gc;
+pub(crate) mod inspect;
+pub(crate) mod rebuild_log;
+pub(crate) mod scrub;
+pub(crate) mod trim;
+pub(crate) mod versions;

@@ -1,0 +1,298 @@
+//! Space allocation on both tiers, and the rules for when freed space may be used again.
+//!
+//! Freed space is reused only when no fetch has it pinned, and, on the data tier, when the WAL record that freed it is durable.
+//! Reserves are kept for removals and for rebuild, and prepared transactions hold the space that their commit needs.
+
+use super::arena::Arena;
+use super::arena::format::{BLOB_UNIT, UNIT};
+use super::free_list::{Near, Space};
+use super::run::{Room, Run, Tier};
+use super::wal::Wal;
+use crate::types::Space as SpaceReport;
+use daos_common::{Der, Result};
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::rc::Rc;
+use uuid::Uuid;
+
+/// Runs of the arena up to this many units have lists of their own: values of 4 KiB, too.
+const SMALL_UNITS_MAX: u64 = 264;
+/// Bytes of a chunk.
+pub(crate) const CHUNK_BYTES: u64 = 1 << 20;
+
+/// Space that is held for a prepared transaction.
+#[derive(Clone, Default)]
+pub(crate) struct Promise {
+    /// What its writes will take of the arena.
+    pub(crate) room: Vec<Run>,
+    /// What has their data already, in their order.
+    pub(crate) data: Vec<Run>,
+}
+
+/// The space of both tiers.
+pub(crate) struct Allocator {
+    space: Space,
+    pub(crate) blob: Space,
+    wal: Option<Rc<dyn Wal>>,
+    /// Chunks of the data tier in which space was freed, if that is tracked; free bytes that are being discarded.
+    pub(crate) freed_chunks: Option<std::collections::BTreeSet<u64>>,
+    pub(crate) trimming_bytes: u64,
+    /// Units of the arena that only punches and what frees space may use; they don't count as free in reports.
+    kept_units: u64,
+    /// Units of the arena and of the data tier that clients leave to rebuilds, beside those.
+    rebuild_units: (u64, u64),
+    /// Space that prepared transactions will need, by the offset of their container's record.
+    promises: FxHashMap<(u64, Uuid), Promise>,
+    /// Live fetches, oldest first: whether each still lives. The first has number `first_fetch`.
+    fetches: VecDeque<bool>,
+    first_fetch: u64,
+    /// Freed runs that a fetch before the number may still read.
+    retired: VecDeque<(u64, Run)>,
+    /// Freed runs of the data tier that wait until so many records of the WAL are durable.
+    settling: VecDeque<(u64, Run)>,
+}
+
+impl Allocator {
+    /// Reads the bitmaps of an arena.
+    pub(crate) fn load(arena: &Arena) -> Result<Allocator> {
+        let layout = arena.layout();
+        Ok(Allocator {
+            space: Space::load(arena, layout.map_off, layout.map_units, SMALL_UNITS_MAX)?,
+            blob: Space::load(arena, layout.blob_map_off, layout.blob_units, 0)?,
+            wal: arena.wal().cloned(),
+            freed_chunks: None,
+            trimming_bytes: 0,
+            kept_units: (layout.arena_bytes / 64).clamp(8 << 10, 4 << 20) / UNIT,
+            rebuild_units: (0, 0),
+            promises: FxHashMap::default(),
+            fetches: VecDeque::new(),
+            first_fetch: 0,
+            retired: VecDeque::new(),
+            settling: VecDeque::new(),
+        })
+    }
+
+    /// Sets a contiguous part of the kept units aside.
+    pub(crate) fn hold_kept(&mut self) {
+        self.space.hold(self.kept_units);
+    }
+
+    /// Units of the arena that a transaction leaves free.
+    pub(crate) fn kept(&self, room: Room) -> u64 {
+        match room {
+            Room::Ordinary => self.kept_units + self.rebuild_units.0,
+            Room::Rebuild => self.kept_units,
+            Room::Punch => self.kept_units / 2,
+            Room::Kept => 0,
+        }
+    }
+
+    /// Units of the data tier that a change leaves free.
+    pub(crate) fn kept_on_blob(&self, room: Room) -> u64 {
+        if room == Room::Ordinary { self.rebuild_units.1 } else { 0 }
+    }
+
+    /// Has clients leave so many percent of each tier to rebuilds.
+    pub(crate) fn set_rebuild_reserve(&mut self, percent: u8) {
+        let part = |space: &Space| (u128::from(space.units()) * u128::from(percent.min(100)) / 100) as u64;
+        self.rebuild_units = (part(&self.space), part(&self.blob));
+    }
+
+    /// Whether half of what is kept for punches is used.
+    pub(crate) fn is_short_of_removal_space(&self) -> bool {
+        self.space.free_units() < self.kept(Room::Rebuild).midpoint(self.kept(Room::Punch))
+    }
+
+    /// Holds runs that are reserved for a prepared transaction of a container.
+    pub(crate) fn promise(&mut self, cont: u64, tx: Uuid, promise: Promise) {
+        self.release(cont, tx);
+        self.promises.insert((cont, tx), promise);
+    }
+
+    /// Frees what is held for a prepared transaction.
+    pub(crate) fn release(&mut self, cont: u64, tx: Uuid) {
+        self.release_room(cont, tx).data.into_iter().for_each(|run| self.give(run));
+    }
+
+    /// As [`Allocator::release`], but runs with data stay taken; what was held, which [`Allocator::promise_again`] takes.
+    pub(crate) fn release_room(&mut self, cont: u64, tx: Uuid) -> Promise {
+        let promise = self.promises.remove(&(cont, tx)).unwrap_or_default();
+        promise.room.iter().for_each(|run| self.give(*run));
+        promise
+    }
+
+    /// Holds runs that were held before and that nobody has taken since.
+    pub(crate) fn promise_again(&mut self, cont: u64, tx: Uuid, mut promise: Promise) {
+        self.space.join();
+        self.blob.join();
+        for runs in [&mut promise.data, &mut promise.room] {
+            let promised = runs.len();
+            runs.retain(|run| match run.tier {
+                Tier::Arena => self.space.claim(run.unit, run.units),
+                Tier::Blob => self.blob.claim(run.unit, run.units),
+            });
+            if runs.len() < promised {
+                tracing::error!("of {promised} runs of space for prepared transaction {tx}, {} are left", runs.len());
+            }
+        }
+        self.hold_kept();
+        self.promise(cont, tx, promise);
+    }
+
+    /// Frees what is held for prepared transactions of a container.
+    pub(crate) fn release_all(&mut self, cont: u64) {
+        let of_cont: Vec<Uuid> = self.promises.keys().filter(|key| key.0 == cont).map(|key| key.1).collect();
+        of_cont.into_iter().for_each(|tx| self.release(cont, tx));
+    }
+
+    /// Takes space for `len` bytes of a tier, leaving `keep` units.
+    ///
+    /// # Errors
+    /// `NOSPACE`.
+    #[inline]
+    pub(crate) fn reserve(&mut self, tier: Tier, len: u64, keep: u64) -> Result<Run> {
+        self.reserve_near(tier, len, keep, Near::Records)
+    }
+
+    /// As [`Allocator::reserve`], near to others of a kind.
+    ///
+    /// # Errors
+    /// `NOSPACE`.
+    #[inline]
+    pub(crate) fn reserve_near(&mut self, tier: Tier, len: u64, keep: u64, near: Near) -> Result<Run> {
+        let units = len.div_ceil(tier.unit());
+        if !self.settling.is_empty() {
+            self.settle();
+        }
+        let space = match tier {
+            Tier::Arena => &mut self.space,
+            Tier::Blob => &mut self.blob,
+        };
+        match space.take(units, keep, near) {
+            Some(unit) => Ok(Run { tier, unit, units }),
+            None => {
+                let (free, reserve) = (space.free_units(), self.rebuild_units);
+                let reserve = if tier == Tier::Arena { reserve.0 } else { reserve.1 };
+                let error = full(tier, len, free * tier.unit());
+                match reserve > 0 && keep >= reserve && free < units.saturating_add(keep) {
+                    true => Err(Der::NOSPACE.err(format!(
+                        "{}; {} bytes are kept for rebuilds (pool property space_rb)",
+                        error.message(),
+                        reserve * tier.unit()
+                    ))),
+                    false => Err(error),
+                }
+            }
+        }
+    }
+
+    /// Free bytes of a tier, in whatever pieces.
+    pub(crate) fn free_bytes(&self, tier: Tier) -> u64 {
+        let space = if tier == Tier::Arena { &self.space } else { &self.blob };
+        space.free_units() * tier.unit()
+    }
+
+    /// Gives a run back that nothing reads.
+    pub(crate) fn give(&mut self, run: Run) {
+        match run.tier {
+            Tier::Arena => self.space.give(run.unit, run.units),
+            Tier::Blob => {
+                self.blob.give(run.unit, run.units);
+                if let Some(freed) = &mut self.freed_chunks {
+                    freed.extend(chunks(run.unit, run.units));
+                }
+            }
+        }
+    }
+
+    /// Gives a run back that a commit freed. On the data tier it must not be written to before the WAL has that
+    /// commit.
+    fn give_freed(&mut self, run: Run) {
+        match &self.wal {
+            Some(wal) if run.tier == Tier::Blob && wal.durable() < wal.appended() => {
+                self.settling.push_back((wal.appended(), run));
+            }
+            _ => self.give(run),
+        }
+    }
+
+    /// Gives back what waited for records that are durable now.
+    pub(crate) fn settle(&mut self) {
+        let durable = self.wal.as_ref().map_or(u64::MAX, |wal| wal.durable());
+        while let Some((_, run)) = self.settling.pop_front_if(|(record, _)| *record <= durable) {
+            self.give(run);
+        }
+    }
+
+    /// Gives a run back once the fetches that live now are gone.
+    pub(crate) fn retire(&mut self, run: Run) {
+        if self.fetches.is_empty() {
+            self.give_freed(run);
+        } else {
+            self.retired.push_back((self.first_fetch + self.fetches.len() as u64, run));
+        }
+    }
+
+    /// Registers a fetch; its number.
+    pub(crate) fn pin(&mut self) -> u64 {
+        self.fetches.push_back(true);
+        self.first_fetch + self.fetches.len() as u64 - 1
+    }
+
+    /// Ends a fetch.
+    pub(crate) fn unpin(&mut self, number: u64) {
+        if let Some(lives) = self.fetches.get_mut((number - self.first_fetch) as usize) {
+            *lives = false;
+        }
+        while self.fetches.front() == Some(&false) {
+            self.fetches.pop_front();
+            self.first_fetch += 1;
+        }
+        let oldest = self.first_fetch;
+        let none = self.fetches.is_empty();
+        while let Some(&(before, run)) = self.retired.front() {
+            if !none && before > oldest {
+                break;
+            }
+            self.retired.pop_front();
+            self.give_freed(run);
+        }
+    }
+
+    /// Free runs of the data tier: first unit and units of each.
+    pub(crate) fn free_blob_runs(&mut self) -> Vec<(u64, u64)> {
+        self.blob.join();
+        self.blob.spans().collect()
+    }
+
+    /// Space now.
+    pub(crate) fn report(&self) -> SpaceReport {
+        let durable = self.wal.as_ref().map_or(u64::MAX, |wal| wal.durable());
+        let settled = self.settling.iter().take_while(|(record, _)| *record <= durable);
+        let settled: u64 = settled.map(|(_, run)| run.units).sum();
+        SpaceReport {
+            arena_total: self.space.units() * UNIT,
+            arena_free: self.space.free_units().saturating_sub(self.kept_units) * UNIT,
+            blob_total: self.blob.units() * BLOB_UNIT,
+            blob_free: (self.blob.free_units() + settled) * BLOB_UNIT + self.trimming_bytes,
+        }
+    }
+}
+
+#[cold]
+fn full(tier: Tier, len: u64, free: u64) -> daos_common::Error {
+    let tier = match tier {
+        Tier::Arena => "first tier",
+        Tier::Blob => "data tier",
+    };
+    Der::NOSPACE.err(format!(
+        "the target's {tier} has no {len} bytes in a row ({free} free in all); delete data or make a larger pool"
+    ))
+}
+
+/// The chunks that a run of the data tier touches.
+pub(crate) fn chunks(unit: u64, units: u64) -> Range<u64> {
+    let per_chunk = CHUNK_BYTES / Tier::Blob.unit();
+    unit / per_chunk..(unit + units).div_ceil(per_chunk)
+}

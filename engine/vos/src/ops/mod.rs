@@ -1,0 +1,12 @@
+//! Operations on one container: update, fetch, punch, enumeration and queries.
+
+pub(crate) mod container;
+pub(crate) mod count;
+pub(crate) mod fetch;
+pub(crate) mod list;
+pub(crate) mod locate;
+pub(crate) mod query;
+pub(crate) mod resend;
+pub(crate) mod rows;
+pub(crate) mod times;
+pub(crate) mod update;

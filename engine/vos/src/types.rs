@@ -1,0 +1,98 @@
+//! Plain types of the API: how to make a store, its space, and where bytes are.
+
+use std::path::PathBuf;
+use uuid::Uuid;
+
+/// The smallest arena in bytes.
+pub const MIN_ARENA_BYTES: u64 = 16 << 20;
+
+/// What survives what.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Durability {
+    /// A commit survives the end of the process (class `ram`): stores go to a shared mapping, nothing is flushed.
+    Process,
+    /// A commit survives power loss (class `dcpm`): every commit is flushed through libpmem.
+    Power,
+    /// Nothing survives: changes, the replay of the log included, are seen here and never reach the file. For
+    /// looking at a store.
+    Scratch,
+}
+
+/// How to make one target's store.
+#[derive(Clone, Debug)]
+pub struct PoolConfig {
+    /// The arena's file; must not exist.
+    pub path: PathBuf,
+    /// The pool.
+    pub pool: Uuid,
+    /// Size of the arena in bytes; at least 16 MiB.
+    pub arena_bytes: u64,
+    /// Size of the target's share of the data tier in bytes; 0 for none. The store allocates in units of 4 KiB
+    /// from 0 to this; the caller maps them to a device.
+    pub blob_bytes: u64,
+    /// Values of more than this many bytes go to the data tier, if there is one and room on it (`data_thresh`).
+    pub blob_threshold_bytes: u64,
+    /// What a commit survives.
+    pub durability: Durability,
+}
+
+/// Space in bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Space {
+    /// Arena, all and free: what can be written, keys and trees included. What updates under way and prepared transactions
+    /// have reserved is not free, nor is what is kept for removing data from a full store.
+    pub arena_total: u64,
+    /// See `arena_total`.
+    pub arena_free: u64,
+    /// Data tier, all and free.
+    pub blob_total: u64,
+    /// See `blob_total`.
+    pub blob_free: u64,
+}
+
+/// Where a run of bytes is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Place {
+    /// In the arena: [`VosPool::bytes`], [`Update::bytes_mut`].
+    Arena {
+        /// Offset from the arena's start.
+        offset: u64,
+        /// Bytes.
+        len: u64,
+    },
+    /// On the data tier. `offset` of a reservation is a multiple of 4096 and the space behind it is rounded up to 4096, so a
+    /// writer may pad; a fetched piece may start anywhere in it.
+    Blob {
+        /// Offset in the target's share.
+        offset: u64,
+        /// Bytes.
+        len: u64,
+    },
+    /// Nowhere: reads as zeros (fetch only).
+    Hole {
+        /// Bytes.
+        len: u64,
+    },
+}
+
+impl Place {
+    /// Its bytes.
+    pub fn len(&self) -> u64 {
+        let (Place::Arena { len, .. } | Place::Blob { len, .. } | Place::Hole { len }) = self;
+        *len
+    }
+
+    /// Whether it has no bytes.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// `len` bytes of it behind the first `skip`.
+    pub fn part(self, skip: u64, len: u64) -> Place {
+        match self {
+            Place::Arena { offset, .. } => Place::Arena { offset: offset.saturating_add(skip), len },
+            Place::Blob { offset, .. } => Place::Blob { offset: offset.saturating_add(skip), len },
+            Place::Hole { .. } => Place::Hole { len },
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! A store with its log and checkpoint: made, opened, kept.
+
+use crate::checkpoint::{Checkpoint, checkpoint_bytes};
+use crate::log::{Admission, Log};
+use crate::media::Media;
+use crate::{damaged, log};
+use daos_common::{Der, Result};
+use daos_vos::{Memory, PoolConfig, Recovery, VosPool, Wal};
+use futures_util::future::select;
+use std::future::Future;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Longest time between a change and the checkpoint after it, as upstream's default.
+const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
+
+/// Keeps one store durable. Its two loops ([`Keeper::write_log`], [`Keeper::checkpoints`]) run as long as the store is
+/// used; without the first nothing becomes durable.
+pub struct Keeper<M: Media> {
+    vos: VosPool,
+    log: Rc<Log<M>>,
+    image: Checkpoint<M>,
+}
+
+impl<M: Media> Keeper<M> {
+    /// Bytes that the checkpoint of an arena takes.
+    pub fn checkpoint_bytes(arena_bytes: u64) -> u64 {
+        checkpoint_bytes(arena_bytes)
+    }
+
+    /// Makes a store with an empty log, durably.
+    ///
+    /// # Errors
+    /// `NOSPACE`: memory or a device is too small; `IO`.
+    pub async fn create(config: &PoolConfig, memory: &Memory, log: M, image: M) -> Result<Keeper<M>> {
+        let generation = Uuid::new_v4().as_u64_pair().0;
+        let log = Rc::new(Log::new(log, generation));
+        let vos = VosPool::create_with_wal(config, memory, Rc::<Log<M>>::clone(&log))?;
+        let image = Checkpoint::format(image, generation, vos.arena_bytes()).await?;
+        let keeper = Keeper { vos, log, image };
+        keeper.checkpoint().await?;
+        Ok(keeper)
+    }
+
+    /// Opens a store: reads its checkpoint into memory and replays its log.
+    ///
+    /// # Errors
+    /// `DF_INVAL`: not a store, or damaged; `DF_INCOMPT`; `NOSPACE`: not enough `memory`; `IO`.
+    pub async fn open(memory: &Memory, log: M, image: M) -> Result<Keeper<M>> {
+        let (image, superblock, needs) = Checkpoint::open(image).await?;
+        if superblock.log_bytes != log.bytes() {
+            let (has, wanted) = (log.bytes(), superblock.log_bytes);
+            return Err(Der::DF_INVAL.err(format!("the metadata log has {has} bytes, not {wanted}")));
+        }
+        let mut rebuild = Recovery::begin(memory, superblock.arena_bytes)?;
+        image.load(&mut rebuild).await?;
+        let log = log::replay(log, &superblock, |record| rebuild.replay(record)).await?;
+        if log.durable_end() < needs {
+            let end = log.durable_end();
+            return Err(damaged(format!("the log ends at {end}, but the checkpoint shows changes up to {needs}")));
+        }
+        let log = Rc::new(log);
+        let vos = rebuild.finish(Rc::<Log<M>>::clone(&log))?;
+        Ok(Keeper { vos, log, image })
+    }
+
+    /// The store.
+    pub fn vos(&self) -> &VosPool {
+        &self.vos
+    }
+
+    /// Writes the log as commits come. Ends when the device fails; every wait ends with the error then.
+    pub async fn write_log(&self) {
+        self.log.write_groups().await;
+    }
+
+    /// Writes checkpoints when the log is half full, or some time after a change. Ends when a device fails.
+    pub async fn checkpoints<F: Future>(&self, sleep: impl Fn(Duration) -> F) {
+        loop {
+            select(pin!(self.log.checkpoint_wanted()), pin!(sleep(CHECKPOINT_EVERY))).await;
+            if self.log.used() > 0
+                && let Err(error) = self.checkpoint().await
+            {
+                // Pages that were taken for it are in no later one.
+                return self.log.fail(error.at("metadata checkpoint"));
+            }
+        }
+    }
+
+    /// Brings the checkpoint up to date with this moment and moves the log's tail here.
+    ///
+    /// # Errors
+    /// `IO`.
+    pub(crate) async fn checkpoint(&self) -> Result<()> {
+        let mark = self.log.mark();
+        let mut from = 0;
+        while let Some(step) = self.image.collect(&self.vos, &mut from)? {
+            self.log.wait(self.log.appended()).await?;
+            self.image.write(&step, self.log.durable_end()).await?;
+        }
+        self.log.wait(mark.records).await?;
+        self.image.commit(self.log.bytes(), mark.position, mark.previous).await?;
+        self.log.release(mark.position);
+        Ok(())
+    }
+
+    /// Waits for room for a change with `bytes` of data in the arena, and keeps it while the answer lives.
+    ///
+    /// # Errors
+    /// `NOSPACE`: there will never be that much; `IO`: a device has failed.
+    pub async fn admit(&self, bytes: u64) -> Result<Admission<M>> {
+        self.log.admit(bytes).await
+    }
+
+    #[cfg(test)]
+    pub(crate) fn appended(&self) -> u64 {
+        self.log.appended()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn durable(&self) -> u64 {
+        self.log.durable()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn log_end(&self) -> u64 {
+        self.log.durable_end()
+    }
+
+    /// Bytes of the log that a start now would replay.
+    pub fn log_used(&self) -> u64 {
+        self.log.used()
+    }
+
+    /// Whether everything committed so far is durable.
+    pub fn is_settled(&self) -> bool {
+        self.log.durable() >= self.log.appended()
+    }
+
+    /// Waits until so many records are durable, as `VosCont::fetch_needs` says.
+    ///
+    /// # Errors
+    /// `IO`: they may never be.
+    pub async fn wait(&self, records: u64) -> Result<()> {
+        self.log.wait(records).await
+    }
+
+    /// Waits until everything committed so far is durable.
+    ///
+    /// # Errors
+    /// `IO`: it may never be.
+    pub async fn settled(&self) -> Result<()> {
+        self.log.wait(self.log.appended()).await
+    }
+}

@@ -1,0 +1,71 @@
+//! What the WAL needs of a device: the seam where tests put one that loses power.
+
+use daos_blob::{Blob, Buffer};
+use daos_common::Result;
+use std::future::Future;
+use std::ops::DerefMut;
+
+/// A range of a device. Offsets and lengths are multiples of 4096. Cheap to clone.
+pub trait Media: Clone + 'static {
+    /// Memory that the device can read and write.
+    type Buffer: DerefMut<Target = [u8]> + 'static;
+
+    /// Its size.
+    fn bytes(&self) -> u64;
+
+    /// Memory for `bytes`, contents unspecified.
+    fn buffer(&self, bytes: usize) -> Self::Buffer;
+
+    /// Reads `bytes` at `offset`.
+    ///
+    /// # Errors
+    /// `IO`.
+    fn read(&self, offset: u64, bytes: usize) -> impl Future<Output = Result<Self::Buffer>>;
+
+    /// Writes; durable when it completes. Before that a power loss may leave any of its sectors of 512 bytes.
+    ///
+    /// # Errors
+    /// `IO`.
+    fn write(&self, offset: u64, data: Self::Buffer) -> impl Future<Output = Result<()>>;
+
+    /// Writes; durable after the next flush that begins when it has completed.
+    ///
+    /// # Errors
+    /// `IO`.
+    fn write_behind(&self, offset: u64, data: Self::Buffer) -> impl Future<Output = Result<()>>;
+
+    /// Makes durable what has been written.
+    ///
+    /// # Errors
+    /// `IO`.
+    fn flush(&self) -> impl Future<Output = Result<()>>;
+}
+
+impl Media for Blob {
+    type Buffer = Buffer;
+
+    fn bytes(&self) -> u64 {
+        Blob::bytes(self)
+    }
+
+    fn buffer(&self, bytes: usize) -> Buffer {
+        Blob::buffer(self, bytes)
+    }
+
+    async fn read(&self, offset: u64, bytes: usize) -> Result<Buffer> {
+        // Aligned at both ends, so the buffer is just the range.
+        Ok(Blob::read(self, offset, bytes).await?.0)
+    }
+
+    fn write(&self, offset: u64, data: Buffer) -> impl Future<Output = Result<()>> {
+        Blob::write(self, offset, data)
+    }
+
+    fn write_behind(&self, offset: u64, data: Buffer) -> impl Future<Output = Result<()>> {
+        Blob::write_behind(self, offset, data)
+    }
+
+    fn flush(&self) -> impl Future<Output = Result<()>> {
+        Blob::flush(self)
+    }
+}

@@ -1,0 +1,96 @@
+//! The superblock: where replay begins, and whose devices these are.
+//!
+//! | offset | size | field |
+//! |---|---|---|
+//! | 0 | 8 | magic `DAOSMDSB` |
+//! | 8 | 8 | version of the format, 1 |
+//! | 16 | 8 | generation: a random number that every part of image and log carries |
+//! | 24 | 8 | number of the superblock |
+//! | 32 | 8 | bytes of the arena |
+//! | 40 | 8 | bytes of the log |
+//! | 48 | 8 | position in the log where replay begins |
+//! | 56 | 8 | sum of the group before that |
+//! | 64 | 8 | XXH3-64 of the 64 bytes before |
+//!
+//! It stands twice, in the first two blocks of the checkpoint. A new one goes to the first place, then to the second, and only then is
+//! the log before its position given up: whatever a crash or one damaged block leaves, the newest good one counts, and what it
+//! needs is there. When a store is opened, both are made equal before anything else.
+
+use crate::{damaged, fits, set_word, word};
+use daos_common::{Der, Result};
+use xxhash_rust::xxh3::xxh3_64;
+
+const MAGIC: u64 = u64::from_le_bytes(*b"DAOSMDSB");
+const VERSION: u64 = 1;
+const CHECKED: usize = 64;
+
+/// A decoded superblock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Superblock {
+    pub(crate) generation: u64,
+    pub(crate) number: u64,
+    pub(crate) arena_bytes: u64,
+    pub(crate) log_bytes: u64,
+    pub(crate) tail: u64,
+    pub(crate) previous: u64,
+}
+
+impl Superblock {
+    /// Writes it into a block.
+    pub(crate) fn encode(&self, block: &mut [u8]) {
+        block.fill(0);
+        let Superblock { generation, number, arena_bytes, log_bytes, tail, previous } = *self;
+        let words = [MAGIC, VERSION, generation, number, arena_bytes, log_bytes, tail, previous];
+        for (index, value) in words.into_iter().enumerate() {
+            set_word(block, index * 8, value);
+        }
+        let sum = xxh3_64(&block[..CHECKED]);
+        set_word(block, CHECKED, sum);
+    }
+
+    /// Reads it from a block.
+    ///
+    /// # Errors
+    /// `DF_INVAL`: there is none, or it is torn or damaged; `DF_INCOMPT`: another version.
+    pub(crate) fn decode(block: &[u8]) -> Result<Superblock> {
+        if word(block, 0) != MAGIC {
+            return Err(damaged("no superblock"));
+        }
+        if block.len() < CHECKED + 8 || !fits(word(block, CHECKED), xxh3_64(&block[..CHECKED])) {
+            return Err(damaged("the superblock's checksum is wrong"));
+        }
+        if word(block, 8) != VERSION {
+            let found = word(block, 8);
+            return Err(Der::DF_INCOMPT.err(format!("metadata of version {found}; this engine reads {VERSION}")));
+        }
+        let [generation, number, arena_bytes, log_bytes, tail, previous] =
+            [16, 24, 32, 40, 48, 56].map(|at| word(block, at));
+        Ok(Superblock { generation, number, arena_bytes, log_bytes, tail, previous })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: a superblock survives the device, and no damaged byte passes.
+    #[test]
+    fn round_trip() {
+        let one = Superblock { generation: 1, number: 2, arena_bytes: 3, log_bytes: 4, tail: 5, previous: 6 };
+        let mut block = vec![7u8; 4096];
+        one.encode(&mut block);
+        assert_eq!(Superblock::decode(&block).unwrap(), one);
+        for at in 0..CHECKED + 8 {
+            block[at] ^= 0x20;
+            assert!(Superblock::decode(&block).is_err(), "byte {at}");
+            block[at] ^= 0x20;
+        }
+        assert!(Superblock::decode(&block[..70]).is_err() && Superblock::decode(&[]).is_err());
+    }
+
+    /// Aim: this version of the format has fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("journal", super::VERSION).check();
+    }
+}

@@ -1,0 +1,363 @@
+//! File system check: finds leaked objects and wrong link counts, and gathers statistics.
+//!
+//! A crash between the steps of a change in a relaxed mount leaves objects without a name. They are found by marking, in a
+//! table of all objects, what the directories lead to. Cost: a message for every few hundred entries and one for every
+//! object; memory for the ids of all directories and of the files with several names.
+
+use crate::errno::{Errno, Result};
+use crate::inode::links;
+use crate::layout::entry;
+use crate::layout::entry::Inode;
+use crate::layout::ids::TYPE_LOCKS;
+use crate::layout::superblock::MODE_BALANCED;
+use crate::mount::dfs::{Dfs, Ids, new_inode};
+use crate::mount::node::Node;
+use crate::ops::open::OpenRequest;
+use crate::ops::tree::{BATCH, walk};
+use crate::ops::{lookup, open};
+use daos_api::{Anchor, Array, Container, NO_TX, Object, ObjectMode, ObjectTable, PoolRef};
+use daos_common::{ObjectId, flags};
+use std::collections::{HashMap, HashSet};
+use std::fmt;
+
+/// Open exclusively and revoke all other handles (`DAOS_COO_EVICT_ALL`).
+const EVICT_ALL: u32 = 64;
+
+/// What [`check`] does beside counting.
+#[derive(Clone, Debug, Default)]
+pub struct Wanted {
+    /// Tell each object.
+    pub print: bool,
+    /// Remove objects that no name leads to; set wrong numbers of names right.
+    pub remove: bool,
+    /// Give such objects names in a new directory below `/lost+found`; set wrong numbers of names right.
+    pub relink: bool,
+    /// Compare the replicas of every object.
+    pub verify: bool,
+    /// Revoke other handles of the container first.
+    pub evict: bool,
+    /// Name of the new directory; `None`: the time.
+    pub directory: Option<Vec<u8>>,
+}
+
+/// What [`check`] found.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Found {
+    /// Entries that it looked at.
+    pub entries: u64,
+    /// Objects that no name leads to; with `relink` only those that got a name, not what is below them.
+    pub leaked: u64,
+    /// Files with another number of names than they say.
+    pub miscounted: u64,
+    /// Objects whose replicas differ.
+    pub damaged: u64,
+}
+
+impl fmt::Display for Found {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "DFS checker: marked {} files/directories", self.entries)?;
+        if self.damaged > 0 {
+            writeln!(f, "DFS checker: {} OIDs failed data consistency check!", self.damaged)?;
+        }
+        writeln!(f, "DFS checker: Number of files with a wrong number of names = {}", self.miscounted)?;
+        write!(f, "DFS checker: Number of leaked OIDs in namespace = {}", self.leaked)
+    }
+}
+
+/// Checks a container, which must not be open elsewhere. `say` gets lines to print.
+///
+/// # Errors
+/// EINVAL: remove and relink together, or no POSIX container; EBUSY: open elsewhere; EPERM; EEXIST: the directory is
+/// there; what the calls give.
+pub fn check(pool: PoolRef, name: &str, wanted: &Wanted, say: &mut dyn FnMut(String)) -> Result<Found> {
+    if wanted.remove && wanted.relink {
+        return Errno::err(libc::EINVAL);
+    }
+    let bits = flags::OPEN_EX as u32 | if wanted.evict { EVICT_ALL } else { 0 };
+    let cont = Container::open(pool, name, bits)?;
+    let dfs = Dfs::mount(pool, cont.as_ref(), libc::O_RDWR | MODE_BALANCED as i32, u64::MAX)?;
+    let table = ObjectTable::new(cont.as_ref())?;
+    let mut check = Check { dfs: &dfs, table, wanted, say, found: Found::default(), names: HashMap::new() };
+    check.mark(dfs.super_oid)?;
+    check.mark(dfs.root.oid)?;
+    check.mark_below(dfs.root.oid)?;
+    if wanted.relink {
+        check.relink()?;
+    } else {
+        check.count_names()?;
+        check.remove()?;
+    }
+    Ok(check.found)
+}
+
+struct Check<'a> {
+    dfs: &'a Dfs,
+    table: ObjectTable,
+    wanted: &'a Wanted,
+    say: &'a mut dyn FnMut(String),
+    found: Found,
+    /// Files with several names: their entry, and how many were found.
+    names: HashMap<ObjectId, (Inode, u32)>,
+}
+
+impl Check<'_> {
+    /// Marks an object as one that a name leads to.
+    fn mark(&mut self, oid: ObjectId) -> Result<()> {
+        if self.table.mark(oid)? {
+            self.verify(oid)?;
+        }
+        Ok(())
+    }
+
+    /// Compares the replicas of an object if that is wanted.
+    fn verify(&mut self, oid: ObjectId) -> Result<()> {
+        if !self.wanted.verify {
+            return Ok(());
+        }
+        if !self.table.verify(oid)? {
+            self.found.damaged += 1;
+            self.tell(|| format!("{oid} failed data consistency check!"));
+        }
+        Ok(())
+    }
+
+    /// Marks all that is below a directory.
+    fn mark_below(&mut self, top: ObjectId) -> Result<()> {
+        let dfs = self.dfs;
+        walk(dfs, NO_TX, top, &mut |_, inode| {
+            self.found.entries += 1;
+            if inode.has_location_record() {
+                self.mark(dfs.lock_table_oid(inode.oid))?;
+            }
+            if let Some(shared) = inode.shared() {
+                let (_, count) = self.names.entry(shared).or_insert_with(|| (inode.clone(), 0));
+                *count += 1;
+                if *count > 1 {
+                    return Ok(());
+                }
+                self.mark(shared)?;
+            }
+            self.mark(inode.oid)
+        })
+    }
+
+    /// Compares the numbers of names.
+    fn count_names(&mut self) -> Result<()> {
+        for (entry, count) in std::mem::take(&mut self.names).into_values() {
+            let says = links::resolve(self.dfs, NO_TX, entry.clone())?.map(|inode| inode.links());
+            if says == Some(count) {
+                continue;
+            }
+            self.found.miscounted += 1;
+            self.tell(|| format!("file {} has {count} names and says {}", entry.oid, says.unwrap_or(0)));
+            if self.wanted.remove || self.wanted.relink {
+                match links::set_count(self.dfs, &entry, count) {
+                    // Its shared inode was removed: the names lead to nothing, and can be removed too.
+                    Err(Errno(libc::ENOENT)) => self.tell(|| format!("file {} is lost", entry.oid)),
+                    set => set?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells, and if that is wanted removes, what has no mark.
+    fn remove(&mut self) -> Result<()> {
+        self.each_unmarked(|check, oid| {
+            check.leaked(oid)?;
+            if check.wanted.remove {
+                Object::open(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Gives names to what has no mark and is not below something else without a mark.
+    fn relink(&mut self) -> Result<()> {
+        let mut inodes: HashMap<ObjectId, Inode> = HashMap::new();
+        self.each_unmarked(|check, oid| {
+            if is_file(oid) {
+                return Ok(());
+            }
+            if let Some(inode) = links::shared_inode_in(check.dfs, oid)? {
+                if inode.kind() == libc::S_IFLNK {
+                    // No data is lost with it.
+                    check.mark(oid)?;
+                    return Ok(Object::open(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?);
+                }
+                check.mark(oid)?;
+                inodes.insert(inode.oid, inode);
+                return Ok(());
+            }
+            check.mark_below(oid)
+        })?;
+        // Names below such a directory count: it comes back.
+        self.count_names()?;
+        let mut directory = None;
+        self.each_unmarked(|check, oid| {
+            check.leaked(oid)?;
+            let inode = match inodes.remove(&oid) {
+                Some(inode) => {
+                    links::set_count(check.dfs, &inode, 1)?;
+                    Inode { class: 0, ..inode }
+                }
+                None => check.inode_for(oid)?,
+            };
+            let directory = match &mut directory {
+                Some(directory) => directory,
+                none => none.insert(check.make_directory()?),
+            };
+            let (object, name) = (&directory.directory()?.object, oid.to_string());
+            entry::insert(object, NO_TX, name.as_bytes(), flags::COND_DKEY_INSERT, &inode, b"", &[])
+        })
+    }
+
+    /// The new directory below `/lost+found`.
+    fn make_directory(&mut self) -> Result<Node> {
+        let make = |parent: &Node, name: &[u8], open_flags| {
+            let (mode, owner) = (libc::S_IFDIR | 0o755, Ids::of_process());
+            let flags = libc::O_RDWR | libc::O_CREAT | open_flags;
+            let request = OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target: None, owner };
+            open::open(self.dfs, parent, name, request).map(|(node, _)| node)
+        };
+        let name = self.wanted.directory.clone().unwrap_or_else(|| time_name().into_bytes());
+        let directory = make(&make(&self.dfs.root, b"lost+found", 0)?, &name, libc::O_EXCL)?;
+        (self.say)(format!("DFS checker: Leaked OIDs are inserted in /lost+found/{}", String::from_utf8_lossy(&name)));
+        Ok(directory)
+    }
+
+    /// An inode for an object whose entry is lost.
+    fn inode_for(&self, oid: ObjectId) -> Result<Inode> {
+        let mode = if is_file(oid) { libc::S_IFREG | 0o600 } else { libc::S_IFDIR | 0o700 };
+        let mut inode = new_inode(mode, oid, Ids::of_process());
+        inode.chunk_bytes = self.dfs.attributes.chunk_bytes;
+        if is_file(oid) {
+            // The chunk size stood in the entry. What lies far behind in a chunk says that it is larger than usual.
+            inode.chunk_bytes = inode.chunk_bytes.max(longest_chunk(self.dfs, oid)?);
+        }
+        Ok(inode)
+    }
+
+    fn leaked(&mut self, oid: ObjectId) -> Result<()> {
+        let number = self.found.leaked;
+        self.tell(|| format!("oid[{number}]: {oid}"));
+        self.found.leaked += 1;
+        self.verify(oid)
+    }
+
+    fn tell(&mut self, line: impl FnOnce() -> String) {
+        if self.wanted.print {
+            (self.say)(line());
+        }
+    }
+
+    fn each_unmarked(&mut self, mut act: impl FnMut(&mut Self, ObjectId) -> Result<()>) -> Result<()> {
+        let mut anchor = Anchor::default();
+        while !anchor.is_eof() {
+            for oid in self.table.unmarked(&mut anchor, BATCH as u32)? {
+                if oid.type_byte() != TYPE_LOCKS {
+                    act(self, oid)?;
+                } else if self.wanted.remove || self.wanted.relink {
+                    // No name leads to locks. What a killed client left of them is of no use to anybody.
+                    Object::open(self.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What [`scan`] counted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Census {
+    /// Regular files; one with several names once.
+    pub files: u64,
+    /// Directories without the one where it began.
+    pub directories: u64,
+    /// Symlinks.
+    pub symlinks: u64,
+    /// Deepest entry; 1 is the first directory's own.
+    pub depth: u64,
+    /// Sizes of all files in bytes.
+    pub bytes: u64,
+    /// Size of the largest file in bytes.
+    pub largest_file: u64,
+    /// Entries of the largest directory.
+    pub largest_directory: u64,
+}
+
+impl fmt::Display for Census {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "DFS scanner: {} scanned objects", self.files + self.directories + self.symlinks)?;
+        writeln!(f, "DFS scanner: {} files", self.files)?;
+        writeln!(f, "DFS scanner: {} symlinks", self.symlinks)?;
+        writeln!(f, "DFS scanner: {} directories", self.directories)?;
+        writeln!(f, "DFS scanner: {} max tree depth", self.depth)?;
+        writeln!(f, "DFS scanner: {} bytes of total data", self.bytes)?;
+        if let Some(average) = self.bytes.checked_div(self.files) {
+            writeln!(f, "DFS scanner: {average} bytes per file on average")?;
+        }
+        writeln!(f, "DFS scanner: {} bytes is largest file size", self.largest_file)?;
+        write!(f, "DFS scanner: {} entries in the largest directory", self.largest_directory)
+    }
+}
+
+/// Counts what is in a container, from the directory `path` on.
+///
+/// # Errors
+/// EINVAL: no POSIX container; ENOENT, ENOTDIR: no such container or directory; what the calls give.
+pub fn scan(pool: PoolRef, name: &str, path: &[u8]) -> Result<Census> {
+    let cont = Container::open(pool, name, flags::OPEN_RO as u32)?;
+    let dfs = &Dfs::mount(pool, cont.as_ref(), libc::O_RDONLY | MODE_BALANCED as i32, u64::MAX)?;
+    let top = lookup::lookup(dfs, path, libc::O_RDONLY)?.node;
+    top.directory()?;
+    let mut census = Census::default();
+    let mut seen = HashSet::new();
+    let mut in_directory: (Option<ObjectId>, u64) = (None, 0);
+    walk(dfs, NO_TX, top.oid, &mut |place, inode| {
+        census.depth = census.depth.max(place.depth);
+        in_directory =
+            (Some(place.directory), if in_directory.0 == Some(place.directory) { in_directory.1 + 1 } else { 1 });
+        census.largest_directory = census.largest_directory.max(in_directory.1);
+        match inode.kind() {
+            libc::S_IFDIR => census.directories += 1,
+            libc::S_IFLNK => census.symlinks += 1,
+            _ if inode.shared().is_some() && !seen.insert(inode.oid) => {}
+            _ => {
+                let chunk = if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes };
+                let array = Array::open_with_attr(dfs.cont, inode.oid, dfs.tx, ObjectMode::ReadOnly, 1, chunk)?;
+                let bytes = array.size(dfs.tx)?;
+                census.files += 1;
+                census.bytes += bytes;
+                census.largest_file = census.largest_file.max(bytes);
+            }
+        }
+        Ok(())
+    })?;
+    Ok(census)
+}
+
+/// Whether an object is a file's.
+fn is_file(oid: ObjectId) -> bool {
+    daos_common::oclass::is_array_type(oid.type_byte())
+}
+
+/// The furthest end of data in any chunk of a file.
+fn longest_chunk(dfs: &Dfs, oid: ObjectId) -> Result<u64> {
+    let object = Object::open(dfs.cont, oid, ObjectMode::ReadOnly)?;
+    let (mut anchor, mut longest) = (Anchor::default(), 0);
+    while !anchor.is_eof() {
+        for dkey in object.list_dkeys(NO_TX, &mut anchor, BATCH, 8)?.iter() {
+            longest = longest.max(object.last_record_end(NO_TX, dkey, b"0")?);
+        }
+    }
+    Ok(longest)
+}
+
+/// The time as a name for a directory: `2026-12-17-15:04:05` of the local zone.
+pub fn time_name() -> String {
+    let parts = daos_api::host::local_time(entry::Time::now().seconds as libc::time_t);
+    let (year, month) = (parts.tm_year + 1900, parts.tm_mon + 1);
+    let (day, hour, minute, second) = (parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec);
+    format!("{year:04}-{month:02}-{day:02}-{hour:02}:{minute:02}:{second:02}")
+}

@@ -1,0 +1,6 @@
+//! Whole containers: creating, connecting, handing over, checking and repairing.
+
+pub mod check;
+pub mod cont;
+pub mod global;
+pub mod repair;

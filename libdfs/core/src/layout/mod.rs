@@ -1,0 +1,8 @@
+//! The stored format: superblock, directory entries and location records.
+
+pub mod entry;
+pub mod filter;
+pub mod hints;
+pub mod ids;
+pub mod location;
+pub mod superblock;

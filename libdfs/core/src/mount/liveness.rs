@@ -1,0 +1,41 @@
+//! What an open file knows about its own removal by another client.
+
+use daos_api::{AtSnapshot, TxRef};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, OnceLock};
+use std::time::{Duration, Instant};
+
+/// How long writes rely on the condition alone.
+pub(crate) const CHECKED_FOR: Duration = Duration::from_secs(10);
+
+/// What an open file knows about its own removal.
+#[derive(Debug)]
+pub(crate) struct Liveness {
+    /// When it was last known to exist, by [`clock_ms`].
+    pub(crate) checked_ms: AtomicU64,
+    /// Reads at the last epoch of a replaced file.
+    pub(crate) past: OnceLock<AtSnapshot>,
+}
+
+impl Liveness {
+    /// Of a file that was just found.
+    pub fn now() -> Liveness {
+        Liveness { checked_ms: AtomicU64::new(clock_ms()), past: OnceLock::new() }
+    }
+
+    /// Knows no more than another handle of the file does.
+    pub fn take_from(&self, other: &Liveness) {
+        self.checked_ms.store(other.checked_ms.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+
+    /// The transaction to read in, once the file is known to be replaced.
+    pub fn past(&self) -> Option<TxRef> {
+        self.past.get().map(AtSnapshot::tx)
+    }
+}
+
+pub(crate) fn clock_ms() -> u64 {
+    static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+    // 0 is too long ago from the start.
+    (START.elapsed() + CHECKED_FOR).as_millis() as u64
+}

@@ -1,0 +1,265 @@
+//! stat: attributes from the inode, and size and times from the object.
+//!
+//! A file's last change is the newest epoch of its object, a directory's the newest at which an entry was made or removed. The inode's
+//! mtime counts only when it was set by hand since (its `object_hlc` is not before that epoch). atime is not kept and shows the later
+//! of the others.
+
+use crate::cache::oid_prediction::is_as_made;
+use crate::errno::{Errno, Result};
+use crate::inode::links;
+use crate::inode::links::Home;
+use crate::layout::entry;
+use crate::layout::entry::{Inode, Time, check_name};
+use crate::mount::dfs::Dfs;
+use crate::mount::node::{Node, NodeKind};
+use daos_api::{Array, ArrayStat, Object, ObjectMode, TxRef};
+use daos_common::ObjectId;
+
+/// Size that a directory shows: that of an entry in memory upstream.
+const DIRECTORY_BYTES: u64 = 128;
+
+/// What `dfs_stat` tells.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Stat {
+    /// Type and permissions.
+    pub mode: u32,
+    /// Number of names; 1 for a directory, whose subdirectories are not counted.
+    pub links: u32,
+    /// Owner.
+    pub uid: u32,
+    /// Group.
+    pub gid: u32,
+    /// Bytes.
+    pub size: u64,
+    /// Number of a device.
+    pub device: u64,
+    /// Preferred I/O size: a file's chunk size.
+    pub block_bytes: u64,
+    /// Blocks of 512 bytes that hold data: less than the size by a file's holes.
+    pub blocks: u64,
+    /// Last change of the contents.
+    pub mtime: Time,
+    /// Last change of the inode.
+    pub ctime: Time,
+    /// Newest epoch of the object.
+    pub object_epoch: u64,
+}
+
+impl Stat {
+    /// Whether these are the attributes that a removed file shows, too: see [`confirmed`].
+    pub fn may_be_of_removed_file(&self) -> bool {
+        self.mode & libc::S_IFMT == libc::S_IFREG && self.size == 0 && self.object_epoch != 0
+    }
+}
+
+/// Stats an entry; the root when there is no name. Of what this mount has seen there, or guesses, size and entry are asked for at
+/// the same time.
+///
+/// # Errors
+/// EINVAL: no name and not the root; ENOENT, ENOTDIR.
+pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
+    let (object, name) = place(dfs, parent, name)?;
+    let look = || {
+        let read = || links::fetch(dfs, object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT));
+        let known = dfs.dentries.get(parent.oid, name);
+        let (inode, told) = ask_beside(dfs, known.as_ref().map(|known| &known.inode), read);
+        let inode = inode.inspect_err(|_| dfs.dentries.forget(parent.oid, name))?;
+        if !known.is_some_and(|known| known.is_exact && known.inode == inode) {
+            dfs.dentries.note(parent.oid, name, &inode);
+        }
+        Ok((inode.oid, of_told(dfs, &inode, told, None)?))
+    };
+    Ok(confirmed(look, |oid| *oid)?.1)
+}
+
+/// What `look` finds under a name, with its attributes. A file that is removed between the reading of its entry and of its size looks
+/// like one that was truncated to nothing, so that answer counts only when the next look finds the same file.
+///
+/// # Errors
+/// What `look` says.
+pub fn confirmed<T>(mut look: impl FnMut() -> Result<(T, Stat)>, oid: impl Fn(&T) -> ObjectId) -> Result<(T, Stat)> {
+    let mut found = look()?;
+    while found.1.may_be_of_removed_file() {
+        let again = look()?;
+        if oid(&again.0) == oid(&found.0) {
+            break;
+        }
+        found = again;
+    }
+    Ok(found)
+}
+
+/// What an object has told before it was sure that an entry names it.
+pub(crate) struct Told {
+    /// Its id, and the chunk size that it was asked with.
+    of: (ObjectId, u64),
+    /// It was never seen under the name ([`crate::cache::oid_prediction`]).
+    is_guess: bool,
+    answer: Result<ArrayStat>,
+}
+
+/// Reads an entry by `work`, and meanwhile asks the file or directory that was `seen` there, or that is guessed, for its size and time.
+pub(crate) fn ask_beside<T>(dfs: &Dfs, seen: Option<&Inode>, work: impl FnOnce() -> T) -> (T, Option<Told>) {
+    let guess = if seen.is_none() { dfs.prediction.guess() } else { None };
+    let Some(inode) = seen.or(guess.as_ref()) else { return (work(), None) };
+    let (done, answer) = if inode.kind() == libc::S_IFDIR {
+        let Ok(directory) = open_directory(dfs, inode) else { return (work(), None) };
+        let (done, epoch) = directory.max_epoch_beside(dfs.tx, work);
+        (done, epoch.map(of_directory))
+    } else {
+        let Ok(file) = open_file(dfs, inode) else { return (work(), None) };
+        file.stat_beside(dfs.tx, work)
+    };
+    let (of, is_guess) = ((inode.oid, inode.chunk_bytes), guess.is_some());
+    (done, Some(Told { of, is_guess, answer: answer.map_err(Errno::from) }))
+}
+
+/// As [`of_inode`]; without a message if the right object has been asked.
+pub(crate) fn of_told(dfs: &Dfs, inode: &Inode, told: Option<Told>, open: Option<&Node>) -> Result<Stat> {
+    let told = told.filter(|told| told.of == (inode.oid, inode.chunk_bytes));
+    if told.as_ref().is_none_or(|told| told.is_guess) {
+        dfs.prediction.follow(inode);
+    }
+    if let Some(told) = told.filter(|told| !told.is_guess || is_as_made(inode)) {
+        return complete(dfs, inode, told.answer?);
+    }
+    of_inode(dfs, inode, open)
+}
+
+/// Stats an open node, wherever its entry is now.
+///
+/// # Errors
+/// ENOENT: removed or replaced, and not held ([`crate::mount::open_files`]).
+pub fn stat_node(dfs: &Dfs, node: &Node) -> Result<Stat> {
+    let find = || Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly);
+    let ((_, inode), told) = ask_node_beside(dfs, node, find)?;
+    let stat = complete(dfs, &inode, told)?;
+    if stat.may_be_of_removed_file() {
+        find()?;
+    }
+    Ok(stat)
+}
+
+/// Does `work`, and meanwhile asks an open node for its size and time.
+pub(crate) fn ask_node_beside<T>(dfs: &Dfs, node: &Node, work: impl FnOnce() -> Result<T>) -> Result<(T, ArrayStat)> {
+    let (done, told) = match &node.kind {
+        NodeKind::File(_) => node.file()?.stat_beside(dfs.tx, work),
+        NodeKind::Directory(directory) => {
+            let (done, epoch) = directory.object.max_epoch_beside(dfs.tx, work);
+            (done, epoch.map(of_directory))
+        }
+        NodeKind::Symlink(_) | NodeKind::Special => (work(), Ok(ArrayStat::default())),
+    };
+    Ok((done?, told?))
+}
+
+/// The root's inode as it is now.
+///
+/// # Errors
+/// EIO: it has none.
+pub fn root_inode(dfs: &Dfs) -> Result<Inode> {
+    entry::fetch(&dfs.super_object, dfs.tx, b"/")?.filter(|inode| inode.kind() == libc::S_IFDIR).ok_or(Errno(libc::EIO))
+}
+
+/// Completes an inode, as [`crate::inode::links::fetch`] gives it, with size and times from its object.
+///
+/// # Errors
+/// What the queries give.
+pub fn of_inode(dfs: &Dfs, inode: &Inode, open: Option<&Node>) -> Result<Stat> {
+    let told = match (inode.kind(), open.filter(|node| node.mode & libc::S_IFMT == inode.kind())) {
+        (libc::S_IFDIR, Some(node)) => of_directory(node.directory()?.object.max_epoch(dfs.tx)?),
+        (libc::S_IFDIR, None) => of_directory(open_directory(dfs, inode)?.max_epoch(dfs.tx)?),
+        (libc::S_IFREG, Some(node)) => node.file()?.stat(dfs.tx)?,
+        (libc::S_IFREG, None) => open_file(dfs, inode)?.stat(dfs.tx)?,
+        _ => ArrayStat::default(),
+    };
+    complete(dfs, inode, told)
+}
+
+/// As [`of_inode`] for each of several, whose objects are asked at the same time.
+///
+/// # Errors
+/// As [`of_inode`].
+pub fn of_inodes(dfs: &Dfs, tx: TxRef, inodes: &[Inode]) -> Result<Vec<Stat>> {
+    let of_kind = |kind: u32| inodes.iter().filter(move |inode| inode.kind() == kind);
+    let directories = of_kind(libc::S_IFDIR).map(|inode| open_directory(dfs, inode)).collect::<Result<Vec<_>>>()?;
+    let files = of_kind(libc::S_IFREG).map(|inode| open_file(dfs, inode)).collect::<Result<Vec<_>>>()?;
+    let mut directories = Object::max_epoch_each(&directories, tx)?.into_iter();
+    let mut files = Array::stat_each(&files, tx)?.into_iter();
+    let told = |inode: &Inode| match inode.kind() {
+        libc::S_IFDIR => directories.next().map(of_directory),
+        libc::S_IFREG => files.next(),
+        _ => None,
+    };
+    let told: Vec<ArrayStat> = inodes.iter().map(told).map(Option::unwrap_or_default).collect();
+    inodes.iter().zip(told).map(|(inode, told)| complete(dfs, inode, told)).collect()
+}
+
+fn open_directory(dfs: &Dfs, inode: &Inode) -> Result<Object> {
+    Ok(Object::open_directory(dfs.cont, inode.oid, ObjectMode::ReadOnly)?)
+}
+
+fn open_file(dfs: &Dfs, inode: &Inode) -> Result<Array> {
+    let chunk_bytes = if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes };
+    Ok(Array::open_file(dfs.cont, inode.oid, ObjectMode::ReadOnly, chunk_bytes)?)
+}
+
+fn of_directory(max_epoch: u64) -> ArrayStat {
+    ArrayStat { size: DIRECTORY_BYTES, max_epoch, stored: 0 }
+}
+
+/// The attributes by an inode and what its object told.
+pub(crate) fn complete(dfs: &Dfs, inode: &Inode, told: ArrayStat) -> Result<Stat> {
+    let (mode, links, uid, gid, size) = (inode.mode, inode.links(), inode.uid, inode.gid, told.size);
+    let mut stat = Stat { mode, links, uid, gid, size, mtime: inode.mtime, ctime: inode.ctime, ..Stat::default() };
+    match inode.kind() {
+        libc::S_IFLNK => stat.size = inode.link_bytes,
+        libc::S_IFDIR => merge_times(&mut stat, inode, told.max_epoch),
+        libc::S_IFREG => {
+            stat.block_bytes = if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes };
+            stat.blocks = told.stored.div_ceil(512);
+            merge_times(&mut stat, inode, told.max_epoch);
+        }
+        _ if inode.is_special() => stat.device = inode.chunk_bytes,
+        _ => return Errno::err(libc::EINVAL),
+    }
+    Ok(stat)
+}
+
+/// The attributes of what was just made: its object holds nothing yet. No message.
+pub fn of_new(dfs: &Dfs, inode: &Inode) -> Stat {
+    let (mode, uid, gid, mtime, ctime) = (inode.mode, inode.uid, inode.gid, inode.mtime, inode.ctime);
+    let (size, block_bytes) = match inode.kind() {
+        libc::S_IFLNK => (inode.link_bytes, 0),
+        libc::S_IFDIR => (DIRECTORY_BYTES, 0),
+        _ if inode.is_special() => (0, 0),
+        _ => (0, if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes }),
+    };
+    let device = if inode.is_special() { inode.chunk_bytes } else { 0 };
+    Stat { mode, links: inode.links(), uid, gid, size, device, block_bytes, mtime, ctime, ..Stat::default() }
+}
+
+fn merge_times(stat: &mut Stat, inode: &Inode, object_epoch: u64) {
+    stat.object_epoch = object_epoch;
+    if object_epoch == 0 {
+        return;
+    }
+    let changed = Time::from_hlc(object_epoch);
+    stat.ctime = inode.ctime.max(changed);
+    if inode.object_hlc < object_epoch {
+        stat.mtime = changed;
+    }
+}
+
+/// Object and dkey of an entry; without a name those of the root.
+pub fn place<'a>(dfs: &'a Dfs, parent: &'a Node, name: Option<&'a [u8]>) -> Result<(&'a Object, &'a [u8])> {
+    let directory = parent.directory()?;
+    match name {
+        Some(name) => {
+            check_name(name)?;
+            Ok((&directory.object, name))
+        }
+        None if parent.oid == dfs.root.oid => Ok((&dfs.super_object, b"/")),
+        None => Errno::err(libc::EINVAL),
+    }
+}

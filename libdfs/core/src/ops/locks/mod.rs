@@ -1,0 +1,255 @@
+//! Advisory locks on byte ranges (fcntl) and whole files (flock) that hold between all clients of a container.
+//!
+//! The locks of a file are one value ([`table`]) in an object of their own, changed in transactions. Who holds locks has a
+//! *session*: an object that is written every [`RENEW_EVERY`] while there are any. A lock stands in nobody's way once its
+//! session was not renewed for [`LEASE`], so what a killed client held comes free. Both times are epochs that engines gave:
+//! the clients' clocks don't matter. A client that was cut off for longer than the lease may find that others got its
+//! locks ([`Lease::Lapsed`]); nothing keeps it from writing, since the locks are advisory.
+//!
+//! Cost: nothing for files that nobody locks here. Taking or giving back a lock is a transaction: three round trips, and
+//! one more when another session's lock is in the way. [`Locks::acquire`] never waits: who wants to wait asks again.
+
+pub(crate) mod table;
+
+use crate::errno::{Errno, Result};
+use crate::mount::dfs::Dfs;
+use crate::mount::transact::in_transaction;
+use daos_api::{FetchValue, NO_TX, Object, ObjectMode, TxRef, UpdateValue};
+use daos_common::{ObjectId, hlc};
+use std::collections::{HashMap, HashSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use table::Table;
+
+pub use table::Lock;
+
+/// How long a lock outlives the last heartbeat of its holder.
+pub const LEASE: Duration = Duration::from_secs(15);
+/// How often a holder gives a heartbeat.
+pub const RENEW_EVERY: Duration = Duration::from_secs(4);
+
+const TABLE_DKEY: &[u8] = b"locks";
+const TABLE_AKEY: &[u8] = b"table";
+const SESSION_DKEY: &[u8] = b"session";
+const SESSION_AKEY: &[u8] = b"renewals";
+
+/// The locks that are held through one mount.
+#[derive(Default)]
+pub struct Locks(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    session: Option<Session>,
+    /// Owners that may have locks, by file.
+    owners: HashMap<ObjectId, HashSet<u64>>,
+}
+
+struct Session {
+    oid: ObjectId,
+    renewals: u64,
+    renewed: Instant,
+}
+
+/// A lock that is in the way.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Blocker {
+    /// The lock.
+    pub lock: Lock,
+    /// It is held through this mount, so that its owner means something here.
+    pub ours: bool,
+}
+
+/// What became of the locks since the last heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lease {
+    /// They were held all the time.
+    Kept,
+    /// Others may have got some of them.
+    Lapsed,
+}
+
+impl Locks {
+    /// Takes a lock, in place of what its owner has in the range. `Some`: not taken, this is in the way.
+    ///
+    /// # Errors
+    /// EPERM: read-only mount; ENOLCK: too many locks on the file; what the object calls give.
+    pub fn acquire(&self, dfs: &Dfs, file: ObjectId, lock: Lock) -> Result<Option<Blocker>> {
+        dfs.check_writable()?;
+        let session = self.session(dfs)?;
+        // Noted first: if the answer is lost, the lock may be there.
+        self.state().owners.entry(file).or_default().insert(lock.owner);
+        change(dfs, file, |tx, table| {
+            let blocker = first_blocker(dfs, tx, table, session, &lock)?;
+            if blocker.is_none() {
+                table.put(session, lock);
+            }
+            Ok(blocker)
+        })
+    }
+
+    /// The lock that is in the way of another, if there is one.
+    ///
+    /// # Errors
+    /// What the object calls give.
+    pub fn blocker(&self, dfs: &Dfs, file: ObjectId, lock: &Lock) -> Result<Option<Blocker>> {
+        let session = self.state().session.as_ref().map(|session| session.oid).unwrap_or_default();
+        let object = Object::open(dfs.cont, dfs.lock_table_oid(file), ObjectMode::ReadOnly)?;
+        in_transaction(dfs, |tx| first_blocker(dfs, tx, &mut read(&object, tx)?, session, lock))
+    }
+
+    /// Gives back what an owner has locked from `first` to `last`.
+    ///
+    /// # Errors
+    /// ENOLCK: too many locks on the file, since one fell apart; what the object calls give.
+    pub fn release(&self, dfs: &Dfs, file: ObjectId, owner: u64, first: u64, last: u64) -> Result<()> {
+        let mut state = self.state();
+        let Some(session) = state.session.as_ref().map(|session| session.oid) else { return Ok(()) };
+        let known = state.owners.get(&file).is_some_and(|owners| owners.contains(&owner));
+        if !known {
+            return Ok(());
+        }
+        if (first, last) == (0, u64::MAX) {
+            state.forget(file, owner);
+        }
+        drop(state);
+        let released = change(dfs, file, |_, table| {
+            table.clear(session, owner, first, last);
+            Ok(())
+        });
+        if released.is_err() {
+            self.state().owners.entry(file).or_default().insert(owner);
+        }
+        released
+    }
+
+    /// Gives back all locks of an owner on a file, as its closing does. Costs nothing if there are none.
+    ///
+    /// # Errors
+    /// What the object calls give.
+    pub fn release_all(&self, dfs: &Dfs, file: ObjectId, owner: u64) -> Result<()> {
+        self.release(dfs, file, owner, 0, u64::MAX)
+    }
+
+    /// The heartbeat; to be called every [`RENEW_EVERY`]. Costs nothing without locks.
+    ///
+    /// # Errors
+    /// What the update gives; the locks last until [`LEASE`] after the last that went well.
+    pub fn renew(&self, dfs: &Dfs) -> Result<Lease> {
+        let mut state = self.state();
+        let State { session, owners } = &mut *state;
+        match session {
+            Some(session) if !owners.is_empty() && session.renewed.elapsed() >= RENEW_EVERY / 2 => {
+                let lapsed = session.renewed.elapsed() >= LEASE;
+                session.renew(dfs)?;
+                Ok(if lapsed { Lease::Lapsed } else { Lease::Kept })
+            }
+            _ => Ok(Lease::Kept),
+        }
+    }
+
+    /// Whether locks may be held.
+    pub fn any(&self) -> bool {
+        !self.state().owners.is_empty()
+    }
+
+    /// Ends the session. Locks that are left come free after the lease.
+    ///
+    /// # Errors
+    /// What punching gives.
+    pub fn end(&self, dfs: &Dfs) -> Result<()> {
+        match self.state().session.take() {
+            Some(session) => Ok(Object::open(dfs.cont, session.oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?),
+            None => Ok(()),
+        }
+    }
+
+    /// The session's object; made when the first lock is wanted, alive when this returns.
+    fn session(&self, dfs: &Dfs) -> Result<ObjectId> {
+        let mut state = self.state();
+        if let Some(session) = &mut state.session {
+            if session.renewed.elapsed() >= RENEW_EVERY {
+                session.renew(dfs)?;
+            }
+            return Ok(session.oid);
+        }
+        let oid = dfs.new_lock_session_oid()?;
+        let mut session = Session { oid, renewals: 0, renewed: Instant::now() };
+        session.renew(dfs)?;
+        state.session = Some(session);
+        Ok(oid)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn forget(&mut self, file: ObjectId, owner: u64) {
+        if let Some(owners) = self.owners.get_mut(&file) {
+            owners.remove(&owner);
+            if owners.is_empty() {
+                self.owners.remove(&file);
+            }
+        }
+    }
+}
+
+impl Session {
+    fn renew(&mut self, dfs: &Dfs) -> Result<()> {
+        // The lease is counted from before the message, so that it is never thought longer than it is.
+        let now = Instant::now();
+        self.renewals += 1;
+        let count = self.renewals.to_le_bytes();
+        let object = Object::open(dfs.cont, self.oid, ObjectMode::ReadWrite)?;
+        object.update(NO_TX, 0, SESSION_DKEY, &[(SESSION_AKEY, UpdateValue::Single(&count))])?;
+        self.renewed = now;
+        Ok(())
+    }
+}
+
+/// Changes the table of a file in a transaction.
+fn change<T>(dfs: &Dfs, file: ObjectId, mut work: impl FnMut(TxRef, &mut Table) -> Result<T>) -> Result<T> {
+    let object = Object::open(dfs.cont, dfs.lock_table_oid(file), ObjectMode::ReadWrite)?;
+    in_transaction(dfs, |tx| {
+        let before = read(&object, tx)?;
+        let mut table = before.clone();
+        let result = work(tx, &mut table)?;
+        if table == before {
+            return Ok(result);
+        }
+        if table.is_empty() {
+            object.punch_dkey(tx, 0, TABLE_DKEY)?;
+        } else {
+            let value = table.pack().ok_or(Errno(libc::ENOLCK))?;
+            object.update(tx, 0, TABLE_DKEY, &[(TABLE_AKEY, UpdateValue::Single(&value))])?;
+        }
+        Ok(result)
+    })
+}
+
+fn read(object: &Object, tx: TxRef) -> Result<Table> {
+    let mut room = vec![0; table::BYTES_MAX];
+    let mut akeys = [(TABLE_AKEY, FetchValue::Single { room: &mut room, size: 0 })];
+    object.fetch(tx, 0, TABLE_DKEY, &mut akeys)?;
+    let FetchValue::Single { size, .. } = akeys[0].1 else { return Errno::err(libc::EIO) };
+    Table::unpack(&room[..size]).ok_or(Errno(libc::EIO))
+}
+
+/// What is in the way of a lock, after the locks of dead sessions are out of the table.
+fn first_blocker(dfs: &Dfs, tx: TxRef, table: &mut Table, session: ObjectId, lock: &Lock) -> Result<Option<Blocker>> {
+    while let Some((holder, found)) = table.blocker(session, lock) {
+        if holder == session || is_alive(dfs, tx, holder)? {
+            return Ok(Some(Blocker { lock: found, ours: holder == session }));
+        }
+        table.drop_session(holder);
+    }
+    Ok(None)
+}
+
+/// Whether a session was renewed within the lease before the epoch that the transaction reads at.
+fn is_alive(dfs: &Dfs, tx: TxRef, session: ObjectId) -> Result<bool> {
+    let now = daos_api::read_epoch(tx)?;
+    let renewed = Object::open(dfs.cont, session, ObjectMode::ReadOnly)?.max_epoch(NO_TX)?;
+    Ok(renewed != 0 && hlc::to_unix(now).saturating_sub(hlc::to_unix(renewed)) < LEASE)
+}

@@ -1,0 +1,364 @@
+//! Changes of the name space: mkdir, link, remove, move, exchange.
+//!
+//! Removals, moves and exchanges are transactions in every mount, which take fewer messages than their steps would: whoever looks sees
+//! the state before or after one, a name that is replaced is never missing, and an object goes with its last name or not at all.
+//!
+//! Cost: two round trips, one for what has to be read and one for the change. More for what has to be looked at beside the entries:
+//! whether a directory is empty or stands above another one, other names of a file, extended attributes, a symlink's target.
+//!
+//! One round trip less for what this mount has seen ([`crate::cache::dentry`]): the change presumes that the entries are as they were, and
+//! that a new name which it has not seen is free. If it isn't so, the refusal mostly tells what is there, and the second round trip is the
+//! change.
+
+use super::ancestry::check_not_below;
+use super::open::new_directory_inode;
+use crate::cache::dentry::Known;
+use crate::errno::{Errno, Result};
+use crate::inode::links::Released;
+use crate::inode::{links, moves};
+use crate::layout::entry;
+use crate::layout::entry::{INODE, Inode, Xattr, check_name};
+use crate::layout::filter::{EVERYTHING, list};
+use crate::layout::location::Location;
+use crate::mount::dfs::{Dfs, Ids};
+use crate::mount::node::Node;
+use crate::mount::transact::{in_transaction, in_transaction_beside, presuming};
+use daos_api::{Anchor, NO_TX, Object, ObjectMode, Presumed, TxRef};
+use daos_common::{ObjectId, flags};
+
+pub use crate::inode::links::{link, link_unnamed};
+
+/// Makes a directory: one message.
+///
+/// # Errors
+/// EPERM, EINVAL, ENOTDIR, EEXIST.
+pub fn mkdir(dfs: &Dfs, parent: &Node, name: &[u8], mode: u32, class: u32, owner: Ids) -> Result<()> {
+    dfs.check_writable()?;
+    let directory = parent.directory()?;
+    check_name(name)?;
+    let mode = libc::S_IFDIR | (mode & !libc::S_IFMT);
+    let inode = new_directory_inode(dfs, directory, mode, class, owner)?;
+    entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[])?;
+    dfs.dentries.note(parent.oid, name, &inode);
+    Ok(())
+}
+
+/// Removes an entry, and its object unless the file has other names; a directory that is not empty only with `force`.
+/// The object's id.
+///
+/// # Errors
+/// EPERM, EINVAL, ENOTDIR, ENOENT, ENOTEMPTY.
+pub fn remove(dfs: &Dfs, parent: &Node, name: &[u8], force: bool) -> Result<ObjectId> {
+    remove_if(dfs, parent, name, force, |_| Ok(()))
+}
+
+/// As [`remove`], if `check` agrees with the inode. It may be asked more than once, also about one that is out of date.
+///
+/// # Errors
+/// As [`remove`], and what `check` says.
+pub fn remove_if(
+    dfs: &Dfs,
+    parent: &Node,
+    name: &[u8],
+    force: bool,
+    check: impl Fn(&Inode) -> Result<()>,
+) -> Result<ObjectId> {
+    dfs.check_writable()?;
+    let directory = parent.directory()?;
+    check_name(name)?;
+    let mut seen = dfs.dentries.take(parent.oid, name).filter(|known| known.is_exact).map(|known| known.inode);
+    loop {
+        match remove_entry(dfs, &directory.object, name, seen.take(), &check)? {
+            Removed::Whole(oid) => return Ok(oid),
+            // What is below goes piece by piece, however much it is; then the directory, unless it has been filled again.
+            Removed::Not(oid) if force => remove_contents(dfs, oid)?,
+            Removed::Not(_) => return Errno::err(libc::ENOTEMPTY),
+        }
+    }
+}
+
+/// How far a removal came.
+enum Removed {
+    Whole(ObjectId),
+    /// The directory is not empty.
+    Not(ObjectId),
+}
+
+/// Removes an entry, and its object with the last name, unless it is a directory with something in it. `seen` is what it is
+/// presumed to hold at first.
+fn remove_entry(
+    dfs: &Dfs,
+    directory: &Object,
+    name: &[u8],
+    seen: Option<Inode>,
+    check: impl Fn(&Inode) -> Result<()>,
+) -> Result<Removed> {
+    let remove = |tx, inode: &Inode| -> Result<Option<Released>> {
+        check(inode)?;
+        if inode.kind() == libc::S_IFDIR {
+            let object = Object::open(dfs.cont, inode.oid, ObjectMode::ReadWrite)?;
+            if !entry::is_empty(&object, tx)? {
+                return Ok(None);
+            }
+        }
+        // What was read or presumed needs no condition: the commit checks it.
+        directory.punch_dkey(tx, 0, name)?;
+        links::release(dfs, tx, (directory, name), inode).map(Some)
+    };
+    if let Some(inode) = seen {
+        let presume = |tx, inode: &Inode| {
+            directory.presume(tx, name, Presumed::Has(INODE, &inode.pack()))?;
+            Ok((inode.oid, remove(tx, inode)?.ok_or(Errno(libc::ENOTEMPTY))?))
+        };
+        let correct = |tx, inode: &Inode| entry::found_instead(directory, tx, name).unwrap_or_else(|| inode.clone());
+        if let Some((oid, released)) = presuming(dfs, inode, presume, correct)? {
+            released.settle(dfs);
+            return Ok(Removed::Whole(oid));
+        }
+    }
+    let (oid, released) = in_transaction(dfs, |tx| {
+        let inode = entry::fetch(directory, tx, name)?.ok_or(Errno(libc::ENOENT))?;
+        Ok((inode.oid, remove(tx, &inode)?))
+    })?;
+    let Some(released) = released else { return Ok(Removed::Not(oid)) };
+    released.settle(dfs);
+    Ok(Removed::Whole(oid))
+}
+
+/// What a rename did.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Renamed {
+    /// The object that has a new name.
+    pub moved: ObjectId,
+    /// The object whose name it took.
+    pub replaced: Option<ObjectId>,
+}
+
+/// Renames; what stood under the new name is replaced.
+///
+/// # Errors
+/// EPERM, EINVAL (a directory over a file or below itself), ENOTDIR, ENOENT, ENOTEMPTY.
+pub fn rename(dfs: &Dfs, parent: &Node, name: &[u8], new_parent: &Node, new_name: &[u8]) -> Result<Renamed> {
+    rename_if(dfs, (parent, name), (new_parent, new_name), |_, _, _| Ok(()))
+}
+
+/// Renames to a name that nothing has.
+///
+/// # Errors
+/// EEXIST: something has it; else as [`rename`].
+pub fn rename_new(dfs: &Dfs, parent: &Node, name: &[u8], new_parent: &Node, new_name: &[u8]) -> Result<Renamed> {
+    rename_if(dfs, (parent, name), (new_parent, new_name), |_, _, replaced| match replaced {
+        Some(_) => Errno::err(libc::EEXIST),
+        None => Ok(()),
+    })
+}
+
+/// As [`rename`], if `check` agrees with the inode that moves and the one that it replaces. What `check` reads in the
+/// transaction that it gets is as it says at the moment of the change, too. It may be asked more than once, as by [`remove_if`].
+///
+/// # Errors
+/// As [`rename`], and what `check` says.
+pub fn rename_if(
+    dfs: &Dfs,
+    (parent, name): (&Node, &[u8]),
+    (new_parent, new_name): (&Node, &[u8]),
+    check: impl Fn(TxRef, &Inode, Option<&Inode>) -> Result<()>,
+) -> Result<Renamed> {
+    dfs.check_writable()?;
+    let (from, to) = (parent.directory()?, new_parent.directory()?);
+    check_name(name)?;
+    check_name(new_name)?;
+    let new_above = (parent.oid != new_parent.oid).then_some(new_parent.oid);
+    let way =
+        Way { dfs, from: (&from.object, name), to: (&to.object, new_name), new_parent: new_parent.oid, new_above };
+    let presumed = match (dfs.dentries.take(parent.oid, name), dfs.dentries.take(new_parent.oid, new_name)) {
+        (Some(Known { inode, is_exact: true }), replaced @ (None | Some(Known { is_exact: true, .. }))) => {
+            way.take_presuming(inode, replaced.map(|known| known.inode), &check)?
+        }
+        _ => None,
+    };
+    let (Entries { inode, replaced, .. }, released) = match presumed {
+        Some(done) => done,
+        None => in_transaction_beside(dfs, |tx| way.take(tx, way.read(tx)?, &check))?,
+    };
+    released.settle(dfs);
+    dfs.parents.follow(inode.oid, new_parent.oid, new_name);
+    dfs.dentries.note(new_parent.oid, new_name, &inode);
+    Ok(Renamed { moved: inode.oid, replaced: replaced.map(|replaced| replaced.oid) })
+}
+
+/// From which name in which directory an entry moves to which.
+struct Way<'a> {
+    dfs: &'a Dfs,
+    from: (&'a Object, &'a [u8]),
+    to: (&'a Object, &'a [u8]),
+    new_parent: ObjectId,
+    /// The new directory, if it is another.
+    new_above: Option<ObjectId>,
+}
+
+/// What moves, and what has the new name before.
+struct Entries {
+    inode: Inode,
+    xattrs: Vec<Xattr>,
+    replaced: Option<Inode>,
+}
+
+impl Way<'_> {
+    fn read(&self, tx: TxRef) -> Result<Entries> {
+        let both = || entry::fetch_both([self.from, self.to], tx);
+        let ([inode, replaced], xattrs) = entry::fetch_xattrs_beside(self.from.0, tx, self.from.1, both)?;
+        Ok(Entries { inode: inode.ok_or(Errno(libc::ENOENT))?, xattrs, replaced })
+    }
+
+    fn presume(&self, tx: TxRef, inode: Inode, replaced: Option<Inode>) -> Result<Entries> {
+        let ((from, name), (to, new_name)) = (self.from, self.to);
+        from.presume(tx, name, Presumed::HasOnly(INODE, &inode.pack()))?;
+        match &replaced {
+            Some(replaced) => to.presume(tx, new_name, Presumed::Has(INODE, &replaced.pack()))?,
+            None => to.presume(tx, new_name, Presumed::Absent)?,
+        }
+        Ok(Entries { inode, xattrs: Vec::new(), replaced })
+    }
+
+    /// As [`Way::take`], of entries that are presumed. `None`: nothing has happened.
+    fn take_presuming(
+        &self,
+        inode: Inode,
+        replaced: Option<Inode>,
+        check: impl Fn(TxRef, &Inode, Option<&Inode>) -> Result<()>,
+    ) -> Result<Option<(Entries, Released)>> {
+        let found = |(directory, name), tx| entry::found_instead(directory, tx, name);
+        presuming(
+            self.dfs,
+            (inode, replaced),
+            |tx, (inode, replaced)| self.take(tx, self.presume(tx, inode.clone(), replaced.clone())?, &check),
+            |tx, (inode, replaced)| {
+                (found(self.from, tx).unwrap_or_else(|| inode.clone()), found(self.to, tx).or_else(|| replaced.clone()))
+            },
+        )
+    }
+
+    /// Moves the entry; what it is then, and what it has replaced.
+    fn take(
+        &self,
+        tx: TxRef,
+        Entries { mut inode, xattrs, replaced }: Entries,
+        check: impl Fn(TxRef, &Inode, Option<&Inode>) -> Result<()>,
+    ) -> Result<(Entries, Released)> {
+        let Way { dfs, from: (from, name), to: (to, new_name), new_parent, new_above } = *self;
+        check(tx, &inode, replaced.as_ref())?;
+        if let Some(new_above) = new_above
+            && inode.kind() == libc::S_IFDIR
+        {
+            check_not_below(dfs, tx, inode.oid, new_above)?;
+        }
+        if let Some(replaced) = &replaced {
+            if replaced.oid == inode.oid {
+                return Ok((Entries { inode, xattrs, replaced: None }, Released::default()));
+            }
+            check_replaceable(dfs, tx, &inode, replaced)?;
+        }
+        let target = entry::fetch_target(from, tx, name, &inode)?;
+        inode.ctime = entry::Time::now();
+        links::touch_shared(dfs, tx, &inode)?;
+        // What was read needs no condition: the commit checks it. The replaced name goes first, so that none of its attributes is
+        // left under the new one.
+        if replaced.is_some() {
+            to.punch_dkey(tx, 0, new_name)?;
+        }
+        from.punch_dkey(tx, 0, name)?;
+        moves::record(dfs, tx, &mut inode, Location::new(new_parent, new_name))?;
+        entry::insert(to, tx, new_name, 0, &inode, &target, &xattrs)?;
+        let released = match &replaced {
+            Some(replaced) => links::release(dfs, tx, (to, new_name), replaced)?,
+            None => Released::default(),
+        };
+        Ok((Entries { inode, xattrs, replaced }, released))
+    }
+}
+
+/// Swaps two entries; both get a new ctime.
+///
+/// # Errors
+/// EPERM, EINVAL, ENOTDIR, ENOENT.
+pub fn exchange(dfs: &Dfs, parent: &Node, name: &[u8], other_parent: &Node, other_name: &[u8]) -> Result<()> {
+    dfs.check_writable()?;
+    let (one, other) = (parent.directory()?, other_parent.directory()?);
+    check_name(name)?;
+    check_name(other_name)?;
+    let (first, second) = in_transaction_beside(dfs, |tx| {
+        let places = [(&one.object, name), (&other.object, other_name)];
+        let inodes = || entry::fetch_both(places, tx);
+        let second_beside = || entry::fetch_xattrs_beside(&other.object, tx, other_name, inodes);
+        let (beside, first_xattrs) = entry::fetch_xattrs_beside(&one.object, tx, name, second_beside)?;
+        let ([first, second], second_xattrs) = beside;
+        let (mut first, mut second) = (first.ok_or(Errno(libc::ENOENT))?, second.ok_or(Errno(libc::ENOENT))?);
+        if first.oid == second.oid {
+            return Ok((first.oid, second.oid));
+        }
+        for (inode, new_above) in [(&first, other_parent.oid), (&second, parent.oid)] {
+            if inode.kind() == libc::S_IFDIR && parent.oid != other_parent.oid {
+                check_not_below(dfs, tx, inode.oid, new_above)?;
+            }
+        }
+        let first_target = entry::fetch_target(&one.object, tx, name, &first)?;
+        let second_target = entry::fetch_target(&other.object, tx, other_name, &second)?;
+        [first.ctime, second.ctime] = [entry::Time::now(); 2];
+        one.object.punch_dkey(tx, 0, name)?;
+        moves::record(dfs, tx, &mut first, Location::new(other_parent.oid, other_name))?;
+        moves::record(dfs, tx, &mut second, Location::new(parent.oid, name))?;
+        [&first, &second].into_iter().try_for_each(|inode| links::touch_shared(dfs, tx, inode))?;
+        entry::insert(&one.object, tx, name, 0, &second, &second_target, &second_xattrs)?;
+        other.object.punch_dkey(tx, 0, other_name)?;
+        entry::insert(&other.object, tx, other_name, 0, &first, &first_target, &first_xattrs)?;
+        Ok((first.oid, second.oid))
+    })?;
+    dfs.dentries.forget(parent.oid, name);
+    dfs.dentries.forget(other_parent.oid, other_name);
+    dfs.parents.follow(first, other_parent.oid, other_name);
+    dfs.parents.follow(second, parent.oid, name);
+    Ok(())
+}
+
+fn check_replaceable(dfs: &Dfs, tx: TxRef, moved: &Inode, replaced: &Inode) -> Result<()> {
+    match (moved.kind() == libc::S_IFDIR, replaced.kind() == libc::S_IFDIR) {
+        (false, true) => Errno::err(libc::EINVAL),
+        (true, false) => Errno::err(libc::ENOTDIR),
+        (true, true) => {
+            let object = Object::open(dfs.cont, replaced.oid, ObjectMode::ReadOnly)?;
+            if entry::is_empty(&object, tx)? { Ok(()) } else { Errno::err(libc::ENOTEMPTY) }
+        }
+        (false, false) => Ok(()),
+    }
+}
+
+/// Removes what is below a directory, deepest first, with a stack of our own: depth is the user's choice.
+fn remove_contents(dfs: &Dfs, top: ObjectId) -> Result<()> {
+    let mut pending = vec![Object::open(dfs.cont, top, ObjectMode::ReadWrite)?];
+    while let Some(object) = pending.last() {
+        let mut anchor = Anchor::default();
+        let mut child = None;
+        'listing: while !anchor.is_eof() {
+            for (name, inode) in list(dfs.cont, NO_TX, object, &EVERYTHING, &mut anchor, 32, &mut 0)? {
+                // Directories are seldom empty.
+                let seen = Some(inode).filter(|inode| inode.kind() != libc::S_IFDIR);
+                match remove_entry(dfs, object, &name, seen, |_| Ok(())) {
+                    Ok(Removed::Whole(_)) | Err(Errno(libc::ENOENT)) => {}
+                    Ok(Removed::Not(oid)) => {
+                        child = Some(Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?);
+                        break 'listing;
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        match child {
+            Some(directory) => pending.push(directory),
+            None => {
+                pending.pop();
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,102 @@
+//! Open files that another client has removed or replaced.
+//!
+//! The removal punches the file's object, which then looks like an empty file. So an answer that an empty file would give is checked
+//! against the entry, and becomes ESTALE if that is gone. Writes carry a condition that fails on a punched object; since aggregation
+//! drops the punch after some 20 seconds, they also check the entry when the last check is older than [`CHECKED_FOR`].
+//!
+//! A file whose name now belongs to another one was *replaced*. Readers that opened it before get its last contents, at the epoch
+//! before the punch, for as long as the engines keep that version; then ESTALE.
+//!
+//! Cost: one more round trip for a read that gives no bytes, and for the first write in [`CHECKED_FOR`].
+
+use super::attr;
+use super::attr::Stat;
+use crate::errno::{Errno, Result};
+use crate::inode::links::Home;
+use crate::layout::entry;
+use crate::layout::location::Location;
+use crate::mount::dfs::Dfs;
+use crate::mount::liveness::{CHECKED_FOR, clock_ms};
+use crate::mount::node::{Node, Tracked};
+use daos_api::{Array, AtSnapshot, NO_TX, Object, ObjectMode, TxRef};
+use std::sync::atomic::Ordering;
+
+/// Notes that a file was opened from a description of unknown age, so that its first write checks it.
+pub fn doubt(node: &Node) {
+    node.tracked.liveness.checked_ms.store(0, Ordering::Relaxed);
+}
+
+/// Checks a file that has answered as an empty one does. `Some`: it was replaced, and can be read in this transaction.
+///
+/// # Errors
+/// ESTALE: it was removed.
+pub(crate) fn check_empty(dfs: &Dfs, file: &Tracked, chunk_bytes: u64) -> Result<Option<TxRef>> {
+    if daos_api::is_transaction(dfs.tx) {
+        return Ok(None);
+    }
+    let asked = clock_ms();
+    match Home::find_tracked(dfs, NO_TX, file, ObjectMode::ReadOnly) {
+        Err(Errno(libc::ENOENT)) => {}
+        found => return found.map(|_| file.liveness.checked_ms.store(asked, Ordering::Relaxed)).map(|()| None),
+    }
+    let told = Array::open_file(dfs.cont, file.oid, ObjectMode::ReadOnly, chunk_bytes)?.stat(NO_TX)?;
+    if told.size > 0 {
+        // Renamed by a client of a version that leaves no location record.
+        file.liveness.checked_ms.store(asked, Ordering::Relaxed);
+        return Ok(None);
+    }
+    let Location { parent, name } = file.location().clone();
+    if told.max_epoch == 0
+        || entry::fetch(&Object::open(dfs.cont, parent, ObjectMode::ReadOnly)?, NO_TX, &name)?.is_none()
+    {
+        return Errno::err(libc::ESTALE);
+    }
+    let past = AtSnapshot::open(dfs.cont, told.max_epoch - 1)?;
+    Ok(Some(file.liveness.past.get_or_init(|| past).tx()))
+}
+
+/// Checks that an open file has been neither removed nor replaced by another client.
+///
+/// # Errors
+/// ESTALE: it has.
+pub fn check_exists(dfs: &Dfs, node: &Node) -> Result<()> {
+    match check_empty(dfs, &node.tracked, node.file()?.chunk_cells()?)? {
+        None => Ok(()),
+        Some(_) => Errno::err(libc::ESTALE),
+    }
+}
+
+/// As [`check_exists`], if the condition of a write isn't enough.
+///
+/// # Errors
+/// ESTALE.
+pub fn check_before_write(dfs: &Dfs, node: &Node) -> Result<()> {
+    let checked_ms = node.tracked.liveness.checked_ms.load(Ordering::Relaxed);
+    if clock_ms().saturating_sub(checked_ms) < CHECKED_FOR.as_millis() as u64 {
+        Ok(())
+    } else {
+        check_exists(dfs, node)
+    }
+}
+
+/// The last attributes of a file that another client has replaced, with no links.
+///
+/// # Errors
+/// ESTALE: it was removed, or that is too long ago; EINVAL: no file.
+pub fn stat_replaced(dfs: &Dfs, node: &Node) -> Result<Stat> {
+    let array = node.file()?;
+    let past = match node.tracked.liveness.past() {
+        Some(past) => past,
+        None => check_empty(dfs, &node.tracked, array.chunk_cells()?)?.ok_or(Errno(libc::ESTALE))?,
+    };
+    let stat = || {
+        let (_, inode) = Home::find(dfs, past, node, ObjectMode::ReadOnly)?;
+        Ok(Stat { links: 0, ..attr::complete(dfs, &inode, array.stat(past)?)? })
+    };
+    stat().map_err(stale)
+}
+
+/// ESTALE for the errors by which a removed file shows: a failed condition, and a version that is no longer kept.
+pub fn stale(error: Errno) -> Errno {
+    if matches!(error.0, libc::ENOENT | libc::ERESTART) { Errno(libc::ESTALE) } else { error }
+}

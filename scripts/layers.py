@@ -1,0 +1,161 @@
+#!/usr/bin/env python3
+"""Checks the layers inside the large crates; `make lint` runs it.
+
+A layer is a top-level module. The rules:
+
+- a module uses only its own layer and those listed before it, by path or by calling a method of `self`;
+- no import cycle has more than CYCLE_MAX modules;
+- no module in the repository has one of the project's former private names.
+
+Paths are resolved from the source text, through re-exports. Tests are left out. A method call on anything but `self` is not
+seen, since that needs types.
+"""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+# Lowest first.
+LAYERS = {
+    "common/src": "types security props checksum layout pipeline telemetry uns wire",
+    "engine/vos/src": "types media index store ops dtx maintenance api",
+    "engine/datapath/src": "runtime telemetry storage shard xstream io background dtx object rebuild dispatch",
+    "engine/src": "node membership process shards rsvc pool_db pool_map container pool service mgmt dispatch engine",
+    "client/src": "runtime rpc pool container object tx read commit write api",
+    "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
+    "server/src": "base config log cli system engine storage node access certs ctl mgmt supervisor page daemon dev commands",
+}
+CYCLE_MAX = 4
+# docs/glossary.md has the terms to use.
+FORMER_NAMES = re.compile(
+    "fill|restore|leftovers|share|premise|presume|expected|survey|ahead|series|onward|tending|packs|face|far|journal|image|seal|"
+    "sums|after|orphans|contact|spread|successors|turn|patience|merge|cells|pieces|moments|story|crossing|room|folder"
+)
+
+NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?\*/|b?r(#*)".*?"\1|"(?:\\.|[^"\\])*"|'(?:\\.[^']*|[^'\\])'""", re.DOTALL)
+TEST_MODULE = re.compile(r"^#\[cfg\(test\)\]\n(?:#\[.*\n)*(?:pub\S* )?mod \w+ \{", re.MULTILINE)
+USE = re.compile(r"(#\[cfg\((?:doc|test)\)\]\s*)?\b(pub\S* +)?use +([^;<]+);")
+INLINE_PATH = re.compile(r"(?<![\w:])[a-z_]\w*(?:::\w+)+")
+IMPL = re.compile(r"^impl(?:<[^>]*>)? (\w+)(?:<[^>]*>)? \{\n(.*?)^\}", re.MULTILINE | re.DOTALL)
+
+Module = tuple[str, ...]
+
+
+def expand(tree: str) -> Iterator[tuple[str, Module]]:
+    """The names that the tree of a `use` brings in, with their paths."""
+    head, brace, body = tree.strip().partition("{")
+    if not brace:
+        path, _, alias = head.partition(" as ")
+        parts = tuple(part.strip() for part in path.split("::"))
+        if path:
+            yield alias.strip() or parts[-1], parts
+        return
+    prefix, depth, start = tuple(re.findall(r"\w+", head)), 0, 0
+    body = body[: body.rindex("}")] + ","
+    for at, char in enumerate(body):
+        depth += (char == "{") - (char == "}")
+        if char == "," and depth == 0:
+            for name, rest in expand(body[start:at]):
+                yield (prefix[-1], prefix) if rest == ("self",) else (name, prefix + rest)
+            start = at + 1
+
+
+class Crate:
+    """The modules of a crate, without comments, strings and tests."""
+
+    def __init__(self, root: Path) -> None:
+        self.code: dict[Module, str] = {}
+        for file in sorted(root.rglob("*.rs")):
+            module = tuple(part for part in file.relative_to(root).with_suffix("").parts if part not in ("mod", "lib"))
+            if module != ("main",) and not any(part.endswith(("tests", "_model")) for part in module):
+                self.code[module] = TEST_MODULE.split(NOT_CODE.sub(" ", file.read_text()))[0]
+        self.names = {
+            module: dict(named for use in USE.finditer(code) for named in expand(use[3])) for module, code in self.code.items()
+        }
+
+    def resolve(self, module: Module, path: Module, followed: tuple[Module, ...] = ()) -> Module | None:
+        """The module that defines the item at `path`; None if that is in another crate, or is a module itself."""
+        is_local = False
+        for at, part in enumerate(path):
+            imported = self.names[module].get(part)
+            if part in ("crate", "super", "self"):
+                module = {"crate": (), "super": module[:-1], "self": module}[part]
+            elif (*module, part) in self.code:
+                module = (*module, part)
+            elif imported and (*module, part) not in followed:
+                return self.resolve(module, imported + path[at + 1 :], (*followed, (*module, part)))
+            else:
+                return module if is_local else None
+            is_local = True
+        return None
+
+    def imports(self, module: Module) -> set[Module]:
+        """The other modules whose items a module names. Re-exports don't count."""
+        code = self.code[module]
+        paths = [path for use in USE.finditer(code) if not use[1] and not use[2] for _, path in expand(use[3])]
+        paths += [tuple(path.split("::")) for path in INLINE_PATH.findall(USE.sub("", code))]
+        found = {self.resolve(module, path) for path in paths}
+        return {other for other in found if other and other != module}
+
+    def method_calls(self) -> Iterator[tuple[Module, Module]]:
+        """Callers and definers of the methods that are called on `self`, for types with `impl` blocks in several modules."""
+        blocks = [(module, name, body) for module, code in self.code.items() for name, body in IMPL.findall(code)]
+        homes: dict[tuple[str, str], list[Module]] = {}
+        for module, name, body in blocks:
+            for method in re.findall(r"\bfn (\w+)", body):
+                homes.setdefault((name, method), []).append(module)
+        for module, name, body in blocks:
+            for method in re.findall(r"\bself\s*\.(\w+)\(", body):
+                found = homes.get((name, method), [])
+                if len(found) == 1:
+                    yield module, found[0]
+
+
+def cycles(graph: dict[Module, set[Module]]) -> set[tuple[Module, ...]]:
+    """The strongly connected components."""
+    reach: dict[Module, set[Module]] = {}
+    for start in graph:
+        reach[start], pending = set(), list(graph[start])
+        while pending:
+            module = pending.pop()
+            if module not in reach[start]:
+                reach[start].add(module)
+                pending += graph[module]
+    return {tuple(sorted(other for other in reach[module] if module in reach[other])) for module in graph}
+
+
+def violations(root: Path, layers: list[str]) -> Iterator[str]:
+    """What breaks the rules in one crate."""
+    crate = Crate(root)
+    present = {module[0] for module in crate.code if module}
+    if present != set(layers):
+        yield f"{root}: these layers are not both in the crate and in LAYERS: {sorted(present ^ set(layers))}"
+        return
+    graph = {module: crate.imports(module) for module in crate.code if module}
+    uses = {(module, other) for module, others in graph.items() for other in others} | set(crate.method_calls())
+    for module, other in sorted(uses):
+        if module and other and layers.index(other[0]) > layers.index(module[0]):
+            yield f"{root}: {'::'.join(module)} uses {'::'.join(other)}, which is in a higher layer"
+    for cycle in sorted(cycles(graph)):
+        if len(cycle) > CYCLE_MAX:
+            yield f"{root}: an import cycle of {len(cycle)} modules: {', '.join('::'.join(module) for module in cycle)}"
+
+
+def main() -> int:
+    """Prints what breaks the rules; 1 if anything does."""
+    top = Path(__file__).resolve().parent.parent
+    found = [line for root, layers in LAYERS.items() for line in violations(top / root, layers.split())]
+    listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "*.rs"]
+    for file in subprocess.run(listing, cwd=top, check=True, capture_output=True, text=True).stdout.splitlines():
+        if any(FORMER_NAMES.fullmatch(part) for part in Path(file).with_suffix("").parts):
+            found.append(f"{file}: name it by the field's term (docs/glossary.md)")
+    print("\n".join(found) or f"layers: {len(LAYERS)} crates are in order")
+    return int(bool(found))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,6 @@
+//! The subcommands of `daos_server`.
+
+pub(crate) mod host;
+pub mod ms;
+pub mod run;
+pub(crate) mod validate;

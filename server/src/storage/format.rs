@@ -1,0 +1,371 @@
+//! The storage of an engine before the engine runs: is it formatted, format it, how large is it.
+//!
+//! Where block devices keep the metadata (`bdev_roles`), the memory tier is empty after a loss of power: superblock and device
+//! list are in `control_metadata.path` then, and [`prepare_memory`] makes the tier anew at each start.
+//!
+//! Formatting prepares the memory tier's directory, leaves the device list for the engine in `daos_nvme.conf`, and
+//! writes the superblock last: storage without a superblock isn't formatted. The engine lays out the data tier itself
+//! when it first starts.
+//!
+//! `daos_nvme.conf` beside the superblock is JSON:
+//! `{"tiers":[{"class":"file","devices":["/path"],"bytes":N,"roles":["data"]}],
+//! "auto_faulty":{"max_io_errs":10,"max_csum_errs":N}}`; `bytes` is per device.
+
+use super::bdev;
+use super::superblock::Superblock;
+use crate::base::durable;
+use crate::base::mounts::mount_options;
+use crate::config::{AutoFaulty, BdevTier, EngineConfig, ServerConfig, TierClass};
+use daos_common::{Der, Error, Result};
+use rustix::io::Errno;
+use rustix::mount::{MountFlags, mount};
+use serde::{Deserialize, Serialize};
+use std::ffi::CString;
+use std::path::{Path, PathBuf};
+
+/// File name of the device list.
+pub const NVME_CONF: &str = "daos_nvme.conf";
+/// Has the engine format disks that only it can reach, whatever they hold.
+const FORMAT_MARK: &str = "daos_nvme.format";
+
+/// The device list that an engine is given.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct NvmeConf {
+    /// Block tiers in order.
+    pub tiers: Vec<NvmeConfTier>,
+    /// When a device is taken out of use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_faulty: Option<AutoFaulty>,
+}
+
+/// One block tier of [`NvmeConf`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NvmeConfTier {
+    /// `file`, `kdev` or `nvme`.
+    pub class: String,
+    /// Paths; PCI addresses for SPDK.
+    pub devices: Vec<String>,
+    /// Bytes of each device; 0 for its own size.
+    pub bytes: u64,
+    /// `data`, `meta`, `wal`.
+    pub roles: Vec<String>,
+}
+
+impl NvmeConf {
+    fn of(engine: &EngineConfig) -> NvmeConf {
+        let tier = |tier: &BdevTier| NvmeConfTier {
+            class: tier.class.name().to_string(),
+            devices: tier
+                .devices
+                .iter()
+                .map(|it| bdev::block_device(tier.class, it).unwrap_or_else(|| it.clone()))
+                .collect(),
+            bytes: tier.bytes,
+            roles: match tier.roles.is_empty() {
+                true => vec!["data".to_string()],
+                false => tier.roles.iter().map(|role| role.name().to_string()).collect(),
+            },
+        };
+        NvmeConf { tiers: engine.bdevs.iter().map(tier).collect(), auto_faulty: engine.auto_faulty }
+    }
+}
+
+/// What became of one engine's storage.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Formatted {
+    /// Its new superblock.
+    pub superblock: Superblock,
+    /// What an administrator should know about it; may be empty.
+    pub note: String,
+}
+
+/// Formats the storage of engine `index`.
+///
+/// # Errors
+/// `EXIST` when it is formatted and `reformat` isn't given; `BUSY` when it holds data without being formatted;
+/// otherwise what the system says.
+pub fn format(config: &ServerConfig, index: usize, reformat: bool) -> Result<Formatted> {
+    let (Some(engine), Some(home)) = (config.engines.get(index), config.superblock_dir(index)) else {
+        return Err(Der::NONEXIST.err(format!("engine {index} isn't in the configuration")));
+    };
+    let mount = &engine.scm.mount;
+    if Superblock::path(&home).exists() && !reformat {
+        return Err(Der::EXIST.err(format!(
+            "the storage of engine {index} at {} is formatted already; format again with --force (destroys the data)",
+            home.display()
+        )));
+    }
+    let devices = || engine.bdevs.iter().flat_map(|tier| tier.devices.iter().map(|device| (tier.class, device)));
+    for (class, device) in devices() {
+        bdev::check_formattable(config, class, device, reformat)?;
+    }
+    let note = prepare_mount(engine)?;
+    clear(mount, reformat)?;
+    if config.control_metadata.is_some() {
+        clear_control_metadata(config, index, &home, reformat)?;
+    }
+    if reformat {
+        blank_devices(engine)?;
+    }
+    std::fs::create_dir_all(&home).map_err(|error| Error::from(error).at(home.display()))?;
+    remove_file(&Superblock::path(&home))?;
+    write_nvme_conf(&home, engine)?;
+    if reformat && uses_spdk(engine) {
+        durable::replace(&home.join(FORMAT_MARK), b"")?;
+    }
+    let superblock = Superblock::new(&config.name);
+    superblock.write(&home)?;
+    Ok(Formatted { superblock, note })
+}
+
+/// Removes what DAOS left on the storage of engine `index`, whose devices are blank then.
+///
+/// # Errors
+/// `NONEXIST`: no such engine; what the system says.
+pub fn erase(config: &ServerConfig, index: usize) -> Result<()> {
+    let (Some(engine), Some(home)) = (config.engines.get(index), config.superblock_dir(index)) else {
+        return Err(Der::NONEXIST.err(format!("engine {index} isn't in the configuration")));
+    };
+    // Without it, the rest is of no use any more.
+    remove_file(&Superblock::path(&home))?;
+    if engine.scm.mount.is_dir() {
+        clear(&engine.scm.mount, true)?;
+    }
+    if config.control_metadata.is_some() {
+        clear_control_metadata(config, index, &home, true)?;
+    }
+    if home.is_dir() && uses_spdk(engine) {
+        durable::replace(&home.join(FORMAT_MARK), b"")?;
+    }
+    blank_devices(engine)
+}
+
+fn uses_spdk(engine: &EngineConfig) -> bool {
+    let mut addresses = engine.bdevs.iter().filter(|tier| tier.class == TierClass::Nvme).flat_map(|tier| &tier.devices);
+    addresses.any(|address| bdev::block_device(TierClass::Nvme, address).is_none())
+}
+
+/// Has the devices of an engine that it can lay out anew. Those that only it can reach are formatted by it.
+fn blank_devices(engine: &EngineConfig) -> Result<()> {
+    for tier in &engine.bdevs {
+        for device in &tier.devices {
+            match bdev::block_device(tier.class, device) {
+                Some(path) => bdev::blank(&path)?,
+                None if tier.class == TierClass::Nvme => {}
+                _ => remove_file(Path::new(device))?,
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The device list of an engine with block tiers, brought up to date with the configuration; `None` without.
+///
+/// # Errors
+/// What the file system says.
+pub fn write_nvme_conf(home: &Path, engine: &EngineConfig) -> Result<Option<PathBuf>> {
+    if engine.bdevs.is_empty() {
+        return Ok(None);
+    }
+    let path = home.join(NVME_CONF);
+    let text = serde_json::to_vec_pretty(&NvmeConf::of(engine)).map_err(|e| Der::MISC.err(e.to_string()))?;
+    if std::fs::read(&path).is_ok_and(|old| old == text) {
+        return Ok(Some(path));
+    }
+    durable::replace(&path, &text)?;
+    Ok(Some(path))
+}
+
+/// Sees to it that the memory tier is there before the engine is started: a restart of the host empties it.
+///
+/// # Errors
+/// As formatting.
+pub fn prepare_memory(config: &ServerConfig, engine: &EngineConfig) -> Result<()> {
+    if config.control_metadata.is_some() {
+        let note = prepare_mount(engine)?;
+        if !note.is_empty() {
+            tracing::info!("{note}");
+        }
+    }
+    Ok(())
+}
+
+/// Sees to it that the memory tier's directory is there: class ram gets a tmpfs, unless the directory holds something, which that
+/// would hide. The answer says how it was come by; it is empty if it was there.
+///
+/// # Errors
+/// `NONEXIST`: persistent memory isn't mounted; what the file system says.
+pub fn prepare_mount(engine: &EngineConfig) -> Result<String> {
+    let mount = &engine.scm.mount;
+    let place = || format!("scm_mount {}", mount.display());
+    if is_mount_point(mount) {
+        return Ok(String::new());
+    }
+    if engine.scm.class == TierClass::Dcpm {
+        return Err(Der::NONEXIST.err(format!(
+            "{}: not mounted; make an ext4 file system on {} and mount it there with -o dax",
+            place(),
+            engine.scm.devices.join(", ")
+        )));
+    }
+    std::fs::create_dir_all(mount).map_err(|error| Error::from(error).at(place()))?;
+    if std::fs::read_dir(mount).map_err(|error| Error::from(error).at(place()))?.next().is_some() {
+        return Ok(format!("{} is a plain directory that holds something; it is used as it is", mount.display()));
+    }
+    match mount_tmpfs(engine) {
+        Ok(()) => Ok(format!("tmpfs mounted on {}", mount.display())),
+        Err(Errno::PERM) => Ok(format!(
+            "{} is used as a plain directory: only root can mount tmpfs (`daos_server scm prepare`)",
+            mount.display()
+        )),
+        Err(error) => {
+            Ok(format!("{} is used as a plain directory: tmpfs could not be mounted ({error})", mount.display()))
+        }
+    }
+}
+
+fn mount_tmpfs(engine: &EngineConfig) -> Result<(), Errno> {
+    let huge = match engine.scm.hugepages_disabled {
+        true => "never",
+        false => "always",
+    };
+    let options = match engine.scm.bytes {
+        0 => format!("mode=755,huge={huge}"),
+        bytes => format!("mode=755,size={bytes},huge={huge}"),
+    };
+    let options = CString::new(options).map_err(|_| Errno::INVAL)?;
+    mount("tmpfs", &engine.scm.mount, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, options.as_c_str())
+}
+
+/// Whether something is mounted exactly there.
+pub fn is_mount_point(path: &Path) -> bool {
+    mount_options(path).is_some()
+}
+
+/// As [`clear`], of what is apart from the memory tier.
+fn clear_control_metadata(config: &ServerConfig, index: usize, home: &Path, reformat: bool) -> Result<()> {
+    if home.is_dir() {
+        clear(home, reformat)?;
+    }
+    match config.database_dir().filter(|database| index == 0 && database.is_dir()).as_deref().and_then(Path::parent) {
+        Some(parent) => clear(parent, reformat),
+        None => Ok(()),
+    }
+}
+
+/// Removes what DAOS left in the directory; nothing else is touched.
+fn clear(mount: &Path, reformat: bool) -> Result<()> {
+    let entries = std::fs::read_dir(mount).map_err(|error| Error::from(error).at(mount.display()))?;
+    for entry in entries.flatten() {
+        let name = entry.file_name();
+        let name = name.to_string_lossy();
+        let ours = matches!(
+            name.as_ref(),
+            "superblock" | "superblock.new" | NVME_CONF | "control_raft" | "daos_sys" | "NEWBORNS" | "ZOMBIES"
+        ) || uuid::Uuid::parse_str(&name).is_ok();
+        if !ours {
+            continue;
+        }
+        if !reformat {
+            return Err(Der::BUSY.err(format!(
+                "{} holds {name} from an earlier system; format with --force (destroys it), or move it away",
+                mount.display()
+            )));
+        }
+        let path = entry.path();
+        let removed = match path.is_dir() {
+            true => std::fs::remove_dir_all(&path),
+            false => std::fs::remove_file(&path),
+        };
+        removed.map_err(|error| Error::from(error).at(path.display()))?;
+    }
+    Ok(())
+}
+
+fn remove_file(path: &Path) -> Result<()> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(Error::from(error).at(path.display())),
+        _ => Ok(()),
+    }
+}
+
+/// Size of a memory tier.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ScmUsage {
+    /// Bytes that the configuration and the file system allow.
+    pub total_bytes: u64,
+    /// Of those, bytes still free.
+    pub available_bytes: u64,
+    /// Of those, bytes that a new pool's targets can have.
+    pub usable_bytes: u64,
+}
+
+/// How large the memory tier of an engine is.
+///
+/// # Errors
+/// What the file system says.
+pub fn scm_usage(engine: &EngineConfig) -> Result<ScmUsage> {
+    let stat = rustix::fs::statvfs(&engine.scm.mount)
+        .map_err(|error| Error::from(std::io::Error::from(error)).at(engine.scm.mount.display()))?;
+    let total = stat.f_blocks.saturating_mul(stat.f_frsize);
+    let free = stat.f_bavail.saturating_mul(stat.f_frsize);
+    let limit = if engine.scm.bytes == 0 { u64::MAX } else { engine.scm.bytes };
+    let available_bytes = free.min(limit);
+    let usable_bytes = available_bytes.saturating_sub(beside_targets(engine));
+    Ok(ScmUsage { total_bytes: total.min(limit), available_bytes, usable_bytes })
+}
+
+/// Bytes that a pool takes beside what its targets are given: the store of its service, twice while that is rewritten, and
+/// what is left over of the last huge page of each file.
+fn beside_targets(engine: &EngineConfig) -> u64 {
+    const HUGE_PAGE_BYTES: u64 = 2 << 20;
+    const OTHER_FILES: u64 = 6;
+    let set = engine.env_vars.iter().find_map(|variable| variable.strip_prefix("DAOS_MD_CAP="));
+    let service_mib = set.and_then(|mib| mib.parse().ok()).unwrap_or(daos_common::POOL_SERVICE_MIB);
+    2 * (service_mib << 20) + (u64::from(engine.targets) + OTHER_FILES) * HUGE_PAGE_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::tests::sample;
+
+    /// Aim: format writes superblock and device list, refuses a second time without force, and with force removes
+    /// what DAOS left and nothing else.
+    #[test]
+    fn format_and_reformat() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = sample(dir.path());
+        let mount = &config.engines[0].scm.mount;
+        std::fs::create_dir_all(mount).unwrap();
+        std::fs::write(mount.join("notes.txt"), "mine").unwrap();
+        let first = format(&config, 0, false).unwrap();
+        assert_eq!(Superblock::read(mount, &config.name).unwrap(), Some(first.superblock.clone()));
+        assert!(first.note.contains("plain directory"), "{}", first.note);
+        let conf: NvmeConf = serde_json::from_slice(&std::fs::read(mount.join(NVME_CONF)).unwrap()).unwrap();
+        assert_eq!(conf.tiers[0].class, "file");
+        assert_eq!(conf.tiers[0].roles, ["data"]);
+
+        let again = format(&config, 0, false).unwrap_err();
+        assert_eq!(again.code(), Der::EXIST);
+        assert!(again.message().contains("--force"), "{again}");
+
+        let pool = mount.join(uuid::Uuid::new_v4().to_string());
+        std::fs::create_dir(&pool).unwrap();
+        let second = format(&config, 0, true).unwrap();
+        assert_ne!(second.superblock.uuid, first.superblock.uuid);
+        assert!(!pool.exists() && mount.join("notes.txt").exists());
+    }
+
+    /// Aim: data without a superblock isn't taken for empty storage.
+    #[test]
+    fn leftovers_need_force() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = sample(dir.path());
+        let mount = &config.engines[0].scm.mount;
+        std::fs::create_dir_all(mount.join("control_raft")).unwrap();
+        let error = format(&config, 0, false).unwrap_err();
+        assert_eq!(error.code(), Der::BUSY);
+        assert!(error.message().contains("control_raft"), "{error}");
+    }
+}

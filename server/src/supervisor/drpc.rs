@@ -1,0 +1,177 @@
+//! What engines ask of their server: dRPC modules SRV and SEC on `daos_server.sock`.
+
+use crate::access::credential;
+use crate::mgmt::Mgmt;
+use crate::node::server::Server;
+use crate::supervisor::report;
+use crate::system::events;
+use crate::system::state::PoolService;
+use crate::system::state::PoolState;
+use daos_common::{Der, Result};
+use daos_proto::Message;
+use daos_proto::auth::{ValidateCredReq, ValidateCredResp};
+use daos_proto::drpc::{AsyncHandler, Method, Module, Peer, Reply, Status, decode_body};
+use daos_proto::mgmt::{ListPoolsReq as MgmtListPools, SystemGetPropReq, SystemGetPropResp};
+use daos_proto::shared::{ClusterEventReq, ClusterEventResp};
+use daos_proto::srv::{
+    GetPoolSvcReq, GetPoolSvcResp, ListPoolsReq, ListPoolsResp, NotifyReadyReq, PoolFindByLabelReq,
+    PoolFindByLabelResp, list_pools_resp,
+};
+use std::sync::Arc;
+
+/// Answers the engines.
+pub struct EngineCalls {
+    server: Arc<Server>,
+}
+
+impl EngineCalls {
+    /// For the engines of `server`.
+    pub fn new(server: Arc<Server>) -> EngineCalls {
+        EngineCalls { server }
+    }
+
+    /// The pools of the system: from the database here, or from the host that leads.
+    async fn pools(&self) -> Result<Vec<Found>> {
+        if self.server.leads().await {
+            let state = self.server.system()?.state();
+            let found = |pool: &PoolService| Found {
+                uuid: pool.uuid.to_string(),
+                label: pool.label.clone(),
+                replicas: pool.replicas.clone(),
+                ready: pool.state == PoolState::Ready,
+            };
+            return Ok(state.pools.values().map(found).collect());
+        }
+        let request = MgmtListPools { sys: self.server.config.name.clone() };
+        let response = self
+            .server
+            .ask_leader(|mut client| {
+                let request = request.clone();
+                async move { client.list_pools(request).await }
+            })
+            .await?;
+        let found = |pool: daos_proto::mgmt::list_pools_resp::Pool| Found {
+            uuid: pool.uuid,
+            label: pool.label,
+            replicas: pool.svc_reps,
+            ready: pool.state == PoolState::Ready.name(),
+        };
+        Ok(response.pools.into_iter().map(found).collect())
+    }
+
+    async fn find(&self, what: &str, matches: impl Fn(&Found) -> bool) -> Result<Found> {
+        let found = self.pools().await?.into_iter().find(matches);
+        match found {
+            Some(pool) if pool.ready => Ok(pool),
+            Some(_) => Err(Der::AGAIN.err(format!("pool {what} is being created or destroyed"))),
+            None => Err(Der::NONEXIST.err(format!("pool {what} doesn't exist"))),
+        }
+    }
+
+    async fn list_pools(&self, request: &ListPoolsReq) -> ListPoolsResp {
+        let pools = match self.pools().await {
+            Ok(pools) => pools,
+            Err(error) => {
+                tracing::warn!("list of pools for an engine: {error}");
+                Vec::new()
+            }
+        };
+        let pools = pools
+            .into_iter()
+            .filter(|pool| pool.ready || request.include_all)
+            .map(|pool| list_pools_resp::Pool { uuid: pool.uuid, label: pool.label, svcreps: pool.replicas })
+            .collect();
+        ListPoolsResp { pools }
+    }
+
+    async fn cluster_event(&self, request: ClusterEventReq) -> ClusterEventResp {
+        let sequence = request.sequence;
+        let status = match request.event {
+            None => Der::INVAL.rc(),
+            Some(event) => {
+                report::raise(&self.server, events::complete(event)).await;
+                0
+            }
+        };
+        ClusterEventResp { sequence, status }
+    }
+
+    async fn system_properties(&self, request: SystemGetPropReq) -> Result<SystemGetPropResp> {
+        if self.server.leads().await {
+            return Mgmt::new(Arc::clone(&self.server)).get_properties(&request);
+        }
+        self.server
+            .ask_leader(|mut client| {
+                let request = request.clone();
+                async move { client.system_get_prop(request).await }
+            })
+            .await
+    }
+}
+
+struct Found {
+    uuid: String,
+    label: String,
+    replicas: Vec<u32>,
+    ready: bool,
+}
+
+impl AsyncHandler for EngineCalls {
+    fn modules(&self) -> &[Module] {
+        &[Module::Srv, Module::Sec]
+    }
+
+    async fn call(&self, peer: Peer, method: Method, body: Vec<u8>) -> Reply {
+        match method {
+            Method::NotifyReady => {
+                let request: NotifyReadyReq = decode_body(&body)?;
+                let delivered =
+                    self.server.instance(request.instance_idx).and_then(|instance| instance.notify_ready(request));
+                if let Err(error) = delivered {
+                    tracing::error!("NOTIFY_READY from pid {}: {error}", peer.pid);
+                    return Err(Status::Failure);
+                }
+                Ok(Vec::new())
+            }
+            Method::GetPoolSvc => {
+                let request: GetPoolSvcReq = decode_body(&body)?;
+                let found = self.find(&request.uuid, |pool| pool.uuid.eq_ignore_ascii_case(&request.uuid)).await;
+                let response = match found {
+                    Ok(pool) => GetPoolSvcResp { status: 0, svcreps: pool.replicas },
+                    Err(error) => GetPoolSvcResp { status: error.rc(), ..Default::default() },
+                };
+                Ok(response.encode_to_vec())
+            }
+            Method::PoolFindByLabel => {
+                let request: PoolFindByLabelReq = decode_body(&body)?;
+                let response = match self.find(&request.label, |pool| pool.label == request.label).await {
+                    Ok(pool) => PoolFindByLabelResp { status: 0, uuid: pool.uuid, svcreps: pool.replicas },
+                    Err(error) => PoolFindByLabelResp { status: error.rc(), ..Default::default() },
+                };
+                Ok(response.encode_to_vec())
+            }
+            Method::ListPools => Ok(self.list_pools(&decode_body(&body)?).await.encode_to_vec()),
+            Method::ClusterEvent => Ok(self.cluster_event(decode_body(&body)?).await.encode_to_vec()),
+            Method::GetSysProps => match self.system_properties(decode_body(&body)?).await {
+                Ok(response) => Ok(response.encode_to_vec()),
+                Err(error) => {
+                    tracing::warn!("system properties for an engine: {error}");
+                    Err(Status::Failure)
+                }
+            },
+            Method::ValidateCreds => {
+                let request: ValidateCredReq = decode_body(&body)?;
+                let answer =
+                    match credential::check(request.cred, &self.server.caller, &self.server.config.client_cert_dir) {
+                        Ok(token) => ValidateCredResp { status: 0, token: Some(token) },
+                        Err(error) => {
+                            tracing::warn!("credential refused: {error}");
+                            ValidateCredResp { status: error.rc(), token: None }
+                        }
+                    };
+                Ok(answer.encode_to_vec())
+            }
+            _ => Err(Status::UnknownMethod),
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! Supervision of one engine: waits for its storage, starts the process, has it join, and restarts it when it ends.
+
+use crate::base::sys;
+use crate::base::version;
+use crate::engine::instance::{Instance, Wanted};
+use crate::engine::process;
+use crate::node::server::Server;
+use crate::storage::format;
+use crate::storage::superblock::Superblock;
+use crate::supervisor::report;
+use crate::system::member::MemberState;
+use daos_common::{Der, Error, Result};
+use daos_proto::drpc::Method;
+use daos_proto::mgmt::{JoinResp, SetRankReq};
+use daos_proto::srv::NotifyReadyReq;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::process::Child;
+use tokio::sync::watch;
+
+/// Runs engine `instance` until [`Wanted::Exit`] or [`Wanted::ExitNow`].
+pub async fn supervise(server: Arc<Server>, instance: Arc<Instance>) {
+    let mut wanted = instance.wanted.subscribe();
+    let mut last_restart: Option<Instant> = None;
+    loop {
+        if !wait_until_wanted(&instance, &mut wanted).await {
+            return;
+        }
+        let outcome = match await_storage(&server, &instance, &mut wanted).await {
+            Ok(Some(superblock)) => run_engine(&server, &instance, superblock, &mut wanted).await,
+            Ok(None) => continue, // asked to stop
+            Err(error) => Err(error),
+        };
+        instance.set(|status| {
+            status.pid = None;
+            status.socket = None;
+        });
+        let reason = match outcome {
+            Ok(()) => {
+                instance.set_state(MemberState::Stopped, "");
+                continue;
+            }
+            Err(error) => error,
+        };
+        tracing::error!("engine {}: {reason}", instance.index);
+        instance.set_state(MemberState::Errored, reason.to_string());
+        report::engine_died(&server, &instance, &reason);
+        if !may_restart(&server, &reason) {
+            // Nothing but a request starts it again.
+            instance.want(Wanted::Stop);
+            continue;
+        }
+        let delay = restart_delay(last_restart, &server);
+        if delay > RESTART_FLOOR {
+            tracing::warn!(
+                "engine {} ended twice in a short time: next start in {} s",
+                instance.index,
+                delay.as_secs()
+            );
+        }
+        tokio::select! {
+            () = tokio::time::sleep(delay) => {}
+            _ = wanted.changed() => {}
+        }
+        last_restart = Some(Instant::now());
+    }
+}
+
+/// Whether a restart could help.
+fn may_restart(server: &Server, reason: &Error) -> bool {
+    let hopeless =
+        matches!(reason.code(), Der::NONEXIST | Der::DF_INVAL | Der::DF_INCOMPT | Der::INVAL | Der::EXCLUDED);
+    server.config.engine_auto_restart && !hopeless
+}
+
+fn restart_delay(last: Option<Instant>, server: &Server) -> Duration {
+    let limit = Duration::from_secs(u64::from(server.config.engine_restart_min_delay_s)).max(RESTART_FLOOR);
+    match last {
+        None => RESTART_FLOOR,
+        Some(last) => limit.saturating_sub(last.elapsed()).max(RESTART_FLOOR),
+    }
+}
+
+/// Waits until the engine is to run; `false` when the server ends.
+async fn wait_until_wanted(instance: &Instance, wanted: &mut watch::Receiver<Wanted>) -> bool {
+    loop {
+        match *wanted.borrow_and_update() {
+            Wanted::Run => return true,
+            Wanted::Exit | Wanted::ExitNow => return false,
+            Wanted::Stop | Wanted::Kill => {}
+        }
+        if instance.status.borrow().state != MemberState::Errored {
+            instance.set_state(MemberState::Stopped, "");
+        }
+        if wanted.changed().await.is_err() {
+            return false;
+        }
+    }
+}
+
+/// The superblock, as soon as there is one; `None` when asked to stop before.
+async fn await_storage(
+    server: &Arc<Server>,
+    instance: &Instance,
+    wanted: &mut watch::Receiver<Wanted>,
+) -> Result<Option<Superblock>> {
+    let config = &server.config;
+    let home = config
+        .superblock_dir(instance.index)
+        .ok_or_else(|| Der::NONEXIST.err(format!("engine {} isn't in the configuration", instance.index)))?;
+    loop {
+        if let Some(superblock) = Superblock::read(&home, &config.name)? {
+            if instance.index == 0 {
+                server.open_system()?;
+            }
+            return Ok(Some(superblock));
+        }
+        instance.set_state(MemberState::AwaitFormat, "");
+        if config.auto_format {
+            let formatted = format::format(config, instance.index, false)?;
+            if !formatted.note.is_empty() {
+                tracing::info!("engine {}: {}", instance.index, formatted.note);
+            }
+            continue;
+        }
+        tracing::info!("engine {}: storage isn't formatted; waiting for `dmg storage format`", instance.index);
+        tokio::select! {
+            () = instance.formatted.notified() => {}
+            _ = wanted.changed() => return Ok(None),
+        }
+    }
+}
+
+/// One life of the engine's process. `Ok` when it was asked to end.
+async fn run_engine(
+    server: &Arc<Server>,
+    instance: &Arc<Instance>,
+    superblock: Superblock,
+    wanted: &mut watch::Receiver<Wanted>,
+) -> Result<()> {
+    let config = &server.config;
+    instance.set_state(MemberState::Starting, "");
+    let mut ready = instance.ready_out.lock().await;
+    while ready.try_recv().is_ok() {} // of an earlier process
+    let nvme_conf = match (config.superblock_dir(instance.index), config.engines.get(instance.index)) {
+        (Some(home), Some(engine)) => {
+            format::prepare_memory(config, engine)?;
+            format::write_nvme_conf(&home, engine)?
+        }
+        _ => None,
+    };
+    let for_check = instance.for_check.load(Ordering::Relaxed);
+    let mut child = process::spawn(config, instance.index, nvme_conf.as_deref(), for_check)?;
+    let pid = child.id();
+    // Whatever ends it: its metrics go with it.
+    let _metrics = Metrics { instance: instance.index, pid };
+    instance.set(|status| status.pid = pid);
+    tracing::info!("engine {}: started, pid {}", instance.index, pid.unwrap_or(0));
+    loop {
+        let bring_up = async {
+            match ready.recv().await {
+                Some(request) => join(server, instance, &superblock, request).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            status = child.wait() => {
+                let status = status.map_err(|error| Error::from(error).at("waiting for the engine"))?;
+                return Err(Der::IO.err(format!("daos_engine ended unasked: {status}")));
+            }
+            joined = bring_up => {
+                if let Err(error) = joined {
+                    report::join_failed(server, instance, &error);
+                    stop_process(instance, &mut child, false).await;
+                    return Err(error);
+                }
+            }
+            _ = wanted.changed() => {
+                let now = *wanted.borrow_and_update();
+                if now != Wanted::Run {
+                    instance.set_state(MemberState::Stopping, "");
+                    let at_once = matches!(now, Wanted::Kill | Wanted::ExitNow);
+                    stop_process(instance, &mut child, at_once).await;
+                    return Ok(());
+                }
+            }
+        }
+    }
+}
+
+async fn stop_process(instance: &Instance, child: &mut Child, at_once: bool) {
+    let Some(pid) = child.id() else { return };
+    if !at_once {
+        sys::signal(pid, libc::SIGTERM);
+        match tokio::time::timeout(STOP_TIMEOUT, child.wait()).await {
+            Ok(_) => return,
+            Err(_) => tracing::warn!("engine {} didn't stop within {STOP_TIMEOUT:?}: killed", instance.index),
+        }
+    }
+    if let Err(error) = child.kill().await {
+        tracing::warn!("engine {}: kill: {error}", instance.index);
+    }
+}
+
+/// From NOTIFY_READY to Joined.
+async fn join(
+    server: &Arc<Server>,
+    instance: &Arc<Instance>,
+    superblock: &Superblock,
+    ready: NotifyReadyReq,
+) -> Result<()> {
+    tracing::debug!("engine {}: ready at {}", instance.index, ready.uri);
+    instance.set(|status| {
+        status.socket = Some(PathBuf::from(&ready.drpc_listener_sock));
+        status.incarnation = ready.incarnation;
+        status.state = MemberState::Ready;
+    });
+    let home = server
+        .config
+        .superblock_dir(instance.index)
+        .ok_or_else(|| Der::NONEXIST.err(format!("engine {} isn't in the configuration", instance.index)))?;
+    let mut superblock = superblock.clone();
+    let joined = report::join_system(server, instance.index, &superblock, &ready).await;
+    if joined.as_ref().is_err_and(|error| error.code() == Der::NOTAPPLICABLE) {
+        // A check began or ended while this host was away.
+        instance.run_for_check(!ready.check_mode);
+    }
+    let response: JoinResp = joined?;
+    instance.replace(false);
+    superblock.rank = response.rank;
+    superblock.validrank = true;
+    superblock.uri = ready.uri;
+    superblock.hostfaultdomain = server.config.fault_path.clone();
+    superblock.incarnation = ready.incarnation;
+    superblock.write(&home)?;
+    let set_rank =
+        SetRankReq { rank: response.rank, map_version: response.map_version, daos_version: version::packed() };
+    instance.command(Method::SetRank, &set_rank).await?;
+    instance.command(Method::SetUp, &()).await?;
+    instance.set(|status| {
+        status.state = MemberState::Joined;
+        status.rank = Some(response.rank);
+        status.info.clear();
+    });
+    tracing::info!("engine {}: joined system {:?} as rank {}", instance.index, server.config.name, response.rank);
+    server.group_changed();
+    Ok(())
+}
+
+/// Stands for the shared memory with the metrics of an engine process: removed when this drops, for an engine that was killed couldn't
+/// do it itself.
+struct Metrics {
+    instance: usize,
+    pid: Option<u32>,
+}
+
+impl Drop for Metrics {
+    fn drop(&mut self) {
+        if let (Ok(instance), Some(pid)) = (u32::try_from(self.instance), self.pid) {
+            daos_metrics::remove_engine(instance, pid);
+        }
+    }
+}
+
+/// How long an engine may take to end after SIGTERM before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Least time between two starts, whatever the configuration says.
+const RESTART_FLOOR: Duration = Duration::from_millis(100);

@@ -1,0 +1,193 @@
+//! The rules of membership: the change that a join or a RAS event calls for. Functions of the state alone, so the simulator runs them too.
+
+use super::member::{Member, MemberState};
+use super::state::{Change, PoolService, State};
+use super::{domains, events};
+use crate::base::time::now_s;
+use crate::system::properties;
+use daos_common::{Der, Result};
+use daos_proto::mgmt::{GroupUpdateReq, JoinReq, group_update_req};
+use daos_proto::shared::RasEvent;
+use daos_proto::shared::ras_event::ExtendedInfo;
+use uuid::Uuid;
+
+/// The RAS events that may change the database.
+pub const CHANGING_EVENTS: [u32; 3] = [events::ENGINE_DIED, events::SWIM_RANK_DEAD, events::POOL_REPS_UPDATE];
+
+/// The change by which an engine, with its UUID and the address of its server, becomes a member. `founds`: that server is the first
+/// replica; `moves`: members may change their addresses.
+///
+/// # Errors
+/// `EXCLUDED`, `NOTAPPLICABLE`, `INVAL`, `EXIST`: it may not join.
+pub fn on_join(
+    state: &State,
+    request: &JoinReq,
+    (uuid, address): (Uuid, &str),
+    founds: bool,
+    moves: bool,
+) -> Result<Option<Change>> {
+    let joined = if request.check_mode { MemberState::CheckerStarted } else { MemberState::Joined };
+    if request.check_mode != state.checker.enabled {
+        let how = if request.check_mode { "isn't being checked any more" } else { "is being checked" };
+        return Err(Der::NOTAPPLICABLE.err(format!("the system {how}: the engine has to start anew for that")));
+    }
+    let member = Member {
+        rank: 0,
+        uuid,
+        incarnation: request.incarnation,
+        address: address.to_owned(),
+        uri: request.uri.clone(),
+        contexts: request.nctxs,
+        fault_domain: request.srv_fault_domain.clone(),
+        state: joined,
+        info: String::new(),
+        updated_s: now_s(),
+    };
+    check_provider(state, &member)?;
+    match state.member_by_uuid(uuid) {
+        Some(known) => rejoin(known, member, request, moves).map(|member| Some(Change::UpdateMember(member))),
+        None => match predecessor(state, address, &request.uri).filter(|_| request.replace) {
+            Some(old) => take_place(old, member).map(|member| Some(Change::UpdateMember(member))),
+            None => first_join(state, member, request, founds).map(|member| Some(Change::AddMember(member))),
+        },
+    }
+}
+
+/// The change that a RAS event calls for. One about an earlier incarnation of an engine changes nothing.
+///
+/// # Errors
+/// `INVAL`: it is malformed.
+pub fn on_event(state: &State, event: &RasEvent) -> Result<Option<Change>> {
+    let changed = match (event.id, state.members.get(&event.rank)) {
+        (events::POOL_REPS_UPDATE, _) => return on_replicas(state, event),
+        (events::ENGINE_DIED, Some(member)) if event.incarnation == 0 || event.incarnation >= member.incarnation => {
+            state.member_becoming(event.rank, MemberState::Errored, &event.msg)
+        }
+        (events::SWIM_RANK_DEAD, Some(member))
+            if event.incarnation == member.incarnation
+                && properties::self_heal_policy(state).split(';').any(|word| word == "exclude") =>
+        {
+            let was_stopped = member.state == MemberState::Stopped;
+            let why = if was_stopped { "it was stopped, and the other ranks went on without it" } else { &event.msg };
+            let excluded = state.member_becoming(event.rank, MemberState::Excluded, why);
+            excluded.inspect(|_| tracing::warn!("rank {} is excluded: {}", event.rank, event.msg))
+        }
+        _ => None,
+    };
+    Ok(changed.map(Change::UpdateMember))
+}
+
+/// Records which ranks have a pool's service now.
+fn on_replicas(state: &State, event: &RasEvent) -> Result<Option<Change>> {
+    let Some(ExtendedInfo::PoolSvcInfo(news)) = &event.extended_info else {
+        return Err(Der::INVAL.err("an event about the replicas of a pool's service that doesn't name them"));
+    };
+    let pool = Uuid::parse_str(&event.pool_uuid)
+        .map_err(|_| Der::INVAL.err(format!("event: {:?} is not a UUID", event.pool_uuid)))?;
+    let known = state.pools.get(&pool).filter(|known| news.version > known.replicas_since && !news.svc_reps.is_empty());
+    let (replicas, replicas_since) = (news.svc_reps.clone(), news.version);
+    Ok(known.map(|known| Change::UpdatePool(PoolService { replicas, replicas_since, ..known.clone() })))
+}
+
+fn provider(uri: &str) -> &str {
+    uri.split("://").next().unwrap_or(uri)
+}
+
+/// All engines of a system talk over the same provider.
+fn check_provider(state: &State, new: &Member) -> Result<()> {
+    let other = state
+        .members
+        .values()
+        .find(|member| member.uuid != new.uuid && member.state == MemberState::Joined && !member.uri.is_empty());
+    match other {
+        Some(member) if provider(&member.uri) != provider(&new.uri) => Err(Der::INVAL.err(format!(
+            "the engine's fabric provider is {}, the system's {}; set the same `provider`",
+            provider(&new.uri),
+            provider(&member.uri)
+        ))),
+        _ => Ok(()),
+    }
+}
+
+fn rejoin(known: &Member, mut member: Member, request: &JoinReq, moves: bool) -> Result<Member> {
+    if known.state == MemberState::AdminExcluded {
+        return Err(Der::EXCLUDED.err(format!(
+            "rank {} was excluded by an administrator; `dmg system clear-exclude` lets it join again",
+            known.rank
+        )));
+    }
+    if request.rank != u32::MAX && request.rank != known.rank {
+        return Err(Der::INVAL.err(format!(
+            "engine {} claims rank {}, but is rank {} of the system",
+            known.uuid, request.rank, known.rank
+        )));
+    }
+    if known.address != member.address && !moves {
+        return Err(Der::INVAL.err(format!(
+            "engine {} (rank {}) belongs to the server at {}, but joins from {}: was its storage copied or moved?",
+            known.uuid, known.rank, known.address, member.address
+        )));
+    }
+    member.rank = known.rank;
+    Ok(member)
+}
+
+fn first_join(state: &State, mut member: Member, request: &JoinReq, founds: bool) -> Result<Member> {
+    if let Some(twin) = predecessor(state, &member.address, &member.uri) {
+        return Err(Der::EXIST.err(format!(
+            "rank {} has the same addresses ({}, {}) but another UUID: its storage was formatted again; `dmg system stop` \
+             the engine and format it with --replace --force to take its place, or give it another port",
+            twin.rank, twin.address, twin.uri
+        )));
+    }
+    let depth = |path: &str| domains::levels(path).count();
+    if let Some(other) = state.members.values().find(|it| depth(&it.fault_domain) != depth(&member.fault_domain)) {
+        return Err(Der::INVAL.err(format!(
+            "join: fault path {:?} is not as deep as {:?} of rank {}; give all hosts the same depth",
+            member.fault_domain, other.fault_domain, other.rank
+        )));
+    }
+    member.rank = match request.rank {
+        u32::MAX if founds && request.idx == 0 && !state.members.contains_key(&0) => 0,
+        u32::MAX => state.next_rank,
+        claimed => {
+            return Err(Der::INVAL.err(format!(
+                "engine {} claims rank {claimed}, but the system doesn't know it: its storage belongs to another \
+                 system, or the system database was lost",
+                member.uuid
+            )));
+        }
+    };
+    Ok(member)
+}
+
+/// The member whose place an engine with these addresses takes. Of the fabric's it is the port that counts: hosts that are known by their
+/// names can get other addresses.
+pub(crate) fn predecessor<'a>(state: &'a State, address: &str, uri: &str) -> Option<&'a Member> {
+    let port = uri.rsplit(':').next();
+    state.members.values().find(|other| other.address == address && other.uri.rsplit(':').next() == port)
+}
+
+/// The new member in the place of the old one.
+///
+/// # Errors
+/// `EXCLUDED`: an administrator keeps that rank out.
+pub(super) fn take_place(old: &Member, new: Member) -> Result<Member> {
+    match old.state {
+        MemberState::AdminExcluded => Err(Der::EXCLUDED.err(format!(
+            "rank {} was excluded by an administrator; `dmg system clear-exclude` lets it be replaced",
+            old.rank
+        ))),
+        _ => Ok(Member { rank: old.rank, ..new }),
+    }
+}
+
+/// The group map as engines take it.
+pub fn group_map(state: &crate::system::state::State) -> GroupUpdateReq {
+    let engine = |member: &crate::system::member::Member| group_update_req::Engine {
+        rank: member.rank,
+        uri: member.uri.clone(),
+        incarnation: member.incarnation,
+    };
+    GroupUpdateReq { map_version: state.map_version, engines: state.group().map(engine).collect() }
+}

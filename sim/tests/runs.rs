@@ -1,0 +1,64 @@
+//! Some seeds of the simulator.
+
+use daos_common::pool_map::ComponentState;
+use daos_sim::client::Client;
+use daos_sim::run::tell_alone;
+use daos_sim::world::World;
+use futures_util::future::{Either, select};
+use std::pin::pin;
+use std::time::Duration;
+
+/// Aim: under faults of every kind nothing acknowledged is lost or comes back, and a seed tells the same run twice.
+#[test]
+fn stories() {
+    // The last one: a target that had been rebuilt was a source while its clock was behind its data.
+    for seed in (1..=12).chain([3068]) {
+        let outcome = tell_alone(seed, None, None).expect("a world");
+        println!("seed {seed}: {outcome:?}");
+        assert!(outcome.violations.is_empty(), "seed {seed}");
+        assert!(outcome.answered > 100 && outcome.faults > 3, "seed {seed}");
+        if seed % 4 == 0 {
+            assert_eq!(tell_alone(seed, None, None).expect("a world"), outcome, "seed {seed}");
+        }
+    }
+}
+
+/// Aim: with ranks that stay dead, all that can be whole again is, and every command of an administrator ends.
+#[test]
+fn lasting_losses() {
+    for seed in 1..=6 {
+        let outcome = daos_sim::losses::tell_alone(seed, None).expect("a world");
+        println!("seed {seed}: {outcome:?}");
+        assert!(outcome.violations.is_empty() && outcome.faults > 0, "seed {seed}");
+    }
+}
+
+/// Aim: the service of a new pool looks after its ranks from the start, not only when another replica has taken over.
+#[test]
+fn a_new_pool_goes_on_without_its_dead() {
+    daos_sim::os::enter(1);
+    let world = World::new(1, 4).expect("a world");
+    let story = async {
+        for rank in 0..4 {
+            world.start(rank).await.expect("an engine");
+        }
+        world.create_pool("tank", 4, 1).await.expect("a pool");
+        let client = Client::connect(&world, "tank", 0, ["RP_2G1", "S1"]).await.expect("a client");
+        let lost = async || {
+            let queried = client.container.pool().query(&client.context, false, Vec::new()).await.expect("a pool");
+            queried.map.count_targets(&[ComponentState::Down])
+        };
+        assert_eq!(lost().await, 0);
+        world.kill(3);
+        world.keep_down(3, true);
+        world.sleep(Duration::from_secs(8)).await;
+        assert_eq!(lost().await, 2);
+    };
+    let told = world.tell(async {
+        match select(pin!(story), pin!(world.manage())).await {
+            Either::Left((told, _)) => told,
+            Either::Right(((), _)) => panic!("nobody manages the system"),
+        }
+    });
+    told.expect("a story");
+}
