@@ -118,8 +118,8 @@ class Crate:
 def cycles(graph: dict[Module, set[Module]]) -> set[tuple[Module, ...]]:
     """The strongly connected components."""
     reach: dict[Module, set[Module]] = {}
-    for start in graph:
-        reach[start], pending = set(), list(graph[start])
+    for start, imports in graph.items():
+        reach[start], pending = set(), list(imports)
         while pending:
             module = pending.pop()
             if module not in reach[start]:

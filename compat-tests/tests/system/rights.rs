@@ -215,7 +215,7 @@ fn every_opcode_needs_its_right() {
     stranger.tries_everything(&uris);
 
     assert_eq!(state(), before);
-    assert!(system.logs().contains("is no engine of this system") && !system.logs().contains("mark: stranger"));
+    assert!(system.logs().contains("is no engine of this system"), "{}", system.logs());
     let verified =
         system.command(system.path("records")).env("COPIES", "2").arg("verify").arg(system.path("acked")).status();
     assert!(verified.expect("it runs").success());

@@ -23,7 +23,7 @@ fn check_client(incoming: &Incoming) -> Result<()> {
     };
     let count = REFUSED.fetch_add(1, Ordering::Relaxed) + 1;
     if count.is_power_of_two() {
-        tracing::warn!(
+        tracing::error!(
             "{opcode:?} from {} is refused: it is no engine of this system ({count} so far)",
             incoming.peer().uri()
         );
