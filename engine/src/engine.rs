@@ -175,6 +175,7 @@ impl Engine {
                 index,
                 clock: clock.clone(),
                 tier: tier.clone(),
+                wal_stores: None,
                 durability,
                 memory: config.storage.clone(),
                 counters: starter.counters(&name, Some(index)),

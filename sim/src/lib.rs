@@ -32,5 +32,6 @@ pub mod management;
 pub mod os;
 pub mod register;
 pub mod run;
+mod ssd;
 pub mod verdict;
 pub mod world;

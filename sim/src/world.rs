@@ -3,11 +3,13 @@
 use crate::host::Host;
 use crate::management::Management;
 use crate::os;
+use crate::ssd::Ssd;
 use daos_common::hlc::Clock;
 use daos_common::{Der, Result};
 use daos_datapath::dispatch::thread::{TargetReady, TargetSetup};
 use daos_datapath::runtime::lease::ReadLease;
 use daos_datapath::storage::directory::Storage;
+use daos_datapath::storage::media::WalStores;
 use daos_datapath::telemetry::Telemetry;
 use daos_datapath::xstream::state::Target;
 use daos_engine::dispatch::link;
@@ -67,6 +69,8 @@ struct Life {
 /// An engine's place in the system.
 struct Seat {
     directory: PathBuf,
+    /// One for each target with MD-on-SSD; none with persistent memory.
+    ssds: Vec<Ssd>,
     life: RefCell<Option<Rc<Life>>>,
     lives: Cell<u32>,
     /// Its process is stopped (SIGSTOP).
@@ -134,16 +138,33 @@ pub fn client_name(number: u32) -> String {
 }
 
 impl World {
-    /// Places for so many engines; none runs.
+    /// Places for so many engines; none runs. Under four seeds of seven they have MD-on-SSD, else persistent memory.
     ///
     /// # Errors
     /// What making files and sockets says.
     pub fn new(seed: u64, engines: u32) -> Result<World> {
+        let (delay_max, grain) = (Duration::from_millis(2), Duration::from_micros(20));
+        let world = World::on(MemoryConfig { seed, delay_max, grain, ..Default::default() }, engines)?;
+        let flush_time = |number: u64| Duration::from_micros(100 << ((seed + number) % 6));
+        Ok(if seed % 7 >= 3 { world.with_ssds(flush_time) } else { world })
+    }
+
+    /// Gives every target an SSD for its metadata, with a flush time by its number in the system.
+    #[must_use]
+    pub fn with_ssds(mut self, flush_time: impl Fn(u64) -> Duration) -> World {
+        let mut ssds = (0..).map(|number| Ssd::new(flush_time(number)));
+        self.seats.iter_mut().for_each(|seat| seat.ssds = ssds.by_ref().take(self.targets as usize).collect());
+        self
+    }
+
+    /// Places for so many engines with persistent memory, on a network of this kind.
+    ///
+    /// # Errors
+    /// As [`World::new`].
+    pub fn on(config: MemoryConfig, engines: u32) -> Result<World> {
         let folder = folder();
         let directory =
             tempfile::Builder::new().prefix(&format!("{LEFTOVER}{}-", std::process::id())).tempdir_in(folder)?;
-        let (delay_max, grain) = (Duration::from_millis(2), Duration::from_micros(20));
-        let config = MemoryConfig { seed, delay_max, grain, ..Default::default() };
         World::over(config, directory, engines, TARGETS, MANAGEMENT_REPLICAS)
     }
 
@@ -173,6 +194,7 @@ impl World {
             let ahead = Duration::from_millis(u64::from(rank) * 37 % 200);
             Ok(Seat {
                 directory,
+                ssds: Vec::new(),
                 life: RefCell::default(),
                 lives: Cell::new(0),
                 stands_still: Cell::new(false),
@@ -310,6 +332,7 @@ impl World {
                 index,
                 clock: clock.clone(),
                 tier: None,
+                wal_stores: seat.ssds.get(index as usize).map(|ssd| Box::new(ssd.clone()) as Box<dyn WalStores>),
                 durability: Durability::Power,
                 memory: seat.directory.clone(),
                 counters: Arc::new(telemetry.counters(Some(index))),

@@ -4,6 +4,9 @@
 //! is read first, unless whole rows are written. So it is one more thing that the commit has read, and one that changes in
 //! between restarts it.
 //!
+//! A plain update that begins at record 0 is mostly the first of its dkey, as in a new file. It reads nothing and presumes that the dkey
+//! is absent; the leader refuses it if not, and it is sent again the usual way.
+//!
 //! Every shard of a group gets every change: those of other columns without their data. So any whole shard knows which records
 //! there are, and single values.
 
@@ -22,7 +25,7 @@ use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, UnitOid, flags};
 use daos_erasure::{Cell, Columns, Ranges, Rows, Settled, Stripes};
 use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
-use daos_wire::tx::{ReadScope, TxWrite, with_data};
+use daos_wire::tx::{Precondition, ReadScope, TxWrite, with_data};
 use smallvec::smallvec;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -52,19 +55,25 @@ struct Reads {
     epoch: Epoch,
     version: u32,
     reads: Vec<Read>,
+    may_presume: bool,
 }
 
-/// Adds the parity of what is to be committed, and what it took to read for that.
+/// Adds the parity of what is to be committed, and what it took to read for that. If it `may_presume`, a precondition can stand in.
 ///
 /// # Errors
 /// `TX_RESTART`: the pool map has changed since the first read, or the epoch's state is no longer kept; as [`Object::fetch`].
-pub(crate) async fn complete(context: &Rc<Context>, container: &Arc<Container>, work: &mut Committing) -> Result<()> {
+pub(crate) async fn complete(
+    context: &Rc<Context>,
+    container: &Arc<Container>,
+    work: &mut Committing,
+    may_presume: bool,
+) -> Result<()> {
     let is_coded = |write: &Write| ObjectClass::from_id(write.oid.class()).is_ok_and(ObjectClass::is_erasure);
     if !work.writes.iter().any(is_coded) || planted::is(Bug::ParityNotUpdated) {
         return Ok(());
     }
     let memory: Vec<UserMemory> = work.writes.iter().map(|write| write.change.memory()).collect();
-    let mut reads = Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new() };
+    let mut reads = Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new(), may_presume };
     let mut parity = Vec::new();
     for array in arrays(container, work)? {
         Box::pin(array.parity(context, &memory, &mut reads, &mut parity)).await?;
@@ -181,7 +190,15 @@ impl Array<'_> {
             return Ok(());
         }
         let is_alone = self.is_new || planted::is(Bug::RestOfStripeForgotten);
-        let missing = if is_alone { Vec::new() } else { self.missing(stripes, &rows) };
+        let mut missing = if is_alone { Vec::new() } else { self.missing(stripes, &rows) };
+        if reads.may_presume
+            && !missing.is_empty()
+            && self.puts.iter().any(|put| put.recx.idx == 0 && put.data.is_some())
+        {
+            let scope = ReadScope::Presumed { dkey: self.dkey.into(), precondition: Precondition::Absent };
+            reads.reads.push(Read { oid: self.object.oid(), route: self.route, scope });
+            missing.clear();
+        }
         let old = if missing.is_empty() { Vec::new() } else { self.stored(context, size, &missing, reads).await? };
         let (mut columns, mut old) = (Columns::new(stripes, &rows, size), &old[..]);
         for cell in &missing {

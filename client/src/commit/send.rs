@@ -33,6 +33,7 @@ use daos_wire::{Opcode, decode, encode};
 use rustc_hash::FxHashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use uuid::Uuid;
 
 /// Commits, and gives the epoch. Targets that know the operation have carried it out.
@@ -149,7 +150,8 @@ impl Object {
             let layouts = Layouts::from_iter([(self.oid(), self.current_layout().into_owned())]);
             let mut work =
                 Committing { read_epoch: 0, read_version: 0, reads, writes, layouts, parity, waits: true, instead };
-            let outcome = match parity::complete(context, self.container(), &mut work).await {
+            let may_presume = !self.is_rewritten.load(Ordering::Relaxed);
+            let outcome = match parity::complete(context, self.container(), &mut work, may_presume).await {
                 Ok(()) => commit(context, self.container(), &mut work, &operation).await,
                 Err(error) => Err(error),
             };
@@ -157,6 +159,11 @@ impl Object {
                 Err(error) if error.code() == Der::CSUM && damaged < DAMAGED_MAX => {
                     tracing::warn!("{error}; it is sent again");
                     damaged += 1;
+                }
+                Err(error)
+                    if error.code() == Der::TX_RESTART && work.reads.iter().any(|read| read.scope.is_presumed()) =>
+                {
+                    self.is_rewritten.store(true, Ordering::Relaxed);
                 }
                 // Something in the same rows has changed in between.
                 Err(error) if error.code() == Der::TX_RESTART && restarts < RESTARTS_MAX => {
@@ -315,7 +322,7 @@ impl Transaction {
             }
             Some(container) => {
                 let operation = Operation::begin(context);
-                match parity::complete(context, &container, &mut committing).await {
+                match parity::complete(context, &container, &mut committing, false).await {
                     Ok(()) => commit(context, &container, &mut committing, &operation).await,
                     Err(error) => Err(error),
                 }

@@ -52,6 +52,8 @@ pub struct Object {
     pub(crate) ahead: Shared<Option<Box<ListedKeys>>>,
     /// It is written only if it was before, and that isn't known yet ([`Container::check_class`]).
     pub(crate) must_exist: AtomicBool,
+    /// An update has wrongly presumed that its dkey is new, so the next ones don't.
+    pub(crate) is_rewritten: AtomicBool,
 }
 
 /// A request to one shard.
@@ -102,6 +104,7 @@ impl Object {
             codec,
             ahead: Shared::new(None),
             must_exist: AtomicBool::new(false),
+            is_rewritten: AtomicBool::new(false),
         })
     }
 

@@ -3,7 +3,7 @@
 //! The simulator has the first who comes to one wait there ([`stop_at`]), does what is to happen, and lets it go on. Everything else goes
 //! on meanwhile, of the same engine, too. One fail point at a time is watched, for a thread.
 //!
-//! As [`crate::planted`], they are in the code only with the feature `planted`; else [`fail_point!`](crate::moment) is nothing at all.
+//! As [`crate::planted`], they are in the code only with the feature `planted`; else [`fail_point!`](crate::fail_point) is nothing at all.
 
 #![forbid(unsafe_code)]
 
@@ -132,7 +132,7 @@ pub fn in_small_steps() -> bool {
     crate::planted::AVAILABLE && SMALL_STEPS.get()
 }
 
-/// Comes to a fail point: waits there if that is watched, and nobody has come before. To be called by [`fail_point!`](crate::moment) alone.
+/// Comes to a fail point: waits there if that is watched, and nobody has come before. To be called by [`fail_point!`](crate::fail_point) alone.
 pub async fn pass(fail_point: FailPoint, here: Rank, with: Rank) {
     let is_meant = WATCH.with_borrow_mut(|watch| {
         if watch.fail_point != Some(fail_point) || watch.come.is_some() {
@@ -160,7 +160,7 @@ pub async fn pass(fail_point: FailPoint, here: Rank, with: Rank) {
     .await;
 }
 
-/// Comes to a [`FailPoint`](crate::Moment): which one, the engine, and the one that it works with, as far as there are any.
+/// Comes to a [`FailPoint`]: which one, the engine, and the one that it works with, as far as there are any.
 #[cfg(feature = "planted")]
 #[macro_export]
 macro_rules! fail_point {
@@ -177,7 +177,7 @@ macro_rules! fail_point {
     }};
 }
 
-/// Comes to a [`FailPoint`](crate::Moment); nothing in this build.
+/// Comes to a [`FailPoint`]; nothing in this build.
 #[cfg(not(feature = "planted"))]
 #[macro_export]
 macro_rules! fail_point {

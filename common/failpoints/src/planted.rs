@@ -59,11 +59,15 @@ pub enum Bug {
     OneFailureAtATime,
     /// Transactions read at their epoch without an uncertainty window: they miss what an engine wrote whose clock is ahead.
     NoUncertaintyWindow,
+    /// A leader that restarts with its part of a parallel commit aborts it, though it may have answered.
+    ParallelCommitAborted,
+    /// A participant drops the deferred commits that a prepare brings.
+    DeferredCommitDropped,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 25] = [
+    pub const ALL: [Bug; 27] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -89,6 +93,8 @@ impl Bug {
         Bug::SnapshotsForgotten,
         Bug::OneFailureAtATime,
         Bug::NoUncertaintyWindow,
+        Bug::ParallelCommitAborted,
+        Bug::DeferredCommitDropped,
     ];
 
     /// Moments around which a fault shows it, where chance hardly finds it; none: any run may.

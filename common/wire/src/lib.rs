@@ -124,6 +124,7 @@ opcodes! {
     TxStatus = 84, "Participant to leader, or to another: [`tx::TxStatusRequest`] → [`tx::TxStatusReply`].";
     TxKept = 85, "Participant to leader: [`tx::TxKeptRequest`] → [`tx::TxKeptReply`].";
     TxValidate = 87, "Context of a target: [`tx::TxValidateRequest`] → (). Since version 17.";
+    TxCommitted = 88, "Leader to participant: [`tx::TxCommittedRequest`] → (). Since version 19.";
     TxStage = 86, "Context of a target: [`tx::TxStageRequest`] → ().";
 }
 

@@ -37,9 +37,8 @@ impl Opcode {
             | PoolReplicas => Right::Engine,
             PoolMapPush | PoolTargetMap | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory => Right::Engine,
-            RebuildScan | RebuildPull | RebuildResends | RebuildCells | TxPrepare | TxDecide | TxStatus | TxKept => {
-                Right::Engine
-            }
+            RebuildScan | RebuildPull | RebuildResends | RebuildCells => Right::Engine,
+            TxPrepare | TxDecide | TxCommitted | TxStatus | TxKept => Right::Engine,
         }
     }
 }

@@ -30,6 +30,15 @@
 //! erasure-coded group there have to be as many as it takes to read it: with fewer nothing is written, so that those who come back
 //! are read at once, and must have all there is (`placement`).
 //!
+//! **Parallel commit.** With a WAL, prepare and decision would be two flushes in a row. So where every group survives the loss of any one
+//! participant, the leader prepares its own part while the others prepare theirs. The transaction is committed once all have, at the latest
+//! of their epochs; the leader answers then, and its decision is flushed later. A leader that restarts with such a part asks the
+//! participants and comes to the same outcome. An abort is durable at the leader before anybody hears of it.
+//!
+//! **Deferred commit.** The commit of a plain update travels with the leader's next prepare to each participant, or in a batch some
+//! milliseconds later ([`TxCommittedRequest`]). A request that meets its locks before that makes the participant ask at once. An update
+//! of three replicas so takes six messages.
+//!
 //! Engines' clocks differ by up to [`daos_common::hlc::MAX_OFFSET`], so a version that is up to that much later than a transaction's epoch
 //! may have been acknowledged before it began. A read that finds one in this *uncertainty window* is answered TX_RESTART
 //! ([`daos_common::flags::UNCERTAIN`]). And a transaction without writes has its reads checked again at its commit ([`TxValidateRequest`]):
@@ -400,6 +409,23 @@ pub struct TxPrepareRequest {
     pub participants: Vec<TxParty>,
     /// Earlier transactions of this container, committed, of which all have heard: nobody will ask for them.
     pub heard: Vec<Uuid>,
+    /// Earlier ones whose commit was deferred, with their epochs. Since version 19, as the next two.
+    pub committed: Vec<(Uuid, Epoch)>,
+    /// The leader defers telling the commit: a request that meets its locks has to ask.
+    pub is_deferred: bool,
+    /// A parallel commit: the leader has prepared too, at the epoch `attempt`.
+    pub is_parallel: bool,
+}
+
+/// Tells deferred commits that no prepare has carried.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TxCommittedRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// The transactions, with their epochs.
+    pub committed: Vec<(Uuid, Epoch)>,
 }
 
 /// How a transaction ended.
@@ -448,6 +474,9 @@ pub struct TxStatusRequest {
     /// To another participant: the version of the pool map that has lost the leader. Nothing placed by an older one is
     /// prepared from then on. 0 to the leader.
     pub lost_in: u32,
+    /// From a leader that resumes a parallel commit after its restart: its attempt, so that aborts of earlier ones no longer count.
+    /// Else 0. Since version 19.
+    pub resumed: Epoch,
 }
 
 /// Asks the leader which committed transactions it still tells others about; from a participant.

@@ -5,7 +5,6 @@ use crate::device::{Extents, FAULTY, Shared};
 use crate::memory::Buffer;
 use crate::ring::{Action, Part, RegisteredFile, Ring};
 use daos_common::{Der, Error, Result};
-use std::cell::Cell;
 use std::future::Future;
 use std::ops::Range;
 use std::rc::Rc;
@@ -27,15 +26,13 @@ struct Inner {
     extents: Arc<Extents>,
     file: RegisteredFile,
     bytes: u64,
-    /// A write has completed that waits for a flush.
-    behind: Cell<bool>,
 }
 
 impl Blob {
     pub(crate) fn new(shared: Arc<Shared>, extents: Arc<Extents>, ring: &Ring) -> Blob {
         let bytes = crate::table::clusters_of(&extents.runs) * shared.superblock.cluster_bytes;
         let file = ring.register(&shared);
-        Blob { inner: Rc::new(Inner { ring: ring.clone(), shared, extents, file, bytes, behind: Cell::new(false) }) }
+        Blob { inner: Rc::new(Inner { ring: ring.clone(), shared, extents, file, bytes }) }
     }
 
     /// Its device, and where it is there.
@@ -92,18 +89,24 @@ impl Blob {
         self.write_as(Action::WriteBehind, offset, data)
     }
 
-    /// Makes all writes durable that have completed.
+    /// Whether another blob is on the same device, so that a flush of one covers both.
+    pub fn is_beside(&self, other: &Blob) -> bool {
+        Arc::ptr_eq(&self.inner.shared, &other.inner.shared)
+    }
+
+    /// Makes all writes to its device durable that have completed.
     ///
     /// # Errors
     /// `IO`: what was written since the last flush may be lost.
     pub fn flush(&self) -> impl Future<Output = Result<()>> + 'static + use<> {
         let inner = Rc::clone(&self.inner);
         async move {
-            if !inner.behind.get() {
-                return Ok(());
+            let written = inner.shared.written_behind.load(Ordering::Acquire);
+            if inner.shared.flushed.load(Ordering::Acquire) < written {
+                inner.flush().await?;
+                inner.shared.flushed.fetch_max(written, Ordering::AcqRel);
             }
-            inner.behind.set(false);
-            inner.flush().await.inspect_err(|_| inner.behind.set(true))
+            Ok(())
         }
     }
 
@@ -135,7 +138,9 @@ impl Blob {
             }
             let written = Rc::clone(&inner).transfer(offset, data, action).await;
             // Only now: a flush that is under way does not cover it.
-            inner.behind.set(inner.behind.get() || action == Action::WriteBehind);
+            if action == Action::WriteBehind {
+                inner.shared.written_behind.fetch_add(1, Ordering::AcqRel);
+            }
             written?;
             if action == Action::Write && inner.shared.ignores_fua { Box::pin(inner.flush()).await } else { Ok(()) }
         }

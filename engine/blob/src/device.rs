@@ -12,7 +12,7 @@ use daos_common::{Der, Error, Result};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use uuid::Uuid;
 
@@ -64,6 +64,9 @@ pub(crate) struct Shared {
     pub(crate) health: Health,
     /// Parts of it are memory: a flush of the whole would write that too.
     pub(crate) is_mapped: AtomicBool,
+    /// Completed writes that need a flush, and how many of them have had one.
+    pub(crate) written_behind: AtomicU64,
+    pub(crate) flushed: AtomicU64,
     /// It is a block device, and has not refused a discard.
     pub(crate) discards: AtomicBool,
     /// A durable write needs a flush behind it.
@@ -182,12 +185,26 @@ impl Device {
             let text = format!("truncated: it has {actual} of {wanted} bytes; restore it or format it anew");
             return Err(place(Error::new(Der::DF_INVAL, text)));
         }
+        // What an earlier process wrote without a flush is about to be read, and relied on.
+        medium.sync().map_err(place)?;
         let table = read_tables(&medium, &superblock).map_err(place)?;
         let state = Mutex::new(State { table, ..State::default() });
         let (discards, all) = (AtomicBool::new(medium.is_block_device()), 0..superblock.clusters);
         let (path, health, is_mapped) = (path.to_owned(), Health::default(), AtomicBool::new(false));
         let ignores_fua = medium.ignores_fua();
-        let shared = Arc::new(Shared { ignores_fua, medium, path, superblock, health, is_mapped, discards, state });
+        let (written_behind, flushed) = (AtomicU64::new(0), AtomicU64::new(0));
+        let shared = Arc::new(Shared {
+            ignores_fua,
+            medium,
+            path,
+            superblock,
+            health,
+            is_mapped,
+            written_behind,
+            flushed,
+            discards,
+            state,
+        });
         discard::free_clusters(&shared, vec![all]);
         Ok(Device { shared })
     }

@@ -75,6 +75,9 @@ fn prepare(world: &World, handle: Uuid, tx: Uuid, leader: u32, at: (Epoch, Epoch
         attempt: at.1,
         participants: vec![TxParty { target: part.target, groups: vec![group_of(1)] }],
         heard: Vec::new(),
+        committed: Vec::new(),
+        is_deferred: false,
+        is_parallel: false,
     };
     let body = wire::encode(&request).unwrap();
     let reply = world.send(context, Opcode::TxPrepare as u16, body, &[&wire::encode(part).unwrap()])?;
@@ -87,7 +90,7 @@ fn tell(world: &World, index: u32, cont: Uuid, tx: Uuid, attempt: Epoch, outcome
 }
 
 fn ask_outcome(world: &World, index: u32, cont: Uuid, tx: Uuid) -> TxOutcome {
-    let request = TxStatusRequest { pool: POOL, cont, tx, placed_by: None, lost_in: 0 };
+    let request = TxStatusRequest { pool: POOL, cont, tx, placed_by: None, lost_in: 0, resumed: 0 };
     world.ask::<_, TxStatusReply>(1 + index as usize, Opcode::TxStatus, &request).unwrap().outcome
 }
 

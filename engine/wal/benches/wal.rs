@@ -8,7 +8,7 @@ use daos_blob::{Blob, BlobId, Device, Kind, Ring};
 use daos_common::{Iod, IodKind, ObjectId, UnitOid};
 use daos_vos::{Durability, Memory, PoolConfig, VosCont, VosPool};
 use daos_wal::checkpoint::checkpoint_bytes;
-use daos_wal::{Keeper, log_bytes};
+use daos_wal::{Devices, Keeper, log_bytes};
 use futures_util::future::{Either, select};
 use rustix::event::{PollFd, PollFlags};
 use std::cell::Cell;
@@ -89,7 +89,7 @@ fn with_loops<T>(ring: &Ring, keeper: &Keeper<Blob>, work: impl Future<Output = 
         let until = began.get() + length;
         std::future::poll_fn(move |_| if Instant::now() > until { Poll::Ready(()) } else { Poll::Pending })
     };
-    let loops = futures_util::future::join(keeper.write_log(), keeper.checkpoints(pause));
+    let loops = futures_util::future::join(keeper.write_log(|_| async {}), keeper.checkpoints(pause));
     match run(ring, select(pin!(work), pin!(loops))) {
         Either::Left((output, _)) => output,
         Either::Right(_) => panic!("the device failed"),
@@ -132,10 +132,11 @@ fn main() {
         device.blob(id, &ring).expect("a blob")
     };
     let (log, image) = (open(Kind::Log, log_bytes(ARENA)), open(Kind::Image, checkpoint_bytes(ARENA)));
+    let devices = Devices { log, image, data: None };
     let arena = memory.path().join("arena");
     let keeper = run(
         &ring,
-        Keeper::create(&config(arena.clone(), Durability::Process), &Memory::from(&*arena), log.clone(), image.clone()),
+        Keeper::create(&config(arena.clone(), Durability::Process), &Memory::from(&*arena), devices.clone()),
     );
     let keeper = keeper.expect("a store");
     let cont = keeper.vos().container(Uuid::nil(), true).expect("a container");
@@ -154,7 +155,7 @@ fn main() {
         }
         keeper.log_used()
     };
-    let mut writing = Box::pin(keeper.write_log());
+    let mut writing = Box::pin(keeper.write_log(|_| async {}));
     let mut filling = Box::pin(filling);
     let used = run(
         &ring,
@@ -166,7 +167,7 @@ fn main() {
     drop((writing, filling));
     drop((cont, keeper));
     let begin = Instant::now();
-    let keeper = run(&ring, Keeper::open(&Memory::from(&*arena), log, image)).expect("the store again");
+    let keeper = run(&ring, Keeper::open(&Memory::from(&*arena), devices)).expect("the store again");
     let (took, gib) = (begin.elapsed().as_secs_f64(), used as f64 / (1u64 << 30) as f64);
     println!("opening with {gib:.2} GiB of log: {took:.2} s, {:.2} s for each GiB", took / gib);
     drop(keeper);

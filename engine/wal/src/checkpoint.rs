@@ -30,7 +30,7 @@
 //! That costs each page a second write, in a row; sums that may be old or new would cost less and find less.
 
 use crate::media::Media;
-use crate::superblock::Superblock;
+use crate::superblock::{Superblock, VERSION};
 use crate::{BLOCK, damaged, fits, set_word, word};
 use daos_common::Result;
 use daos_vos::{Recovery, VosPool};
@@ -349,7 +349,16 @@ impl<M: Media> Checkpoint<M> {
         self.number.set(self.number.get() + 1);
         let Checkpoint { generation, arena_bytes, .. } = *self;
         let number = self.number.get();
-        self.put_superblock(&Superblock { generation, number, arena_bytes, log_bytes, tail, previous }).await
+        self.put_superblock(&Superblock {
+            version: VERSION,
+            generation,
+            number,
+            arena_bytes,
+            log_bytes,
+            tail,
+            previous,
+        })
+        .await
     }
 
     async fn put_superblock(&self, superblock: &Superblock) -> Result<()> {

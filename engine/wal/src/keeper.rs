@@ -2,8 +2,9 @@
 
 use crate::checkpoint::{Checkpoint, checkpoint_bytes};
 use crate::log::{Admission, Log};
-use crate::media::Media;
-use crate::{damaged, log};
+use crate::media::{Devices, Media};
+use crate::replay;
+use crate::superblock::VERSION;
 use daos_common::{Der, Result};
 use daos_vos::{Memory, PoolConfig, Recovery, VosPool, Wal};
 use futures_util::future::select;
@@ -20,7 +21,8 @@ const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
 /// used; without the first nothing becomes durable.
 pub struct Keeper<M: Media> {
     vos: VosPool,
-    log: Rc<Log<M>>,
+    log: Rc<Log>,
+    devices: Devices<M>,
     image: Checkpoint<M>,
 }
 
@@ -34,12 +36,12 @@ impl<M: Media> Keeper<M> {
     ///
     /// # Errors
     /// `NOSPACE`: memory or a device is too small; `IO`.
-    pub async fn create(config: &PoolConfig, memory: &Memory, log: M, image: M) -> Result<Keeper<M>> {
+    pub async fn create(config: &PoolConfig, memory: &Memory, devices: Devices<M>) -> Result<Keeper<M>> {
         let generation = Uuid::new_v4().as_u64_pair().0;
-        let log = Rc::new(Log::new(log, generation));
-        let vos = VosPool::create_with_wal(config, memory, Rc::<Log<M>>::clone(&log))?;
-        let image = Checkpoint::format(image, generation, vos.arena_bytes()).await?;
-        let keeper = Keeper { vos, log, image };
+        let log = Rc::new(Log::at(devices.log.bytes(), generation, (0, 0), 0));
+        let vos = VosPool::create_with_wal(config, memory, Rc::<Log>::clone(&log))?;
+        let image = Checkpoint::format(devices.image.clone(), generation, vos.arena_bytes()).await?;
+        let keeper = Keeper { vos, log, devices, image };
         keeper.checkpoint().await?;
         Ok(keeper)
     }
@@ -48,22 +50,21 @@ impl<M: Media> Keeper<M> {
     ///
     /// # Errors
     /// `DF_INVAL`: not a store, or damaged; `DF_INCOMPT`; `NOSPACE`: not enough `memory`; `IO`.
-    pub async fn open(memory: &Memory, log: M, image: M) -> Result<Keeper<M>> {
-        let (image, superblock, needs) = Checkpoint::open(image).await?;
-        if superblock.log_bytes != log.bytes() {
-            let (has, wanted) = (log.bytes(), superblock.log_bytes);
+    pub async fn open(memory: &Memory, devices: Devices<M>) -> Result<Keeper<M>> {
+        let (image, superblock, needs) = Checkpoint::open(devices.image.clone()).await?;
+        if superblock.log_bytes != devices.log.bytes() {
+            let (has, wanted) = (devices.log.bytes(), superblock.log_bytes);
             return Err(Der::DF_INVAL.err(format!("the metadata log has {has} bytes, not {wanted}")));
         }
         let mut rebuild = Recovery::begin(memory, superblock.arena_bytes)?;
         image.load(&mut rebuild).await?;
-        let log = log::replay(log, &superblock, |record| rebuild.replay(record)).await?;
-        if log.durable_end() < needs {
-            let end = log.durable_end();
-            return Err(damaged(format!("the log ends at {end}, but the checkpoint shows changes up to {needs}")));
+        let log = Rc::new(replay::replay(&devices, &superblock, needs, |record| rebuild.replay(record)).await?);
+        if superblock.version != VERSION {
+            // Engines of older versions would not verify the data that groups list from now on.
+            image.commit(superblock.log_bytes, superblock.tail, superblock.previous).await?;
         }
-        let log = Rc::new(log);
-        let vos = rebuild.finish(Rc::<Log<M>>::clone(&log))?;
-        Ok(Keeper { vos, log, image })
+        let vos = rebuild.finish(Rc::<Log>::clone(&log))?;
+        Ok(Keeper { vos, log, devices, image })
     }
 
     /// The store.
@@ -72,8 +73,13 @@ impl<M: Media> Keeper<M> {
     }
 
     /// Writes the log as commits come. Ends when the device fails; every wait ends with the error then.
-    pub async fn write_log(&self) {
-        self.log.write_groups().await;
+    pub async fn write_log<F: Future>(&self, sleep: impl Fn(Duration) -> F) {
+        self.log.write_groups(&self.devices, sleep).await;
+    }
+
+    /// The log, for admission, writes to the data tier, and waiting until commits are durable.
+    pub fn log(&self) -> &Rc<Log> {
+        &self.log
     }
 
     /// Writes checkpoints when the log is half full, or some time after a change. Ends when a device fails.
@@ -110,7 +116,7 @@ impl<M: Media> Keeper<M> {
     ///
     /// # Errors
     /// `NOSPACE`: there will never be that much; `IO`: a device has failed.
-    pub async fn admit(&self, bytes: u64) -> Result<Admission<M>> {
+    pub async fn admit(&self, bytes: u64) -> Result<Admission> {
         self.log.admit(bytes).await
     }
 
@@ -137,14 +143,6 @@ impl<M: Media> Keeper<M> {
     /// Whether everything committed so far is durable.
     pub fn is_settled(&self) -> bool {
         self.log.durable() >= self.log.appended()
-    }
-
-    /// Waits until so many records are durable, as `VosCont::fetch_needs` says.
-    ///
-    /// # Errors
-    /// `IO`: they may never be.
-    pub async fn wait(&self, records: u64) -> Result<()> {
-        self.log.wait(records).await
     }
 
     /// Waits until everything committed so far is durable.

@@ -18,8 +18,8 @@
 //!   says what bytes are afterwards, not how they change.
 //! - A page is never torn in the checkpoint, so that a checksum that doesn't fit always is damage ([`checkpoint`]: each step is written
 //!   beside first).
-//! - Large values are durable on the data tier before the record that names them, and what a record frees there is used again
-//!   only after it is durable (`daos_vos::Wal`).
+//! - Large values are flushed together with the record that names them, and replay drops a last group whose data is missing
+//!   (`data`). What a record frees on the data tier is used again only after it is durable (`daos_vos::Wal`).
 //!
 //! # Why it never stands still
 //! A commit takes its room in the log when it happens, and is refused (`AGAIN`) when there is none; so everything committed
@@ -33,16 +33,18 @@
 #![deny(unsafe_code)]
 
 pub mod checkpoint;
+mod data;
 mod keeper;
 pub mod log;
 mod media;
+mod replay;
 mod superblock;
 #[cfg(test)]
 mod tests;
 
 pub use keeper::Keeper;
-pub use log::{Admission, log_bytes};
-pub use media::Media;
+pub use log::{Admission, Log, log_bytes};
+pub use media::{Devices, Media};
 
 /// Bytes of a block: the unit of the devices, and of the arena's pages.
 pub const BLOCK: u64 = daos_vos::PAGE_BYTES;

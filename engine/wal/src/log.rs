@@ -12,36 +12,38 @@
 //! | 40 | 8 | sum (offset 56) of the group before |
 //! | 48 | 8 | XXH3-64 of all behind the header |
 //! | 56 | 8 | XXH3-64 of the 56 bytes before: the group's sum |
-//! | 64 | ... | records, each with its bytes (8) in front; zeros to the end of the block |
+//! | 64 | ... | records, each with its bytes (8) in front; writes to the data tier (`data`); zeros to the end of the block |
 //!
-//! # What is told apart
-//! The next group is written only when the last is durable. So a *torn* group is the last one, and its checksum says so; a
-//! *stale* one, of an earlier round or of a store that had the space before, has another position or generation; one that a
-//! device brought out of *order* doesn't continue the chain. Replay ends at the first that isn't good. If a good one
-//! follows it, that is no end but damage, and is reported; only damage to the very last group can't be told from a crash while
-//! it was written.
+//! A group is written when somebody waits for one of its records, or after [`LINGER`]. So records that nobody waits for, such as the
+//! outcome of a transaction, share the flush of the next update instead of delaying it.
 
-use crate::superblock::Superblock;
-use crate::{BLOCK, Media, damaged, fits, set_word, word};
+use crate::data::{DataWrite, DataWrites};
+use crate::media::Devices;
+use crate::{BLOCK, Media, set_word};
 use daos_common::{Der, Error, Result};
 use daos_vos::Wal;
-use futures_util::future::join;
+use futures_util::future::{join, select};
 use std::cell::RefCell;
 use std::future::poll_fn;
+use std::ops::Range;
+use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
-const MAGIC: u64 = u64::from_le_bytes(*b"DAOSMDLG");
-const HEADER: usize = 64;
+pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"DAOSMDLG");
+pub(crate) const HEADER: usize = 64;
 /// Bytes in front of a record.
-const RECORD_HEAD: usize = 8;
+pub(crate) const RECORD_HEAD: usize = 8;
 /// Memory of a written group that is kept for the next.
 const KEPT_BYTES: usize = 4 << 20;
-/// Bytes read at once in a replay.
-const WINDOW_BYTES: u64 = 4 << 20;
-/// How far behind the end of a log a good group is looked for.
-const SCAN_BYTES: u64 = 16 << 20;
+/// Longest time for which records stay unwritten while nobody waits for them.
+pub const LINGER: Duration = Duration::from_millis(5);
+/// A group of this size is written at once.
+const EAGER_BYTES: usize = 256 << 10;
+/// Room that every group leaves: for its list of data, and for an empty group behind it.
+const RESERVE_BYTES: u64 = 2 * BLOCK;
 /// What a change may take besides its data: the nodes of its trees, its keys.
 const OVERHEAD_BYTES: u64 = 32 << 10;
 
@@ -51,8 +53,7 @@ pub fn log_bytes(arena_bytes: u64) -> u64 {
 }
 
 /// The log of one store.
-pub struct Log<M: Media> {
-    media: M,
+pub struct Log {
     generation: u64,
     bytes: u64,
     state: RefCell<State>,
@@ -74,6 +75,11 @@ struct State {
     spare: Vec<u8>,
     appended: u64,
     durable: u64,
+    /// So many records are waited for.
+    wanted: u64,
+    data: DataWrites,
+    /// Somebody waits to reuse space that the last group lists.
+    is_data_wanted: bool,
     /// End of the last durable group.
     durable_end: u64,
     /// Bytes that are promised to changes under way.
@@ -109,6 +115,9 @@ impl State {
             spare: vec![0; HEADER],
             appended: 0,
             durable: 0,
+            wanted: 0,
+            data: DataWrites::default(),
+            is_data_wanted: false,
             durable_end: head,
             promised: 0,
             failed: None,
@@ -130,12 +139,20 @@ impl State {
         self.head - self.tail + gathered
     }
 
-    /// Closes the group that is gathered: its position and bytes.
-    fn close_group(&mut self, generation: u64) -> (u64, Vec<u8>) {
+    /// Whether a group has to be written now, even an empty one.
+    fn is_urgent(&self) -> bool {
+        self.wanted > self.durable
+            || self.gathered.len() >= EAGER_BYTES
+            || (self.is_data_wanted && self.data.is_pinned())
+    }
+
+    /// Closes the group that is gathered: its position, its bytes, and whether it lists data.
+    fn close_group(&mut self, generation: u64) -> (u64, Vec<u8>, bool) {
         let next = std::mem::take(&mut self.spare);
         let mut group = std::mem::replace(&mut self.gathered, next);
         self.gathered.clear();
         self.gathered.resize(HEADER, 0);
+        let has_data = self.records > 0 && self.data.list_in(&mut group);
         group.resize(whole_blocks(group.len()) as usize, 0);
         let body_sum = xxh3_64(&group[HEADER..]);
         let records = std::mem::take(&mut self.records);
@@ -147,16 +164,16 @@ impl State {
         set_word(&mut group, HEADER - 8, self.previous);
         let position = self.head;
         self.head += group.len() as u64;
-        (position, group)
+        (position, group, has_data)
     }
 }
 
-impl<M: Media> Wal for Log<M> {
+impl Wal for Log {
     fn append(&self, changes: [&[u8]; 2]) -> Result<()> {
         let len = changes[0].len() + changes[1].len();
         let mut state = self.state.borrow_mut();
         state.check()?;
-        let needed = whole_blocks(state.gathered.len() + RECORD_HEAD + len);
+        let needed = whole_blocks(state.gathered.len() + RECORD_HEAD + len) + RESERVE_BYTES;
         if state.head - state.tail + needed > self.bytes {
             let used = state.head - state.tail;
             drop(state);
@@ -189,15 +206,11 @@ impl<M: Media> Wal for Log<M> {
     }
 }
 
-impl<M: Media> Log<M> {
-    /// A new log on a device that may hold anything.
-    pub(crate) fn new(media: M, generation: u64) -> Log<M> {
-        Log::at(media, generation, State::new(0, 0, 0))
-    }
-
-    fn at(media: M, generation: u64, state: State) -> Log<M> {
-        let bytes = media.bytes() / BLOCK * BLOCK;
-        Log { media, generation, bytes, state: RefCell::new(state), turn: futures_util::lock::Mutex::new(()) }
+impl Log {
+    /// A log of `bytes` on a device, of which `used` has to be kept; `previous` is the sum of the last group.
+    pub(crate) fn at(bytes: u64, generation: u64, used: (u64, u64), previous: u64) -> Log {
+        let state = RefCell::new(State::new(used.0, used.1, previous));
+        Log { generation, bytes: bytes / BLOCK * BLOCK, state, turn: futures_util::lock::Mutex::new(()) }
     }
 
     /// Its size.
@@ -205,43 +218,51 @@ impl<M: Media> Log<M> {
         self.bytes
     }
 
-    /// Writes groups as records come, until the device fails.
-    pub(crate) async fn write_groups(&self) {
+    /// Writes groups as records come, until a device fails.
+    pub(crate) async fn write_groups<M: Media, F: Future>(&self, devices: &Devices<M>, sleep: impl Fn(Duration) -> F) {
         loop {
-            poll_fn(|context| self.poll_gathered(context)).await;
-            if let Err(error) = self.write_group().await {
+            poll_fn(|context| self.poll_until(context, |state| state.records > 0 || state.is_urgent())).await;
+            if !self.state.borrow().is_urgent() {
+                select(poll_fn(|context| self.poll_until(context, State::is_urgent)), pin!(sleep(LINGER))).await;
+            }
+            if self.state.borrow().failed.is_some() {
+                return;
+            }
+            if let Err(error) = self.write_group(devices).await {
                 return self.fail(error.at("metadata log"));
             }
         }
     }
 
-    fn poll_gathered(&self, context: &mut Context<'_>) -> Poll<()> {
+    fn poll_until(&self, context: &mut Context<'_>, holds: impl Fn(&State) -> bool) -> Poll<()> {
         let mut state = self.state.borrow_mut();
-        if state.records > 0 && state.failed.is_none() {
+        if holds(&state) {
             return Poll::Ready(());
         }
         state.writer = Some(context.waker().clone());
         Poll::Pending
     }
 
-    async fn write_group(&self) -> Result<()> {
-        let (position, group, appended) = {
-            let mut state = self.state.borrow_mut();
-            let (position, group) = state.close_group(self.generation);
-            (position, group, state.appended)
-        };
-        let at = position % self.bytes;
-        let (front, rest) = group.split_at(group.len().min((self.bytes - at) as usize));
-        match rest {
-            [] => self.put(at, front).await?,
-            rest => {
-                let (one, two) = join(self.put(at, front), self.put(0, rest)).await;
-                one.and(two)?;
+    /// Writes the group that is gathered, and makes the data that it lists durable with it.
+    pub(crate) async fn write_group<M: Media>(&self, devices: &Devices<M>) -> Result<()> {
+        let (position, group, has_data) = self.state.borrow_mut().close_group(self.generation);
+        let (appended, log) = (self.appended(), &devices.log);
+        match devices.data.as_ref().filter(|_| has_data) {
+            None => self.put(log, position, &group, true).await?,
+            Some(data) if log.is_beside(data) => {
+                self.put(log, position, &group, false).await?;
+                log.flush().await?;
+            }
+            Some(data) => {
+                let (written, flushed) = join(self.put(log, position, &group, true), data.flush()).await;
+                written.and(flushed)?;
             }
         }
         let mut state = self.state.borrow_mut();
         state.durable = appended;
         state.durable_end = position + group.len() as u64;
+        state.data.advance();
+        state.is_data_wanted = false;
         if group.capacity() <= KEPT_BYTES {
             state.spare = group;
         }
@@ -251,10 +272,52 @@ impl<M: Media> Log<M> {
         Ok(())
     }
 
-    async fn put(&self, at: u64, bytes: &[u8]) -> Result<()> {
-        let mut buffer = self.media.buffer(bytes.len());
-        buffer.copy_from_slice(bytes);
-        self.media.write(at, buffer).await
+    /// Writes a group, which may wrap around the end of the ring.
+    async fn put(&self, media: &impl Media, position: u64, group: &[u8], is_durable: bool) -> Result<()> {
+        let put = async |at: u64, bytes: &[u8]| {
+            let mut buffer = media.buffer(bytes.len());
+            buffer.copy_from_slice(bytes);
+            if is_durable { media.write(at, buffer).await } else { media.write_behind(at, buffer).await }
+        };
+        let at = position % self.bytes;
+        match group.split_at(group.len().min((self.bytes - at) as usize)) {
+            (front, []) => put(at, front).await,
+            (front, rest) => {
+                let (one, two) = join(put(at, front), put(0, rest)).await;
+                one.and(two)
+            }
+        }
+    }
+
+    /// Writes to reserved space of the store's data tier. It is durable with the next record that is appended.
+    ///
+    /// # Errors
+    /// `IO`; what the device says.
+    pub async fn write_data<M: Media>(&self, data: &M, offset: u64, bytes: M::Buffer) -> Result<()> {
+        let write = DataWrite::of(offset, &bytes);
+        self.release_data(&[write.range()]).await?;
+        data.write_behind(offset, bytes).await?;
+        let is_listed = self.state.borrow_mut().data.add(write);
+        if is_listed { Ok(()) } else { data.flush().await }
+    }
+
+    /// Waits until no replay would verify these ranges of the data tier, so that they can be overwritten or discarded.
+    ///
+    /// # Errors
+    /// `IO`: the log has failed.
+    pub async fn release_data(&self, ranges: &[Range<u64>]) -> Result<()> {
+        poll_fn(|context| {
+            let mut state = self.state.borrow_mut();
+            state.check()?;
+            if state.data.release(ranges) {
+                return Poll::Ready(Ok(()));
+            }
+            state.is_data_wanted = true;
+            state.waiting.push((0, context.waker().clone()));
+            state.writer.take().into_iter().for_each(Waker::wake);
+            Poll::Pending
+        })
+        .await
     }
 
     /// Ends the log's life: every change and every wait fails from here on.
@@ -268,11 +331,27 @@ impl<M: Media> Log<M> {
         waiting.into_iter().map(|(_, waker)| waker).chain(room).for_each(Waker::wake);
     }
 
-    /// Waits until so many records are durable.
+    /// Waits until so many records are durable, and has them written now.
     ///
     /// # Errors
     /// `IO`: they may never be.
-    pub(crate) async fn wait(&self, records: u64) -> Result<()> {
+    pub async fn wait(&self, records: u64) -> Result<()> {
+        {
+            let mut state = self.state.borrow_mut();
+            if state.durable >= records {
+                return Ok(());
+            }
+            state.wanted = state.wanted.max(records);
+            state.writer.take().into_iter().for_each(Waker::wake);
+        }
+        self.wait_lazily(records).await
+    }
+
+    /// As [`Log::wait`], but they are written with the next ones that are waited for, or after [`LINGER`].
+    ///
+    /// # Errors
+    /// As [`Log::wait`].
+    pub async fn wait_lazily(&self, records: u64) -> Result<()> {
         poll_fn(|context| {
             let mut state = self.state.borrow_mut();
             if state.durable >= records {
@@ -338,7 +417,7 @@ impl<M: Media> Log<M> {
     ///
     /// # Errors
     /// `NOSPACE`: the log will never have that much; `IO`: it has failed.
-    pub(crate) async fn admit(self: &Rc<Self>, bytes: u64) -> Result<Admission<M>> {
+    pub async fn admit(self: &Rc<Self>, bytes: u64) -> Result<Admission> {
         // The last quarter is for changes that ask for nothing: merging, freeing, transactions that are decided.
         let limit = self.bytes / 4 * 3;
         let bytes = bytes.saturating_add(OVERHEAD_BYTES);
@@ -370,12 +449,12 @@ impl<M: Media> Log<M> {
 }
 
 /// Room in the log for a change that is under way.
-pub struct Admission<M: Media> {
-    log: Rc<Log<M>>,
+pub struct Admission {
+    log: Rc<Log>,
     bytes: u64,
 }
 
-impl<M: Media> Drop for Admission<M> {
+impl Drop for Admission {
     fn drop(&mut self) {
         let mut state = self.log.state.borrow_mut();
         state.promised -= self.bytes;
@@ -383,137 +462,4 @@ impl<M: Media> Drop for Admission<M> {
         drop(state);
         room.into_iter().for_each(Waker::wake);
     }
-}
-
-/// A decoded header.
-#[derive(Clone, Copy)]
-struct Header {
-    position: u64,
-    bytes: u64,
-    records: u64,
-    previous: u64,
-    body_sum: u64,
-    sum: u64,
-}
-
-impl Header {
-    fn decode(block: &[u8], generation: u64) -> Option<Header> {
-        let sum = xxh3_64(block.get(..HEADER - 8)?);
-        let sound = word(block, 0) == MAGIC && word(block, 8) == generation && fits(word(block, HEADER - 8), sum);
-        let [position, bytes, records, previous, body_sum] = [16, 24, 32, 40, 48].map(|at| word(block, at));
-        (sound && bytes >= BLOCK && bytes.is_multiple_of(BLOCK)).then_some(Header {
-            position,
-            bytes,
-            records,
-            previous,
-            body_sum,
-            sum,
-        })
-    }
-}
-
-/// Reads the ring in large pieces.
-struct Reader<'a, M> {
-    media: &'a M,
-    ring: u64,
-    generation: u64,
-    start: u64,
-    window: Vec<u8>,
-}
-
-impl<M: Media> Reader<'_, M> {
-    /// `len` bytes at a position.
-    async fn bytes(&mut self, position: u64, len: u64) -> Result<&[u8]> {
-        let covered = position >= self.start && position + len <= self.start + self.window.len() as u64;
-        if !covered {
-            self.window.clear();
-            self.start = position;
-            let wanted = len.max(WINDOW_BYTES).min(self.ring);
-            while (self.window.len() as u64) < wanted {
-                let at = (position + self.window.len() as u64) % self.ring;
-                let part = (wanted - self.window.len() as u64).min(self.ring - at).min(WINDOW_BYTES);
-                self.window.extend_from_slice(&self.media.read(at, part as usize).await?);
-            }
-        }
-        let at = (position - self.start) as usize;
-        self.window.get(at..at + len as usize).ok_or_else(|| damaged("a group that is larger than the log"))
-    }
-
-    async fn header(&mut self, position: u64) -> Result<Option<Header>> {
-        let generation = self.generation;
-        let block = self.bytes(position, BLOCK).await?;
-        Ok(Header::decode(block, generation).filter(|header| header.position == position))
-    }
-
-    /// That no good group follows the end of the log, where `broken` may be.
-    async fn check_end(&mut self, end: u64, tail: u64, broken: Option<Header>) -> Result<()> {
-        let limit = tail + self.ring;
-        let mut at = end + BLOCK;
-        let mut found = match broken {
-            Some(header) if end + header.bytes < limit => {
-                self.header(end + header.bytes).await?.filter(|next| next.previous == header.sum)
-            }
-            _ => None,
-        };
-        while found.is_none() && at < limit.min(end + SCAN_BYTES) {
-            found = self.header(at).await?;
-            at += BLOCK;
-        }
-        match found {
-            None => Ok(()),
-            Some(header) => Err(damaged(format!(
-                "the log can't be read at position {end}, and goes on at {} with {} records",
-                header.position, header.records
-            ))),
-        }
-    }
-}
-
-/// Shows every record of a log in order, and opens it for more.
-///
-/// # Errors
-/// `IO`; `DF_INVAL`: it is damaged in the middle; what `apply` says.
-pub(crate) async fn replay<M: Media>(
-    media: M,
-    superblock: &Superblock,
-    mut apply: impl FnMut(&[u8]) -> Result<()>,
-) -> Result<Log<M>> {
-    let Superblock { generation, log_bytes: ring, tail, previous, .. } = *superblock;
-    if !tail.is_multiple_of(BLOCK) || tail > u64::MAX / 2 {
-        return Err(damaged(format!("replay can't begin at position {tail} of the log")));
-    }
-    let mut reader = Reader { media: &media, ring, generation, start: 0, window: Vec::new() };
-    let (mut position, mut previous, mut records) = (tail, previous, 0);
-    let broken = loop {
-        if position - tail == ring {
-            break None;
-        }
-        let room = ring - (position - tail);
-        let follows = |header: &Header| header.previous == previous && header.bytes <= room;
-        let Some(header) = reader.header(position).await?.filter(follows) else { break None };
-        let body = &reader.bytes(position, header.bytes).await?[HEADER..];
-        if !fits(header.body_sum, xxh3_64(body)) {
-            break Some(header);
-        }
-        each_record(body, header.records, &mut apply)?;
-        position += header.bytes;
-        previous = header.sum;
-        records += header.records;
-    };
-    reader.check_end(position, tail, broken).await?;
-    if records > 0 {
-        tracing::info!(records, bytes = position - tail, "replayed the metadata log of a store");
-    }
-    Ok(Log::at(media, generation, State::new(tail, position, previous)))
-}
-
-fn each_record(mut body: &[u8], records: u64, apply: &mut impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
-    for _ in 0..records {
-        let len = usize::try_from(word(body, 0)).unwrap_or(usize::MAX);
-        let cut = || damaged("a record ends outside of its group");
-        let record = body.get(RECORD_HEAD..).and_then(|rest| rest.get(..len)).ok_or_else(cut)?;
-        apply(record)?;
-        body = &body[RECORD_HEAD + len..];
-    }
-    Ok(())
 }

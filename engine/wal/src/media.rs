@@ -5,6 +5,17 @@ use daos_common::Result;
 use std::future::Future;
 use std::ops::DerefMut;
 
+/// Where one store is kept.
+#[derive(Clone)]
+pub struct Devices<M> {
+    /// The WAL.
+    pub log: M,
+    /// The checkpoint.
+    pub image: M,
+    /// The data tier, if the store has one.
+    pub data: Option<M>,
+}
+
 /// A range of a device. Offsets and lengths are multiples of 4096. Cheap to clone.
 pub trait Media: Clone + 'static {
     /// Memory that the device can read and write.
@@ -39,6 +50,9 @@ pub trait Media: Clone + 'static {
     /// # Errors
     /// `IO`.
     fn flush(&self) -> impl Future<Output = Result<()>>;
+
+    /// Whether a flush of this range covers the other too.
+    fn is_beside(&self, other: &Self) -> bool;
 }
 
 impl Media for Blob {
@@ -67,5 +81,9 @@ impl Media for Blob {
 
     fn flush(&self) -> impl Future<Output = Result<()>> {
         Blob::flush(self)
+    }
+
+    fn is_beside(&self, other: &Blob) -> bool {
+        Blob::is_beside(self, other)
     }
 }

@@ -3,7 +3,7 @@
 //! | offset | size | field |
 //! |---|---|---|
 //! | 0 | 8 | magic `DAOSMDSB` |
-//! | 8 | 8 | version of the format, 1 |
+//! | 8 | 8 | version of the format: 2; 1 has no lists of data in the log, and becomes 2 when it is opened |
 //! | 16 | 8 | generation: a random number that every part of image and log carries |
 //! | 24 | 8 | number of the superblock |
 //! | 32 | 8 | bytes of the arena |
@@ -21,12 +21,13 @@ use daos_common::{Der, Result};
 use xxhash_rust::xxh3::xxh3_64;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"DAOSMDSB");
-const VERSION: u64 = 1;
+pub(crate) const VERSION: u64 = 2;
 const CHECKED: usize = 64;
 
 /// A decoded superblock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Superblock {
+    pub(crate) version: u64,
     pub(crate) generation: u64,
     pub(crate) number: u64,
     pub(crate) arena_bytes: u64,
@@ -39,8 +40,8 @@ impl Superblock {
     /// Writes it into a block.
     pub(crate) fn encode(&self, block: &mut [u8]) {
         block.fill(0);
-        let Superblock { generation, number, arena_bytes, log_bytes, tail, previous } = *self;
-        let words = [MAGIC, VERSION, generation, number, arena_bytes, log_bytes, tail, previous];
+        let Superblock { version, generation, number, arena_bytes, log_bytes, tail, previous } = *self;
+        let words = [MAGIC, version, generation, number, arena_bytes, log_bytes, tail, previous];
         for (index, value) in words.into_iter().enumerate() {
             set_word(block, index * 8, value);
         }
@@ -59,13 +60,13 @@ impl Superblock {
         if block.len() < CHECKED + 8 || !fits(word(block, CHECKED), xxh3_64(&block[..CHECKED])) {
             return Err(damaged("the superblock's checksum is wrong"));
         }
-        if word(block, 8) != VERSION {
-            let found = word(block, 8);
-            return Err(Der::DF_INCOMPT.err(format!("metadata of version {found}; this engine reads {VERSION}")));
+        let version = word(block, 8);
+        if !(1..=VERSION).contains(&version) {
+            return Err(Der::DF_INCOMPT.err(format!("metadata of version {version}; this engine reads 1 to {VERSION}")));
         }
         let [generation, number, arena_bytes, log_bytes, tail, previous] =
             [16, 24, 32, 40, 48, 56].map(|at| word(block, at));
-        Ok(Superblock { generation, number, arena_bytes, log_bytes, tail, previous })
+        Ok(Superblock { version, generation, number, arena_bytes, log_bytes, tail, previous })
     }
 }
 
@@ -76,7 +77,15 @@ mod tests {
     /// Aim: a superblock survives the device, and no damaged byte passes.
     #[test]
     fn round_trip() {
-        let one = Superblock { generation: 1, number: 2, arena_bytes: 3, log_bytes: 4, tail: 5, previous: 6 };
+        let one = Superblock {
+            version: VERSION,
+            generation: 1,
+            number: 2,
+            arena_bytes: 3,
+            log_bytes: 4,
+            tail: 5,
+            previous: 6,
+        };
         let mut block = vec![7u8; 4096];
         one.encode(&mut block);
         assert_eq!(Superblock::decode(&block).unwrap(), one);

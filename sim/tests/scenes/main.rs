@@ -1,5 +1,6 @@
 //! Runs that are written by hand, each in a simulated system of its own.
 
+mod commits;
 mod management;
 mod reading;
 mod rebuild;
@@ -20,9 +21,15 @@ struct Scene {
 impl Scene {
     /// Sets a world with so many ranks up, some with the replicas of the pool's service, and tells a run in it about objects of a class.
     fn play(ranks: u32, replicas: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
+        Scene::play_in(|| World::new(1, ranks).expect("a world"), replicas, class, story);
+    }
+
+    /// As [`Scene::play`], in a world of the caller's.
+    fn play_in(world: impl FnOnce() -> World, replicas: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
         tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
         daos_sim::os::enter(1);
-        let world = World::new(1, ranks).expect("a world");
+        let world = world();
+        let ranks = world.engines();
         let client = world.tell(async {
             for rank in 0..ranks {
                 world.start(rank).await.expect("an engine");

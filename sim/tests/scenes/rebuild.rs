@@ -12,7 +12,7 @@ use std::time::Duration;
 
 impl Scene {
     /// Waits until so many targets are in a state.
-    async fn until(&self, targets: usize, state: ComponentState) {
+    pub async fn until(&self, targets: usize, state: ComponentState) {
         loop {
             let queried = self.client.container.pool().query(&self.client.context, false, Vec::new()).await;
             if queried.expect("a pool").map.count_targets(&[state]) == targets {
@@ -29,7 +29,7 @@ impl Scene {
         self.until(2, ComponentState::Down).await;
     }
 
-    fn open(&self, number: u64) -> Result<Arc<Object>> {
+    pub fn open(&self, number: u64) -> Result<Arc<Object>> {
         let (container, class) = (&self.client.container, ObjectClass::from_name(self.class)?);
         let oid = container.generate_oid(ObjectId { lo: 100 + number, hi: 0 }, 0, class.id(), 0)?;
         Object::open(container, oid, OPEN_RW)

@@ -39,7 +39,7 @@ impl Scene {
         queried.unwrap().space.unwrap().sum[0].free
     }
 
-    async fn time(&self, work: impl Future) -> Duration {
+    pub async fn time(&self, work: impl Future) -> Duration {
         let began = self.world.network.elapsed();
         work.await;
         self.world.network.elapsed() - began

@@ -34,6 +34,9 @@ async fn discard_batch(shard: &Weak<PoolShard>, runtime: &Runtime) -> Option<()>
     let store = shard.store().ok()?;
     // The space returns to the allocator after the discard has ended, also when this task is dropped.
     let trim = store.vos.trim()?;
+    if let Some(kept) = &store.kept {
+        kept.log.release_data(trim.ranges()).await.ok()?;
+    }
     let discarding = store.blob.as_ref()?.discard(trim.ranges().to_vec());
     while !discarding.is_finished() {
         runtime.sleep(POLL).await;

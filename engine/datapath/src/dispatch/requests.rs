@@ -71,6 +71,7 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             | Opcode::TxCommit
             | Opcode::TxPrepare
             | Opcode::TxDecide
+            | Opcode::TxCommitted
             | Opcode::TxStatus
             | Opcode::TxKept),
         ) => {

@@ -2,13 +2,14 @@
 
 use super::requests::accept;
 use crate::background::aggregation;
+use crate::dtx::deferred;
 use crate::rebuild::pull;
 use crate::runtime::admission::Admission;
 use crate::runtime::lease::ReadLease;
 use crate::runtime::mailbox::{Inbox, Remote, mailbox};
 use crate::runtime::slots;
 use crate::shard::table::Shards;
-use crate::storage::media::Media;
+use crate::storage::media::{Media, WalStores};
 use crate::storage::tier::Tiers;
 use crate::telemetry::Counters;
 use crate::xstream::count_cache::Counts;
@@ -48,6 +49,8 @@ pub struct TargetSetup {
     pub clock: Arc<Clock>,
     /// The block tiers.
     pub tier: Option<Arc<Tiers>>,
+    /// Devices for MD-on-SSD in their place.
+    pub wal_stores: Option<Box<dyn WalStores>>,
     /// What commits survive.
     pub durability: Durability,
     /// The memory tier's directory.
@@ -109,6 +112,8 @@ pub fn run(setup: TargetSetup, fabric: &FabricConfig, ready: &SyncSender<Result<
         let _ = stopped.await;
         drop(serving);
         target.drain().await;
+        // Replicas would hold the keys of the last updates until this engine is back.
+        target.runtime.sleep(deferred::DELAY_MAX + daos_wal::log::LINGER).await;
     });
     target.close();
     Ok(())
@@ -172,7 +177,14 @@ fn open(setup: TargetSetup, endpoint: Endpoint) -> Result<Parts> {
         leading: slots::Slots::default(),
         rank: Cell::new(Rank::NONE),
         load: Load::new(IN_FLIGHT_REQUESTS, &runtime),
-        media: Media::new(setup.index, &runtime, setup.tier.zip(ring), setup.durability, setup.memory),
+        media: Media::new(
+            setup.index,
+            &runtime,
+            setup.tier.zip(ring),
+            setup.wal_stores,
+            setup.durability,
+            setup.memory,
+        ),
         shards: Shards::new(setup.index),
         lease: setup.lease,
         on_new_map: pull::on_new_map,

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 /// What a task in the background goes back to after each pause: nothing, once the pool shard is closed, the container
 /// destroyed or the engine stopping.
+#[derive(Clone)]
 pub(crate) struct Anchor {
     target: Weak<Target>,
     pub(crate) shard: Weak<PoolShard>,
@@ -27,6 +28,14 @@ impl Anchor {
     pub(crate) fn all(&self) -> Option<(Rc<Target>, Rc<PoolShard>, Opened)> {
         let (target, opened) = self.here()?;
         Some((target, self.shard.upgrade()?, opened))
+    }
+
+    /// Waits, without causing a flush, until this target's decisions so far are durable; `false` if they may never be. Before that a
+    /// restart would have to ask the participants, so they must not forget.
+    pub(crate) async fn settled(&self) -> bool {
+        let Some(shard) = self.shard.upgrade() else { return false };
+        let Ok(store) = shard.store() else { return false };
+        store.settled_lazily().await.is_ok()
     }
 
     pub(crate) fn pool(&self) -> Option<Uuid> {

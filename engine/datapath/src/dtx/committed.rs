@@ -5,7 +5,7 @@
 //! A participant asks about those that aren't named soon ([`TxKeptRequest`]), and takes over the telling if the leader is lost.
 
 use super::anchor::Anchor;
-use super::leader::{News, deliver};
+use super::outcome::{News, deliver};
 use super::resync::has_lost;
 use crate::shard::committed::forget;
 use crate::shard::pool_shard::{Opened, PoolShard};
@@ -13,7 +13,6 @@ use crate::shard::transactions::Transactions;
 use crate::xstream::state::Target;
 use daos_common::{Epoch, Result};
 use daos_fabric::Incoming;
-use daos_vos::TxState;
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::tx::{TxKeptReply, TxKeptRequest, TxOutcome, TxTarget};
@@ -65,7 +64,9 @@ async fn ask_leaders(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, ope
     for (tx, followed) in orphans {
         opened.dtx.committed.followed.borrow_mut().remove(&tx);
         let own = target.address();
-        let others = followed.participants.iter().copied().filter(|other| *other != own).collect();
+        let others = followed.participants.iter().copied().filter(|other| *other != own);
+        // The leader of a parallel commit may have lost its decision.
+        let others = others.chain([followed.leader]).collect();
         let (outcome, found_at) = (TxOutcome::Committed(followed.epoch), target.clock.now());
         let news = News { tx, attempt: Epoch::MAX, outcome, found_at };
         deliver(target, shard, cont, news, others);
@@ -95,7 +96,8 @@ pub fn kept(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
             let mut failed = None;
             let over = opened.dtx.committed.over.borrow();
             txs.retain(|tx| match opened.vos.dtx().outcome(*tx) {
-                Ok(entry) => entry.is_some_and(|entry| entry.state == TxState::Committed) && !over.contains(tx),
+                // A prepared one may be a parallel commit that this target resumes.
+                Ok(entry) => entry.is_some() && !over.contains(tx),
                 Err(error) => {
                     failed = Some(error);
                     true

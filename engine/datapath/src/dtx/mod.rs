@@ -1,6 +1,7 @@
 //! Distributed transactions (DTX) on this target, as the leader of some and a participant in others.
 //!
 //! `daos_wire::tx` has the protocol, and VOS keeps what must survive a crash. Here are two-phase commit ([`leader`], [`participant`]),
+//! telling and asking for outcomes (`outcome`, [`deferred`], `status`), a leader's restart in a parallel commit (`resume`),
 //! large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the committed-DTX table (`committed`), and
 //! recovery after a restart ([`recovery`]).
 //!
@@ -17,15 +18,19 @@
 
 pub mod anchor;
 pub(crate) mod committed;
+pub mod deferred;
 pub mod leader;
 pub(crate) mod out_of_line;
+mod outcome;
 pub mod participant;
 pub mod recovery;
+pub(crate) mod resume;
 pub(crate) mod resync;
 pub mod session;
 mod staging;
+mod status;
 
-use crate::io::reply::{answer, fail, reply};
+use crate::io::reply::{Answer, answer, fail, reply};
 use crate::xstream::state::Target;
 use daos_common::{Der, Result};
 use daos_fabric::Incoming;
@@ -39,20 +44,24 @@ pub use out_of_line::move_out_of_line;
 /// Serves a message about transactions.
 pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
     let outcome = match opcode {
-        Opcode::TxEpoch => epoch(target, &incoming).await,
+        Opcode::TxEpoch => epoch(target, &incoming).await.map(Answer::Settled),
         Opcode::TxStage => {
             let outcome = Box::pin(staging::stage(target, &incoming)).await;
             // It tells of nothing that has to be durable.
             return reply(target, incoming, outcome);
         }
         Opcode::TxCommit => leader::commit(target, &incoming).await,
-        Opcode::TxStatus => leader::status(target, &incoming).await,
-        Opcode::TxKept => committed::kept(target, &incoming),
-        Opcode::TxPrepare => participant::prepare(target, &incoming).await,
+        Opcode::TxStatus => status::status(target, &incoming).await,
+        Opcode::TxKept => committed::kept(target, &incoming).map(Answer::Settled),
+        Opcode::TxPrepare => participant::prepare(target, &incoming).await.map(Answer::Settled),
+        Opcode::TxCommitted => participant::committed(target, &incoming),
         Opcode::TxDecide => participant::decide(target, &incoming),
         other => return fail(target, incoming, &Der::UNREG.err(format!("{other:?} is no transaction's message"))),
     };
-    answer(target, incoming, outcome).await;
+    match outcome {
+        Ok(answer) => answer.send(target, incoming).await,
+        Err(error) => answer(target, incoming, Err::<Vec<u8>, _>(error)).await,
+    }
 }
 
 /// Gives an epoch to read at.

@@ -1,7 +1,6 @@
 //! Out-of-line values of a transaction: large ones are written to the data tier before their part is prepared or committed.
 
 use super::session::Session;
-use crate::io::read::blob_of;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::xstream::state::Target;
 use daos_common::{Der, OperationId, Result};
@@ -32,7 +31,7 @@ impl Session {
     }
 }
 
-/// Moves the large values of writes to the data tier: durable when this returns. The writes keep the data of the others.
+/// Moves the large values of writes to the data tier, where they are durable with the next commit. The writes keep the data of the others.
 /// The space has also what `operation` has staged for them.
 ///
 /// # Errors
@@ -81,7 +80,7 @@ async fn write_out_of_line(
     moves: &[(Place, Range<usize>)],
 ) -> Result<()> {
     let none = || Der::IO.err("the store names the data tier, but the engine has none");
-    let (blob, ring) = (blob_of(shard.store()?)?, target.media.ring().ok_or_else(none)?);
+    let (store, ring) = (shard.store()?, target.media.ring().ok_or_else(none)?);
     if moves.iter().any(|(_, range)| range.end > data.len()) {
         return Err(Der::INVAL.err("a transaction has less data than it describes"));
     }
@@ -91,7 +90,7 @@ async fn write_out_of_line(
         let mut buffer = ring.buffer(range.len());
         buffer.copy_from_slice(&data[range.clone()]);
         target.counters.bytes_blob.add(len);
-        writes.push(blob.write(offset, buffer));
+        writes.push(store.write_data(offset, buffer));
     }
     // Also after an error to the end: nobody may get the space while the device writes to it.
     join_all(writes).await.into_iter().collect()

@@ -8,11 +8,12 @@
 //! undo a later one, however late it arrives: each try has a number, and an abort counts only for a try not after its own.
 
 use super::anchor::Anchor;
-use super::leader::{News, deliver};
-use super::resync;
+use super::outcome::{News, deliver};
 use super::resync::find_outcome;
 use super::session::Session;
+use super::{resume, resync};
 use crate::dtx::committed;
+use crate::io::reply::Answer;
 use crate::io::validate::check_part;
 use crate::shard::committed::Followed;
 use crate::shard::pool_shard::{Opened, PoolShard};
@@ -22,11 +23,15 @@ use daos_common::{Der, Epoch, Result, stored};
 use daos_fabric::{Incoming, Task};
 use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
-use daos_vos::{Decision, TxState};
+use daos_vos::Decision;
 use daos_wire as wire;
-use daos_wire::tx::{TxDecideRequest, TxEpochReply, TxOutcome, TxPart, TxPrepareRequest, TxStatusRequest};
-use futures_util::future::select;
+use daos_wire::tx::{
+    TxCommittedRequest, TxDecideRequest, TxEpochReply, TxOutcome, TxPart, TxPrepareRequest, TxStatusRequest,
+};
+use futures_channel::oneshot;
+use futures_util::future::{pending, select};
 use std::cell::Cell;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -47,8 +52,20 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
     let session = Session::open(target, header, &part).await?;
     session.opened.dtx.committed.end(&session.opened.vos, request.heard);
     let dtx = &session.opened.dtx;
-    if session.opened.vos.dtx().outcome(header.tx)?.is_some_and(|entry| entry.state == TxState::Committed) {
-        return Err(Der::INPROGRESS.err(format!("transaction {} is committed here", header.tx)));
+    for (tx, epoch) in request.committed {
+        let outcome =
+            if planted::is(Bug::DeferredCommitDropped) { TxOutcome::Aborted } else { TxOutcome::Committed(epoch) };
+        settle(
+            target,
+            &session.shard,
+            session.cont,
+            &session.opened,
+            tx,
+            Word { outcome, attempt: Epoch::MAX, found_at: 0 },
+        )?;
+    }
+    if dtx.prepared(header.tx).is_none() && session.opened.vos.dtx().outcome(header.tx)?.is_some() {
+        return Err(Der::INPROGRESS.err(format!("transaction {} is committed or led here", header.tx)));
     }
     let (mut far, mut _room) = (session.opened.vos.out_of_line(), None);
     if dtx.prepared(header.tx).is_none() {
@@ -56,19 +73,25 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         session.make_space_for_removal(target, &part).await;
         far = session.move_out_of_line(target, header, &mut part).await?;
         _room = session.shard.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
-        session.until_free(target, header, |locks| locks.blocks(&part)).await?;
+        session.until_free(target, (header, &part), |locks| locks.blocks(&part)).await?;
     }
     // From here on nothing else runs. A transaction that others have found an outcome of, without this target's promise, is
     // placed by an older map than they told it of.
     session.check_map(header, &part)?;
     if let Some(known) = dtx.prepared(header.tx) {
         // What the leader of another try says about that one would count for this one, so that one has to end first.
-        if request.attempt < known.attempt.get() || request.leader.target != known.promise.leader.target {
+        // The epoch of a parallel commit follows from the entries, so each has to be of this try.
+        let is_other =
+            request.attempt < known.attempt.get() || (request.is_parallel && request.attempt != known.attempt.get());
+        if is_other || request.leader.target != known.promise.leader.target {
             return Err(Der::INPROGRESS.err(format!("transaction {}: another try is prepared", header.tx)));
         }
         known.attempt.set(request.attempt);
     } else {
         let changed = if far.is_empty() { None } else { Some(wire::encode(&part)?) };
+        if request.is_parallel {
+            target.clock.merge(request.attempt)?;
+        }
         let epoch = session.take(target, header, &part)?;
         let promise = Promise {
             leader: request.leader,
@@ -86,7 +109,8 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
             return Err(error);
         }
         session.shard.traffic.took_part(&part, false);
-        let _watch = watch(target, &session.shard, session.cont, header.tx, FIRST_QUESTION);
+        let wanted = request.is_deferred.then(|| dtx.locks.defer(header.tx, epoch));
+        let _watch = watch(target, &session.shard, session.cont, header.tx, FIRST_QUESTION, wanted);
         let prepared = Prepared { promise, attempt: Cell::new(request.attempt), epoch, part, _watch };
         let before = dtx.prepared.borrow_mut().insert(header.tx, Rc::new(prepared));
         assert!(before.is_none(), "transaction {} is prepared twice", header.tx);
@@ -96,11 +120,12 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         target.counters.prepared.add(1);
         fail_point!(PartPrepared, target.address().rank, dtx.prepared.borrow()[&header.tx].promise.leader.target.rank);
     }
-    wire::encode(&TxEpochReply { epoch: target.clock.now() })
+    let prepared_at = dtx.prepared(header.tx).filter(|_| request.is_parallel).map(|prepared| prepared.epoch);
+    wire::encode(&TxEpochReply { epoch: prepared_at.unwrap_or_else(|| target.clock.now()) })
 }
 
 /// Takes the leader's word. A transaction that is not prepared here has been dealt with before.
-pub fn decide(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
+pub(super) fn decide(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
     let request: TxDecideRequest = wire::decode(incoming.message.body())?;
     let shard = target.shards.get(request.pool)?;
     shard.store()?;
@@ -108,17 +133,46 @@ pub fn decide(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
         let word = Word { attempt: request.attempt, outcome: request.outcome, found_at: request.found_at };
         settle(target, &shard, request.cont, &opened, request.tx, word)?;
     }
-    wire::encode(&())
+    // A client waits for an abort to be known, but not for a commit.
+    wire::encode(&()).map(if request.outcome == TxOutcome::Aborted { Answer::Settled } else { Answer::SettledLazily })
 }
 
-/// Asks from time to time, and when the pool map changes, until the outcome is known.
-pub(super) fn watch(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, tx: Uuid, first: Duration) -> Task<()> {
+/// Takes a batch of deferred commits.
+pub(super) fn committed(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
+    let request: TxCommittedRequest = wire::decode(incoming.message.body())?;
+    let shard = target.shards.get(request.pool)?;
+    shard.store()?;
+    if let Some(opened) = shard.known(request.cont) {
+        for (tx, epoch) in request.committed {
+            let word = Word { outcome: TxOutcome::Committed(epoch), attempt: 0, found_at: 0 };
+            settle(target, &shard, request.cont, &opened, tx, word)?;
+        }
+    }
+    wire::encode(&()).map(Answer::SettledLazily)
+}
+
+/// Asks from time to time, when the pool map changes, and when the outcome is `wanted`, until the outcome is known.
+pub(super) fn watch(
+    target: &Rc<Target>,
+    shard: &Rc<PoolShard>,
+    cont: Uuid,
+    tx: Uuid,
+    first: Duration,
+    mut wanted: Option<oneshot::Receiver<()>>,
+) -> Task<()> {
     let (anchor, runtime) = (Anchor::new(target, shard, cont), target.runtime.clone());
     let mut changed = shard.map.changed();
     let mut pause = first;
     let task = async move {
         loop {
-            select(Box::pin(runtime.sleep(pause)), changed).await;
+            let wanted = wanted.take();
+            let is_wanted = async {
+                let Some(wanted) = wanted else { return pending().await };
+                if wanted.await.is_err() {
+                    pending().await
+                }
+            };
+            select(select(pin!(runtime.sleep(pause)), changed), pin!(is_wanted)).await;
             pause = (pause * 2).clamp(FIRST_QUESTION, LAST_QUESTION);
             let Some((target, shard, opened)) = anchor.all() else { return };
             changed = shard.map.changed();
@@ -127,6 +181,7 @@ pub(super) fn watch(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, tx: 
             let word = Box::pin(find_out(&target, &shard, cont, (tx, &prepared))).await;
             let Some((_, opened)) = anchor.here() else { return };
             let settled = word.and_then(|word| settle(&target, &shard, cont, &opened, tx, word));
+            opened.dtx.locks.asked(tx);
             if let Err(error) = settled {
                 tracing::debug!("transaction {tx}: {error}");
             }
@@ -152,13 +207,17 @@ async fn find_out(
 ) -> Result<Word> {
     // After a restart the map may be old.
     target.ensure_map(shard, prepared.promise.map_version).await?;
+    if prepared.promise.leader.target == target.address() {
+        let (outcome, has_losses) = resume::find_outcome(target, shard, cont, (tx, prepared)).await?;
+        return Ok(Word { outcome, attempt: Epoch::MAX, found_at: if has_losses { target.clock.now() } else { 0 } });
+    }
     if let Some(version) = resync::orphaned(&prepared.promise, shard, cont) {
         let outcome = find_outcome(target, shard, cont, (tx, prepared), version).await?;
         return Ok(Word { outcome, attempt: Epoch::MAX, found_at: target.clock.now() });
     }
     let attempt = prepared.attempt.get();
     let placed_by = resync::needs_no_leader(&prepared.promise, shard).then_some(prepared.promise.map_version);
-    let question = TxStatusRequest { pool: shard.pool, cont, tx, placed_by, lost_in: 0 };
+    let question = TxStatusRequest { pool: shard.pool, cont, tx, placed_by, lost_in: 0, resumed: 0 };
     let outcome = resync::ask(target, prepared.promise.leader.target, &question).await?;
     Ok(Word { outcome, attempt, found_at: 0 })
 }
@@ -203,9 +262,9 @@ fn commit(
     let Promise { leader, participants, map_version, operation } = &prepared.promise;
     let (own, leader) = (target.address(), leader.target);
     let participants = participants.iter().map(|party| party.target);
-    let kept = match found_at != 0 {
+    let kept = match found_at != 0 || leader == own {
         // Whoever was away may still ask, the leader too.
-        true => Kept::Led { others: participants.filter(|other| *other != own).chain([leader]).collect() },
+        true => Kept::Led { others: participants.chain([leader]).filter(|other| *other != own).collect() },
         false => Kept::Followed { leader, participants: participants.collect(), map_version: *map_version },
     };
     let body = stored::encode(&kept)?;
@@ -215,7 +274,7 @@ fn commit(
     match kept {
         Kept::Led { others } => {
             tracing::info!(
-                "transaction {tx} is committed without its leader, target {} of rank {}",
+                "transaction {tx} is committed by what its participants know; its leader was target {} of rank {}",
                 leader.target,
                 leader.rank
             );

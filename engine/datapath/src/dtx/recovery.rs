@@ -3,7 +3,7 @@
 //! Those that are prepared hold their keys again before the first request comes in, and ask their leaders at once. Those
 //! that are committed are told to their participants again, or kept for them.
 
-use super::leader::{News, deliver};
+use super::outcome::{News, deliver};
 use super::participant;
 use crate::dtx::committed;
 use crate::shard::committed::Followed;
@@ -54,7 +54,7 @@ fn take_up(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, opened: &Open
                 leader.rank
             );
             opened.dtx.locks.restore(entry.tx, entry.epoch, &part);
-            let _watch = participant::watch(target, shard, cont, entry.tx, Duration::ZERO);
+            let _watch = participant::watch(target, shard, cont, entry.tx, Duration::ZERO, None);
             let prepared = Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, _watch };
             opened.dtx.prepared.borrow_mut().insert(entry.tx, Rc::new(prepared));
         }

@@ -31,7 +31,7 @@ pub(super) fn has_lost(shard: &PoolShard, target: TxTarget, than: u32) -> Option
 
 /// A redundancy group that too few of the participants speak for, of those that fit. Who was lost before the leader speaks for
 /// none: the others may have gone on without it.
-fn unspoken(promise: &Promise, shard: &PoolShard, fits: impl Fn(ComponentState) -> bool) -> Option<u32> {
+pub(super) fn unspoken(promise: &Promise, shard: &PoolShard, fits: impl Fn(ComponentState) -> bool) -> Option<u32> {
     let recency = shard.map.target(promise.leader.target).map(|leader| leader.recency());
     let speaks = |party: &&TxParty| {
         let known = shard.map.target(party.target);
@@ -94,8 +94,14 @@ pub(super) async fn find_outcome(
     let takes_part = |other: &TxTarget| shard.map.target(*other).is_some_and(|it| it.state.takes_part());
     let others = promise.participants.iter().map(|party| party.target).filter(|other| *other != target.address());
     let asked: Vec<TxTarget> = others.filter(takes_part).collect();
-    let question =
-        TxStatusRequest { pool: shard.pool, cont, tx, placed_by: Some(promise.map_version), lost_in: version };
+    let question = TxStatusRequest {
+        pool: shard.pool,
+        cont,
+        tx,
+        placed_by: Some(promise.map_version),
+        lost_in: version,
+        resumed: 0,
+    };
     let answers = join_all(asked.iter().map(|other| ask(target, *other, &question))).await;
     if shard.map.version() != version {
         return Err(Der::STALE.err("the pool map has changed"));

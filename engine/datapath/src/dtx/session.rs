@@ -9,6 +9,7 @@ use daos_common::{Der, Epoch, Result};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
 use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
+use std::cell::LazyCell;
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -99,19 +100,23 @@ impl Session {
         Ok(())
     }
 
-    /// Waits while `blocked` says so, if the transaction is one that waits.
+    /// Waits while `blocked` says so, if the transaction is one that waits. Any other waits only until deferred holders have asked their
+    /// leaders, since it must not be restarted for an update that was acknowledged before it began.
     ///
     /// # Errors
     /// `TX_BUSY`: it takes too long.
     pub(crate) async fn until_free(
         &self,
         target: &Target,
-        header: &TxHeader,
+        (header, part): (&TxHeader, &TxPart),
         blocked: impl Fn(&Locks) -> bool,
     ) -> Result<()> {
+        let (locks, arrival) = (&self.opened.dtx.locks, LazyCell::new(|| target.clock.now()));
         match header.waits {
-            true => target.lock_waiters.wait_while(&self.opened.dtx.locks, blocked).await,
-            false => Ok(()),
+            true => target.lock_waiters.wait_while(locks, blocked).await,
+            false => {
+                target.lock_waiters.wait_while(locks, |locks| locks.blocks(part) && locks.has_deferred(*arrival)).await
+            }
         }
     }
 

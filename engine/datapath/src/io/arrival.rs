@@ -56,7 +56,7 @@ impl Arrival<'_> {
                     let ring = self.target.media.ring().ok_or_else(no_ring)?;
                     let mut buffer = ring.buffer(head.len());
                     buffer.copy_from_slice(head);
-                    blob_of(self.store)?.write(offset, buffer).await?;
+                    self.store.write_data(offset, buffer).await?;
                     self.target.counters.bytes_blob.add(place.len());
                 }
                 Place::Hole { .. } => {}
@@ -108,7 +108,7 @@ impl Arrival<'_> {
                 Step::Blob(step) => {
                     let ring = self.target.media.ring().ok_or_else(no_ring)?;
                     self.target.counters.bytes_blob.add(step.len);
-                    transfer::pull_blob(remote, blob_of(self.store)?, ring, step).boxed_local()
+                    transfer::pull_blob(remote, self.store, ring, step).boxed_local()
                 }
             });
         }
@@ -160,14 +160,14 @@ impl Arrival<'_> {
         verifier: Option<PlaceVerifier<'_>>,
     ) -> Result<()> {
         let mut verifier = verifier.ok_or_else(short)?;
-        let (blob, ring) = (blob_of(self.store)?, self.target.media.ring().ok_or_else(no_ring)?);
+        let ring = self.target.media.ring().ok_or_else(no_ring)?;
         let (mut writes, mut outcome) = (FuturesUnordered::new(), Ok(()));
         for step in transfer::plan([(at, place)]) {
             let Step::Blob(step) = step else { break };
             let pulled = transfer::pull_buffer(remote, ring, step).await;
             outcome = pulled.and_then(|buffer| {
                 verifier.add(self.iods, &buffer)?;
-                writes.push(blob.write(step.offset, buffer));
+                writes.push(self.store.write_data(step.offset, buffer));
                 Ok(())
             });
             if outcome.is_ok() && writes.len() > 1 {
@@ -193,7 +193,7 @@ impl Arrival<'_> {
                 let blob = blob_of(self.store)?;
                 let (mut buffer, range) = blob.read(offset, transfer::length(len.min(4096))?).await?;
                 buffer[range.start] ^= 1;
-                blob.write(offset, buffer).await?;
+                self.store.write_data(offset, buffer).await?;
             }
             Some(Place::Hole { .. }) | None => {}
         }

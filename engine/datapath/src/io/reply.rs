@@ -6,6 +6,29 @@ use daos_fabric::Incoming;
 use daos_wire as wire;
 use serde::de::DeserializeOwned;
 
+/// The body of an answer, and what it has to wait for.
+pub(crate) enum Answer {
+    /// Until all that is committed here is durable.
+    Settled(Vec<u8>),
+    /// The same, but nobody is in a hurry: it causes no flush of its own.
+    SettledLazily(Vec<u8>),
+    /// Nothing: no crash can undo what it tells.
+    Now(Vec<u8>),
+}
+
+impl Answer {
+    pub(crate) async fn send(self, target: &Target, incoming: Incoming) {
+        match self {
+            Answer::Settled(body) => answer(target, incoming, Ok(body)).await,
+            Answer::SettledLazily(body) => {
+                let outcome = target.settled_lazily(&incoming).await.map(|()| body);
+                reply(target, incoming, outcome);
+            }
+            Answer::Now(body) => reply(target, incoming, Ok(body)),
+        }
+    }
+}
+
 /// Answers a request when all that it may tell of is durable.
 pub(crate) async fn answer<B: AsRef<[u8]>>(target: &Target, incoming: Incoming, outcome: Result<B>) {
     let outcome = target.settled(&incoming).await.and(outcome);

@@ -8,6 +8,7 @@
 //! A transfer that has started is always awaited, also after another one failed: the provider writes into the memory
 //! until it says that it is done.
 
+use crate::storage::store::Store;
 use daos_blob::{Blob, Buffer, Ring};
 use daos_common::{Der, Result};
 use daos_fabric::{Endpoint, Peer};
@@ -119,9 +120,9 @@ pub struct Remote<'a> {
 ///
 /// # Errors
 /// What the transfer or the device says.
-pub async fn pull_blob(remote: Remote<'_>, blob: &Blob, ring: &Ring, step: BlobStep) -> Result<()> {
+pub async fn pull_blob(remote: Remote<'_>, store: &Store, ring: &Ring, step: BlobStep) -> Result<()> {
     let buffer = pull_buffer(remote, ring, step).await?;
-    blob.write(step.offset, buffer).await
+    store.write_data(step.offset, buffer).await
 }
 
 /// Reads from the peer what is to go to the data tier. The future is to be awaited to its end.

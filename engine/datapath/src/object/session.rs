@@ -95,7 +95,9 @@ impl Session {
         }
         let blocks = |locks: &Locks, epoch| match scope {
             Scope::Dkey(dkey) => locks.blocks_read(self.oid, Some(dkey), epoch),
-            Scope::Fetched(request) => locks.blocks_read(self.oid, Some(&request.dkey), epoch),
+            Scope::Fetched(request) => {
+                locks.blocks_fetch(self.oid, &request.dkey, (header.flags, &request.iods), epoch)
+            }
             Scope::Object => locks.blocks_read(self.oid, None, epoch),
             Scope::Container => locks.blocks_listing(epoch),
         };

@@ -19,7 +19,7 @@
 use super::reconstruct::Reconstruction;
 use super::source::await_older_transactions;
 use crate::background::gc;
-use crate::dtx::out_of_line;
+use crate::dtx::{out_of_line, resume};
 use crate::rebuild::reclaim;
 use crate::runtime::budget::Budget;
 use crate::runtime::variables;
@@ -346,7 +346,15 @@ impl Rebuilding<'_> {
         let opened = self.shard.opened(cont.cont)?;
         // What this target promised before it was lost, it may have to write yet.
         let are_over = || Ok(opened.dtx.is_past(self.own.out_version));
-        await_older_transactions(self.target, self.shard, cont.cont, are_over).await?;
+        if let Err(error) = await_older_transactions(self.target, self.shard, cont.cont, are_over).await {
+            let placer = self.shard.map.locator(cont.cont, cont.spread)?;
+            let is_read = |place: &ShardPlace| place.target == self.own.id && !place.rebuilding;
+            let pulled = |oid: UnitOid| placer.layout(oid.oid).is_ok_and(|layout| !layout.shards.iter().any(is_read));
+            resume::abandon(self.target, self.shard, (cont.cont, &opened), pulled);
+            if !are_over()? {
+                return Err(error);
+            }
+        }
         let (mut visited, mut listed) = (HashSet::new(), Epoch::MAX);
         // While shards move also this one: where one of a group leaves, another may come.
         let is_asked = |it: &&pool_map::Target| it.id != self.own.id || self.shard.map.all_rebuild();
@@ -388,7 +396,8 @@ impl Rebuilding<'_> {
             asked += some.len();
             come_to(asked * 1000 / sources.len());
         }
-        self.drop_the_rest(cont, &opened, &visited, listed).await
+        self.drop_the_rest(cont, &opened, &visited, listed).await?;
+        resume::drop_abandoned(&opened)
     }
 
     async fn learn_operations(&self, source: TxTarget, cont: &RebuildCont, opened: &Opened) -> Result<()> {
@@ -426,7 +435,7 @@ impl Rebuilding<'_> {
         let all = entries.len();
         let (since, mut missing) = (done.since.map_or(Epoch::MAX, |(_, made_at)| made_at), Vec::new());
         for entry in entries {
-            let before = if entry.blank { 0 } else { self.own.whole_until };
+            let before = if entry.blank { 0 } else { self.own.whole_until.min(resume::abandoned_since(opened)) };
             if entry.changed <= before || planted::is(Bug::RebuildSkipped) {
                 continue;
             }

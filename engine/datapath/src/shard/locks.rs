@@ -18,9 +18,9 @@
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, UnitOid, flags};
 use daos_wire::tx::{ReadScope, TxPart, TxWrite};
 use futures_channel::oneshot;
+use rustc_hash::{FxHashMap as HashMap, FxHashSet as HashSet};
 use smallvec::SmallVec;
 use std::cell::{Cell, LazyCell, RefCell};
-use std::collections::{HashMap, HashSet};
 use uuid::Uuid;
 
 /// A part that has more reads and writes locks whole dkeys: they are compared pair by pair.
@@ -37,6 +37,10 @@ struct Table {
     objects: HashMap<UnitOid, ObjectLocks>,
     held: HashMap<Uuid, Held>,
     waiting: Vec<oneshot::Sender<()>>,
+    /// Holders that may be committed without knowing it, with their epochs; see [`Locks::defer`].
+    deferred: HashMap<Uuid, Epoch>,
+    /// What makes each of them ask its leader, until it has been used.
+    askers: HashMap<Uuid, oneshot::Sender<()>>,
 }
 
 /// What one transaction holds.
@@ -49,7 +53,8 @@ struct Held {
 #[derive(Default)]
 struct ObjectLocks {
     whole: Lock,
-    dkeys: HashMap<Vec<u8>, Lock>,
+    /// Clients choose these keys, so their hash is keyed.
+    dkeys: std::collections::HashMap<Vec<u8>, Lock>,
 }
 
 #[derive(Default)]
@@ -206,6 +211,8 @@ impl Locks {
             for (oid, dkey) in held.keys {
                 table.remove(tx, oid, dkey.as_deref());
             }
+            table.deferred.remove(&tx);
+            table.askers.remove(&tx);
             assert!(!table.held.is_empty() || table.objects.is_empty(), "a lock outlives its transaction");
             std::mem::take(&mut table.waiting)
         };
@@ -213,6 +220,29 @@ impl Locks {
             // One that gave up needs no news.
             let _ = waiter.send(());
         }
+    }
+
+    /// Marks a holder whose leader defers telling its commit. The result resolves as soon as anybody waits for a lock: the holder then has
+    /// to ask its leader, and to call [`Locks::asked`].
+    pub fn defer(&self, tx: Uuid, epoch: Epoch) -> oneshot::Receiver<()> {
+        let (mut table, (sender, receiver)) = (self.table.borrow_mut(), oneshot::channel());
+        table.deferred.insert(tx, epoch);
+        table.askers.insert(tx, sender);
+        receiver
+    }
+
+    /// Notes that a holder has asked its leader, so that it is deferred no longer.
+    pub fn asked(&self, tx: Uuid) {
+        let mut table = self.table.borrow_mut();
+        table.askers.remove(&tx);
+        if table.deferred.remove(&tx).is_some() {
+            table.waiting.clear();
+        }
+    }
+
+    /// Whether a deferred holder has its locks since this epoch or before.
+    pub fn has_deferred(&self, until: Epoch) -> bool {
+        self.table.borrow().deferred.values().any(|epoch| *epoch <= until)
     }
 
     /// Whether a change of dkeys, or of the whole shard (`None`), has to wait.
@@ -240,12 +270,25 @@ impl Locks {
         !(free && open(&object.whole))
     }
 
+    /// As [`Locks::blocks_read`], of a fetch: one that names a few records without conditions passes writers of other records.
+    pub fn blocks_fetch(&self, oid: UnitOid, dkey: &[u8], (flags, iods): (u64, &[Iod]), epoch: Epoch) -> bool {
+        let [Iod { kind: IodKind::Array, akey, size: 1.., recxs, flags: own }] = iods else {
+            return self.blocks_read(oid, Some(dkey), epoch);
+        };
+        if (flags | own) & flags::COND_MASK != 0 || recxs.len() > NAMED_MAX {
+            return self.blocks_read(oid, Some(dkey), epoch);
+        }
+        let claim = Claim { oid, dkey: Some(dkey), mode: Mode::Read, records: Some((&akey[..], 0, &recxs[..])) };
+        let table = self.table.borrow();
+        table.near(&claim).flat_map(|lock| &lock.holders).any(|holder| epoch >= holder.epoch && holder.refuses(&claim))
+    }
+
     /// Whether a read at `epoch` of whatever the container holds has to wait.
     pub fn blocks_listing(&self, epoch: Epoch) -> bool {
         self.table.borrow().held.values().any(|held| held.writes && epoch >= held.epoch)
     }
 
-    /// Resolves when something was given back.
+    /// Resolves when something was given back. Deferred holders are made to ask their leaders.
     pub fn changed(&self) -> oneshot::Receiver<()> {
         let (sender, receiver) = oneshot::channel();
         let mut table = self.table.borrow_mut();
@@ -253,6 +296,9 @@ impl Locks {
             table.waiting.retain(|waiter| !waiter.is_canceled());
         }
         table.waiting.push(sender);
+        for (_, asker) in table.askers.drain() {
+            let _ = asker.send(());
+        }
         receiver
     }
 }
@@ -312,12 +358,19 @@ impl Table {
 
 impl Lock {
     fn refuses(&self, claim: &Claim<'_>) -> bool {
-        self.holders.iter().filter(|holder| holder.mode.max(claim.mode) == Mode::Write).any(|holder| {
-            let (Some((akey, size, held)), Some(wanted)) = (&holder.records, claim.records) else { return true };
-            // An array has records of one size: both could be prepared, but only the first committed.
-            let is_other_size = holder.mode == claim.mode && *size != wanted.1;
-            akey[..] == *wanted.0 && (is_other_size || wanted.2.iter().any(|recx| held.meet(recx)))
-        })
+        self.holders.iter().any(|holder| holder.refuses(claim))
+    }
+}
+
+impl Holder {
+    fn refuses(&self, claim: &Claim<'_>) -> bool {
+        if self.mode.max(claim.mode) == Mode::Read {
+            return false;
+        }
+        let (Some((akey, size, held)), Some(wanted)) = (&self.records, claim.records) else { return true };
+        // An array has records of one size: both could be prepared, but only the first committed.
+        let is_other_size = self.mode == claim.mode && *size != wanted.1;
+        akey[..] == *wanted.0 && (is_other_size || wanted.2.iter().any(|recx| held.meet(recx)))
     }
 }
 
@@ -352,7 +405,7 @@ fn claims(part: &TxPart) -> Claims<'_> {
         }
     }
     if claims.len() > NAMED_MAX {
-        let mut seen = HashSet::new();
+        let mut seen = HashSet::default();
         claims.retain(|claim| seen.insert((claim.oid, claim.dkey, claim.mode)));
         claims.iter_mut().for_each(|claim| claim.records = None);
     }
@@ -432,7 +485,7 @@ mod tests {
         println!("seed {seed}");
         let mut random = StdRng::seed_from_u64(seed);
         let locks = Locks::default();
-        let mut held: HashMap<Uuid, TxPart> = HashMap::new();
+        let mut held: HashMap<Uuid, TxPart> = HashMap::default();
         for number in 0..4000u128 {
             let mut some = |most: usize| -> Vec<(u64, Option<u8>)> {
                 let key = |random: &mut StdRng| {

@@ -1,6 +1,7 @@
 //! In-memory DTX state of one container on one target, and the bodies of its entries in the VOS DTX table.
 
 use super::locks::Locks;
+use super::outbox::Outbox;
 use super::{committed, staged};
 use daos_common::{Epoch, OperationId, UnitOid};
 use daos_fabric::Task;
@@ -24,12 +25,16 @@ pub struct Transactions {
     pub staging: staged::Staging,
     /// Newest epoch at which a prepared one was committed here since the start.
     pub newest: Cell<Epoch>,
-    /// Those that are prepared here, for other leaders.
+    /// Those that are prepared here and wait for an outcome: of other leaders, or own parallel commits after a restart.
     pub(crate) prepared: RefCell<FxHashMap<Uuid, Rc<Prepared>>>,
     /// Those that this target leads and has not decided, or has yet to tell of their abort.
     pub(crate) led: RefCell<FxHashMap<Uuid, Led>>,
     /// Those that are committed, and not all know.
     pub(crate) committed: committed::Committed,
+    /// Commits that are told later.
+    pub(crate) outbox: Outbox,
+    /// This target's own prepared entries whose outcome a rebuild replaces, with their epochs.
+    pub(crate) abandoned: RefCell<Vec<(Uuid, Epoch)>>,
 }
 
 impl Transactions {
@@ -85,7 +90,7 @@ pub(crate) enum Kept {
 
 /// A transaction that this target leads.
 pub(crate) enum Led {
-    /// It is being committed; who waits for the end of that.
+    /// It is being committed; who waits for the end of that. If anybody does, the commit is not deferred.
     Running(Vec<oneshot::Sender<()>>),
     /// It was aborted, and the others are being told.
     Aborting,

@@ -6,15 +6,20 @@ use daos_blob::{Blob, BlobId, Kind, Ring};
 use daos_common::{Der, Result};
 use daos_fabric::Runtime;
 use daos_vos::{Durability, Memory, PoolConfig, VosPool};
-use daos_wal::Keeper;
+use daos_wal::{Devices, Keeper};
+use futures_util::future::LocalBoxFuture;
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The devices of a store: log, checkpoint.
-type Devices = (Blob, Blob);
+/// MD-on-SSD over other devices than the block tiers: the simulator's.
+pub trait WalStores: Send {
+    /// As [`Keeper::create`].
+    fn create(&self, config: PoolConfig, memory: Memory, runtime: Runtime) -> LocalBoxFuture<'_, Result<()>>;
+    /// As [`Keeper::open`].
+    fn open(&self, pool: Uuid, memory: Memory, runtime: Runtime) -> LocalBoxFuture<'_, Result<Kept>>;
+}
 
 /// The devices of one target, on which it creates and opens the stores of its pool shards.
 pub struct Media {
@@ -22,6 +27,7 @@ pub struct Media {
     runtime: Runtime,
     tier: RefCell<Option<Arc<Tiers>>>,
     ring: Option<Ring>,
+    wal_stores: Option<Box<dyn WalStores>>,
     durability: Durability,
     /// The memory tier's directory.
     memory: PathBuf,
@@ -34,12 +40,22 @@ impl Media {
         target: u32,
         runtime: &Runtime,
         block: Option<(Arc<Tiers>, Ring)>,
+        wal_stores: Option<Box<dyn WalStores>>,
         durability: Durability,
         memory: PathBuf,
     ) -> Media {
         let (tier, ring) = block.unzip();
-        let has_wal = tier.as_ref().is_some_and(|tier| tier.keep_metadata());
-        Media { target, runtime: runtime.clone(), tier: RefCell::new(tier), ring, durability, memory, has_wal }
+        let has_wal = wal_stores.is_some() || tier.as_ref().is_some_and(|tier| tier.keep_metadata());
+        Media {
+            target,
+            runtime: runtime.clone(),
+            tier: RefCell::new(tier),
+            ring,
+            wal_stores,
+            durability,
+            memory,
+            has_wal,
+        }
     }
 
     /// The ring to the block devices.
@@ -57,25 +73,18 @@ impl Media {
     /// # Errors
     /// As [`VosPool::create`].
     pub async fn create_store(&self, config: PoolConfig) -> Result<()> {
-        if let Some((log, image)) = self.metadata_devices(config.pool)? {
-            return Keeper::create(&config, &self.arena_memory(config.pool)?, log, image).await.map(drop);
+        if let Some(stores) = &self.wal_stores {
+            let memory = self.arena_memory(config.pool)?;
+            return stores.create(config, memory, self.runtime.clone()).await;
+        }
+        if let Some(devices) = self.metadata_devices(config.pool, None)? {
+            return Keeper::create(&config, &self.arena_memory(config.pool)?, devices).await.map(drop);
         }
         let config = PoolConfig { durability: self.durability, ..config };
         VosPool::create(&config).map(drop).map_err(|error| error.at(config.path.display()))
     }
 
     pub(crate) async fn open_store(&self, pool: Uuid, path: &Path, blob_bytes: u64) -> Result<Store> {
-        let kept = match self.metadata_devices(pool)? {
-            Some(devices) => Some(self.open_with_wal(pool, devices).await?),
-            None => None,
-        };
-        let vos = match &kept {
-            Some(kept) => kept.keeper.vos().clone(),
-            None => VosPool::open(path, self.durability)?,
-        };
-        if vos.pool() != pool {
-            return Err(Der::DF_INVAL.err(format!("the store belongs to pool {}, not {pool}", vos.pool())));
-        }
         let id = BlobId { pool, target: self.target, kind: Kind::Data };
         let blob = match (self.tier.borrow().as_ref(), &self.ring) {
             (Some(tier), Some(ring)) if blob_bytes > 0 => Some(tier.blob(id, ring)?),
@@ -86,17 +95,32 @@ impl Media {
             }
             _ => None,
         };
+        let kept = match (&self.wal_stores, self.metadata_devices(pool, blob.clone())?) {
+            (Some(stores), _) => Some(stores.open(pool, self.arena_memory(pool)?, self.runtime.clone()).await?),
+            (None, Some(devices)) => {
+                let memory = self.arena_memory(pool)?;
+                Some(Kept::start(Keeper::open(&memory, devices).await?, &self.runtime))
+            }
+            (None, None) => None,
+        };
+        let vos = match &kept {
+            Some(kept) => kept.vos.clone(),
+            None => VosPool::open(path, self.durability)?,
+        };
+        if vos.pool() != pool {
+            return Err(Der::DF_INVAL.err(format!("the store belongs to pool {}, not {pool}", vos.pool())));
+        }
         Ok(Store { vos, blob, kept })
     }
 
     /// The WAL and the checkpoint of a pool shard; `None`: its metadata is in the memory tier.
-    fn metadata_devices(&self, pool: Uuid) -> Result<Option<Devices>> {
+    fn metadata_devices(&self, pool: Uuid, data: Option<Blob>) -> Result<Option<Devices<Blob>>> {
         let tier = self.tier.borrow();
         let Some((tier, ring)) = tier.as_ref().filter(|tier| tier.keep_metadata()).zip(self.ring.as_ref()) else {
             return Ok(None);
         };
         let blob = |kind| tier.blob(BlobId { pool, target: self.target, kind }, ring);
-        Ok(Some((blob(Kind::Log)?, blob(Kind::Image)?)))
+        Ok(Some(Devices { log: blob(Kind::Log)?, image: blob(Kind::Image)?, data }))
     }
 
     /// Where the arena's memory comes from.
@@ -106,15 +130,5 @@ impl Media {
             None => None,
         };
         Ok(on_device.unwrap_or_else(|| Memory::File(self.memory.join(format!("{pool}-{}.arena", self.target)))))
-    }
-
-    async fn open_with_wal(&self, pool: Uuid, (log, image): Devices) -> Result<Kept> {
-        let keeper = Rc::new(Keeper::open(&self.arena_memory(pool)?, log, image).await?);
-        let (writing, saving, runtime) = (keeper.clone(), keeper.clone(), self.runtime.clone());
-        let loops = [
-            self.runtime.spawn(async move { writing.write_log().await }),
-            self.runtime.spawn(async move { saving.checkpoints(|pause| runtime.sleep(pause)).await }),
-        ];
-        Ok(Kept { keeper, _loops: loops })
     }
 }

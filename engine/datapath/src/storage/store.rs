@@ -4,12 +4,12 @@
 //! durable, so every answer waits for all earlier commits ([`Store::settled`]): even "no such key" may stem from a commit that a crash
 //! would undo. Only a fetch that found its dkey waits for less, the last change of that dkey ([`Store::wait`]).
 
-use daos_blob::Blob;
+use daos_blob::{Blob, Buffer};
 use daos_common::hlc::UNITS_PER_NS;
-use daos_common::{Epoch, Result};
-use daos_fabric::Task;
-use daos_vos::VosPool;
-use daos_wal::{Admission, Keeper};
+use daos_common::{Der, Epoch, Result};
+use daos_fabric::{Runtime, Task};
+use daos_vos::{VosPool, Wal};
+use daos_wal::{Admission, Keeper, Log};
 use std::rc::Rc;
 
 /// So much further than it has to, a store remembers the clock: 0.1 s, so that few reads write.
@@ -20,9 +20,9 @@ impl Store {
     ///
     /// # Errors
     /// `NOSPACE`: there will never be that much; `IO`.
-    pub async fn admit(&self, bytes: u64) -> Result<Option<Admission<Blob>>> {
+    pub async fn admit(&self, bytes: u64) -> Result<Option<Admission>> {
         match &self.kept {
-            Some(kept) => kept.keeper.admit(bytes).await.map(Some),
+            Some(kept) => kept.log.admit(bytes).await.map(Some),
             None => Ok(None),
         }
     }
@@ -33,7 +33,7 @@ impl Store {
     /// `IO`: they may never be.
     pub async fn wait(&self, records: u64) -> Result<()> {
         match &self.kept {
-            Some(kept) if records > 0 => kept.keeper.wait(records).await,
+            Some(kept) if records > 0 => kept.log.wait(records).await,
             _ => Ok(()),
         }
     }
@@ -44,16 +44,54 @@ impl Store {
     /// `IO`: it may never be.
     pub async fn settled(&self) -> Result<()> {
         match &self.kept {
-            Some(kept) => kept.keeper.settled().await,
+            Some(kept) => kept.log.wait(kept.log.appended()).await,
             None => Ok(()),
+        }
+    }
+
+    /// As [`Store::settled`], without a flush of its own unless none comes for a few milliseconds.
+    ///
+    /// # Errors
+    /// As [`Store::settled`].
+    pub async fn settled_lazily(&self) -> Result<()> {
+        match &self.kept {
+            Some(kept) => kept.log.wait_lazily(kept.log.appended()).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Writes to reserved space of the data tier. It is durable at the latest with the commit that names it.
+    ///
+    /// # Errors
+    /// `IO`, `NOSPACE`: what the device says.
+    pub async fn write_data(&self, offset: u64, data: Buffer) -> Result<()> {
+        let none = || Der::IO.err("the store names the data tier, but the engine has none");
+        let blob = self.blob.as_ref().ok_or_else(none)?;
+        match &self.kept {
+            Some(kept) => kept.log.write_data(blob, offset, data).await,
+            None => blob.write(offset, data).await,
         }
     }
 }
 
 /// What keeps a store durable; dropped, it stops.
 pub struct Kept {
-    pub(crate) keeper: Rc<Keeper<Blob>>,
-    pub(crate) _loops: [Task<()>; 2],
+    pub(crate) vos: VosPool,
+    pub(crate) log: Rc<Log>,
+    _loops: [Task<()>; 2],
+}
+
+impl Kept {
+    /// Starts to write a store's WAL and checkpoints.
+    pub fn start<M: daos_wal::Media>(keeper: Keeper<M>, runtime: &Runtime) -> Kept {
+        let keeper = Rc::new(keeper);
+        let (writing, saving, timers, more) = (keeper.clone(), keeper.clone(), runtime.clone(), runtime.clone());
+        let loops = [
+            runtime.spawn(async move { writing.write_log(|pause| timers.sleep(pause)).await }),
+            runtime.spawn(async move { saving.checkpoints(|pause| more.sleep(pause)).await }),
+        ];
+        Kept { vos: keeper.vos().clone(), log: keeper.log().clone(), _loops: loops }
+    }
 }
 
 /// Where the data is.

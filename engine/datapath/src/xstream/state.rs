@@ -84,15 +84,27 @@ impl Target {
     /// # Errors
     /// `IO`: a device has failed, and what is committed may be lost with the process.
     pub async fn settled(&self, request: &Incoming) -> Result<()> {
-        if !self.media.has_wal {
-            return Ok(());
+        match self.shard_with_wal(request) {
+            Some(shard) => shard.store()?.settled().await,
+            None => Ok(()),
         }
-        let shard = wire::pool_of(request.message.body()).and_then(|pool| self.shards.get(pool).ok());
-        match shard.as_ref().map(|shard| shard.store()) {
-            Some(Ok(store)) => store.settled().await,
-            // Nothing is told of a pool that isn't here, or is out of service.
-            Some(Err(_)) | None => Ok(()),
+    }
+
+    /// As [`Target::settled`], without a flush of its own.
+    ///
+    /// # Errors
+    /// As [`Target::settled`].
+    pub async fn settled_lazily(&self, request: &Incoming) -> Result<()> {
+        match self.shard_with_wal(request) {
+            Some(shard) => shard.store()?.settled_lazily().await,
+            None => Ok(()),
         }
+    }
+
+    /// Nothing is told of a pool that isn't here, or is out of service.
+    fn shard_with_wal(&self, request: &Incoming) -> Option<Rc<PoolShard>> {
+        let pool = self.media.has_wal.then(|| wire::pool_of(request.message.body()))??;
+        self.shards.get(pool).ok().filter(|shard| shard.store().is_ok())
     }
 
     /// Drops all that is under way and closes the stores. Not to be called from a task of the target.

@@ -67,6 +67,7 @@ impl ContState {
     }
 
     /// As [`ContState::find_object`], also as a transaction sees it; so nothing is remembered.
+    #[inline]
     pub(crate) fn object_in(&self, mem: &impl Mem, oid: UnitOid) -> Result<u64> {
         let frees = self.frees.0.get();
         if self.frees.1.replace(frees) != frees {

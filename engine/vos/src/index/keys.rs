@@ -77,6 +77,7 @@ fn prefix(key: &[u8]) -> (u64, u64) {
 ///
 /// # Errors
 /// `INVAL`: an empty key, one of 4 GiB, or an integer key that isn't 8 bytes.
+#[inline]
 pub(crate) fn probe(order: KeyOrder, key: &[u8]) -> Result<Probe<'_>> {
     if key.is_empty() || key.len() > u32::MAX as usize {
         return Err(Der::INVAL.err(format!("a key of {} bytes; it must have 1 to 4294967295", key.len())));
@@ -123,7 +124,7 @@ pub(crate) fn find_place(
 }
 
 /// Looks for a key from the first `entry` on that may have it.
-#[inline]
+#[inline(always)]
 fn find_from(
     mem: &impl Mem,
     root: u64,
@@ -163,7 +164,7 @@ pub(crate) fn prefetch_near(mem: &impl Mem, off: u64) {
 }
 
 /// Whether the record at `off` is that of a key.
-#[inline]
+#[inline(always)]
 pub(crate) fn is_key(mem: &impl Mem, off: u64, order: KeyOrder, key: &[u8], probe: &Probe<'_>) -> Result<bool> {
     // The first word is the hash, of which a record has a part: the same bytes aren't hashed again.
     if order == KeyOrder::Hashed
@@ -345,6 +346,7 @@ pub(crate) struct Value {
 
 impl Value {
     /// Reads a value record.
+    #[inline]
     pub(crate) fn read(mem: &impl Mem, off: u64) -> Result<Value> {
         let bytes = mem.view(off, VALUE_HEADER)?;
         let mut words = [word(bytes, 0), word(bytes, 8), 0];

@@ -112,7 +112,7 @@ impl Allocator {
 
     /// Frees what is held for a prepared transaction.
     pub(crate) fn release(&mut self, cont: u64, tx: Uuid) {
-        self.release_room(cont, tx).data.into_iter().for_each(|run| self.give(run));
+        self.release_room(cont, tx).data.into_iter().for_each(|run| self.give_freed(run));
     }
 
     /// As [`Allocator::release`], but runs with data stay taken; what was held, which [`Allocator::promise_again`] takes.

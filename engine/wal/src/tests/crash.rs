@@ -3,7 +3,6 @@
 //! `JOURNAL_CRASHES` sets how many, `JOURNAL_SEED` replays a run.
 
 use super::*;
-use crate::Media;
 use daos_common::{Der, Result};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -31,15 +30,14 @@ impl Life {
     fn begin(mut rng: StdRng, path: &Path, shared: bool, disks: Option<Vec<Vec<u8>>>) -> Life {
         let machine = Machine::new(disks.clone().unwrap_or_else(|| blank_disks(shared)));
         let ranges = ranges(&machine, shared);
-        let (log, image) = (ranges.log.clone(), ranges.image.clone());
+        let devices = ranges.devices();
         let keeper = Rc::new(match disks {
-            Some(_) => at_once(Keeper::open(&path.into(), log, image)).unwrap(),
-            None => at_once(Keeper::create(&config(path.parent().unwrap()), &Memory::from(path), log, image)).unwrap(),
+            Some(_) => at_once(Keeper::open(&path.into(), devices)).unwrap(),
+            None => at_once(Keeper::create(&config(path.parent().unwrap()), &Memory::from(path), devices)).unwrap(),
         });
         let mut tasks = tasks_of(&keeper, &machine);
         let cont = keeper.vos().container(CONT, true).unwrap();
-        run_tasks(&mut tasks);
-        at_once(keeper.settled()).unwrap();
+        settle_at_once(&keeper, &mut tasks);
         machine.set_instant(false);
         let model = contents(&keeper, &cont, &ranges.data);
         let states = vec![(keeper.appended(), model.clone())];
@@ -90,7 +88,7 @@ impl Life {
         machine.set_instant(false);
         let ranges = ranges(&machine, self.shared);
         let memory = Memory::File(self.path.with_extension("opening"));
-        let mut opening = pin!(Keeper::open(&memory, ranges.log, ranges.image));
+        let mut opening = pin!(Keeper::open(&memory, ranges.devices()));
         for _ in 0..self.rng.random_range(0..8) {
             if poll_once(opening.as_mut()).is_some() {
                 break;
@@ -123,10 +121,14 @@ impl Life {
                     let mut bytes = value.clone();
                     bytes.resize(bytes.len().next_multiple_of(BLOCK as usize), 0);
                     let data = self.ranges.data.clone();
-                    self.wait_for(data.write(offset, bytes)).unwrap();
+                    self.wait_for(keeper.log().write_data(&data, offset, bytes)).unwrap();
                 }
                 place => update.bytes_mut(place).copy_from_slice(&value),
             }
+        }
+        // As a request that fails after its data has come: the space is free again at once.
+        if self.rng.random_bool(0.15) {
+            return;
         }
         match update.commit() {
             Err(error) if error.code() == Der::NOSPACE => return,

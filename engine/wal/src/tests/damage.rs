@@ -8,12 +8,11 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 fn filled(path: &Path, machine: &Machine) -> (Rc<Keeper<Range>>, Tasks) {
     let ranges = ranges(machine, false);
     let keeper = Rc::new(
-        at_once(Keeper::create(&config(path.parent().unwrap()), &Memory::from(path), ranges.log, ranges.image))
-            .unwrap(),
+        at_once(Keeper::create(&config(path.parent().unwrap()), &Memory::from(path), ranges.devices())).unwrap(),
     );
     let tasks = Tasks::new();
     let own = keeper.clone();
-    tasks.push(Box::pin(async move { own.write_log().await }));
+    tasks.push(Box::pin(async move { own.write_log(|_| async {}).await }));
     let mut tasks = tasks;
     let cont = keeper.vos().container(CONT, true).unwrap();
     for key in 0..KEYS {

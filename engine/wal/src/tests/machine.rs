@@ -105,13 +105,28 @@ impl Machine {
         self.inner.borrow().operations
     }
 
+    /// Completes all operations that are under way, except timers; whether one of them was a flush or a durable write.
+    pub(super) fn complete_round(&self) -> bool {
+        let is_flush = |operation: &Operation| matches!(operation.kind, Kind::Write | Kind::Flush);
+        let has_flush = self.inner.borrow().under_way.iter().any(is_flush);
+        loop {
+            let next = self.inner.borrow().under_way.iter().position(|operation| operation.kind != Kind::Timer);
+            let Some(index) = next else { return has_flush };
+            self.complete_at(index);
+        }
+    }
+
     /// Completes one of the operations under way; `false` when there is none.
     pub(super) fn complete(&self, rng: &mut StdRng) -> bool {
-        let mut inner = self.inner.borrow_mut();
-        if inner.under_way.is_empty() {
-            return false;
+        let count = self.inner.borrow().under_way.len();
+        if count > 0 {
+            self.complete_at(rng.random_range(0..count));
         }
-        let index = rng.random_range(0..inner.under_way.len());
+        count > 0
+    }
+
+    fn complete_at(&self, index: usize) {
+        let mut inner = self.inner.borrow_mut();
         let operation = inner.under_way.swap_remove(index);
         let disk = &mut inner.disks[operation.disk];
         match operation.kind {
@@ -126,7 +141,6 @@ impl Machine {
         }
         drop(inner);
         operation.waker.into_iter().for_each(Waker::wake);
-        true
     }
 
     /// What a power loss now may leave.
@@ -247,5 +261,9 @@ impl Media for Range {
 
     fn flush(&self) -> impl Future<Output = Result<()>> {
         self.machine.begin(self.disk, Kind::Flush, self.start, &[])
+    }
+
+    fn is_beside(&self, other: &Range) -> bool {
+        self.disk == other.disk
     }
 }

@@ -2,10 +2,11 @@
 
 mod crash;
 mod damage;
+mod flushes;
 mod machine;
 
 use crate::log::log_bytes;
-use crate::{BLOCK, Keeper};
+use crate::{BLOCK, Devices, Keeper};
 use daos_common::{Iod, IodKind, ObjectId, UnitOid};
 use daos_vos::{Durability, Memory, Place, PoolConfig, VosCont};
 use futures_util::stream::{FuturesUnordered, Stream};
@@ -56,6 +57,12 @@ struct Ranges {
     data: Range,
 }
 
+impl Ranges {
+    fn devices(&self) -> Devices<Range> {
+        Devices { log: self.log.clone(), image: self.image.clone(), data: Some(self.data.clone()) }
+    }
+}
+
 fn image_len() -> u64 {
     Keeper::<Range>::checkpoint_bytes(ARENA)
 }
@@ -97,14 +104,21 @@ type Tasks = FuturesUnordered<Pin<Box<dyn Future<Output = ()>>>>;
 /// The loops of a keeper, as the engine runs them: each is polled only when it is woken.
 fn tasks_of(keeper: &Rc<Keeper<Range>>, machine: &Machine) -> Tasks {
     let tasks = Tasks::new();
-    let (one, two, machine) = (keeper.clone(), keeper.clone(), machine.clone());
-    tasks.push(Box::pin(async move { one.write_log().await }));
+    let (one, two, machine, clock) = (keeper.clone(), keeper.clone(), machine.clone(), machine.clone());
+    tasks.push(Box::pin(async move { one.write_log(|_| clock.timer()).await }));
     tasks.push(Box::pin(async move { two.checkpoints(|_| machine.timer()).await }));
     tasks
 }
 
 fn run_tasks(tasks: &mut Tasks) {
     while let Poll::Ready(Some(())) = Pin::new(&mut *tasks).poll_next(&mut Context::from_waker(Waker::noop())) {}
+}
+
+/// Makes all commits durable, on instant disks.
+fn settle_at_once(keeper: &Keeper<Range>, tasks: &mut Tasks) {
+    poll_once(pin!(keeper.settled()));
+    run_tasks(tasks);
+    assert!(keeper.is_settled());
 }
 
 fn object() -> UnitOid {
@@ -142,7 +156,7 @@ fn contents(keeper: &Keeper<Range>, cont: &VosCont, data: &Range) -> Model {
 /// Opens what disks hold on a machine of its own, checks it and reads all of it.
 fn recover(path: &Path, disks: Vec<Vec<u8>>, shared: bool) -> daos_common::Result<Model> {
     let ranges = ranges(&Machine::new(disks), shared);
-    let keeper = at_once(Keeper::open(&path.into(), ranges.log, ranges.image))?;
+    let keeper = at_once(Keeper::open(&path.into(), ranges.devices()))?;
     let report = keeper.vos().check();
     assert!(report.is_sound(), "{:?}", report.findings.iter().map(ToString::to_string).collect::<Vec<_>>());
     let cont = keeper.vos().container(CONT, false)?;

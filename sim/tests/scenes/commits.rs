@@ -1,0 +1,205 @@
+//! Parallel and deferred commits with MD-on-SSD: what they cost, and what a leader's crash right after its answer leaves.
+
+use crate::Scene;
+use daos_client::{Object, Transaction, UserMemory, View};
+use daos_common::pool_map::{ComponentState, Wanted};
+use daos_common::{Iod, IodKind, Recx, Result};
+use daos_fabric::MemoryConfig;
+use daos_sim::world::World;
+use std::time::Duration;
+
+/// Far longer than a message takes, and shorter than anything is deferred.
+const FLUSH: Duration = Duration::from_millis(1);
+/// Bytes of a cell of the simulator's container.
+const CELL: u64 = 4096;
+
+fn play(ranks: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
+    let world = || World::on(MemoryConfig::default(), ranks).expect("a world").with_ssds(|_| FLUSH);
+    Scene::play_in(world, ranks, class, story);
+}
+
+fn array(idx: u64, nr: u64) -> Vec<Iod> {
+    vec![Iod { akey: b"a".into(), kind: IodKind::Array, size: 1, recxs: vec![Recx { idx, nr }], flags: 0 }]
+}
+
+impl Scene {
+    /// Fills the first `nr` bytes of a dkey.
+    async fn fill(&self, object: &Object, view: View, dkey: u64, nr: u64, byte: u8) -> Result<()> {
+        let mut bytes = vec![byte; nr as usize];
+        // SAFETY: `bytes` outlives the operation, which is awaited here; a transaction copies them.
+        let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
+        let dkey = dkey.to_le_bytes().to_vec().into();
+        object.update(&self.client.context, view, 0, dkey, array(0, nr).into(), &memory).await
+    }
+
+    async fn set(&self, dkey: u64, nr: u64, byte: u8) {
+        self.fill(&self.client.object, View::Newest, dkey, nr, byte).await.expect("a write");
+    }
+
+    async fn bytes(&self, dkey: u64, idx: u64, nr: u64) -> Vec<u8> {
+        let mut bytes = vec![0; nr as usize];
+        // SAFETY: as above.
+        let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
+        let (dkey, client) = (dkey.to_le_bytes().to_vec().into(), &self.client);
+        client
+            .object
+            .fetch(&client.context, View::Newest, 0, dkey, array(idx, nr).into(), &memory)
+            .await
+            .expect("a read");
+        bytes
+    }
+
+    /// Messages of clients and targets so far.
+    fn messages(&self) -> u64 {
+        let sent = self.world.network.sent();
+        sent.iter()
+            .filter(|(name, _)| name.contains("client") || name.contains("target"))
+            .map(|(_, it)| it.messages)
+            .sum()
+    }
+
+    /// The rank of a shard of the object.
+    fn rank_of(&self, shard: usize) -> u32 {
+        self.client.object.layout().expect("a layout").shards[shard].rank.0
+    }
+
+    /// Writes, and ends the leader before its decision is durable or told.
+    async fn crash_after_answer(&self, is_kept_down: bool) -> u32 {
+        for byte in 1..=3 {
+            self.set(0, 2 * CELL, byte).await;
+        }
+        self.world.sleep(Duration::from_secs(1)).await;
+        self.set(0, 2 * CELL, 4).await;
+        let leader = self.rank_of(0);
+        self.world.kill(leader);
+        self.world.keep_down(leader, is_kept_down);
+        leader
+    }
+
+    async fn check_last_write(&self) {
+        assert_eq!(self.bytes(0, 0, 2 * CELL).await, [4; 2 * CELL as usize]);
+        self.client.object.verify(&self.client.context, 0).await.expect("equal shards");
+    }
+
+    async fn reintegrate(&self, rank: u32) {
+        self.world.keep_down(rank, false);
+        while !self.world.want("tank", rank, Wanted::In).await {
+            self.world.sleep(Duration::from_secs(1)).await;
+        }
+    }
+}
+
+/// Checks flushes in a row and messages for each of many writes of `nr` bytes: to new dkeys, and to one if `overwrites`.
+fn costs(class: &'static str, nr: u64, overwrites: bool, messages: u64) {
+    const WRITES: u64 = 100;
+    play(3, class, async |scene| {
+        for dkey in 1..=3 {
+            scene.set(dkey, nr, 1).await;
+        }
+        for step in [1, 0].into_iter().take(1 + usize::from(overwrites)) {
+            let before = scene.messages();
+            let writes = async {
+                for number in 0..WRITES {
+                    scene.set(10 + number * step, nr, 2).await;
+                }
+            };
+            let (took, sent) = (scene.time(writes).await, scene.messages() - before);
+            println!("{class}: {took:?} and {sent} messages for {WRITES} writes");
+            assert!(took > FLUSH * WRITES as u32 && took < FLUSH * WRITES as u32 * 3 / 2, "{took:?}");
+            assert!(sent <= messages * WRITES + 10, "{sent}");
+        }
+    });
+}
+
+/// Aim: a write of three replicas takes one flush in a row and six messages, also when it overwrites the one before.
+#[test]
+fn replicated_writes_cost_one_flush() {
+    costs("RP_3G1", CELL, true, 6);
+}
+
+/// Aim: so does a whole stripe.
+#[test]
+fn whole_stripes_cost_one_flush() {
+    costs("EC_2P1G1", 2 * CELL, true, 6);
+}
+
+/// Aim: so does the first, partial stripe of a dkey, since nothing is read for it.
+#[test]
+fn first_partial_stripes_read_nothing() {
+    costs("EC_2P1G1", 100, false, 6);
+}
+
+/// Aim: a partial stripe at the start of a dkey that exists keeps the parity of the rest.
+#[test]
+fn a_wrong_presumption_is_refused() {
+    play(3, "EC_2P1G1", async |scene| {
+        scene.set(0, 2 * CELL, 1).await;
+        scene.set(0, 100, 2).await;
+        scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
+        assert_eq!(scene.bytes(0, CELL, 100).await, [1; 100]);
+    });
+}
+
+/// Aim: a read at a participant doesn't wait for a deferred commit, and a transaction of another leader isn't restarted by one.
+#[test]
+fn deferred_commits_are_asked_for() {
+    play(3, "EC_2P1G1", async |scene| {
+        let others: Vec<_> = (0..6).map(|number| scene.open(number).expect("an object")).collect();
+        for (byte, other) in (1..).zip(&others) {
+            scene.set(0, 2 * CELL, byte).await;
+            let took = scene.time(async { assert_eq!(scene.bytes(0, CELL, 8).await, [byte; 8]) }).await;
+            assert!(byte == 1 || took < FLUSH * 2, "{took:?}");
+
+            scene.set(0, 2 * CELL, byte).await;
+            let transaction = Transaction::open(&scene.client.container, 0).expect("a transaction");
+            for object in [other, &scene.client.object] {
+                scene.fill(object, View::In(transaction.clone()), 0, 2 * CELL, 9).await.expect("a write");
+            }
+            transaction.commit(&scene.client.context).await.expect("no restart");
+        }
+    });
+}
+
+/// Aim: a leader that restarts without its decision commits what it has answered.
+#[test]
+fn a_restarted_leader_resumes() {
+    play(3, "EC_2P1G1", async |scene| {
+        scene.crash_after_answer(false).await;
+        scene.world.sleep(Duration::from_secs(3)).await;
+        scene.check_last_write().await;
+    });
+}
+
+/// Aim: also when it comes back after the participants have gone on without it.
+#[test]
+fn a_lost_leader_follows() {
+    play(3, "RP_3G1", async |scene| {
+        let leader = scene.crash_after_answer(true).await;
+        scene.until(2, ComponentState::Down).await;
+        scene.world.sleep(Duration::from_secs(30)).await;
+        scene.reintegrate(leader).await;
+        scene.until(6, ComponentState::UpIn).await;
+        scene.check_last_write().await;
+    });
+}
+
+/// Aim: and when the participants are gone for good by then, so that only their spares have the write.
+#[test]
+fn a_lost_leader_is_rebuilt_without_its_participants() {
+    play(5, "RP_2G1", async |scene| {
+        let participant = scene.rank_of(1);
+        let leader = scene.crash_after_answer(true).await;
+        scene.world.sleep(Duration::from_secs(10)).await;
+        while !scene.world.want("tank", leader, Wanted::Excluded).await {}
+        scene.until(2, ComponentState::DownOut).await;
+        scene.world.kill(participant);
+        scene.world.keep_down(participant, true);
+        scene.world.sleep(Duration::from_secs(10)).await;
+        while !scene.world.want("tank", participant, Wanted::Excluded).await {}
+        scene.until(4, ComponentState::DownOut).await;
+        scene.reintegrate(leader).await;
+        scene.until(8, ComponentState::UpIn).await;
+        assert_eq!(scene.rank_of(0), leader);
+        scene.check_last_write().await;
+    });
+}
