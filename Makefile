@@ -10,7 +10,7 @@
 # make fixtures NAME=release  records stored systems, formats and interfaces that later versions have to keep
 #
 # make bench      figures beside their limits, to target/bench/results.json; PARTS="objects kv": only those
-# make bench-table  the last figures into the table of BENCHMARKS.md
+# make bench-table  the last figures into the table of docs/performance.md
 # make bench-interception  fio under the interception libraries, beside its dfs engine
 # make bench-rooms  more figures of placement, store, data tier and metadata log, each alone
 # make io500 IOR=folder   phases like those of IO500: a table, and target/io500.svg; IO500="--ranks 4 --seconds 30"
@@ -222,7 +222,7 @@ bench-interception:
 	@tools/bench/interception.sh $(CURDIR)/target/stage-release
 
 bench-table:
-	@LD_LIBRARY_PATH=target/stage-dist/lib target/stage-dist/bin/daos_bench table --into BENCHMARKS.md
+	@LD_LIBRARY_PATH=target/stage-dist/lib target/stage-dist/bin/daos_bench table --into docs/performance.md
 
 # On tmpfs what is memory's; the data tier and the log on a disk.
 bench-rooms: setup

@@ -12,16 +12,17 @@ results=$tree/target/bench/results.json
 mkdir -p target/bench
 whole=
 if [ $# = 0 ]; then
-    set -- objects kv files fio checksums aggregation start connections engine fairness redundancy erasure store rocksdb cores
+    set -- durable objects kv files fio checksums aggregation start connections engine fairness redundancy erasure store rocksdb cores
     whole=--whole
     rm -f "$results"
 fi
 
-# The parts with one target, so that nothing else polls; with two, as the limits are given; with a data tier; with six engines;
+# The parts on three engines with metadata on SSD; with one target, so that nothing else polls; with two, as the limits are given; with a data tier; with six engines;
 # without a system.
-one=() two=() tier=() six=() alone=()
+ssd=() one=() two=() tier=() six=() alone=()
 for part in "$@"; do
     case $part in
+    durable) ssd+=("$part") ;;
     engine) two+=("$part") ;;
     fairness) tier+=("$part") ;;
     redundancy) six+=("$part") ;;
@@ -64,6 +65,9 @@ fi
 export LD_LIBRARY_PATH=$stage/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH} PATH=$stage/bin:$PATH
 status=0
 bench=(daos_bench measure --results "$results")
+[ ${#ssd[@]} = 0 ] ||
+    TMPDIR=$tree/target/bench daos_server dev --engines 3 --targets 1 --size 512M --data-size 2500M --md-on-ssd -- "${bench[@]}" "${ssd[@]}" ||
+    status=1
 # Without a data tier: a medium would be a limit of its own.
 [ ${#one[@]} = 0 ] ||
     daos_server dev "${dir[@]}" --targets 1 --size 6G --data-size 0 -- "${bench[@]}" "${one[@]}" || status=1

@@ -68,7 +68,7 @@ impl MapService {
         let news = self.news();
         self.db.settled().await?;
         self.map_waits.take();
-        fail_point!(MapMade, cluster.rank());
+        fail_point!(MapMade, cluster.node.rank());
         push_map(cluster, news, map.ranks().filter(|rank| !cluster.is_dead(*rank)).collect());
         for (cont, _) in unclean {
             cluster.node.report_unclean(self.db.pool, cont);

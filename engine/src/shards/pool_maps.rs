@@ -67,7 +67,7 @@ impl RankPools {
         let pool = news.pool;
         self.service_ranks(pool)?;
         news.map.validate()?;
-        fail_point!(MapArrives, self.rank());
+        fail_point!(MapArrives, self.node.rank());
         let (rank, map) = (self.node.rank(), self.keep_map(news));
         let learned = self.node.on_targets(move |target| {
             let map = map.clone();

@@ -7,6 +7,7 @@
 mod aggregation;
 mod checksums;
 mod cores;
+mod durable;
 mod engine;
 mod erasure;
 mod fairness;
@@ -128,7 +129,8 @@ enum Measure {
 }
 
 /// All parts, in the order of the table.
-const PARTS: [(&str, Measure); 15] = [
+const PARTS: [(&str, Measure); 16] = [
+    ("durable", Measure::Alone(durable::measure)),
     ("objects", Measure::Open(objects::measure)),
     ("kv", Measure::Open(kv::measure)),
     ("files", Measure::Alone(files::measure)),

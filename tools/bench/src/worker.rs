@@ -13,6 +13,8 @@ use std::ptr;
 
 /// Files in the directory of a process.
 pub const FILES: usize = 1000;
+/// Bytes of each, where they have data.
+const FILE_BYTES: usize = 2000;
 /// Entries that a call of readdir asks for.
 pub const ENTRIES: usize = 100;
 /// How often the directory is listed.
@@ -143,6 +145,10 @@ fn serve(pool: &Pool, cont: &Container) -> Result<()> {
                 files.dfs = mount(pool, cont)?;
                 mounts.push(files.dfs);
             }
+            (_, [what @ ("write" | "read" | "remove")], _) => {
+                files.with_data(what)?;
+                files.dfs = dfs;
+            }
             (_, ["shuffle"], _) => {
                 let order = RandomState::new();
                 files.names.sort_by_cached_key(|name| order.hash_one(name));
@@ -207,6 +213,38 @@ impl Files {
                 }
             };
             check_errno(rc, "a file")?;
+        }
+        Ok(())
+    }
+
+    /// Creates and writes all files, reads them, or removes them.
+    fn with_data(&self, what: &str) -> Result<()> {
+        let mut data = [7u8; 2 * FILE_BYTES];
+        for name in &self.names {
+            if what == "remove" {
+                // SAFETY: the mount and the folder are open, the name lives for the call.
+                let rc = unsafe { sys::dfs_remove(self.dfs, self.folder, name.as_ptr(), false, ptr::null_mut()) };
+                check_errno(rc, "dfs_remove")?;
+                continue;
+            }
+            let writes = what == "write";
+            let flags = if writes { libc::O_CREAT | libc::O_EXCL | libc::O_RDWR } else { libc::O_RDONLY };
+            let file = open(self.dfs, self.folder, name, libc::S_IFREG | 0o644, flags)?;
+            let (len, mut moved) = (if writes { FILE_BYTES } else { data.len() }, FILE_BYTES as u64);
+            let mut iov = sys::d_iov_t { iov_buf: data.as_mut_ptr().cast(), iov_buf_len: len, iov_len: len };
+            let mut sgl = sys::d_sg_list_t { sg_nr: 1, sg_nr_out: 0, sg_iovs: &mut iov };
+            // SAFETY: the file is ours and not used after; without an event the calls wait, and all that they are given outlives them.
+            unsafe {
+                let rc = match writes {
+                    true => sys::dfs_write(self.dfs, file, &mut sgl, 0, ptr::null_mut()),
+                    false => sys::dfs_read(self.dfs, file, &mut sgl, 0, &mut moved, ptr::null_mut()),
+                };
+                check_errno(rc, what)?;
+                check_errno(sys::dfs_release(file), "dfs_release")?;
+            }
+            if moved != FILE_BYTES as u64 {
+                return Err(Der::MISC.err(format!("{moved} bytes in a file of {FILE_BYTES}")));
+            }
         }
         Ok(())
     }
