@@ -10,7 +10,8 @@
 //!
 //! From a deep sleep, or on a busy host, waking takes far longer. Two that talk to each other must not both stay asleep for that:
 //! each would find the other slow, because it has to be woken. So who waits for an answer, or for a transfer, spins through its peer's
-//! waking, as long as nobody else wants its core.
+//! waking, as long as nobody else wants its core; so does who waits for a device. That takes up to 2 ms: with a limit of 0.2 ms, on a host that
+//! is slower than that to wake a core, client and engine both sleep for every message.
 //!
 //! # Threads
 //! Nothing here is `Send`, and nothing is bound to the thread: no thread-locals, no thread ids. An owner that makes
@@ -263,7 +264,8 @@ impl Runtime {
             return;
         }
         let (mut spin, now) = (inner.spin.get(), inner.endpoint.looked_at());
-        let keep_spinning = spin.idle(now, inner.endpoint.awaits_answer());
+        let is_due = inner.endpoint.awaits_answer() || inner.pollers.borrow().iter().any(|poller| poller.is_awaited());
+        let keep_spinning = spin.idle(now, is_due);
         if keep_spinning && spin.offers_core() {
             std::thread::yield_now();
             spin.offered(now.elapsed());

@@ -171,6 +171,10 @@ pub trait Poller {
     fn poll(&self) -> usize;
     /// Readable when `poll` would find something; `None`: must be polled.
     fn fd(&self) -> Option<RawFd>;
+    /// Whether a completion is due soon, so that the runtime spins as for an answer.
+    fn is_awaited(&self) -> bool {
+        false
+    }
 }
 
 /// What an endpoint has counted since it was opened.

@@ -94,6 +94,12 @@ impl Blob {
         Arc::ptr_eq(&self.inner.shared, &other.inner.shared)
     }
 
+    /// Whether its device is a file of a file system.
+    pub fn is_file(&self) -> bool {
+        let medium = &self.inner.shared.medium;
+        medium.file().is_some() && !medium.is_block_device()
+    }
+
     /// Makes all writes to its device durable that have completed.
     ///
     /// # Errors

@@ -42,6 +42,8 @@ const KEPT_BYTES: usize = 4 << 20;
 pub const LINGER: Duration = Duration::from_millis(5);
 /// A group of this size is written at once.
 const EAGER_BYTES: usize = 256 << 10;
+/// In a file, the log's first round is written ahead with zeros in steps of this size, so that few flushes wait for the file system.
+const PREFILL_BYTES: u64 = 1 << 20;
 /// Room that every group leaves: for its list of data, and for an empty group behind it.
 const RESERVE_BYTES: u64 = 2 * BLOCK;
 /// What a change may take besides its data: the nodes of its trees, its keys.
@@ -66,6 +68,10 @@ struct State {
     tail: u64,
     /// Where the next group goes.
     head: u64,
+    /// Up to here the first round needs no zeros written ahead.
+    prefilled: u64,
+    /// Groups in a row that were small.
+    small_groups: u32,
     /// Sum of the last group.
     previous: u64,
     /// The next group, so far; begins with room for its header.
@@ -109,6 +115,8 @@ impl State {
         State {
             tail,
             head,
+            prefilled: 0,
+            small_groups: 0,
             previous,
             gathered: vec![0; HEADER],
             records: 0,
@@ -137,6 +145,12 @@ impl State {
     fn used(&self) -> u64 {
         let gathered = if self.records > 0 { whole_blocks(self.gathered.len()) } else { 0 };
         self.head - self.tail + gathered
+    }
+
+    /// Notes the size of a group; whether the last ones were all small.
+    fn note_size(&mut self, bytes: usize) -> bool {
+        self.small_groups = if bytes <= 32 << 10 { self.small_groups.saturating_add(1) } else { 0 };
+        self.small_groups >= 8
     }
 
     /// Whether a group has to be written now, even an empty one.
@@ -245,8 +259,15 @@ impl Log {
 
     /// Writes the group that is gathered, and makes the data that it lists durable with it.
     pub(crate) async fn write_group<M: Media>(&self, devices: &Devices<M>) -> Result<()> {
-        let (position, group, has_data) = self.state.borrow_mut().close_group(self.generation);
-        let (appended, log) = (self.appended(), &devices.log);
+        let (position, mut group, has_data) = self.state.borrow_mut().close_group(self.generation);
+        let (appended, log, end) = (self.appended(), &devices.log, position + group.len() as u64);
+        // With large groups the file system's share of a flush is small, and zeros would only double the bytes.
+        let are_small = self.state.borrow_mut().note_size(group.len());
+        if are_small && end < self.bytes && end > self.state.borrow().prefilled && log.is_file() {
+            let until = end.next_multiple_of(PREFILL_BYTES).min(self.bytes);
+            group.resize((until - position) as usize, 0);
+            self.state.borrow_mut().prefilled = until;
+        }
         match devices.data.as_ref().filter(|_| has_data) {
             None => self.put(log, position, &group, true).await?,
             Some(data) if log.is_beside(data) => {
@@ -260,7 +281,7 @@ impl Log {
         }
         let mut state = self.state.borrow_mut();
         state.durable = appended;
-        state.durable_end = position + group.len() as u64;
+        state.durable_end = end;
         state.data.advance();
         state.is_data_wanted = false;
         if group.capacity() <= KEPT_BYTES {

@@ -53,6 +53,11 @@ pub trait Media: Clone + 'static {
 
     /// Whether a flush of this range covers the other too.
     fn is_beside(&self, other: &Self) -> bool;
+
+    /// Whether the first write to a block costs more than later ones, as in a file, whose file system has to record it.
+    fn is_file(&self) -> bool {
+        false
+    }
 }
 
 impl Media for Blob {
@@ -85,5 +90,9 @@ impl Media for Blob {
 
     fn is_beside(&self, other: &Blob) -> bool {
         Blob::is_beside(self, other)
+    }
+
+    fn is_file(&self) -> bool {
+        Blob::is_file(self)
     }
 }

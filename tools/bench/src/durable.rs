@@ -46,7 +46,8 @@ pub fn measure(setting: &Setting) -> Result<Vec<Row>> {
         goal.iter().fold(row, |row, goal| row.reaching(Goal::RatioAtLeast(*goal)))
     });
     let name = format!("SSD, rd_fac 0: {}", FIGURES[0].0);
-    let alone = Row::beside(name, &plain[0], "op/s", "synchronous 4 KiB writes", disk).reaching(Goal::RatioAtLeast(0.45));
+    let alone =
+        Row::beside(name, &plain[0], "op/s", "synchronous 4 KiB writes", disk).reaching(Goal::RatioAtLeast(0.45));
     Ok(rows.chain([alone]).collect())
 }
 
@@ -68,12 +69,14 @@ fn of_factor(setting: &Setting, pool: PoolRef, factor: u32) -> Result<[f64; FIGU
         }
         Ok::<_, Error>(FILES as f64 / started.elapsed().as_secs_f64())
     };
-    let files = [rate(&["write"])?, rate(&["shuffle", "forget", "stat"])?, rate(&["forget", "read"])?, rate(&["remove"])?];
+    let files =
+        [rate(&["write"])?, rate(&["shuffle", "forget", "stat"])?, rate(&["forget", "read"])?, rate(&["remove"])?];
     worker.end()?;
     let cont = Container::open(pool, &name, OPEN_RW as u32)?;
     let array = |number, bytes, depth| Parts::of_class(cont.as_ref(), u64::MAX - number, 0, bytes, depth);
     let mut large = array(0, 1 << 20, 8)?;
-    let small = |depth| Ok::<_, Error>(array(depth as u64, BLOCK, depth)?.write(SMALL_WRITES)? * ((1 << 20) / BLOCK) as f64);
+    let small =
+        |depth| Ok::<_, Error>(array(depth as u64, BLOCK, depth)?.write(SMALL_WRITES)? * ((1 << 20) / BLOCK) as f64);
     let data = [small(1)?, small(32)?, large.write(LARGE_WRITES)?, large.read(LARGE_WRITES)?];
     drop((large, cont));
     Container::destroy(pool, &name, true)?;

@@ -92,6 +92,10 @@ impl Poller for RingPoller {
     fn fd(&self) -> Option<RawFd> {
         (!self.is_silent).then(|| self.ring.fd())
     }
+
+    fn is_awaited(&self) -> bool {
+        self.ring.in_flight() > 0
+    }
 }
 
 /// The target thread, from start to stop. Tells `ready` once, when it serves or why it can't.

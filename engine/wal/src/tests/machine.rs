@@ -266,4 +266,9 @@ impl Media for Range {
     fn is_beside(&self, other: &Range) -> bool {
         self.disk == other.disk
     }
+
+    /// A disk that all roles share stands for a file.
+    fn is_file(&self) -> bool {
+        self.machine.inner.borrow().disks.len() == 1
+    }
 }
