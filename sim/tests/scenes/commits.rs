@@ -89,14 +89,14 @@ impl Scene {
     }
 }
 
-/// Checks flushes in a row and messages for each of many writes of `nr` bytes: to new dkeys, and to one if `overwrites`.
-fn costs(class: &'static str, nr: u64, overwrites: bool, messages: u64) {
+/// Checks flushes in a row and messages for each of many writes of `nr` bytes: to new dkeys, and then all to one.
+fn costs(class: &'static str, nr: u64, messages: [u64; 2]) {
     const WRITES: u64 = 100;
     play(3, class, async |scene| {
         for dkey in 1..=3 {
             scene.set(dkey, nr, 1).await;
         }
-        for step in [1, 0].into_iter().take(1 + usize::from(overwrites)) {
+        for (step, messages) in [1, 0].into_iter().zip(messages) {
             let before = scene.messages();
             let writes = async {
                 for number in 0..WRITES {
@@ -111,22 +111,28 @@ fn costs(class: &'static str, nr: u64, overwrites: bool, messages: u64) {
     });
 }
 
+/// Aim: a write without redundancy takes one flush and two messages.
+#[test]
+fn plain_writes_cost_one_flush() {
+    costs("S1", CELL, [2, 2]);
+}
+
 /// Aim: a write of three replicas takes one flush in a row and six messages, also when it overwrites the one before.
 #[test]
 fn replicated_writes_cost_one_flush() {
-    costs("RP_3G1", CELL, true, 6);
+    costs("RP_3G1", CELL, [6, 6]);
 }
 
 /// Aim: so does a whole stripe.
 #[test]
 fn whole_stripes_cost_one_flush() {
-    costs("EC_2P1G1", 2 * CELL, true, 6);
+    costs("EC_2P1G1", 2 * CELL, [6, 6]);
 }
 
-/// Aim: so does the first, partial stripe of a dkey, since nothing is read for it.
+/// Aim: so does the first, partial stripe of a dkey, since nothing is read for it; later ones take a read more.
 #[test]
 fn first_partial_stripes_read_nothing() {
-    costs("EC_2P1G1", 100, false, 6);
+    costs("EC_2P1G1", 100, [6, 8]);
 }
 
 /// Aim: a partial stripe at the start of a dkey that exists keeps the parity of the rest.
