@@ -47,8 +47,8 @@ fn medium() -> Medium {
         }
     }
     cont.punch(object(0), 50, &[&3u64.to_be_bytes()], &[], 0).expect("a punch");
-    cont.prepare(Uuid::from_u128(1), 100, b"prepared", &write(0, 1, 9)).expect("a prepared transaction");
-    cont.decide(Uuid::from_u128(2), 101, b"decided", &write(0, 2, 9)).expect("a decided transaction");
+    cont.dtx().prepare(Uuid::from_u128(1), 100, b"prepared", &write(0, 1, 9)).expect("a prepared transaction");
+    cont.dtx().decide(Uuid::from_u128(2), 101, b"decided", &write(0, 2, 9)).expect("a decided transaction");
     let other = pool.container(Uuid::max(), true).expect("a container");
     other.apply(5, &write(0, 2, 9)).expect("an update");
     drop(other);
@@ -65,7 +65,7 @@ fn medium() -> Medium {
 
 fn read_all(pool: &VosPool, place: &TreePlace, left: &mut u32) {
     let mut below = Vec::new();
-    let _ = pool.items(place, &mut |item| {
+    let _ = pool.inspect().items(place, &mut |item| {
         *left = left.saturating_sub(1);
         match item {
             Item::Container(container) => below.push(TreePlace { container: Some(container), ..place.clone() }),
@@ -97,13 +97,13 @@ fn use_container(cont: &VosCont) -> Result<()> {
         let iod = Iod { akey: b"an array".into(), kind: IodKind::Array, size: 0, recxs, flags: 0 };
         let _ = cont.fetch(oid, 60, b"one dkey", 0, &[iod]);
         let _ = cont.query_key(oid, Epoch::MAX, 4 | 8 | 16 | 1, b"one dkey", b"an array");
-        let _ = cont.changed_since(oid, &ReadScope::Dkey(b"one dkey".to_vec()), 3);
+        let _ = cont.conflicts().changed_since(oid, &ReadScope::Dkey(b"one dkey".to_vec()), 3);
         let _ = cont.apply(200, &write(kind, 7, 20));
         let _ = cont.punch(oid, 201, &[b"one dkey"], &[], 0);
     }
-    let _ = cont.transactions();
-    let _ = cont.commit_prepared(Uuid::from_u128(1), 150, &write(0, 1, 9));
-    let _ = cont.forget(&[Uuid::from_u128(2)]);
+    let _ = cont.dtx().transactions();
+    let _ = cont.dtx().commit_prepared(Uuid::from_u128(1), 150, &write(0, 1, 9));
+    let _ = cont.dtx().forget(&[Uuid::from_u128(2)]);
     let _ = cont.aggregate(&mut Aggregation::new(0..=60), 100);
     for (oid, _) in cont.objects(None, 10).unwrap_or_default() {
         let mut pass = Versions::new(oid, Epoch::MAX);

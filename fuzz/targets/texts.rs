@@ -51,7 +51,7 @@ fn arguments(text: &str) {
     if let Ok(bytes) = size::parse_size(text) {
         let _ = (size::print_size(bytes), size::print_size_decimal(bytes));
     }
-    let _ = (label::parse_name(text), config::resolve::check_log_mask(text));
+    let _ = (label::parse_name(text), config::check_log_mask(text));
     let _ = (expand_hosts(&[text.to_string()], 1), expand_numbers(text));
 }
 

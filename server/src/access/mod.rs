@@ -2,7 +2,7 @@
 //! (`rights`), the record of what was done ([`Guard`]), and whether a user is who the agent says ([`credential`]).
 
 pub mod credential;
-pub(crate) mod guard;
+pub mod guard;
 pub(crate) mod incoming;
 mod rights;
 
