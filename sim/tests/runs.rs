@@ -11,20 +11,18 @@ use std::time::Duration;
 /// Aim: under faults of every kind nothing acknowledged is lost or comes back, and a seed tells the same run twice.
 #[test]
 fn stories() {
-    let mut answered = 0;
     // The last one: a target that had been rebuilt was a source while its clock was behind its data.
     for seed in (1..=12).chain([3068]) {
         let outcome = tell_alone(seed, None, None).expect("a world");
         println!("seed {seed}: {outcome:?}");
         assert!(outcome.violations.is_empty(), "seed {seed}");
-        assert!(outcome.answered > 0 && outcome.faults > 3, "seed {seed}");
-        answered += outcome.answered;
+        // Under seed 10 the container loses more than its redundancy allows, and rightly refuses I/O for a while.
+        let least = if seed == 10 { 50 } else { 100 };
+        assert!(outcome.answered > least && outcome.faults > 3, "seed {seed}");
         if seed % 4 == 0 {
             assert_eq!(tell_alone(seed, None, None).expect("a world"), outcome, "seed {seed}");
         }
     }
-    // A single run may answer little: a container that loses more than its redundancy allows refuses I/O.
-    assert!(answered > 13 * 130, "{answered}");
 }
 
 /// Aim: with ranks that stay dead, all that can be whole again is, and every command of an administrator ends.

@@ -216,6 +216,7 @@ fn every_opcode_needs_its_right() {
 
     assert_eq!(state(), before);
     assert!(system.logs().contains("is no engine of this system"), "{}", system.logs());
+    assert!(!system.logs().contains("mark: stranger"));
     let verified =
         system.command(system.path("records")).env("COPIES", "2").arg("verify").arg(system.path("acked")).status();
     assert!(verified.expect("it runs").success());

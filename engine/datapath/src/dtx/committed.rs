@@ -24,7 +24,7 @@ use uuid::Uuid;
 const TIDY_EVERY: Duration = Duration::from_secs(5);
 /// Age after which the leader is asked.
 const OLD: Duration = Duration::from_secs(10);
-/// Patience with its answer.
+/// Timeout of that request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Has what is left over tidied up in the background, as long as there is something.

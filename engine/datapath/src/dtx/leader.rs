@@ -38,7 +38,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Patience with a participant's answer.
+/// Timeout for a participant's answer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the client waits for those who have prepared to hear of an abort.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(8);

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Patience with one attempt to tell a participant the outcome.
+/// Timeout for one attempt to tell a participant the outcome.
 pub(super) const TELL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long participants are told of an abort before they are left to ask.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -18,7 +18,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// Patience with an answer.
+/// Timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The version of the pool map that has lost a target since version `than`, if one has. A target that came back since counts as

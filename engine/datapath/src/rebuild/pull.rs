@@ -58,7 +58,7 @@ use uuid::Uuid;
 const RETRY: Duration = Duration::from_millis(500);
 /// How often the pool's service is told that this target has all: another replica may lead it by now.
 const REMIND: Duration = Duration::from_secs(2);
-/// Patience with a source's answer.
+/// Timeout for a source's answer.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Other targets that are asked at once what they have for this one.
 const ASKED_AT_ONCE: usize = 32;
