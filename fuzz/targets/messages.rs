@@ -52,7 +52,7 @@ const MESSAGES: &[fn(&[u8])] = messages![
     TargetRebuiltRequest, RebuildResendsReply, RebuildScanRequest, RebuildScanReply, RebuildPullRequest, RebuildPullReply, RebuildCellsRequest,
     ObjUpdateRequest, ObjFetchRequest, ObjFetchReply, ObjPunchRequest, ObjListRequest, ObjListReply, ObjQueryKeyRequest,
     ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
-    TxStageRequest, TxCommitReply,
+    TxStageRequest, TxCommitReply, TxDeltaRequest, TxOldDataRequest, RebuildOfferRequest, RebuildGatherRequest, Gathered,
     TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart, TxValidateRequest, ContChangeAclRequest,
 ];
 

@@ -105,14 +105,22 @@ impl Case {
         let mut all = Vec::new();
         for (index, fail_point) in FailPoint::ALL.into_iter().enumerate() {
             for (turn, class) in ["EC_2P1G1", "EC_2P2G1", "RP_2G1"].into_iter().enumerate() {
-                let is_of_parity = matches!(fail_point, FailPoint::CellsReconstructed | FailPoint::RowsRead);
+                let is_of_parity = matches!(
+                    fail_point,
+                    FailPoint::CellsReconstructed
+                        | FailPoint::RowsRead
+                        | FailPoint::OldDataRead
+                        | FailPoint::ParityRead
+                );
                 if is_of_parity && !class.starts_with("EC") {
                     continue;
                 }
                 for deed in [Deed::Killed, Deed::PowerLost, Deed::OtherKilled, Deed::StandsStill, Deed::OutAndIn] {
                     for work in [Work::Updates, Work::Reads, Work::Merging] {
                         let way = match fail_point {
-                            FailPoint::ShardLeaves | FailPoint::ShardLeft => Way::Home,
+                            FailPoint::ShardLeaves | FailPoint::ShardLeft | FailPoint::OffersMade => Way::Home,
+                            // Deltas take a group with all shards in service.
+                            FailPoint::OldDataRead | FailPoint::ParityRead => Way::Spares,
                             // Whoever comes home gets its own shard from the one that stood for it.
                             FailPoint::CellsReconstructed => {
                                 [Way::Spares, Way::Missed][(turn + deed as usize + work as usize) % 2]
@@ -136,7 +144,17 @@ impl Case {
     /// Whether somebody comes to it because shards move; else because of clients, and they move meanwhile.
     fn is_of_moving(&self) -> bool {
         use FailPoint::*;
-        !matches!(self.fail_point, AggregationBegins | PartAggregated | RowsRead | PartPrepared | AllPrepared | Decided)
+        !matches!(
+            self.fail_point,
+            AggregationBegins
+                | PartAggregated
+                | RowsRead
+                | OldDataRead
+                | ParityRead
+                | PartPrepared
+                | AllPrepared
+                | Decided
+        )
     }
 
     /// Tells it in a thread of its own, with a planted bug if there is to be one.

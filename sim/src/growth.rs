@@ -1,4 +1,4 @@
-//! What starting a system, joining it, making a pool, connecting, reading, writing and changes of the pool map cost as the system
+//! What starting a system, joining it, making a pool, connecting, reading, writing, a change of the pool map and its rebuild cost as the system
 //! grows; and how large the map is.
 //!
 //! Every message takes [`DELAY`], so time divided by it is the number of rounds: of messages that had to wait for each
@@ -14,11 +14,12 @@ mod tests;
 
 use crate::client::Client;
 use crate::world::World;
+use daos_client::object::handle::OPEN_RW;
 use daos_client::runtime::agent::Agent;
 use daos_client::runtime::system::System;
 use daos_client::{Context, Object, Pool, UserMemory, View};
 use daos_common::pool_map::{PoolMap, RankPlace, Wanted};
-use daos_common::{Der, Iod, IodKind, Rank, Result, flags};
+use daos_common::{Der, Iod, IodKind, ObjectId, Rank, Result, flags};
 use daos_engine::mgmt::calls;
 use daos_engine::service::state::Service;
 use daos_fabric::{MemoryConfig, Traffic};
@@ -32,6 +33,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
+use uuid::Uuid;
 
 /// How long each message takes.
 const DELAY: Duration = Duration::from_millis(1);
@@ -50,6 +52,8 @@ const POOL: &str = "tank";
 const CLASSES: [&str; 2] = ["S1", "RP_3G1"];
 /// Writes and reads of each step.
 const OPERATIONS: u64 = 16;
+/// Replicated objects for each engine, so that the same amount moves when one is excluded.
+const OBJECTS_PER_ENGINE: u32 = 4;
 /// Targets of each engine, where only the map is made.
 const MAP_TARGETS: u32 = 16;
 
@@ -176,6 +180,11 @@ impl Growth<'_> {
         self.step("pool create", world.create_pool_over(POOL, world.engines(), 1, fault_domains(world.engines())))
             .await?;
         self.step("connect", connect(world)).await?;
+        let client = Client::connect_to(world, POOL, 2, (Uuid::from_u128(8), 2), [CLASSES[1]; 2]).await?;
+        for lo in 0..u64::from(OBJECTS_PER_ENGINE * world.engines()) {
+            let oid = ObjectId { lo: lo + 3, ..client.object.oid() };
+            transfer(&client, &*Object::open(&client.container, oid, OPEN_RW)?, 0, true).await?;
+        }
         self.operations().await?;
         let before = world.oldest_map(POOL);
         let leave = async {
@@ -186,8 +195,9 @@ impl Growth<'_> {
                 Either::Right((_, known)) => known.await,
             }
         };
-        // With it the others begin to look for the shards that they get.
         self.step("pool map change", leave).await?;
+        until(world, "shards don't begin to move", || world.is_moving(POOL)).await?;
+        self.step("rebuild", until(world, "shards haven't moved", || !world.is_moving(POOL))).await?;
         world.sleep(Duration::from_secs(2)).await;
         self.step("rest with a pool", rest(world)).await
     }

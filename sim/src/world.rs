@@ -441,6 +441,17 @@ impl World {
         lives.flat_map(|life| life.targets.iter().map(version).collect::<Vec<_>>()).min().unwrap_or_default()
     }
 
+    /// Whether shards of a pool are moving, by the map of any running target that is in service.
+    pub fn is_moving(&self, label: &str) -> bool {
+        let Some(pool) = self.pool(label) else { return false };
+        let is_moving = |target: &Rc<Target>| {
+            target.shards.get(pool).is_ok_and(|shard| {
+                shard.map.is_moving() && target.own_state(&shard).is_some_and(|state| state.in_service())
+            })
+        };
+        self.seats.iter().filter_map(|seat| seat.life.borrow().clone()).any(|life| life.targets.iter().any(is_moving))
+    }
+
     /// Objects that a rank's targets got from others since it was started.
     pub fn filled(&self, label: &str, rank: u32) -> u64 {
         let Some(pool) = self.pool(label) else { return 0 };

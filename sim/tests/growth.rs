@@ -26,3 +26,10 @@ fn messages_grow_logarithmically() {
     }
     assert_eq!(measure(8).unwrap(), measured[0]);
 }
+
+/// Aim: when the same amount of data moves, each rank sends no more messages in a larger pool: it doesn't ask all others.
+#[test]
+fn rebuild_grows_with_the_data() {
+    let [small, large] = [36, 72].map(|engines| cost(&measure(engines).unwrap(), "rebuild").messages);
+    assert!(large < small * 1.2 && large < 72.0, "{small} and {large} messages for each rank");
+}

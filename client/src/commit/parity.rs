@@ -4,8 +4,9 @@
 //! is read first, unless whole rows are written. So it is one more thing that the commit has read, and one that changes in
 //! between restarts it.
 //!
-//! A plain update that begins at record 0 is mostly the first of its dkey, as in a new file. It reads nothing and presumes that the dkey
-//! is absent; the leader refuses it if not, and it is sent again the usual way.
+//! A plain update has two ways around that read ([`Shortcuts`]). A small one sends a parity delta (`daos_wire::tx`). Any other that
+//! begins at record 0 is mostly the first of its dkey, and has the precondition that the dkey is absent. If the leader refuses either,
+//! the update is sent again the usual way.
 //!
 //! Every shard of a group gets every change: those of other columns without their data. So any whole shard knows which records
 //! there are, and single values.
@@ -21,11 +22,12 @@ use crate::tx::sets::{Change, Committing, Parity, Read, Write};
 use crate::tx::view::View;
 use daos_common::checksum::{Scheme, Sums};
 use daos_common::oclass::ObjectClass;
+use daos_common::placement::ShardPlace;
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, UnitOid, flags};
 use daos_erasure::{Cell, Columns, Ranges, Rows, Settled, Stripes};
 use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
-use daos_wire::tx::{Precondition, ReadScope, TxWrite, with_data};
+use daos_wire::tx::{Precondition, ReadScope, TxDeltaRequest, TxWrite, with_data};
 use smallvec::smallvec;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -55,10 +57,38 @@ struct Reads {
     epoch: Epoch,
     version: u32,
     reads: Vec<Read>,
-    may_presume: bool,
+    shortcuts: Shortcuts,
+    /// Nothing was read, since the parity is a delta.
+    delta: Option<Stripes>,
 }
 
-/// Adds the parity of what is to be committed, and what it took to read for that. If it `may_presume`, a precondition can stand in.
+/// What may stand in for reading the rest of the rows.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Shortcuts {
+    /// A parity delta.
+    pub(crate) delta: bool,
+    /// The precondition that the dkey is absent.
+    pub(crate) absent: bool,
+}
+
+/// Whether a commit is one that parity deltas are for: a small update of one array, whose group is all in service and doesn't move.
+pub(crate) fn suits_delta(container: &Container, work: &Committing) -> bool {
+    let [Write { oid, route, change: Change::Update { iods, .. } }] = &work.writes[..] else { return false };
+    let (Some(stripes), [iod @ Iod { kind: IodKind::Array, size: 1.., .. }]) = (container.stripes(*oid), &iods[..])
+    else {
+        return false;
+    };
+    let layout = &work.layouts[oid];
+    let places = || layout.places(group_of(layout, *route).0);
+    let is_alone = |(at, place): (usize, &ShardPlace)| places().take(at).all(|other| other.target != place.target);
+    iod.data_bytes().is_ok_and(|bytes| bytes <= TxDeltaRequest::BYTES_MAX)
+        && iod.recxs.iter().flat_map(|recx| stripes.cells(*recx)).nth(TxDeltaRequest::CELLS_MAX).is_none()
+        && places().count() == layout.group_size as usize
+        && places().all(|place| !place.failed && !place.rebuilding)
+        && places().enumerate().all(is_alone)
+}
+
+/// Adds the parity of what is to be committed, and what it took to read for that.
 ///
 /// # Errors
 /// `TX_RESTART`: the pool map has changed since the first read, or the epoch's state is no longer kept; as [`Object::fetch`].
@@ -66,19 +96,21 @@ pub(crate) async fn complete(
     context: &Rc<Context>,
     container: &Arc<Container>,
     work: &mut Committing,
-    may_presume: bool,
+    shortcuts: Shortcuts,
 ) -> Result<()> {
     let is_coded = |write: &Write| ObjectClass::from_id(write.oid.class()).is_ok_and(ObjectClass::is_erasure);
     if !work.writes.iter().any(is_coded) || planted::is(Bug::ParityNotUpdated) {
         return Ok(());
     }
     let memory: Vec<UserMemory> = work.writes.iter().map(|write| write.change.memory()).collect();
-    let mut reads = Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new(), may_presume };
+    let shortcuts = Shortcuts { delta: shortcuts.delta && suits_delta(container, work), ..shortcuts };
+    let mut reads =
+        Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new(), shortcuts, delta: None };
     let mut parity = Vec::new();
     for array in arrays(container, work)? {
         Box::pin(array.parity(context, &memory, &mut reads, &mut parity)).await?;
     }
-    work.parity = parity;
+    (work.parity, work.delta) = (parity, reads.delta);
     work.reads.extend(reads.reads);
     (work.read_epoch, work.read_version) = (reads.epoch, reads.version);
     Ok(())
@@ -191,7 +223,11 @@ impl Array<'_> {
         }
         let is_alone = self.is_new || planted::is(Bug::RestOfStripeForgotten);
         let mut missing = if is_alone { Vec::new() } else { self.missing(stripes, &rows) };
-        if reads.may_presume
+        if reads.shortcuts.delta && !missing.is_empty() {
+            reads.delta = Some(stripes);
+            missing.clear();
+        }
+        if reads.shortcuts.absent
             && !missing.is_empty()
             && self.puts.iter().any(|put| put.recx.idx == 0 && put.data.is_some())
         {

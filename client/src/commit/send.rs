@@ -8,7 +8,7 @@
 //! objects get all changes, too, but each only its part of the data ([`crate::commit::parity`]). A change outside any
 //! transaction is one of its own then ([`Object::change_replicas`]).
 
-use super::parity::ShardPart;
+use super::parity::{ShardPart, Shortcuts};
 use super::staging::{Draft, Staging, UNSTAGED_MAX_BYTES, Update};
 use super::{parity, read_only};
 use crate::container::handle::Container;
@@ -24,10 +24,11 @@ use crate::tx::sets::{Change, Committing, Layouts, Write};
 use crate::tx::transaction::{RESTARTS_MAX, Transaction, pause_before};
 use daos_common::checksum::Sums;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
-use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags};
+use daos_common::{Der, Epoch, Error, ObjectId, Result, UnitOid, flags};
+use daos_erasure::Stripes;
 use daos_wire::tx::{
-    PARTS_MAX_BYTES, Peek, Precondition, ReadScope, TxCommitReply, TxCommitRequest, TxGroup, TxHeader, TxRead,
-    TxTarget, TxWrite, encode_parts,
+    PARTS_MAX_BYTES, Peek, Precondition, ReadScope, TxCommitReply, TxCommitRequest, TxDeltaRequest, TxGroup, TxHeader,
+    TxRead, TxTarget, TxWrite, encode_parts,
 };
 use daos_wire::{Opcode, decode, encode};
 use rustc_hash::FxHashMap;
@@ -50,7 +51,11 @@ pub(crate) async fn commit(
     }
     let (mut retry, mut is_first) = (Retry::patient(context), true);
     loop {
-        let (map_version, mut drafts) = match parts(container, work) {
+        let parts = parts(container, work);
+        if work.delta.is_some() && !parity::suits_delta(container, work) {
+            return Err(Der::NOTSUPPORTED.err("a parity delta takes a group with all shards in service"));
+        }
+        let (map_version, mut drafts) = match parts {
             Err(error) if error.code() == Der::UNREACH => {
                 Box::pin(container.pool.look_for_map(context)).await;
                 retry.patiently(context, error).await.map_err(beyond_redundancy)?;
@@ -60,7 +65,7 @@ pub(crate) async fn commit(
         };
         let large = drafts.iter().map(Draft::large_bytes).sum();
         check_size(large)?;
-        if std::mem::take(&mut is_first) && large > UNSTAGED_MAX_BYTES {
+        if std::mem::take(&mut is_first) && large > UNSTAGED_MAX_BYTES && work.delta.is_none() {
             let staging = Staging { context, container, operation: operation.id(), timeout: retry.remaining() / 2 };
             Box::pin(staging.run(&mut drafts)).await;
         }
@@ -79,13 +84,16 @@ pub(crate) async fn commit(
             read_version: work.read_version,
             waits: work.waits,
         };
-        let body = encode(&TxCommitRequest { header, parts, peek: peek(work) })?;
+        let (opcode, body) = match work.delta.map(Stripes::cell_records) {
+            Some(cell_records) => (Opcode::TxCommitDelta, encode(&TxDeltaRequest { header, parts, cell_records })?),
+            None => (Opcode::TxCommit, encode(&TxCommitRequest { header, parts, peek: peek(work) })?),
+        };
         let (payload, timeout) = ([payload.as_slice()], retry.remaining());
         let request = TargetRequest {
             to: leader,
             others: &|| false,
             writes_back: false,
-            opcode: Opcode::TxCommit,
+            opcode,
             body,
             payload: &payload,
             timeout,
@@ -145,35 +153,53 @@ impl Object {
     ) -> Result<()> {
         let mut writes = vec![Write { oid: self.oid(), route, change }];
         let (mut damaged, mut restarts) = (0, 0);
+        let mut shortcuts =
+            Shortcuts { delta: !context.lacks_deltas.get(), absent: !self.is_rewritten.load(Ordering::Relaxed) };
         let epoch = loop {
             let (reads, parity, instead) = (Vec::new(), Vec::new(), Vec::new());
             let layouts = Layouts::from_iter([(self.oid(), self.current_layout().into_owned())]);
-            let mut work =
-                Committing { read_epoch: 0, read_version: 0, reads, writes, layouts, parity, waits: true, instead };
-            let may_presume = !self.is_rewritten.load(Ordering::Relaxed);
-            let outcome = match parity::complete(context, self.container(), &mut work, may_presume).await {
-                Ok(()) => commit(context, self.container(), &mut work, &operation).await,
-                Err(error) => Err(error),
+            let mut work = Committing {
+                read_epoch: 0,
+                read_version: 0,
+                reads,
+                writes,
+                layouts,
+                parity,
+                delta: None,
+                waits: true,
+                instead,
             };
-            match outcome {
-                Err(error) if error.code() == Der::CSUM && damaged < DAMAGED_MAX => {
-                    tracing::warn!("{error}; it is sent again");
+            // The operation stays the same until a leader has refused it: an attempt without an answer may have taken effect.
+            let (outcome, mut is_refused) =
+                match parity::complete(context, self.container(), &mut work, shortcuts).await {
+                    Ok(()) => (commit(context, self.container(), &mut work, &operation).await, true),
+                    Err(error) => (Err(error), false),
+                };
+            match outcome.as_ref().map_err(Error::code) {
+                Err(Der::CSUM) if damaged < DAMAGED_MAX => {
+                    outcome.as_ref().err().iter().for_each(|error| tracing::warn!("{error}; it is sent again"));
                     damaged += 1;
                 }
-                Err(error)
-                    if error.code() == Der::TX_RESTART && work.reads.iter().any(|read| read.scope.is_presumed()) =>
-                {
+                Err(code @ (Der::UNREG | Der::NOTSUPPORTED | Der::TX_RESTART)) if work.delta.is_some() => {
+                    context.lacks_deltas.set(context.lacks_deltas.get() || code == Der::UNREG);
+                    (shortcuts, is_refused) = (Shortcuts::default(), code == Der::TX_RESTART);
+                }
+                Err(Der::TX_RESTART) if work.reads.iter().any(|read| read.scope.is_presumed()) => {
                     self.is_rewritten.store(true, Ordering::Relaxed);
+                    shortcuts.absent = false;
                 }
                 // Something in the same rows has changed in between.
-                Err(error) if error.code() == Der::TX_RESTART && restarts < RESTARTS_MAX => {
+                Err(Der::TX_RESTART) if restarts < RESTARTS_MAX => {
                     restarts += 1;
                     let pause = pause_before(restarts as u32, Uuid::new_v4().as_u64_pair().0);
                     context.runtime().sleep(pause).await;
                 }
-                outcome => break outcome?,
+                _ => break outcome?,
             }
-            (writes, operation) = (work.writes, Operation::begin(context));
+            writes = work.writes;
+            if is_refused {
+                operation = Operation::begin(context);
+            }
         };
         self.container().see_epoch(epoch);
         Ok(())
@@ -322,7 +348,7 @@ impl Transaction {
             }
             Some(container) => {
                 let operation = Operation::begin(context);
-                match parity::complete(context, &container, &mut committing, false).await {
+                match parity::complete(context, &container, &mut committing, Shortcuts::default()).await {
                     Ok(()) => commit(context, &container, &mut committing, &operation).await,
                     Err(error) => Err(error),
                 }

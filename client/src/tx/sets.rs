@@ -4,7 +4,7 @@ use crate::object::route::Route;
 use crate::runtime::memory::UserMemory;
 use daos_common::placement::Layout;
 use daos_common::{Epoch, Iod, Iods, Key, ObjectId};
-use daos_erasure::Rows;
+use daos_erasure::{Rows, Stripes};
 use daos_wire::tx::{Peeked, ReadScope};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
@@ -64,6 +64,8 @@ pub(crate) struct Committing {
     pub(crate) layouts: Layouts,
     /// Of the erasure-coded objects that are written ([`crate::commit::parity`]).
     pub(crate) parity: Vec<Parity>,
+    /// That parity is a delta, of an array with this layout.
+    pub(crate) delta: Option<Stripes>,
     /// `TxHeader::waits`.
     pub(crate) waits: bool,
     /// What the leader has told with a refusal.

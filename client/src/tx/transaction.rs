@@ -538,6 +538,7 @@ impl State {
             writes,
             layouts,
             parity,
+            delta: None,
             waits: false,
             instead: Vec::new(),
         }))

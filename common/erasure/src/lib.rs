@@ -68,6 +68,11 @@ impl Stripes {
         self.parity
     }
 
+    /// Records of a cell.
+    pub fn cell_records(self) -> u64 {
+        self.cell
+    }
+
     /// Records of a stripe.
     pub fn records(self) -> u64 {
         u64::from(self.columns) * self.cell

@@ -54,11 +54,17 @@ pub enum FailPoint {
     AllPrepared,
     /// It has decided, and nobody has heard.
     Decided,
+    /// The leader of an update by parity deltas has read what it overwrites, and has prepared nobody.
+    OldDataRead,
+    /// A parity shard has added its stored parity to a delta, and hasn't locked it.
+    ParityRead,
+    /// A source has made its offers to the targets that get objects from it.
+    OffersMade,
 }
 
 impl FailPoint {
     /// All of them.
-    pub const ALL: [FailPoint; 18] = [
+    pub const ALL: [FailPoint; 21] = [
         FailPoint::ObjectListed,
         FailPoint::VersionsFound,
         FailPoint::OldVersionsDropped,
@@ -77,6 +83,9 @@ impl FailPoint {
         FailPoint::PartPrepared,
         FailPoint::AllPrepared,
         FailPoint::Decided,
+        FailPoint::OldDataRead,
+        FailPoint::ParityRead,
+        FailPoint::OffersMade,
     ];
 }
 

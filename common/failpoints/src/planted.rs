@@ -63,11 +63,17 @@ pub enum Bug {
     ParallelCommitAborted,
     /// A participant drops the deferred commits that a prepare brings.
     DeferredCommitDropped,
+    /// A parity delta is made as if nothing were overwritten.
+    OldDataIgnored,
+    /// A parity shard stores a delta in place of its parity.
+    DeltaNotAdded,
+    /// A target that has lost offers by a restart asks only those whose offers it has.
+    LostOffersIgnored,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 27] = [
+    pub const ALL: [Bug; 30] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -95,6 +101,9 @@ impl Bug {
         Bug::NoUncertaintyWindow,
         Bug::ParallelCommitAborted,
         Bug::DeferredCommitDropped,
+        Bug::OldDataIgnored,
+        Bug::DeltaNotAdded,
+        Bug::LostOffersIgnored,
     ];
 
     /// Moments around which a fault shows it, where chance hardly finds it; none: any run may.
@@ -102,7 +111,10 @@ impl Bug {
         match self {
             Bug::InFlightMissed => &[FailPoint::AllPrepared, FailPoint::Decided],
             Bug::OneSpeaksForAll => &[FailPoint::AllPrepared],
-            Bug::SnapshotsForgotten => &[FailPoint::ObjectListed],
+            Bug::SnapshotsForgotten => {
+                &[FailPoint::ObjectListed, FailPoint::VersionsFound, FailPoint::OldVersionsDropped]
+            }
+            Bug::LostOffersIgnored => &[FailPoint::OffersMade, FailPoint::ObjectListed],
             _ => &[],
         }
     }

@@ -78,8 +78,8 @@ opcodes! {
 
     PoolMapPush = 33, "Pool service to engines, context 0: [`pool::PoolMapReply`] → ().";
     PoolTargetMap = 34, "Engine to pool service: [`pool::TargetMapRequest`] → [`pool::PoolMapReply`].";
-    PoolRebuildPlan = 35, "Engine to pool service: [`rebuild::FillPlanRequest`] → [`rebuild::FillPlanReply`].";
-    PoolTargetRebuilt = 36, "Engine to pool service: [`rebuild::TargetFilledRequest`] → ().";
+    PoolRebuildPlan = 35, "Engine to pool service: [`rebuild::RebuildPlanRequest`] → [`rebuild::RebuildPlanReply`].";
+    PoolTargetRebuilt = 36, "Engine to pool service: [`rebuild::TargetRebuiltRequest`] → ().";
     PoolReplicas = 37, "Pool service to engines, context 0: [`pool::ReplicasRequest`] → whether the rank has a replica.";
 
     ContChangeAcl = 39, "[`pool::ContChangeAclRequest`] → (). Since version 17.";
@@ -111,10 +111,12 @@ opcodes! {
     ObjQueryKey = 64, "Context of the target: [`object::ObjQueryKeyRequest`] → [`object::ObjQueryKeyReply`].";
     ObjKeyAnchor = 65, "Context of the target: [`object::ObjKeyAnchorRequest`] → [`object::ObjKeyAnchorReply`].";
     ObjVerify = 66, "Context of the target: [`object::ObjVerifyRequest`] → [`object::ObjVerifyReply`].";
-    RebuildScan = 67, "Target to target: [`rebuild::FillListRequest`] → [`rebuild::FillListReply`].";
-    RebuildPull = 68, "Target to target: [`rebuild::FillObjectRequest`] → [`rebuild::FillObjectReply`].";
-    RebuildResends = 69, "Target to target: [`rebuild::FillOperationsRequest`] → [`rebuild::FillOperationsReply`].";
-    RebuildCells = 71, "Target to target: [`rebuild::FillCellsRequest`] → [`rebuild::FillCellsReply`].";
+    RebuildScan = 67, "Target to target: [`rebuild::RebuildScanRequest`] → [`rebuild::RebuildScanReply`].";
+    RebuildPull = 68, "Target to target: [`rebuild::RebuildPullRequest`] → [`rebuild::RebuildPullReply`].";
+    RebuildResends = 69, "Target to target: [`rebuild::RebuildResendsRequest`] → [`rebuild::RebuildResendsReply`].";
+    RebuildCells = 71, "Target to target: [`rebuild::RebuildCellsRequest`] → [`rebuild::RebuildCellsReply`].";
+    RebuildOffer = 72, "Target to target: [`rebuild::RebuildOfferRequest`] → (). Since version 20.";
+    RebuildGather = 73, "Target to target: [`rebuild::RebuildGatherRequest`] → (), with [`rebuild::Gathered`] as the payload. Since version 20.";
     ObjPipeline = 70, "Context of the target: [`pipeline::ObjPipelineRequest`] → [`pipeline::ObjPipelineReply`].";
 
     TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";
@@ -125,6 +127,9 @@ opcodes! {
     TxKept = 85, "Participant to leader: [`tx::TxKeptRequest`] → [`tx::TxKeptReply`].";
     TxValidate = 87, "Context of a target: [`tx::TxValidateRequest`] → (). Since version 17.";
     TxCommitted = 88, "Leader to participant: [`tx::TxCommittedRequest`] → (). Since version 19.";
+    TxCommitDelta = 89, "Context of the leader: [`tx::TxDeltaRequest`] → [`tx::TxCommitReply`]. Since version 20, as the next two.";
+    TxPrepareDelta = 90, "Leader to parity shard: as TxPrepare, but the part's parity is added to the stored one.";
+    TxOldData = 91, "Leader to data shard: [`tx::TxOldDataRequest`] → (), with the records as the payload.";
     TxStage = 86, "Context of a target: [`tx::TxStageRequest`] → ().";
 }
 

@@ -4,16 +4,20 @@
 //! written before, it asks of those who may be read, object by object:
 //!
 //! ```text
-//! target ── FillPlan ────▶ pool service: the containers there are; it drops the others. What was said of it before is void
-//!        ── FillOperations ▶ every target that takes part: the clients' operations that it knows to be done
-//!        ── FillList ────▶ each of them: the objects that it is the source of for the asker
-//!        ── FillObject ──▶ the source: all versions of one, a part at a time, with the epochs that they have there
-//!        ── FillCells ───▶ others of an erasure-coded group: what they have in the same rows
-//!        ── TargetFilled ▶ pool service: the target comes into service; if all have said so, shards are where they are to be
+//! target ── PoolRebuildPlan ──▶ pool service: the containers there are; it drops the others. What was said of it before is void
+//!        ── RebuildResends ───▶ every target that takes part: the clients' operations that it knows to be done
+//!        ── RebuildScan ──────▶ each of them: the objects that it is the source of for the asker
+//!        ── RebuildPull ──────▶ the source: all versions of one, a part at a time, with the epochs that they have there
+//!        ── RebuildCells ─────▶ others of an erasure-coded group: what they have in the same rows
+//!        ── PoolTargetRebuilt ▶ pool service: the target comes into service; if all have said so, shards are where they are to be
 //! ```
 //!
 //! A source answers once nothing placed by an older map is under way there, so that every write is either in what it
 //! answers or was sent to the target, too.
+//!
+//! While shards move, all targets pull. In a large pool they don't all ask each other: each source scans its objects and tells those that
+//! get some ([`RebuildOfferRequest`]). A reduction over a tree of the targets ([`RebuildGatherRequest`]) tells each that all offers are
+//! in, and merges the resend tables.
 
 use super::tx::TxWrite;
 use daos_common::checksum::Scheme;
@@ -115,6 +119,48 @@ pub struct RebuildScanRequest {
     pub to: u32,
     /// Go on behind this one of the source's objects.
     pub after: Option<UnitOid>,
+}
+
+/// Tells a target that the sender is the source of some of its objects.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RebuildOfferRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the map that the sender works by.
+    pub map_version: u32,
+    /// The sender's number in the pool map.
+    pub source: u32,
+}
+
+/// Asks a neighbour in the tree of targets for the outcome of the offers. `AGAIN` is the answer while they are under way.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct RebuildGatherRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the map that the asker works by.
+    pub map_version: u32,
+    /// Where the container's objects are.
+    pub spread: Spread,
+    /// From the parent, `None`: it wants the offers that the subtree has made. From a child, its position in the tree: it wants those that
+    /// anybody has made to its own subtree.
+    pub child: Option<u32>,
+}
+
+/// The offers and resend tables of some targets.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Gathered {
+    /// A target is of an older version, or the tables are too large. Nothing else counts then, and each target asks all others.
+    pub is_incomplete: bool,
+    /// The offers cover all that was written up to this epoch.
+    pub epoch: Epoch,
+    /// By the position of a target in the tree, the sum of the hashes of those who have made it an offer.
+    pub offers: Vec<(u32, u64)>,
+    /// The last operation of each slot, with its epoch.
+    pub operations: Vec<(OperationId, Epoch)>,
 }
 
 /// An object to be rebuilt.

@@ -31,14 +31,14 @@ impl Opcode {
             ObjUpdate | ObjFetch | ObjPunch | ObjList | ObjQueryKey | ObjKeyAnchor | ObjVerify | ObjPipeline => {
                 Right::Handle
             }
-            TxEpoch | TxCommit | TxValidate | TxStage => Right::Handle,
+            TxEpoch | TxCommit | TxCommitDelta | TxValidate | TxStage => Right::Handle,
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
             | PoolReplicas => Right::Engine,
             PoolMapPush | PoolTargetMap | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory => Right::Engine,
-            RebuildScan | RebuildPull | RebuildResends | RebuildCells => Right::Engine,
-            TxPrepare | TxDecide | TxCommitted | TxStatus | TxKept => Right::Engine,
+            RebuildScan | RebuildPull | RebuildResends | RebuildCells | RebuildOffer | RebuildGather => Right::Engine,
+            TxPrepare | TxPrepareDelta | TxOldData | TxDecide | TxCommitted | TxStatus | TxKept => Right::Engine,
         }
     }
 }

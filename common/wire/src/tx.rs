@@ -39,6 +39,11 @@
 //! milliseconds later ([`TxCommittedRequest`]). A request that meets its locks before that makes the participant ask at once. An update
 //! of three replicas so takes six messages.
 //!
+//! **Parity deltas.** The erasure code is linear, so a small update of a partial stripe needs nothing from the other columns. The client
+//! sends the parity of its data alone ([`TxDeltaRequest`]). The leader locks the rows. If records are overwritten, it adds the parity of
+//! their old data, which it has or gets from their shard ([`TxOldDataRequest`]). Each parity shard adds its stored parity, and prepares the
+//! sum as an ordinary update. It takes a group with all shards in service; after any refusal the client reads the rows instead.
+//!
 //! Engines' clocks differ by up to [`daos_common::hlc::MAX_OFFSET`], so a version that is up to that much later than a transaction's epoch
 //! may have been acknowledged before it began. A read that finds one in this *uncertainty window* is answered TX_RESTART
 //! ([`daos_common::flags::UNCERTAIN`]). And a transaction without writes has its reads checked again at its commit ([`TxValidateRequest`]):
@@ -357,6 +362,38 @@ pub struct TxCommitRequest {
     pub parts: Vec<TxPartPlace>,
     /// What to tell instead of `TX_RESTART`. Since version 15.
     pub peek: Option<Peek>,
+}
+
+/// Commits a plain update of one erasure-coded array by parity deltas. The payload is as of a [`TxCommitRequest`], with a part for each
+/// shard of the group in their order; none is staged.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TxDeltaRequest {
+    /// The transaction.
+    pub header: TxHeader,
+    /// Where the parts lie in the payload.
+    pub parts: Vec<TxPartPlace>,
+    /// Records of a cell.
+    pub cell_records: u64,
+}
+
+impl TxDeltaRequest {
+    /// Most bytes that one writes: they all pass through the leader.
+    pub const BYTES_MAX: u64 = 128 << 10;
+    /// Most cells that it writes to.
+    pub const CELLS_MAX: usize = 16;
+}
+
+/// Asks a data shard for the records that a [`TxDeltaRequest`] overwrites; from the leader, which has them locked.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TxOldDataRequest {
+    /// The transaction.
+    pub header: TxHeader,
+    /// The shard.
+    pub oid: UnitOid,
+    /// The dkey.
+    pub dkey: Key,
+    /// The array, and records of the shard's column.
+    pub iod: Iod,
 }
 
 /// What is to be told of the dkeys that the leader's part presumes: the beginning of an array of bytes.

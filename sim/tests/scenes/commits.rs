@@ -5,7 +5,11 @@ use daos_client::{Object, Transaction, UserMemory, View};
 use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Iod, IodKind, Recx, Result};
 use daos_fabric::MemoryConfig;
+use daos_sim::client::Client;
 use daos_sim::world::World;
+use futures_util::future::join;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::time::Duration;
 
 /// Far longer than a message takes, and shorter than anything is deferred.
@@ -30,6 +34,15 @@ impl Scene {
         let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
         let dkey = dkey.to_le_bytes().to_vec().into();
         object.update(&self.client.context, view, 0, dkey, array(0, nr).into(), &memory).await
+    }
+
+    /// Fills some bytes of dkey 0.
+    async fn put(&self, client: &Client, idx: u64, nr: u64, byte: u8) {
+        let mut bytes = vec![byte; nr as usize];
+        // SAFETY: as above.
+        let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
+        let (dkey, iods) = (0u64.to_le_bytes().to_vec().into(), array(idx, nr).into());
+        client.object.update(&client.context, View::Newest, 0, dkey, iods, &memory).await.expect("a write");
     }
 
     async fn set(&self, dkey: u64, nr: u64, byte: u8) {
@@ -129,20 +142,59 @@ fn whole_stripes_cost_one_flush() {
     costs("EC_2P1G1", 2 * CELL, [6, 6]);
 }
 
-/// Aim: so does the first, partial stripe of a dkey, since nothing is read for it; later ones take a read more.
+/// Aim: so does a partial stripe, by a parity delta: the client reads nothing.
 #[test]
-fn first_partial_stripes_read_nothing() {
-    costs("EC_2P1G1", 100, [6, 8]);
+fn partial_stripes_cost_one_flush() {
+    costs("EC_2P1G1", 100, [6, 6]);
 }
 
-/// Aim: a partial stripe at the start of a dkey that exists keeps the parity of the rest.
+/// Aim: new data in a column that isn't the leader's takes no message more; overwriting it takes two, for the old data.
 #[test]
-fn a_wrong_presumption_is_refused() {
+fn only_overwrites_read_old_data() {
     play(3, "EC_2P1G1", async |scene| {
-        scene.set(0, 2 * CELL, 1).await;
-        scene.set(0, 100, 2).await;
+        for dkey in 0..3 {
+            scene.set(dkey, CELL, 1).await;
+        }
+        for (byte, messages) in [(2, 6), (3, 8)] {
+            let before = scene.messages();
+            for number in 0..100 {
+                scene.put(&scene.client, CELL + 40 * number, 40, byte).await;
+            }
+            assert!(scene.messages() - before <= messages * 100 + 10, "{}", scene.messages() - before);
+            scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
+        }
+    });
+}
+
+/// Aim: clients that write different columns of the same rows at once, at random, leave right parity on both parity shards.
+#[test]
+fn concurrent_deltas_add_up() {
+    play(4, "EC_2P2G1", async |scene| {
+        let other = Client::connect(scene.world, "tank", 7, ["EC_2P2G1"; 2]).await.expect("a client");
+        let write = async |client: &Client, column: u64| {
+            let (mut random, mut model) = (StdRng::seed_from_u64(column), vec![0; CELL as usize]);
+            for byte in 1..=100 {
+                let idx = random.random_range(0..CELL);
+                let nr = random.random_range(1..=CELL - idx);
+                scene.put(client, column * CELL + idx, nr, byte).await;
+                model[idx as usize..][..nr as usize].fill(byte);
+            }
+            model
+        };
+        let (first, second) = join(write(&scene.client, 0), write(&other, 1)).await;
         scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
-        assert_eq!(scene.bytes(0, CELL, 100).await, [1; 100]);
+        assert_eq!(scene.bytes(0, 0, 2 * CELL).await, [first, second].concat());
+    });
+}
+
+/// Aim: an update too large for a delta, at the start of a dkey that exists, keeps the parity of the rest.
+#[test]
+fn a_wrong_precondition_is_refused() {
+    play(3, "EC_2P1G1", async |scene| {
+        scene.set(0, 34 * CELL, 1).await;
+        scene.set(0, 33 * CELL, 2).await;
+        scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
+        assert_eq!(scene.bytes(0, 33 * CELL, 100).await, [1; 100]);
     });
 }
 

@@ -2,7 +2,7 @@
 
 use crate::dtx;
 use crate::io::reply;
-use crate::rebuild::{scan, source};
+use crate::rebuild::{discovery, scan, source};
 use crate::runtime::access;
 use crate::runtime::mailbox::yield_now;
 use crate::xstream::state::Target;
@@ -69,13 +69,17 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             opcode @ (Opcode::TxEpoch
             | Opcode::TxStage
             | Opcode::TxCommit
+            | Opcode::TxCommitDelta
+            | Opcode::TxOldData
             | Opcode::TxPrepare
+            | Opcode::TxPrepareDelta
             | Opcode::TxDecide
             | Opcode::TxCommitted
             | Opcode::TxStatus
             | Opcode::TxKept),
         ) => {
-            let is_clients = matches!(opcode, Opcode::TxCommit | Opcode::TxPrepare);
+            let is_clients =
+                matches!(opcode, Opcode::TxCommit | Opcode::TxCommitDelta | Opcode::TxPrepare | Opcode::TxPrepareDelta);
             target.load.served.set(target.load.served.get() + u64::from(is_clients));
             Box::pin(dtx::serve(target, opcode, incoming)).await;
         }
@@ -87,6 +91,14 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             let outcome = Box::pin(source::operations(target, &incoming)).await;
             reply::answer(target, incoming, outcome).await;
         }
+        Some(Opcode::RebuildOffer) => {
+            let outcome = Box::pin(discovery::take_offer(target, &incoming)).await;
+            reply::reply(target, incoming, outcome);
+        }
+        Some(Opcode::RebuildGather) => match Box::pin(discovery::answer(target, &incoming)).await {
+            Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
+            Err(error) => reply::fail(target, incoming, &error),
+        },
         Some(Opcode::RebuildCells) => match Box::pin(source::cells(target, &incoming)).await {
             Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
             Err(error) => reply::fail(target, incoming, &error),

@@ -9,6 +9,7 @@
 //! they would take it for committed. While that goes on, a client that sends the transaction again is asked to come back;
 //! participants that can't be reached find out by themselves.
 
+use super::delta::Delta;
 use super::outcome::{News, deliver, tell_all, while_there};
 use super::session::Session;
 use super::{deferred, participant, resume};
@@ -25,8 +26,8 @@ use daos_vos::{Decision, Known, OutOfLine, TxState};
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::tx::{
-    Peek, Peeked, ReadScope, TxCommitReply, TxCommitRequest, TxEpochReply, TxHeader, TxOutcome, TxPart, TxPartPlace,
-    TxParty, TxPrepareRequest, TxTarget, split_parts,
+    Peek, Peeked, ReadScope, TxCommitReply, TxCommitRequest, TxDeltaRequest, TxEpochReply, TxHeader, TxOutcome, TxPart,
+    TxPartPlace, TxParty, TxPrepareRequest, TxTarget, TxWrite, split_parts,
 };
 use futures_channel::oneshot;
 use futures_util::future::{Either, join, join_all, select};
@@ -53,8 +54,23 @@ const PARALLEL_PARTS_MAX: usize = 64;
 
 /// Commits a transaction.
 pub(super) async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
-    let request: TxCommitRequest = wire::decode(incoming.message.body())?;
-    let payload = incoming.message.payload();
+    lead(target, wire::decode(incoming.message.body())?, incoming.message.payload(), None).await
+}
+
+/// Commits an update by parity deltas.
+pub(super) async fn commit_delta(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
+    let TxDeltaRequest { header, parts, cell_records } = wire::decode(incoming.message.body())?;
+    let request = TxCommitRequest { header, parts, peek: None };
+    Box::pin(lead(target, request, incoming.message.payload(), Some(cell_records))).await
+}
+
+/// `cell_records` is that of an update by parity deltas.
+async fn lead(
+    target: &Rc<Target>,
+    request: TxCommitRequest,
+    payload: &[u8],
+    cell_records: Option<u64>,
+) -> Result<Answer> {
     if payload.len() > wire::tx::PARTS_MAX_BYTES {
         return Err(Der::REC2BIG.err(format!("a transaction of {} bytes", payload.len())));
     }
@@ -68,6 +84,8 @@ pub(super) async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<A
     check_part(&own)?;
     let header = &request.header;
     let session = Session::open(target, header, &own).await?;
+    let delta = cell_records.map(|cell_records| Delta::of(&own, parts.len(), cell_records)).transpose()?;
+    own.reads.extend(delta.as_ref().map(Delta::rows_read));
     let mut is_durable = false;
     let epoch = match begin(&session, header).await? {
         Begun::Committed(epoch) => {
@@ -91,7 +109,10 @@ pub(super) async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<A
                 [] => alone(target, &session, header, (&own, &mut far)),
                 _ => {
                     let encoded = far.is_empty().then_some(*encoded);
-                    let parts = Parts { own: encoded, others, places: &request.parts };
+                    let parts = Parts { own: encoded, others, places: &request.parts, delta: delta.as_ref() };
+                    // The old data is read under the locks, which are taken at once.
+                    let read_epoch = if delta.is_some() { target.clock.now() } else { header.read_epoch };
+                    let header = &TxHeader { read_epoch, ..header.clone() };
                     is_durable = true;
                     Box::pin(together(target, &session, header, (&own, &mut far), &parts, running)).await
                 }
@@ -259,6 +280,8 @@ struct Parts<'a> {
     others: &'a [(TxTarget, &'a [u8])],
     /// Those of all, the leader's first.
     places: &'a [TxPartPlace],
+    /// The parity in them is a delta.
+    delta: Option<&'a Delta>,
 }
 
 impl Parts<'_> {
@@ -298,10 +321,16 @@ async fn together(
     let under_way = session.shard.history(session.cont).begin_write(attempt);
     let locked = Locked { dtx, tx: header.tx };
     let under_way = under_way?;
+    let with_old_data = match parts.delta {
+        Some(delta) => Box::pin(delta.with_old_data(target, session, header, parts.others)).await?,
+        None => Vec::new(),
+    };
     let targets: Vec<TxTarget> = parts.others.iter().map(|(to, _)| *to).collect();
     let are_new = targets.iter().all(|to| target.peers.knows_to_speak(*to, PARALLEL_SINCE));
-    let (is_deferred, is_parallel) =
-        (are_new && header.waits, are_new && store.kept.is_some() && parts.are_redundant());
+    // What was punched is seldom asked for soon. Other transactions would often meet the locks of the one before, and have to ask.
+    let is_deferred =
+        are_new && (header.waits || own.writes.iter().all(|write| matches!(write, TxWrite::Punch { .. })));
+    let is_parallel = are_new && store.kept.is_some() && parts.are_redundant();
     let ((leader, participants), heard, committed) = (parts.parties(), Vec::new(), Vec::new());
     let request = TxPrepareRequest {
         header: header.clone(),
@@ -318,7 +347,13 @@ async fn together(
         let body = stored::encode(&PreparedBody { promise: promise_of(&request), part: &part })?;
         vos.dtx().prepare_with(header.tx, attempt, &body, &own.writes, far)?;
     }
-    let answers = join_all(parts.others.iter().map(|(to, part)| prepare_other(target, session, *to, &request, part)));
+    let answers = join_all(parts.others.iter().enumerate().map(|(index, (to, part))| {
+        let part = match parts.delta.and_then(|delta| index.checked_sub(delta.first_parity())) {
+            Some(parity) => (Opcode::TxPrepareDelta, with_old_data.get(parity).map_or(*part, Vec::as_slice)),
+            None => (Opcode::TxPrepare, *part),
+        };
+        prepare_other(target, session, *to, &request, part)
+    }));
     let (answers, flushed) = join(answers, async { if is_parallel { store.settled().await } else { Ok(()) } }).await;
     fail_point!(AllPrepared, target.address().rank, targets[0].rank);
     let decided = flushed.and_then(|()| decide(target, session, &request, (own, far), &answers));
@@ -393,7 +428,7 @@ async fn prepare_other(
     session: &Session,
     to: TxTarget,
     request: &TxPrepareRequest,
-    part: &[u8],
+    part: (Opcode, &[u8]),
 ) -> Result<Epoch> {
     let dtx = &session.opened.dtx;
     // An older engine may have taken the place of the one that prepared them, and would skip the field.
@@ -407,9 +442,14 @@ async fn prepare_other(
     answer
 }
 
-async fn ask(target: &Target, to: TxTarget, request: &TxPrepareRequest, part: &[u8]) -> Result<Epoch> {
+async fn ask(
+    target: &Target,
+    to: TxTarget,
+    request: &TxPrepareRequest,
+    (opcode, part): (Opcode, &[u8]),
+) -> Result<Epoch> {
     let request = wire::encode(request)?;
-    let reply = target.peers.call(to, Opcode::TxPrepare, &request, part, PREPARE_TIMEOUT).await;
+    let reply = target.peers.call(to, opcode, &request, part, PREPARE_TIMEOUT).await;
     // That it can't read its part is an answer, and will be the same next time.
     let reply = reply.map_err(|error| match error.code() {
         Der::PROTO => Der::NOTSUPPORTED.err(format!("a participant is of an older version: {}", error.message())),

@@ -2,7 +2,7 @@
 //!
 //! `daos_wire::tx` has the protocol, and VOS keeps what must survive a crash. Here are two-phase commit ([`leader`], [`participant`]),
 //! telling and asking for outcomes (`outcome`, [`deferred`], `status`), a leader's restart in a parallel commit (`resume`),
-//! large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the committed-DTX table (`committed`), and
+//! parity deltas ([`delta`]), large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the committed-DTX table (`committed`), and
 //! recovery after a restart ([`recovery`]).
 //!
 //! # Why reads stay valid
@@ -19,6 +19,7 @@
 pub mod anchor;
 pub(crate) mod committed;
 pub mod deferred;
+pub mod delta;
 pub mod leader;
 pub(crate) mod out_of_line;
 mod outcome;
@@ -51,9 +52,16 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
             return reply(target, incoming, outcome);
         }
         Opcode::TxCommit => leader::commit(target, &incoming).await,
+        Opcode::TxCommitDelta => leader::commit_delta(target, &incoming).await,
+        Opcode::TxOldData => match Box::pin(delta::old_data(target, &incoming)).await {
+            Ok((answer, body_len)) => return incoming.reply_whole(answer, body_len),
+            Err(error) => Err(error),
+        },
         Opcode::TxStatus => status::status(target, &incoming).await,
         Opcode::TxKept => committed::kept(target, &incoming).map(Answer::Settled),
-        Opcode::TxPrepare => participant::prepare(target, &incoming).await.map(Answer::Settled),
+        Opcode::TxPrepare | Opcode::TxPrepareDelta => {
+            participant::prepare(target, &incoming).await.map(Answer::Settled)
+        }
         Opcode::TxCommitted => participant::committed(target, &incoming),
         Opcode::TxDecide => participant::decide(target, &incoming),
         other => return fail(target, incoming, &Der::UNREG.err(format!("{other:?} is no transaction's message"))),

@@ -11,7 +11,7 @@ use super::anchor::Anchor;
 use super::outcome::{News, deliver};
 use super::resync::find_outcome;
 use super::session::Session;
-use super::{resume, resync};
+use super::{delta, resume, resync};
 use crate::dtx::committed;
 use crate::io::reply::Answer;
 use crate::io::validate::check_part;
@@ -25,6 +25,7 @@ use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
 use daos_vos::Decision;
 use daos_wire as wire;
+use daos_wire::Opcode;
 use daos_wire::tx::{
     TxCommittedRequest, TxDecideRequest, TxEpochReply, TxOutcome, TxPart, TxPrepareRequest, TxStatusRequest,
 };
@@ -68,8 +69,13 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         return Err(Der::INPROGRESS.err(format!("transaction {} is committed or led here", header.tx)));
     }
     let (mut far, mut _room) = (session.opened.vos.out_of_line(), None);
-    if dtx.prepared(header.tx).is_none() {
+    let is_delta = incoming.opcode == Opcode::TxPrepareDelta as u16;
+    let is_new = dtx.prepared(header.tx).is_none();
+    if is_new {
         session.check_sums(target, &part)?;
+        if is_delta {
+            Box::pin(delta::add_stored_parity(target, &session, header, &mut part)).await?;
+        }
         session.make_space_for_removal(target, &part).await;
         far = session.move_out_of_line(target, header, &mut part).await?;
         _room = session.shard.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
@@ -88,7 +94,8 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         }
         known.attempt.set(request.attempt);
     } else {
-        let changed = if far.is_empty() { None } else { Some(wire::encode(&part)?) };
+        assert!(is_new, "nothing ran since the transaction was seen to be prepared");
+        let changed = if far.is_empty() && !is_delta { None } else { Some(wire::encode(&part)?) };
         if request.is_parallel {
             target.clock.merge(request.attempt)?;
         }

@@ -1,5 +1,6 @@
 //! Rebuild, reintegration, drain and extension: scan on the sources, pull on the destination, then reclaim.
 
+pub mod discovery;
 pub mod pull;
 pub(crate) mod reclaim;
 pub(crate) mod reconstruct;

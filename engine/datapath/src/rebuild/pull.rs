@@ -16,6 +16,7 @@
 //!
 //! Cost: a small commit per object; on resumption a tree lookup instead of an RPC. The log is dropped when the target is in service.
 
+use super::discovery;
 use super::reconstruct::Reconstruction;
 use super::source::await_older_transactions;
 use crate::background::gc;
@@ -355,11 +356,21 @@ impl Rebuilding<'_> {
                 return Err(error);
             }
         }
-        let (mut visited, mut listed) = (HashSet::new(), Epoch::MAX);
+        let found = discovery::find(self.target, self.shard, &self.map, cont).await?;
+        for operations in found.iter().flat_map(|found| found.gathered.operations.chunks(LOOK)) {
+            let room = self.shard.store()?.admit(0).await?;
+            opened.vos.resends().learn_operations(operations)?;
+            drop(room);
+            self.target.runtime.sleep(Duration::ZERO).await;
+        }
+        let (mut visited, mut listed) =
+            (HashSet::new(), found.as_ref().map_or(Epoch::MAX, |found| found.gathered.epoch));
+        let has_operations = found.is_some();
         // While shards move also this one: where one of a group leaves, another may come.
         let is_asked = |it: &&pool_map::Target| it.id != self.own.id || self.shard.map.all_rebuild();
         let taking_part = self.map.targets.iter().filter(|it| it.state.takes_part()).filter(is_asked);
-        let mut sources: Vec<_> = taking_part.map(|it| TxTarget { rank: it.rank, target: it.index }).collect();
+        let all = || taking_part.map(|it| TxTarget { rank: it.rank, target: it.index }).collect();
+        let mut sources: Vec<_> = found.and_then(|found| found.targets).unwrap_or_else(all);
         // Each begins elsewhere: a source finds out what it has for others while it is asked.
         let first = self.own.id as usize % sources.len().max(1);
         sources.rotate_left(first);
@@ -369,7 +380,7 @@ impl Rebuilding<'_> {
             let first = |source: &TxTarget| {
                 let (source, opened) = (*source, &opened);
                 async move {
-                    if source != self.target.address() {
+                    if !has_operations && source != self.target.address() {
                         self.learn_operations(source, cont, opened).await?;
                     }
                     Ok::<_, daos_common::Error>((source, self.list(source, cont, None).await?))

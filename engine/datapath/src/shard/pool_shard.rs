@@ -2,6 +2,7 @@
 
 use super::epochs::History;
 use super::handles::Handles;
+use super::offers::Offers;
 use super::pool_map::KnownMap;
 use super::pull_cursors::PullCursors;
 use super::scan_cache::ScanCache;
@@ -49,6 +50,8 @@ pub struct PoolShard {
     pub passes: PullCursors,
     /// What others are to be rebuilt with.
     pub scan_cache: ScanCache,
+    /// Who has objects for this one, while shards move.
+    pub offers: Offers,
     /// This one is being rebuilt.
     pub rebuilding: Cell<bool>,
     /// How far that has come, or the last time came.
@@ -79,6 +82,7 @@ impl PoolShard {
             map: KnownMap::default(),
             passes: PullCursors::default(),
             scan_cache: ScanCache::default(),
+            offers: Offers::default(),
             rebuilding: Cell::new(false),
             rebuilt: Cell::default(),
             rebuild_began: Cell::default(),

@@ -96,7 +96,7 @@ fn order(oid: UnitOid) -> (u64, u64, u32, u16) {
 /// Objects looked at for one answer, and about as many are in it.
 pub(crate) const LOOK: usize = 512;
 /// Entries that are kept: 16 MB.
-const ENTRIES_MAX: usize = 1 << 18;
+pub(crate) const ENTRIES_MAX: usize = 1 << 18;
 
 #[cfg(test)]
 mod tests {

@@ -99,6 +99,7 @@ impl Target {
                 store.vos.set_rebuild_reserve(shard.map.health().rebuild_reserve);
             }
             shard.scan_cache.clear();
+            shard.offers.clear();
             (self.on_new_map)(self, shard);
         }
         Ok(())
