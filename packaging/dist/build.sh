@@ -48,10 +48,9 @@ if [ "$of" != "$(cat "$work/profile.of" 2>/dev/null)" ]; then
         rm -rf "$system/dev"
     }
     rm -rf "$work/counts"
-    train --targets 1 --data-size 0 -- "$work/training" S1 40000
-    train --targets 2 --md-on-ssd -- "$work/training" SX 2000
-    train --engines 2 --targets 1 --data-size 0 -- "$work/training" RP_2G1 4000
-    train --engines 3 --targets 1 --data-size 0 -- "$work/training" EC_2P1G1 1000
+    train --engines 3 --targets 1 --md-on-ssd -- "$work/training" EC_2P1G1 3000
+    train --engines 2 --targets 1 --md-on-ssd -- "$work/training" RP_2G1 3000
+    train --targets 2 --data-size 0 -- "$work/training" SX 10000
     if [ "$(find "$work/counts" -name '*.profraw' -size +0 | wc -l)" != 3 ]; then
         echo "dist: $work/counts lacks those of the engine, libdaos or libdfs" >&2
         exit 1

@@ -1,17 +1,20 @@
 /*
- * training CLASS COUNT: what programs mostly do, COUNT times each, on objects of a class. The compiler lays the data path out by it:
- * see build.sh.
+ * training CLASS COUNT: a mixed load of COUNT steps on objects of a class. The compiler lays the data path out by it: see build.sh.
+ *
+ * It is unlike the benchmarks, which repeat one operation of one size: here kind, size, offset and queue depth are drawn at random, so
+ * that the profile favours no row of theirs.
  */
 #include <daos.h>
 #include <daos_fs.h>
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #define OK(call) check(call, #call)
 
-enum { DEPTH = 32, LISTED = 64, LARGE = 1 << 20 };
+enum { DEPTH = 48, LISTED = 40, LARGE = 3 << 19, KEYS = 5000, FILE_BYTES = 96 << 20, NAMES = 700 };
 
 /* An operation under way, and all that it points to. */
 static struct slot {
@@ -21,10 +24,11 @@ static struct slot {
 	d_sg_list_t sgl;
 	daos_iod_t iod;
 	daos_size_t size;
+	daos_off_t offset;
 	char data[LARGE];
 } slots[DEPTH];
 
-typedef int operation(struct slot *, int number, daos_event_t *);
+typedef int operation(struct slot *, daos_event_t *);
 
 static daos_handle_t queue, kv, object;
 static dfs_t *dfs, *second;
@@ -39,57 +43,82 @@ check(int rc, const char *call)
 	}
 }
 
+/* Below `limit`; the same numbers in every run. */
+static size_t
+uniform(size_t limit)
+{
+	return (size_t)lrand48() % limit;
+}
+
+/* From 1 to `limit`, each power of two as likely as any other. */
+static size_t
+log_uniform(size_t limit)
+{
+	size_t bits = 64 - __builtin_clzl(limit), low = (size_t)1 << uniform(bits), size = low + uniform(low);
+
+	return size < limit ? size : limit;
+}
+
 static int
-put(struct slot *slot, int number, daos_event_t *event)
+put(struct slot *slot, daos_event_t *event)
 {
 	return daos_kv_put(kv, DAOS_TX_NONE, 0, slot->key, slot->size, slot->data, event);
 }
 
 static int
-get(struct slot *slot, int number, daos_event_t *event)
+get(struct slot *slot, daos_event_t *event)
 {
 	return daos_kv_get(kv, DAOS_TX_NONE, 0, slot->key, &slot->size, slot->data, event);
 }
 
 static int
-update(struct slot *slot, int number, daos_event_t *event)
+update(struct slot *slot, daos_event_t *event)
 {
 	return daos_obj_update(object, DAOS_TX_NONE, 0, &slot->dkey, 1, &slot->iod, &slot->sgl, event);
 }
 
 static int
-fetch(struct slot *slot, int number, daos_event_t *event)
+fetch(struct slot *slot, daos_event_t *event)
 {
 	return daos_obj_fetch(object, DAOS_TX_NONE, 0, &slot->dkey, 1, &slot->iod, &slot->sgl, NULL, event);
 }
 
 static int
-write_part(struct slot *slot, int number, daos_event_t *event)
+write_part(struct slot *slot, daos_event_t *event)
 {
-	return dfs_write(dfs, file, &slot->sgl, number * slot->size, event);
+	return dfs_write(dfs, file, &slot->sgl, slot->offset, event);
 }
 
 static int
-read_part(struct slot *slot, int number, daos_event_t *event)
+read_part(struct slot *slot, daos_event_t *event)
 {
-	return dfs_read(dfs, file, &slot->sgl, number * slot->size, &slot->size, event);
+	return dfs_read(dfs, file, &slot->sgl, slot->offset, &slot->size, event);
 }
 
+/* Starts any data operation; without an event it blocks. */
 static void
-begin(operation *what, struct slot *slot, int number, size_t bytes, daos_event_t *event)
+begin(struct slot *slot, daos_event_t *event)
 {
-	d_iov_set(&slot->dkey, slot->key, sprintf(slot->key, "name.%d", number));
+	static operation *const kinds[] = {put, get, get, update, fetch, write_part, read_part, read_part};
+	operation *what = kinds[uniform(sizeof(kinds) / sizeof(*kinds))];
+	bool is_file = what == write_part || what == read_part;
+	/* A value is read into room for the largest. */
+	size_t bytes = is_file ? log_uniform(uniform(8) ? 100000 : LARGE) : what == get || what == fetch ? 12000 : log_uniform(12000);
+	int number = uniform(KEYS);
+
+	d_iov_set(&slot->dkey, slot->key, sprintf(slot->key, "%0*d", 4 + number % 24, number));
 	d_iov_set(&slot->iov, slot->data, bytes);
 	slot->sgl = (d_sg_list_t){.sg_nr = 1, .sg_iovs = &slot->iov};
-	slot->iod = (daos_iod_t){.iod_type = DAOS_IOD_SINGLE, .iod_nr = 1, .iod_size = bytes};
+	slot->iod = (daos_iod_t){.iod_type = DAOS_IOD_SINGLE, .iod_nr = 1, .iod_size = what == fetch ? DAOS_REC_ANY : bytes};
 	d_iov_set(&slot->iod.iod_name, "value", 5);
 	slot->size = bytes;
-	OK(what(slot, number, event));
+	slot->offset = uniform(FILE_BYTES);
+	OK(what(slot, event));
 }
 
-/* All with `depth` under way, then a quarter once more by calls that block. */
+/* So many data operations, with `depth` under way. */
 static void
-repeat(operation *what, int count, size_t bytes, int depth)
+burst(int count, int depth)
 {
 	daos_event_t *idle[DEPTH];
 	int begun = 0, ready = depth;
@@ -97,53 +126,69 @@ repeat(operation *what, int count, size_t bytes, int depth)
 	for (int i = 0; i < depth; i++)
 		idle[i] = &slots[i].event;
 	for (int done = 0; done < count; done += ready) {
-		for (int i = 0; i < ready && begun < count; i++)
-			begin(what, (struct slot *)idle[i], begun++, bytes, idle[i]);
+		for (int i = 0; i < ready && begun < count; i++, begun++)
+			begin((struct slot *)idle[i], idle[i]);
 		ready = daos_eq_poll(queue, 1, DAOS_EQ_WAIT, DEPTH, idle);
 		check(ready < 0 ? ready : 0, "daos_eq_poll");
 		for (int i = 0; i < ready; i++)
 			OK(idle[i]->ev_error);
 	}
-	for (int number = 0; number < count / 4; number++)
-		begin(what, slots, number, bytes, NULL);
 }
 
-/* Files come, are looked at and renamed; every second one goes, half of them by mounts that have not seen the name. */
 static void
-names(const char *place, int count, daos_oclass_id_t class)
+list(dfs_t *mount)
 {
 	static struct dirent entries[LISTED];
 	static struct stat of_entries[LISTED];
 	daos_anchor_t anchor = {0};
 
-	for (int number = 0; number < count; number++) {
-		char name[32], other[32];
-		struct stat attributes;
-		dfs_obj_t *made;
+	if (uniform(2))
+		OK(dfs_readdir(mount, folder, &anchor, &(uint32_t){LISTED}, entries));
+	else
+		OK(dfs_readdirplus(mount, folder, &anchor, &(uint32_t){LISTED}, entries, of_entries));
+}
 
-		sprintf(name, "new.%d", number);
-		sprintf(other, "file.%d", number);
-		OK(dfs_open(dfs, folder, name, S_IFREG | 0644, O_CREAT | O_EXCL | O_RDWR, class, 0, NULL, &made));
-		OK(dfs_release(made));
-		OK(dfs_open(dfs, folder, name, S_IFREG, O_RDONLY, 0, 0, NULL, &made));
-		OK(dfs_release(made));
-		OK(dfs_stat(dfs, folder, name, &attributes));
-		if (number % 2) {
-			OK(dfs_move(number % 4 == 1 ? dfs : second, folder, name, folder, other, NULL));
-			OK(dfs_remove(dfs, folder, other, false, NULL));
-		} else {
-			snprintf(other, sizeof(other), "/%s/new.%d", place, number);
-			OK(dfs_lookup(dfs, other, O_RDONLY, &made, NULL, &attributes));
-			OK(dfs_release(made));
-		}
+/* Does something to any name, by either mount: makes a file there, or else looks at it, reads, changes, renames or removes it. */
+static void
+use_name(daos_oclass_id_t class)
+{
+	dfs_t *mount = uniform(4) ? dfs : second;
+	d_sg_list_t sgl = {.sg_nr = 1, .sg_iovs = &slots->iov};
+	char name[32], other[32];
+	struct stat attributes;
+	dfs_obj_t *opened;
+	int rc;
+
+	sprintf(name, "file-%zu.dat", uniform(NAMES));
+	sprintf(other, "file-%zu.dat", uniform(NAMES));
+	d_iov_set(&slots->iov, slots->data, log_uniform(60000));
+	rc = dfs_stat(mount, folder, name, &attributes);
+	if (rc == ENOENT) {
+		OK(dfs_open(mount, folder, name, S_IFREG | 0644, O_CREAT | O_EXCL | O_RDWR, class, 0, NULL, &opened));
+		OK(dfs_write(mount, opened, &sgl, 0, NULL));
+		OK(dfs_release(opened));
+		return;
 	}
-	for (int calls = 0; calls < count / 4; calls++) {
-		OK(dfs_readdir(dfs, folder, &anchor, &(uint32_t){LISTED}, entries));
-		if (daos_anchor_is_eof(&anchor) || calls % 8 == 0)
-			anchor = (daos_anchor_t){0};
+	OK(rc);
+	switch (uniform(8)) {
+	case 0:
+		OK(dfs_chmod(mount, folder, name, S_IFREG | 0600));
+		break;
+	case 1:
+		OK(dfs_move(mount, folder, name, folder, other, NULL));
+		break;
+	case 2:
+	case 3:
+		OK(dfs_remove(mount, folder, name, false, NULL));
+		break;
+	case 4:
+		list(mount);
+		break;
+	default:
+		OK(dfs_lookup_rel(mount, folder, name, O_RDONLY, &opened, NULL, NULL));
+		OK(dfs_read(mount, opened, &sgl, 0, &slots->size, NULL));
+		OK(dfs_release(opened));
 	}
-	for (anchor = (daos_anchor_t){0}; !daos_anchor_is_eof(&anchor);)
-		OK(dfs_readdirplus(dfs, folder, &anchor, &(uint32_t){LISTED}, entries, of_entries));
 }
 
 int
@@ -166,19 +211,17 @@ main(int argc, char **argv)
 	OK(dfs_mount(pool, cont, O_RDWR, &dfs));
 	OK(dfs_mount(pool, cont, O_RDWR, &second));
 	OK(dfs_open(dfs, NULL, argv[1], S_IFDIR | 0755, O_CREAT | O_RDWR, 0, 0, NULL, &folder));
-	OK(dfs_open(dfs, folder, "data", S_IFREG | 0644, O_CREAT | O_RDWR, class, 0, NULL, &file));
+	OK(dfs_open(dfs, NULL, "data", S_IFREG | 0644, O_CREAT | O_RDWR, class, 0, NULL, &file));
 	OK(daos_eq_create(&queue));
 	for (int i = 0; i < DEPTH; i++)
 		OK(daos_event_init(&slots[i].event, queue, NULL));
 
-	repeat(put, 4 * count, 64, DEPTH);
-	repeat(get, 4 * count, 64, DEPTH);
-	repeat(update, count, 2048, DEPTH);
-	repeat(fetch, count, 2048, DEPTH);
-	repeat(write_part, count / 2, 4096, DEPTH);
-	repeat(read_part, count / 2, 4096, DEPTH);
-	repeat(write_part, 64, LARGE, 4);
-	repeat(read_part, 64, LARGE, 4);
-	names(argv[1], count, class);
+	srand48(1);
+	for (int step = 0; step < count; step++) {
+		use_name(class);
+		begin(slots, NULL);
+		if (uniform(40) == 0)
+			burst(log_uniform(400), log_uniform(DEPTH));
+	}
 	return 0;
 }
