@@ -71,6 +71,7 @@ impl WriteLease {
 
     /// Adds a range that the allocator just gave to this update.
     pub(crate) fn add(&mut self, off: u64, len: u64) {
+        self.map.populate(off, len);
         if self.map.check(off, len).is_ok() {
             self.ranges.all.push((off, len));
         }

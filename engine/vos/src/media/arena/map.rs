@@ -3,8 +3,10 @@
 use super::format::{HEADER_BYTES, Layout};
 use super::pmem;
 use crate::media::bytes::damaged;
+use crate::media::wal::PAGE_BYTES;
 use crate::types::Durability;
 use daos_common::{Der, Error, Result};
+use std::cell::Cell;
 use std::ffi::{CStr, CString};
 use std::fs::{File, OpenOptions};
 use std::io::Read;
@@ -30,6 +32,8 @@ pub(super) struct Map {
     base: NonNull<u8>,
     len: u64,
     flush: Flush,
+    /// The end of the highest range that [`Map::populate`] has mapped.
+    populated: Cell<u64>,
     /// Holds the lock.
     _file: File,
 }
@@ -64,6 +68,20 @@ impl Map {
     pub(super) fn at(&self, off: u64) -> *mut u8 {
         debug_assert!(off <= self.len);
         self.base.as_ptr().wrapping_add(off as usize)
+    }
+
+    /// Maps the pages of a large range that is about to be written for the first time: one call costs less than a fault for each. A new
+    /// arena fills from its start, so what lies below the last such range is taken to be mapped.
+    #[inline]
+    pub(super) fn populate(&self, off: u64, len: u64) {
+        const MIN_BYTES: u64 = 64 << 10;
+        if len < MIN_BYTES || self.check(off, len).is_err() || off + len <= self.populated.get() {
+            return;
+        }
+        self.populated.set(off + len);
+        let skipped = off % PAGE_BYTES;
+        // SAFETY: the range is inside the mapping, and the advice changes no byte. If it fails, the pages are faulted in as usual.
+        unsafe { libc::madvise(self.at(off - skipped).cast(), (len + skipped) as usize, libc::MADV_POPULATE_WRITE) };
     }
 
     #[inline]
@@ -169,7 +187,7 @@ pub(super) fn map_places(file: File, places: &[(u64, u64)], len: u64) -> Result<
     let base = NonNull::new(address.cast::<u8>()).filter(|_| address != libc::MAP_FAILED);
     let base = base.ok_or_else(|| failed("reserving addresses"))?;
     // Whatever goes wrong from here on, dropping the map gives the addresses back.
-    let map = Map { base, len, flush: Flush::Nothing, _file: file };
+    let map = Map { base, len, flush: Flush::Nothing, populated: Cell::new(0), _file: file };
     let mut at = 0;
     for &(offset, bytes) in places {
         let part = bytes.min(len - at);
@@ -205,7 +223,7 @@ fn map_scratch(path: &Path, file: File, len: u64) -> Result<Map> {
         libc::mmap(std::ptr::null_mut(), len as usize, libc::PROT_READ | libc::PROT_WRITE, flags, file.as_raw_fd(), 0)
     };
     match NonNull::new(address.cast::<u8>()).filter(|_| address != libc::MAP_FAILED) {
-        Some(base) => Ok(Map { base, len, flush: Flush::Nothing, _file: file }),
+        Some(base) => Ok(Map { base, len, flush: Flush::Nothing, populated: Cell::new(0), _file: file }),
         None => Err(Error::from(std::io::Error::last_os_error()).at(path.display())),
     }
 }
@@ -230,7 +248,7 @@ pub(super) fn map_file(path: &Path, file: File, len: u64, durability: Durability
         (Durability::Power, 0) => Flush::Msync,
         (Durability::Power, _) => Flush::CacheLines,
     };
-    let map = Map { base, len: mapped_len as u64, flush, _file: file };
+    let map = Map { base, len: mapped_len as u64, flush, populated: Cell::new(0), _file: file };
     if map.len != len {
         return Err(Der::DF_INVAL.err(format!("{} is {} bytes, not {len}", path.display(), map.len)));
     }
