@@ -23,6 +23,9 @@ use std::time::Instant;
 
 /// Prefix of attributes that the kernel would make access control lists of.
 const ACL_PREFIX: &[u8] = b"system.posix_acl_";
+/// The attribute that holds an SELinux label. A FUSE mount has one label for all its files, so a file without the attribute answers that
+/// labels aren't supported; `ls -l` then stops asking for each.
+const SELINUX: &[u8] = b"security.selinux";
 
 /// The attributes as they are now. What this mount has removed keeps its last ones, and so does a file that another client has
 /// replaced, while it can be read.
@@ -193,7 +196,7 @@ pub fn open_unnamed(inode: Arc<Inode>, flags: i32) -> Handle {
 /// An extended attribute.
 ///
 /// # Errors
-/// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: an access control list.
+/// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: an access control list, or a missing SELinux label.
 pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     if inode.is_container_root() && name == links::XATTR {
         return Ok(inode.volume.link_value().into_bytes());
@@ -202,7 +205,10 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
         return Errno::err(libc::EOPNOTSUPP);
     }
     let mut value = vec![0; limit.min(entry::XATTR_MAX)];
-    let size = xattr::get(&inode.volume.dfs, &inode.node, name, &mut value).map_err(|error| no_xattr(inode, error))?;
+    let size = match xattr::get(&inode.volume.dfs, &inode.node, name, &mut value) {
+        Err(Errno(libc::ENODATA)) if name == SELINUX => return Errno::err(libc::EOPNOTSUPP),
+        size => size.map_err(|error| no_xattr(inode, error))?,
+    };
     value.truncate(size);
     Ok(value)
 }

@@ -33,6 +33,7 @@ use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use locks::LockDesk;
 use nix::sys::signal::{SigSet, Signal};
 use options::{Options, Wanted};
+use rustix::fs::{AtFlags, CWD, StatxFlags};
 use service::{Manner, Service};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -138,6 +139,8 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
         .map_err(|error| explain(&error, options, mountpoint))?;
     kernel.connect(session.notifier());
+    // Only root may; the default of 128 KiB is just slower.
+    let _ = raise_readahead(mountpoint);
     let unmounter = session.unmount_callable();
     let place = mountpoint.to_owned();
     std::thread::Builder::new()
@@ -152,6 +155,14 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     desk.close();
     let _ = keeper.join();
     Ok(ran?)
+}
+
+/// Lets the kernel read ahead by whole transfers. FUSE itself can only lower the limit.
+fn raise_readahead(mountpoint: &Path) -> std::io::Result<()> {
+    // Without a request to the mount, which isn't served yet.
+    let stat = rustix::fs::statx(CWD, mountpoint, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())?;
+    let setting = format!("/sys/class/bdi/{}:{}/read_ahead_kb", stat.stx_dev_major, stat.stx_dev_minor);
+    std::fs::write(setting, (2 * convert::TRANSFER_MAX / 1024).to_string())
 }
 
 fn config(options: &Options, is_writable: bool) -> Result<Config> {
