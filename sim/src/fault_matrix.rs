@@ -67,6 +67,8 @@ pub enum Work {
     Reads,
     /// It reads, and has versions merged.
     Merging,
+    /// No client does anything, and versions were aggregated before. A restarted engine then learns nothing by checking a handle.
+    Idle,
 }
 
 /// Where shards are going.
@@ -131,6 +133,12 @@ impl Case {
                         all.push(Case { fail_point, deed, work, class, way, number: all.len() as u32 });
                     }
                 }
+            }
+        }
+        for class in ["EC_2P1G1", "EC_2P2G1"] {
+            for deed in [Deed::Killed, Deed::OtherKilled] {
+                let (fail_point, work, way) = (FailPoint::ObjectListed, Work::Idle, Way::Spares);
+                all.push(Case { fail_point, deed, work, class, way, number: all.len() as u32 });
             }
         }
         all
@@ -243,6 +251,9 @@ impl Scene<'_> {
         for key in 0..KEYS {
             client.operate(self.world, key, What::Write(1 << 16 | key), self.deeds).await;
         }
+        if self.crossing.work == Work::Idle {
+            client.container.aggregate(&client.context, 0).await?;
+        }
         Ok(Snapshot { epoch, values })
     }
 
@@ -265,7 +276,7 @@ impl Scene<'_> {
         let works = self.clients.iter().map(|client| async move {
             let mut random = StdRng::seed_from_u64(u64::from(client.number) << 32 | u64::from(self.crossing.number));
             let mut step = 1;
-            while self.busy.get() {
+            while self.busy.get() && self.crossing.work != Work::Idle {
                 step += 1;
                 let number = u64::from(client.number + 1) << 32 | step;
                 // Often while somebody waits at the fail point, else seldom.

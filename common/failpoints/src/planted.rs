@@ -111,9 +111,7 @@ impl Bug {
         match self {
             Bug::InFlightMissed => &[FailPoint::AllPrepared, FailPoint::Decided],
             Bug::OneSpeaksForAll => &[FailPoint::AllPrepared],
-            Bug::SnapshotsForgotten => {
-                &[FailPoint::ObjectListed, FailPoint::VersionsFound, FailPoint::OldVersionsDropped]
-            }
+            Bug::SnapshotsForgotten => &[FailPoint::ObjectListed],
             Bug::LostOffersIgnored => &[FailPoint::OffersMade, FailPoint::ObjectListed],
             _ => &[],
         }
@@ -138,4 +136,23 @@ pub fn plant(bug: Option<Bug>) {
 #[inline(always)]
 pub fn is(bug: Bug) -> bool {
     AVAILABLE && PLANTED.get() == Some(bug)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Bug;
+
+    /// Aim: the bugs that daos-common plants by name, since it can't use this crate, have the names of bugs.
+    #[test]
+    fn names_in_common_are_bugs() {
+        let sources = [include_str!("../../src/layout/placement.rs"), include_str!("../../src/layout/health.rs")];
+        for source in sources {
+            let names: Vec<_> =
+                source.split("planted::is(\"").skip(1).filter_map(|rest| rest.split('"').next()).collect();
+            assert!(!names.is_empty());
+            for name in names {
+                assert!(Bug::ALL.iter().any(|bug| format!("{bug:?}") == name), "{name} is no bug");
+            }
+        }
+    }
 }

@@ -386,7 +386,7 @@ impl Placer {
                 let (place, counts) = (place(shard), counts(&&*shard));
                 shard.failed = !place.state.takes_part();
                 let is_last = counts && last.is_some_and(|last| place.recency >= last);
-                shard.rebuilding = !shard.failed && !is_last && !planted::is("ReadBeforeFilled");
+                shard.rebuilding = !shard.failed && !is_last && !planted::is("ReadBeforeRebuilt");
                 shard.blank = place.missed_moves && homes[shard.shard as usize] != shard.target;
             }
         }

@@ -377,8 +377,8 @@ pub struct TxDeltaRequest {
 }
 
 impl TxDeltaRequest {
-    /// Most bytes that one writes: they all pass through the leader.
-    pub const BYTES_MAX: u64 = 128 << 10;
+    /// Most bytes that one writes: they all pass through the leader, which for more takes longer than reading the rows and staging.
+    pub const BYTES_MAX: u64 = crate::INLINE_MAX_BYTES as u64;
     /// Most cells that it writes to.
     pub const CELLS_MAX: usize = 16;
 }
