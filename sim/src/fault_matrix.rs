@@ -137,7 +137,7 @@ impl Case {
         }
         for class in ["EC_2P1G1", "EC_2P2G1"] {
             for deed in [Deed::Killed, Deed::OtherKilled] {
-                let (fail_point, work, way) = (FailPoint::ObjectListed, Work::Idle, Way::Spares);
+                let (fail_point, work, way) = (FailPoint::ObjectListed, Work::Idle, Way::Missed);
                 all.push(Case { fail_point, deed, work, class, way, number: all.len() as u32 });
             }
         }
