@@ -181,13 +181,25 @@ pub(super) async fn add_stored_parity(
     part: &mut TxPart,
 ) -> Result<()> {
     session.until_free(target, (header, part), |locks| locks.blocks(part)).await?;
-    let Some(TxWrite::Update { oid, dkey, iods, .. }) = part.writes.last() else { return Err(no_delta()) };
-    let [iod] = &iods[..] else { return Err(no_delta()) };
-    let parity = stored(target, (&session.shard, session.cont, &session.opened), *oid, dkey, iod).await?;
+    let (oid, dkey, iod) = delta_of(part)?;
+    let parity = stored(target, (&session.shard, session.cont, &session.opened), oid, dkey, iod).await?;
     fail_point!(ParityRead, target.address().rank);
     let scope = ReadScope::Akey { dkey: dkey.to_vec(), akey: iod.akey.to_vec(), recxs: iod.recxs.clone() };
-    part.reads.push(TxRead { oid: *oid, scope });
+    part.reads.push(TxRead { oid, scope });
     if planted::is(Bug::DeltaNotAdded) { Ok(()) } else { add_to_parity(part, &parity) }
+}
+
+/// The rows of the delta that a parity shard's part ends with. All its data is in the part, which bounds what is read for it.
+fn delta_of(part: &TxPart) -> Result<(UnitOid, &Key, &Iod)> {
+    let Some(TxWrite::Update { oid, dkey, iods, data, .. }) = part.writes.last() else { return Err(no_delta()) };
+    match &iods[..] {
+        [iod @ Iod { kind: IodKind::Array, size: 1.., .. }]
+            if oid.is_parity() && iod.data_bytes()? == data.len() as u64 =>
+        {
+            Ok((*oid, dkey, iod))
+        }
+        _ => Err(no_delta()),
+    }
 }
 
 /// Adds rows to the parity that a part writes last. Its checksums are verified, and made anew.
@@ -236,4 +248,49 @@ fn unreadable(error: Error) -> Error {
 
 fn no_delta() -> Error {
     Der::INVAL.err("the part of a parity shard doesn't end with its parity delta")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use daos_common::{ObjectId, Rank, Recx};
+
+    fn part(class: &str, shard: u32, nr: u64) -> TxPart {
+        let oid = ObjectId { lo: 1, hi: 0 }.with_class(0, ObjectClass::from_name(class).unwrap().id());
+        let oid = UnitOid { oid, shard, layout: 0 };
+        let iod = Iod { akey: b"a".into(), kind: IodKind::Array, size: 1, recxs: vec![Recx { idx: 5, nr }], flags: 0 };
+        let update = TxWrite::Update { oid, dkey: b"d".into(), flags: 0, iods: vec![iod].into(), data: Vec::new() };
+        TxPart {
+            target: TxTarget { rank: Rank(0), target: 0 },
+            reads: Vec::new(),
+            writes: vec![TxWrite::Elsewhere, update],
+        }
+    }
+
+    /// Aim: a leader refuses what parity deltas aren't for, whatever sizes the request names.
+    #[test]
+    fn unfit_updates_are_refused() {
+        assert!(Delta::of(&part("EC_2P1G1", 0, 100), 3, 4096).is_ok());
+        for (class, shard, nr, shards, cell_records) in [
+            ("RP_3G1", 0, 100, 3, 4096),
+            ("EC_2P1G1", 1, 100, 3, 4096),
+            ("EC_2P1G1", 0, 1 << 40, 3, 4096),
+            ("EC_2P1G1", 0, 100, 1, 4096),
+            ("EC_2P1G1", 0, 100, 3, 1),
+            ("EC_2P1G1", 0, 100, 3, u64::MAX),
+        ] {
+            let refusal = Delta::of(&part(class, shard, nr), shards, cell_records).err().map(|error| error.code());
+            assert_eq!(refusal, Some(Der::INVAL), "{class}, {shard}, {nr}, {shards}, {cell_records}");
+        }
+    }
+
+    /// Aim: a parity shard reads nothing for a delta that describes more data than it has.
+    #[test]
+    fn a_delta_without_its_data_is_refused() {
+        let mut part = part("EC_2P1G1", 2, 1 << 40);
+        if let Some(TxWrite::Update { oid, .. }) = part.writes.last_mut() {
+            *oid = oid.parity();
+        }
+        assert_eq!(delta_of(&part).unwrap_err().code(), Der::INVAL);
+    }
 }
