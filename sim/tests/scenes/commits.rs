@@ -37,7 +37,7 @@ impl Scene {
     }
 
     /// Fills some bytes of dkey 0.
-    async fn put(&self, client: &Client, idx: u64, nr: u64, byte: u8) {
+    async fn fill_at(&self, client: &Client, idx: u64, nr: u64, byte: u8) {
         let mut bytes = vec![byte; nr as usize];
         // SAFETY: as above.
         let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
@@ -158,7 +158,7 @@ fn only_overwrites_read_old_data() {
         for (byte, messages) in [(2, 6), (3, 8)] {
             let before = scene.messages();
             for number in 0..100 {
-                scene.put(&scene.client, CELL + 40 * number, 40, byte).await;
+                scene.fill_at(&scene.client, CELL + 40 * number, 40, byte).await;
             }
             assert!(scene.messages() - before <= messages * 100 + 10, "{}", scene.messages() - before);
             scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
@@ -170,13 +170,13 @@ fn only_overwrites_read_old_data() {
 #[test]
 fn concurrent_deltas_add_up() {
     play(4, "EC_2P2G1", async |scene| {
-        let other = Client::connect(scene.world, "tank", 7, ["EC_2P2G1"; 2]).await.expect("a client");
+        let other = Client::connect(&scene.world, "tank", 7, ["EC_2P2G1"; 2]).await.expect("a client");
         let write = async |client: &Client, column: u64| {
             let (mut random, mut model) = (StdRng::seed_from_u64(column), vec![0; CELL as usize]);
             for byte in 1..=100 {
                 let idx = random.random_range(0..CELL);
                 let nr = random.random_range(1..=CELL - idx);
-                scene.put(client, column * CELL + idx, nr, byte).await;
+                scene.fill_at(client, column * CELL + idx, nr, byte).await;
                 model[idx as usize..][..nr as usize].fill(byte);
             }
             model
