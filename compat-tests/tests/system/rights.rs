@@ -105,7 +105,7 @@ impl Stranger {
                 sums: None,
                 regions: Vec::new(),
             }),
-            TxCommit => {
+            TxCommit | TxCommitDelta => {
                 let header = TxHeader {
                     pool,
                     cont_handle,
@@ -118,7 +118,10 @@ impl Stranger {
                 };
                 let len = encode(&empty_part())?.len() as u64;
                 let part = TxPartPlace { target: TxTarget { rank: Rank(0), target: 0 }, len, groups: Vec::new() };
-                encode(&TxCommitRequest { header, parts: vec![part], peek: None })
+                match opcode {
+                    TxCommit => encode(&TxCommitRequest { header, parts: vec![part], peek: None }),
+                    _ => encode(&TxDeltaRequest { header, parts: vec![part], cell_records: 4096 }),
+                }
             }
             TargetDestroy => encode(&TargetDestroyRequest { pool }),
             ContTargetDestroy => encode(&ContTargetDestroyRequest { pool, cont }),
@@ -145,7 +148,7 @@ impl Stranger {
                 |uri: &String, payload| self.ask(uri, opcode, body.clone(), payload).err().map(|error| error.code());
             let part = encode(&empty_part()).expect("encodable");
             let payloads: &[&[u8]] = match opcode {
-                Opcode::TxCommit => &[&part],
+                Opcode::TxCommit | Opcode::TxCommitDelta => &[&part],
                 _ if opcode.right() == Right::Credential => &[b"", b"forged"],
                 _ => &[b""],
             };
