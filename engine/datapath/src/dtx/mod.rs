@@ -2,8 +2,8 @@
 //!
 //! `daos_wire::tx` has the protocol, and VOS keeps what must survive a crash. Here are two-phase commit ([`leader`], [`participant`]),
 //! telling and asking for outcomes (`outcome`, [`deferred`], `status`), a leader's restart in a parallel commit (`resume`),
-//! parity deltas ([`delta`]), large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the committed-DTX table (`committed`), and
-//! recovery after a restart ([`recovery`]).
+//! parity deltas ([`delta`]), large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the
+//! committed-DTX table (`committed`), and recovery after a restart ([`recovery`]).
 //!
 //! # Why reads stay valid
 //! A read at epoch R moves the engine's clock past R, and changes take their epoch when they are committed, so nothing
