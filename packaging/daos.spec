@@ -115,6 +115,7 @@ systemd-sysusers daos-client.conf
 %{_bindir}/self_test
 %{_libdir}/libdaos.so.*
 %{_libdir}/libdfs.so
+%{_libdir}/libds3.so
 %{_libdir}/libduns.so
 %{_libdir}/libioil.so
 %{_libdir}/libpil4dfs.so

@@ -49,6 +49,7 @@ library gurt $gurt_version
 library daos_common
 library daos_fabric
 library dfs
+library ds3
 library duns
 library ioil
 library pil4dfs

@@ -1,0 +1,1 @@
+//! Encrypted and compressed containers.

@@ -1,0 +1,1 @@
+//! The `.snap` directory of a mount.
