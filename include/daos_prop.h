@@ -158,6 +158,7 @@ enum {
 	DAOS_PROP_CO_COMPRESS_DEFLATE2 = 4,
 	DAOS_PROP_CO_COMPRESS_DEFLATE3 = 5,
 	DAOS_PROP_CO_COMPRESS_DEFLATE4 = 6,
+	DAOS_PROP_CO_COMPRESS_ZSTD = 100,	/**< not in upstream */
 };
 
 /* Values of DAOS_PROP_CO_ENCRYPT. */
@@ -251,8 +252,8 @@ enum daos_cont_props {
 	DAOS_PROP_CO_SNAPSHOT_MAX = 0x1009,	/**< snapshots at most; 0: no limit */
 	/** Access control list (struct daos_acl, behind dpe_val_ptr); set by calls of its own later. */
 	DAOS_PROP_CO_ACL = 0x100a,
-	DAOS_PROP_CO_COMPRESS = 0x100b,	/**< DAOS_PROP_CO_COMPRESS_; kept, without effect */
-	DAOS_PROP_CO_ENCRYPT = 0x100c,	/**< DAOS_PROP_CO_ENCRYPT_; kept, without effect */
+	DAOS_PROP_CO_COMPRESS = 0x100b,	/**< DAOS_PROP_CO_COMPRESS_ */
+	DAOS_PROP_CO_ENCRYPT = 0x100c,	/**< DAOS_PROP_CO_ENCRYPT_; only OFF and the GCM ciphers */
 	DAOS_PROP_CO_OWNER = 0x100d,	/**< user, "name@" (text); later by daos_cont_set_owner() */
 	DAOS_PROP_CO_OWNER_GROUP = 0x100e,	/**< group, "name@" (text); later by daos_cont_set_owner() */
 	DAOS_PROP_CO_DEDUP = 0x100f,	/**< DAOS_PROP_CO_DEDUP_; kept, without effect */

@@ -21,11 +21,11 @@ from pathlib import Path
 
 # Lowest first.
 LAYERS = {
-    "common/src": "types security props checksum layout pipeline telemetry uns wire",
+    "common/src": "types security data_format props checksum layout pipeline telemetry uns wire",
     "engine/vos/src": "types media index store ops dtx maintenance api",
     "engine/datapath/src": "runtime telemetry storage shard xstream io background dtx object rebuild dispatch",
     "engine/src": "node membership process shards rsvc pool_db pool_map container pool service mgmt dispatch engine",
-    "client/src": "runtime rpc pool container object tx read commit write api",
+    "client/src": "runtime rpc frame pool container object tx read commit write api",
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
     "server/src": "base config log cli system engine storage node access certs ctl mgmt supervisor page daemon dev commands",
 }

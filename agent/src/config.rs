@@ -1,5 +1,6 @@
 //! daos_agent.yml: every key of the format, read strictly, checked, with defaults filled in.
 
+use crate::keys::KeySource;
 use daos_common::Result;
 use daos_proto::control::{Caller, Component, DEFAULT_PORT, TransportConfig, expand_hosts};
 use daos_proto::yaml::{self, Key, Transport, error_at, line_of};
@@ -55,6 +56,7 @@ pub struct AgentConfig {
     pub include_interfaces: Vec<String>,
     pub fabric_devices: Vec<FabricDevice>,
     pub telemetry: Telemetry,
+    pub keys: KeySource,
 }
 
 /// Metrics of clients.
@@ -104,6 +106,8 @@ struct Raw {
     telemetry_retain: Key<String>,
     telemetry_enabled_procs: Key<String>,
     telemetry_disabled_procs: Key<String>,
+    encryption_key_file: Key<String>,
+    encryption_key_command: Option<Spanned<Vec<String>>>,
 }
 
 #[derive(Deserialize, Default)]
@@ -154,6 +158,7 @@ pub fn load(explicit: Option<&Path>) -> Result<AgentConfig> {
 
 fn resolve(raw: Raw, path: &Path) -> Result<AgentConfig> {
     let telemetry = telemetry(&raw, path)?;
+    let keys = key_source(&raw, path)?;
     let port = match &raw.port {
         None => DEFAULT_PORT,
         Some(port) => u16::try_from(port.value)
@@ -185,6 +190,7 @@ fn resolve(raw: Raw, path: &Path) -> Result<AgentConfig> {
         include_interfaces,
         fabric_devices: fabric_devices(raw.fabric_ifaces.unwrap_or_default(), path)?,
         telemetry,
+        keys,
     })
 }
 
@@ -242,6 +248,25 @@ fn log_level(mask: Key<String>, path: &Path) -> Result<LevelFilter> {
                 "key \"control_log_mask\": expected DISABLED, TRACE, DEBUG, INFO, NOTICE or ERROR, found {other:?}"
             );
             Err(error_at(path, line_of(&mask), message))
+        }
+    }
+}
+
+fn key_source(raw: &Raw, path: &Path) -> Result<KeySource> {
+    match (&raw.encryption_key_file, &raw.encryption_key_command) {
+        (None, None) => Ok(KeySource::None),
+        (Some(file), None) => Ok(KeySource::File(file.value.clone().into())),
+        (None, Some(command)) => match command.value.split_first() {
+            Some((program, arguments)) => Ok(KeySource::Command(program.clone(), arguments.to_vec())),
+            None => Err(error_at(
+                path,
+                line_of(command),
+                "key \"encryption_key_command\": expected a program and its arguments",
+            )),
+        },
+        (Some(file), Some(_)) => {
+            let message = "\"encryption_key_file\" and \"encryption_key_command\" exclude each other: keep one";
+            Err(error_at(path, line_of(file), message))
         }
     }
 }

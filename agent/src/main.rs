@@ -24,6 +24,7 @@ mod config;
 mod credential;
 mod daemon;
 mod fabric;
+mod keys;
 mod monitor;
 mod service;
 mod telemetry;

@@ -7,7 +7,7 @@ use crate::fabric::Fabric;
 use crate::monitor::Monitor;
 use daos_common::{Der, Error, Result};
 use daos_proto::Message;
-use daos_proto::auth::GetCredResp;
+use daos_proto::auth::{DataKey, GetCredResp};
 use daos_proto::drpc::{AsyncHandler, Method, Module, Peer, Reason, Reply, Status, decode_body};
 use daos_proto::mgmt::{ClientTelemetryResp, GetAttachInfoReq, GetAttachInfoResp, PoolMonitorReq};
 use std::sync::Arc;
@@ -73,6 +73,14 @@ impl Service {
     }
 }
 
+fn key_reply(peer: Peer, answer: Result<DataKey>) -> Reply {
+    Ok(answer.map(|answer| answer.encode_to_vec()).unwrap_or_else(|error| {
+        tracing::warn!(pid = peer.pid, uid = peer.uid, %error, "data key refused");
+        let reason = Reason { rc: error.rc(), text: error.message().to_owned() };
+        [DataKey { status: error.rc(), ..DataKey::default() }.encode_to_vec(), reason.encode_to_vec()].concat()
+    }))
+}
+
 impl AsyncHandler for Service {
     /// What libraries send is short, and every user can send.
     const REQUEST_BYTES_MAX: usize = 64 << 10;
@@ -85,6 +93,8 @@ impl AsyncHandler for Service {
         tracing::debug!(pid = peer.pid, uid = peer.uid, %method, "call");
         match method {
             Method::RequestCreds => self.credential(peer).await,
+            Method::WrapKey => key_reply(peer, self.config.keys.wrap(peer, decode_body(&body)?).await),
+            Method::UnwrapKey => key_reply(peer, self.config.keys.unwrap(peer, decode_body(&body)?).await),
             Method::GetAttachInfo => self.attach_info(peer, &body).await,
             Method::NotifyPoolConnect => {
                 let request: PoolMonitorReq = decode_body(&body)?;

@@ -43,6 +43,10 @@ daos_tx_presume(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, cons
 int
 daos_tx_found(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, uint8_t *bytes, size_t len);
 
+/** Wraps the data key of an encrypted container with the agent's newest master key. */
+int
+daos_cont_rekey(daos_handle_t coh, daos_event_t *ev);
+
 /** Sends nr messages to a context of a rank, and measures each. */
 int
 daos_mgmt_ping(d_rank_t rank, uint32_t context, daos_size_t size, uint32_t nr, uint32_t in_flight, uint64_t *nanoseconds);

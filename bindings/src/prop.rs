@@ -27,7 +27,7 @@ enum Memory {
 }
 
 /// Property numbers whose value is a string.
-const TEXT: &[u32] = &[1, 6, 7, 21, 0x1001, 0x100d, 0x100e];
+const TEXT: &[u32] = &[1, 6, 7, 21, 0x1001, 0x100d, 0x100e, 0x1f00];
 /// Property numbers whose value is a pointer to a structure.
 const POINTER: &[u32] = &[2, 8, 0x100a, 0x1011];
 

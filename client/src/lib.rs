@@ -14,6 +14,7 @@
 pub mod api;
 pub mod commit;
 pub mod container;
+mod frame;
 pub mod object;
 pub mod pool;
 pub mod read;

@@ -4,12 +4,13 @@
 //! |---|---|
 //! | `types` | error codes, ids, epochs, keys, I/O descriptors, the encoding of stored records |
 //! | `security` | access control lists |
-//! | `props`, `checksum`, `pipeline` | properties of pools and containers; checksums; filters and aggregations |
+//! | `data_format`, `props`, `checksum`, `pipeline` | properties of pools and containers; checksums; filters and aggregations |
 //! | `layout` | pool map, object classes, placement, health |
 //! | `uns`, `telemetry`, `wire` | `daos://` paths; the layout of metrics in shared memory; paths of the first release |
 #![forbid(unsafe_code)]
 
 pub mod checksum;
+pub mod data_format;
 mod layout;
 pub mod pipeline;
 pub mod props;

@@ -3,6 +3,7 @@
 //! [`POOL`] and [`CONTAINER`] are the tables; everything else looks things up there. Numbers are
 //! `DAOS_PROP_PO_*` and `DAOS_PROP_CO_*`, keys those of `dmg --properties` and `daos --properties`.
 
+use crate::data_format::DataFormat;
 use crate::security::acl;
 use crate::security::acl::Acl;
 use crate::types::error::{Der, Error, Result};
@@ -94,7 +95,18 @@ pub mod co {
     pub const SCRUBBER_DISABLED: u32 = 0x1018;
     pub const OBJ_VERSION: u32 = 0x1019;
     pub const PERF_DOMAIN: u32 = 0x101a;
+    /// The first number of those that upstream lacks. They are stored only once set, and a query for all leaves them out.
+    pub const EXTENSIONS: u32 = 0x1f00;
+    /// See [`crate::data_format`].
+    pub const DATA_FORMAT: u32 = 0x1f00;
 }
+
+/// Value of `compression` that upstream lacks.
+pub const COMPRESS_ZSTD: u64 = 100;
+/// Value of `encryption`: AES-128-GCM.
+pub const ENCRYPT_GCM128: u64 = 6;
+/// Value of `encryption`: AES-256-GCM.
+pub const ENCRYPT_GCM256: u64 = 7;
 
 /// Most entries of a property list (`DAOS_PROP_ENTRIES_MAX_NR`).
 pub const ENTRIES_MAX: usize = 128;
@@ -124,7 +136,7 @@ const U32: u64 = u32::MAX as u64;
 /// What a property's value is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kind {
-    /// A label.
+    /// A label; also the text of a container's data format.
     Label,
     /// A principal, `name@`.
     Principal,
@@ -230,8 +242,16 @@ const SELF_HEAL: &[(&str, u64)] = &[
 const UPGRADE: &[(&str, u64)] = &[("not started", 0), ("in progress", 1), ("completed", 2), ("failed", 3)];
 const CHECKSUMS: &[(&str, u64)] =
     &[("off", 0), ("crc16", 1), ("crc32", 2), ("crc64", 3), ("sha1", 4), ("sha256", 5), ("sha512", 6), ("adler32", 7)];
-const COMPRESSIONS: &[(&str, u64)] =
-    &[("off", 0), ("lz4", 1), ("deflate", 2), ("deflate1", 3), ("deflate2", 4), ("deflate3", 5), ("deflate4", 6)];
+const COMPRESSIONS: &[(&str, u64)] = &[
+    ("off", 0),
+    ("lz4", 1),
+    ("deflate", 2),
+    ("deflate1", 3),
+    ("deflate2", 4),
+    ("deflate3", 5),
+    ("deflate4", 6),
+    ("zstd", COMPRESS_ZSTD),
+];
 const CIPHERS: &[(&str, u64)] = &[
     ("off", 0),
     ("aes-xts128", 1),
@@ -239,8 +259,8 @@ const CIPHERS: &[(&str, u64)] = &[
     ("aes-cbc128", 3),
     ("aes-cbc192", 4),
     ("aes-cbc256", 5),
-    ("aes-gcm128", 6),
-    ("aes-gcm256", 7),
+    ("aes-gcm128", ENCRYPT_GCM128),
+    ("aes-gcm256", ENCRYPT_GCM256),
 ];
 
 /// Pool properties in order of number.
@@ -316,6 +336,7 @@ pub const CONTAINER: &[Info] = &[
     info(co::SCRUBBER_DISABLED, "scrub_disabled", "Scrubber Disabled", Kind::Flag, Num(0), ByApi),
     info(co::OBJ_VERSION, "obj_version", "Object Version", Kind::Number(0, U32), Num(2), Never),
     info(co::PERF_DOMAIN, "perf_domain", "Performance domain level", Kind::Choice(PERF_DOMAINS), Num(255), AtCreate),
+    info(co::DATA_FORMAT, "data_format", "Data Format", Kind::Label, Str("0"), ByApi),
 ];
 
 /// The table a number belongs to, and its entry there.
@@ -417,6 +438,7 @@ pub fn validate(info: &Info, value: &PropValue) -> Result<()> {
         false => refuse(format!("valid values: {low}-{high}")),
     };
     match (info.kind, value) {
+        (_, PropValue::Text(text)) if info.number == co::DATA_FORMAT => DataFormat::parse(text).map(drop),
         (Kind::Label, PropValue::Text(text))
             if Str(text_default(info)) == info.default && text == text_default(info) =>
         {
@@ -468,8 +490,6 @@ pub fn validate_all(props: &[Prop]) -> Result<()> {
 /// A warning if a property is stored and shown, but has no effect with this value.
 pub fn without_effect(prop: &Prop) -> Option<String> {
     let why = match (prop.number, &prop.value) {
-        (co::COMPRESS, _) => "data isn't compressed",
-        (co::ENCRYPT, _) => "data is stored as clear text",
         (co::DEDUP | co::DEDUP_THRESHOLD, _) => "data isn't deduplicated",
         (co::EC_PDA | co::RP_PDA | co::PERF_DOMAIN | po::EC_PDA | po::RP_PDA | po::PERF_DOMAIN, _) => {
             "placement knows no performance domains"
@@ -481,6 +501,24 @@ pub fn without_effect(prop: &Prop) -> Option<String> {
     };
     let info = by_number(prop.number).ok().filter(|info| default_value(info) != prop.value)?;
     Some(format!("property {} has no effect: {why}", info.key))
+}
+
+/// A warning if a container's properties ask for encryption or compression, but its data is stored as written. Release acb0200 made
+/// such containers.
+pub fn stored_as_written(container: &[Prop]) -> Option<&'static str> {
+    match (number(container, co::ENCRYPT), number(container, co::COMPRESS)) {
+        _ if has_frames(container) => None,
+        (0, 0) => None,
+        (0, _) => Some("its data isn't compressed: an older version has set the property; copy it to a new container"),
+        _ => {
+            Some("its data is CLEAR TEXT: an older version has set the property encryption; copy it to a new container")
+        }
+    }
+}
+
+/// Whether a container with these properties stores its values in frames.
+pub fn has_frames(container: &[Prop]) -> bool {
+    !matches!(text(container, co::DATA_FORMAT), "" | "0")
 }
 
 /// A property's value before anyone sets it.
@@ -596,6 +634,9 @@ pub fn json_value(info: &Info, value: &PropValue) -> Json {
 pub fn print_value(info: &Info, value: &PropValue) -> String {
     let or_unset = |text: String| if text.is_empty() { "not set".to_owned() } else { text };
     match (info.kind, value) {
+        (_, PropValue::Text(text)) if info.number == co::DATA_FORMAT => {
+            DataFormat::parse(text).map_or_else(|_| "unknown".to_owned(), |format| format.describe())
+        }
         (_, PropValue::Text(text)) => or_unset(text.clone()),
         (Kind::Choice(_), PropValue::Number(number)) if info.number == co::PERF_DOMAIN => {
             let word = word_of(PERF_DOMAINS, *number).map_or_else(String::new, |word| format!("{word} "));

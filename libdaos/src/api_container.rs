@@ -184,7 +184,7 @@ daos_export::export! { Der;
             let (place, cont) = unsafe { (Out::required(coh, "coh")?, name(cont, "container")?) };
             // SAFETY: the contract of `c`.
             let (cont, info_place) = unsafe { (label::parse_name(&cont)?, Out::optional(info_place)) };
-            daos_common::acl::check_cont_open_flags(u64::from(flags))?;
+            daos_common::acl::check_cont_open_flags(u64::from(flags) & !daos_common::flags::OPEN_STORED)?;
             let pool = POOLS.get(poh.cookie)?;
             Ok(move |context| async move {
                 let opened = Container::open(&context, &pool, cont, u64::from(flags)).await?;
@@ -238,8 +238,9 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let numbers = unsafe { props::take_numbers(cont_prop) }?;
             Ok(move |context| async move {
-                let reply = container.query(&context).await?;
+                let mut reply = container.query(&context).await?;
                 check_may_get(&numbers, reply.denied)?;
+                props::select_extensions(&mut reply.props, &numbers);
                 if let Some(place) = place {
                     let (uuid, times) = (container.uuid(), (reply.open_time, reply.modify_time));
                     place.set(info(uuid, reply.handles, &reply.snapshots, times.0, times.1));
@@ -256,6 +257,14 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let props = unsafe { props::take(prop) }?;
             if props.is_empty() { Err(Der::INVAL.err("no property to set")) } else { Ok(props) }
+        })
+    }
+
+    fn daos_cont_rekey(coh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
+        // SAFETY: the contract of `c`.
+        unsafe { Call::on(ev) }.run_boxed(|| {
+            let container = CONTAINERS.get(coh.cookie)?;
+            Ok(move |context| async move { container.rekey(&context).await })
         })
     }
 

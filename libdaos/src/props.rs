@@ -142,6 +142,16 @@ pub(crate) unsafe fn give(list: *mut daos_prop_t, found: &[Prop], service_ranks:
     Ok(())
 }
 
+/// Keeps those of a container's properties that upstream lacks only if they are asked for by number, and adds their defaults.
+pub(crate) fn select_extensions(found: &mut Vec<Prop>, numbers: &[u32]) {
+    found.retain(|prop| prop.number < co::EXTENSIONS || numbers.contains(&prop.number));
+    for info in props::CONTAINER.iter().filter(|info| info.number >= co::EXTENSIONS && numbers.contains(&info.number)) {
+        if props::get(found, info.number).is_none() {
+            found.push(Prop { number: info.number, value: props::default_value(info) });
+        }
+    }
+}
+
 fn entry_of(number: u32) -> daos_prop_entry {
     daos_prop_entry { dpe_type: number, ..daos_prop_entry::default() }
 }

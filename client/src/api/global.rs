@@ -3,7 +3,7 @@
 //!
 //! | offset | size | field |
 //! |---|---|---|
-//! | 0 | 4 | magic, `DPH1` (pool) or `DCH1` (container) |
+//! | 0 | 4 | magic, `DPH1` (pool), `DCH1` (container) or `DCF1` (container with frames, which older libraries must refuse) |
 //! | 4 | 4 | format version, 2 |
 //! | 8 | 4 | bytes of the body |
 //! | 12 | 4 | CRC-32 (ISO-HDLC) of the body |
@@ -24,6 +24,7 @@ use uuid::Uuid;
 
 const POOL_MAGIC: [u8; 4] = *b"DPH1";
 const CONT_MAGIC: [u8; 4] = *b"DCH1";
+const FRAMED_MAGIC: [u8; 4] = *b"DCF1";
 const VERSION: u32 = 2;
 const HEAD_BYTES: usize = 16;
 
@@ -103,7 +104,7 @@ impl Container {
             scheme: self.scheme,
             founders: self.founders,
         };
-        seal(CONT_MAGIC, &body)
+        seal(if self.is_framed { FRAMED_MAGIC } else { CONT_MAGIC }, &body)
     }
 
     /// Takes over a handle of another process, of a container of `pool`.
@@ -111,7 +112,7 @@ impl Container {
     /// # Errors
     /// As [`Pool::from_global`]; `INVAL`: of another pool.
     pub fn from_global(pool: &Arc<Pool>, bytes: &[u8]) -> Result<Arc<Container>> {
-        let blob: ContBlob = unseal(CONT_MAGIC, bytes)?;
+        let blob: ContBlob = unseal(if bytes.starts_with(&FRAMED_MAGIC) { FRAMED_MAGIC } else { CONT_MAGIC }, bytes)?;
         if blob.pool != pool.uuid || blob.pool_handle != pool.handle {
             return Err(
                 Der::INVAL.err(format!("global handle of a container of pool {}, not {}", blob.pool, pool.uuid))

@@ -7,6 +7,7 @@ use crate::object::anchor::Anchor;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::FanOut;
+use crate::read::pipeline::LocalPipeline;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use crate::tx::view::View;
@@ -18,6 +19,9 @@ use daos_wire::tx::ReadScope;
 use daos_wire::{Opcode, decode, encode};
 use smallvec::SmallVec;
 use std::rc::Rc;
+
+/// Dkeys that are listed at a time where the client filters them.
+const FILTERED_AT_ONCE: usize = 256;
 
 /// What is to be run.
 pub struct PipelineRun {
@@ -143,7 +147,7 @@ impl Object {
         let aggregates = Aggregates::new(&program);
         let limit = if aggregating { run.limit.min(1) } else { run.limit } as usize;
         let found = PipelineFound::default();
-        let mut gather = Gather { object: self, run, keys, values, found, aggregates };
+        let mut gather = Gather { object: self, run, program: &program, keys, values, found, aggregates };
         match &run.dkey {
             Some(dkey) => {
                 let route = self.route(dkey)?;
@@ -173,10 +177,19 @@ impl Object {
     }
 }
 
+/// Whether a record is one that was asked for.
+fn is_sound(record: &PipelineRecord<'_>, run: &PipelineRun) -> bool {
+    let data_fits = |value: &PipelineValue<'_>| value.data.is_none_or(|data| data.len() as u64 == value.bytes);
+    record.values.len() == run.iods.len()
+        && record.anchor.len() <= Anchor::POSITION_MAX_BYTES
+        && record.values.iter().all(data_fits)
+}
+
 /// A run under way.
 struct Gather<'a> {
     object: &'a Object,
     run: &'a PipelineRun,
+    program: &'a Program,
     keys: Option<&'a mut Packer>,
     values: Option<&'a mut Packer>,
     found: PipelineFound,
@@ -215,7 +228,43 @@ impl Gather<'_> {
     }
 
     async fn ask(&self, context: &Rc<Context>, route: Route, anchor: &[u8], limit: usize) -> Result<ObjPipelineReply> {
-        let run = self.run;
+        match self.object.container.is_framed {
+            true => Box::pin(self.evaluate_here(context, route, anchor, limit)).await,
+            false => self.ask_engine(context, self.run, route, anchor, limit).await,
+        }
+    }
+
+    /// Has the engine list the dkeys only.
+    async fn evaluate_here(
+        &self,
+        context: &Rc<Context>,
+        route: Route,
+        anchor: &[u8],
+        limit: usize,
+    ) -> Result<ObjPipelineReply> {
+        let PipelineRun { dkey, iods, flags, view, .. } = self.run;
+        let (pipeline, flags) = (Pipeline::default(), if dkey.is_some() { *flags } else { 0 });
+        let listing =
+            PipelineRun { pipeline, dkey: dkey.clone(), iods: Vec::new(), limit: 0, flags: 0, view: view.clone() };
+        let count = if self.run.pipeline == listing.pipeline { limit } else { limit.max(FILTERED_AT_ONCE) };
+        let keys = self.ask_engine(context, &listing, route, anchor, count).await?;
+        if let Some(dkey) = dkey.as_deref().filter(|_| flags != 0 && keys.records.is_empty()) {
+            self.object.fetch(context, view, flags, dkey.into(), iods.iter().cloned().collect(), &[]).await?;
+        }
+        let view = if let View::Newest = view { View::from(keys.epoch) } else { view.clone() };
+        LocalPipeline { object: self.object, context, view, flags, program: self.program, iods }
+            .evaluate(keys, limit)
+            .await
+    }
+
+    async fn ask_engine(
+        &self,
+        context: &Rc<Context>,
+        run: &PipelineRun,
+        route: Route,
+        anchor: &[u8],
+        limit: usize,
+    ) -> Result<ObjPipelineReply> {
         let (conditions, scope) = match &run.dkey {
             Some(dkey) => (run.flags, ReadScope::Dkey(dkey.clone())),
             None => (0, ReadScope::Object),
@@ -237,19 +286,11 @@ impl Gather<'_> {
         let reply: ObjPipelineReply = decode(reply.message.body())?;
         if reply.anchor.len() > Anchor::POSITION_MAX_BYTES
             || reply.records.len() > limit
-            || reply.records.iter().any(|record| !self.is_sound(&record))
+            || reply.records.iter().any(|record| !is_sound(&record, run))
         {
             return Err(self.object.malformed());
         }
         Ok(reply)
-    }
-
-    /// Whether a record is one that was asked for.
-    fn is_sound(&self, record: &PipelineRecord<'_>) -> bool {
-        let data_fits = |value: &PipelineValue<'_>| value.data.is_none_or(|data| data.len() as u64 == value.bytes);
-        record.values.len() == self.run.iods.len()
-            && record.anchor.len() <= Anchor::POSITION_MAX_BYTES
-            && record.values.iter().all(data_fits)
     }
 
     /// Takes a reply in. `None`: all of it; else a record had no room, and what is said is where to go on behind the last

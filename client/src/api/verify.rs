@@ -212,10 +212,9 @@ impl Coded<'_> {
     async fn akey(&self, dkey: &[u8], akey: &[u8]) -> Result<u64> {
         let (mut anchor, mut done, mut bytes) = (Anchor::default(), 0, 0);
         while !anchor.eof {
-            let (view, keys) = (View::At(self.epoch), (dkey.to_vec(), akey.to_vec()));
-            let listed =
-                self.object.list_recxs(self.context, &view, keys.0, keys.1, None, false, &mut anchor, DKEYS_AT_ONCE);
-            for extent in listed.await?.recxs {
+            let keys = (&View::At(self.epoch), dkey.to_vec());
+            let what = ListKind::Recxs { akey: akey.to_vec(), kind: None, descending: false };
+            for extent in self.object.list_stored(self.context, keys, what, &mut anchor, DKEYS_AT_ONCE).await?.0 {
                 if extent.recx == (Recx { idx: 0, nr: 1 }) && self.is_single(dkey, akey, extent.size).await? {
                     return Ok(extent.size);
                 }

@@ -1,5 +1,6 @@
-//! Commit of transactions, and of updates to redundant objects. It reads to compute parity.
+//! Commit of transactions, and of updates to redundant objects. It reads to compute parity and frames.
 
+pub(crate) mod frames;
 pub(crate) mod parity;
 pub(crate) mod read_only;
 pub(crate) mod send;

@@ -8,6 +8,7 @@
 //! objects get all changes, too, but each only its part of the data ([`crate::commit::parity`]). A change outside any
 //! transaction is one of its own then ([`Object::change_replicas`]).
 
+use super::frames;
 use super::parity::{ShardPart, Shortcuts};
 use super::staging::{Draft, Staging, UNSTAGED_MAX_BYTES, Update};
 use super::{parity, read_only};
@@ -38,7 +39,7 @@ use std::sync::atomic::Ordering;
 use uuid::Uuid;
 
 /// Commits, and gives the epoch. Targets that know the operation have carried it out.
-pub(crate) async fn commit(
+async fn commit(
     context: &Rc<Context>,
     container: &Arc<Container>,
     work: &mut Committing,
@@ -122,6 +123,20 @@ pub(crate) async fn commit(
     }
 }
 
+/// Commits as a new operation, with the parity of what it writes; the epoch.
+///
+/// # Errors
+/// As [`Transaction::commit`].
+pub(crate) async fn commit_with_parity(
+    context: &Rc<Context>,
+    container: &Arc<Container>,
+    work: &mut Committing,
+) -> Result<Epoch> {
+    let operation = Operation::begin(context);
+    parity::complete(context, container, work, Shortcuts::default()).await?;
+    commit(context, container, work, &operation).await
+}
+
 /// What to ask for in case of a refusal: the dkeys that a transaction presumes are taken to be alike.
 fn peek(work: &Committing) -> Option<Peek> {
     work.reads.iter().find_map(|read| match &read.scope {
@@ -156,19 +171,7 @@ impl Object {
         let mut shortcuts =
             Shortcuts { delta: !context.lacks_deltas.get(), absent: !self.is_rewritten.load(Ordering::Relaxed) };
         let epoch = loop {
-            let (reads, parity, instead) = (Vec::new(), Vec::new(), Vec::new());
-            let layouts = Layouts::from_iter([(self.oid(), self.current_layout().into_owned())]);
-            let mut work = Committing {
-                read_epoch: 0,
-                read_version: 0,
-                reads,
-                writes,
-                layouts,
-                parity,
-                delta: None,
-                waits: true,
-                instead,
-            };
+            let mut work = Committing::of_object(self, writes);
             // The operation stays the same until a leader has refused it: an attempt without an answer may have taken effect.
             let (outcome, mut is_refused) =
                 match parity::complete(context, self.container(), &mut work, shortcuts).await {
@@ -346,13 +349,13 @@ impl Transaction {
             Some(container) if committing.writes.is_empty() => {
                 Box::pin(read_only::validate(context, &container, &committing)).await.map(|()| committing.read_epoch)
             }
-            Some(container) => {
-                let operation = Operation::begin(context);
-                match parity::complete(context, &container, &mut committing, Shortcuts::default()).await {
-                    Ok(()) => commit(context, &container, &mut committing, &operation).await,
+            Some(container) if container.is_framed => {
+                match Box::pin(frames::encode(context, &container, &mut committing)).await {
+                    Ok(_frames) => Box::pin(commit_with_parity(context, &container, &mut committing)).await,
                     Err(error) => Err(error),
                 }
             }
+            Some(container) => commit_with_parity(context, &container, &mut committing).await,
             None => Err(Der::NO_HDL.err("the container was closed")),
         };
         self.state().end_commit(&outcome, committing.instead);

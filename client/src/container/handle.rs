@@ -1,16 +1,18 @@
 //! Containers: creating, opening, properties, attributes, snapshots, object numbers.
 
 use super::class::HIDDEN_PREFIX;
-use crate::container::oid;
+use crate::container::{framing, oid};
+use crate::frame::format::Framer;
 use crate::pool::handle::Pool;
 use crate::runtime::context::Context;
 use crate::runtime::fork;
 use crate::runtime::fork::Shared;
 use daos_common::checksum::Scheme;
+use daos_common::data_format::FRAMES;
 use daos_common::label::ContName;
 use daos_common::placement::Placer;
-use daos_common::props::{Prop, PropValue};
-use daos_common::{Der, Epoch, ObjectId, Result};
+use daos_common::props::{self, Prop, PropValue, co};
+use daos_common::{Der, Epoch, ObjectId, Result, flags};
 use daos_wire::Opcode;
 use daos_wire::pool::{
     AclChange, AttrAction, AttrReply, AttrRequest, ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest,
@@ -20,8 +22,8 @@ use daos_wire::pool::{
 };
 use daos_wire::tx::TxTarget;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use uuid::Uuid;
 
 /// An open container.
@@ -34,6 +36,10 @@ pub struct Container {
     pub(crate) props: Vec<Prop>,
     /// How its data is summed; `None`: not at all.
     pub(crate) scheme: Option<Scheme>,
+    /// Whether this handle encrypts or compresses values ([`crate::frame`]).
+    pub(crate) is_framed: bool,
+    /// How, once that was needed.
+    pub(super) framer: OnceLock<Box<Framer>>,
     /// Number of the pool's targets when it was made.
     pub(crate) founders: u32,
     /// Whether its handle was closed; objects of it may live on.
@@ -63,11 +69,24 @@ impl Pool {
     /// Creates a container with that id.
     ///
     /// # Errors
-    /// `EXIST`: the label is taken; `NO_PERM`; `INVAL`: a property's value; as [`Pool::query`].
+    /// `EXIST`: the label is taken; `NO_PERM`; `INVAL`: a property's value; `NOTSUPPORTED`: an unsafe cipher; what the agent says
+    /// of a master key; as [`Pool::query`].
     pub async fn create_container(&self, context: &Rc<Context>, cont: Uuid, mut props: Vec<Prop>) -> Result<()> {
         self.add_root(context, &mut props).await?;
-        let body = ContCreateRequest { pool: self.uuid, handle: self.handle, cont, props };
-        self.call(context, Opcode::ContCreate, &body).await
+        let mut body = ContCreateRequest { pool: self.uuid, handle: self.handle, cont, props };
+        let may_be_plain =
+            props::get(&body.props, co::DATA_FORMAT).is_none() && props::number(&body.props, co::ENCRYPT) == 0;
+        framing::add_data_format(context, &mut body.props)?;
+        match self.call(context, Opcode::ContCreate, &body).await {
+            // A service of an older version doesn't know the property. Any other mistake is refused again.
+            Err(error) if error.code() == Der::INVAL && may_be_plain && props::has_frames(&body.props) => {
+                body.props.retain(|prop| prop.number != co::DATA_FORMAT);
+                self.call::<_, ()>(context, Opcode::ContCreate, &body).await?;
+                tracing::warn!("container {cont} isn't compressed: the pool service is of an older version");
+                Ok(())
+            }
+            outcome => outcome,
+        }
     }
 
     /// Destroys a container; `force`: although it is open.
@@ -87,9 +106,14 @@ impl Container {
     /// `NONEXIST`; `NO_PERM`; `BUSY`: it is open exclusively; as [`Pool::query`].
     pub async fn open(context: &Rc<Context>, pool: &Arc<Pool>, cont: ContName, flags: u64) -> Result<Opened> {
         let handle = Uuid::new_v4();
-        let body = ContOpenRequest { pool: pool.uuid, handle: pool.handle, cont, cont_handle: handle, flags };
+        let (sent, frames) = (flags & !flags::OPEN_STORED, FRAMES);
+        let body =
+            ContOpenRequest { pool: pool.uuid, handle: pool.handle, cont, cont_handle: handle, flags: sent, frames };
         let reply: ContOpenReply = pool.call(context, Opcode::ContOpen, &body).await?;
         let ContOpenReply { cont: uuid, label, props, scheme, founders, .. } = reply.clone();
+        if let Some(warning) = props::stored_as_written(&props) {
+            tracing::warn!("container {uuid}: {warning}");
+        }
         let parts = ContParts { uuid, handle, flags, label, props, scheme, founders };
         let container = Container::assemble(pool.clone(), parts, Some(fork::depth()));
         Ok(Opened { container: Arc::new(container), reply })
@@ -99,6 +123,8 @@ impl Container {
         pool.container_opened();
         let ContParts { uuid, handle, flags, label, props, scheme, founders } = parts;
         Container {
+            is_framed: props::has_frames(&props) && flags & flags::OPEN_STORED == 0,
+            framer: OnceLock::new(),
             pool,
             uuid,
             handle,
@@ -205,6 +231,13 @@ impl Container {
     /// # Errors
     /// `INVAL`: a property that cannot be changed; `NO_PERM`; as [`Container::query`].
     pub async fn set_props(&self, context: &Rc<Context>, props: Vec<Prop>) -> Result<()> {
+        if props::get(&props, co::DATA_FORMAT).is_some() && self.flags & flags::OPEN_STORED == 0 {
+            return Err(Der::NO_PERM.err("property \"data_format\" is changed only by daos container rekey"));
+        }
+        self.store_props(context, props).await
+    }
+
+    pub(super) async fn store_props(&self, context: &Rc<Context>, props: Vec<Prop>) -> Result<()> {
         let body = ContSetPropRequest { pool: self.pool.uuid, cont_handle: self.handle, props };
         self.pool.call(context, Opcode::ContSetProp, &body).await
     }
@@ -230,7 +263,7 @@ impl Container {
     /// # Errors
     /// `NONEXIST`: an attribute asked for is missing; `NO_PERM`; `INVAL`: a name of the library's; as
     /// [`Container::query`].
-    pub async fn attributes(&self, context: &Rc<Context>, action: AttrAction) -> Result<AttrReply> {
+    pub async fn attributes(&self, context: &Rc<Context>, mut action: AttrAction) -> Result<AttrReply> {
         let ours = |name: &String| name.starts_with(HIDDEN_PREFIX);
         let touches_ours = match &action {
             AttrAction::List => false,
@@ -240,7 +273,17 @@ impl Container {
         if touches_ours {
             return Err(Der::INVAL.err("an attribute whose name the library keeps for itself"));
         }
+        let mut sealed = Vec::new();
+        match &mut action {
+            _ if !self.hides_attributes() => {}
+            AttrAction::Set(pairs) => {
+                pairs.iter_mut().try_for_each(|(name, value)| self.seal_attribute(context, name, value))?
+            }
+            AttrAction::Get(names) => sealed.clone_from(names),
+            _ => {}
+        }
         let mut reply = self.raw_attributes(context, action).await?;
+        sealed.iter().zip(&mut reply.values).try_for_each(|(name, value)| self.open_attribute(context, name, value))?;
         reply.names.retain(|name| !ours(name));
         Ok(reply)
     }

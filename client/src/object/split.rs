@@ -12,7 +12,7 @@
 use super::handle::Object;
 use super::route::{Route, changes_by_transaction};
 use crate::runtime::memory::UserMemory;
-use daos_common::{Iod, IodKind, Iods, Recx, Result};
+use daos_common::{Der, Iod, IodKind, Iods, Recx, Result};
 use daos_wire::object::{DATA_MAX_BYTES, IODS_MAX, RECXS_MAX};
 use daos_wire::tx::PARTS_MAX_BYTES;
 use smallvec::SmallVec;
@@ -34,11 +34,19 @@ impl Limits {
     /// # Errors
     /// As [`Object::layout`].
     pub(crate) fn of_updates(object: &Object, route: Route, iods: &[Iod]) -> Result<Limits> {
+        match changes_by_transaction(&*object.borrow_layout()?, object.oid(), route) {
+            true => Limits::of_transaction(object, iods),
+            false => Ok(REQUEST),
+        }
+    }
+
+    /// What an update of an object may hold if it is a transaction.
+    ///
+    /// # Errors
+    /// As [`Object::layout`].
+    pub(crate) fn of_transaction(object: &Object, iods: &[Iod]) -> Result<Limits> {
         let has_singles = iods.iter().any(|iod| iod.kind == IodKind::Single);
         let layout = object.borrow_layout()?;
-        if !changes_by_transaction(&layout, object.oid(), route) {
-            return Ok(REQUEST);
-        }
         // Each shard may be on its way to another target. Coded data is there once, with at most as much parity, single values in
         // every shard.
         let stripe = object.codec().map_or(1, |codec| codec.stripes().records());
@@ -50,7 +58,18 @@ impl Limits {
     /// Whether an operation goes in one request.
     pub(crate) fn hold(&self, akeys: &Akeys) -> bool {
         let recxs: usize = akeys.iods.iter().map(|iod| iod.recxs.len()).sum();
-        akeys.iods.len() <= self.iods && recxs <= self.recxs && akeys.data.len() <= self.bytes
+        self.allow(akeys.iods.len(), recxs, akeys.data.len())
+    }
+
+    /// Whether one request may have so many descriptors, extents and bytes.
+    pub(crate) fn allow(&self, iods: usize, recxs: usize, bytes: u64) -> bool {
+        iods <= self.iods && recxs <= self.recxs && bytes <= self.bytes
+    }
+
+    /// Limits for an update whose stored form keeps these, although each extent may bring two more blocks of that size.
+    pub(crate) fn before_framing(&self, block_bytes: u64) -> Limits {
+        let recxs = (self.bytes / 5 / block_bytes).max(1) as usize;
+        Limits { iods: self.iods / 2, recxs, bytes: self.bytes / 3, is_alone: false, stripe: block_bytes }
     }
 
     /// Cuts an operation into pieces in order.
@@ -148,6 +167,34 @@ impl Akeys {
             rooms.push(room);
         }
         Ok(Akeys { iods, rooms, data })
+    }
+
+    /// The memory of each one's data.
+    pub(crate) fn memory_of_each(&self) -> Vec<UserMemory> {
+        let mut end = 0;
+        let next = |room: &u64| {
+            end += room;
+            self.data.slice(end - room, *room)
+        };
+        self.rooms.iter().map(next).collect()
+    }
+
+    /// Checks the descriptors as a target would, for those that it never sees.
+    ///
+    /// # Errors
+    /// `INVAL`.
+    pub(crate) fn check(&self) -> Result<()> {
+        let is_sound = |iod: &Iod| match iod.kind {
+            IodKind::Single => iod.recxs.is_empty(),
+            IodKind::Array => iod.recxs.iter().all(|recx| recx.nr > 0 && recx.idx.checked_add(recx.nr).is_some()),
+        };
+        match !self.iods.is_empty() && self.iods.iter().all(is_sound) {
+            true => Ok(()),
+            false => {
+                Err(Der::INVAL
+                    .err("no I/O descriptor, or extents that are empty, overflow, or stand with a single value"))
+            }
+        }
     }
 
     /// Whether records of an array are to be read.

@@ -83,6 +83,9 @@ impl Object {
         let view = view.into();
         let mut akeys = Akeys::new(iods, memory, room_of)?;
         let _counted = self.counted(context, metrics::Operation::Fetch, &akeys);
+        if self.container.is_framed {
+            return Box::pin(self.fetch_framed(context, &view, flags, &dkey, &akeys)).await;
+        }
         if REQUEST.hold(&akeys) {
             return Ok(self.send_fetch(context, &view, flags, &dkey, &akeys).await?.0);
         }

@@ -6,7 +6,7 @@ use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
-use daos_common::{Der, IodKind, Keys, Result};
+use daos_common::{Der, Epoch, IodKind, Keys, Result};
 use daos_wire::object::{
     ListKind, Listed, ListedRecx, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListReply, ObjListRequest,
 };
@@ -129,13 +129,33 @@ impl Object {
         if anchor.eof {
             return Ok(RecxList::default());
         }
-        let route = self.route(&dkey)?;
-        let what = ListKind::Recxs { akey, kind, descending };
-        let reply = self.list(context, &view.into(), route, what, dkey, anchor, limit, u64::MAX).await?;
-        let Listed::Recxs(recxs) = reply.entries else { return Err(self.malformed()) };
-        anchor.eof = reply.eof;
-        anchor.position = reply.anchor;
+        let view = &view.into();
+        let recxs = match self.container.is_framed {
+            true => {
+                Box::pin(self.list_framed(context, (view, &dkey), (&akey, kind, descending), anchor, limit)).await?
+            }
+            false => {
+                self.list_stored(context, (view, dkey), ListKind::Recxs { akey, kind, descending }, anchor, limit)
+                    .await?
+                    .0
+            }
+        };
         Ok(RecxList { recxs })
+    }
+
+    /// Lists extents as they are stored, and tells the epoch that it read.
+    pub(crate) async fn list_stored(
+        &self,
+        context: &Rc<Context>,
+        (view, dkey): (&View, Vec<u8>),
+        what: ListKind,
+        anchor: &mut Anchor,
+        limit: u32,
+    ) -> Result<(Vec<ListedRecx>, Epoch)> {
+        let reply = self.list(context, view, self.route(&dkey)?, what, dkey, anchor, limit, u64::MAX).await?;
+        let Listed::Recxs(recxs) = reply.entries else { return Err(self.malformed()) };
+        (anchor.eof, anchor.position) = (reply.eof, reply.anchor);
+        Ok((recxs, reply.epoch))
     }
 
     /// The anchor at which a listing of dkeys (without `akey`), or of the akeys of `dkey`, begins at that key, or at the

@@ -6,6 +6,7 @@ use crate::object::anchor::Anchor;
 use crate::object::handle::{OPEN_NEVER_PUNCHED, Object, ShardRequest};
 use crate::object::route::Route;
 use crate::runtime::context::Context;
+use crate::tx::transaction::RESTARTS_MAX;
 use crate::tx::view::View;
 use daos_common::ids::KeyOrder;
 use daos_common::{Der, Recx, Result};
@@ -147,9 +148,30 @@ impl Object {
     ) -> Result<ObjQueryKeyReply> {
         self.check_query(what)?;
         let ask = Ask { what, dkey: &dkey, akey: &akey, count };
+        match self.container.is_framed && what & GET_RECX != 0 {
+            true => Box::pin(self.query_framed(context, view, ask)).await,
+            false => self.query_stored(context, view, ask).await,
+        }
+    }
+
+    /// The stored extent tells the block, and its frame the record. The count is of stored records.
+    async fn query_framed(&self, context: &Rc<Context>, view: &View, ask: Ask<'_>) -> Result<ObjQueryKeyReply> {
+        for _ in 0..RESTARTS_MAX {
+            let reply = self.query_stored(context, view, ask).await?;
+            let Some(stored) = reply.recx else { return Ok(reply) };
+            let keys = (reply.dkey.as_deref().unwrap_or(ask.dkey), reply.akey.as_deref().unwrap_or(ask.akey));
+            if let recx @ Some(_) = self.extent_at(context, view, keys, stored, ask.what & GET_MAX != 0).await? {
+                return Ok(ObjQueryKeyReply { recx, ..reply });
+            }
+        }
+        Err(Der::TX_BUSY.err(format!("object {}: others punch its last extent all the time", self.oid())))
+    }
+
+    async fn query_stored(&self, context: &Rc<Context>, view: &View, ask: Ask<'_>) -> Result<ObjQueryKeyReply> {
+        let Ask { what, dkey, .. } = ask;
         let (has_dkey, groups) = (what & GET_DKEY == 0 && !dkey.is_empty(), self.groups());
         if has_dkey || groups == 1 {
-            let route = if has_dkey { self.route(&dkey)? } else { Route::Group(0) };
+            let route = if has_dkey { self.route(dkey)? } else { Route::Group(0) };
             return self.query_group(context, view, route, ask).await;
         }
         let queries = (0..groups).map(|group| self.query_group(context, view, Route::Group(group), ask));

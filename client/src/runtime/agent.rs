@@ -1,8 +1,10 @@
 //! Calls to daos_agent over its dRPC socket.
 //!
 //! Each call opens a connection of its own, as the agent takes the caller's identity from it. Calls block, which is
-//! short (one local round trip) and only happens when attaching, connecting, disconnecting and leaving.
+//! short (one local round trip) and only happens when attaching, connecting, disconnecting and leaving, and for the key of
+//! an encrypted container.
 
+use daos_common::data_format::{KEY_BYTES, WrappedKey};
 use daos_common::{Der, Error, Rank, Result};
 use daos_proto::drpc::{Client, Method, Reason};
 use daos_proto::{Message, auth, mgmt};
@@ -10,6 +12,7 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use uuid::Uuid;
+use zeroize::Zeroizing;
 
 const SOCKET_DIRECTORY: &str = "/var/run/daos_agent";
 const SOCKET_NAME: &str = "daos_agent.sock";
@@ -119,6 +122,32 @@ impl Agent {
         Error::from_status(reply.status, format_args!("asking {} for a credential", self.place()))?;
         let credential = reply.cred.ok_or_else(|| Der::NO_PERM.err(format!("{} gave no credential", self.place())))?;
         Ok(credential.encode_to_vec())
+    }
+
+    /// Has a data key wrapped with the newest master key.
+    ///
+    /// # Errors
+    /// As [`Agent::unwrap_key`].
+    pub(crate) fn wrap_key(&self, key: &[u8; KEY_BYTES]) -> Result<WrappedKey> {
+        let reply = self.call_with_key(Method::WrapKey, auth::DataKey { key: key.to_vec(), ..Default::default() })?;
+        Ok(WrappedKey { master: reply.master, bytes: reply.wrapped })
+    }
+
+    /// Has a data key unwrapped.
+    ///
+    /// # Errors
+    /// `AGENT_COMM`; `NO_PERM`: it lacks the master key, or has another of that name; `NOTSUPPORTED`: it is of an older version.
+    pub(crate) fn unwrap_key(&self, key: &WrappedKey) -> Result<Zeroizing<[u8; KEY_BYTES]>> {
+        let request = auth::DataKey { master: key.master.clone(), wrapped: key.bytes.clone(), ..Default::default() };
+        let key = Zeroizing::new(self.call_with_key(Method::UnwrapKey, request)?.key);
+        key[..].try_into().map(Zeroizing::new).map_err(|_| Der::PROTO.err(format!("{} gave no data key", self.place())))
+    }
+
+    fn call_with_key(&self, method: Method, request: auth::DataKey) -> Result<auth::DataKey> {
+        self.call(method, &request).map_err(|error| match error.code() {
+            Der::NOSYS => Der::NOTSUPPORTED.err(format!("{} has no keys for encryption: upgrade it", self.place())),
+            _ => error,
+        })
     }
 
     /// Tells it of a new pool handle, which it will close if this process dies.

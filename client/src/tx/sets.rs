@@ -1,5 +1,6 @@
 //! The read set and the write set of a transaction, as its commit gets them.
 
+use crate::object::handle::Object;
 use crate::object::route::Route;
 use crate::runtime::memory::UserMemory;
 use daos_common::placement::Layout;
@@ -70,6 +71,23 @@ pub(crate) struct Committing {
     pub(crate) waits: bool,
     /// What the leader has told with a refusal.
     pub(crate) instead: Vec<Peeked>,
+}
+
+impl Committing {
+    /// That of changes to an object outside any transaction, which wait for locks.
+    pub(crate) fn of_object(object: &Object, writes: Vec<Write>) -> Committing {
+        Committing {
+            read_epoch: 0,
+            read_version: 0,
+            reads: Vec::new(),
+            writes,
+            layouts: Layouts::from_iter([(object.oid(), object.current_layout().into_owned())]),
+            parity: Vec::new(),
+            delta: None,
+            waits: true,
+            instead: Vec::new(),
+        }
+    }
 }
 
 /// New parity of one array.

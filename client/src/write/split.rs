@@ -40,13 +40,15 @@ impl Object {
         Ok(())
     }
 
-    async fn update_as_transaction(&self, context: &Rc<Context>, flags: u64, dkey: &[u8], akeys: Akeys) -> Result<()> {
+    pub(crate) async fn update_as_transaction(
+        &self,
+        context: &Rc<Context>,
+        flags: u64,
+        dkey: &[u8],
+        akeys: Akeys,
+    ) -> Result<()> {
         let transaction = Transaction::open(self.container(), ZERO_COPY)?;
-        let (mut at, mut memory) = (0, Vec::with_capacity(akeys.rooms.len()));
-        for room in &akeys.rooms {
-            memory.push(akeys.data.slice(at, *room));
-            at += room;
-        }
+        let memory = akeys.memory_of_each();
         for _ in 0..RESTARTS_MAX {
             let (view, iods) = (View::In(transaction.clone()), akeys.iods.clone());
             let mut outcome = Box::pin(self.update(context, view, flags, dkey.into(), iods, &memory)).await;

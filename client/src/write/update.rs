@@ -60,6 +60,12 @@ impl Object {
         })?;
         let _counted = self.counted(context, metrics::Operation::Update, &akeys);
         let route = self.route(&dkey)?;
+        if self.container.is_framed {
+            akeys.check()?;
+            if view.of_change()?.is_none() {
+                return Box::pin(self.update_framed(context, route, flags, &dkey, akeys)).await;
+            }
+        }
         let (transaction, limits) = (view.of_change()?, Limits::of_updates(self, route, &akeys.iods)?);
         if let Some(transaction) = transaction {
             transaction.check_change(self)?;

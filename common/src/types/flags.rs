@@ -43,3 +43,6 @@ pub const OPEN_RW: u64 = 1 << 1;
 pub const OPEN_EX: u64 = 1 << 2;
 /// Container opened although it is unclean (`DAOS_COO_FORCE`).
 pub const OPEN_FORCE: u64 = 1 << 3;
+/// Container opened for its values as they are stored: encrypted and compressed ones stay so, and need no key. For backups; in no
+/// header, and not on the wire.
+pub const OPEN_STORED: u64 = 1 << 16;

@@ -398,6 +398,8 @@ pub struct ContOpenRequest {
     pub cont_handle: Uuid,
     /// `daos_common::flags::OPEN_*`.
     pub flags: u64,
+    /// The newest version of frames that the client knows (`daos_common::data_format`). Since version 21.
+    pub frames: u8,
 }
 
 /// An open container.

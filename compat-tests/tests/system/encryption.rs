@@ -1,1 +1,186 @@
-//! Encrypted and compressed containers.
+//! Encrypted and compressed containers, against plain ones and the models, and as an eavesdropper or a thief of disks sees them.
+
+mod capture;
+
+use crate::dfuse::{Mount, there_is_fuse, wait_until};
+use crate::harness::{System, cannot_run, compile, text, tree};
+use capture::Capture;
+use std::collections::BTreeSet;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+
+/// A system with an agent that has master keys in a file.
+pub struct Site {
+    agent: Child,
+    pub system: System,
+}
+
+impl Site {
+    pub fn of(mut system: System) -> Site {
+        let (directory, keys) = (system.dir().join("keyed"), system.dir().join("keys"));
+        std::fs::create_dir(&directory).expect("made");
+        let own = std::fs::read_to_string(system.dir().join("daos_agent.yml")).expect("the agent's configuration");
+        let is_replaced =
+            |line: &&str| ["runtime_dir", "log_file", "encryption"].iter().any(|key| line.starts_with(key));
+        let kept: Vec<&str> = own.lines().filter(|line| !is_replaced(line)).collect();
+        let config = format!("{}\nruntime_dir: {directory:?}\nencryption_key_file: {keys:?}\n", kept.join("\n"));
+        std::fs::write(directory.join("agent.yml"), config).expect("written");
+        let mut agent = system.command("daos_agent");
+        let agent = agent.arg("-o").arg(directory.join("agent.yml")).arg("start").stdout(Stdio::null()).spawn();
+        system.environment.insert("DAOS_AGENT_DRPC_DIR".to_owned(), directory.display().to_string());
+        let site = Site { agent: agent.expect("the agent runs"), system };
+        site.set_keys(&[("first", 1)]);
+        wait_until("the agent listens", || {
+            daos_proto::drpc::Client::connect(&directory.join("daos_agent.sock")).is_ok()
+        });
+        site
+    }
+
+    pub fn set_keys(&self, keys: &[(&str, u8)]) {
+        let (path, line) =
+            (self.system.dir().join("keys"), |(name, digit): &(&str, u8)| format!("{name} {digit:064x}\n"));
+        std::fs::write(&path, keys.iter().map(line).collect::<String>()).expect("written");
+        std::fs::set_permissions(path, PermissionsExt::from_mode(0o600)).expect("set");
+    }
+
+    fn shell(&self, line: &str) -> Output {
+        self.system.command("sh").args(["-ec", line]).current_dir(self.system.dir()).output().expect("sh runs")
+    }
+
+    pub fn said(&self, line: &str) -> String {
+        succeeded(line, &self.shell(line))
+    }
+
+    pub fn refusal(&self, line: &str) -> String {
+        let output = self.shell(line);
+        assert_eq!(output.status.code(), Some(1), "{line}: {}", text(&output.stdout));
+        text(&output.stderr)
+    }
+
+    pub fn create(&self, label: &str, properties: &str) {
+        self.said(&format!("daos container create dev {label} --type POSIX --properties {properties}"));
+    }
+
+    fn compile(&self, source: &str) -> PathBuf {
+        compile(&tree().join(source), &["daos", "dfs", "daos_common", "gurt", "uuid", "pthread"], self.system.dir())
+    }
+
+    fn run(&self, program: impl AsRef<Path>, container: &str, arguments: &[&str]) {
+        let program = program.as_ref();
+        let output =
+            self.system.command(program).args(arguments).env("DAOS_CONT", container).output().expect("it runs");
+        succeeded(&format!("{} {arguments:?} in {container}", program.display()), &output);
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        let _ = self.agent.kill();
+        let _ = self.agent.wait();
+    }
+}
+
+fn succeeded(what: &str, output: &Output) -> String {
+    assert!(output.status.success(), "{what}: {}{}", text(&output.stdout), text(&output.stderr));
+    text(&output.stdout)
+}
+
+fn own(name: &str) -> String {
+    format!("compat-tests/tests/system/encryption/{name}.c")
+}
+
+/// Aim: objects, arrays, key-value objects, pipelines and files keep to their models, and the tests of the C API pass, in frames.
+#[test]
+fn the_models_hold() {
+    let mut site = Site::of(System::start_in_memory(&["--targets", "4"]));
+    site.create("secret", "encryption:aes-gcm256,compression:zstd");
+    for test in ["global", "kv", "list_object", "object", "pipeline", "snapshots", "transactions"] {
+        site.run(site.compile(&format!("libdaos/tests/c/{test}.c")), "secret", &[]);
+    }
+    for (model, steps) in [("object", "600"), ("array", "100"), ("kv", "300"), ("pipeline", "30"), ("posix", "200")] {
+        site.system.environment.insert("STEPS".to_owned(), std::env::var("STEPS").unwrap_or_else(|_| steps.to_owned()));
+        site.run(env!("CARGO_BIN_EXE_api-models"), "secret", &[model]);
+    }
+}
+
+/// Aim: random changes across blocks read back as in a plain container, with each cipher, codec and kind of redundancy; writers of one
+/// block lose nothing. `SEED` and `STEPS` go through.
+#[test]
+fn frames_behave_as_plain_values() {
+    let site = Site::of(System::start_in_memory(&["--engines", "3", "--targets", "1"]));
+    let (compare, neighbours) = (site.compile(&own("compare")), site.compile(&own("neighbours")));
+    let number = |name, default: &str| std::env::var(name).unwrap_or_else(|_| default.to_owned());
+    site.create("plain", "rd_fac:0,rd_lvl:rank");
+    for (label, properties, class) in [
+        ("a", "encryption:aes-gcm256", "S1"),
+        ("b", "encryption:aes-gcm128,compression:lz4", "RP_2G1"),
+        ("c", "encryption:aes-gcm256,compression:zstd", "EC_2P1G1"),
+        ("d", "compression:deflate", "S1"),
+    ] {
+        site.create(label, &format!("{properties},rd_fac:0,rd_lvl:rank"));
+        site.run(&compare, label, &["plain", class, &number("SEED", "46"), &number("STEPS", "20")]);
+    }
+    site.run(&neighbours, "a", &["RP_2G1"]);
+}
+
+/// Aim: what each API writes is in no file of the engines and no packet, although the same search finds it for a plain container.
+#[test]
+fn markers_stay_hidden() {
+    let Some(mut capture) = Capture::in_new_network().filter(|_| there_is_fuse()) else {
+        return cannot_run("it takes root to capture packets");
+    };
+    let site = Site::of(System::start_in_memory(&["--engines", "2", "--targets", "1", "--size", "512M"]));
+    let marker = site.compile(&own("marker"));
+    for (label, cipher) in [("open", "off"), ("secret", "aes-gcm256")] {
+        site.create(label, &format!("encryption:{cipher},rd_fac:1,rd_lvl:rank"));
+        site.run(&marker, label, &[&format!("Marker{label}")]);
+        std::fs::create_dir(site.system.dir().join(label)).expect("made");
+        let mount = Mount::at(&site.system, site.system.dir().join(label), &["--pool", "dev", "--container", label]);
+        std::fs::write(mount.path("mounted"), format!("Marker{label}-dfuse ").repeat(9)).expect("written");
+    }
+    let apis = "array attribute dfuse extent file kv symlink transaction value xattr".split(' ');
+    let expected: BTreeSet<String> = apis.map(|api| format!("Markeropen-{api}")).collect();
+    let packets = site.system.dir().join("packets");
+    std::fs::write(&packets, capture.take()).expect("written");
+    let search = |places: &[&std::ffi::OsStr]| {
+        let found = Command::new("grep")
+            .env("LC_ALL", "C")
+            .args(["-rhaoE", "Marker(open|secret)-[a-z]+ "])
+            .args(places)
+            .output();
+        text(&found.expect("grep runs").stdout).split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>()
+    };
+    assert_eq!(search(&[packets.as_ref()]), expected, "on the network");
+    assert_eq!(search(&["--exclude=packets".as_ref(), site.system.dir().as_ref()]), expected, "in the engines' files");
+}
+
+/// Aim: a changed frame, a wrong key and a missing key give errors that say so; keys rotate; unsafe ciphers are refused.
+#[test]
+fn wrong_keys_and_changed_bits_give_errors() {
+    let site = Site::of(System::start_in_memory(&[]));
+    site.create("secret", "encryption:aes-gcm256");
+    site.run(site.compile(&own("tamper")), "secret", &[]);
+    site.said("mkdir tree; echo text > tree/file; daos filesystem copy -s tree -d daos://dev/secret");
+    let read = "rm -rf back; daos filesystem copy -s daos://dev/secret/tree -d back; cmp tree/file back/file";
+    site.set_keys(&[("first", 2)]);
+    assert!(site.refusal(read).contains("is the wrong key"));
+    site.set_keys(&[("second", 2)]);
+    assert!(site.refusal(read).contains("has no master key first"));
+    assert!(!site.system.dir().join("back").exists());
+    site.said("daos container create-snap dev secret; daos container list-snap dev secret");
+    assert!(site.said("daos container query dev secret").contains("aes-gcm256, master key first"));
+
+    site.set_keys(&[("first", 1), ("second", 2)]);
+    site.said("daos container rekey dev secret");
+    site.set_keys(&[("second", 2)]);
+    site.said(read);
+    assert!(site.refusal("daos container rekey dev dev").contains("isn't encrypted"));
+    site.said("daos container clone -s /dev/secret -d /dev/copy");
+    assert!(site.said("daos container query dev copy").contains("aes-gcm256, master key second"));
+
+    assert!(site.refusal("daos container create dev xts --properties encryption:aes-xts256").contains("aes-gcm256"));
+    site.set_keys(&[]);
+    assert!(site.refusal("daos container create dev none --properties encryption:aes-gcm256").contains("has no key"));
+    site.said("daos container destroy dev secret");
+}

@@ -53,7 +53,9 @@ impl Stranger {
             PoolFilterCont => encode(&PoolFilterContRequest { pool, handle, parts: Vec::new(), any: false }),
             ContCreate => encode(&ContCreateRequest { pool, handle, cont: Uuid::from_u128(3), props: Vec::new() }),
             ContDestroy => encode(&ContDestroyRequest { pool, handle, cont: name, force: true }),
-            ContOpen => encode(&ContOpenRequest { pool, handle, cont: name, cont_handle, flags: flags::OPEN_RW }),
+            ContOpen => {
+                encode(&ContOpenRequest { pool, handle, cont: name, cont_handle, flags: flags::OPEN_RW, frames: 0 })
+            }
             ContClose | ContQuery | ContSnapList => encode(&ContHandleRequest { pool, cont_handle }),
             ContChangeAcl => {
                 encode(&ContChangeAclRequest { pool, cont_handle, change: AclChange::Remove("OWNER@".into()) })

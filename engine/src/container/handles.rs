@@ -19,7 +19,8 @@ impl ContService {
     /// # Errors
     /// `NO_HDL`: the pool handle; `NONEXIST`; `NO_PERM`: the container's ACL, which alone decides (a pool open for
     /// reading may have containers open for writing); `BUSY`: exclusive, now or wanted, or the container is being
-    /// rolled back; `RF`: some of its data can't be reached, and `OPEN_FORCE` isn't given; `INVAL`: flags; `NOSPACE`.
+    /// rolled back; `RF`: some of its data can't be reached, and `OPEN_FORCE` isn't given; `INVAL`: flags; `NOSPACE`;
+    /// `NOTSUPPORTED`: the client doesn't know its data format.
     pub async fn cont_open(&self, cluster: &Rc<Cluster>, request: ContOpenRequest) -> Result<ContOpenReply> {
         acl::check_cont_open_flags(request.flags)?;
         if request.cont_handle.is_nil() {
@@ -39,6 +40,11 @@ impl ContService {
         let user = user_of(&pool_handle);
         let (owner, list) = props::security(&cont.props, props::CONT_SECURITY)?;
         let access = acl::cont_access(&list, &owner, &user, request.flags)?;
+        if props::data_format(&cont.props)?.version > request.frames {
+            let text =
+                format!("container {uuid} is encrypted or compressed in a format that this client lacks: upgrade it");
+            return Err(Der::NOTSUPPORTED.err(text));
+        }
         let evicted = self.to_evict(&request, uuid, &user.name);
         self.check_cont_exclusive(request.flags, uuid, &evicted)?;
         if request.flags & OPEN_RO_MDSTATS == 0 {

@@ -214,19 +214,22 @@ impl ContService {
     pub async fn cont_set_prop(&self, cluster: &Rc<Cluster>, request: ContSetPropRequest) -> Result<()> {
         let (handle, mut cont) = self.opened(request.cont_handle)?;
         // libdfs learns the ids of its root objects only from the container that it has opened.
-        let also = [co::ACL, co::OWNER, co::OWNER_GROUP, co::ROOTS, co::SNAPSHOT_MAX];
+        let also = [co::ACL, co::OWNER, co::OWNER_GROUP, co::ROOTS, co::SNAPSHOT_MAX, co::DATA_FORMAT];
         props::check_changes(&request.props, CONTAINER, &also)?;
         for prop in &request.props {
             let needed = match prop.number {
                 co::ACL => perm::SET_ACL,
                 co::OWNER | co::OWNER_GROUP => perm::SET_OWNER,
+                // A wrong key loses the data.
+                co::DATA_FORMAT => perm::SET_PROP | perm::WRITE,
                 _ => perm::SET_PROP,
             };
-            if handle.permissions & needed == 0 {
+            if handle.permissions & needed != needed {
                 let message = format!("the handle does not allow changing property {:#x}", prop.number);
                 return Err(Der::NO_PERM.err(message));
             }
         }
+        props::check_rekey(&cont.props, &request.props)?;
         self.check_label_free(props::label(&request.props, co::LABEL), Some(handle.cont))?;
         let status = Status::of(&cont);
         daos_common::props::merge(&mut cont.props, &request.props);

@@ -1,8 +1,9 @@
 //! Properties: what a new pool or container gets, what may change, who owns it.
 
 use daos_common::acl::{Acl, Ownership, perm};
+use daos_common::data_format::DataFormat;
 use daos_common::pool_map::PoolMap;
-use daos_common::props::{CONTAINER, POOL, Prop, PropValue, Settable, co, po};
+use daos_common::props::{CONTAINER, ENCRYPT_GCM128, ENCRYPT_GCM256, POOL, Prop, PropValue, Settable, co, po};
 use daos_common::{Der, Epoch, Rank, Result, props};
 use uuid::Uuid;
 
@@ -86,13 +87,20 @@ pub fn for_new_container(asked: &[Prop], pool: &[Prop], owner: &Ownership) -> Re
             format!("{} can't make a container in the name of another user; set its owner afterwards", owner.user);
         return Err(Der::INVAL.err(text));
     }
-    if props::number(asked, co::ENCRYPT) != 0 {
-        return Err(Der::NOTSUPPORTED.err("encryption isn't implemented: the data would be stored as clear text"));
+    let is_safe = matches!(props::number(asked, co::ENCRYPT), ENCRYPT_GCM128 | ENCRYPT_GCM256);
+    match (props::number(asked, co::ENCRYPT), data_format(asked)?.key) {
+        (0, None) => {}
+        (_, Some(_)) if is_safe => {}
+        (_, Some(_)) => return Err(Der::INVAL.err("a data key goes with encryption aes-gcm256 or aes-gcm128")),
+        (_, None) => {
+            let text = "encryption without a data key: the data would be stored as clear text; upgrade the client";
+            return Err(Der::NOTSUPPORTED.err(text));
+        }
     }
     warn_of_idle(asked);
     let mut all = props::defaults(CONTAINER);
     // A container without a label has none; the default text is for showing.
-    all.retain(|prop| prop.number != co::LABEL);
+    all.retain(|prop| prop.number != co::LABEL && prop.number < co::EXTENSIONS);
     let inherit = [
         (po::REDUN_FAC, co::REDUN_FAC),
         (po::EC_CELL_SZ, co::EC_CELL_SZ),
@@ -127,6 +135,26 @@ pub fn check_changes(changes: &[Prop], table: &'static [props::Info], also: &[u3
         }
     }
     Ok(())
+}
+
+/// How a container's values are stored.
+///
+/// # Errors
+/// `INVAL`: in a format of a later version.
+pub fn data_format(list: &[Prop]) -> Result<DataFormat> {
+    DataFormat::parse(props::text(list, co::DATA_FORMAT))
+}
+
+/// Checks that a change of a container's data format only replaces its wrapped key.
+///
+/// # Errors
+/// `NO_PERM`.
+pub fn check_rekey(list: &[Prop], changes: &[Prop]) -> Result<()> {
+    let form = |list| data_format(list).map(|format| (format.version, format.key.is_some()));
+    match props::get(changes, co::DATA_FORMAT).is_none() || form(list)? == form(changes)? {
+        true => Ok(()),
+        false => Err(Der::NO_PERM.err("property \"data_format\" cannot be changed after creation")),
+    }
 }
 
 /// The label of a list; empty if there is none.

@@ -267,6 +267,7 @@ impl<'a> Proc<'a> {
             match entry.dpe_type {
                 sys::DAOS_PROP_PO_LABEL
                 | sys::DAOS_PROP_CO_LABEL
+                | daos_common::props::co::DATA_FORMAT
                 | sys::DAOS_PROP_PO_OWNER
                 | sys::DAOS_PROP_CO_OWNER
                 | sys::DAOS_PROP_PO_OWNER_GROUP

@@ -22,7 +22,7 @@ unsafe fn value_is_valid(entry: &daos_prop_entry) -> bool {
             Value::Number => PropValue::Number(entry.__bindgen_anon_1.dpe_val),
             Value::Text => match crate::memory::text(entry.__bindgen_anon_1.dpe_str) {
                 // What stands for "no label" is no label that a program may give.
-                Some(text) if matches!(info.kind, Kind::Label) => return check_label(text).is_ok(),
+                Some(text) if info.key == "label" => return check_label(text).is_ok(),
                 Some(text) => PropValue::Text(text.to_owned()),
                 None => return false,
             },
@@ -63,11 +63,13 @@ pub(crate) unsafe fn is_valid(prop: *const daos_prop_t, pool: bool, input: bool)
     } else {
         sys::DAOS_PROP_CO_MIN + 1..sys::DAOS_PROP_CO_MAX
     };
+    let is_extension = |number| !pool && number >= props::co::EXTENSIONS && props::by_number(number).is_ok();
+    let is_known = |number| types.contains(&number) || is_extension(number);
     let mut seen = BTreeSet::new();
     // SAFETY: as the caller says.
     unsafe { entries(prop) }.iter().all(|entry| {
         // SAFETY: an entry that the program gives has a value of its type.
-        types.contains(&entry.dpe_type) && seen.insert(entry.dpe_type) && (!input || unsafe { value_is_valid(entry) })
+        is_known(entry.dpe_type) && seen.insert(entry.dpe_type) && (!input || unsafe { value_is_valid(entry) })
     })
 }
 

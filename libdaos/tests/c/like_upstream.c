@@ -85,9 +85,9 @@ properties(daos_handle_t poh, daos_handle_t coh)
 	prop->dpp_entries[0].dpe_val  = 0;
 	OK(daos_cont_set_prop(coh, prop, NULL));
 
-	STEP("encryption is refused, and the reason is told once");
+	STEP("a cipher without authentication is refused, and the reason is told once");
 	prop->dpp_entries[0].dpe_type = DAOS_PROP_CO_ENCRYPT;
-	prop->dpp_entries[0].dpe_val  = DAOS_PROP_CO_ENCRYPT_AES_GCM256;
+	prop->dpp_entries[0].dpe_val  = DAOS_PROP_CO_ENCRYPT_AES_XTS256;
 	CHECK_RC(daos_cont_create(poh, NULL, prop, NULL), -DER_NOTSUPPORTED);
 	reason = daos_failure_reason(-DER_NOTSUPPORTED);
 	CHECK(reason != NULL && strstr(reason, "encryption") != NULL);

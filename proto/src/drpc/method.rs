@@ -8,7 +8,7 @@ use std::fmt;
 pub enum Module {
     /// Transport tests.
     Test = 0,
-    /// Credentials, served by the agent.
+    /// Credentials and data keys, served by the agent.
     SecAgent = 1,
     /// Management, served by the agent (client calls) and by the engine (server calls).
     Mgmt = 2,
@@ -128,6 +128,8 @@ method_table! {
     ChkLook = Mgmt, 1001, "MGMT_CHK_LOOK", "This project's own, server to engine: `chk.LookReq` → `chk.LookResp`.";
     ChkMend = Mgmt, 1002, "MGMT_CHK_MEND", "This project's own, server to engine: `chk.MendReq` → `mgmt.DaosResp`.";
     SetSecret = Mgmt, 1003, "MGMT_SET_SECRET", "This project's own, server to engine: `mgmt.EngineSecret` → `mgmt.DaosResp`.";
+    WrapKey = SecAgent, 1004, "SEC_AGENT_WRAP_KEY", "This project's own, client to agent: `auth.DataKey` → `auth.DataKey`.";
+    UnwrapKey = SecAgent, 1005, "SEC_AGENT_UNWRAP_KEY", "This project's own, client to agent: `auth.DataKey` → `auth.DataKey`.";
 }
 
 impl fmt::Display for Method {
