@@ -8,12 +8,14 @@ use daos_common::pipeline::{Aggregates, Program, Record};
 use daos_common::placement::Placer;
 use daos_common::pool_map::{DomainKind, PoolMap};
 use daos_common::props::Prop;
+use daos_wire::diff::*;
 use daos_wire::history::*;
 use daos_wire::mgmt::*;
 use daos_wire::object::*;
 use daos_wire::pipeline::*;
 use daos_wire::pool::*;
 use daos_wire::rebuild::*;
+use daos_wire::stream::{Frame, Reader, Token};
 use daos_wire::tx::*;
 use daos_common::{Iod, ObjectId, props};
 use daos_wire as wire;
@@ -54,7 +56,11 @@ const MESSAGES: &[fn(&[u8])] = messages![
     ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
     TxStageRequest, TxCommitReply, TxDeltaRequest, TxOldDataRequest, RebuildOfferRequest, RebuildGatherRequest, Gathered,
     TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart, TxValidateRequest, ContChangeAclRequest,
+    ContDiffRequest, ContDiffReply, ObjDiffRequest, ObjDiffReply,
 ];
+
+/// Behind those, so that the kept inputs stay what they are.
+const BACKUPS: &[fn(&[u8])] = &[stream, token];
 
 /// Datagrams, each behind its length.
 fn frames(mut input: &[u8]) {
@@ -140,9 +146,25 @@ fn parts(body: &[u8]) {
     let _ = split_parts(&request.parts, &[0; 64]);
 }
 
+/// A backup stream behind its preamble. Its checksums are taken for good.
+fn stream(frames: &[u8]) {
+    let bytes = [b"DAOSSEND", &wire::stream::VERSION.to_le_bytes()[..], frames].concat();
+    let Ok((mut reader, _)) = Reader::begin(&bytes[..]) else { return };
+    while let Ok(frame) = reader.read() {
+        if let Frame::Changes { entries, .. } = frame {
+            assert_eq!(entries.iter().map(Entry::data_bytes).sum::<u64>(), reader.data().len() as u64);
+        }
+    }
+}
+
+fn token(text: &[u8]) {
+    let Ok(token) = Token::parse(&String::from_utf8_lossy(text)) else { return };
+    assert_eq!(token.to_text().and_then(|text| Token::parse(&text)), Ok(token));
+}
+
 fuzz_target!(|input: &[u8]| {
     let Some((&kind, rest)) = input.split_first() else { return };
-    let all = KINDS.iter().chain(MESSAGES);
+    let all = KINDS.iter().chain(MESSAGES).chain(BACKUPS);
     if let Some(look) = all.into_iter().nth(usize::from(kind)) {
         look(rest);
     }

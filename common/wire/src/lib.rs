@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod body;
+pub mod diff;
 pub mod history;
 pub mod mgmt;
 pub mod object;
@@ -18,6 +19,7 @@ pub mod pipeline;
 pub mod pool;
 pub mod rebuild;
 mod rights;
+pub mod stream;
 pub mod tx;
 
 pub use body::{OLDEST, ShortBody, VERSION, decode, decode_stored, encode, encode_behind, encode_short, pool_of};
@@ -118,6 +120,8 @@ opcodes! {
     RebuildOffer = 72, "Target to target: [`rebuild::RebuildOfferRequest`] → (). Since version 20.";
     RebuildGather = 73, "Target to target: [`rebuild::RebuildGatherRequest`] → (), with [`rebuild::Gathered`] as the payload. Since version 20.";
     ObjPipeline = 70, "Context of the target: [`pipeline::ObjPipelineRequest`] → [`pipeline::ObjPipelineReply`].";
+    ContDiff = 74, "Context of a target: [`diff::ContDiffRequest`] → [`diff::ContDiffReply`]. Since version 21, as the next.";
+    ObjDiff = 75, "Context of the target: [`diff::ObjDiffRequest`] → [`diff::ObjDiffReply`].";
 
     TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";
     TxCommit = 81, "Context of the leader: [`tx::TxCommitRequest`] → [`tx::TxCommitReply`].";

@@ -31,6 +31,7 @@ impl Opcode {
             ObjUpdate | ObjFetch | ObjPunch | ObjList | ObjQueryKey | ObjKeyAnchor | ObjVerify | ObjPipeline => {
                 Right::Handle
             }
+            ContDiff | ObjDiff => Right::Handle,
             TxEpoch | TxCommit | TxCommitDelta | TxValidate | TxStage => Right::Handle,
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate

@@ -4,6 +4,7 @@ use crate::engines::{Engines, killed_engines_come_back};
 use daos_common::label::ContName;
 use daos_common::{Der, Iod, IodKind, ObjectId, OperationId, Rank, Result, UnitOid, flags};
 use daos_fabric::{Endpoint, FabricConfig, Request, Runtime, Trust};
+use daos_wire::diff::{ContDiffRequest, DiffAnchor, ObjDiffRequest};
 use daos_wire::history::*;
 use daos_wire::mgmt::*;
 use daos_wire::object::*;
@@ -96,6 +97,8 @@ impl Stranger {
                 anchor: Vec::new(),
                 limit: 9,
             }),
+            ContDiff => encode(&ContDiffRequest { header, since: 0, after: None }),
+            ObjDiff => encode(&ObjDiffRequest { header, since: 0, anchor: DiffAnchor::default(), limit: 9 }),
             TxEpoch => encode(&TxEpochRequest { pool, cont_handle }),
             TxValidate => encode(&TxValidateRequest { header, scopes: Vec::new() }),
             TxStage => encode(&TxStageRequest {

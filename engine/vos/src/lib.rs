@@ -26,6 +26,7 @@ pub use dtx::table::{Decision, DtxTable, TxEntry, TxState};
 pub use index::chunks::{Checks, Chunk};
 pub use maintenance::aggregation::Aggregation;
 pub use maintenance::check::report::{CheckReport, Counts, Fault, Finding, TreePlace};
+pub use maintenance::diff::Between;
 pub use maintenance::discard::Discard;
 pub use maintenance::inspect::{Inspector, Item, Stored, Superblock};
 pub use maintenance::rebuild_log::RebuildLog;

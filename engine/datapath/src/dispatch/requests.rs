@@ -2,6 +2,7 @@
 
 use crate::dtx;
 use crate::io::reply;
+use crate::object::diff;
 use crate::rebuild::{discovery, scan, source};
 use crate::runtime::access;
 use crate::runtime::mailbox::yield_now;
@@ -107,6 +108,14 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
             Err(error) => reply::fail(target, incoming, &error),
         },
+        Some(Opcode::ContDiff) => {
+            let outcome = Box::pin(diff::of_container(target, &incoming)).await;
+            reply::answer(target, incoming, outcome).await;
+        }
+        Some(Opcode::ObjDiff) => {
+            let outcome = Box::pin(diff::of_shard(target, &incoming)).await;
+            reply::answer(target, incoming, outcome).await;
+        }
         Some(opcode) => {
             target.load.served.set(target.load.served.get() + 1);
             crate::object::serve(target, opcode, incoming).await;

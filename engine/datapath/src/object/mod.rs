@@ -4,6 +4,7 @@
 //! sizes against the data that came or the room there is. A malformed one is answered with an error and counted.
 
 pub(crate) mod count;
+pub(crate) mod diff;
 mod fetch;
 mod pipeline;
 mod query;

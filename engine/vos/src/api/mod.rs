@@ -1,5 +1,6 @@
 //! The handles that the engine uses.
 
 pub(crate) mod container;
+pub(crate) mod diff;
 pub(crate) mod md_on_ssd;
 pub(crate) mod pool;

@@ -3,6 +3,7 @@
 pub(crate) mod aggregation;
 pub(crate) mod check;
 pub(crate) mod coalesce;
+pub(crate) mod diff;
 pub(crate) mod discard;
 pub(crate) mod gc;
 pub(crate) mod inspect;

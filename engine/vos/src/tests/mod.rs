@@ -6,6 +6,7 @@ mod check;
 mod coalesce;
 mod crash;
 mod damage;
+mod diff;
 mod epochs;
 mod flips;
 mod history;
