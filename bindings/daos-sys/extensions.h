@@ -51,6 +51,70 @@ daos_cont_rekey(daos_handle_t coh, daos_event_t *ev);
 int
 daos_mgmt_ping(d_rank_t rank, uint32_t context, daos_size_t size, uint32_t nr, uint32_t in_flight, uint64_t *nanoseconds);
 
+/** Room for any resume token, with its NUL. */
+#define DAOS_STREAM_TOKEN_LEN 32768
+
+/** Where a backup stream goes or comes from. */
+struct daos_stream_io {
+	/** A blocking file descriptor; it stays open. */
+	int fd;
+	/** Called after each frame, unless it is NULL. */
+	void (*progress)(uint64_t objects, uint64_t objects_total, uint64_t bytes, void *arg);
+	void *arg;
+};
+
+/** What daos_cont_send() sends. A snapshot is given by its name, or by its epoch if that is NULL. */
+struct daos_send_args {
+	struct daos_stream_io io;
+	const char           *name;
+	daos_epoch_t          epoch;
+	/** NULL and 0 for a whole stream. */
+	const char           *base_name;
+	daos_epoch_t          base_epoch;
+	/** Unless it is NULL, it says what to send, in the place of all other fields but io. */
+	const char           *token;
+	/** The file, open for reading too, has the beginning of this stream. */
+	bool                  append;
+};
+
+/** How daos_cont_receive() receives. */
+struct daos_receive_args {
+	struct daos_stream_io io;
+	/** Properties in the place of the stream's, or NULL. */
+	daos_prop_t          *props;
+	/** Bytes of the stream between the checkpoints of a resumable receive. */
+	uint64_t              checkpoint_bytes;
+	/** Discards what the container has after the stream's base. */
+	bool                  rollback;
+	/** Keeps what has arrived after a failure. */
+	bool                  resumable;
+};
+
+/** A complete stream: the container of this side, the snapshot in it, and the stream's size. */
+struct daos_stream_info {
+	uuid_t       cont;
+	daos_epoch_t epoch;
+	uint64_t     objects;
+	uint64_t     bytes;
+	char         name[DAOS_SNAPSHOT_MAX_LEN];
+};
+
+/** Writes the backup stream of a snapshot of a container. This and the next three leave a reason for every failure. */
+int
+daos_cont_send(daos_handle_t poh, const char *cont, const struct daos_send_args *args, struct daos_stream_info *info);
+
+/** Reads a backup stream into a new container, or into the one that has its base. */
+int
+daos_cont_receive(daos_handle_t poh, const char *cont, const struct daos_receive_args *args, struct daos_stream_info *info);
+
+/** Tells the token by which a sender resumes an unfinished receive. */
+int
+daos_cont_receive_token(daos_handle_t poh, const char *cont, char *token, size_t size);
+
+/** Takes back an unfinished receive. */
+int
+daos_cont_receive_abort(daos_handle_t poh, const char *cont);
+
 /**
  * The reason for the last failure of this thread, if that was answered with rc (-DER_xxx, or an errno value of libdfs); else NULL. It
  * is told once, and the text lasts until the next call of this function.

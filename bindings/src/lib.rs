@@ -6,6 +6,7 @@ mod acl;
 pub mod aio;
 mod array;
 mod attrs;
+mod backup;
 mod container;
 mod descriptors;
 mod dfs;
@@ -32,6 +33,7 @@ mod values;
 
 pub use acl::ContAccess;
 pub use array::{Array, ArrayStat};
+pub use backup::{ReceiveOptions, Selection, SnapshotName, StreamInfo, StreamProgress};
 pub use container::{ContInfo, ContRef, Container};
 pub use daos_common::Keys;
 pub use daos_common::{Der, Error, ObjectId, Result};

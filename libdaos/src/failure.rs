@@ -18,7 +18,8 @@ pub(crate) fn note(error: &Error) {
     }
 }
 
-fn keep(rc: c_int, reason: String) {
+/// Notes any failure.
+pub(crate) fn keep(rc: c_int, reason: String) {
     // A thread that is ending has nobody to tell.
     let _ = LAST.try_with(|last| last.set(Some((rc, reason))));
 }

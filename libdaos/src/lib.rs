@@ -8,6 +8,7 @@
 mod akeys;
 mod anchor;
 mod api_array;
+mod api_backup;
 mod api_class;
 mod api_container;
 mod api_event;

@@ -1,6 +1,7 @@
-//! What is built on objects: arrays, OID tables, pipelines, verification and global handles.
+//! What is built on objects: arrays, OID tables, pipelines, verification, backups and global handles.
 
 pub mod array;
+pub mod backup;
 pub mod enumerate;
 pub mod global;
 pub mod oit;

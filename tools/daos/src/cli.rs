@@ -4,7 +4,9 @@ use clap::{Args, Parser, Subcommand};
 use daos_common::{Der, Result};
 use std::path::{Path, PathBuf};
 
+mod backup;
 mod system;
+pub use backup::{ContReceive, ContSend};
 pub use system::{Fault, Faults, Health, NetTest, Object, System};
 
 /// Containers, pools and objects of a DAOS system, as a user
@@ -365,6 +367,11 @@ pub enum Container {
         #[arg(short = 'D', long)]
         dst: String,
     },
+    /// Write a snapshot, or its difference from an earlier one, as a stream
+    Send(ContSend),
+    /// Read such a stream into a new container, or into the one that has its base
+    #[command(alias = "recv")]
+    Receive(ContReceive),
     /// Compare the replicas of all objects, and their parity with their data
     Check {
         #[command(flatten)]

@@ -3,6 +3,7 @@
 
 mod attrs;
 mod autotest;
+mod backup;
 mod check;
 mod clone;
 mod cont;
@@ -165,6 +166,8 @@ impl Tool {
             Cont::Rollback { which, epc, snap } => self.rollback(&which, epc.as_deref(), snap.as_deref()),
             Cont::Stat(which) => self.count_objects(&which),
             Cont::Clone { src, dst } => self.cont_clone(&src, &dst),
+            Cont::Send(wanted) => self.cont_send(&wanted),
+            Cont::Receive(wanted) => self.cont_receive(&wanted),
             Cont::Evict { which, all } => self.cont_evict(&which, all),
         }
     }

@@ -1,0 +1,263 @@
+//! The container that receives a stream, and the steps by which it does so whole or not at all.
+//!
+//! It is open exclusively throughout, and its [`Ledger`] says that a receive is unfinished before anything is written. A whole stream
+//! goes to a new container under a provisional label, which is destroyed after a failure. An incremental one is written onto its base,
+//! to which the container is rolled back after a failure.
+//!
+//! A checkpoint is a snapshot, noted in the ledger with its position in the stream. To resume is to roll back to it, so neither what a
+//! killed receiver left half-written nor what anybody else wrote since gets into the result. The snapshot of the stream is the last
+//! checkpoint. Properties and attributes, which can't be rolled back, change only after it; then the ledger says that all is done.
+
+use super::changes::Changes;
+use super::ledger::{Checkpoint, Ledger, Unfinished};
+use super::listing::Between;
+use super::metadata::{self, Attributes};
+use crate::container::handle::Container;
+use crate::object::handle::{OPEN_RO, Object};
+use crate::pool::handle::Pool;
+use crate::runtime::context::Context;
+use daos_common::hash::murmur64;
+use daos_common::label::{ContName, check_label, parse_name};
+use daos_common::props::{self, Prop, PropValue, co};
+use daos_common::{Der, Epoch, ObjectId, Result, flags};
+use daos_wire::stream::{Begin, Position, Snapshot};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// The agent looks for dead processes every 3 s, and closes the handle of a killed receiver: that is waited for so often, and so long.
+const BUSY_ATTEMPTS: u32 = 100;
+const BUSY_PAUSE: Duration = Duration::from_millis(100);
+/// Bytes of a label that its provisional one begins with.
+const LABEL_KEPT_BYTES: usize = 100;
+
+/// An open destination.
+pub(super) struct Destination<'a> {
+    context: &'a Rc<Context>,
+    pub(super) container: Arc<Container>,
+    pub(super) ledger: Ledger,
+}
+
+/// Opens a container that receives, in a mode of `flags::OPEN_*`; `None` if there is none.
+async fn open_destination(
+    context: &Rc<Context>,
+    pool: &Arc<Pool>,
+    name: ContName,
+    mode: u64,
+) -> Result<Option<Arc<Container>>> {
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
+        match Container::open(context, pool, name.clone(), mode).await {
+            Ok(opened) => return Ok(Some(opened.container)),
+            Err(error) if error.code() == Der::NONEXIST => return Ok(None),
+            Err(error) if error.code() == Der::BUSY && attempts < BUSY_ATTEMPTS => {}
+            Err(error) => return Err(error),
+        }
+        context.runtime().sleep(BUSY_PAUSE).await;
+    }
+}
+
+/// The label of a container while its whole stream is received.
+///
+/// # Errors
+/// `INVAL`: it is no label.
+pub(super) fn provisional(label: &str) -> Result<String> {
+    check_label(label)?;
+    let kept = &label[..label.len().min(LABEL_KEPT_BYTES)];
+    Ok(format!("{kept}.receiving-{:08x}", murmur64(label.as_bytes(), 0) as u32))
+}
+
+impl<'a> Destination<'a> {
+    /// Opens the container with a label or UUID, if there is one.
+    ///
+    /// # Errors
+    /// As [`Container::open`].
+    pub(super) async fn open(
+        context: &'a Rc<Context>,
+        pool: &Arc<Pool>,
+        name: &str,
+        mode: u64,
+    ) -> Result<Option<Destination<'a>>> {
+        let Some(container) = open_destination(context, pool, parse_name(name)?, mode).await? else { return Ok(None) };
+        let mut destination = Destination { context, container, ledger: Ledger::default() };
+        match Ledger::load(context, &destination.container).await {
+            Ok(ledger) => destination.ledger = ledger,
+            Err(error) => {
+                destination.close().await;
+                return Err(error);
+            }
+        }
+        Ok(Some(destination))
+    }
+
+    /// Creates the container for a whole stream, which is to have `label` in the end.
+    ///
+    /// # Errors
+    /// As [`metadata::copied_props`] and [`Pool::create_container`].
+    pub(super) async fn create(
+        context: &'a Rc<Context>,
+        pool: &Arc<Pool>,
+        label: &str,
+        begin: &Begin,
+        overrides: &[Prop],
+    ) -> Result<Destination<'a>> {
+        let props = metadata::while_received(metadata::copied_props(&begin.props, overrides)?, &provisional(label)?)?;
+        let uuid = Uuid::new_v4();
+        pool.create_container(context, uuid, props).await?;
+        let opened = Destination::open(context, pool, &uuid.to_string(), flags::OPEN_EX).await;
+        if opened.is_err() {
+            // The first error is the one to tell.
+            let _ = pool.destroy_container(context, ContName::Uuid(uuid), false).await;
+        }
+        opened?.ok_or_else(|| Der::NONEXIST.err("the new container was destroyed at once"))
+    }
+
+    /// Closes it. A handle that stays goes with the pool's.
+    pub(super) async fn close(&self) {
+        let _ = self.container.close(self.context).await;
+    }
+
+    /// Its snapshots by their epochs here.
+    pub(super) async fn snapshots(&self) -> Result<Vec<(Epoch, Snapshot)>> {
+        self.ledger.snapshots(self.context, &self.container).await
+    }
+
+    /// The last checkpoint of the unfinished receive.
+    pub(super) fn checkpoint(&self) -> Option<&Checkpoint> {
+        self.ledger.unfinished.as_ref()?.checkpoint.as_ref()
+    }
+
+    /// That objects of these classes can be placed here.
+    ///
+    /// # Errors
+    /// `INVAL`.
+    pub(super) fn check_classes(&self, classes: &[u32]) -> Result<()> {
+        for class in classes {
+            let oid = ObjectId::default().with_class(0, *class);
+            self.container.check_class(oid)?;
+            Object::open(&self.container, oid, OPEN_RO).map_err(|error| {
+                let why = error.message().rsplit(": ").next().unwrap_or_default();
+                Der::INVAL.err(format!(
+                    "the stream's objects don't fit this pool: {why}. An object's class is part of its id, and stays. Receive it in \
+                     a larger pool, or with `--properties rd_lvl:rank` if there are enough ranks; `daos filesystem copy` gives \
+                     files new classes"
+                ))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// How the container differs from its snapshot at `base`, in words; `None` if it doesn't.
+    ///
+    /// # Errors
+    /// As [`Changes::next`].
+    pub(super) async fn change_since(&self, base: Epoch, snapshots: &[(Epoch, Snapshot)]) -> Result<Option<String>> {
+        if let Some((_, later)) = snapshots.iter().find(|snapshot| snapshot.0 > base) {
+            return Ok(Some(format!("it has the later snapshot {later}")));
+        }
+        if let Some((_, hash)) = self.ledger.attributes.filter(|known| known.0 == base)
+            && hash != metadata::hash(&metadata::attributes(self.context, &self.container).await?)
+        {
+            return Ok(Some("its attributes are others".to_owned()));
+        }
+        let mut changes = Changes::new(self.context, &self.container, Between { since: base, until: 0 }, None)?;
+        Ok(changes.next().await?.map(|page| format!("object {} was written", page.place.oid)))
+    }
+
+    /// Notes that a receive is unfinished from now on, or no longer.
+    pub(super) async fn note(&mut self, unfinished: Option<Unfinished>) -> Result<()> {
+        self.ledger.unfinished = unfinished;
+        self.ledger.save(self.context, &self.container).await
+    }
+
+    /// Takes a checkpoint behind all that was written, and drops earlier ones. At the end it is the snapshot of the stream.
+    ///
+    /// # Errors
+    /// As [`Container::create_snapshot`].
+    pub(super) async fn take_checkpoint(&mut self, begin: &Begin, position: Position) -> Result<()> {
+        let Some(unfinished) = self.ledger.unfinished.clone() else { return Ok(()) };
+        let name = match position {
+            Position::End => begin.snapshot.name.clone(),
+            _ => format!("receiving-{:08x}", Uuid::new_v4().as_fields().0),
+        };
+        let epoch = self.container.create_snapshot(self.context, name).await?;
+        let checkpoint = Some(Checkpoint { epoch, stream: begin.id, position });
+        self.note(Some(Unfinished { checkpoint, ..unfinished })).await?;
+        self.drop_checkpoints(unfinished.base, epoch).await
+    }
+
+    /// Goes back to the last checkpoint.
+    ///
+    /// # Errors
+    /// As [`Container::rollback`].
+    pub(super) async fn return_to_checkpoint(&self) -> Result<()> {
+        let Some(Unfinished { base, checkpoint: Some(checkpoint), .. }) = &self.ledger.unfinished else {
+            return Ok(());
+        };
+        self.container.rollback(self.context, checkpoint.epoch).await?;
+        self.drop_checkpoints(*base, checkpoint.epoch).await
+    }
+
+    async fn drop_checkpoints(&self, base: Epoch, kept: Epoch) -> Result<()> {
+        match base + 1 < kept - 1 {
+            true => self.container.destroy_snapshots(self.context, base + 1, kept - 1).await.map(drop),
+            false => Ok(()),
+        }
+    }
+
+    /// After the last checkpoint, whose epoch this is: takes the rest of the stream's container, and ends the receive.
+    ///
+    /// # Errors
+    /// As [`metadata::update_props`] and [`metadata::replace_attributes`]; `EXIST`: the label was taken meanwhile.
+    pub(super) async fn finish(
+        &mut self,
+        name: &str,
+        begin: &Begin,
+        attributes: &Attributes,
+        epoch: Epoch,
+    ) -> Result<()> {
+        let (context, container) = (self.context, &self.container);
+        let copied = metadata::copied_props(&begin.props, &self.ledger.overrides)?;
+        metadata::update_props(context, container, copied, props::number(&begin.props, co::ALLOCED_OID)).await?;
+        metadata::replace_attributes(context, container, attributes).await?;
+        let listed = container.list_snapshots(context).await?;
+        let mut ledger = Ledger { unfinished: None, ..self.ledger.clone() };
+        ledger.copies.retain(|copy| listed.binary_search_by_key(&copy.0, |snapshot| snapshot.epoch).is_ok());
+        ledger.copies.push((epoch, begin.snapshot.id));
+        ledger.attributes = Some((epoch, metadata::hash(attributes)));
+        ledger.save(context, container).await?;
+        self.ledger = ledger;
+        if begin.base.is_some() {
+            return Ok(());
+        }
+        // Last, so that a container with its label is complete.
+        let label = Prop { number: co::LABEL, value: PropValue::Text(name.to_owned()) };
+        let labelled = container.set_props(context, vec![label]).await;
+        labelled
+            .map_err(|error| error.at(format!("all has arrived in container {}, but for its label", container.uuid)))
+    }
+
+    /// Takes back the unfinished receive of an incremental stream.
+    ///
+    /// # Errors
+    /// As [`Container::rollback`].
+    pub(super) async fn undo(&mut self, base: Epoch) -> Result<()> {
+        // Rollback takes the checkpoint along.
+        if let Some(unfinished) = self.ledger.unfinished.clone().filter(|it| it.checkpoint.is_some()) {
+            self.note(Some(Unfinished { checkpoint: None, ..unfinished })).await?;
+        }
+        self.container.rollback(self.context, base).await?;
+        self.note(None).await
+    }
+
+    /// Destroys the container of a whole stream.
+    ///
+    /// # Errors
+    /// As [`Pool::destroy_container`].
+    pub(super) async fn destroy(&self) -> Result<()> {
+        self.close().await;
+        self.container.pool.destroy_container(self.context, ContName::Uuid(self.container.uuid), false).await
+    }
+}
