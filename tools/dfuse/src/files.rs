@@ -196,13 +196,18 @@ pub fn open_unnamed(inode: Arc<Inode>, flags: i32) -> Handle {
 /// An extended attribute.
 ///
 /// # Errors
-/// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: an access control list, or a missing SELinux label.
+/// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: an access control list, a missing SELinux label, or
+/// `user.daos` of a view.
 pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     if inode.is_container_root() && name == links::XATTR {
-        return Ok(inode.volume.link_value().into_bytes());
+        // With the value, or with none so that they look further up, programs would take a snapshot's path for the live container's.
+        let is_view = inode.volume.is_view();
+        return if is_view { Errno::err(libc::EOPNOTSUPP) } else { Ok(inode.volume.link_value().into_bytes()) };
     }
     if name.starts_with(ACL_PREFIX) {
         return Errno::err(libc::EOPNOTSUPP);
+    } else if inode.volume.is_snapshot_directory() {
+        return Errno::err(libc::ENODATA);
     }
     let mut value = vec![0; limit.min(entry::XATTR_MAX)];
     let size = match xattr::get(&inode.volume.dfs, &inode.node, name, &mut value) {
@@ -218,6 +223,9 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
 /// # Errors
 /// ESTALE.
 pub fn xattr_names(inode: &Inode) -> Result<Vec<u8>> {
+    if inode.volume.is_snapshot_directory() {
+        return Ok(Vec::new());
+    }
     match xattr::list(&inode.volume.dfs, &inode.node).map_err(|error| no_xattr(inode, error)) {
         Err(Errno(libc::ENODATA)) => Ok(Vec::new()),
         names => names,

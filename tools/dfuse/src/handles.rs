@@ -2,6 +2,7 @@
 
 use crate::inodes::Inode;
 use crate::lease::Role;
+use crate::snapshot_list::Shown;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::mount::open_files::Hold;
 use daos_dfs::ops::listing::Listing;
@@ -15,6 +16,8 @@ pub struct Handle {
     pub hold: Option<Hold>,
     /// Where a directory's reader is.
     pub listing: Mutex<Listing>,
+    /// What a reader of `.snap` goes through.
+    pub snapshots: Mutex<Option<Shown>>,
     /// What is open.
     pub inode: Arc<Inode>,
     /// It was opened for writing.
@@ -29,7 +32,8 @@ impl Handle {
         inode.known().opens += 1;
         inode.leases.opened();
         let is_writable = flags & libc::O_ACCMODE != libc::O_RDONLY;
-        Handle { hold, listing: Mutex::default(), inode, is_writable, role: Mutex::new(Role::Watcher) }
+        let (listing, snapshots) = Default::default();
+        Handle { hold, listing, snapshots, inode, is_writable, role: Mutex::new(Role::Watcher) }
     }
 
     /// What it has to do with leases.
@@ -82,6 +86,11 @@ impl Handles {
     /// Takes a handle out; it is closed when it is dropped.
     pub fn remove(&self, number: u64) -> Option<Arc<Handle>> {
         locked(&self.open).remove(&number)
+    }
+
+    /// The files that are open for writing, or mapped since they were.
+    pub fn written(&self) -> Vec<Arc<Inode>> {
+        locked(&self.open).values().filter(|handle| handle.is_writable).map(|handle| handle.inode.clone()).collect()
     }
 
     /// How many there are.

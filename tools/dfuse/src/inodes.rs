@@ -84,6 +84,11 @@ impl Inode {
         self.node.oid == self.volume.dfs.root.oid
     }
 
+    /// Whether it is an entry of `.snap`.
+    fn is_snapshot_root(&self) -> bool {
+        self.volume.is_view() && !self.volume.is_snapshot_directory() && self.is_container_root()
+    }
+
     /// Whether it is a directory.
     pub fn is_directory(&self) -> bool {
         matches!(self.node.kind, NodeKind::Directory(_))
@@ -120,7 +125,7 @@ impl Inode {
         let caching = &self.volume.caching;
         match self.known().standing {
             Standing::BrokenLink => Duration::ZERO,
-            _ if self.node.shared().is_some() => Duration::ZERO,
+            _ if self.node.shared().is_some() || self.is_snapshot_root() => Duration::ZERO,
             _ if self.is_directory() => caching.directory_names,
             _ => caching.names,
         }
@@ -188,10 +193,10 @@ impl Inodes {
         }
     }
 
-    /// Drops the inodes of a container without waiting for the kernel to forget them, unless one of them is open.
+    /// Drops the inodes of a volume and its views without waiting for the kernel to forget them, unless one of them is open.
     pub fn drop_volume(&self, volume: &Arc<Volume>) {
         let mut table = self.table();
-        let is_in_it = |inode: &Inode| Arc::ptr_eq(&inode.volume, volume);
+        let is_in_it = |inode: &Inode| Arc::ptr_eq(&inode.volume, volume) || Arc::ptr_eq(inode.volume.live(), volume);
         if !table.values().any(|(inode, _)| is_in_it(inode) && inode.known().opens > 0) {
             table.retain(|_, (inode, _)| !is_in_it(inode));
         }
@@ -222,6 +227,12 @@ impl Inodes {
     /// The number that an object has, or would get now.
     pub fn number(&self, volume: &Arc<Volume>, oid: ObjectId) -> u64 {
         number_in(&self.table(), volume, oid)
+    }
+
+    /// As [`Inodes::number`], for the root of a snapshot that need not be open.
+    pub fn number_of_snapshot(&self, live: &Volume, epoch: u64) -> u64 {
+        let (oid, salt) = (live.dfs.root.oid, live.salt_of_view(epoch));
+        first_free(&self.table(), oid, salt, |inode| inode.node.oid == oid && inode.volume.salt == salt)
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
@@ -256,8 +267,13 @@ fn number_in(table: &Table, volume: &Arc<Volume>, oid: ObjectId) -> u64 {
     if table.get(&ROOT).is_some_and(|(root, _)| is_it(root)) {
         return ROOT;
     }
+    first_free(table, oid, volume.salt, is_it)
+}
+
+/// The first of an object's numbers that no other inode has.
+fn first_free(table: &Table, oid: ObjectId, salt: u64, is_it: impl Fn(&Inode) -> bool) -> u64 {
     // The low half is a small number that few objects share, the lower 32 bits of the high half tell those apart.
-    let mut number = oid.lo ^ (oid.hi << 32) ^ volume.salt;
+    let mut number = oid.lo ^ (oid.hi << 32) ^ salt;
     while number < FIRST_OF_CONTAINERS || table.get(&number).is_some_and(|(other, _)| !is_it(other)) {
         number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     }

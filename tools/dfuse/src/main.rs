@@ -20,7 +20,10 @@ mod locks;
 mod options;
 mod readdir;
 mod revalidate;
+mod rights;
 mod service;
+mod snapshot_list;
+mod snapshots;
 mod tree;
 mod volume;
 

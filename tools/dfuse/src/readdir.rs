@@ -3,7 +3,9 @@
 use crate::catalog::{Catalog, Found};
 use crate::handles::{Handle, locked};
 use crate::inodes::{FIRST_OF_CONTAINERS, Inode, ROOT};
+use crate::snapshots;
 use crate::tree::Tree;
+use daos_api::Snapshot;
 use daos_dfs::errno::Result;
 use daos_dfs::ops::listing::Listing;
 use daos_dfs::ops::lookup;
@@ -40,6 +42,12 @@ pub type Add<'a> = dyn FnMut(Name<'_>) -> bool + 'a;
 pub fn names(tree: &Tree, handle: &Handle, position: u64, add: &mut Add<'_>) -> Result<()> {
     let Handle { inode: directory, .. } = handle;
     let Some(mut listing) = begin(tree, handle, position, add) else { return Ok(()) };
+    if directory.volume.is_snapshot_directory() {
+        return each_snapshot(handle, position, |Snapshot { name, epoch }, behind| {
+            let number = tree.inodes.number_of_snapshot(directory.volume.live(), *epoch);
+            add(Name { name: name.as_bytes(), behind, number, mode: libc::S_IFDIR, inode: None })
+        });
+    }
     for (behind, (name, entry)) in
         listing.from(&directory.volume.dfs, &directory.node, position.saturating_sub(FIRST))?
     {
@@ -58,6 +66,12 @@ pub fn names(tree: &Tree, handle: &Handle, position: u64, add: &mut Add<'_>) -> 
 pub fn names_with_inodes(tree: &Tree, handle: &Handle, position: u64, add: &mut Add<'_>) -> Result<()> {
     let (directory, volume) = (&handle.inode, &handle.inode.volume);
     let Some(mut listing) = begin(tree, handle, position, add) else { return Ok(()) };
+    if volume.is_snapshot_directory() {
+        return each_snapshot(handle, position, |Snapshot { name, epoch }, behind| {
+            let inode = snapshots::enter(tree, directory, name.as_bytes(), *epoch).ok();
+            add_looked_up(tree, (name.as_bytes(), libc::S_IFDIR), behind, inode, add)
+        });
+    }
     let mut position = position.saturating_sub(FIRST);
     // An empty answer would end the listing, also where only some names in a row are gone.
     let there = loop {
@@ -72,14 +86,37 @@ pub fn names_with_inodes(tree: &Tree, handle: &Handle, position: u64, add: &mut 
     };
     for (behind, (found, stat)) in there {
         let (name, mode) = (found.node.location().name, stat.mode);
-        // What can't be looked up now is only named: an error would lose the references that the answer holds.
-        let inode = tree.remember(directory, found, stat).ok();
-        let number = inode.as_ref().map_or(UNKNOWN, |inode| inode.number);
-        if !add(Name { name: &name, behind: behind + FIRST, number, mode, inode: inode.as_deref() }) {
-            inode.iter().for_each(|inode: &Arc<Inode>| tree.inodes.forget(inode.number, 1));
+        if !add_looked_up(tree, (&name, mode), behind + FIRST, tree.remember(directory, found, stat).ok(), add) {
             break;
         }
     }
+    Ok(())
+}
+
+/// Adds a name with its inode, whose reference is taken back if the answer is full. What couldn't be looked up is only named: an
+/// error would lose the references that the answer holds.
+fn add_looked_up(
+    tree: &Tree,
+    (name, mode): (&[u8], u32),
+    behind: u64,
+    inode: Option<Arc<Inode>>,
+    add: &mut Add<'_>,
+) -> bool {
+    let number = inode.as_ref().map_or(UNKNOWN, |inode| inode.number);
+    let is_added = add(Name { name, behind, number, mode, inode: inode.as_deref() });
+    if !is_added {
+        inode.iter().for_each(|inode| tree.inodes.forget(inode.number, 1));
+    }
+    is_added
+}
+
+/// Gives `take` the snapshots from a position on, each with the position behind it, until it refuses one. They are those of the
+/// listing's start, so that positions stay valid while snapshots are destroyed.
+fn each_snapshot(handle: &Handle, position: u64, mut take: impl FnMut(&Snapshot, u64) -> bool) -> Result<()> {
+    let mut kept = locked(&handle.snapshots);
+    let shown = kept.take().filter(|_| position > 0).map_or_else(|| handle.inode.volume.snapshots(), Ok)?;
+    let mut from_there = kept.insert(shown).iter().zip(FIRST + 1..).skip(position.saturating_sub(FIRST) as usize);
+    from_there.all(|(snapshot, behind)| take(snapshot, behind));
     Ok(())
 }
 

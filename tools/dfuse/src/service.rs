@@ -9,10 +9,12 @@ use crate::files::{self, without_privileges};
 use crate::handles::{Handle, Handles};
 use crate::inodes::Inode;
 use crate::ioctl::{Ioctls, Question};
+use crate::kernel::in_thread;
 use crate::lock_flags::is_flock;
 use crate::locks::{FLOCK_BYTE, LockDesk};
 use crate::readdir::{self, Name};
 use crate::revalidate::has_moved;
+use crate::snapshots;
 use crate::tree::{Content, Tree};
 use daos_dfs::errno;
 use daos_dfs::layout::entry;
@@ -62,6 +64,7 @@ pub struct Manner {
 }
 
 /// The file system as `fuser` calls it.
+#[derive(Clone)]
 pub struct Service {
     tree: Arc<Tree>,
     handles: Arc<Handles>,
@@ -75,6 +78,8 @@ macro_rules! answered {
     ($reply:ident, $result:expr) => {
         match $result {
             Ok(value) => value,
+            // An epoch that the engines no longer keep: that of a destroyed snapshot.
+            Err(errno::Errno(libc::ERESTART)) => return $reply.error(Errno::ESTALE),
             Err(errno::Errno(number)) => return $reply.error(Errno::from_i32(number)),
         }
     };
@@ -129,6 +134,10 @@ impl Service {
         if self.manner.write_back {
             told.blocks = told.blocks.max(told.size.div_ceil(512));
         }
+        if inode.volume.is_snapshot_directory() {
+            // The ACLs say who may make and destroy snapshots, so the kernel has to let everybody ask.
+            told.perm = 0o777;
+        }
         told
     }
 
@@ -181,10 +190,15 @@ impl Filesystem for Service {
             return self.lookup_in_catalog(catalog, parent, name.as_bytes(), reply);
         }
         let parent = answered!(reply, self.tree.directory(parent.0));
+        if parent.volume.is_snapshot_directory() {
+            return self.reply_entry(snapshots::lookup(&self.tree, &parent, name.as_bytes()), reply);
+        }
         let (found, missing) =
             (self.tree.lookup(request.pid(), &parent, name.as_bytes()), parent.volume.caching.missing_names);
         if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
             return self.reply_entry(found, reply);
+        } else if snapshots::is_reserved(&parent, name.as_bytes()) {
+            return self.reply_entry(snapshots::enter_directory(&self.tree, &parent), reply);
         }
         // In a directory that has moved, the call may have been sent back and may go on to make the name.
         if !has_moved(&parent) {
@@ -231,7 +245,7 @@ impl Filesystem for Service {
         drop_privileges: bool,
         reply: ReplyAttr,
     ) {
-        let inode = answered!(reply, self.tree.inode(number.0));
+        let inode = answered!(reply, self.tree.inode_to_change(number.0));
         if size.is_some() && handle.is_none() {
             // truncate(2), by a name.
             answered!(reply, files::revalidate(&self.tree, request.pid(), &inode));
@@ -284,6 +298,12 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyEntry,
     ) {
+        if let Some(directory) = self.tree.snapshot_directory(parent.0) {
+            let (own, name, caller) = (self.clone(), name.as_bytes().to_vec(), ids(owner));
+            return in_thread(move || {
+                own.reply_entry(snapshots::create(&own.tree, &own.handles, (&directory, &name), caller), reply);
+            });
+        }
         self.reply_entry(
             self.make((request, parent), name, libc::S_IFDIR | (mode & !libc::S_IFMT), owner, Content::None),
             reply,
@@ -313,6 +333,11 @@ impl Filesystem for Service {
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let parent = answered!(reply, self.tree.directory(parent.0));
+        if parent.volume.is_snapshot_directory() {
+            let Some((uid, gid)) = request.uid().zip(request.gid()) else { return reply.error(Errno::EPERM) };
+            answered!(reply, snapshots::destroy(&parent, name.as_bytes(), Ids { uid, gid }));
+            return reply.ok();
+        }
         answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
         self.tree.retries.finished(request.pid());
         answered!(reply, self.tree.remove(&parent, name.as_bytes(), true));
@@ -355,6 +380,9 @@ impl Filesystem for Service {
     fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, drop_privileges: bool, reply: ReplyOpen) {
         let handle = Handle::new(answered!(reply, self.tree.inode(number.0)), flags.0);
         let inode = handle.inode.clone();
+        if handle.is_writable || flags.0 & libc::O_TRUNC != 0 {
+            answered!(reply, inode.volume.check_changeable());
+        }
         if answered!(reply, files::revalidate(&self.tree, request.pid(), &inode)) {
             self.tree.kernel.drop_attributes(&inode);
         }
@@ -569,7 +597,7 @@ impl Filesystem for Service {
     }
 
     fn setxattr(&self, _: &Request, number: INodeNo, name: &OsStr, value: &[u8], how: i32, _: u32, reply: ReplyEmpty) {
-        let inode = answered!(reply, self.tree.inode(number.0));
+        let inode = answered!(reply, self.tree.inode_to_change(number.0));
         answered!(reply, files::set_xattr(&inode, name.as_bytes(), value, how));
         reply.ok();
     }
@@ -594,7 +622,7 @@ impl Filesystem for Service {
     }
 
     fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let inode = answered!(reply, self.tree.inode(number.0));
+        let inode = answered!(reply, self.tree.inode_to_change(number.0));
         answered!(reply, xattr::remove(&inode.volume.dfs, &inode.node, name.as_bytes()).map_err(stale));
         reply.ok();
     }
@@ -612,6 +640,9 @@ impl Filesystem for Service {
         reply: ReplyLock,
     ) {
         let inode = answered!(reply, self.tree.inode(number.0));
+        if inode.volume.is_view() {
+            return reply.locked(start, end, libc::F_UNLCK, 0);
+        }
         match answered!(reply, self.desk.blocker(&inode, &lock(owner, (start, end), kind, pid))) {
             Some(found) => {
                 let kind = if found.lock.exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
@@ -637,6 +668,10 @@ impl Filesystem for Service {
         reply: ReplyEmpty,
     ) {
         let inode = answered!(reply, self.tree.inode(number.0));
+        if inode.volume.is_view() {
+            // Nothing can be stored for it. Where nobody gets an exclusive lock, shared ones need no record.
+            return if kind == libc::F_WRLCK { reply.error(Errno::EROFS) } else { reply.ok() };
+        }
         let range = if is_flock(request, handle.0, owner.0) { (FLOCK_BYTE, FLOCK_BYTE) } else { (start, end) };
         let wanted = lock(owner, range, kind, pid);
         if kind == libc::F_UNLCK {

@@ -7,6 +7,7 @@ use crate::inodes::{Inode, Inodes, Standing};
 use crate::kernel::{Kernel, in_thread};
 use crate::links::{self, Links, Way};
 use crate::revalidate::{Retries, has_moved, retries_lookups};
+use crate::snapshots::{self, Views};
 use crate::volume::{Access, Volume};
 use daos_api::NO_TX;
 use daos_common::ObjectId;
@@ -45,6 +46,8 @@ pub struct Tree {
     pub catalog: Option<Catalog>,
     /// The containers beside the mounted one.
     pub links: Links,
+    /// What is open of their snapshots.
+    pub views: Views,
     /// Who was sent back for a stale name.
     pub retries: Retries,
     /// Its kernel.
@@ -61,6 +64,7 @@ impl Tree {
             inodes: Inodes::default(),
             catalog: None,
             links: Links::new(access),
+            views: Views::default(),
             retries: Retries::default(),
             kernel: Kernel::default(),
         };
@@ -75,6 +79,7 @@ impl Tree {
             inodes: Inodes::default(),
             catalog: Some(catalog),
             links: Links::new(access),
+            views: Views::default(),
             retries: Retries::default(),
             kernel: Kernel::default(),
         }
@@ -92,6 +97,20 @@ impl Tree {
             }
             _ => Errno::err(libc::ESTALE),
         }
+    }
+
+    /// The inode of a number, which is to be changed.
+    ///
+    /// # Errors
+    /// EROFS: it is below `.snap`; as [`Tree::inode`].
+    pub fn inode_to_change(&self, number: u64) -> Result<Arc<Inode>> {
+        let inode = self.inode(number)?;
+        inode.volume.check_changeable().map(|()| inode)
+    }
+
+    /// The inode of a number, if it is a `.snap`.
+    pub fn snapshot_directory(&self, number: u64) -> Option<Arc<Inode>> {
+        self.inodes.get(number).filter(|inode| inode.volume.is_snapshot_directory())
     }
 
     /// The inode of a directory whose entries are wanted.
@@ -129,9 +148,10 @@ impl Tree {
     /// The inode of a directory in which a name is to be made. The lookup before has found out whether it has moved.
     ///
     /// # Errors
-    /// ESTALE: the thread is sent back; ENOENT: another client has removed it; as [`Tree::directory`].
+    /// ESTALE: the thread is sent back; ENOENT: another client has removed it; EROFS; as [`Tree::directory`].
     pub fn directory_to_fill(&self, thread: u32, number: u64) -> Result<Arc<Inode>> {
         let directory = self.directory(number)?;
+        directory.volume.check_changeable()?;
         if !directory.is_container_root() && has_moved(&directory) {
             self.retries.send_back(thread, &directory)?;
         }
@@ -193,7 +213,9 @@ impl Tree {
             let (kernel, (old_parent, old_name)) = (self.kernel.clone(), self.name_of(&moved));
             in_thread(move || kernel.drop_name(old_parent, &old_name));
         }
-        let target = if links::may_be_link(&found.inode) { links::target_of(volume, &node)? } else { None };
+        // A snapshot has a link's own empty directory, and nothing of the other container.
+        let target =
+            if links::may_be_link(&found.inode) && !volume.is_view() { links::target_of(volume, &node)? } else { None };
         let Some(target) = target else { return Ok(self.inodes.remember(volume, node, stat)) };
         let name = location.name;
         self.enter((parent.number, &name), (volume.salt, node.oid), (&target.pool, &target.cont)).or_else(
@@ -216,11 +238,18 @@ impl Tree {
     /// # Errors
     /// What opening it gives.
     pub fn enter(&self, at: (u64, &[u8]), way: Way, (pool, container): (&str, &str)) -> Result<Arc<Inode>> {
-        let volume = self.links.open(way, pool, container)?;
+        self.enter_volume(at, &self.links.open(way, pool, container)?)
+    }
+
+    /// Gives the kernel a reference to the root of an open volume, under a name in a directory.
+    ///
+    /// # Errors
+    /// What looking at the root gives.
+    pub fn enter_volume(&self, at: (u64, &[u8]), volume: &Arc<Volume>) -> Result<Arc<Inode>> {
         *locked(&volume.entered_at) = (at.0, at.1.to_vec());
         // It may have been destroyed, or its handle evicted: then the next try connects anew.
-        let (root, stat) = root_of(&volume).inspect_err(|_| self.inodes.drop_volume(&volume))?;
-        Ok(self.inodes.remember(&volume, root, stat))
+        let (root, stat) = root_of(volume).inspect_err(|_| self.inodes.drop_volume(volume))?;
+        Ok(self.inodes.remember(volume, root, stat))
     }
 
     /// Makes a file, directory, symlink, FIFO, socket or device; `mode` says which. The kernel gets a reference to it.
@@ -247,8 +276,9 @@ impl Tree {
     /// Makes a file without a name. The kernel gets a reference to it.
     ///
     /// # Errors
-    /// ENOSPC.
+    /// ENOSPC, EROFS.
     pub fn make_unnamed(&self, parent: &Inode, mode: u32, owner: Ids) -> Result<Arc<Inode>> {
+        parent.volume.check_changeable()?;
         let (volume, (mode, owner)) = (&parent.volume, inherited(parent, mode, owner));
         let (node, inode) = open::make_unnamed(&volume.dfs, &parent.node, mode, owner)?;
         Ok(self.inodes.remember(volume, node, attr::of_new(&volume.dfs, &inode)))
@@ -257,9 +287,9 @@ impl Tree {
     /// Removes a name: of a directory, or of anything else.
     ///
     /// # Errors
-    /// ENOENT, ENOTEMPTY; ENOTDIR, EISDIR: it is of the other kind.
+    /// ENOENT, ENOTEMPTY, EROFS; ENOTDIR, EISDIR: it is of the other kind.
     pub fn remove(&self, parent: &Inode, name: &[u8], directory: bool) -> Result<()> {
-        check_length(name)?;
+        check_changeable(parent, name)?;
         let volume = &parent.volume;
         let oid = names::remove_if(&volume.dfs, &parent.node, name, false, |inode| {
             self.may_lose_name(volume, inode.oid);
@@ -283,10 +313,10 @@ impl Tree {
     /// Renames, as renameat2(2).
     ///
     /// # Errors
-    /// EEXIST, ENOENT, ENOTEMPTY, EISDIR; EXDEV: to another container; EINVAL: flags that DAOS can't do.
+    /// EEXIST, ENOENT, ENOTEMPTY, EISDIR, EROFS; EXDEV: to another container; EINVAL: flags that DAOS can't do.
     pub fn rename(&self, thread: u32, from: (&Inode, &[u8]), to: (&Inode, &[u8]), flags: RenameFlags) -> Result<()> {
-        check_length(from.1)?;
-        check_length(to.1)?;
+        check_changeable(from.0, from.1)?;
+        check_changeable(to.0, to.1)?;
         let volume = same_volume(from.0, to.0)?;
         let (old, new) = ((&from.0.node, from.1), (&to.0.node, to.1));
         if flags == RenameFlags::RENAME_EXCHANGE {
@@ -378,6 +408,13 @@ fn inherited(parent: &Inode, mode: u32, owner: Ids) -> (u32, Ids) {
         return (mode, owner);
     }
     (if mode & libc::S_IFMT == libc::S_IFDIR { mode | libc::S_ISGID } else { mode }, Ids { gid: above.gid, ..owner })
+}
+
+/// Checks a name that is to be removed, moved or replaced.
+fn check_changeable(parent: &Inode, name: &[u8]) -> Result<()> {
+    check_length(name)?;
+    parent.volume.check_changeable()?;
+    snapshots::check_not_directory(parent, name)
 }
 
 fn check_length(name: &[u8]) -> Result<()> {

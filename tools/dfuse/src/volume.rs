@@ -1,6 +1,9 @@
-//! A container that is open for a mount: the mounted one, or one that a link or a pool's directory leads to.
+//! A container that is open for a mount: the mounted one, or one that a link or a pool's directory leads to; or a view of one
+//! below its `.snap` ([`crate::snapshots`]).
 
 use crate::caching::Caching;
+use crate::snapshot_list::{Shown, SnapshotList};
+use daos_common::ids::EPOCH_MAX;
 use daos_dfs::admin::cont;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::superblock::{Attributes, MODE_BALANCED};
@@ -8,8 +11,9 @@ use daos_dfs::mount::dfs::{Dfs, Moment};
 use daos_dfs::ops::locks::Locks;
 use daos_dfs::ops::space;
 use daos_dfs::ops::space::PoolSpace;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Deref;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
@@ -45,6 +49,9 @@ pub struct Volume {
     pub entered_at: Mutex<(u64, Vec<u8>)>,
     space: Mutex<Option<(PoolSpace, Instant)>>,
     handles: OnceLock<Vec<u8>>,
+    snapshots: SnapshotList,
+    /// Of a view, the volume whose handles it uses. Dropped after the file system.
+    origin: Option<Arc<Volume>>,
 }
 
 /// A mounted file system that disconnects when it is dropped.
@@ -81,18 +88,77 @@ impl Volume {
         };
         let dfs = Connection(Some(Box::new(dfs)));
         let caching = if access.disable_caching { Caching::NONE } else { Caching::of_container(dfs.cont)? };
-        let (pool, id) = (dfs.pool.query(0)?.uuid, Uuid::new_v4().as_u64_pair().0);
-        Ok(Volume {
+        let pool = dfs.pool.query(0)?.uuid;
+        Ok(Volume::new(dfs, caching, pool, salt, None))
+    }
+
+    /// A read-only view of a live volume: its snapshot at an epoch, or for [`EPOCH_MAX`] its `.snap`.
+    ///
+    /// # Errors
+    /// As [`Dfs::mount`].
+    pub fn view(live: &Arc<Volume>, epoch: u64) -> Result<Volume> {
+        let dfs = Dfs::mount(live.dfs.pool, live.dfs.cont, libc::O_RDONLY | MODE_BALANCED as i32, epoch)?;
+        let dfs = Connection(Some(Box::new(dfs)));
+        Ok(Volume::new(dfs, live.caching, live.pool, live.salt_of_view(epoch), Some(live.clone())))
+    }
+
+    fn new(dfs: Connection, caching: Caching, pool: Uuid, salt: u64, origin: Option<Arc<Volume>>) -> Volume {
+        Volume {
             dfs,
             caching,
             locks: Locks::default(),
             pool,
-            id,
+            id: Uuid::new_v4().as_u64_pair().0,
             salt,
             entered_at: Mutex::default(),
             space: Mutex::default(),
             handles: OnceLock::new(),
-        })
+            snapshots: SnapshotList::default(),
+            origin,
+        }
+    }
+
+    /// The salt of its view at an epoch.
+    pub fn salt_of_view(&self, epoch: u64) -> u64 {
+        let mut salt = DefaultHasher::new();
+        (self.salt, epoch).hash(&mut salt);
+        salt.finish()
+    }
+
+    /// Whether it shows a container as it is now.
+    pub fn is_live(&self) -> bool {
+        !self.is_view() && self.dfs.epoch == EPOCH_MAX
+    }
+
+    /// Whether it is `.snap` or a snapshot in that.
+    pub fn is_view(&self) -> bool {
+        self.origin.is_some()
+    }
+
+    /// Whether it is `.snap`. Its only inode is its root, which has the owner and times of the container's.
+    pub fn is_snapshot_directory(&self) -> bool {
+        self.is_view() && self.dfs.epoch == EPOCH_MAX
+    }
+
+    /// The volume that it is a view of, or else itself.
+    pub fn live(self: &Arc<Volume>) -> &Arc<Volume> {
+        self.origin.as_ref().unwrap_or(self)
+    }
+
+    /// Refuses changes in a view. The kernel can't, since the mount as a whole is writable.
+    ///
+    /// # Errors
+    /// EROFS.
+    pub fn check_changeable(&self) -> Result<()> {
+        if self.is_view() { Errno::err(libc::EROFS) } else { Ok(()) }
+    }
+
+    /// The container's snapshots.
+    ///
+    /// # Errors
+    /// As [`SnapshotList::current`].
+    pub fn snapshots(self: &Arc<Volume>) -> Result<Shown> {
+        self.live().snapshots.current(self.dfs.cont)
     }
 
     /// How nodes are opened: for as much as the mount allows, since the kernel checks what each program may do.

@@ -4,7 +4,7 @@ use super::connection::Connection;
 use super::permissions::{self, User};
 use super::unlinked;
 use super::walk::Spot;
-use crate::process;
+use crate::{process, report};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::inode::links;
 use daos_dfs::layout::entry::{Inode, PATH_MAX};
@@ -47,6 +47,11 @@ pub fn make(mut spot: Spot, mode: u32, target: &[u8], device: u32) -> Result<()>
         libc::S_IFBLK | libc::S_IFCHR if !User::effective().is_root() => {
             Err(unless_taken(&mut spot, Errno(libc::EPERM)))
         }
+        // `mkdir -p .snap/NAME` would seem to make a snapshot, and hide those that there are from every mount.
+        libc::S_IFDIR if name == b".snap" && spot.parent().oid == dfs.root.oid => match spot.entry() {
+            Ok(_) => Errno::err(libc::EEXIST),
+            Err(_) => report::refuse(libc::EOPNOTSUPP, "using .snap"),
+        },
         libc::S_IFDIR => names::mkdir(dfs, spot.parent(), &name, mode, 0, owner),
         libc::S_IFREG | libc::S_IFLNK => {
             let flags = libc::O_CREAT | libc::O_EXCL | libc::O_RDWR;

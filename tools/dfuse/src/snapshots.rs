@@ -1,0 +1,127 @@
+//! The snapshot directory: `.snap` in the root of each container, with a read-only tree for each snapshot.
+//!
+//! `.snap` is stored nowhere. It answers a lookup that has found no entry of that name, so a stored one wins and other lookups pay
+//! nothing. It and each snapshot are volumes of their own over the container's handles ([`Volume::view`]): their inodes have numbers
+//! and pages apart from the live ones, and the interception libraries are told the snapshot's epoch.
+//!
+//! A snapshot is identified by its epoch. The kernel may not cache its name, which can be given to another one at any time.
+
+use crate::handles::{Handles, locked};
+use crate::inodes::Inode;
+use crate::rights;
+use crate::tree::Tree;
+use crate::volume::Volume;
+use daos_api::NO_TX;
+use daos_common::ids::EPOCH_MAX;
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::layout::entry;
+use daos_dfs::mount::dfs::Ids;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, Weak};
+
+/// Name of the directory.
+const DIRECTORY: &[u8] = b".snap";
+/// Longest name of a snapshot in bytes.
+const NAME_MAX_BYTES: usize = daos_sys::DAOS_SNAPSHOT_MAX_LEN as usize - 1;
+
+/// The views that the kernel has inodes of, by the id of the live volume and the epoch; [`EPOCH_MAX`] for `.snap` itself.
+#[derive(Default)]
+pub struct Views(Mutex<HashMap<(u64, u64), Weak<Volume>>>);
+
+impl Views {
+    fn open(&self, live: &Arc<Volume>, epoch: u64) -> Result<Arc<Volume>> {
+        let key = (live.id, epoch);
+        if let Some(view) = locked(&self.0).get(&key).and_then(Weak::upgrade) {
+            return Ok(view);
+        }
+        let (opened, mut open) = (Arc::new(Volume::view(live, epoch)?), locked(&self.0));
+        open.retain(|_, view| view.strong_count() > 0);
+        // Another thread may have been quicker.
+        Ok(open.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
+            open.insert(key, Arc::downgrade(&opened));
+            opened
+        }))
+    }
+}
+
+/// Whether a name is the snapshot directory's, unless an entry has it.
+pub fn is_reserved(parent: &Inode, name: &[u8]) -> bool {
+    name == DIRECTORY && parent.is_container_root() && parent.volume.is_live()
+}
+
+/// Refuses to remove, move or replace the snapshot directory.
+///
+/// # Errors
+/// EROFS; what reading the entry gives.
+pub fn check_not_directory(parent: &Inode, name: &[u8]) -> Result<()> {
+    if is_reserved(parent, name) && entry::fetch(&parent.node.directory()?.object, NO_TX, name)?.is_none() {
+        return Errno::err(libc::EROFS);
+    }
+    Ok(())
+}
+
+/// Gives the kernel a reference to the snapshot directory of a container's root.
+///
+/// # Errors
+/// What looking at the root gives.
+pub fn enter_directory(tree: &Tree, root: &Inode) -> Result<Arc<Inode>> {
+    tree.enter_volume((root.number, DIRECTORY), &tree.views.open(&root.volume, EPOCH_MAX)?)
+}
+
+/// Gives the kernel a reference to the root of the snapshot with a name.
+///
+/// # Errors
+/// ENOENT; as [`enter`].
+pub fn lookup(tree: &Tree, directory: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
+    enter(tree, directory, name, epoch_of(directory, name)?)
+}
+
+/// Gives the kernel a reference to the root of the snapshot at an epoch.
+///
+/// # Errors
+/// What mounting it gives.
+pub fn enter(tree: &Tree, directory: &Inode, name: &[u8], epoch: u64) -> Result<Arc<Inode>> {
+    tree.enter_volume((directory.number, name), &tree.views.open(directory.volume.live(), epoch)?)
+}
+
+/// Makes a snapshot, with all that was written through this mount. The kernel gets a reference to its root. This waits for requests
+/// of the kernel.
+///
+/// # Errors
+/// EPERM, EEXIST, ENAMETOOLONG; EILSEQ: the name isn't UTF-8; ENOSPC: the container has as many as it may.
+pub fn create(tree: &Tree, handles: &Handles, (directory, name): (&Inode, &[u8]), caller: Ids) -> Result<Arc<Inode>> {
+    let live = directory.volume.live();
+    if name.len() > NAME_MAX_BYTES {
+        return Errno::err(libc::ENAMETOOLONG);
+    }
+    let text = str::from_utf8(name).map_err(|_| Errno(libc::EILSEQ))?;
+    rights::check_write(live, caller).map_err(|error| refused("make", name, caller, error))?;
+    // The kernel writes dirty pages back before it drops them, and waits for that; syncfs(2) need not wait on FUSE.
+    for inode in handles.written().iter().filter(|inode| inode.volume.dfs.cont_uuid == live.dfs.cont_uuid) {
+        tree.kernel.drop_pages(inode);
+    }
+    let epoch = live.dfs.cont.create_snapshot(Some(text)).map_err(|error| refused("make", name, caller, error))?;
+    enter(tree, directory, name, epoch)
+}
+
+/// Destroys a snapshot.
+///
+/// # Errors
+/// EPERM, ENOENT.
+pub fn destroy(directory: &Inode, name: &[u8], caller: Ids) -> Result<()> {
+    let (live, epoch) = (directory.volume.live(), epoch_of(directory, name)?);
+    let destroyed = rights::check_write(live, caller).and_then(|()| live.dfs.cont.destroy_snapshots(epoch, epoch));
+    destroyed.map_err(|error| refused("destroy", name, caller, error))
+}
+
+fn epoch_of(directory: &Inode, name: &[u8]) -> Result<u64> {
+    let shown = directory.volume.snapshots()?;
+    let found = shown.iter().find(|snapshot| snapshot.name.as_bytes() == name);
+    found.map(|snapshot| snapshot.epoch).ok_or(Errno(libc::ENOENT))
+}
+
+/// Logs the cause, for which the program's errno has no room.
+fn refused(verb: &str, name: &[u8], caller: Ids, error: daos_common::Error) -> Errno {
+    eprintln!("dfuse: user {} can't {verb} the snapshot \"{}\": {error}", caller.uid, name.escape_ascii());
+    error.into()
+}
