@@ -7,16 +7,17 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// (library, file name, soname, folder of the crate that makes it)
-const LIBRARIES: [(&str, &str, Option<&str>, &str); 5] = [
+const LIBRARIES: [(&str, &str, Option<&str>, &str); 6] = [
     ("libdaos", "libdaos.so", Some("libdaos.so.2"), "libdaos"),
     ("libdaos_common", "libdaos_common.so", Some("libdaos_common.so"), "libdaos/common"),
     ("libgurt", "libgurt.so", Some("libgurt.so.4"), "libdaos/gurt"),
     ("libdfs", "libdfs.so", Some("libdfs.so"), "libdfs"),
     ("libduns", "libduns.so", Some("libduns.so"), "libdfs/duns"),
+    ("libds3", "libds3.so", Some("libds3.so"), "libdfs/ds3"),
 ];
 
 /// (library, another that it must need): a program linked with the first alone finds the second's symbols.
-const NEEDS: [(&str, &str); 13] = [
+const NEEDS: [(&str, &str); 16] = [
     ("libdaos_common", "libuuid.so.1"),
     ("libgurt", "libuuid.so.1"),
     ("libdfs", "libuuid.so.1"),
@@ -30,6 +31,9 @@ const NEEDS: [(&str, &str); 13] = [
     ("libduns", "libdfs.so"),
     ("libduns", "libdaos.so.2"),
     ("libduns", "libdaos_common.so"),
+    ("libds3", "libdfs.so"),
+    ("libds3", "libdaos.so.2"),
+    ("libds3", "libuuid.so.1"),
 ];
 
 /// What a library file says about itself.

@@ -79,7 +79,11 @@ pub fn symbols(library: &str) -> BTreeMap<&'static str, Symbol> {
 
 /// How the `int` functions of a library answer.
 pub fn convention(library: &str) -> Convention {
-    if matches!(library, "libdfs" | "libduns") { Convention::Errno } else { Convention::Der }
+    match library {
+        "libdfs" | "libduns" => Convention::Errno,
+        "libds3" => Convention::NegativeErrno,
+        _ => Convention::Der,
+    }
 }
 
 /// The names that the sources under a folder export: functions in `export!` blocks and what follows `no_mangle`.
@@ -351,7 +355,11 @@ fn signature_checks(text: &mut String, library: &str, sources: &Path) {
 
 fn stub_function(text: &mut String, symbol: &Symbol, convention: Convention) {
     let (der_nosys, enosys) = (-1010i32, 38i32);
-    let nosys = if convention == Convention::Der { der_nosys } else { enosys };
+    let nosys = match convention {
+        Convention::Der => der_nosys,
+        Convention::Errno => enosys,
+        Convention::NegativeErrno => -enosys,
+    };
     let (returns, value) = match symbol.c_type {
         "void" => ("", String::new()),
         "int" => ("-> i32", nosys.to_string()),

@@ -1,5 +1,5 @@
-//! The fence of the C ABI: how a crate of ours becomes `libdaos.so`, `libdaos_common.so`, `libgurt.so`, `libdfs.so` or
-//! `libduns.so`.
+//! The fence of the C ABI: how a crate of ours becomes `libdaos.so`, `libdaos_common.so`, `libgurt.so`, `libdfs.so`,
+//! `libduns.so` or `libds3.so`.
 //!
 //! One table, `compat-tests/abi/functions.tsv`, says which library exports which symbol. A cdylib crate implements
 //! some of them through [`export!`]; its build script scans the sources, generates a stub for each of the others, and
@@ -42,9 +42,10 @@
 //! that of the header's prototype (through `daos_sys`), and a panic boundary. Its documentation is the header's.
 //!
 //! # Stubs
-//! A stub answers "not implemented" in the way of its return type: -DER_NOSYS (ENOSYS in libdfs and libduns) for
-//! `int`, NULL for pointers, `false`, 0. Data symbols are defined, zero or "not initialised" (log caches). The weak
-//! aliases (`daos_pool_connect` for `daos_pool_connect2`, ...) have the address of what they stand for.
+//! A stub answers "not implemented" in the way of its return type: -DER_NOSYS (ENOSYS in libdfs and libduns,
+//! -ENOSYS in libds3) for `int`, NULL for pointers, `false`, 0. Data symbols are defined, zero or "not initialised"
+//! (log caches). The weak aliases (`daos_pool_connect` for `daos_pool_connect2`, ...) have the address of what they
+//! stand for.
 //!
 //! What this crate never does: know a type or a function of the API.
 
@@ -60,6 +61,8 @@ pub enum Convention {
     Der,
     /// 0 or a positive errno value: libdfs, libduns.
     Errno,
+    /// 0 or a negative errno value: libds3.
+    NegativeErrno,
 }
 
 /// -DER_MISC.
@@ -78,6 +81,7 @@ impl Failure for i32 {
         match convention {
             Convention::Der => DER_MISC,
             Convention::Errno => EIO,
+            Convention::NegativeErrno => -EIO,
         }
     }
 }
@@ -183,6 +187,7 @@ mod tests {
         std::panic::set_hook(Box::new(|_| {}));
         assert_eq!(guard("f", Convention::Der, || -> i32 { panic!("x") }), -1025);
         assert_eq!(guard("f", Convention::Errno, || -> i32 { panic!("x") }), 5);
+        assert_eq!(guard("f", Convention::NegativeErrno, || -> i32 { panic!("x") }), -5);
         assert!(guard("f", Convention::Der, || -> *mut u8 { panic!("x") }).is_null());
         assert_eq!(guard("f", Convention::Der, || 7), 7);
     }
