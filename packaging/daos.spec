@@ -32,6 +32,13 @@ Recommends:     fuse3
 The libraries libdaos, libdfs and libduns for programs, the agent that each client host needs (daos_agent), the command daos for users, and
 dfuse, which mounts containers.
 
+%package s3
+Summary:        DAOS object storage: S3 gateway
+Requires:       %{name}-client%{?_isa} = %{version}-%{release}
+
+%description s3
+The gateway daos_s3 serves the POSIX containers of a pool as S3 buckets, and their files as objects.
+
 %package admin
 Summary:        DAOS object storage: administration
 Requires:       %{name}%{?_isa} = %{version}-%{release}
@@ -74,6 +81,16 @@ systemd-sysusers daos-client.conf
 
 %postun client
 %systemd_postun daos_agent.service
+
+%post s3
+systemd-sysusers daos-s3.conf
+%systemd_post daos_s3.service
+
+%preun s3
+%systemd_preun daos_s3.service
+
+%postun s3
+%systemd_postun daos_s3.service
 
 %files
 %license LICENSE
@@ -134,6 +151,16 @@ systemd-sysusers daos-client.conf
 %{_mandir}/man8/daos.8*
 %{_mandir}/man8/daos_agent.8*
 %{_mandir}/man8/dfuse.8*
+
+%files s3
+%config(noreplace) %{_sysconfdir}/daos/daos_s3.yml
+%{_bindir}/daos_s3
+%{_prefix}/lib/systemd/system/daos_s3.service
+%{_prefix}/lib/sysusers.d/daos-s3.conf
+%{_datadir}/bash-completion/completions/daos_s3
+%{_datadir}/fish/vendor_completions.d/daos_s3.fish
+%{_datadir}/zsh/vendor-completions/_daos_s3
+%{_mandir}/man8/daos_s3.8*
 
 %files admin
 %config(noreplace) %{_sysconfdir}/daos/daos_control.yml

@@ -17,7 +17,7 @@ rm -f "$root$prefix/bin/daos_bench"
 declare -A completions=([bash]=bash-completion/completions/%s [zsh]=zsh/vendor-completions/_%s [fish]=fish/vendor_completions.d/%s.fish)
 export LD_LIBRARY_PATH=$root$prefix/${LIBDIR:-lib}
 mkdir -p "$share/man/man8"
-for tool in daos dmg daos_server daos_agent dfuse ddb; do
+for tool in daos dmg daos_server daos_agent daos_s3 dfuse ddb; do
     "$root$prefix/bin/$tool" --generate man > "$share/man/man8/$tool.8"
     for shell in "${!completions[@]}"; do
         # shellcheck disable=SC2059 # the pattern is above
@@ -28,7 +28,7 @@ for tool in daos dmg daos_server daos_agent dfuse ddb; do
 done
 
 install -D -m 644 -t "$root$prefix/lib/systemd/system" packaging/systemd/*.service
-for package in daos daos-server daos-client; do
+for package in daos daos-server daos-client daos-s3; do
     install -D -m 644 "packaging/systemd/$package.sysusers" "$root$prefix/lib/sysusers.d/$package.conf"
     [ ! -f "packaging/systemd/$package.tmpfiles" ] ||
         install -D -m 644 "packaging/systemd/$package.tmpfiles" "$root$prefix/lib/tmpfiles.d/$package.conf"

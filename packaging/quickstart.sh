@@ -47,7 +47,7 @@ export checks=
         inside { put($0) }
         function put(line) { if (last) end = end line "\n"; else print line }
         END { print ENVIRON["checks"]; printf "%s", end }' $pages
-    echo "systemd-analyze verify --man=no daos_server.service daos_agent.service"
+    echo "systemd-analyze verify --man=no daos_server.service daos_agent.service daos_s3.service"
     echo "rm -rf /root/packages; apt-get purge -y daos"
 } > "$clean/root/page.sh"
 cat > "$clean/root/etc/systemd/system/page.service" <<'END'

@@ -350,6 +350,12 @@ pub struct DevArgs {
     /// Port of a page that shows the system to a browser; without, there is none.
     #[arg(long)]
     pub web_port: Option<u16>,
+    /// Start an S3 gateway for the pool on 127.0.0.1, with a key for this user.
+    #[arg(long)]
+    pub s3: bool,
+    /// Port of that gateway; without, any free one.
+    #[arg(long, requires = "s3")]
+    pub s3_port: Option<u16>,
     /// Label of the pool that is made ready.
     #[arg(long, default_value = "dev")]
     pub pool: String,

@@ -73,13 +73,18 @@ impl Agent {
     }
 }
 
-fn spawn(command: std::process::Command, program: &Path) -> Result<Child> {
+/// Starts a program that is killed when its handle drops.
+///
+/// # Errors
+/// What the system says.
+pub fn spawn(command: std::process::Command, program: &Path) -> Result<Child> {
     let mut command = Command::from(command);
     command.kill_on_drop(true);
     command.spawn().map_err(|error| Error::from(error).at(format!("starting {}", program.display())))
 }
 
-async fn end(child: &mut Child) {
+/// Ends a process: by SIGTERM, and by SIGKILL if that takes long.
+pub async fn end(child: &mut Child) {
     let Some(pid) = child.id() else { return };
     sys::signal(pid, libc::SIGTERM);
     if tokio::time::timeout(GRACE, child.wait()).await.is_err() {

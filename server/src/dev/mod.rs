@@ -8,6 +8,7 @@
 //! takes what the programs take.
 
 mod children;
+mod gateway;
 mod site;
 
 use crate::base::sys;
@@ -29,6 +30,7 @@ use daos_common::{Der, Error, Result};
 use daos_proto::control::{Component, TransportConfig};
 use daos_proto::drpc::AGENT_SOCKET;
 use daos_proto::mgmt::{PoolCreateReq, PoolProperty, pool_property};
+use gateway::Gateway;
 use site::{Settings, Site};
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, TcpListener as StdListener};
@@ -51,6 +53,8 @@ const PASSED_ON: [&str; 5] = ["RUST_BACKTRACE", "FI_LOG_LEVEL", "DAOS_LIBFABRIC"
 const PORTS: std::ops::Range<u16> = 20_000..31_000;
 /// Starts that are tried while other programs take the ports that were chosen.
 const STARTS_MAX: usize = 3;
+/// Property of the containers of several engines: else the shards of a group would have to be on different hosts.
+const BY_RANK: &str = "rd_lvl:rank";
 /// Lines of a log shown when the start fails.
 const TAIL_LINES: usize = 15;
 
@@ -58,12 +62,15 @@ const TAIL_LINES: usize = 15;
 struct Programs {
     agent: PathBuf,
     daos: PathBuf,
+    /// If one is wanted.
+    gateway: Option<PathBuf>,
 }
 
 impl Programs {
-    fn find() -> Result<Programs> {
+    fn find(args: &DevArgs) -> Result<Programs> {
         find_program(ENGINE)?;
-        Ok(Programs { agent: find_program("daos_agent")?, daos: find_program("daos")? })
+        let gateway = args.s3.then(|| find_program(gateway::PROGRAM)).transpose()?;
+        Ok(Programs { agent: find_program("daos_agent")?, daos: find_program("daos")?, gateway })
     }
 }
 
@@ -96,7 +103,7 @@ pub async fn run(args: DevArgs, debug: bool) -> Result<ExitCode> {
     let begin = Instant::now();
     check(&args)?;
     let mut signals = Signals::new()?;
-    let programs = Programs::find()?;
+    let programs = Programs::find(&args)?;
     sys::adopt_orphans();
     let site = Site::open(&args)?;
     let mut starts = 0;
@@ -202,7 +209,11 @@ async fn live(
             return Err(error);
         }
     };
-    let ready = make_ready(args, programs, &running.server, &mut agent, site, &settings, &environment);
+    let mut gateway = None;
+    let ready = async {
+        make_ready(args, programs, &running.server, &mut agent, site, &settings, &environment).await?;
+        start_gateway(args, programs, site, &settings, &environment).await.map(|started| gateway = started)
+    };
     let outcome = tokio::select! {
         ready = tokio::time::timeout(START_LIMIT, ready) => match ready {
             Ok(ready) => ready.map(|()| None),
@@ -213,10 +224,11 @@ async fn live(
     if outcome.is_ok() {
         chosen.clear();
     }
+    let environment = [gateway.as_ref().map(|it| it.environment.clone()).unwrap_or_default(), environment].concat();
     let outcome = match outcome {
         Ok(None) if args.command.is_empty() => {
             announce(args, site, &settings, &environment, begin.elapsed());
-            foreground(&mut agent, signals).await
+            foreground(&mut agent, gateway.as_mut(), signals).await
         }
         Ok(None) => {
             tracing::info!("ready after {} ms", begin.elapsed().as_millis());
@@ -225,6 +237,9 @@ async fn live(
         Ok(Some(code)) => Ok(code),
         Err(error) => Err(error),
     };
+    if let Some(gateway) = gateway {
+        gateway.stop().await;
+    }
     agent.stop().await;
     stop(running, site).await;
     outcome
@@ -436,13 +451,29 @@ async fn make_ready(
     }
     let mut create = vec!["container", "create", &args.pool, &args.cont, "--type", "POSIX"];
     if settings.more_engines > 0 {
-        // Else the shards of a group would have to be on different hosts.
-        create.extend(["--properties", "rd_lvl:rank"]);
+        create.extend(["--properties", BY_RANK]);
     }
     match run_tool(&programs.daos, &create, environment).await {
         Err(error) if error.code() != Der::EXIST => Err(error),
         _ => Ok(()),
     }
+}
+
+async fn start_gateway(
+    args: &DevArgs,
+    programs: &Programs,
+    site: &Site,
+    settings: &Settings,
+    environment: &Environment,
+) -> Result<Option<Gateway>> {
+    let Some(program) = &programs.gateway else { return Ok(None) };
+    let wanted = gateway::Wanted {
+        pool: &args.pool,
+        port: args.s3_port.unwrap_or(0),
+        container_properties: if settings.more_engines > 0 { BY_RANK } else { "" },
+        user: &user_name().unwrap_or_else(|| "nobody".to_string()),
+    };
+    Gateway::start(program, wanted, site, environment).await.map(Some)
 }
 
 async fn joined(engine: &Instance) -> Result<()> {
@@ -568,8 +599,9 @@ fn announce(args: &DevArgs, site: &Site, settings: &Settings, environment: &Envi
     let _ = std::io::stdout().write_all(text.as_bytes()).and_then(|()| std::io::stdout().flush());
 }
 
-async fn foreground(agent: &mut Agent, signals: &mut Signals) -> Result<ExitCode> {
+async fn foreground(agent: &mut Agent, gateway: Option<&mut Gateway>, signals: &mut Signals) -> Result<ExitCode> {
     tokio::select! {
+        Some(status) = async { Some(gateway?.ended().await) } => Err(Der::NO_SERVICE.err(format!("daos_s3 ended: {status}"))),
         _ = signals.next() => Ok(ExitCode::SUCCESS),
         status = agent.ended() => Err(Der::AGENT_COMM.err(format!("daos_agent ended: {status}"))),
     }
@@ -601,7 +633,7 @@ fn signal_code(number: i32) -> ExitCode {
 /// The error with the ends of the logs, which are about to vanish.
 fn with_logs(error: Error, site: &Site) -> Error {
     let mut text = error.message().to_string();
-    for name in ["server.log", "engine.log", "agent.log"] {
+    for name in ["server.log", "engine.log", "agent.log", "s3.log"] {
         let content = std::fs::read(site.log(name)).unwrap_or_default();
         let content = String::from_utf8_lossy(&content);
         let lines: Vec<&str> = content.lines().collect();

@@ -1,0 +1,14 @@
+//! The S3 operations, behind s3s, which parses requests, checks signatures and writes answers.
+
+mod buckets;
+pub mod checksums;
+mod completion;
+pub mod gateway;
+pub mod guard;
+mod headers;
+mod list;
+mod multipart;
+mod read;
+pub mod service;
+mod transfer;
+mod write;

@@ -1,0 +1,77 @@
+//! Users of this machine, with the names and groups that the agent would vouch for.
+
+use super::locked;
+use daos_common::{Der, Error, Result, acl};
+use daos_dfs::layout::entry::Inode;
+use daos_dfs::mount::dfs::Ids;
+use daos_proto::users;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+/// How long the user database is believed.
+const CACHED_FOR: Duration = Duration::from_secs(10);
+
+/// Who a request is from.
+#[derive(Debug)]
+pub struct User {
+    /// Login name.
+    pub name: String,
+    /// Owner and group of new files.
+    pub ids: Ids,
+    /// As ACLs name it; the primary group is the first.
+    pub principal: acl::User,
+    gids: Vec<u32>,
+}
+
+impl User {
+    /// Asks the user database, which may block.
+    ///
+    /// # Errors
+    /// `NONEXIST`: the user or one of its groups has no name; `IO`: the database can't answer.
+    pub fn find(name: &str) -> Result<User> {
+        let failed = |error: std::io::Error| Error::from(error).at("user database");
+        let found = nix::unistd::User::from_name(name).map_err(|errno| failed(errno.into()))?;
+        let found = found.ok_or_else(|| Der::NONEXIST.err(format!("this machine has no user {name:?}")))?;
+        let ids = Ids { uid: found.uid.as_raw(), gid: found.gid.as_raw() };
+        let mut gids = users::group_ids(&found.name, ids.gid).map_err(failed)?;
+        gids.sort_by_key(|gid| *gid != ids.gid);
+        // Left out, a group with fewer rights than EVERYONE@ would give the user more.
+        let principal = |gid: &u32| match users::group_name(*gid).map_err(failed)? {
+            Some(group) => Ok(format!("{group}@")),
+            None => Err(Der::NONEXIST.err(format!("group id {gid} of user {name:?} has no name: add the group"))),
+        };
+        let groups = gids.iter().map(principal).collect::<Result<_>>()?;
+        Ok(User { principal: acl::User { name: format!("{}@", found.name), groups }, name: found.name, ids, gids })
+    }
+
+    /// Whether a mount would grant `R_OK` or `X_OK` on an inode.
+    pub fn may(&self, access: i32, inode: &Inode) -> bool {
+        let shift = match () {
+            _ if self.ids.uid == 0 => return true,
+            _ if self.ids.uid == inode.uid => 6,
+            _ if self.gids.contains(&inode.gid) => 3,
+            _ => 0,
+        };
+        (inode.mode >> shift) & access as u32 == access as u32
+    }
+}
+
+/// The users that were asked for lately: at most one for each access key.
+#[derive(Default)]
+pub struct Users(Mutex<HashMap<String, (Instant, Arc<User>)>>);
+
+impl Users {
+    /// As [`User::find`], with a cache.
+    ///
+    /// # Errors
+    /// As [`User::find`].
+    pub fn get(&self, name: &str) -> Result<Arc<User>> {
+        if let Some((_, user)) = locked(&self.0).get(name).filter(|(asked, _)| asked.elapsed() < CACHED_FOR) {
+            return Ok(user.clone());
+        }
+        let user = Arc::new(User::find(name)?);
+        locked(&self.0).insert(name.to_owned(), (Instant::now(), user.clone()));
+        Ok(user)
+    }
+}
