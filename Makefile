@@ -146,6 +146,7 @@ consumers: stage
 	compat-tests/consumers/dfuse.sh $(STAGE)
 	compat-tests/consumers/pydaos.sh $(STAGE)
 	compat-tests/consumers/go.sh $(STAGE)
+	compat-tests/consumers/s3.sh $(STAGE)
 
 consumers-long: stage
 	compat-tests/consumers/romio.sh $(STAGE)

@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# s3.sh STAGE [PYTEST-ARGUMENT...]: boto3 and rclone against daos_s3 on a throw-away system, on loopback: the tests in s3/.
+set -euo pipefail
+stage=$(realpath "$1")
+shift
+here=$(realpath "$(dirname "$0")")
+"$here/../../scripts/install.sh" rclone openssl fuse3 python3-venv
+venv=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/s3-python
+packages=(boto3==1.43.11 pytest)
+if [ "$(cat "$venv/.packages" 2>/dev/null)" != "${packages[*]}" ]; then
+    python3 -m venv "$venv"
+    "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile "${packages[@]}"
+    echo "${packages[*]}" >"$venv/.packages"
+fi
+if [ ! -e /dev/fuse ]; then
+    "$here/../../scripts/cannot-run.sh" "S3 beside a mount" "this machine has no /dev/fuse"
+    set -- --ignore test_mount.py "$@"
+fi
+
+# The clients get their endpoint and keys from `daos_server dev`, and nothing of the caller's.
+unset "${!AWS_@}" "${!RCLONE_@}" http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY
+export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
+cd "$here/s3"
+PATH=$stage/bin:$PATH PYTHONPYCACHEPREFIX=$venv/cache timeout 600 "$stage/bin/daos_server" dev --s3 --data-size 0 -- \
+    "$venv/bin/python" -m pytest -q -rsfE -p no:cacheprovider -o faulthandler_timeout=120 --durations=3 "$@"
