@@ -272,6 +272,10 @@ enum daos_cont_props {
 	DAOS_PROP_CO_MAX = 0x101b,
 };
 
+/* Container properties that upstream lacks. A query for all properties leaves them out. */
+#define DAOS_PROP_CO_QUOTA_BYTES	0x1f01	/**< most bytes, with all replicas and snapshots; 0: no limit */
+#define DAOS_PROP_CO_QUOTA_OBJECTS	0x1f02	/**< most objects, or files of a POSIX container; 0: no limit */
+
 /** DAOS_PROP_CO_LAYOUT_. */
 typedef uint16_t daos_cont_layout_t;
 

@@ -43,6 +43,10 @@ daos_tx_presume(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, cons
 int
 daos_tx_found(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, uint8_t *bytes, size_t len);
 
+/** A container's quota (0: none) and, if it has one, its usage. Each is two numbers: bytes and objects. */
+int
+daos_cont_usage(daos_handle_t coh, uint64_t *used, uint64_t *limit, daos_event_t *ev);
+
 /** Wraps the data key of an encrypted container with the agent's newest master key. */
 int
 daos_cont_rekey(daos_handle_t coh, daos_event_t *ev);

@@ -31,6 +31,15 @@ pub struct ContInfo {
     pub modify_time: u64,
 }
 
+/// A container's quota of bytes or of objects.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Quota {
+    /// What it has; this may be somewhat above the limit.
+    pub used: u64,
+    /// What it may have.
+    pub limit: u64,
+}
+
 impl ContRef {
     /// A handle from C. A stale one gives `NO_HDL` in the calls.
     pub fn from_raw(handle: sys::daos_handle_t) -> ContRef {
@@ -68,6 +77,27 @@ impl ContRef {
     pub fn set_props(self, props: &mut PropList) -> Result<()> {
         // SAFETY: `props` is live.
         check(unsafe { sys::daos_cont_set_prop(self.0, props.raw(), ptr::null_mut()) }, "daos_cont_set_prop")
+    }
+
+    /// Wraps its data key with the agent's newest master key.
+    ///
+    /// # Errors
+    /// `INVAL`: it isn't encrypted; `NO_PERM`: the handle, or the agent lacks the old key.
+    pub fn rekey(self) -> Result<()> {
+        // SAFETY: a plain call.
+        check(unsafe { sys::daos_cont_rekey(self.0, ptr::null_mut()) }, "daos_cont_rekey")
+    }
+
+    /// Its quotas of bytes and of objects. Unless it has none, all engines of the pool are asked.
+    ///
+    /// # Errors
+    /// `NO_HDL`, `NO_PERM`.
+    pub fn quotas(self) -> Result<[Option<Quota>; 2]> {
+        let (mut used, mut limit) = ([0; 2], [0; 2]);
+        // SAFETY: each has room for two numbers.
+        let rc = unsafe { sys::daos_cont_usage(self.0, used.as_mut_ptr(), limit.as_mut_ptr(), ptr::null_mut()) };
+        check(rc, "daos_cont_usage")?;
+        Ok([0, 1].map(|kind| (limit[kind] != 0).then_some(Quota { used: used[kind], limit: limit[kind] })))
     }
 
     /// The handle as bytes that [`Container::from_global`] takes in another process.

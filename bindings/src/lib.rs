@@ -34,7 +34,7 @@ mod values;
 pub use acl::ContAccess;
 pub use array::{Array, ArrayStat};
 pub use backup::{ReceiveOptions, Selection, SnapshotName, StreamInfo, StreamProgress};
-pub use container::{ContInfo, ContRef, Container};
+pub use container::{ContInfo, ContRef, Container, Quota};
 pub use daos_common::Keys;
 pub use daos_common::{Der, Error, ObjectId, Result};
 pub use daos_sys as sys;

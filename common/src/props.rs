@@ -99,6 +99,8 @@ pub mod co {
     pub const EXTENSIONS: u32 = 0x1f00;
     /// See [`crate::data_format`].
     pub const DATA_FORMAT: u32 = 0x1f00;
+    pub const QUOTA_BYTES: u32 = 0x1f01;
+    pub const QUOTA_OBJECTS: u32 = 0x1f02;
 }
 
 /// Value of `compression` that upstream lacks.
@@ -337,6 +339,8 @@ pub const CONTAINER: &[Info] = &[
     info(co::OBJ_VERSION, "obj_version", "Object Version", Kind::Number(0, U32), Num(2), Never),
     info(co::PERF_DOMAIN, "perf_domain", "Performance domain level", Kind::Choice(PERF_DOMAINS), Num(255), AtCreate),
     info(co::DATA_FORMAT, "data_format", "Data Format", Kind::Label, Str("0"), ByApi),
+    info(co::QUOTA_BYTES, "quota_bytes", "Quota of Bytes (0: none)", Kind::Size(1, u64::MAX, 1), Num(0), Always).json(),
+    info(co::QUOTA_OBJECTS, "quota_objects", "Quota of Objects (0: none)", Kind::Number(0, u64::MAX), Num(0), Always).json(),
 ];
 
 /// The table a number belongs to, and its entry there.

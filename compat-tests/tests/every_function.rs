@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const LIBRARIES: [&str; 5] = ["libdaos", "libdaos_common", "libgurt", "libdfs", "libduns"];
+const LIBRARIES: [&str; 6] = ["libdaos", "libdaos_common", "libgurt", "libdfs", "libduns", "libds3"];
 
 fn tree() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")

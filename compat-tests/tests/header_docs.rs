@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Libraries whose functions are checked.
-const LIBRARIES: [&str; 5] = ["libdaos", "libdaos_common", "libgurt", "libdfs", "libduns"];
+const LIBRARIES: [&str; 6] = ["libdaos", "libdaos_common", "libgurt", "libdfs", "libduns", "libds3"];
 
 /// A function as a header declares it.
 struct Declared {

@@ -14,6 +14,7 @@ use daos_wire::mgmt::*;
 use daos_wire::object::*;
 use daos_wire::pipeline::*;
 use daos_wire::pool::*;
+use daos_wire::quota::{ClaimReply, ClaimRequest, TargetUsage, TargetUsageRequest};
 use daos_wire::rebuild::*;
 use daos_wire::stream::{Frame, Reader, Token};
 use daos_wire::tx::*;
@@ -56,7 +57,7 @@ const MESSAGES: &[fn(&[u8])] = messages![
     ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
     TxStageRequest, TxCommitReply, TxDeltaRequest, TxOldDataRequest, RebuildOfferRequest, RebuildGatherRequest, Gathered,
     TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart, TxValidateRequest, ContChangeAclRequest,
-    ContDiffRequest, ContDiffReply, ObjDiffRequest, ObjDiffReply,
+    ContDiffRequest, ContDiffReply, ObjDiffRequest, ObjDiffReply, ClaimRequest, ClaimReply, TargetUsageRequest, TargetUsage,
 ];
 
 /// Behind those, so that the kept inputs stay what they are.

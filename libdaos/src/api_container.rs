@@ -260,6 +260,21 @@ daos_export::export! { Der;
         })
     }
 
+    fn daos_cont_usage(coh: daos_handle_t, used: *mut u64, limit: *mut u64, ev: *mut daos_event_t) -> c_int {
+        // SAFETY: the contract of `c`.
+        unsafe { Call::on(ev) }.run_boxed(|| {
+            let container = CONTAINERS.get(coh.cookie)?;
+            // SAFETY: the contract of `c`; each has two numbers.
+            let (used, limit) = unsafe { (Out::required(used.cast(), "used")?, Out::required(limit.cast(), "limit")?) };
+            Ok(move |context| async move {
+                let usage = container.usage(&context).await?;
+                used.set(usage.used);
+                limit.set(usage.limit);
+                Ok(())
+            })
+        })
+    }
+
     fn daos_cont_rekey(coh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
         unsafe { Call::on(ev) }.run_boxed(|| {

@@ -20,6 +20,7 @@ use daos_wire::pool::{
     ContQueryRequest, ContSetPropRequest, ContSnapCreateRequest, ContSnapDestroyReply, ContSnapDestroyRequest,
     ContSnapListReply, ContSnapReply, SnapshotEntry,
 };
+use daos_wire::quota::UsageReply;
 use daos_wire::tx::TxTarget;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -224,6 +225,18 @@ impl Container {
     pub async fn query(&self, context: &Rc<Context>) -> Result<ContQueryReply> {
         let body = ContQueryRequest { pool: self.pool.uuid, cont_handle: self.handle };
         self.pool.call(context, Opcode::ContQuery, &body).await
+    }
+
+    /// Asks for its quota, and for its usage if it has one.
+    ///
+    /// # Errors
+    /// `NO_PERM`: it may not be read; as [`Container::query`].
+    pub async fn usage(&self, context: &Rc<Context>) -> Result<UsageReply> {
+        match self.pool.call(context, Opcode::ContUsage, &self.handle_request()).await {
+            // A service of an older version has no quotas.
+            Err(error) if error.code() == Der::UNREG => Ok(UsageReply::default()),
+            outcome => outcome,
+        }
     }
 
     /// Changes properties.

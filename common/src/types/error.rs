@@ -215,6 +215,9 @@ pub fn shortened(text: &str) -> Cow<'_, str> {
     format!("{} [...] {}", &text[..head], &text[tail..]).into()
 }
 
+/// What the message of `NOSPACE` has when a container's quota is the cause. Upstream has no code for that.
+pub const QUOTA_EXCEEDED: &str = "quota exceeded";
+
 /// A failure: its DER_ code and a message for people.
 ///
 /// It is one pointer, so that results of the data path are returned in registers.
@@ -251,6 +254,16 @@ impl Error {
     /// The message without the code.
     pub fn message(&self) -> &str {
         &self.0.message
+    }
+
+    /// The errno value that stands for it: that of its code, but `EDQUOT` for an exceeded quota.
+    pub fn errno(&self) -> i32 {
+        const EDQUOT: i32 = 122;
+        if self.code() == Der::NOSPACE && self.message().contains(QUOTA_EXCEEDED) {
+            EDQUOT
+        } else {
+            self.code().errno()
+        }
     }
 
     /// The error with "`place`: " in front of its message, unless that stands there already.

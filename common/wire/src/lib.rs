@@ -17,6 +17,7 @@ pub mod mgmt;
 pub mod object;
 pub mod pipeline;
 pub mod pool;
+pub mod quota;
 pub mod rebuild;
 mod rights;
 pub mod stream;
@@ -105,6 +106,9 @@ opcodes! {
     ContSnapWait = 57, "[`history::ContSnapWaitRequest`] → [`history::ContSnapWaitReply`].";
     PoolFilterCont = 58, "[`pool::PoolFilterContRequest`] → [`pool::PoolFilterContReply`].";
     PoolStopService = 59, "[`pool::PoolHandleRequest`] → ().";
+    ContUsage = 100, "[`pool::ContHandleRequest`] → [`quota::UsageReply`]. Since version 21, as the next two.";
+    ContQuotaClaim = 101, "Engine to pool service: [`quota::ClaimRequest`] → [`quota::ClaimReply`].";
+    ContTargetUsage = 102, "Pool service to engines, context 0: [`quota::TargetUsageRequest`] → a list of [`quota::TargetUsage`].";
 
     ObjUpdate = 60, "Context of the target: [`object::ObjUpdateRequest`] → [`object::ObjUpdateReply`].";
     ObjFetch = 61, "Context of the target: [`object::ObjFetchRequest`] → [`object::ObjFetchReply`].";

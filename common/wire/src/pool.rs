@@ -259,6 +259,8 @@ pub struct HandleCheckReply {
     pub scheme: Option<Scheme>,
     /// Whether data is verified before it is stored.
     pub verify_updates: bool,
+    /// The container's quota. Since version 21.
+    pub quota: super::quota::Quota,
 }
 
 /// Tells a rank which ones have the replicas of a pool's service.

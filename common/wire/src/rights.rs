@@ -25,7 +25,7 @@ impl Opcode {
             PoolDisconnect | PoolQuery | PoolAttr | PoolListCont | PoolTargetQuery | PoolMapFetch | PoolFilterCont
             | PoolStopService => Right::Handle,
             ContChangeAcl | ContCreate | ContDestroy | ContOpen | ContClose | ContQuery | ContSetProp | ContAttr
-            | ContAllocOids => Right::Handle,
+            | ContAllocOids | ContUsage => Right::Handle,
             ContSnapCreate | ContSnapDestroy | ContSnapList | ContSnapOit | ContSnapWait | ContAggregate
             | ContRollback => Right::Handle,
             ObjUpdate | ObjFetch | ObjPunch | ObjList | ObjQueryKey | ObjKeyAnchor | ObjVerify | ObjPipeline => {
@@ -37,7 +37,9 @@ impl Opcode {
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
             | PoolReplicas => Right::Engine,
             PoolMapPush | PoolTargetMap | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
-            ContTargetDestroy | ContHistoryFetch | ContTargetHistory => Right::Engine,
+            ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage => {
+                Right::Engine
+            }
             RebuildScan | RebuildPull | RebuildResends | RebuildCells | RebuildOffer | RebuildGather => Right::Engine,
             TxPrepare | TxPrepareDelta | TxOldData | TxDecide | TxCommitted | TxStatus | TxKept => Right::Engine,
         }

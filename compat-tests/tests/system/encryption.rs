@@ -2,44 +2,29 @@
 
 mod capture;
 
-use crate::dfuse::{Mount, there_is_fuse, wait_until};
+use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::{System, cannot_run, compile, text, tree};
 use capture::Capture;
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 
-/// A system with an agent that has master keys in a file.
+/// A system whose agent has the master key `first`.
 pub struct Site {
-    agent: Child,
     pub system: System,
 }
 
 impl Site {
-    pub fn of(mut system: System) -> Site {
-        let (directory, keys) = (system.dir().join("keyed"), system.dir().join("keys"));
-        std::fs::create_dir(&directory).expect("made");
-        let own = std::fs::read_to_string(system.dir().join("daos_agent.yml")).expect("the agent's configuration");
-        let is_replaced =
-            |line: &&str| ["runtime_dir", "log_file", "encryption"].iter().any(|key| line.starts_with(key));
-        let kept: Vec<&str> = own.lines().filter(|line| !is_replaced(line)).collect();
-        let config = format!("{}\nruntime_dir: {directory:?}\nencryption_key_file: {keys:?}\n", kept.join("\n"));
-        std::fs::write(directory.join("agent.yml"), config).expect("written");
-        let mut agent = system.command("daos_agent");
-        let agent = agent.arg("-o").arg(directory.join("agent.yml")).arg("start").stdout(Stdio::null()).spawn();
-        system.environment.insert("DAOS_AGENT_DRPC_DIR".to_owned(), directory.display().to_string());
-        let site = Site { agent: agent.expect("the agent runs"), system };
+    pub fn of(system: System) -> Site {
+        let site = Site { system };
         site.set_keys(&[("first", 1)]);
-        wait_until("the agent listens", || {
-            daos_proto::drpc::Client::connect(&directory.join("daos_agent.sock")).is_ok()
-        });
         site
     }
 
     pub fn set_keys(&self, keys: &[(&str, u8)]) {
         let (path, line) =
-            (self.system.dir().join("keys"), |(name, digit): &(&str, u8)| format!("{name} {digit:064x}\n"));
+            (self.system.dir().join("master_keys"), |(name, digit): &(&str, u8)| format!("{name} {digit:064x}\n"));
         std::fs::write(&path, keys.iter().map(line).collect::<String>()).expect("written");
         std::fs::set_permissions(path, PermissionsExt::from_mode(0o600)).expect("set");
     }
@@ -62,22 +47,15 @@ impl Site {
         self.said(&format!("daos container create dev {label} --type POSIX --properties {properties}"));
     }
 
-    fn compile(&self, source: &str) -> PathBuf {
+    pub fn compile(&self, source: &str) -> PathBuf {
         compile(&tree().join(source), &["daos", "dfs", "daos_common", "gurt", "uuid", "pthread"], self.system.dir())
     }
 
-    fn run(&self, program: impl AsRef<Path>, container: &str, arguments: &[&str]) {
+    pub fn run(&self, program: impl AsRef<Path>, container: &str, arguments: &[&str]) {
         let program = program.as_ref();
         let output =
             self.system.command(program).args(arguments).env("DAOS_CONT", container).output().expect("it runs");
         succeeded(&format!("{} {arguments:?} in {container}", program.display()), &output);
-    }
-}
-
-impl Drop for Site {
-    fn drop(&mut self) {
-        let _ = self.agent.kill();
-        let _ = self.agent.wait();
     }
 }
 
@@ -179,8 +157,37 @@ fn wrong_keys_and_changed_bits_give_errors() {
     site.said("daos container clone -s /dev/secret -d /dev/copy");
     assert!(site.said("daos container query dev copy").contains("aes-gcm256, master key second"));
 
+    site.said("daos filesystem copy -s daos://dev/secret -d out --preserve-props props");
+    site.said("daos filesystem copy -s out -d daos://dev/restored --preserve-props props");
+    assert!(site.said("daos container query dev restored").contains("aes-gcm256"));
+
     assert!(site.refusal("daos container create dev xts --properties encryption:aes-xts256").contains("aes-gcm256"));
     site.set_keys(&[]);
     assert!(site.refusal("daos container create dev none --properties encryption:aes-gcm256").contains("has no key"));
     site.said("daos container destroy dev secret");
+}
+
+/// Aim: an encrypted container is sent and received without any key, whole and as a difference, and its stream has no clear text.
+#[test]
+fn backups_need_no_key() {
+    let site = Site::of(System::start_in_memory(&[]));
+    site.create("secret", "encryption:aes-gcm256,compression:lz4");
+    let write = |count: u32, snapshot: &str| {
+        site.said(&format!("mkdir -p tree; seq -f Marker%g {count} > tree/{snapshot}; daos filesystem copy -s tree -d daos://dev/secret"));
+        site.said(&format!("daos container set-attr dev secret a:Marker{count}; daos container create-snap dev secret --snap {snapshot}"));
+    };
+    write(30_000, "one");
+    write(7, "two");
+    site.set_keys(&[]);
+    site.said("daos container send dev secret --snap one -o whole; daos container receive dev copy -i whole");
+    site.said("daos container send dev secret --snap two --from-snap one -o difference");
+    site.said("daos container receive dev copy -i difference");
+    assert_eq!(site.said("cat whole difference | grep -ac Marker || true"), "0\n");
+    assert!(
+        site.refusal("daos container receive dev other -i whole --properties encryption:off")
+            .contains("encryption and compression")
+    );
+    site.set_keys(&[("first", 1)]);
+    site.said("daos filesystem copy -s daos://dev/copy/tree -d back; diff -r tree back");
+    assert!(site.said("daos container get-attr dev copy a").contains("Marker7"));
 }

@@ -78,6 +78,8 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("MGMT_LED_MANAGE", "DER_NONEXIST", r#""storage", "led""#),
     ("MGMT_POOL_REBUILD_STOP", "DER_NONEXIST", r#"rebuild("stop")"#),
     ("MGMT_SETUP_CLIENT_TELEM", "DER_UNINIT", ""),
+    ("SEC_AGENT_UNWRAP_KEY", "DER_INVAL", "container rekey"),
+    ("SEC_AGENT_WRAP_KEY", "DER_INVAL", "container rekey"),
     ("SEC_VALIDATE_CREDS", "DER_INVAL", "Pool::connect"),
     ("SRV_CLUSTER_EVENT", "DER_INVAL", "SWIM found rank 1 dead"),
     ("SRV_NOTIFY_READY", "DER_MISC", "System::start"),

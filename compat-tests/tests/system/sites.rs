@@ -61,8 +61,8 @@ fn output_and_refusals() {
     assert!(refusal(&system, "dmg pool create other --size 0,2G").contains("0,2G"));
     let low = refusal(&system, "daos cont create dev low --type POSIX --properties rd_fac:1");
     assert!(low.contains("domain") && !low.contains("disk"), "{low}");
-    let warned = said(&system, "daos cont create dev small --properties compression:lz4 2>&1");
-    assert_eq!(warned.matches("compression has no effect").count(), 1, "{warned}");
+    let warned = said(&system, "daos cont create dev small --properties dedup:hash 2>&1");
+    assert_eq!(warned.matches("dedup has no effect").count(), 1, "{warned}");
 }
 
 /// Aim: files of `--preserve-props` are read that libhdf5 has written in upstream's form, and release acb0200 as JSON; ours are HDF5,

@@ -157,6 +157,14 @@ impl ContService {
         let props = state.conts.get(&found.cont).map_or(&[][..], |cont| &cont.props);
         let verify_updates = daos_common::props::number(props, co::CSUM_SERVER_VERIFY) != 0;
         let (cont, scheme, map_version) = (found.cont, Scheme::of_container(props), self.db.map_version());
-        Ok(HandleCheckReply { cont, flags, map_version, history, scheme, verify_updates })
+        Ok(HandleCheckReply {
+            cont,
+            flags,
+            map_version,
+            history,
+            scheme,
+            verify_updates,
+            quota: self.quota(cluster, cont)?,
+        })
     }
 }

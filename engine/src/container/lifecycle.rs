@@ -1,6 +1,7 @@
 //! Containers: create, destroy, properties, object numbers.
 
 use super::handles::visible;
+use super::quota;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::db::user_of;
@@ -131,6 +132,7 @@ impl ContService {
         changes.extend(open.iter().map(|handle| Change::ContHandle(*handle, None)));
         changes.extend(self.attr_names(uuid).into_iter().map(|name| Change::ContAttr(uuid, name, None)));
         self.db.change(changes)?;
+        self.ledgers.borrow_mut().remove(&uuid);
         self.db.settled().await?;
         self.db.revoke(cluster, open).await;
         if !self.try_finish_destroy(cluster, uuid).await {
@@ -231,12 +233,20 @@ impl ContService {
         }
         props::check_rekey(&cont.props, &request.props)?;
         self.check_label_free(props::label(&request.props, co::LABEL), Some(handle.cont))?;
-        let status = Status::of(&cont);
+        let (status, limit) = (Status::of(&cont), quota::limit_of(&cont.props));
         daos_common::props::merge(&mut cont.props, &request.props);
+        if quota::is_raised(limit, quota::limit_of(&cont.props)) && !self.db.handle(handle.pool_handle)?.delete_cont {
+            let text = "raising or lifting a quota takes a pool handle for writing, and the right d in the pool's ACL";
+            return Err(Der::NO_PERM.err(text));
+        }
         cont.modify_time = cluster.node.clock.now();
         match daos_common::props::get(&request.props, co::STATUS) {
-            Some(_) => self.pool_map.set_status(cluster, (handle.cont, cont), status).await,
-            None => self.db.change(vec![Change::Cont(handle.cont, Some(cont))]),
+            Some(_) => self.pool_map.set_status(cluster, (handle.cont, cont), status).await?,
+            None => self.db.change(vec![Change::Cont(handle.cont, Some(cont))])?,
+        }
+        match request.props.iter().any(|prop| matches!(prop.number, co::QUOTA_BYTES | co::QUOTA_OBJECTS)) {
+            true => self.push_quota(cluster, handle.cont).await,
+            false => Ok(()),
         }
     }
 

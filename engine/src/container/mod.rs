@@ -1,8 +1,9 @@
-//! The container service: lifecycle, handles, snapshots and rollback.
+//! The container service: lifecycle, handles, quotas, snapshots and rollback.
 
 pub(crate) mod filter;
 pub(crate) mod handles;
 pub(crate) mod lifecycle;
+pub(crate) mod quota;
 pub(crate) mod rollback;
 pub(crate) mod snapshot;
 pub mod state;

@@ -9,6 +9,7 @@ use daos_datapath::xstream::state::Target;
 use daos_fabric::RemoteWaker;
 use daos_wire::history::ContHistory;
 use daos_wire::pool::{HandleCheckReply, ScrubReply};
+use daos_wire::quota::{ClaimReply, ClaimRequest};
 use daos_wire::rebuild::{RebuildPlanReply, TargetRebuild, TargetRebuiltRequest};
 use std::rc::Rc;
 use uuid::Uuid;
@@ -48,6 +49,10 @@ impl ServiceLink for Link {
 
     fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Answer<'_, ContHistory> {
         self.ask(move |service| async move { service.shards.fetch_history(pool, cont).await })
+    }
+
+    fn claim_quota(&self, claim: ClaimRequest) -> Answer<'_, ClaimReply> {
+        self.ask(move |service| async move { service.shards.claim_quota(claim).await })
     }
 
     fn pool_map(&self, pool: Uuid, version: u32) -> Answer<'_, (Rank, Published)> {

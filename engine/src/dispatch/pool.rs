@@ -80,6 +80,8 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
         Opcode::ContHistoryFetch => {
             encode(containers.history(cluster, decode::<wire::history::ContHistoryRequest>(body)?.cont))
         }
+        Opcode::ContUsage => encode(containers.usage(cluster, cont_handle()?).await),
+        Opcode::ContQuotaClaim => encode(containers.claim_quota(cluster, decode(body)?).await),
         Opcode::ContAggregate => encode(containers.aggregate(cluster, decode(body)?).await),
         Opcode::ContRollback => encode(containers.rollback(cluster, decode(body)?).await),
         other => Err(Der::BAD_TARGET.err(format!("{other:?} is served by targets, not by context 0"))),

@@ -83,6 +83,7 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
             Opcode::PoolTargetQuery => encode(service.shards.target_space(wire::decode(&body)?).await),
             Opcode::PoolHandleRevoke => encode(service.shards.handle_revoke(wire::decode(&body)?).await),
             Opcode::ContTargetHistory => encode(service.shards.cont_history(wire::decode(&body)?).await),
+            Opcode::ContTargetUsage => encode(service.shards.cont_usage(wire::decode(&body)?).await),
             Opcode::PoolReplicas => encode(service.learn_replicas(wire::decode(&body)?).await),
             Opcode::PoolMapPush => encode(service.shards.learn_pool_map(wire::decode(&body)?).await),
             Opcode::ContTargetDestroy => encode(service.shards.cont_target_destroy(wire::decode(&body)?).await),

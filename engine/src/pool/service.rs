@@ -51,7 +51,13 @@ impl PoolService {
         let db = Rc::new(PoolDb { pool, replica, state: RefCell::default() });
         let (reports, absent, map_waits, holds, returning) = Default::default();
         let pool_map = Rc::new(MapService { db: db.clone(), reports, absent, map_waits });
-        let containers = Rc::new(ContService { db: db.clone(), pool_map: pool_map.clone(), holds, returning });
+        let containers = Rc::new(ContService {
+            db: db.clone(),
+            pool_map: pool_map.clone(),
+            holds,
+            returning,
+            ledgers: Default::default(),
+        });
         let own = Rc::new(PoolService {
             db,
             pool_map,

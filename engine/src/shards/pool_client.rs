@@ -5,6 +5,7 @@ use daos_common::{Der, Error, Result};
 use daos_wire::Opcode;
 use daos_wire::history::{ContHistory, ContHistoryRequest};
 use daos_wire::pool::{HandleCheckReply, HandleCheckRequest, ScrubReply, ScrubRequest, TargetDamagedRequest};
+use daos_wire::quota::{ClaimReply, ClaimRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::rc::Rc;
@@ -26,6 +27,15 @@ impl RankPools {
     /// As [`RankPools::check_handle`]; `NONEXIST`: there is no such container.
     pub async fn fetch_history(self: &Rc<Self>, pool: Uuid, cont: Uuid) -> Result<ContHistory> {
         self.ask_pool_service(pool, Opcode::ContHistoryFetch, &ContHistoryRequest { pool, cont }).await
+    }
+
+    /// Tells the pool service what a container uses on a target, and asks for more.
+    ///
+    /// # Errors
+    /// As [`RankPools::fetch_history`].
+    pub async fn claim_quota(self: &Rc<Self>, mut claim: ClaimRequest) -> Result<ClaimReply> {
+        claim.target.rank = self.node.rank();
+        self.ask_pool_service(claim.pool, Opcode::ContQuotaClaim, &claim).await
     }
 
     /// Asks the pool service how the pool's data is to be scrubbed.

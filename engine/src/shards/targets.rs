@@ -5,11 +5,13 @@ use daos_blob::{BlobId, Kind};
 use daos_common::{Der, Error, Result};
 use daos_datapath::background::aggregation;
 use daos_datapath::background::gc;
+use daos_datapath::background::quota;
 use daos_datapath::storage::directory::Storage;
 use daos_vos::PoolConfig;
 use daos_wire::history::{ContTargetReply, ContTargetRequest};
 use daos_wire::mgmt::TargetCreateRequest;
 use daos_wire::pool::{ContTargetDestroyRequest, HandleRevokeRequest, TargetSpaceReply, TargetSpaceRequest};
+use daos_wire::quota::{TargetUsage, TargetUsageRequest};
 use std::path::Path;
 use uuid::Uuid;
 
@@ -34,6 +36,22 @@ impl RankPools {
             done &= outcome?;
         }
         Ok(ContTargetReply { clock: self.node.clock.now(), done })
+    }
+
+    /// Tells this rank's targets a container's quota; what it uses on those that are in service.
+    ///
+    /// # Errors
+    /// None: a target that can't count takes no writes either.
+    pub async fn cont_usage(&self, request: TargetUsageRequest) -> Result<Vec<TargetUsage>> {
+        let reports = self.node.on_targets(move |target| {
+            let request = request.clone();
+            async move { quota::report(&target, request).await }
+        });
+        let with_rank = |mut usage: TargetUsage| {
+            usage.target.rank = self.node.rank();
+            usage
+        };
+        Ok(reports.await.into_iter().filter_map(|report| report.ok()?).map(with_rank).collect())
     }
 
     pub(crate) fn store_config(&self, request: &TargetCreateRequest, targets: u32) -> Result<PoolConfig> {

@@ -50,6 +50,17 @@ pub struct Space {
     pub blob_free: u64,
 }
 
+/// What a container has in a store, with the versions that snapshots keep or aggregation has yet to drop.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Usage {
+    /// Of values and extents; and of dkeys and akeys, each with [`crate::KEY_OVERHEAD_BYTES`].
+    pub bytes: u64,
+    /// Object shards that are the first of their redundancy group.
+    pub objects: u64,
+    /// Dkeys of those among them that have the type of directories.
+    pub entries: u64,
+}
+
 /// Where a run of bytes is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Place {

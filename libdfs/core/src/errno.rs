@@ -25,7 +25,7 @@ pub fn answer(outcome: Result<()>) -> i32 {
 
 impl From<Error> for Errno {
     fn from(error: Error) -> Errno {
-        let errno = Errno(error.code().errno());
+        let errno = Errno(error.errno());
         if !error.code().is_routine() {
             // A thread that is ending has nobody to tell.
             let _ = CAUSE.try_with(|cause| cause.set(Some(error)));
@@ -49,7 +49,7 @@ impl From<std::io::Error> for Errno {
 impl Errno {
     /// The error that it was made of, if it is this thread's last; told once.
     pub fn cause(self) -> Option<Error> {
-        CAUSE.try_with(std::cell::Cell::take).ok().flatten().filter(|error| error.code().errno() == self.0)
+        CAUSE.try_with(std::cell::Cell::take).ok().flatten().filter(|error| error.errno() == self.0)
     }
 
     /// Shorthand for `Err(Errno(number))`.

@@ -398,9 +398,10 @@ fn write_client_files(settings: &Settings, site: &Site) -> Result<()> {
     let quote = |path: &Path| format!("{:?}", path.display().to_string());
     let agent = format!(
         "name: {name}\naccess_points: [\"127.0.0.1:{port}\"]\nport: {port}\nruntime_dir: {}\nlog_file: {}\n\
-         transport_config:\n  allow_insecure: true\n{}",
+         encryption_key_file: {}\ntransport_config:\n  allow_insecure: true\n{}",
         quote(&site.run),
         quote(&site.log("agent.log")),
+        quote(&site.master_keys()?),
         user_map()
     );
     let control = format!(

@@ -9,6 +9,7 @@
 //! | `log/` | server.log, engine.log (engine1.log, ...), agent.log |
 //! | `run/` | dRPC sockets |
 //! | `lib/` | links by soname, when running from a build tree |
+//! | `master_keys` | of encrypted containers |
 //! | `daos_agent.yml`, `daos_control.yml` | configuration of agent and dmg |
 //!
 //! With `--dir` all of it lies there. Otherwise it lies in a directory of its own in the temporary directory, the
@@ -72,6 +73,25 @@ pub struct Site {
 }
 
 impl Site {
+    /// The file of master keys; made with one key at the first start.
+    ///
+    /// # Errors
+    /// It can't be written.
+    pub fn master_keys(&self) -> Result<PathBuf> {
+        use std::os::unix::fs::OpenOptionsExt;
+        let path = self.path("master_keys");
+        let line = format!("dev {:032x}{:032x}\n", rand::random::<u128>(), rand::random::<u128>());
+        let made = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+        match made
+            .and_then(|mut file| std::io::Write::write_all(&mut file, line.as_bytes()).and_then(|()| file.sync_all()))
+        {
+            Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
+                Err(Error::from(error).at(path.display()))
+            }
+            _ => Ok(path),
+        }
+    }
+
     /// Makes the directories, or finds them.
     ///
     /// # Errors

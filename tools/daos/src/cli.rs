@@ -380,6 +380,8 @@ pub enum Container {
         #[arg(short = 'e', long)]
         epc: Option<String>,
     },
+    /// Wrap the key of an encrypted container with the newest master key; no data is rewritten
+    Rekey(ContArgs),
     /// Revoke your handles of a container
     Evict {
         #[command(flatten)]

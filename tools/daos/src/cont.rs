@@ -1,9 +1,11 @@
 //! `daos container`: life, properties, access control.
 
 use crate::{Open, Tool, files, names, open_cont};
+use daos_api::ContRef;
 use daos_api::{Container, DfsAttributes, Pool, PropList, create_posix, query_posix, set_posix_owner};
 use daos_cli::{Outcome, acl};
 use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, Principal};
+use daos_common::data_format::DataFormat;
 use daos_common::label::check_label;
 use daos_common::props::{self, CONT_LAYOUT_POSIX, CONT_LAYOUT_UNKNOWN, CONTAINER, Info, Kind, Settable, co};
 use daos_common::props::{Prop, PropValue};
@@ -117,6 +119,10 @@ impl Tool {
             let numbers: Vec<u32> = wanted.iter().map(|info| info.number).collect();
             let mut list = PropList::query(&numbers);
             cont.query(&mut list)?;
+            if numbers.contains(&co::ENCRYPT) || numbers.contains(&co::COMPRESS) {
+                props::stored_as_written(&storage_props(cont)?)
+                    .inspect(|why| daos_cli::warn(&format!("{place}: {why}")));
+            }
             let found = wanted.iter().map(|info| Ok((*info, list.value(info)?))).collect::<Result<Vec<_>>>()?;
             Ok(view::properties(&place, &found))
         })
@@ -200,6 +206,18 @@ impl Tool {
         })
     }
 
+    pub fn cont_rekey(&self, which: &ContArgs) -> Result<Outcome> {
+        self.on_cont(which, Open::Write, |cont, place| {
+            cont.rekey()?;
+            let format = DataFormat::parse(props::text(&storage_props(cont)?, co::DATA_FORMAT))?;
+            let master = format.key.map(|key| key.master).unwrap_or_default();
+            Ok(Outcome::new(
+                serde_json::json!({ "master_key": master }),
+                format!("The master key of {place} is {master}"),
+            ))
+        })
+    }
+
     /// Revokes the handles of a container that this user has, or everybody's.
     pub fn cont_evict(&self, which: &ContArgs, all: bool) -> Result<Outcome> {
         let (pool_name, name) = names(which)?;
@@ -258,6 +276,15 @@ fn create_props(wanted: &ContCreate, layout: u64) -> Result<Vec<Prop>> {
     Ok(values)
 }
 
+/// The properties that say how a container's values are stored.
+pub fn storage_props(cont: ContRef) -> Result<Vec<Prop>> {
+    let numbers = [co::ENCRYPT, co::COMPRESS, co::DATA_FORMAT];
+    let mut list = PropList::query(&numbers);
+    cont.query(&mut list)?;
+    let prop = |number| Ok(list.value(props::by_number(number)?)?.map(|value| Prop { number, value }));
+    numbers.into_iter().filter_map(|number| prop(number).transpose()).collect()
+}
+
 /// Asks for everything that is shown of a container.
 fn describe(pool: &Pool, cont: &Container) -> Result<Outcome> {
     let mut list = PropList::query(&[co::LABEL, co::LAYOUT_TYPE, co::REDUN_FAC, co::STATUS]);
@@ -279,5 +306,7 @@ fn describe(pool: &Pool, cont: &Container) -> Result<Outcome> {
         redundancy: number(co::REDUN_FAC),
         unclean: props::unpack_status(number(co::STATUS)).0 == props::STATUS_UNCLEAN,
         posix,
+        storage: storage_props(cont.as_ref())?,
+        quotas: cont.as_ref().quotas()?,
     }))
 }

@@ -168,6 +168,7 @@ impl Tool {
             Cont::Clone { src, dst } => self.cont_clone(&src, &dst),
             Cont::Send(wanted) => self.cont_send(&wanted),
             Cont::Receive(wanted) => self.cont_receive(&wanted),
+            Cont::Rekey(which) => self.cont_rekey(&which),
             Cont::Evict { which, all } => self.cont_evict(&which, all),
         }
     }

@@ -1,10 +1,14 @@
 //! How results look, for people and as JSON.
 
 use base64::prelude::*;
+use daos_api::Quota;
 use daos_api::{ContAccess, ContInfo, DfsAttributes, Snapshot, SystemInfo};
 use daos_cli::{Outcome, Table};
+use daos_common::data_format::DataFormat;
 use daos_common::props::PropValue;
 use daos_common::props::{self, CONT_LAYOUTS, Info as Property, Json};
+use daos_common::props::{Prop, co};
+use daos_common::size::print_size;
 use daos_common::{Result, hlc, oclass};
 use daos_dfs::ops::info::Info;
 use serde_json::{Value, json};
@@ -27,6 +31,10 @@ pub struct ContView {
     pub unclean: bool,
     /// How it was made, if it is a POSIX container.
     pub posix: Option<DfsAttributes>,
+    /// Its encryption, compression and data format.
+    pub storage: Vec<Prop>,
+    /// Of bytes and of objects.
+    pub quotas: [Option<Quota>; 2],
 }
 
 /// The name of a container layout.
@@ -60,7 +68,7 @@ pub fn container(view: &ContView) -> Outcome {
         rows.push(("Object Class", class_name(posix.class)));
         rows.push(("Dir Object Class", class_name(posix.dir_class)));
         rows.push(("File Object Class", class_name(posix.file_class)));
-        rows.push(("Chunk Size", daos_common::size::print_size(posix.chunk_bytes)));
+        rows.push(("Chunk Size", print_size(posix.chunk_bytes)));
         if !posix.hints.is_empty() {
             rows.push(("Hints", posix.hints.clone()));
         }
@@ -90,7 +98,36 @@ pub fn container(view: &ContView) -> Outcome {
             json["hints"] = json!(posix.hints);
         }
     }
+    add_storage(&view.storage, &mut rows, &mut json);
+    if let [Some(Quota { used, limit }), _] = view.quotas {
+        rows.push(("Quota of bytes", format!("{} of {} used", print_size(used), print_size(limit))));
+        (json["used_bytes"], json["quota_bytes"]) = (json!(used), json!(limit));
+    }
+    if let [_, Some(Quota { used, limit })] = view.quotas {
+        rows.push(("Quota of objects", format!("{used} of {limit} used")));
+        (json["used_objects"], json["quota_objects"]) = (json!(used), json!(limit));
+    }
     Outcome::new(json, lines(&rows))
+}
+
+/// Adds the encryption and compression that a container has, or a warning if it only has the properties.
+fn add_storage(storage: &[Prop], rows: &mut Vec<(&str, String)>, json: &mut Value) {
+    if let Some(warning) = props::stored_as_written(storage) {
+        json["warning"] = json!(warning);
+        return rows.push(("Warning", warning.to_owned()));
+    }
+    let master =
+        DataFormat::parse(props::text(storage, co::DATA_FORMAT)).ok().and_then(|format| Some(format.key?.master));
+    for prop in storage.iter().filter(|prop| matches!(prop.value, PropValue::Number(1..))) {
+        let Ok(info) = props::by_number(prop.number) else { continue };
+        let mut text = props::print_value(info, &prop.value);
+        json[info.key] = json!(text);
+        if let (co::ENCRYPT, Some(master)) = (prop.number, &master) {
+            json["master_key"] = json!(master);
+            text = format!("{text}, master key {master}");
+        }
+        rows.push((info.description, text));
+    }
 }
 
 fn class_name(id: u32) -> String {
@@ -263,6 +300,8 @@ mod tests {
     fn a_container() {
         let opened = hlc::from_unix(Duration::from_secs(1_709_251_199)); // the last second of a leap February
         let mut view = ContView {
+            storage: Vec::new(),
+            quotas: [None; 2],
             pool: Uuid::from_u128(7),
             label: "home".into(),
             info: ContInfo {

@@ -592,8 +592,17 @@ impl Filesystem for Service {
         };
         let (total, free) = (space.total / SPACE_UNIT, space.free / SPACE_UNIT);
         let available = space.available / SPACE_UNIT;
-        // The number of files has no limit of its own.
-        reply.statfs(total, free, available, 0, 0, SPACE_UNIT as u32, entry::NAME_MAX as u32, SPACE_UNIT as u32);
+        let (files, free_files) = space.files.unwrap_or_default();
+        reply.statfs(
+            total,
+            free,
+            available,
+            files,
+            free_files,
+            SPACE_UNIT as u32,
+            entry::NAME_MAX as u32,
+            SPACE_UNIT as u32,
+        );
     }
 
     fn setxattr(&self, _: &Request, number: INodeNo, name: &OsStr, value: &[u8], how: i32, _: u32, reply: ReplyEmpty) {

@@ -171,7 +171,7 @@ impl Volume {
         format!("DAOS.POSIX://{}/{}", self.pool, self.dfs.cont_uuid)
     }
 
-    /// The pool's space, at most [`SPACE_TIME`] old.
+    /// The container's quota or the pool's space, at most [`SPACE_TIME`] old.
     ///
     /// # Errors
     /// What the query gives.
@@ -179,7 +179,7 @@ impl Volume {
         let mut known = self.space.lock().unwrap_or_else(PoisonError::into_inner);
         match *known {
             Some((space, since)) if since.elapsed() < SPACE_TIME => Ok(space),
-            _ => Ok(known.insert((space::of_pool(&self.dfs)?, Instant::now())).0),
+            _ => Ok(known.insert((space::of_container(&self.dfs)?, Instant::now())).0),
         }
     }
 

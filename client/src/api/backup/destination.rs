@@ -49,7 +49,7 @@ async fn open_destination(
     let mut attempts = 0;
     loop {
         attempts += 1;
-        match Container::open(context, pool, name.clone(), mode).await {
+        match Container::open(context, pool, name.clone(), mode | flags::OPEN_STORED).await {
             Ok(opened) => return Ok(Some(opened.container)),
             Err(error) if error.code() == Der::NONEXIST => return Ok(None),
             Err(error) if error.code() == Der::BUSY && attempts < BUSY_ATTEMPTS => {}

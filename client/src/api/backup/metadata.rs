@@ -22,13 +22,14 @@ const ATTEMPTS_MAX: usize = 8;
 pub(super) type Attributes = BTreeMap<String, Vec<u8>>;
 
 /// The properties that a copy gets: all of the source's that can be given at creation, by number and value, unless the receiver has
-/// chosen others. Label, owner and health are the copy's own.
+/// chosen others. Label, owner, health and quotas are the copy's own. Values arrive as they are stored, so their format can't be chosen.
 ///
 /// # Errors
-/// `NOTSUPPORTED`: this release doesn't know one; `INVAL`: a value.
+/// `NOTSUPPORTED`: this release doesn't know one; `INVAL`: a value, or another format.
 pub(super) fn copied_props(source: &[Prop], overrides: &[Prop]) -> Result<Vec<Prop>> {
     let mut copied = Vec::new();
-    for prop in source.iter().filter(|prop| ![co::LABEL, co::OWNER, co::STATUS].contains(&prop.number)) {
+    let own = [co::LABEL, co::OWNER, co::STATUS, co::QUOTA_BYTES, co::QUOTA_OBJECTS];
+    for prop in source.iter().filter(|prop| !own.contains(&prop.number)) {
         let info = props::by_number(prop.number).map_err(|_| {
             let number = prop.number;
             Der::NOTSUPPORTED.err(format!("the stream has property {number:#x} of a newer release: use the sender's"))
@@ -36,6 +37,15 @@ pub(super) fn copied_props(source: &[Prop], overrides: &[Prop]) -> Result<Vec<Pr
         if info.settable != Settable::Never {
             copied.push(prop.clone());
         }
+    }
+    if !props::has_frames(source) {
+        // The source is stored as written, whatever an older version has let these say.
+        copied.retain(|prop| ![co::ENCRYPT, co::COMPRESS].contains(&prop.number));
+    }
+    if overrides.iter().any(|prop| [co::ENCRYPT, co::COMPRESS, co::DATA_FORMAT].contains(&prop.number)) {
+        let text =
+            "a stream arrives with its source's encryption and compression; `daos filesystem copy` can change them";
+        return Err(Der::INVAL.err(text));
     }
     props::merge(&mut copied, overrides);
     props::validate_all(&copied)?;
@@ -60,7 +70,7 @@ pub(super) fn while_received(mut copied: Vec<Prop>, label: &str) -> Result<Vec<P
 
 /// Whether a property can be changed after creation.
 pub(super) fn can_change(number: u32) -> bool {
-    [co::ACL, co::OWNER_GROUP, co::ROOTS, co::SNAPSHOT_MAX].contains(&number)
+    [co::ACL, co::OWNER_GROUP, co::ROOTS, co::SNAPSHOT_MAX, co::DATA_FORMAT].contains(&number)
         || props::by_number(number).is_ok_and(|info| info.settable == Settable::Always)
 }
 

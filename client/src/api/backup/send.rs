@@ -75,9 +75,9 @@ impl Pool {
     }
 }
 
-/// Opens the container that is sent. Not by force: an unclean one may lack objects.
+/// Opens the container that is sent. Not by force: an unclean one may lack objects. Encrypted values stay so.
 async fn open_source(context: &Rc<Context>, pool: &Arc<Pool>, name: &str) -> Result<Arc<Container>> {
-    Ok(Container::open(context, pool, parse_name(name)?, flags::OPEN_RO).await?.container)
+    Ok(Container::open(context, pool, parse_name(name)?, flags::OPEN_RO | flags::OPEN_STORED).await?.container)
 }
 
 async fn send(

@@ -14,7 +14,7 @@ use daos_common::{Der, Epoch, Result};
 use daos_failpoints as failpoints;
 use daos_failpoints::fail_point;
 use daos_vos::{Space, VosCont};
-use daos_wire::history::HistoryAction;
+use daos_wire::history::{ContHistory, HistoryAction};
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
@@ -79,6 +79,26 @@ pub async fn relieve(target: &Rc<Target>, shard: &Rc<PoolShard>, bytes: u64, dea
         let _ = store.settled().await;
     }
     free(shard) > before && Instant::now() < deadline
+}
+
+/// Aggregates a container up to now, as far as its history lets it, for at most `timeout`.
+///
+/// # Errors
+/// As [`VosCont::aggregate`].
+pub(super) async fn catch_up(
+    target: &Rc<Target>,
+    shard: &Rc<PoolShard>,
+    (cont, word): (Uuid, ContHistory),
+    timeout: Duration,
+) -> Result<()> {
+    let (history, now, deadline) = (shard.history(cont), target.clock.now(), target.runtime.now() + timeout);
+    history.learn(word);
+    shard.known(cont).inspect(|opened| history.note_written(opened.dtx.newest.get()));
+    if !history.allows_background() || !history.is_due(now) {
+        return Ok(());
+    }
+    let enough = || target.runtime.now() >= deadline;
+    aggregate_container(target, &Rc::downgrade(shard), cont, &history, (now, true), &enough).await
 }
 
 /// Aggregates what is due in a pool shard up to `wanted`, or as much of it as there is before `enough` says so.

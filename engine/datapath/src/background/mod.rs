@@ -1,6 +1,7 @@
-//! Background work on a target's thread: aggregation, garbage collection, scrubbing and TRIM.
+//! Background work on a target's thread: aggregation, garbage collection, quotas, scrubbing and TRIM.
 
 pub mod aggregation;
 pub mod gc;
+pub mod quota;
 pub mod scrub;
 pub(crate) mod trim;

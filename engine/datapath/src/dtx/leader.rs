@@ -99,6 +99,7 @@ async fn lead(
                 return Err(Der::TX_RESTART.err("the pool map has changed since the transaction read"));
             }
             session.check_sums(target, &own)?;
+            let _admitted = session.admit(target, &own).await?;
             session.make_space_for_removal(target, &own).await;
             let mut far = session.move_out_of_line(target, header, &mut own).await?;
             let _room =
@@ -365,7 +366,7 @@ async fn together(
         std::mem::forget(locked);
         let _watch = participant::watch(target, &session.shard, session.cont, header.tx, Duration::ZERO, None);
         let (promise, part) = (promise_of(&request), own.clone());
-        let prepared = Prepared { promise, attempt: Cell::new(attempt), epoch: attempt, part, _watch };
+        let prepared = Prepared { promise, attempt: Cell::new(attempt), epoch: attempt, part, _watch, _admitted: None };
         dtx.prepared.borrow_mut().insert(header.tx, Rc::new(prepared));
         return Err(Der::INPROGRESS.err(format!("transaction {} could not be aborted: {error}", header.tx)));
     }

@@ -68,11 +68,12 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
     if dtx.prepared(header.tx).is_none() && session.opened.vos.dtx().outcome(header.tx)?.is_some() {
         return Err(Der::INPROGRESS.err(format!("transaction {} is committed or led here", header.tx)));
     }
-    let (mut far, mut _room) = (session.opened.vos.out_of_line(), None);
+    let (mut far, mut _room, mut _admitted) = (session.opened.vos.out_of_line(), None, None);
     let is_delta = incoming.opcode == Opcode::TxPrepareDelta as u16;
     let is_new = dtx.prepared(header.tx).is_none();
     if is_new {
         session.check_sums(target, &part)?;
+        _admitted = session.admit(target, &part).await?;
         if is_delta {
             Box::pin(delta::add_stored_parity(target, &session, header, &mut part)).await?;
         }
@@ -118,7 +119,7 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         session.shard.traffic.took_part(&part, false);
         let wanted = request.is_deferred.then(|| dtx.locks.defer(header.tx, epoch));
         let _watch = watch(target, &session.shard, session.cont, header.tx, FIRST_QUESTION, wanted);
-        let prepared = Prepared { promise, attempt: Cell::new(request.attempt), epoch, part, _watch };
+        let prepared = Prepared { promise, attempt: Cell::new(request.attempt), epoch, part, _watch, _admitted };
         let before = dtx.prepared.borrow_mut().insert(header.tx, Rc::new(prepared));
         assert!(before.is_none(), "transaction {} is prepared twice", header.tx);
         if planted::is(Bug::KeysNotHeld) {

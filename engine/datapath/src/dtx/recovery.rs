@@ -55,7 +55,8 @@ fn take_up(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, opened: &Open
             );
             opened.dtx.locks.restore(entry.tx, entry.epoch, &part);
             let _watch = participant::watch(target, shard, cont, entry.tx, Duration::ZERO, None);
-            let prepared = Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, _watch };
+            let prepared =
+                Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, _watch, _admitted: None };
             opened.dtx.prepared.borrow_mut().insert(entry.tx, Rc::new(prepared));
         }
         TxState::Committed => match stored::decode(&entry.body).map_err(damaged)? {

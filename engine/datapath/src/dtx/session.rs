@@ -1,9 +1,11 @@
 //! What a transaction's message opens, and the checks that leader and participants both make.
 
 use crate::background::aggregation;
+use crate::background::quota::Limited;
 use crate::shard::handles::Grant;
 use crate::shard::locks::Locks;
 use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::shard::quota::Admitted;
 use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Result};
 use daos_failpoints::planted;
@@ -31,6 +33,16 @@ impl Session {
             let deadline = std::time::Instant::now() + TIMEOUT;
             Box::pin(aggregation::relieve(target, &self.shard, WANTED_BYTES, deadline)).await;
         }
+    }
+
+    /// Has a part count against the container's quota, if it has one.
+    ///
+    /// # Errors
+    /// As [`Limited::admit_writes`].
+    pub(crate) async fn admit(&self, target: &Rc<Target>, part: &TxPart) -> Result<Option<Admitted>> {
+        let Some(allowance) = self.shard.allowances.of(self.cont) else { return Ok(None) };
+        let limited = Limited { target, shard: &self.shard, cont: self.cont, vos: &self.opened.vos, allowance };
+        Box::pin(limited.admit_writes(&part.writes)).await.map(Some)
     }
 
     pub(crate) async fn open(target: &Rc<Target>, header: &TxHeader, part: &TxPart) -> Result<Session> {

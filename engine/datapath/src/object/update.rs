@@ -6,6 +6,7 @@
 
 use super::session::Session;
 use crate::background::aggregation;
+use crate::background::quota::Limited;
 use crate::io::arrival::{Arrival, Reserved};
 use crate::io::reply::decode;
 use crate::io::validate::{check_iods, check_key, check_punch, check_regions, regions};
@@ -63,6 +64,14 @@ async fn write(
     request: &ObjUpdateRequest,
     bytes: u64,
 ) -> Result<Epoch> {
+    let _admitted = match session.shard.allowances.of(session.grant.cont) {
+        Some(allowance) => {
+            let limited =
+                Limited { target, shard: &session.shard, cont: session.grant.cont, vos: &session.cont, allowance };
+            Some(Box::pin(limited.admit_update(session.oid, &request.dkey, &request.iods)).await?)
+        }
+        None => None,
+    };
     // Data that has come in the message takes no more memory.
     let held = match regions(&request.data) {
         Some(_) => Some(Box::pin(target.budget.take(incoming.peer(), bytes)).await),

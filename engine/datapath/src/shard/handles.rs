@@ -159,7 +159,15 @@ mod tests {
     fn reply() -> Result<HandleCheckReply> {
         let history = Default::default();
         let (cont, flags) = (Uuid::from_u128(7), flags::OPEN_RO);
-        Ok(HandleCheckReply { cont, flags, map_version: 1, history, scheme: None, verify_updates: true })
+        Ok(HandleCheckReply {
+            cont,
+            flags,
+            map_version: 1,
+            history,
+            scheme: None,
+            verify_updates: true,
+            quota: Default::default(),
+        })
     }
 
     /// Aim: one check serves all who ask; a revocation that overtakes the answer wins; read-only is enforced.

@@ -9,6 +9,7 @@ pub(crate) mod outbox;
 pub mod pool_map;
 pub mod pool_shard;
 pub mod pull_cursors;
+pub mod quota;
 pub mod scan_cache;
 pub mod staged;
 pub mod table;

@@ -5,6 +5,7 @@ use super::handles::Handles;
 use super::offers::Offers;
 use super::pool_map::KnownMap;
 use super::pull_cursors::PullCursors;
+use super::quota::Allowances;
 use super::scan_cache::ScanCache;
 use super::transactions::Transactions;
 use crate::storage::store::Store;
@@ -44,6 +45,8 @@ pub struct PoolShard {
     pub traffic: Traffic,
     /// Container handles known here.
     pub handles: Handles,
+    /// What may be added to containers with a quota.
+    pub allowances: Allowances,
     /// The pool's map.
     pub map: KnownMap,
     /// What others are being rebuilt with.
@@ -79,6 +82,7 @@ impl PoolShard {
             pool,
             traffic,
             handles: Handles::default(),
+            allowances: Allowances::default(),
             map: KnownMap::default(),
             passes: PullCursors::default(),
             scan_cache: ScanCache::default(),
@@ -226,6 +230,7 @@ impl PoolShard {
         if added {
             self.dying.borrow_mut().remove(&cont);
             self.histories.borrow_mut().remove(&cont);
+            self.allowances.forget(cont);
         }
         outcome
     }

@@ -2,6 +2,7 @@
 
 use super::locks::Locks;
 use super::outbox::Outbox;
+use super::quota::Admitted;
 use super::{committed, staged};
 use daos_common::{Epoch, OperationId, UnitOid};
 use daos_fabric::Task;
@@ -58,6 +59,8 @@ pub(crate) struct Prepared {
     pub(crate) part: TxPart,
     /// Asks for the outcome as long as this lives.
     pub(crate) _watch: Task<()>,
+    /// Its part of the container's quota.
+    pub(crate) _admitted: Option<Admitted>,
 }
 
 /// What a participant knows of a transaction beside its part.

@@ -23,6 +23,8 @@ pub struct Traffic {
     read: Counter,
     /// Of the arena and of the data tier, used and all.
     space: [Gauge; 4],
+    quota_claims: Counter,
+    quota_refusals: Counter,
 }
 
 impl Traffic {
@@ -42,6 +44,8 @@ impl Traffic {
             queries: ops("key_query"),
             written: counter("xferred/update", "bytes written by clients", "bytes"),
             read: counter("xferred/fetch", "bytes read by clients", "bytes"),
+            quota_claims: counter("quota/claims", "claims of quota sent to the pool service", "ops"),
+            quota_refusals: counter("quota/refusals", "writes refused by a container's quota", "ops"),
             space: [
                 space("scm_used", "memory tier, in use"),
                 space("scm_total", "memory tier, all"),
@@ -77,6 +81,16 @@ impl Traffic {
             ListKind::Recxs { .. } => 3,
         };
         self.lists[index].add(1);
+    }
+
+    /// A claim of quota.
+    pub fn quota_claimed(&self) {
+        self.quota_claims.add(1);
+    }
+
+    /// A write that a quota refuses.
+    pub fn quota_refused(&self) {
+        self.quota_refusals.add(1);
     }
 
     /// A query of keys.

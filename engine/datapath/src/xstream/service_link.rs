@@ -6,6 +6,7 @@ use crate::shard::pool_map::Published;
 use daos_common::{Rank, Result};
 use daos_wire::history::ContHistory;
 use daos_wire::pool::{HandleCheckReply, ScrubReply};
+use daos_wire::quota::{ClaimReply, ClaimRequest};
 use daos_wire::rebuild::{RebuildPlanReply, TargetRebuild, TargetRebuiltRequest};
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
@@ -27,6 +28,9 @@ pub trait ServiceLink {
 
     /// Which epochs of a container are still needed.
     fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Answer<'_, ContHistory>;
+
+    /// Reports what a container uses on the target, and asks for more.
+    fn claim_quota(&self, claim: ClaimRequest) -> Answer<'_, ClaimReply>;
 
     /// The engine's rank, and a pool map of at least this version.
     fn pool_map(&self, pool: Uuid, version: u32) -> Answer<'_, (Rank, Published)>;

@@ -147,6 +147,7 @@ impl Target {
             let reply = self.service.get()?.check_handle(pool, handle).await?;
             shard.learn_map_version(reply.map_version);
             shard.history(reply.cont).learn(reply.history.clone());
+            shard.allowances.learn(reply.cont, reply.quota);
             Ok(reply)
         };
         let grant = Box::pin(shard.handles.grant(handle, check)).await?;

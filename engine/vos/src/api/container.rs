@@ -14,6 +14,7 @@ use crate::maintenance::discard::Discard;
 use crate::maintenance::rebuild_log::RebuildLog;
 use crate::maintenance::scrub;
 use crate::maintenance::scrub::{Scrub, Scrubbed};
+use crate::maintenance::usage;
 use crate::maintenance::versions;
 use crate::maintenance::versions::{Changes, Versions};
 use crate::media::run::Room;
@@ -29,6 +30,7 @@ use crate::ops::times::Times;
 use crate::ops::update::{Asked, Punch, Update, reserve};
 use crate::ops::{query, update};
 use crate::store::Store;
+use crate::types::Usage;
 use daos_common::checksum::Sums;
 use daos_common::{Epoch, Iod, OperationId, Result, UnitOid};
 use daos_wire::object::{ListKind, ObjListReply, ObjQueryKeyReply};
@@ -290,6 +292,22 @@ impl VosCont {
     /// `DF_INVAL`.
     pub fn take_times(&self, oid: UnitOid, times: Times) -> Result<()> {
         times::take_times(&self.inner, &self.cont, oid, times)
+    }
+
+    /// What the container has here. The first calls count it, each so many objects and dkeys, and answer `None` until that is done.
+    ///
+    /// # Errors
+    /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
+    pub fn usage(&self, steps: usize) -> Result<Option<Usage>> {
+        usage::usage(&self.inner, &self.cont, steps)
+    }
+
+    /// The most that an update with so many bytes of data adds to the usage.
+    ///
+    /// # Errors
+    /// `INVAL`: a bad key; `DF_INVAL`.
+    pub fn growth(&self, oid: UnitOid, dkey: &[u8], iods: &[Iod], data_bytes: u64) -> Result<Usage> {
+        usage::growth(&self.inner, &self.cont, (oid, dkey), iods, data_bytes)
     }
 
     /// The prepared and committed entries of distributed transactions.

@@ -10,6 +10,7 @@
 use super::btree::node::Words;
 use super::btree::{Cursor, KeyTree, Probe};
 use super::keys::{container_words, find_object, make_record, object_words};
+use super::meter::Meter;
 use super::spots::Spots;
 use crate::media::arena::Arena;
 use crate::media::bytes::Mem;
@@ -39,6 +40,8 @@ pub(crate) struct ContState {
     pub(crate) swept: Cell<Words>,
     /// Where operations were found.
     pub(crate) spots: Spots,
+    /// Its usage.
+    pub(crate) meter: Meter,
     /// The objects that were found last and before, with their records: a directory and a file in it take turns.
     objects: Cell<[Option<(UnitOid, u64)>; 2]>,
     /// The store's count of freed objects, and its value when `objects` was last checked.
@@ -50,7 +53,8 @@ impl ContState {
     pub(crate) fn new(record: u64, uuid: Uuid, state: &State) -> ContState {
         let (dead, in_flight, swept) = (Cell::new(false), Cell::new(0), Cell::default());
         let frees = (Rc::clone(&state.object_frees), Cell::new(state.object_frees.get()));
-        ContState { record, uuid, dead, in_flight, swept, spots: Spots::default(), objects: Cell::default(), frees }
+        let (spots, meter, objects) = Default::default();
+        ContState { record, uuid, dead, in_flight, swept, spots, meter, objects, frees }
     }
 
     /// The object's record as committed; 0 when absent.
@@ -165,6 +169,10 @@ pub(crate) fn find_or_make_object(tx: &mut Tx<'_>, cont: &ContState, oid: UnitOi
             KeyTree::insert(tx, &mut root, &Probe::exact(words), [words[0], words[1], words[2], off])?;
             if root != before {
                 tx::set_record_word(tx, container, Record::ROOT, root)?;
+            }
+            if cont.meter.is_on() {
+                tx.tally().add_object();
+                tx.charge(cont.meter.account(oid, None));
             }
             Ok(off)
         }

@@ -67,10 +67,11 @@ impl Data {
     /// Frees the data of `bytes` bytes.
     fn free(self, tx: &mut Tx<'_>, bytes: u64) {
         match self {
-            Data::Punched | Data::Elsewhere => {}
+            Data::Punched | Data::Elsewhere => return,
             Data::Arena(off) => tx.free(off, bytes),
             Data::Blob(off) => tx.free_run(run_of(Tier::Blob, off, bytes)),
         }
+        tx.tally().free_data(bytes);
     }
 }
 
@@ -377,7 +378,9 @@ impl Cut {
         checksums::free(tx, entry[5])?;
         let whole = run_of(tier, off, (entry[4] - entry[0]) * record_bytes);
         let mut free = whole.unit;
+        tx.tally().free_data((entry[4] - entry[0]) * record_bytes);
         for part in &self.parts {
+            tx.tally().add_data((part.hi - part.lo) * record_bytes);
             let from = off + (part.lo - entry[0]) * record_bytes;
             let run = run_of(tier, from, (part.hi - part.lo) * record_bytes);
             if free < run.unit {
@@ -622,6 +625,9 @@ pub(crate) fn put_extent(tx: &mut Tx<'_>, root: &mut u64, piece: &Piece, record_
         if !ExtentTree::advance(tx, at)? {
             break;
         }
+    }
+    if piece.data.is_here() {
+        tx.tally().add_data((piece.hi - piece.lo).wrapping_mul(record_bytes));
     }
     let words = [piece.lo, !epoch, !seq];
     let entry = [words[0], words[1], words[2], piece.data.encode(), piece.hi, piece.sums];

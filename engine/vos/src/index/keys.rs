@@ -245,6 +245,7 @@ pub(crate) fn change_key(
     let check = if order == KeyOrder::Hashed { probe.words[0] & CHECK } else { check_of(key) };
     let off = tx.alloc(RECORD_BYTES + key.len() as u64)?;
     let mut record = Record { off, head: key.len() as u64 | check, punches: 0, root: 0, extra: object };
+    tx.tally().add_key(key.len() as u64, object != 0);
     fill(tx, &mut record)?;
     write_record(tx, off, record.words(), key)?;
     let mut words = probe.words;
@@ -277,8 +278,14 @@ fn write_record(tx: &mut Tx<'_>, off: u64, words: [u64; 4], key: &[u8]) -> Resul
 /// Frees the record of an object, whose `key_len` is 0, or of a dkey or akey.
 pub(crate) fn free_branch(tx: &mut Tx<'_>, record: &Record, key_len: u64) {
     match key_len {
-        0 => tx.forget_objects(),
-        _ => tx.forget_dkey(record),
+        0 => {
+            tx.forget_objects();
+            tx.tally().free_object();
+        }
+        _ => {
+            tx.forget_dkey(record);
+            tx.tally().free_key(key_len);
+        }
     }
     free_record(tx, record, key_len);
 }
@@ -370,6 +377,7 @@ impl Value {
     /// # Errors
     /// `NOSPACE`.
     pub(crate) fn write(tx: &mut Tx<'_>, tier: Tier, offset: u64, len: u64, sums: u64) -> Result<u64> {
+        tx.tally().add_data(len);
         let summed = sums != checksums::NONE;
         let mut words = match tier {
             Tier::Arena if summed => [len | SUMMED, sums, 0],
@@ -408,6 +416,7 @@ impl Value {
     /// # Errors
     /// `DF_INVAL`.
     pub(crate) fn free(&self, tx: &mut Tx<'_>) -> Result<()> {
+        tx.tally().free_data(self.len);
         tx.free(self.off, self.record_bytes());
         if let Some(blob) = self.blob {
             tx.free_run(run_of(Tier::Blob, blob, self.len));

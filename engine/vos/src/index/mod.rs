@@ -6,6 +6,7 @@ pub(crate) mod chunks;
 pub(crate) mod container;
 pub(crate) mod evtree;
 pub(crate) mod keys;
+pub(crate) mod meter;
 pub(crate) mod spots;
 pub(crate) mod sweep;
 pub(crate) mod visibility;

@@ -156,7 +156,9 @@ pub(crate) fn aggregate(inner: &Store, cont: &ContState, pass: &mut Aggregation,
         return Ok(true);
     }
     for _ in 0..budget {
-        if pass.step(&mut state, cont)? {
+        let is_complete = pass.step(&mut state, cont);
+        state.account = None;
+        if is_complete? {
             return Ok(true);
         }
     }
@@ -194,6 +196,7 @@ impl Aggregation {
         let floor = punched(mem, &object.record, self.last(), Version::default())?;
         let after = self.dkey_done.as_ref().filter(|done| done.0 == object.record.off).map(|done| &done.1);
         let Some(dkey) = next_child(mem, object.record.root, oid.dkey_order(), after)? else {
+            state.account = cont.meter.account(object_of(object.done.words), None);
             if self.finish(state, &objects, &object, 0)? {
                 self.object_done = Some(object.done.words);
                 self.dkey_done = None;
@@ -209,6 +212,7 @@ impl Aggregation {
         let floor = punched(mem, &dkey.record, self.last(), floor)?;
         let after = self.akey_done.as_ref().filter(|done| done.0 == dkey.record.off).map(|done| &done.1);
         let Some(akey) = next_child(mem, dkey.record.root, oid.akey_order(), after)? else {
+            state.account = cont.meter.account(object_of(object.done.words), Some(&dkey.done.words));
             if self.finish(state, &object.record, &dkey, dkey.record.key_len())? {
                 self.dkey_done = Some((object.record.off, dkey.done));
                 self.akey_done = None;
@@ -216,6 +220,7 @@ impl Aggregation {
             return Ok(false);
         };
         let floor = punched(mem, &akey.record, self.last(), floor)?;
+        state.account = cont.meter.account_below(object_of(object.done.words), &dkey.done.words);
         let complete = match akey.record.kind() {
             Some(IodKind::Array) => self.extents(state, &akey.record, floor)?,
             _ => self.values(state, &akey.record, floor)?,

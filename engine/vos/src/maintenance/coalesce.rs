@@ -124,6 +124,7 @@ fn join(state: &mut State, akey: u64, group: &[[u64; 6]]) -> Result<()> {
     free_entries(&mut tx, group, akey.extra)?;
     let off = tx.alloc(whole.data.len() as u64)?;
     tx.write_new(off, &whole.data)?;
+    tx.tally().add_data(whole.data.len() as u64);
     let sums = match whole.sums {
         None => checksums::NONE,
         Some((kind, chunk)) => {

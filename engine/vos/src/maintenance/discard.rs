@@ -97,7 +97,9 @@ pub(crate) fn discard(inner: &Store, cont: &ContState, pass: &mut Discard, budge
         pass.begun = true;
     }
     for _ in 0..budget {
-        if pass.step(&mut state, cont)? {
+        let is_complete = pass.step(&mut state, cont);
+        state.account = None;
+        if is_complete? {
             return Ok(true);
         }
     }
@@ -136,6 +138,7 @@ impl Discard {
         }
         let after = self.dkey_done.as_ref().filter(|done| done.0 == object.record.off).map(|done| &done.1);
         let Some(dkey) = next_child(mem, object.record.root, oid.dkey_order(), after)? else {
+            state.account = cont.meter.account(object_of(object.done.words), None);
             if self.finish(state, &objects, &object, 0, true)? {
                 self.object_done = Some(object.done.words);
                 self.dkey_done = None;
@@ -144,12 +147,14 @@ impl Discard {
         };
         let after = self.akey_done.as_ref().filter(|done| done.0 == dkey.record.off).map(|done| &done.1);
         let Some(akey) = next_child(mem, dkey.record.root, oid.akey_order(), after)? else {
+            state.account = cont.meter.account(object_of(object.done.words), Some(&dkey.done.words));
             if self.finish(state, &object.record, &dkey, dkey.record.key_len(), false)? {
                 self.dkey_done = Some((object.record.off, dkey.done));
                 self.akey_done = None;
             }
             return Ok(false);
         };
+        state.account = cont.meter.account_below(object_of(object.done.words), &dkey.done.words);
         let complete = match akey.record.kind() {
             Some(IodKind::Array) => self.extents(state, &akey.record)?,
             _ => self.values(state, &akey.record)?,

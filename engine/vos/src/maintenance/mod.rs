@@ -10,4 +10,5 @@ pub(crate) mod inspect;
 pub(crate) mod rebuild_log;
 pub(crate) mod scrub;
 pub(crate) mod trim;
+pub(crate) mod usage;
 pub(crate) mod versions;

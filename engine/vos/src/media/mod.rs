@@ -9,5 +9,6 @@ pub(crate) mod dkey_hints;
 pub(crate) mod free_list;
 pub(crate) mod record;
 pub(crate) mod run;
+pub(crate) mod tally;
 pub(crate) mod tx;
 pub(crate) mod wal;

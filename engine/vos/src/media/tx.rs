@@ -15,6 +15,7 @@ use super::dkey_hints::DkeyHints;
 use super::free_list::Near;
 use super::record::{Record, key_bytes};
 use super::run::{Room, Run, Tier};
+use super::tally::{Account, Tally};
 use super::wal::{Touched, Unsettled, key_of};
 use crate::media::bytes;
 use crate::media::record;
@@ -62,6 +63,9 @@ pub(crate) struct Pending {
     touched: Touched,
     /// New dkeys for the index, by their hashes.
     dkeys: Vec<(u64, u64)>,
+    /// Changes of usage since the last [`Tx::charge`], and those before it that count.
+    tally: Tally,
+    charges: Vec<(Account, Tally)>,
 }
 
 impl Pending {
@@ -80,6 +84,10 @@ impl Pending {
         self.touched.keys.clear();
         self.touched.nothing = false;
         self.dkeys.clear();
+        self.tally = Tally::default();
+        if !self.charges.is_empty() {
+            self.charges.clear();
+        }
     }
 
     /// The slot of a block: where it is, or where it would go.
@@ -250,6 +258,19 @@ impl<'a> Tx<'a> {
     /// Notes the record of a new dkey for the index.
     pub(crate) fn note_dkey(&mut self, hash: u64, record: u64) {
         self.state.pending.dkeys.push((hash, record));
+    }
+
+    /// Where changes of usage are noted.
+    #[inline]
+    pub(crate) fn tally(&mut self) -> &mut Tally {
+        &mut self.state.pending.tally
+    }
+
+    /// Says what the changes of usage since the last call count towards, if anything.
+    pub(crate) fn charge(&mut self, account: Option<Account>) {
+        let Pending { tally, charges, .. } = &mut self.state.pending;
+        let tally = std::mem::take(tally);
+        charges.extend(account.map(|account| (account, tally)));
     }
 
     /// Has open containers forget where objects are, before the space of one is free.
@@ -447,7 +468,9 @@ impl<'a> Tx<'a> {
             return Err(error.at("commit"));
         }
         self.state.seq += 1;
-        let State { pending, index, .. } = &mut *self.state;
+        let State { pending, index, account, .. } = &mut *self.state;
+        pending.charges.iter().for_each(|(account, tally)| account.post(*tally));
+        account.iter().for_each(|account| account.post(pending.tally));
         pending.dkeys.iter().for_each(|(hash, record)| index.add_soon(*hash, *record));
         let freed = std::mem::take(&mut self.state.pending.freed);
         for run in &freed {
@@ -549,6 +572,8 @@ pub(crate) struct State {
     pub(crate) failed: bool,
     /// What reads have to wait for.
     pub(crate) unsettled: Unsettled,
+    /// During a step of aggregation or discard: what its transactions count towards.
+    pub(crate) account: Option<Account>,
 }
 
 impl State {
@@ -564,6 +589,7 @@ impl State {
             seq,
             failed: false,
             unsettled,
+            account: None,
         })
     }
 

@@ -11,6 +11,7 @@
 use crate::index::btree::{KeyTree, Probe};
 use crate::index::container::ContState;
 use crate::index::keys::punched;
+use crate::index::meter::TYPE_OF_DIRECTORIES;
 use crate::index::{evtree, keys, visibility};
 use crate::media::bytes::Mem;
 use crate::media::record::{Record, Version};
@@ -22,8 +23,6 @@ use std::rc::Rc;
 
 /// With more dkeys than this, an object that was written after a snapshot has the snapshot's own time in it.
 const SEARCHED_DKEYS_MAX: usize = 16 * 1024;
-/// `DAOS_OT_MULTI_HASHED`.
-const TYPE_OF_DIRECTORIES: u8 = 0;
 
 /// The times of the shard that another one was rebuilt from.
 #[derive(Clone, Copy, Debug)]

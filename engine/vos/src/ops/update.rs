@@ -278,7 +278,17 @@ pub(crate) fn insert(
             })
         })?;
         Ok(changes_keys)
-    })
+    })?;
+    charge(tx, cont, oid, dkey)
+}
+
+/// Has what was changed in a dkey count towards the container's usage.
+#[inline]
+fn charge(tx: &mut Tx<'_>, cont: &ContState, oid: UnitOid, dkey: &[u8]) -> Result<()> {
+    if cont.meter.is_on() {
+        tx.charge(cont.meter.account(oid, Some(&probe(oid.oid.dkey_order(), dkey)?.words)));
+    }
+    Ok(())
 }
 
 /// Notes an epoch that is written at: in the store and in the object's record.
@@ -474,7 +484,8 @@ impl<K: AsRef<[u8]>> Punch<'_, K> {
             self.dkeys.iter().try_for_each(|dkey| {
                 tx.touch(self.oid, Some(dkey.as_ref()));
                 let key = (self.oid.oid.dkey_order(), dkey.as_ref());
-                change_key(tx, Parent::Object(object), key, None, |tx, dkey| self.insert_in(tx, dkey, version))
+                change_key(tx, Parent::Object(object), key, None, |tx, dkey| self.insert_in(tx, dkey, version))?;
+                charge(tx, cont, self.oid, dkey.as_ref())
             })?;
             Ok(self.akeys.is_empty() || !times::tracks_keys(self.oid))
         })

@@ -23,6 +23,7 @@ mod times;
 mod transactions;
 mod trees;
 mod trim;
+mod usage;
 mod versions;
 
 use crate::{Durability, PoolConfig, VosCont, VosPool};

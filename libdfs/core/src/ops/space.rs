@@ -1,9 +1,9 @@
-//! Space that a pool has left, for `statfs` of mounts.
+//! Space that a pool or a container's quota has left, for `statfs` of mounts.
 
 use crate::errno::Result;
 use crate::mount::dfs::Dfs;
 
-/// Bytes of a pool.
+/// Bytes of a pool, or of a container with a quota.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct PoolSpace {
     /// All of it.
@@ -12,6 +12,19 @@ pub struct PoolSpace {
     pub free: u64,
     /// What can be written if it spreads evenly: as much on each target as the fullest one has room for.
     pub available: u64,
+    /// The quota of files, and how many of them are left.
+    pub files: Option<(u64, u64)>,
+}
+
+/// Space of a mount: its container's quota, of which no more is available than the pool has; without one, the pool's.
+///
+/// # Errors
+/// What the queries give.
+pub fn of_container(dfs: &Dfs) -> Result<PoolSpace> {
+    let (pool, [bytes, files]) = (of_pool(dfs)?, dfs.cont.quotas()?);
+    let left = |quota: daos_api::Quota| (quota.limit, quota.limit.saturating_sub(quota.used));
+    let (total, free) = bytes.map_or((pool.total, pool.free), left);
+    Ok(PoolSpace { total, free, available: pool.available.min(free), files: files.map(left) })
 }
 
 /// Space of the pool that a mount is in, both tiers together; one query of the pool.
@@ -25,5 +38,5 @@ pub fn of_pool(dfs: &Dfs) -> Result<PoolSpace> {
     let sum = |of: fn(&daos_api::TierSpace) -> u64| info.tiers.iter().map(of).sum::<u64>();
     let (total, free) = (sum(|tier| tier.total), sum(|tier| tier.free));
     let available = sum(|tier| tier.min).saturating_mul(info.space_targets.into()).min(free);
-    Ok(PoolSpace { total, free, available })
+    Ok(PoolSpace { total, free, available, files: None })
 }

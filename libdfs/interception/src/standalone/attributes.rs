@@ -325,15 +325,15 @@ fn check_xattr(file: &OpenFile, name: &[u8], is_read: bool) -> Result<()> {
     }
 }
 
-/// `statfs`: the pool's space.
+/// `statfs`: the container's quota, or the pool's space.
 fn space(connection: &Connection) -> Result<libc::statfs> {
-    let space = space::of_pool(&connection.dfs)?;
+    let space = space::of_container(&connection.dfs)?;
     // SAFETY: a structure of numbers.
     let mut to: libc::statfs = unsafe { std::mem::zeroed() };
     (to.f_type, to.f_bsize, to.f_frsize, to.f_namelen) =
         (FUSE_MAGIC, BLOCK_BYTES as i64, BLOCK_BYTES as i64, NAME_MAX as i64);
     [to.f_blocks, to.f_bfree, to.f_bavail] =
         [space.total, space.free, space.available].map(|bytes| bytes / BLOCK_BYTES);
-    (to.f_files, to.f_ffree) = (u64::MAX, u64::MAX);
+    (to.f_files, to.f_ffree) = space.files.unwrap_or((u64::MAX, u64::MAX));
     Ok(to)
 }

@@ -18,6 +18,8 @@ use hdf5_writer::{AttributeBuilder, CompoundField, DatasetBuilder, Datatype, Hdf
 /// How an HDF5 file begins.
 pub const SIGNATURE: &[u8] = b"\x89HDF";
 const ATTRIBUTES: &str = "User Attributes";
+/// An attribute that upstream lacks: the property `encryption` is in force.
+const ENCRYPTED: &str = "ENCRYPTED";
 const FIELDS: [&str; 2] = ["Attribute Name", "Attribute Value"];
 /// Of a reference to the file's heap, by which a value of variable length is stored.
 const REFERENCE_BYTES: usize = 16;
@@ -64,6 +66,7 @@ pub fn encode(character: &Character) -> Result<Vec<u8>> {
         });
     }
     attributes.push(AttributeBuilder::vector("NUM_PROPS", &[attributes.len() as u64]));
+    attributes.extend(character.is_encrypted.then(|| AttributeBuilder::vector(ENCRYPTED, &[1u64])));
     let attributes = attributes.into_iter().collect::<Result<Vec<_>, _>>().map_err(unwritable)?;
     let file = |datasets: Vec<DatasetBuilder>| {
         let builder = attributes.iter().cloned().fold(Hdf5Builder::new(), Hdf5Builder::attribute);
@@ -107,7 +110,7 @@ pub fn decode(bytes: Vec<u8>) -> Result<Character> {
     let file = Hdf5File::from_vec(bytes).map_err(unreadable)?;
     let root = file.root_group().map_err(unreadable)?;
     root.attribute("NUM_PROPS").map_err(unreadable)?;
-    let mut found = Character::default();
+    let mut found = Character { is_encrypted: root.attribute(ENCRYPTED).is_ok(), ..Character::default() };
     for attribute in root.attributes().map_err(unreadable)? {
         let name = attribute.name.strip_prefix("DAOS_PROP_CO_");
         let Some(&(number, _)) = NAMES.iter().find(|(_, known)| Some(*known) == name) else { continue };

@@ -24,6 +24,8 @@ pub struct Character {
     pub props: Vec<Prop>,
     /// The attributes that users have set.
     pub attributes: Vec<(String, Vec<u8>)>,
+    /// Whether its property `encryption` is in force.
+    pub is_encrypted: bool,
 }
 
 impl Character {
@@ -43,7 +45,9 @@ impl Character {
         }
         let names = cont.as_ref().list_attrs()?;
         let values = if names.is_empty() { Vec::new() } else { cont.as_ref().get_attrs(&names)? };
-        let mut found = Character { props, attributes: names.into_iter().zip(values).collect() };
+        let has_frames = props::has_frames(&crate::cont::storage_props(cont.as_ref())?);
+        let is_encrypted = has_frames && props::number(&props, co::ENCRYPT) != 0;
+        let mut found = Character { props, attributes: names.into_iter().zip(values).collect(), is_encrypted };
         found.drop_encryption();
         Ok(found)
     }
@@ -72,9 +76,9 @@ impl Character {
         Ok(found)
     }
 
-    /// Upstream and release acb0200 stored this property beside clear text. A new container can't have it.
+    /// Upstream and release acb0200 stored this property beside clear text. Only the copy of an encrypted container gets it, with a new key.
     fn drop_encryption(&mut self) {
-        for prop in self.props.extract_if(.., |prop| prop.number == co::ENCRYPT) {
+        for prop in self.props.extract_if(.., |prop| prop.number == co::ENCRYPT && !self.is_encrypted) {
             if prop.value != PropValue::Number(0) {
                 daos_cli::warn("property encryption is left out: the source has it, but its data is clear text");
             }
