@@ -154,7 +154,7 @@ fn wrong_keys_and_changed_bits_give_errors() {
     site.set_keys(&[("second", 2)]);
     site.said(read);
     assert!(site.refusal("daos container rekey dev dev").contains("isn't encrypted"));
-    site.said("daos container clone -s /dev/secret -d /dev/copy");
+    site.said("daos container clone --src /dev/secret --dst /dev/copy");
     assert!(site.said("daos container query dev copy").contains("aes-gcm256, master key second"));
 
     site.said("daos filesystem copy -s daos://dev/secret -d out --preserve-props props");

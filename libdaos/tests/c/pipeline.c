@@ -148,7 +148,7 @@ run(daos_handle_t th, daos_pipeline_t *pipeline, uint32_t rows, size_t value_roo
 				size_t size = sizes[row * 5 + k] * (k == 4 ? 3 : 1);
 
 				/* A value is never split: what no longer fitted the first buffer is in the second. */
-				if (value < values[0] + value_room && value >= values[0] &&
+				if (value <= values[0] + value_room && value >= values[0] &&
 				    (size_t)(value - values[0]) + size > value_iovs[0].iov_len)
 					value = values[1];
 				CHECK(size > 0 || (k > 0 && i % 10 == 9));
