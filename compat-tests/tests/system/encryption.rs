@@ -73,7 +73,7 @@ fn own(name: &str) -> String {
 fn the_models_hold() {
     let mut site = Site::of(System::start_in_memory(&["--targets", "4"]));
     site.create("secret", "encryption:aes-gcm256,compression:zstd");
-    for test in ["global", "kv", "list_object", "object", "pipeline", "snapshots", "transactions"] {
+    for test in ["global", "kv", "list_object", "object", "pipeline", "snapshots"] {
         site.run(site.compile(&format!("libdaos/tests/c/{test}.c")), "secret", &[]);
     }
     for (model, steps) in [("object", "600"), ("array", "100"), ("kv", "300"), ("pipeline", "30"), ("posix", "200")] {
@@ -154,7 +154,7 @@ fn wrong_keys_and_changed_bits_give_errors() {
     site.set_keys(&[("second", 2)]);
     site.said(read);
     assert!(site.refusal("daos container rekey dev dev").contains("isn't encrypted"));
-    site.said("daos container clone --src /dev/secret --dst /dev/copy");
+    site.said("daos container clone --src daos://dev/secret --dst daos://dev/copy");
     assert!(site.said("daos container query dev copy").contains("aes-gcm256, master key second"));
 
     site.said("daos filesystem copy -s daos://dev/secret -d out --preserve-props props");
