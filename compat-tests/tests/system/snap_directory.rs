@@ -1,6 +1,6 @@
 //! `.snap` on a mount: snapshots against copies of a local directory, their making and destruction, and who may do that.
 
-use crate::dfuse::{Mount, there_is_fuse};
+use crate::dfuse::{Mount, there_is_fuse, wait_until};
 use crate::harness::{System, cannot_run, compile, stage, text, tree};
 use crate::pil4dfs::preloaded;
 use crate::tools::ask;
@@ -16,6 +16,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 const LIBRARIES: [&str; 2] = ["libioil.so", "libpil4dfs.so"];
 
@@ -342,6 +344,33 @@ fn snapshots_have_dirty_pages() {
         assert_eq!([read(snapshot.join("written")), read(snapshot.join("mapped"))], [name, "then"]);
         assert_eq!([read(mount.path("written")), read(mount.path("mapped"))], [&format!("{name} and more"), "now!"]);
     }
+}
+
+/// Aim: `mkdir` doesn't wait for a program that keeps appending to the kernel's cache, and the snapshot has all that it wrote before.
+#[test]
+fn a_busy_writer_does_not_hold_up_a_snapshot() {
+    const LINES_MAX: usize = 8 << 20;
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let mount = Mount::new(&system, "mount", &["--enable-wb-cache"]);
+    let (mut log, lines, is_made) =
+        (File::create(mount.path("log")).expect("made"), AtomicUsize::new(0), AtomicBool::new(false));
+    let before = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            while !is_made.load(SeqCst) && lines.load(SeqCst) < LINES_MAX {
+                log.write_all(b"a line.\n").expect("written");
+                lines.fetch_add(1, SeqCst);
+            }
+        });
+        wait_until("some pages of lines", || lines.load(SeqCst) > 10_000);
+        let (before, made) = (lines.load(SeqCst), fs::create_dir(mount.path(".snap/busy")));
+        is_made.store(true, SeqCst);
+        made.map(|()| before).expect("a snapshot")
+    });
+    assert!(lines.into_inner() < LINES_MAX, "the snapshot was made only when the writer had ended");
+    assert!(read(mount.path(".snap/busy/log")).starts_with(&"a line.\n".repeat(before)));
 }
 
 /// Aim: on a multi-user mount, the ACLs of pool and container say who makes and destroys snapshots, whatever the root's mode; a file's

@@ -6,6 +6,9 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::{Arc, OnceLock};
 
+/// Logarithm of the smallest page.
+const PAGE_SHIFT: u32 = 12;
+
 /// The way to have the kernel forget; there is one from the start of the session on.
 #[derive(Clone, Default)]
 pub struct Kernel(Arc<OnceLock<Notifier>>);
@@ -25,6 +28,22 @@ impl Kernel {
     /// Has it forget an inode's attributes and pages. That waits for requests about them.
     pub fn drop_pages(&self, inode: &Inode) -> bool {
         self.0.get().is_some_and(|kernel| kernel.inval_inode(INodeNo(inode.number), 0, 0).is_ok())
+    }
+
+    /// Has it write back and forget the pages that a file has now, and waits for that; syncfs(2) need not wait on FUSE. `stored_bytes`
+    /// is the file's size without them.
+    ///
+    /// The kernel goes through a range upwards, and would follow a program that appends for as long as that writes. So what may lie
+    /// behind the stored size is taken from the top, in ranges that halve: it follows at most as far again as the program was ahead.
+    pub fn write_back(&self, inode: &Inode, stored_bytes: u64) {
+        let (Some(kernel), mut end) = (self.0.get(), i64::MAX) else { return };
+        let behind = (PAGE_SHIFT..i64::BITS - 1)
+            .rev()
+            .filter_map(|shift| i64::try_from(stored_bytes).ok()?.checked_add(1 << shift));
+        for start in behind.chain([0]) {
+            let _ = kernel.inval_inode(INodeNo(inode.number), start, end - start);
+            end = start;
+        }
     }
 
     /// Has it forget a name. That waits for calls that change the directory.

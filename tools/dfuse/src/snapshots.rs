@@ -16,6 +16,7 @@ use daos_common::ids::EPOCH_MAX;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::entry;
 use daos_dfs::mount::dfs::Ids;
+use daos_dfs::ops::size;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 
@@ -96,9 +97,12 @@ pub fn create(tree: &Tree, handles: &Handles, (directory, name): (&Inode, &[u8])
     }
     let text = str::from_utf8(name).map_err(|_| Errno(libc::EILSEQ))?;
     rights::check_write(live, caller).map_err(|error| refused("make", name, caller, error))?;
-    // The kernel writes dirty pages back before it drops them, and waits for that; syncfs(2) need not wait on FUSE.
     for inode in handles.written().iter().filter(|inode| inode.volume.dfs.cont_uuid == live.dfs.cont_uuid) {
-        tree.kernel.drop_pages(inode);
+        // A file that another client has removed has no size, and is in no snapshot.
+        match size::of(&inode.volume.dfs, &inode.node) {
+            Err(Errno(libc::ESTALE)) => {}
+            stored_bytes => tree.kernel.write_back(inode, stored_bytes?),
+        }
     }
     let epoch = live.dfs.cont.create_snapshot(Some(text)).map_err(|error| refused("make", name, caller, error))?;
     enter(tree, directory, name, epoch)
