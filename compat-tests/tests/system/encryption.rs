@@ -191,3 +191,20 @@ fn backups_need_no_key() {
     site.said("daos filesystem copy -s daos://dev/copy/tree -d back; diff -r tree back");
     assert!(site.said("daos container get-attr dev copy a").contains("Marker7"));
 }
+
+/// Aim: source text takes at most 0.4 of its size with zstd, by the pool's own account of its space.
+#[test]
+fn source_text_shrinks() {
+    let site = Site::of(System::start_in_memory(&[]));
+    site.create("small", "compression:zstd,encryption:aes-gcm256");
+    site.said(&format!("find {:?} -name '*.rs' | sort | xargs cat > text", tree().join("engine")));
+    let free = || {
+        let pool: serde_json::Value = serde_json::from_str(&site.said("dmg -j pool query dev")).expect("JSON");
+        pool["response"]["tier_stats"][0]["free"].as_u64().expect("free space")
+    };
+    let (before, bytes) = (free(), std::fs::metadata(site.system.dir().join("text")).expect("written").len());
+    site.said("daos filesystem copy -s text -d daos://dev/small");
+    let taken = before - free();
+    assert!(bytes > 1 << 20 && (bytes / 10..=bytes * 4 / 10).contains(&taken), "{taken} bytes for {bytes}");
+    site.said("daos filesystem copy -s daos://dev/small/text -d back; cmp text back");
+}
