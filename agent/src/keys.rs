@@ -193,6 +193,15 @@ mod tests {
         assert!(keys(&[("a", "2")]).unwrap(PEER, first).await.unwrap_err().message().contains("wrong key"));
     }
 
+    /// Aim: a data key that was wrapped as stored containers have it, here with OpenSSL, is unwrapped.
+    #[tokio::test]
+    async fn a_stored_key_is_unwrapped() {
+        let digits = "000000000000000000000000cdc3176ee8a694900813b40cd2fbd386f8698697f1ad57e570ec4a920d54995772662d5a258d\
+                 b2fe784bd062917b1724";
+        let stored = DataKey { master: "a".to_owned(), wrapped: from_hex(digits).unwrap(), ..DataKey::default() };
+        assert_eq!(script(&format!("echo a {}", "1".repeat(64))).unwrap(PEER, stored).await.unwrap(), clear());
+    }
+
     /// Aim: the command learns who asks and can refuse; a file that all can read is refused.
     #[tokio::test]
     async fn sources_can_refuse() {

@@ -308,6 +308,19 @@ mod tests {
         }
     }
 
+    /// Aim: slots and hole maps of version 1 stay as they are.
+    #[test]
+    fn the_stored_form_stays() {
+        let of = |bytes| Geometry::of(bytes).map(|it| (it.records, it.stored_bytes, it.slot));
+        assert_eq!(
+            [1, 8, 256, 257, 1 << 20].map(of),
+            [(32768, 1, 32944), (4096, 8, 4104), (128, 256, 129), (127, 321, 102), (1, (1 << 20) + 64, 1)].map(Some)
+        );
+        let mut block = Block::empty(Geometry::of(1).unwrap());
+        [2..300, 301..302, 400..401].into_iter().for_each(|run| block.write(run).fill(7));
+        assert_eq!(block.into_content().unwrap(), [&[9, 0, 0, 0, 254, 44, 255, 1, 0, 98, 0][..], &[7; 300]].concat());
+    }
+
     /// Aim: holes at every distance fit the slot, also those whose map is the longest.
     #[test]
     fn the_hole_map_always_fits() {

@@ -10,11 +10,11 @@
 //! | 9 or 29 | | body |
 //! | | 16 | tag of AES-GCM |
 //!
-//! The key of a frame is HKDF-Expand (SHA-256) of the container's data key with the salt; its nonce is the number. Each [`Sealer`] draws
-//! a new salt from the kernel and counts from 0. No state outlives an operation, so no overwrite, retry, fork or rollback repeats a
-//! pair of key and nonce.
+//! The key of a frame is HKDF-Expand (SHA-256) of the container's data key, for `daos frame 1` and the salt; its nonce is the number and
+//! 8 zeros. Each [`Sealer`] draws a new salt from the kernel and counts from 0. No state outlives an operation, so no overwrite, retry,
+//! fork or rollback repeats a pair of key and nonce.
 //!
-//! The tag also covers the first 9 bytes and the frame's [`Place`], so a frame that was moved elsewhere fails as a changed one does.
+//! The tag also covers the first 9 bytes and the frame's place ([`Place::cover`]), so a frame that was moved elsewhere fails as a changed one does.
 
 use super::buffer::Buffer;
 use super::codec::Codec;
@@ -308,6 +308,35 @@ mod tests {
             assert!(places.into_iter().all(|place| refuses(&own, place, &frame)));
             let other = framer(codec, 8);
             assert!(refuses(&other, PLACE, &frame));
+        }
+    }
+
+    /// Aim: frames of version 1 keep opening. These were made from the module's description, with OpenSSL, libzstd, liblz4 and zlib.
+    #[test]
+    fn stored_frames_open() {
+        for (codec, cipher, digits) in [
+            (
+                Codec::Zstd,
+                ENCRYPT_GCM256,
+                "012e00000005010000000102030405060708090a0b0c0d0e0f0500000089206f8b2157290b85853d5c67573e627b44f93fd3\
+                 288676c6eb29077c31cb8173ad212e39b7efcf4101bcc10b4e965c2a661126a7f8fb448ce21ccf98a6",
+            ),
+            (
+                Codec::Lz4,
+                ENCRYPT_GCM128,
+                "012800000005010000000102030405060708090a0b0c0d0e0f0500000058e885484537f750f5dd527237d6e0210b17bdfa10\
+                 1a2f32e5dc55539da0fede6c863473ca25ddfdac65461672e4a82c6814db891033561d",
+            ),
+            (
+                Codec::Deflate(1),
+                ENCRYPT_GCM256,
+                "012200000005010000000102030405060708090a0b0c0d0e0f05000000eac188bf8d197ce6cbd6fd74ea130624d72cba08db\
+                 16ce46ffe774d94b0df7d284dd5c724ad0835b0f41f345cfd6f52769ce",
+            ),
+        ] {
+            let own = Framer::new(Some(codec), Some(Cipher::new(Cipher::algorithm(cipher).unwrap(), &[7; KEY_BYTES])));
+            let frame = daos_common::data_format::from_hex(digits).unwrap();
+            assert_eq!(opened(&own, PLACE, &frame).unwrap(), b"a line of text that repeats; ".repeat(9));
         }
     }
 

@@ -161,3 +161,17 @@ fn quotas_on_a_mount() {
     set("quota_bytes:0,quota_objects:0");
     assert_eq!(write("free", 24 * MIB), Ok(()));
 }
+
+/// Aim: an owner without the pool's right to delete containers can set and lower a quota, but not raise or lift it.
+#[test]
+fn owners_can_be_held_to_a_quota() {
+    let limited = Limited::of(System::start_in_memory(&[]), "quota_bytes:1GiB");
+    let (site, set) = (&limited.site, |text: &str| format!("daos container set-prop dev limited {text}"));
+    site.said(&set("quota_bytes:2GiB"));
+    site.said("echo A::OWNER@:ct > acl; dmg pool overwrite-acl dev --acl-file acl");
+    site.said(&set("quota_bytes:1GiB,quota_objects:10"));
+    for raised in ["quota_bytes:2GiB", "quota_bytes:0", "quota_objects:11"] {
+        assert!(site.refusal(&set(raised)).contains("the right d"), "{raised}");
+    }
+    assert_eq!(limited.json("daos -j container query dev limited")["quota_bytes"], 1 << 30);
+}
