@@ -201,7 +201,7 @@ impl<W: Write> Writer<W> {
     /// Writes a frame.
     ///
     /// # Errors
-    /// What the output answers.
+    /// `CANCELED`: a pipe is broken; what the output answers.
     pub fn write(&mut self, frame: &Frame, data: &[u8]) -> Result<()> {
         let body =
             postcard::to_stdvec(frame).map_err(|error| Der::MISC.err(format!("frame not encodable: {error}")))?;
@@ -216,7 +216,10 @@ impl<W: Write> Writer<W> {
     }
 
     fn put(&mut self, bytes: &[u8]) -> Result<()> {
-        self.out.write_all(bytes).map_err(|error| Error::from(error).at("writing the stream"))?;
+        self.out.write_all(bytes).map_err(|error| match error.kind() {
+            ErrorKind::BrokenPipe => Der::CANCELED.err("the pipe's reader has gone: see why the receiver has ended"),
+            _ => Error::from(error).at("writing the stream"),
+        })?;
         self.bytes += bytes.len() as u64;
         Ok(())
     }

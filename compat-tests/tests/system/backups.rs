@@ -120,7 +120,7 @@ fn random_changes_arrive() {
     let send = run.snapshot("whole");
     let mut pipe = run.pipe_under_way(&send);
     pipe.receiver.kill().expect("it is ours");
-    failed(&pipe.end()[0], "writing the stream");
+    failed(&pipe.end()[0], "the pipe's reader has gone");
     run.backup.refuses("daos container query dev copy", "NONEXIST");
     run.resume();
 

@@ -17,12 +17,14 @@ use daos_wire::stream::{Begin, Frame, Place, Position, Reader, Snapshot, Snapsho
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Seek, SeekFrom};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Bytes of data and keys after which a frame ends.
-const FRAME_BYTES: u64 = 8 << 20;
+/// Bytes of data and keys after which a frame ends: an eighth of the stream so far, within these bounds. So a receiver begins
+/// soon, and a long stream has many requests under way at once.
+const FRAME_BYTES: RangeInclusive<u64> = 1 << 20..=8 << 20;
 /// Entries after which a frame ends.
 const FRAME_ENTRIES: usize = 8192;
 /// Extents are cut at multiples of about so many bytes, which whole stripes mostly fit into.
@@ -226,8 +228,9 @@ impl Batch {
         self.named = depth;
     }
 
-    fn is_full(&self) -> bool {
-        self.entries.len() >= FRAME_ENTRIES || self.key_bytes + self.data_bytes >= FRAME_BYTES
+    fn is_full(&self, stream_bytes: u64) -> bool {
+        let bytes = (stream_bytes / 8).clamp(*FRAME_BYTES.start(), *FRAME_BYTES.end());
+        self.entries.len() >= FRAME_ENTRIES || self.key_bytes + self.data_bytes >= bytes
     }
 }
 
@@ -315,15 +318,13 @@ impl Sender<'_> {
     }
 
     async fn flush_if_full(&mut self, place: &Place) -> Result<()> {
-        if self.batch.is_full() { Box::pin(self.flush(place)).await } else { Ok(()) }
+        if self.batch.is_full(self.writer.bytes()) { Box::pin(self.flush(place)).await } else { Ok(()) }
     }
 
     /// Reads the data of the batch, and writes its frame.
     async fn flush(&mut self, place: &Place) -> Result<()> {
         let Batch { entries, data_bytes, .. } = std::mem::take(&mut self.batch);
-        if self.data.len() < data_bytes as usize {
-            self.data = vec![0; data_bytes as usize];
-        }
+        self.data.resize(self.data.len().max(data_bytes as usize), 0);
         let data = &mut self.data[..data_bytes as usize];
         records::fetch(self.context, self.container, self.between.until, &entries, data).await?;
         self.writer.write(&Frame::Changes { entries, next: place.clone() }, data)?;
