@@ -399,24 +399,24 @@ fn akeys_change_their_kind() {
 fn many_small_things() {
     let (site, mut model, large) = (Site::start(1), Model::default(), object(0, 0, "S1"));
     site.run("daos container create dev live");
-    for number in 1..1200 {
+    for number in 1..600 {
         model.value((large, number, 0), 3, number);
         model.extent((large, 0, 2), 1, number, 5 * number, 3);
     }
-    (1..4400).for_each(|number| model.value((object(number, 0, "S1"), 0, 0), 9, number));
+    (1..2300).for_each(|number| model.value((object(number, 0, "S1"), 0, 0), 9, number));
     site.snapshot("live", "one", &mut model);
     site.run("daos container send dev live --snap one --output whole");
     let whole = std::fs::read(site.path("whole")).expect("a stream");
-    std::fs::write(site.path("cut"), &whole[..whole.len() / 2]).expect("written");
+    std::fs::write(site.path("cut"), &whole[..whole.len() * 9 / 10]).expect("written");
     site.refuses("daos container receive dev copy --input cut --resumable", "what has arrived is kept");
     let token = site.run("daos container receive dev copy --token");
     let rest = site.json(&format!("daos container send dev live --resume-token {token} --output rest"));
-    assert!(rest["objects"] == 4400 && rest["bytes"].as_u64() < Some(whole.len() as u64 * 3 / 4), "{rest}");
+    assert!(rest["objects"] == 2300 && rest["bytes"].as_u64() < Some(whole.len() as u64 / 2), "{rest}");
     site.refuses("daos container receive dev other --input rest", "resumes at a place where the destination isn't");
     site.run("daos container receive dev copy --input rest");
     // Reading each object would take longer than all the rest.
     let again = site.json("daos container send dev copy --snap one --output again");
-    assert_eq!(again["objects"], 4400);
+    assert_eq!(again["objects"], 2300);
     model.keep(|oid| oid.lo % 16 == 0);
     site.holds("copy", 0, &model);
 }

@@ -22,7 +22,7 @@ use daos_wire::diff::{ChangedShard, ContDiffReply, DiffAnchor, Entry, ObjDiffRep
 use std::ops::{ControlFlow, Range};
 
 /// Shards, keys or windows of extents that one call looks at; tests come to the end of a call often.
-const STEPS: usize = if cfg!(test) { 7 } else { 2048 };
+const STEPS: usize = if cfg!(test) { 7 } else { 1024 };
 /// Extents with data, and punched ones, in one window.
 const WINDOW: usize = if cfg!(test) { 2 } else { 256 };
 /// Bytes of keys after which a call ends.
