@@ -12,6 +12,7 @@
 # make bench      figures beside their limits, to target/bench/results.json; PARTS="objects kv": only those
 # make bench-table  the last figures into the table of docs/performance.md
 # make bench-interception  fio under the interception libraries, beside its dfs engine
+# make bench-s3   large GETs and PUTs through daos_s3, beside libdfs; SYSTEM="--size 8G --data-size 0" in memory
 # make bench-rooms  more figures of placement, store, data tier and metadata log, each alone
 # make io500 IOR=folder   phases like those of IO500: a table, and target/io500.svg; IO500="--ranks 4 --seconds 30"
 #
@@ -20,7 +21,7 @@
 PROFILE ?= dev
 PACKAGES = $(CURDIR)/target/packages
 # Of docs, those with commands, in their order.
-PAGES = quickstart programs monitoring
+PAGES = quickstart programs s3 monitoring
 STAGE = $(CURDIR)/target/stage$(if $(filter dev,$(PROFILE)),,-$(PROFILE))
 # The directory of cargo's output, and the profile that cargo builds first: `dist` is made from `optimised`.
 BUILT = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
@@ -38,7 +39,7 @@ LONG = consumers-long counts sim sim-planted sim-crossings sim-growth faults mix
 	crates parquet vol adios2 fsx glibc trees guest
 
 .PHONY: help setup build stage harness check test test-long lint unit system abi released fixtures consumers io500 demo install \
-	packages bench bench-rooms bench-table bench-interception clean $(LONG)
+	packages bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
 
 # Each step keeps all cores busy by itself.
 .NOTPARALLEL:
@@ -221,6 +222,10 @@ bench-run: stage
 bench-interception:
 	@$(MAKE) --no-print-directory stage PROFILE=release
 	@tools/bench/interception.sh $(CURDIR)/target/stage-release
+
+bench-s3:
+	@$(MAKE) --no-print-directory stage PROFILE=optimised
+	@SPEED=1 compat-tests/consumers/s3.sh $(CURDIR)/target/stage-optimised $(or $(SYSTEM),--data-size 8G)
 
 bench-table:
 	@LD_LIBRARY_PATH=target/stage-dist/lib target/stage-dist/bin/daos_bench table --into docs/performance.md

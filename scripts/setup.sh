@@ -11,7 +11,7 @@ if ! command -v cargo >/dev/null; then
 fi
 [ "${1:-}" != build ] || exit 0
 
-"$(dirname "$0")/install.sh" libfabric-bin iproute2 openssl valgrind fuse3
+"$(dirname "$0")/install.sh" libfabric-bin curl iproute2 openssl valgrind fuse3
 if ! cargo nextest --version >/dev/null 2>&1; then
     echo "setup: installing cargo-nextest"
     cargo install --locked cargo-nextest

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # s3.sh STAGE [PYTEST-ARGUMENT...]: boto3 and rclone against daos_s3 on a throw-away system, on loopback: the tests in s3/.
+# SPEED=1 measures instead (s3/speed.py), on a system that `daos_server dev` makes with the arguments.
 set -euo pipefail
 stage=$(realpath "$1")
 shift
@@ -12,7 +13,7 @@ if [ "$(cat "$venv/.packages" 2>/dev/null)" != "${packages[*]}" ]; then
     "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile "${packages[@]}"
     echo "${packages[*]}" >"$venv/.packages"
 fi
-if [ ! -e /dev/fuse ]; then
+if [ ! -e /dev/fuse ] && [ "${SPEED:-0}" != 1 ]; then
     "$here/../../scripts/cannot-run.sh" "S3 beside a mount" "this machine has no /dev/fuse"
     set -- --ignore test_mount.py "$@"
 fi
@@ -21,5 +22,7 @@ fi
 unset "${!AWS_@}" "${!RCLONE_@}" http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY
 export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
 cd "$here/s3"
-PATH=$stage/bin:$PATH PYTHONPYCACHEPREFIX=$venv/cache timeout 600 "$stage/bin/daos_server" dev --s3 --data-size 0 -- \
+export PATH=$stage/bin:$PATH PYTHONPYCACHEPREFIX=$venv/cache
+[ "${SPEED:-0}" != 1 ] || exec daos_server dev --s3 "$@" -- "$venv/bin/python" speed.py
+timeout 600 "$stage/bin/daos_server" dev --s3 --data-size 0 -- \
     "$venv/bin/python" -m pytest -q -rsfE -p no:cacheprovider -o faulthandler_timeout=120 --durations=3 "$@"

@@ -10,6 +10,7 @@ from datetime import timedelta
 
 import pytest
 from boto3.s3.transfer import TransferConfig
+from botocore.exceptions import ResponseStreamingError
 from clients import MIB, client, code_of, connect, gateway, keys, read, refused, send, signed
 
 
@@ -175,7 +176,7 @@ def test_conditional_writes_are_atomic(s3, bucket, tmp_path):
 
 
 def test_a_reader_has_one_version(s3, bucket):
-    """Aim: an object that is replaced and removed during a GET still arrives as it was."""
+    """Aim: an object that is replaced and removed during a GET still arrives as it was; without its bucket it is cut short."""
     data = random.Random(3).randbytes(24 * MIB)
     s3.put_object(Bucket=bucket, Key="k", Body=data)
     body = s3.get_object(Bucket=bucket, Key="k")["Body"]
@@ -183,6 +184,12 @@ def test_a_reader_has_one_version(s3, bucket):
     s3.put_object(Bucket=bucket, Key="k", Body=b"new")
     s3.delete_object(Bucket=bucket, Key="k")
     assert begin + body.read() == data
+    s3.put_object(Bucket=bucket, Key="k", Body=data)
+    unread = s3.get_object(Bucket=bucket, Key="k")["Body"]
+    s3.delete_object(Bucket=bucket, Key="k")
+    s3.delete_bucket(Bucket=bucket)
+    with pytest.raises(ResponseStreamingError):
+        unread.read()
 
 
 @pytest.mark.parametrize("key", ["..", "../dev/x", "a/../../dev/x", "a//b", "/a", "a/./b", "a%00", ".s3-uploads/x"])

@@ -47,7 +47,7 @@ impl Gateway {
             text.push_str(&format!("container_properties: {container_properties:?}\n"));
         }
         std::fs::write(&config, text).map_err(|error| Error::from(error).at(config.display()))?;
-        let mut ours: Environment = vec![("DAOS_S3_CONFIG".into(), config.into())];
+        let mut ours: Environment = vec![("DAOS_S3_CONFIG".into(), config.clone().into())];
         let environment = [environment.clone(), ours.clone()].concat();
         if key_of(&keys, user).is_none() {
             run_tool(program, &["key", "add", user], &environment).await?;
@@ -56,7 +56,8 @@ impl Gateway {
         let errors = std::fs::File::options().create(true).append(true).open(&log);
         let errors = errors.map_err(|error| Error::from(error).at(log.display()))?;
         let mut command = std::process::Command::new(program);
-        command.arg("start").envs(environment).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors);
+        command.arg("-o").arg(config).arg("start").envs(environment);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors);
         // A Ctrl-C at the terminal is for this process, which ends the gateway before the agent.
         command.process_group(0);
         sys::die_with_parent(&mut command);

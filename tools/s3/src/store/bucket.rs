@@ -44,6 +44,8 @@ pub struct Bucket {
     /// As it was at the opening; [`Bucket::is_current`] tells whether it still is.
     pub security: Security,
     name: String,
+    /// Each session that may write has a clone.
+    writers: Arc<()>,
     _cont: Container,
     _pool: Arc<Pool>,
 }
@@ -69,7 +71,9 @@ impl Bucket {
             _ => refuse!(NoSuchBucket, "The pool has no container with this label."),
         };
         match Dfs::mount(pool.as_ref().as_ref(), cont.as_ref(), access | MODE_BALANCED as i32, EPOCH_MAX) {
-            Ok(dfs) => Ok(Bucket { dfs, security, name: name.to_owned(), _cont: cont, _pool: pool }),
+            Ok(dfs) => {
+                Ok(Bucket { dfs, security, name: name.to_owned(), writers: Arc::default(), _cont: cont, _pool: pool })
+            }
             Err(Errno(libc::EINVAL | libc::ENOENT)) => refuse!(NoSuchBucket, "The container is no POSIX container."),
             Err(errno) => Err(Error::Storage(errno)),
         }
@@ -78,6 +82,11 @@ impl Bucket {
     /// Asks the pool service whether the handle is still good, and label, owners and ACL are the same.
     pub fn is_current(&self) -> bool {
         query(self.dfs.cont).is_ok_and(|(label, security)| label == self.name && security == self.security)
+    }
+
+    /// Whether a request is under way that may write.
+    pub fn has_writers(&self) -> bool {
+        Arc::strong_count(&self.writers) > 1
     }
 
     /// The `perm` bits of a user.
@@ -107,6 +116,7 @@ pub enum Right {
 #[derive(Clone)]
 pub struct Session {
     bucket: Arc<Bucket>,
+    _writer: Option<Arc<()>>,
     /// Who asks.
     pub user: Arc<User>,
 }
@@ -125,7 +135,8 @@ impl Session {
         if bucket.permissions(&user) & needed == 0 {
             refuse!(AccessDenied, "The container's ACL does not let {} {verb}.", user.principal.name);
         }
-        Ok(Session { bucket, user })
+        let _writer = matches!(right, Right::Write).then(|| bucket.writers.clone());
+        Ok(Session { bucket, _writer, user })
     }
 
     /// The file system.

@@ -8,6 +8,7 @@
 use super::bucket::Session;
 use super::key::STAGING;
 use super::record::{AKEY, Record};
+use crate::base::error::{self, refuse};
 use daos_api::{FetchValue, NO_TX, Object, TxRef};
 use daos_common::flags;
 use daos_dfs::errno::{Errno, Result};
@@ -104,15 +105,18 @@ impl Directory {
     /// The directory of drafts and uploads, which is made if it isn't there. On a mount only the root's owner sees into it.
     ///
     /// # Errors
-    /// As [`Directory::make`].
-    pub fn staging(dfs: &Dfs) -> Result<Directory> {
+    /// InvalidBucketState: something else has its name.
+    pub fn staging(dfs: &Dfs) -> error::Result<Directory> {
         let root = Directory::root(dfs)?;
         match root.child(dfs, STAGING) {
             Err(Errno(libc::ENOENT)) => {
                 let owner = Ids { uid: root.entry.inode.uid, gid: root.entry.inode.gid };
-                root.make(dfs, STAGING, (0o700, owner), &Record::default())
+                Ok(root.make(dfs, STAGING, (0o700, owner), &Record::default())?)
             }
-            found => found,
+            Err(Errno(libc::ENOTDIR)) => {
+                refuse!(InvalidBucketState, "{STAGING} is no directory: remove it on a mount.")
+            }
+            found => Ok(found?),
         }
     }
 

@@ -27,7 +27,7 @@ const CHECKED_FOR: Duration = Duration::from_secs(1);
 const IDLE_LIMIT: Duration = Duration::from_secs(10);
 /// Between two searches of a bucket for abandoned uploads.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(3600);
-/// How long DeleteBucket waits for other requests to end.
+/// How long DeleteBucket waits for writes to end.
 const DRAIN_LIMIT: Duration = Duration::from_secs(2);
 /// What the gateway keeps of a container that it makes for a user.
 const OWN_RIGHTS: u64 = perm::READ | perm::WRITE | perm::DELETE_CONT | perm::GET_PROP | perm::GET_ACL;
@@ -93,8 +93,10 @@ impl Buckets {
     pub fn session(&self, name: &str, user: Arc<User>, right: Right) -> Result<Session> {
         let connection = self.connection()?;
         connection.access(&user, flags::OPEN_RO)?;
-        let bucket = open_in(&mut locked(&self.slot(name)), &connection, name)?;
-        Session::new(bucket, user, right)
+        let slot = self.slot(name);
+        // Under the lock, so that DeleteBucket knows of every writer.
+        let mut slot = locked(&slot);
+        Session::new(open_in(&mut slot, &connection, name)?, user, right)
     }
 
     /// Up to `limit` buckets that a user may read or write, of those that `wanted` names, in order and with their creation times.
@@ -140,6 +142,9 @@ impl Buckets {
         if let Err(error) = label::check_label(name) {
             refuse!(InvalidBucketName, "A bucket's name is a container's label: {}", error.message());
         }
+        if name.contains(".-") || name.contains("-.") {
+            refuse!(InvalidBucketName, "A bucket's name is a host name: no hyphen stands beside a dot.");
+        }
         let mut props = PropList::new();
         self.config.container_properties.iter().for_each(|(number, value)| props.set_number(*number, *value));
         props.set_text(co::LABEL, name)?;
@@ -159,7 +164,7 @@ impl Buckets {
         }
     }
 
-    /// Destroys a container that holds nothing, and that nobody has open.
+    /// Destroys a container that holds nothing, and that no other client has open.
     ///
     /// # Errors
     /// NoSuchBucket, AccessDenied, BucketNotEmpty, OperationAborted.
@@ -175,21 +180,22 @@ impl Buckets {
         }
         removal::check_empty(&bucket.dfs)?;
         // The slot's lock keeps new requests out; what the last ones and other clients have put is seen by a second look.
-        let (begun, is_shared) = (Instant::now(), || Arc::strong_count(&bucket) > 2);
-        while is_shared() && begun.elapsed() < DRAIN_LIMIT {
+        let begun = Instant::now();
+        while bucket.has_writers() && begun.elapsed() < DRAIN_LIMIT {
             std::thread::sleep(Duration::from_millis(5));
         }
         let info = bucket.dfs.cont.query(&mut PropList::new())?;
         if info.snapshots > 0 {
             refuse!(BucketNotEmpty, "The container has snapshots: destroy them first.");
         }
-        if is_shared() || info.handles > 1 {
-            refuse!(OperationAborted, "The container is in use by a request, a mount or another gateway.");
+        if bucket.has_writers() || info.handles > 1 {
+            refuse!(OperationAborted, "The container is in use by an upload, a mount or another gateway.");
         }
         removal::check_empty(&bucket.dfs)?;
         *slot = None;
-        drop(bucket);
-        Ok(Container::destroy(connection.pool.as_ref().as_ref(), &info.uuid.to_string(), false)?)
+        // A client that still reads a removed object keeps our handle open.
+        let force = Arc::into_inner(bucket).is_none();
+        Ok(Container::destroy(connection.pool.as_ref().as_ref(), &info.uuid.to_string(), force)?)
     }
 
     /// Closes the containers that aren't used.

@@ -156,7 +156,7 @@ impl Upload {
             Err(Errno(libc::ENOENT)) => refuse!(NoSuchUpload),
             renamed => renamed?,
         };
-        Ok(names::remove(dfs, staging, aside.as_bytes(), true).map(drop)?)
+        Ok(existing(names::remove(dfs, staging, aside.as_bytes(), true)).map(drop)?)
     }
 
     fn check_exists(&self, tx: TxRef) -> Result<()> {
