@@ -6,7 +6,22 @@ from urllib.parse import urlsplit
 
 import pytest
 from botocore.exceptions import SSLError
-from clients import ENDPOINT, KEY, MIB, POOL, client, code_of, eventually, fetch, gateway, keys, new_key, read, refused, run
+from clients import (
+    ENDPOINT,
+    KEY,
+    MIB,
+    POOL,
+    client,
+    code_of,
+    eventually,
+    fetch,
+    gateway,
+    keys,
+    new_key,
+    read,
+    refused,
+    run,
+)
 
 
 def test_signatures(s3, bucket):

@@ -5,7 +5,21 @@ import random
 import shutil
 import time
 
-from clients import MIB, POOL, client, code_of, connect, eventually, gateway, keys, read, refused, run, send, signed
+from clients import (
+    MIB,
+    POOL,
+    client,
+    code_of,
+    connect,
+    eventually,
+    gateway,
+    keys,
+    read,
+    refused,
+    run,
+    send,
+    signed,
+)
 
 
 def test_both_directions(s3, bucket, mount):

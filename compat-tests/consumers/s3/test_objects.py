@@ -11,7 +11,18 @@ from datetime import timedelta
 import pytest
 from boto3.s3.transfer import TransferConfig
 from botocore.exceptions import ResponseStreamingError
-from clients import MIB, client, code_of, connect, gateway, keys, read, refused, send, signed
+from clients import (
+    MIB,
+    client,
+    code_of,
+    connect,
+    gateway,
+    keys,
+    read,
+    refused,
+    send,
+    signed,
+)
 
 
 def etag(data):
@@ -21,7 +32,7 @@ def etag(data):
 def test_sizes_and_ranges(s3, bucket):
     """Aim: sizes around the pieces of a transfer come back whole and in any range, with S3's ETag."""
     dice = random.Random(1)
-    for size in [0, 1, 65536, 65537, 2 * MIB, 4 * MIB + 1]:
+    for size in [0, 1, 65536, 65537, 4 * MIB, 8 * MIB + 1]:
         data = dice.randbytes(size)
         assert s3.put_object(Bucket=bucket, Key="a/b", Body=data)["ETag"] == etag(data)
         assert read(s3, bucket, "a/b") == data
@@ -116,6 +127,10 @@ def test_checksums(s3, bucket):
     assert b"BadDigest" in send("POST", f"/{bucket}?delete=", listed, {"Content-MD5": md5})[1]
     got = s3.get_object(Bucket=bucket, Key="k", ChecksumMode="ENABLED")
     assert (got["Body"].read(), got["ChecksumCRC32"]) == (b"old", crc)
+    # The check values of the catalogue of CRC algorithms.
+    for name, value in [("crc32c", "e3069283"), ("crc64nvme", "ae8b14860a799888")]:
+        claim = {f"x-amz-checksum-{name}": base64.b64encode(bytes.fromhex(value)).decode()}
+        assert [send("PUT", f"/{bucket}/k", body, claim)[0] for body in ["123456789", "other"]] == [200, 400]
     for algorithm in ["SHA1", "SHA256"]:
         s3.put_object(Bucket=bucket, Key="k", Body=b"new", ChecksumAlgorithm=algorithm)
         told = s3.head_object(Bucket=bucket, Key="k", ChecksumMode="ENABLED")[f"Checksum{algorithm}"]
@@ -177,7 +192,7 @@ def test_conditional_writes_are_atomic(s3, bucket, tmp_path):
 
 def test_a_reader_has_one_version(s3, bucket):
     """Aim: an object that is replaced and removed during a GET still arrives as it was; without its bucket it is cut short."""
-    data = random.Random(3).randbytes(24 * MIB)
+    data = random.Random(3).randbytes(40 * MIB)
     s3.put_object(Bucket=bucket, Key="k", Body=data)
     body = s3.get_object(Bucket=bucket, Key="k")["Body"]
     begin = body.read(10)
@@ -215,6 +230,16 @@ def test_a_file_is_no_directory(s3, bucket):
     assert (keys(s3, bucket), read(s3, bucket, "a/b")) == (["a/b"], b"first")
     s3.delete_object(Bucket=bucket, Key="a/b")
     s3.put_object(Bucket=bucket, Key="a")
+
+
+def test_deleting_many(s3, bucket):
+    """Aim: a list of keys removes exactly those, whatever XML makes of their characters."""
+    odd = [" a", "a ", "a\r", "a\n", "a&amp;", "<a>", " "]
+    for key in ["a", "a&", *odd]:
+        s3.put_object(Bucket=bucket, Key=key)
+    listed = [{"Key": key} for key in odd] + [{"Key": "a", "ETag": '"other"'}]
+    errors = s3.delete_objects(Bucket=bucket, Delete={"Objects": listed})["Errors"]
+    assert ([error["Code"] for error in errors], keys(s3, bucket)) == (["PreconditionFailed"], ["a", "a&"])
 
 
 def test_what_is_not_built_is_refused(s3, bucket):

@@ -78,9 +78,9 @@ fn memory_is_bounded() {
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
         peak.trim_end_matches("kB").trim().parse::<usize>().expect("kilobytes") / 1024
     };
-    let (small, large) = (peak_after(24), peak_after(200));
-    println!("peak of the gateway: {small} MiB with objects of 24 MiB, {large} MiB with 200 MiB");
-    assert!(large < small + 48, "{small} MiB, then {large} MiB");
+    let (small, large) = (peak_after(40), peak_after(240));
+    println!("peak of the gateway: {small} MiB with objects of 40 MiB, {large} MiB with 240 MiB");
+    assert!(large < small + 80, "{small} MiB, then {large} MiB");
 }
 
 /// Aim: a PUT that the pool has no space for says so, and the key keeps its object.

@@ -2,7 +2,7 @@
 //!
 //! [`server`] takes connections, [`api`] carries out S3's operations, and [`store`] does that with `daos_dfs`; each uses only those
 //! after it, and [`base`]. Nothing is stored outside the containers. `docs/s3.md` has the guarantees and the limits.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 mod api;
 mod base;

@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Bytes of one read or write: whole chunks, which go to their targets at the same time.
-const PIECE_BYTES: usize = 2 << 20;
+const PIECE_BYTES: usize = 4 << 20;
 /// Reads or writes of a transfer that are under way.
 const DEPTH: usize = 2;
 /// Less than this is copied together rather than kept where it is, and isn't counted as a transfer.
@@ -29,8 +29,8 @@ const SMALL_BYTES: usize = 64 << 10;
 const TRANSFERS_MAX: usize = 256;
 /// How long a request waits to be one of them.
 const QUEUE_LIMIT: Duration = Duration::from_secs(20);
-/// Buffers that are kept for the next reads: new ones cost a page fault for each page.
-const SPARE_MAX: usize = 32;
+/// Buffers that are kept for the next reads: new ones would have to be zeroed.
+const SPARE_MAX: usize = 16;
 
 static TRANSFERS: Semaphore = Semaphore::const_new(TRANSFERS_MAX);
 static SPARE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());

@@ -36,6 +36,7 @@ type Certificate = Option<Arc<Watched<ServerConfig>>>;
 /// Why it can't start: the keys, the certificate, the pool or the port.
 pub fn run(config: Config) -> Result<()> {
     raise_descriptor_limit();
+    keep_freed_memory();
     let path = config.keys_file.clone();
     let keys = Watched::new(vec![path.clone()], move || keys::read(&path))?;
     let certificate = config.tls.clone().map(|files| Watched::new(files.to_vec(), move || tls::read(&files)));
@@ -54,6 +55,17 @@ pub fn run(config: Config) -> Result<()> {
     served
 }
 
+/// hyper takes a new buffer for each read of an upload. glibc would give each back to the kernel, for a page fault every 10 KiB.
+#[allow(unsafe_code)]
+fn keep_freed_memory() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: it only sets limits of the allocator, and no other thread runs yet.
+    unsafe {
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 2 << 20);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 32 << 20);
+    }
+}
+
 async fn serve(gateway: Arc<Gateway>, certificate: Certificate) -> Result<()> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let address = gateway.config.listen;
@@ -67,7 +79,7 @@ async fn serve(gateway: Arc<Gateway>, certificate: Certificate) -> Result<()> {
     let (for_files, for_buckets, renewed) = (gateway.clone(), gateway.clone(), certificate.clone());
     tokio::select! {
         () = accept(listener, &gateway, &certificate, stopping) => {}
-        // Apart, so that a key is revoked also while the pool doesn't answer.
+        // Apart, so that a long sweep doesn't delay the revoking of a key.
         () = every_tick(move || {
             for_files.keys.refresh();
             renewed.iter().for_each(|certificate| certificate.refresh());

@@ -165,6 +165,9 @@ impl Object {
     /// ESTALE: the file was changed so long ago that this version is gone.
     pub fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<()> {
         let (data, wanted) = (self.data.as_ref().ok_or(Errno(libc::EISDIR))?, buffer.len() as u64);
+        if self.session.is_destroyed() {
+            return Errno::err(libc::ESTALE);
+        }
         for _ in 0..ATTEMPTS_MAX {
             let snapshot = locked(&data.snapshot).clone();
             match data.array.read_bytes(snapshot.tx(), &mut [(offset, &mut *buffer)]) {
