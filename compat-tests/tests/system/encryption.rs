@@ -137,8 +137,9 @@ fn markers_stay_hidden() {
 #[test]
 fn wrong_keys_and_changed_bits_give_errors() {
     let site = Site::of(System::start_in_memory(&[]));
+    site.create("changed", "encryption:aes-gcm256");
+    site.run(site.compile(&own("tamper")), "changed", &[]);
     site.create("secret", "encryption:aes-gcm256");
-    site.run(site.compile(&own("tamper")), "secret", &[]);
     site.said("mkdir tree; echo text > tree/file; daos filesystem copy -s tree -d daos://dev/secret");
     let read = "rm -rf back; daos filesystem copy -s daos://dev/secret/tree -d back; cmp tree/file back/file";
     site.set_keys(&[("first", 2)]);
