@@ -200,7 +200,7 @@ def test_a_reader_has_one_version(s3, bucket):
     s3.delete_object(Bucket=bucket, Key="k")
     assert begin + body.read() == data
     s3.put_object(Bucket=bucket, Key="k", Body=data)
-    unread = s3.get_object(Bucket=bucket, Key="k")["Body"]
+    unread = client(read_timeout=20).get_object(Bucket=bucket, Key="k")["Body"]
     s3.delete_object(Bucket=bucket, Key="k")
     s3.delete_bucket(Bucket=bucket)
     with pytest.raises(ResponseStreamingError):

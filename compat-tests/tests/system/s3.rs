@@ -28,17 +28,14 @@ fn request(system: &System, path: &str, arguments: &[&str]) -> (String, String) 
 
 /// Puts so many MiB, each filled with its number, between two texts; status and body of the answer.
 fn put(system: &System, path: &str, mebibytes: usize, around: [&str; 2], headers: &[&str]) -> (String, String) {
-    let length = format!("content-length: {}", mebibytes * MIB + around.concat().len());
-    let headers = [&length, "transfer-encoding:"].into_iter().chain(headers.iter().copied());
-    let arguments: Vec<&str> = headers.flat_map(|header| ["-H", header]).chain(["-T", "-"]).collect();
-    let mut child = curl(system, path, &arguments).stdin(Stdio::piped()).spawn().expect("curl runs");
+    let mut file = tempfile::NamedTempFile::new_in(system.dir()).expect("a file");
     let data = (0..mebibytes).map(|number| vec![number as u8; MIB]);
-    let mut input = child.stdin.take().expect("piped");
-    // curl stops reading when it has a refusal.
-    let _ =
-        [around[0].into()].into_iter().chain(data).chain([around[1].into()]).try_for_each(|it| input.write_all(&it));
-    drop(input);
-    let output = child.wait_with_output().expect("curl ends");
+    for bytes in [around[0].into()].into_iter().chain(data).chain([around[1].into()]) {
+        file.write_all(&bytes).expect("space for it");
+    }
+    let name = file.path().to_string_lossy();
+    let arguments: Vec<&str> = headers.iter().flat_map(|header| ["-H", header]).chain(["-T", &name]).collect();
+    let output = curl(system, path, &arguments).output().expect("curl runs");
     (text(&output.stderr), text(&output.stdout))
 }
 

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
@@ -57,6 +57,8 @@ impl Connection {
                 },
                 None => self.speak(Box::new(&mut socket)).await,
             }
+            // After a failure hyper leaves it open, and the client would wait for the rest of its answer.
+            let _ = socket.shutdown().await;
             let mut stopping = self.stopping.clone();
             tokio::select! {
                 _ = async { tokio::io::copy(&mut socket, &mut tokio::io::sink()).await } => {}

@@ -14,7 +14,6 @@ use daos_dfs::errno::Errno;
 use daos_dfs::layout::superblock::MODE_BALANCED;
 use daos_dfs::mount::dfs::Dfs;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Owners and ACL of a pool or container.
 #[derive(PartialEq, Eq, Debug)]
@@ -47,7 +46,6 @@ pub struct Bucket {
     name: String,
     /// Each session that may write has a clone.
     writers: Arc<()>,
-    is_destroyed: AtomicBool,
     _cont: Container,
     _pool: Arc<Pool>,
 }
@@ -73,15 +71,9 @@ impl Bucket {
             _ => refuse!(NoSuchBucket, "The pool has no container with this label."),
         };
         match Dfs::mount(pool.as_ref().as_ref(), cont.as_ref(), access | MODE_BALANCED as i32, EPOCH_MAX) {
-            Ok(dfs) => Ok(Bucket {
-                dfs,
-                security,
-                name: name.to_owned(),
-                writers: Arc::default(),
-                is_destroyed: AtomicBool::new(false),
-                _cont: cont,
-                _pool: pool,
-            }),
+            Ok(dfs) => {
+                Ok(Bucket { dfs, security, name: name.to_owned(), writers: Arc::default(), _cont: cont, _pool: pool })
+            }
             Err(Errno(libc::EINVAL | libc::ENOENT)) => refuse!(NoSuchBucket, "The container is no POSIX container."),
             Err(errno) => Err(Error::Storage(errno)),
         }
@@ -95,11 +87,6 @@ impl Bucket {
     /// Whether a request is under way that may write.
     pub fn has_writers(&self) -> bool {
         Arc::strong_count(&self.writers) > 1
-    }
-
-    /// Tells the readers that are left not to ask the engines: with a handle that is gone they would retry for long.
-    pub fn note_destruction(&self) {
-        self.is_destroyed.store(true, Ordering::Relaxed);
     }
 
     /// The `perm` bits of a user.
@@ -155,11 +142,6 @@ impl Session {
     /// The file system.
     pub fn dfs(&self) -> &Dfs {
         &self.bucket.dfs
-    }
-
-    /// Whether this gateway has destroyed the container meanwhile.
-    pub fn is_destroyed(&self) -> bool {
-        self.bucket.is_destroyed.load(Ordering::Relaxed)
     }
 
     /// Whether the container is the user's.

@@ -77,11 +77,14 @@ impl Info {
     }
 }
 
+/// A file with its attributes.
+type File = (Entry, Stat);
+
 /// The files with these names in a directory, all at one epoch; `None` for a name that is no file.
 ///
 /// # Errors
 /// EBUSY: the pool map keeps changing.
-pub fn stat_files(session: &Session, directory: &Node, names: &[&str]) -> Result<(Vec<Option<(Entry, Stat)>>, u64)> {
+pub fn stat_files(session: &Session, directory: &Node, names: &[&str]) -> Result<(Vec<Option<File>>, u64)> {
     let dfs = session.dfs();
     let look = || {
         let view = View::open(dfs)?;
@@ -165,9 +168,6 @@ impl Object {
     /// ESTALE: the file was changed so long ago that this version is gone.
     pub fn read(&self, offset: u64, buffer: &mut [u8]) -> Result<()> {
         let (data, wanted) = (self.data.as_ref().ok_or(Errno(libc::EISDIR))?, buffer.len() as u64);
-        if self.session.is_destroyed() {
-            return Errno::err(libc::ESTALE);
-        }
         for _ in 0..ATTEMPTS_MAX {
             let snapshot = locked(&data.snapshot).clone();
             match data.array.read_bytes(snapshot.tx(), &mut [(offset, &mut *buffer)]) {

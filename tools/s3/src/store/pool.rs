@@ -194,7 +194,6 @@ impl Buckets {
         removal::check_empty(&bucket.dfs)?;
         *slot = None;
         // A client that still reads a removed object keeps our handle open.
-        bucket.note_destruction();
         let force = Arc::into_inner(bucket).is_none();
         Ok(Container::destroy(connection.pool.as_ref().as_ref(), &info.uuid.to_string(), force)?)
     }
