@@ -29,7 +29,7 @@ Requires:       %{name}%{?_isa} = %{version}-%{release}
 Recommends:     fuse3
 
 %description client
-The libraries libdaos, libdfs and libduns for programs, the agent that each client host needs (daos_agent), the command daos for users, and
+The libraries libdaos, libdfs, libduns and libds3 for programs, the agent that each client host needs (daos_agent), the command daos for users, and
 dfuse, which mounts containers.
 
 %package s3
@@ -52,7 +52,7 @@ Requires:       %{name}-client%{?_isa} = %{version}-%{release}
 Requires:       libuuid-devel
 
 %description devel
-Headers and pkg-config files for programs that use libdaos, libdfs and libduns.
+Headers and pkg-config files for programs that use libdaos, libdfs, libduns and libds3.
 
 %install
 DESTDIR=%{buildroot} PREFIX=%{_prefix} LIBDIR=%{_lib} packaging/install.sh %{built}

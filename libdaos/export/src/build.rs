@@ -286,6 +286,8 @@ pub fn cdylib(library: &str) {
     // A preloaded wrapper (Darshan) sees the calls of programs, not those within the library. It asks for the real function by either
     // of its names.
     println!("cargo:rustc-cdylib-link-arg=-Wl,-Bsymbolic-functions");
+    // In a build of the workspace, s3s turns on the C functions of crc-fast, which would be exported.
+    println!("cargo:rustc-cdylib-link-arg=-Wl,--exclude-libs,ALL");
     for alias in symbols(library).values().filter(|symbol| symbol.kind == SymbolKind::WeakAlias) {
         println!("cargo:rustc-cdylib-link-arg=-Wl,--defsym={0}={0}2", alias.name);
     }
