@@ -6,7 +6,8 @@ use proptest::prelude::*;
 /// Aim: numbers ascend without gaps, keys are unique, every default obeys its own rules.
 #[test]
 fn tables_are_consistent() {
-    for (table, first) in [(POOL, 1), (CONTAINER, 0x1001)] {
+    let (upstream, extensions) = CONTAINER.split_at(26);
+    for (table, first) in [(POOL, 1), (upstream, 0x1001), (extensions, co::EXTENSIONS)] {
         for (at, info) in table.iter().enumerate() {
             assert_eq!(info.number, first + at as u32);
             assert_eq!(by_key(table, info.key).unwrap(), info);
@@ -15,7 +16,7 @@ fn tables_are_consistent() {
         }
         validate_all(&defaults(table)).unwrap();
     }
-    assert_eq!((POOL.len(), CONTAINER.len()), (27, 26));
+    assert_eq!((POOL.len(), CONTAINER.len()), (27, 29));
 }
 
 /// Aim: command-line lists parse to the right numbers; each rule refuses what breaks it.
@@ -115,4 +116,16 @@ proptest! {
         let _ = parse_list(POOL, &text);
         let _ = parse_list(CONTAINER, &text);
     }
+}
+
+/// Aim: a container that has the properties of encryption or compression, but no frames, is warned of.
+#[test]
+fn properties_without_frames() {
+    let warning = |text: &str, format: &str| {
+        let format = Prop { number: co::DATA_FORMAT, value: PropValue::Text(format.to_owned()) };
+        stored_as_written(&[parse_list(CONTAINER, text).unwrap(), vec![format]].concat())
+    };
+    assert!(warning("encryption:aes-xts128,compression:lz4", "0").unwrap().contains("CLEAR TEXT"));
+    assert!(warning("compression:lz4", "0").unwrap().contains("isn't compressed"));
+    assert_eq!((warning("compression:lz4", "1"), warning("cksum:off", "0")), (None, None));
 }

@@ -1,4 +1,4 @@
-//! `daos container send` and `receive`, against a model of the objects that `c/contents.c` writes and reads by the public API.
+//! `daos container send` and `receive`, against a model of the objects that `contents.c` writes and reads by the public API.
 
 mod model;
 mod site;

@@ -1,4 +1,4 @@
-//! What a container should hold, and the lines that make `c/contents.c` change a real one in the same way.
+//! What a container should hold, and the lines that make `contents.c` change a real one in the same way.
 
 use daos_common::ObjectId;
 use daos_common::oclass::ObjectClass;

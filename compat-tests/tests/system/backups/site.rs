@@ -22,7 +22,7 @@ impl Site {
     /// So many engines of two targets.
     pub fn start(engines: u32) -> Site {
         let system = System::start_in_memory(&["--engines", &engines.to_string(), "--size", "768M"]);
-        let contents = compile(&tree().join("compat-tests/c/contents.c"), &LIBRARIES, system.dir());
+        let contents = compile(&tree().join("compat-tests/tests/system/backups/contents.c"), &LIBRARIES, system.dir());
         std::fs::write(system.dir().join("data"), &*DATA).expect("written");
         Site { system, contents }
     }

@@ -1,0 +1,89 @@
+/* The functions that upstream lacks and the tools use: quotas, keys, send and receive. */
+#include "check.h"
+#include "../../../bindings/daos-sys/extensions.h"
+#include <unistd.h>
+
+static daos_prop_t *
+one_prop(uint32_t type, uint64_t value)
+{
+	daos_prop_t *prop = daos_prop_alloc(1);
+
+	prop->dpp_entries[0].dpe_type = type;
+	prop->dpp_entries[0].dpe_val  = value;
+	return prop;
+}
+
+static void
+quotas(daos_handle_t coh)
+{
+	static char   value[2 << 20];
+	daos_prop_t  *quota = one_prop(DAOS_PROP_CO_QUOTA_BYTES, 1 << 20), *all = daos_prop_alloc(0);
+	uint64_t      used[2], limit[2];
+	daos_handle_t kv;
+
+	STEP("a quota refuses what is too large, and counts what isn't");
+	OK(daos_cont_usage(coh, used, limit, NULL));
+	CHECK(limit[0] == 0 && limit[1] == 0);
+	OK(daos_cont_set_prop(coh, quota, NULL));
+	OK(daos_kv_open(coh, check_oid(coh, DAOS_OT_KV_HASHED, OC_S1), DAOS_OO_RW, &kv, NULL));
+	CHECK_RC(daos_kv_put(kv, DAOS_TX_NONE, 0, "key", sizeof(value), value, NULL), -DER_NOSPACE);
+	CHECK(strstr(daos_failure_reason(-DER_NOSPACE), "quota_bytes") != NULL);
+	OK(daos_kv_put(kv, DAOS_TX_NONE, 0, "key", 1000, value, NULL));
+	OK(daos_kv_close(kv, NULL));
+	OK(daos_cont_usage(coh, used, limit, NULL));
+	CHECK(limit[0] == 1 << 20 && used[0] > 1000 && used[0] < 1400 && used[1] == 1);
+
+	STEP("a query for all properties has upstream's only");
+	OK(daos_cont_query(coh, NULL, all, NULL));
+	for (uint32_t i = 0; i < all->dpp_nr; i++)
+		CHECK(all->dpp_entries[i].dpe_type < DAOS_PROP_CO_MAX);
+	daos_prop_free(all);
+	daos_prop_free(quota);
+}
+
+static void
+backups(daos_handle_t poh, daos_handle_t coh)
+{
+	static char              token[DAOS_STREAM_TOKEN_LEN];
+	int                      fd      = fileno(tmpfile());
+	struct daos_send_args    send    = {.io.fd = fd, .name = "one"};
+	struct daos_receive_args receive = {.io.fd = fd, .resumable = true, .checkpoint_bytes = 1 << 30};
+	struct daos_stream_info  sent, received;
+	daos_epoch_t             epoch;
+
+	STEP("a stream arrives; one that is cut can be resumed or given up");
+	OK(daos_cont_create_snap(coh, &epoch, "one", NULL));
+	OK(daos_cont_send(poh, "extensions", &send, &sent));
+	CHECK(sent.epoch == epoch && sent.objects == 1 && lseek(fd, 0, SEEK_SET) == 0);
+	OK(daos_cont_receive(poh, "extensions-copy", &receive, &received));
+	CHECK(received.bytes == sent.bytes && strcmp(received.name, "one") == 0);
+	OK(daos_cont_destroy(poh, "extensions-copy", 0, NULL));
+
+	CHECK(ftruncate(fd, (off_t)sent.bytes - 1) == 0 && lseek(fd, 0, SEEK_SET) == 0);
+	CHECK_RC(daos_cont_receive(poh, "extensions-copy", &receive, &received), -DER_TRUNC);
+	OK(daos_cont_receive_token(poh, "extensions-copy", token, sizeof(token)));
+	CHECK(token[0] != 0);
+	OK(daos_cont_receive_abort(poh, "extensions-copy"));
+	CHECK_RC(daos_cont_receive_token(poh, "extensions-copy", token, sizeof(token)), -DER_NONEXIST);
+}
+
+int
+main(void)
+{
+	daos_prop_t  *encrypted = one_prop(DAOS_PROP_CO_ENCRYPT, DAOS_PROP_CO_ENCRYPT_AES_GCM256);
+	daos_handle_t poh, plain, coh;
+
+	check_open(&poh, &plain);
+	OK(daos_cont_create_with_label(poh, "extensions", encrypted, NULL, NULL));
+	OK(daos_cont_open(poh, "extensions", DAOS_COO_RW, &coh, NULL, NULL));
+	STEP("only an encrypted container has a key to wrap anew");
+	OK(daos_cont_rekey(coh, NULL));
+	CHECK_RC(daos_cont_rekey(plain, NULL), -DER_INVAL);
+	quotas(coh);
+	backups(poh, coh);
+	OK(daos_cont_close(coh, NULL));
+	OK(daos_cont_destroy(poh, "extensions", 0, NULL));
+	daos_prop_free(encrypted);
+	check_close(poh, plain);
+	return 0;
+}
