@@ -71,7 +71,7 @@ impl Limited {
             .flat_map(|step| (0..engines.len() as u32).map(move |engine| step * ID_STEP + engine))
             .filter(is_own);
         let all: String = own.take(engines.len()).map(|index| show(index, "pool")).collect();
-        let lines = all.lines().filter(|line| line.contains(&format!("/quota/{name}/")));
+        let lines = all.lines().filter(|line| line.contains(&format!("/quota/{name}_total/")));
         lines.map(|line| line.rsplit(',').next().and_then(|value| value.parse::<u64>().ok()).expect("a number")).sum()
     }
 

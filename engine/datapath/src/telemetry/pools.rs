@@ -44,8 +44,8 @@ impl Traffic {
             queries: ops("key_query"),
             written: counter("xferred/update", "bytes written by clients", "bytes"),
             read: counter("xferred/fetch", "bytes read by clients", "bytes"),
-            quota_claims: counter("quota/claims", "claims of quota sent to the pool service", "ops"),
-            quota_refusals: counter("quota/refusals", "writes refused by a container's quota", "ops"),
+            quota_claims: counter("quota/claims_total", "claims of quota sent to the pool service", "ops"),
+            quota_refusals: counter("quota/refusals_total", "writes refused by a container's quota", "ops"),
             space: [
                 space("scm_used", "memory tier, in use"),
                 space("scm_total", "memory tier, all"),
