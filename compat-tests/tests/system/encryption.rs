@@ -2,7 +2,7 @@
 
 mod capture;
 
-use crate::dfuse::{Mount, there_is_fuse};
+use crate::dfuse::{Mount, there_is_fuse, wait_until};
 use crate::harness::{System, cannot_run, compile, text, tree};
 use capture::Capture;
 use std::collections::BTreeSet;
@@ -191,6 +191,26 @@ fn backups_need_no_key() {
     site.set_keys(&[("first", 1)]);
     site.said("daos filesystem copy -s daos://dev/copy/tree -d back; diff -r tree back");
     assert!(site.said("daos container get-attr dev copy a").contains("Marker7"));
+}
+
+/// Aim: erasure-coded frames are reconstructed and rebuilt while no key is anywhere: a second rank can be lost afterwards.
+#[test]
+fn rebuild_needs_no_key() {
+    let site = Site::of(System::start_in_memory(&["--engines", "5", "--targets", "1", "--size", "1G"]));
+    let properties = "encryption:aes-gcm256,compression:lz4,rd_fac:1,rd_lvl:rank,ec_cell_sz:16384";
+    site.create("secret", &format!("{properties} --file-oclass EC_2P1G1"));
+    site.said(
+        "mkdir tree; for n in 1 2 3 4 5 6 7 8; do (seq ${n}0000; head -c ${n}00001 /dev/urandom) > tree/$n; done",
+    );
+    site.said("daos filesystem copy -s tree -d daos://dev/secret");
+    let read = "rm -rf back; daos filesystem copy -s daos://dev/secret/tree -d back; diff -r tree back";
+    let pool = || serde_json::from_str::<serde_json::Value>(&site.said("dmg -j pool query dev")).expect("JSON");
+    site.set_keys(&[]);
+    site.said("dmg system stop --force --ranks 4; dmg pool exclude dev --ranks 4");
+    wait_until("the rebuild", || pool()["response"]["rebuild"]["state"] == "done");
+    site.said("dmg pool set-prop dev self_heal:exclude; dmg system stop --force --ranks 3");
+    site.set_keys(&[("first", 1)]);
+    site.said(read);
 }
 
 /// Aim: source text takes at most 0.4 of its size with zstd, by the pool's own account of its space.

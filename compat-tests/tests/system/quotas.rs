@@ -119,6 +119,27 @@ fn writers_stop_and_usage_is_exact() {
     }
 }
 
+/// Aim: a new leader of the pool service, which has no records, holds writers to the quota as the old one did.
+#[test]
+fn a_new_leader_keeps_the_quota() {
+    const LIMIT: u64 = 80 * MIB;
+    let system = System::start_in_memory(&["--engines", "4", "--targets", "1", "--size", "1G"]);
+    let limited = Limited::of(system, &format!("rd_fac:1,rd_lvl:rank,quota_objects:1000,quota_bytes:{}", LIMIT / 2));
+    let (site, pool) = (&limited.site, || limited.json("dmg -j pool query dev"));
+    site.said("daos filesystem set-attr dev limited --dfs-path / --oclass RP_2GX");
+    limited.fill(&["a", "b"]);
+    site.said(&format!("daos container set-prop dev limited quota_bytes:{LIMIT}"));
+
+    let leader = pool()["svc_ldr"].clone();
+    site.said(&format!("dmg system stop --force --ranks {leader}; dmg pool exclude dev --ranks {leader}"));
+    wait_until("the rebuild", || pool()["rebuild"]["state"] == "done");
+    assert_ne!(pool()["svc_ldr"], leader);
+    limited.fill(&["c", "d"]);
+    limited.aggregate();
+    let used = limited.used();
+    assert!((LIMIT - MIB..=LIMIT + LIMIT / 20).contains(&used[0]), "{used:?}");
+}
+
 /// Aim: on a mount, `df` shows both quotas; each gives EDQUOT; what is removed can be used again at once, unless a snapshot holds it;
 /// a quota that is set, lowered or lifted counts for handles that are open.
 #[test]
