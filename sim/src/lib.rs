@@ -17,6 +17,7 @@
 //! | [`ledger`] | whether their transactions could have happened one after another |
 //! | [`run`] | what happens to a world under a seed |
 //! | [`losses`] | the same with ranks that stay dead, and whether the pool heals |
+//! | [`returns`] | a group that loses too many shards, and gets them back |
 //! | [`fault_matrix`] | each fault at each fail point |
 //! | [`verdict`] | whether all is in order afterwards |
 
@@ -31,6 +32,7 @@ pub mod losses;
 pub mod management;
 pub mod os;
 pub mod register;
+pub mod returns;
 pub mod run;
 mod ssd;
 pub mod verdict;

@@ -202,7 +202,7 @@ async fn meddle(world: &World, ranks: &mut Ranks, lost: &[u32], random: &mut Std
 }
 
 /// Repeats a command until it is carried out.
-async fn command(world: &World, what: &str, run: impl AsyncFn() -> bool) -> Result<(), String> {
+pub(crate) async fn command(world: &World, what: &str, run: impl AsyncFn() -> bool) -> Result<(), String> {
     let began = world.network.elapsed();
     while !run().await {
         if world.network.elapsed() - began > COMMAND_WITHIN {

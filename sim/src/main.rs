@@ -7,7 +7,7 @@ use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
 use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
-use daos_sim::{growth, losses, run};
+use daos_sim::{growth, losses, returns, run};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -177,7 +177,7 @@ fn find_planted(options: &Options, bugs: &[Bug]) -> ExitCode {
 }
 
 /// Bugs that few seeds find, and one that did: it is tried first.
-const RARELY_FOUND: [(Bug, u64); 2] = [(Bug::SkippedResync, 28), (Bug::LastOneIsEnough, 453)];
+const RARELY_FOUND: [(Bug, u64); 1] = [(Bug::SkippedResync, 28)];
 
 /// The first seed or crossing that finds a bug, and what it has found.
 fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
@@ -194,6 +194,11 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
         let mut seeds = options.first..options.first + options.seeds;
         return seeds
             .find_map(|seed| Some((format!("--lasting, seed {seed}"), found(losses::tell_alone(seed, Some(bug)))?)));
+    }
+    if bug == Bug::LastOneIsEnough {
+        let mut seeds = options.first..options.first + options.seeds;
+        return seeds
+            .find_map(|seed| Some((format!("returns, seed {seed}"), found(returns::tell_alone(seed, Some(bug)))?)));
     }
     let known = RARELY_FOUND.iter().filter(|(rare, _)| *rare == bug).map(|(_, seed)| *seed);
     let mut seeds = known.chain(options.first..options.first + options.seeds);

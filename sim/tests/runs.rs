@@ -35,6 +35,15 @@ fn lasting_losses() {
     }
 }
 
+/// Aim: an erasure-coded group that has lost too many shards, one after another, has all its data when they are back.
+#[test]
+fn lost_shards_return() {
+    for seed in 1..=std::env::var("SEEDS").map_or(6, |seeds| seeds.parse().expect("a number")) {
+        let outcome = daos_sim::returns::tell_alone(seed, None).expect("a world");
+        assert!(outcome.violations.is_empty() && outcome.answered > 0, "seed {seed}: {outcome:?}");
+    }
+}
+
 /// Aim: the service of a new pool looks after its ranks from the start, not only when another replica has taken over.
 #[test]
 fn a_new_pool_goes_on_without_its_dead() {

@@ -357,7 +357,8 @@ impl Prepared {
 
     /// The shards of a group as recovery sees them: those are read that have the newest state that can be had.
     fn sources(&self, layout: &Layout, group: u32, without: &[u32]) -> Vec<ShardPlace> {
-        let (shards, needed) = (layout.group(group), layout.needed as usize);
+        let shards = layout.group(group);
+        let needed = if planted::is("LastOneIsEnough") { 1 } else { layout.needed as usize };
         let recency = |place: &ShardPlace| self.recency[place.target as usize];
         let is_there = |place: &ShardPlace| !without.contains(&place.target) && !self.wiped.contains(&place.target);
         // Any replica is a state that there was. Shards of an erasure code go together only if they got the same writes.
