@@ -101,6 +101,8 @@ pub mod co {
     pub const DATA_FORMAT: u32 = 0x1f00;
     pub const QUOTA_BYTES: u32 = 0x1f01;
     pub const QUOTA_OBJECTS: u32 = 0x1f02;
+    /// Object class of the table in which a restored container keeps the times of its original; 0: it has none.
+    pub const TIMES_CLASS: u32 = 0x1f03;
 }
 
 /// Value of `compression` that upstream lacks.
@@ -341,6 +343,7 @@ pub const CONTAINER: &[Info] = &[
     info(co::DATA_FORMAT, "data_format", "Data Format", Kind::Label, Str("0"), ByApi),
     info(co::QUOTA_BYTES, "quota_bytes", "Quota of Bytes (0: none)", Kind::Size(1, u64::MAX, 1), Num(0), Always).json(),
     info(co::QUOTA_OBJECTS, "quota_objects", "Quota of Objects (0: none)", Kind::Number(0, u64::MAX), Num(0), Always).json(),
+    info(co::TIMES_CLASS, "times_class", "Class of Original Times", Kind::Number(0, U32), Num(0), ByApi),
 ];
 
 /// The table a number belongs to, and its entry there.

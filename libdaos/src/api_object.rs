@@ -423,9 +423,8 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(epoch, "epoch") }?;
             Ok(move |context| async move {
-                let found = object.query_key(&context, view, 0, Vec::new(), Vec::new()).await?;
-                let age = if object.mode() & OPEN_KEYS_EPOCH != 0 { found.keys_age } else { 0 };
-                place.set(found.max_epoch.saturating_sub(age));
+                let times = object.times(&context, view).await?;
+                place.set(if object.mode() & OPEN_KEYS_EPOCH != 0 { times.keys_changed } else { times.written });
                 Ok(())
             })
         })

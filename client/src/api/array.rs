@@ -281,7 +281,7 @@ impl Array {
             }
             // With a gap it may be of the time before the array was cut.
             Some(size) if !has_gap(size) && seen <= Some(size) => (size, false),
-            _ => self.stat(context, view).await.map(|stat| (stat.size, before == Some((stat.size, stat.max_epoch))))?,
+            _ => self.end(context, view).await.map(|stat| (stat.size, before == Some((stat.size, stat.max_epoch))))?,
         };
         let change = if end > seen && seen > Some(size) { Size::Shrunk } else { Size::Steady };
         let size = size.max(seen.unwrap_or(0));
@@ -356,15 +356,23 @@ impl Array {
     /// # Errors
     /// As [`Object::query_key`].
     pub async fn size(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<u64> {
-        Ok(self.stat(context, view).await?.size)
+        Ok(self.end(context, view).await?.size)
     }
 
-    /// Size and newest change.
+    /// Size, and the epoch of the newest write in this container.
+    async fn end(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<ArrayStat> {
+        Ok(self.told(self.object.query_key(context, view, END, Vec::new(), AKEY.to_vec()).await?))
+    }
+
+    /// Size and newest change, which is as [`Object::times`] tells it.
     ///
     /// # Errors
     /// As [`Object::query_key`].
     pub async fn stat(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<ArrayStat> {
-        Ok(self.told(self.object.query_key(context, view, END, Vec::new(), AKEY.to_vec()).await?))
+        let view = view.into();
+        let query = || self.object.query_key(context, &view, END, Vec::new(), AKEY.to_vec());
+        let (found, times) = self.object.with_times(context, &view, query).await?;
+        Ok(ArrayStat { max_epoch: times.written, ..self.told(found) })
     }
 
     /// Size, newest change, and how many cells hold data.
@@ -372,7 +380,10 @@ impl Array {
     /// # Errors
     /// As [`Object::query_key`].
     pub async fn stat_stored(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<ArrayStat> {
-        Ok(self.told(self.object.query_and_count(context, view, END, AKEY.to_vec()).await?))
+        let view = view.into();
+        let query = || self.object.query_and_count(context, &view, END, AKEY.to_vec());
+        let (found, times) = self.object.with_times(context, &view, query).await?;
+        Ok(ArrayStat { max_epoch: times.written, ..self.told(found) })
     }
 
     fn told(&self, found: ObjQueryKeyReply) -> ArrayStat {

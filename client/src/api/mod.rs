@@ -1,4 +1,4 @@
-//! What is built on objects: arrays, OID tables, pipelines, verification, backups and global handles.
+//! What is built on objects: arrays, OID tables, pipelines, verification, backups, original times and global handles.
 
 pub mod array;
 pub mod backup;
@@ -6,4 +6,5 @@ pub mod enumerate;
 pub mod global;
 pub mod oit;
 pub mod pipeline;
+mod times;
 pub(crate) mod verify;

@@ -20,7 +20,6 @@ use crate::runtime::memory::UserMemory;
 use crate::tx::view::View;
 use daos_common::hash::murmur64;
 use daos_common::ids::OTYPE_OIT;
-use daos_common::oclass::{ObjectClass, Redundancy};
 use daos_common::placement::LAYOUT_VERSION;
 use daos_common::{Der, Epoch, Iod, IodKind, Key, ObjectId, Rank, Result, UnitOid, flags};
 use daos_wire::history::{ContSnapOitReply, ContSnapOitRequest, OitAction};
@@ -40,8 +39,6 @@ const EPOCH_BYTES: usize = 8;
 const BATCH: usize = 64;
 /// Shards listed at once.
 const PAGE: u32 = 1024;
-/// Property number of the redundancy factor (`DAOS_PROP_CO_REDUN_FAC`).
-const PROP_REDUNDANCY_FACTOR: u32 = 0x1007;
 
 /// An object of a table.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -127,14 +124,9 @@ impl Container {
         Ok(oid)
     }
 
-    /// Id of the table of a snapshot: as many groups as there are targets for, protected as the container demands.
+    /// Id of the table of a snapshot.
     fn oit_id(&self, epoch: Epoch) -> Result<ObjectId> {
-        let factor = self.number_prop(PROP_REDUNDANCY_FACTOR).unwrap_or(0);
-        let copies = u16::try_from(factor.saturating_add(1)).unwrap_or(u16::MAX);
-        let targets = self.surroundings()?.targets;
-        let groups = (targets / u32::from(copies)).clamp(1, BUCKETS);
-        let class = ObjectClass::new(Redundancy::Replicas(copies), groups)?;
-        Ok(ObjectId { lo: epoch, hi: 0 }.with_class(OTYPE_OIT, class.id()))
+        Ok(ObjectId { lo: epoch, hi: 0 }.with_class(OTYPE_OIT, self.table_class(BUCKETS)?.id()))
     }
 
     /// One page of the shards that a target holds at an epoch.

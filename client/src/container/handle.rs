@@ -41,6 +41,8 @@ pub struct Container {
     pub(crate) is_framed: bool,
     /// How, once that was needed.
     pub(super) framer: OnceLock<Box<Framer>>,
+    /// Object class of its table of original times; 0: it has none.
+    pub(crate) times_class: u32,
     /// Number of the pool's targets when it was made.
     pub(crate) founders: u32,
     /// Whether its handle was closed; objects of it may live on.
@@ -126,6 +128,7 @@ impl Container {
         Container {
             is_framed: props::has_frames(&props) && flags & flags::OPEN_STORED == 0,
             framer: OnceLock::new(),
+            times_class: props::number(&props, co::TIMES_CLASS) as u32,
             pool,
             uuid,
             handle,
@@ -246,6 +249,9 @@ impl Container {
     pub async fn set_props(&self, context: &Rc<Context>, props: Vec<Prop>) -> Result<()> {
         if props::get(&props, co::DATA_FORMAT).is_some() && self.flags & flags::OPEN_STORED == 0 {
             return Err(Der::NO_PERM.err("property \"data_format\" is changed only by daos container rekey"));
+        }
+        if props::get(&props, co::TIMES_CLASS).is_some() && self.flags & flags::OPEN_STORED == 0 {
+            return Err(Der::NO_PERM.err("property \"times_class\" is set only by daos container receive"));
         }
         self.store_props(context, props).await
     }

@@ -3,7 +3,7 @@
 use super::handle::Container;
 use crate::pool::handle::Pool;
 use crate::runtime::context::Context;
-use daos_common::oclass::{ObjectClass, Surroundings};
+use daos_common::oclass::{ObjectClass, Redundancy, Surroundings};
 use daos_common::pool_map::DomainKind;
 use daos_common::props::{Prop, PropValue, co, po};
 use daos_common::{Der, ObjectId, Result, oclass, props};
@@ -51,6 +51,14 @@ impl Container {
             ))),
             _ => Ok(()),
         }
+    }
+
+    /// The class for a table of the library's own: as many groups as there are targets and dkeys for, protected as the container demands.
+    pub(crate) fn table_class(&self, dkeys: u32) -> Result<ObjectClass> {
+        let factor = self.number_prop(co::REDUN_FAC).unwrap_or(0);
+        let copies = u16::try_from(factor.saturating_add(1)).unwrap_or(u16::MAX);
+        let groups = (self.surroundings()?.targets / u32::from(copies)).clamp(1, dkeys);
+        ObjectClass::new(Redundancy::Replicas(copies), groups)
     }
 
     /// What decides the classes of its objects: the pool as it was when the container was made, so that an id made again is the same.

@@ -26,13 +26,13 @@
 //! as LEB128; a variant as its number from 0, then its fields; lists, keys, texts and UUIDs behind their length; a `bool` as
 //! one byte. An object id is its low half, then its high half.
 //!
-//! The frames are one [`Frame::Begin`], any number of [`Frame::Changes`], any number of [`Frame::Attribute`], and one
-//! [`Frame::End`], behind which nothing follows. Only changes have data: that of their entries, one behind the other. Each such
+//! The frames are one [`Frame::Begin`], any number of [`Frame::Changes`], of [`Frame::Times`] and of [`Frame::Attribute`] in
+//! this order, and one [`Frame::End`], behind which nothing follows. Only changes have data: that of their entries, one behind the other. Each such
 //! frame names its object and keys anew, and so can be applied without the one before. Objects come in ascending order, each once.
 //!
 //! Any change to this takes a new [`VERSION`], and older streams stay readable.
 
-use crate::diff::{DiffAnchor, Entry};
+use crate::diff::{DiffAnchor, Entry, order};
 use crate::object::KEY_MAX_BYTES;
 use daos_common::props::Prop;
 use daos_common::{Der, Epoch, Error, ObjectId, Result};
@@ -144,6 +144,15 @@ impl Begin {
     }
 }
 
+/// The epochs of an object's last changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Times {
+    /// Of its newest write.
+    pub written: Epoch,
+    /// Of the newest creation or punch of a dkey. It differs only in objects of the type of directories.
+    pub keys_changed: Epoch,
+}
+
 /// The body of a frame.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Frame {
@@ -166,6 +175,8 @@ pub enum Frame {
     },
     /// The last.
     End,
+    /// The times of objects that may have changed, in their order; `None` for one that was removed. Only of POSIX containers.
+    Times(Vec<(ObjectId, Option<Times>)>),
 }
 
 /// Writes a stream.
@@ -242,7 +253,8 @@ pub struct Reader<R> {
     /// Keeps its length, so that it is not cleared for each frame.
     data: Vec<u8>,
     data_bytes: usize,
-    has_attributes: bool,
+    /// How far the frames have come: 0 changes, 1 times, 2 attributes.
+    section: u8,
 }
 
 impl<R: Read> Reader<R> {
@@ -252,7 +264,7 @@ impl<R: Read> Reader<R> {
     /// `INVAL`: it is no stream; `NOTSUPPORTED`: one of another version; as [`Reader::read`].
     pub fn begin(input: R) -> Result<(Reader<R>, Begin)> {
         let (body, data) = (Vec::new(), Vec::new());
-        let mut reader = Reader { input, sum: 0, bytes: 0, body, data, data_bytes: 0, has_attributes: false };
+        let mut reader = Reader { input, sum: 0, bytes: 0, body, data, data_bytes: 0, section: 0 };
         let mut preamble = [0; 12];
         let filled = reader.fill(&mut preamble);
         if !MAGIC.starts_with(&preamble[..MAGIC.len().min(reader.bytes as usize)]) {
@@ -280,9 +292,12 @@ impl<R: Read> Reader<R> {
         let frame = self.frame()?;
         match &frame {
             Frame::Begin(_) => return Err(self.malformed("it begins twice")),
-            Frame::Changes { .. } if self.has_attributes => return Err(self.malformed("changes follow attributes")),
-            Frame::Changes { .. } => {}
-            Frame::Attribute { .. } => self.has_attributes = true,
+            Frame::Changes { .. } => self.enter(0)?,
+            Frame::Times(objects) if !objects.is_sorted_by(|one, next| order(one.0) < order(next.0)) => {
+                return Err(self.malformed("objects are out of order"));
+            }
+            Frame::Times(_) => self.enter(1)?,
+            Frame::Attribute { .. } => self.enter(2)?,
             Frame::End => match self.fill(&mut [0]) {
                 Ok(()) => return Err(self.malformed("something follows its end; receive streams one by one")),
                 Err(error) if error.code() == Der::TRUNC => {}
@@ -290,6 +305,13 @@ impl<R: Read> Reader<R> {
             },
         }
         Ok(frame)
+    }
+
+    fn enter(&mut self, section: u8) -> Result<()> {
+        match std::mem::replace(&mut self.section, section) > section {
+            true => Err(self.malformed("changes, times and attributes are out of order")),
+            false => Ok(()),
+        }
     }
 
     /// The data of the last frame.
@@ -380,7 +402,7 @@ fn check_entries(entries: &[Entry]) -> std::result::Result<u64, &'static str> {
     let (mut depth, mut record, mut bytes, mut last) = (0, 0, 0u64, None);
     for entry in entries {
         let (needed, named) = match entry {
-            Entry::Object { oid, .. } if last.replace(crate::diff::order(*oid)) >= last => {
+            Entry::Object { oid, .. } if last.replace(order(*oid)) >= last => {
                 return Err("objects are out of order");
             }
             Entry::Object { .. } => (0, 1),
@@ -485,6 +507,7 @@ mod tests {
         vec![
             changes(below_keys(&[extent(0, 2, 0), extent(2, 3, 2)]), b"sixsix"),
             changes(below_keys(&[Entry::Value { size: 3 }]), b"abc"),
+            (Frame::Times(vec![(place().oid, Some(Times { written: 8, keys_changed: 7 }))]), Vec::new()),
             (Frame::Attribute { name: "colour".into(), value: b"red".to_vec() }, Vec::new()),
             (Frame::End, Vec::new()),
         ]
@@ -557,6 +580,7 @@ mod tests {
             changes(below_keys(&[extent(u64::MAX, 1, 0)]), b""),
             changes(below_keys(&[extent(0, 1 << 60, 16)]), b""),
             changes(below_keys(&[value]), b"xx"),
+            (Frame::Times(vec![(place().oid, None); 2]), Vec::new()),
             (Frame::Begin(begin()), Vec::new()),
             (Frame::End, b"x".to_vec()),
         ];
@@ -564,9 +588,11 @@ mod tests {
             let (bytes, _) = written(&[frame.clone(), (Frame::End, Vec::new())]);
             assert_eq!(read_all(&bytes).unwrap_err().code(), Der::INVAL, "{frame:?}");
         }
-        let mut late = frames();
-        late.swap(1, 2);
-        assert_eq!(read_all(&written(&late).0).unwrap_err().code(), Der::INVAL);
+        for at in [1, 2] {
+            let mut late = frames();
+            late.swap(at, at + 1);
+            assert_eq!(read_all(&written(&late).0).unwrap_err().code(), Der::INVAL);
+        }
     }
 
     /// Aim: a token is read back, also with a line end; no part of one is.

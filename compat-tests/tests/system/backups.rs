@@ -2,6 +2,7 @@
 
 mod model;
 mod site;
+mod times;
 
 use crate::harness::{text, tree};
 use daos_common::ObjectId;

@@ -36,7 +36,7 @@ fn run(system: &System, library: &str, script: &str) -> (bool, String) {
     (output.status.success(), text(&output.stdout) + &text(&output.stderr))
 }
 
-fn succeeds(system: &System, script: &str) {
+pub fn succeeds(system: &System, script: &str) {
     assert_eq!(run(system, "", script), (true, String::new()), "{script}");
 }
 
@@ -55,7 +55,7 @@ fn read(path: PathBuf) -> String {
 }
 
 /// All that is below a directory, by relative path.
-fn below(top: &Path) -> BTreeMap<PathBuf, fs::Metadata> {
+pub fn below(top: &Path) -> BTreeMap<PathBuf, fs::Metadata> {
     let (mut found, mut pending) = (BTreeMap::new(), vec![PathBuf::new()]);
     while let Some(directory) = pending.pop() {
         for entry in fs::read_dir(top.join(&directory)).expect("a directory").map(|entry| entry.expect("an entry")) {
@@ -68,7 +68,7 @@ fn below(top: &Path) -> BTreeMap<PathBuf, fs::Metadata> {
 }
 
 /// What two equal trees have in common: modes, link counts, an extended attribute, and contents or targets.
-fn picture(top: &Path) -> Vec<(PathBuf, String)> {
+pub fn picture(top: &Path) -> Vec<(PathBuf, String)> {
     let describe = |(name, metadata): (PathBuf, fs::Metadata)| {
         let (path, mut value) = (top.join(&name), [0; 1]);
         let _ = rustix::fs::lgetxattr(&path, "user.mark", &mut value[..]);
@@ -83,7 +83,7 @@ fn picture(top: &Path) -> Vec<(PathBuf, String)> {
 }
 
 /// A random change of a tree, which may fail; the same for the same seed.
-fn change(top: &Path, seed: u64) -> i32 {
+pub fn change(top: &Path, seed: u64) -> i32 {
     let mut random = StdRng::seed_from_u64(seed);
     let [one, other] = [(); 2].map(|()| {
         let directory = ["", "d", "e", "d/e"][random.random_range(0..4)];

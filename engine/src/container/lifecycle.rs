@@ -216,7 +216,7 @@ impl ContService {
     pub async fn cont_set_prop(&self, cluster: &Rc<Cluster>, request: ContSetPropRequest) -> Result<()> {
         let (handle, mut cont) = self.opened(request.cont_handle)?;
         // libdfs learns the ids of its root objects only from the container that it has opened.
-        let also = [co::ACL, co::OWNER, co::OWNER_GROUP, co::ROOTS, co::SNAPSHOT_MAX, co::DATA_FORMAT];
+        let also = [co::ACL, co::OWNER, co::OWNER_GROUP, co::ROOTS, co::SNAPSHOT_MAX, co::DATA_FORMAT, co::TIMES_CLASS];
         props::check_changes(&request.props, CONTAINER, &also)?;
         for prop in &request.props {
             let needed = match prop.number {
@@ -224,6 +224,8 @@ impl ContService {
                 co::OWNER | co::OWNER_GROUP => perm::SET_OWNER,
                 // A wrong key loses the data.
                 co::DATA_FORMAT => perm::SET_PROP | perm::WRITE,
+                // It goes with the data of a receive.
+                co::TIMES_CLASS => perm::WRITE,
                 _ => perm::SET_PROP,
             };
             if handle.permissions & needed != needed {

@@ -38,7 +38,7 @@ pub(super) struct Listing<'a> {
 }
 
 impl<'a> Listing<'a> {
-    /// Of the objects behind `after`. Object id tables are left out: they belong to the epochs of their container.
+    /// Of the objects behind `after`. The tables of object ids and of times are left out: they belong to the epochs of their container.
     pub(super) fn new(
         context: &'a Rc<Context>,
         container: &'a Container,

@@ -22,13 +22,13 @@ const ATTEMPTS_MAX: usize = 8;
 pub(super) type Attributes = BTreeMap<String, Vec<u8>>;
 
 /// The properties that a copy gets: all of the source's that can be given at creation, by number and value, unless the receiver has
-/// chosen others. Label, owner, health and quotas are the copy's own. Values arrive as they are stored, so their format can't be chosen.
+/// chosen others. Label, owner, health, quotas and the table of times are the copy's own. Values arrive as they are stored, so their format can't be chosen.
 ///
 /// # Errors
 /// `NOTSUPPORTED`: this release doesn't know one; `INVAL`: a value, or another format.
 pub(super) fn copied_props(source: &[Prop], overrides: &[Prop]) -> Result<Vec<Prop>> {
     let mut copied = Vec::new();
-    let own = [co::LABEL, co::OWNER, co::STATUS, co::QUOTA_BYTES, co::QUOTA_OBJECTS];
+    let own = [co::LABEL, co::OWNER, co::STATUS, co::QUOTA_BYTES, co::QUOTA_OBJECTS, co::TIMES_CLASS];
     for prop in source.iter().filter(|prop| !own.contains(&prop.number)) {
         let info = props::by_number(prop.number).map_err(|_| {
             let number = prop.number;

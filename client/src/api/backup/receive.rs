@@ -6,12 +6,13 @@ use super::destination::{Destination, provisional};
 use super::ledger::{self, Unfinished};
 use super::metadata::{self, Attributes};
 use super::{Progress, Summary, records};
+use crate::api::times::TimesWriter;
 use crate::pool::handle::Pool;
 use crate::runtime::context::Context;
 use daos_common::props::{self, Prop, co};
-use daos_common::{Der, Epoch, Error, Result, flags};
+use daos_common::{Der, Epoch, Error, ObjectId, Result, flags};
 use daos_wire::diff::Entry;
-use daos_wire::stream::{Begin, Frame, Position, Reader, Snapshot, Token};
+use daos_wire::stream::{Begin, Frame, Position, Reader, Snapshot, Times, Token};
 use std::fs::File;
 use std::io::{Seek, SeekFrom};
 use std::rc::Rc;
@@ -62,7 +63,8 @@ impl Pool {
             })?,
         };
         let (position, stage) = (begin.from.clone(), Stage::Checking);
-        let mut receiver = Receiver { context, destination, options, input, reader, begin, position, stage, report };
+        let mut receiver =
+            Receiver { context, destination, options, input, reader, begin, position, stage, times: None, report };
         let outcome = match receiver.run(name).await {
             Err(error) => Err(receiver.give_up(error).await),
             summary => summary,
@@ -191,6 +193,8 @@ struct Receiver<'a> {
     /// Behind the last frame.
     position: Position,
     stage: Stage,
+    /// From the first frame of times on.
+    times: Option<TimesWriter>,
     report: &'a mut dyn FnMut(Progress),
 }
 
@@ -333,6 +337,8 @@ impl Receiver<'_> {
                     }
                     (self.report)(progress);
                 }
+                Frame::Times(objects) if is_behind => self.write_times(&objects).await?,
+                Frame::Times(_) => {}
                 Frame::Attribute { name, value } => {
                     attribute_bytes += name.len() + value.len() + size_of::<(String, Vec<u8>)>();
                     if attribute_bytes > ATTRIBUTES_MAX_BYTES || name == ledger::ATTRIBUTE {
@@ -364,6 +370,18 @@ impl Receiver<'_> {
             )),
             false => error,
         })?;
+        self.stage = Stage::BetweenFrames;
+        Ok(())
+    }
+
+    /// A resumed stream has all times again, so the position stays.
+    async fn write_times(&mut self, objects: &[(ObjectId, Option<Times>)]) -> Result<()> {
+        self.stage = Stage::Writing;
+        let writer = match self.times.take() {
+            Some(writer) => writer,
+            None => TimesWriter::open(self.context, &self.destination.container).await?,
+        };
+        self.times.insert(writer).write(self.context, objects).await?;
         self.stage = Stage::BetweenFrames;
         Ok(())
     }

@@ -1,19 +1,23 @@
 //! Sending: writes the stream of a snapshot. It changes nothing in the source, and needs only the right to read it.
 //!
 //! Cost: the changed objects are listed twice, first for their number and classes. Each changed dkey takes one fetch, into a buffer of
-//! about [`FRAME_BYTES`], or of the largest value.
+//! about [`FRAME_BYTES`], or of the largest value. Those of a POSIX container are listed once more, and each is asked for its times.
 
 use super::changes::{Changes, Page};
 use super::ledger::Ledger;
-use super::listing::{Between, Listing};
+use super::listing::{Between, Listing, explain};
 use super::{Progress, Summary, metadata, records};
 use crate::container::handle::Container;
+use crate::object::handle::{OPEN_RO, Object};
 use crate::pool::handle::Pool;
 use crate::runtime::context::Context;
+use crate::tx::view::View;
 use daos_common::label::parse_name;
-use daos_common::{Der, Epoch, Recx, Result, flags};
+use daos_common::props::{self, co};
+use daos_common::{Der, Epoch, ObjectId, Recx, Result, flags};
 use daos_wire::diff::{DiffAnchor, Entry};
-use daos_wire::stream::{Begin, Frame, Place, Position, Reader, Snapshot, SnapshotId, Token, Writer};
+use daos_wire::stream::{Begin, Frame, Place, Position, Reader, Snapshot, SnapshotId, Times, Token, Writer};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Seek, SeekFrom};
@@ -27,6 +31,8 @@ use uuid::Uuid;
 const FRAME_BYTES: RangeInclusive<u64> = 1 << 20..=8 << 20;
 /// Entries after which a frame ends.
 const FRAME_ENTRIES: usize = 8192;
+/// Objects that are asked for their times at once.
+const CONCURRENT_OBJECTS: usize = 32;
 /// Extents are cut at multiples of about so many bytes, which whole stripes mostly fit into.
 const EXTENT_BYTES: u64 = 4 << 20;
 
@@ -93,6 +99,7 @@ async fn send(
     let (between, mut begin) = select(container, &snapshots, selection)?;
     count_objects(context, container, between, &mut begin).await?;
     let (name, objects_total) = (begin.snapshot.name.clone(), begin.objects);
+    let is_posix = props::number(&begin.props, co::LAYOUT_TYPE) == props::CONT_LAYOUT_POSIX;
     let (writer, from) = match selection {
         Selection::Snapshot { append: true, .. } => append(out, begin)?,
         _ => (Writer::begin(out, begin.clone())?, begin.from),
@@ -103,6 +110,9 @@ async fn send(
         Position::Start => sender.send_changes(None).await?,
         Position::In(place) => sender.send_changes(Some(place)).await?,
         Position::End => {}
+    }
+    if is_posix && objects_total > 0 && from != Position::End {
+        sender.send_times().await?;
     }
     for (name, value) in metadata::attributes(context, container).await? {
         sender.writer.write(&Frame::Attribute { name, value }, &[])?;
@@ -273,6 +283,27 @@ impl Sender<'_> {
             Some(place) if !self.batch.entries.is_empty() => self.flush(&place).await,
             _ => Ok(()),
         }
+    }
+
+    /// Sends the times of all changed objects, wherever the changes have begun.
+    async fn send_times(&mut self) -> Result<()> {
+        let mut listing = Listing::new(self.context, self.container, self.between, None);
+        while let Some(mut shards) = listing.next().await? {
+            shards.dedup_by_key(|shard| shard.oid);
+            for some in shards.chunks(FRAME_ENTRIES) {
+                let asked = some.iter().map(|shard| self.times(shard.oid));
+                let objects = stream::iter(asked).buffered(CONCURRENT_OBJECTS).try_collect().await?;
+                self.writer.write(&Frame::Times(objects), &[])?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn times(&self, oid: ObjectId) -> Result<(ObjectId, Option<Times>)> {
+        let (object, view) = (Object::open(self.container, oid, OPEN_RO)?, View::At(self.between.until));
+        let query = || object.query_key(self.context, &view, 0, Vec::new(), Vec::new());
+        let (found, times) = object.with_times(self.context, &view, query).await.map_err(explain)?;
+        Ok((oid, (found.punched_at < found.max_epoch).then_some(times)))
     }
 
     /// Adds an entry, and moves the place behind it. A frame ends only behind one that changes something.
