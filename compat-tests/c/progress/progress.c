@@ -1,6 +1,6 @@
 /*
- * Aim: a program that asks daos_progress again and again for 1 us, as the HDF5 connector does, sleeps while the engine has not
- * answered: it must not keep the core from the engine.
+ * Aim: a program that asks daos_progress again and again for 1 us, as the HDF5 connector does, sleeps or yields while the engine
+ * has not answered: it must not keep the core from the engine.
  *	progress ENGINE_PID
  */
 #include "../../../libdaos/tests/c/check.h"
@@ -11,13 +11,14 @@
 
 #define STOPPED_MS 500
 
+/* How often the core went to others. The kernel counts a sched_yield that another process takes as an involuntary switch. */
 static long
-sleeps(void)
+switches(void)
 {
 	struct rusage usage;
 
 	OK(getrusage(RUSAGE_SELF, &usage));
-	return usage.ru_nvcsw;
+	return usage.ru_nvcsw + usage.ru_nivcsw;
 }
 
 static long
@@ -38,7 +39,7 @@ main(int argc, char **argv)
 	daos_cont_info_t   info;
 	daos_cont_query_t *args;
 	bool               empty = false;
-	long               calls = 0, slept, began;
+	long               calls = 0, switched, began;
 	pid_t              engine;
 
 	CHECK(argc == 2 && (engine = atoi(argv[1])) > 0);
@@ -52,13 +53,13 @@ main(int argc, char **argv)
 
 	OK(kill(engine, SIGSTOP));
 	OK(tse_task_schedule(task, true));
-	slept = sleeps();
+	switched = switches();
 	for (began = now_ms(); now_ms() < began + STOPPED_MS; calls++)
 		CHECK(daos_progress(&sched, 1, &empty) == -DER_TIMEDOUT && !empty);
-	slept = sleeps() - slept;
+	switched = switches() - switched;
 	OK(kill(engine, SIGCONT));
-	printf("%ld calls, %ld sleeps\n", calls, slept);
-	CHECK(slept * 2 > calls);
+	printf("%ld calls, %ld context switches\n", calls, switched);
+	CHECK(switched * 2 > calls);
 
 	while (!empty)
 		daos_progress(&sched, 1, &empty);

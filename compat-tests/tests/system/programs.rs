@@ -33,7 +33,7 @@ fn c_programs_hold() {
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
-/// Aim: a program that asks for progress of its tasks in a loop sleeps while nothing happens (`progress.c` says more).
+/// Aim: a program that asks for progress of its tasks in a loop gives up the core while nothing happens (`progress.c` says more).
 #[test]
 fn short_looks_leave_the_core_to_others() {
     let system = System::start(&[]);
