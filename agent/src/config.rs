@@ -1,6 +1,5 @@
 //! daos_agent.yml: every key of the format, read strictly, checked, with defaults filled in.
 
-use crate::keys::KeySource;
 use daos_common::Result;
 use daos_proto::control::{Caller, Component, DEFAULT_PORT, TransportConfig, expand_hosts};
 use daos_proto::yaml::{self, Key, Transport, error_at, line_of};
@@ -57,6 +56,18 @@ pub struct AgentConfig {
     pub fabric_devices: Vec<FabricDevice>,
     pub telemetry: Telemetry,
     pub keys: KeySource,
+}
+
+/// Where master keys come from.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum KeySource {
+    /// None is configured.
+    #[default]
+    None,
+    /// A file that only its owner and group can read.
+    File(PathBuf),
+    /// A program with its arguments.
+    Command(String, Vec<String>),
 }
 
 /// Metrics of clients.

@@ -3,6 +3,7 @@
 //! They come from a file or from the output of a command, anew for each call, so a rotation needs no restart. Each line has a name and 64
 //! hexadecimal digits; `#` begins a comment. The last key wraps; any unwraps what has its name.
 
+use crate::config::KeySource;
 use daos_common::data_format::{KEY_BYTES, check_key_name, from_hex};
 use daos_common::{Der, Error, Result};
 use daos_proto::auth::DataKey;
@@ -10,7 +11,7 @@ use daos_proto::drpc::Peer;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{SecureRandom, SystemRandom};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -22,18 +23,6 @@ const TEXT_BYTES_MAX: u64 = 1 << 20;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Every user can make the agent run the command.
 static COMMANDS: Semaphore = Semaphore::const_new(8);
-
-/// Where master keys come from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum KeySource {
-    /// None is configured.
-    #[default]
-    None,
-    /// A file that only its owner and group can read.
-    File(PathBuf),
-    /// A program with its arguments.
-    Command(String, Vec<String>),
-}
 
 /// The master keys, oldest first; at least one.
 struct MasterKeys(Vec<(String, LessSafeKey)>);
