@@ -5,8 +5,11 @@
 //! directories and stored as a distance from the first, so that 0 means "the same" in every other object.
 //!
 //! Cost: nothing for the present. For a snapshot of an object that was written since, the times are searched for in its trees, in at
-//! most [`SEARCHED_DKEYS_MAX`] dkeys. Aggregation may have dropped the last change before the snapshot if that was a punch; the time
-//! is then the one of the change before.
+//! most [`SEARCHED_DKEYS_MAX`] dkeys.
+//!
+//! The search sees only what aggregation has left. If the last change before the snapshot was a punch, it may be gone, and the time is
+//! that of the change before. If a dkey's first version was overwritten or coalesced, a later version counts as its creation. Exact
+//! times would have to be stored for each snapshot, and the object's record has no room for that.
 
 use crate::index::btree::{KeyTree, Probe};
 use crate::index::container::ContState;
