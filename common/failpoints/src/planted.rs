@@ -69,11 +69,25 @@ pub enum Bug {
     DeltaNotAdded,
     /// A target that has lost offers by a restart asks only those whose offers it has.
     LostOffersIgnored,
+    /// Devices are taken by their place in the configuration, whoever they belong to.
+    DevicesTakenByName,
+    /// A target whose device or store has failed stays in the pool map.
+    FailedTargetStays,
+    /// A device may take any time for a request.
+    StallUnnoticed,
+    /// Reintegration leaves a target on a new device without a store.
+    StoreNotRenewed,
+    /// A damaged copy stays as it is.
+    DamageNotRepaired,
+    /// A store that went back in time is trusted.
+    RollbackUnnoticed,
+    /// After a loss is accepted, what was lost reads as if it had never been written.
+    LossReadsAsHole,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 30] = [
+    pub const ALL: [Bug; 37] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -104,6 +118,13 @@ impl Bug {
         Bug::OldDataIgnored,
         Bug::DeltaNotAdded,
         Bug::LostOffersIgnored,
+        Bug::DevicesTakenByName,
+        Bug::FailedTargetStays,
+        Bug::StallUnnoticed,
+        Bug::StoreNotRenewed,
+        Bug::DamageNotRepaired,
+        Bug::RollbackUnnoticed,
+        Bug::LossReadsAsHole,
     ];
 
     /// Moments around which a fault shows it, where chance hardly finds it; none: any run may.

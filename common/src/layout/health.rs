@@ -67,6 +67,15 @@ struct Affected {
     recovery: Option<Recovery>,
 }
 
+/// How a target has lost its store.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum StoreLoss {
+    /// It gets an empty one.
+    Replaced,
+    /// It has an older state of it.
+    RolledBack,
+}
+
 /// Which groups an outage freezes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Scope {

@@ -20,6 +20,7 @@ pub mod pool;
 pub mod quota;
 pub mod rebuild;
 mod rights;
+pub mod shards;
 pub mod stream;
 pub mod tx;
 
@@ -63,6 +64,8 @@ opcodes! {
     Swim = 10, "Engine to engine, context 0: [`mgmt::SwimMessage`] → [`mgmt::GroupVersion`].";
     GroupMapFetch = 11, "Engine to engine, context 0: () → [`mgmt::GroupMapRequest`] with the whole map.";
     Relay = 12, "Engine to engine, context 0: [`mgmt::RelayRequest`] → [`mgmt::RelayReply`].";
+    TargetInspect = 13, "Pool service to engine, context 0: [`shards::TargetInspectRequest`] → [`shards::TargetInspectReply`]. Since version 22, as the next.";
+    TargetRenew = 14, "Pool service to engine, context 0: [`shards::TargetRenewRequest`] → ().";
 
     PoolConnect = 20, "[`pool::PoolConnectRequest`] → [`pool::PoolConnectReply`].";
     PoolDisconnect = 21, "[`pool::PoolHandleRequest`] → ().";
@@ -79,12 +82,13 @@ opcodes! {
     PoolTargetDamaged = 31, "Engine to pool service: [`pool::TargetDamagedRequest`] → ().";
     PoolReplicate = 32, "Between the replicas of a pool service, context 0: [`pool::ReplicateRequest`] → bytes.";
 
-    PoolMapPush = 33, "Pool service to engines, context 0: [`pool::PoolMapReply`] → ().";
+    PoolMapPush = 33, "Pool service to engines, context 0: [`pool::PoolMapReply`] → [`shards::MapPushReply`].";
     PoolTargetMap = 34, "Engine to pool service: [`pool::TargetMapRequest`] → [`pool::PoolMapReply`].";
     PoolRebuildPlan = 35, "Engine to pool service: [`rebuild::RebuildPlanRequest`] → [`rebuild::RebuildPlanReply`].";
     PoolTargetRebuilt = 36, "Engine to pool service: [`rebuild::TargetRebuiltRequest`] → ().";
     PoolReplicas = 37, "Pool service to engines, context 0: [`pool::ReplicasRequest`] → whether the rank has a replica.";
 
+    PoolShardReport = 38, "Engine to pool service: [`shards::ShardReportRequest`] → [`shards::ShardReportReply`]. Since version 22.";
     ContChangeAcl = 39, "[`pool::ContChangeAclRequest`] → (). Since version 17.";
     ContCreate = 40, "[`pool::ContCreateRequest`] → ().";
     ContDestroy = 41, "[`pool::ContDestroyRequest`] → ().";

@@ -36,6 +36,7 @@ impl Opcode {
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
             | PoolReplicas => Right::Engine,
+            PoolShardReport | TargetInspect | TargetRenew => Right::Engine,
             PoolMapPush | PoolTargetMap | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage => {
                 Right::Engine

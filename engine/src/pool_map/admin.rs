@@ -2,6 +2,7 @@
 
 use crate::membership::cluster::Cluster;
 use crate::pool_map::state::MapService;
+use daos_common::health::StoreLoss;
 use daos_common::oclass::{ObjectClass, Redundancy};
 use daos_common::placement::Placer;
 use daos_common::pool_map::{PoolMap, Target, Wanted};
@@ -124,12 +125,9 @@ impl MapService {
         }
         make.await?;
         let mut map = self.db.map();
-        ids.iter().for_each(|id| map.targets[*id as usize].whole_until = 0);
-        if !map.want(&ids, Wanted::In)? {
-            map.next_version()?;
-        }
         let mut losses = self.losses();
-        losses.wipe(&ids);
+        self.write_off(&mut map, &mut losses, &ids, StoreLoss::Replaced)?;
+        map.want(&ids, Wanted::In)?;
         self.publish(cluster, map, losses, Vec::new()).await?;
         tracing::warn!("pool {}: rank {rank} begins with empty storage; what had no other copy is lost", self.db.pool);
         Ok(())

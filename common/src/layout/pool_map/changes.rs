@@ -233,6 +233,28 @@ impl PoolMap {
         Ok(changed)
     }
 
+    /// Notes that failed targets have nothing that can be relied on ([`Target::is_blank`]), as one change.
+    ///
+    /// # Errors
+    /// `NONEXIST`; `BUSY`: one hasn't failed, or a rebuild is about to end; `OVERFLOW`.
+    pub fn wipe(&mut self, ids: &[u32]) -> Result<()> {
+        for &id in ids {
+            let Target { rank, index, state, .. } = *self.target(id)?;
+            if !state.failed() {
+                return Err(Der::BUSY.err(format!("target {index} of rank {rank} is not excluded")));
+            }
+        }
+        if self.leaving {
+            return Err(Der::BUSY.err("a rebuild is about to end"));
+        }
+        self.next_version()?;
+        for &id in ids {
+            let target = &mut self.targets[id as usize];
+            (target.failure_seq, target.behind, target.whole_until) = (0, 0, 0);
+        }
+        Ok(())
+    }
+
     /// Takes note of when this version is made: about now.
     pub fn make_at(&mut self, now: Epoch) {
         let next = now.max(self.made_at.saturating_add(1));

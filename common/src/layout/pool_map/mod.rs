@@ -101,7 +101,7 @@ pub struct Target {
     pub index: TargetIndex,
     /// State.
     pub state: ComponentState,
-    /// Version of the map that lost it when it last had all its shards; 0 if it never failed.
+    /// Version of the map that lost it when it last had all its shards; 0 if it never failed, or has lost its store since.
     pub failure_seq: u32,
     /// Map version at which it last came in; 0 if it never was in service.
     pub in_version: u32,
@@ -254,6 +254,11 @@ impl Target {
             return (u32::MAX, u32::MAX);
         }
         (self.failure_seq, self.behind.checked_sub(1).unwrap_or(u32::MAX))
+    }
+
+    /// Whether it has not been whole since it was added, or since it lost its store.
+    pub fn is_blank(&self) -> bool {
+        !self.state.in_service() && self.failure_seq == 0
     }
 
     /// Whether what is read is placed on it: not before it has its share, when it is added to a pool.

@@ -61,6 +61,8 @@ pub struct PoolShard {
     pub rebuilt: Cell<RebuildProgress>,
     /// When that began, unless it has ended.
     pub rebuild_began: Cell<Option<Instant>>,
+    /// What that waits for, if it makes no progress, with the remedy.
+    pub rebuild_obstacle: RefCell<Option<String>>,
     /// Shards that have moved away are being dropped here.
     pub reclaiming_shards: Cell<bool>,
     /// The moves as of which they were dropped ([`PoolMap::moved_in`]).
@@ -90,6 +92,7 @@ impl PoolShard {
             rebuilding: Cell::new(false),
             rebuilt: Cell::default(),
             rebuild_began: Cell::default(),
+            rebuild_obstacle: RefCell::default(),
             reclaiming_shards: Cell::new(false),
             reclaimed_as_of: Cell::new(0),
             store,
