@@ -79,6 +79,7 @@ fn survival(answer: &PoolCreateResp) -> Option<String> {
 fn state(answer: &PoolQueryResp) -> &'static str {
     match answer.state() {
         PoolServiceState::Ready if answer.disabled_targets > 0 => PoolServiceState::TargetsExcluded.as_str_name(),
+        PoolServiceState::Ready if answer.problems.iter().any(|problem| problem.fails_io) => "Degraded",
         state => state.as_str_name(),
     }
 }
@@ -235,6 +236,10 @@ pub fn query_text(answer: &PoolQueryResp, health_only: bool) -> String {
         });
         text.push_str(&format!("- Data redundancy: {}\n", if rebuild.degraded { "degraded" } else { "normal" }));
     }
+    for problem in &answer.problems {
+        let what = problem.text.replace(char::is_control, " ");
+        text.push_str(&format!("- Rank {}, target {}: {what}\n", problem.rank, problem.target));
+    }
     if !answer.self_heal_policy.is_empty() {
         text.push_str(&format!("- Self-healing: {}\n", answer.self_heal_policy));
     }
@@ -305,7 +310,11 @@ pub fn pool_json(answer: &PoolQueryResp) -> Value {
             "imbalance": imbalance(tier, answer.active_targets),
         })
     });
+    let problems = answer.problems.iter().map(|problem| {
+json!({"rank": problem.rank, "target": problem.target, "text": problem.text, "fails_io": problem.fails_io})
+});
     let mut json = json!({
+        "problems": problems.collect::<Vec<_>>(),
         "usage": usage.collect::<Vec<_>>(),
         "query_mask": query_mask_text(answer.query_mask),
         "state": state(answer),
