@@ -20,7 +20,7 @@ mod types;
 pub mod uns;
 pub mod wire;
 
-pub use layout::{health, oclass, oclass_registered, placement, pool_map};
+pub use layout::{health, lost, oclass, oclass_registered, placement, pool_map};
 pub use security::acl;
 pub use types::{error, flags, hash, hlc, ids, iod, key, label, size, stored};
 

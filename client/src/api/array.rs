@@ -13,7 +13,7 @@
 //! may stand for what was there in between.
 
 use crate::object::anchor::Anchor;
-use crate::object::handle::{OPEN_NEVER_PUNCHED, Object};
+use crate::object::handle::{OPEN_NEVER_PUNCHED, OPEN_SALVAGE, Object};
 use crate::object::split::Fetched;
 use crate::read::list::KeyList;
 use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
@@ -400,12 +400,28 @@ impl Array {
 
     /// Truncates or extends the array to `size` cells: punches what lies behind, and makes sure that the last cell
     /// exists. The array's time of change always moves, as ftruncate(2) has it; the first chunk is never punched whole,
-    /// so that this time stays.
+    /// so that this time stays. An array that has lost data can only be cut to 0 cells, and is sound then.
     ///
     /// # Errors
     /// As [`Object::update`], [`Object::list_dkeys`].
     pub async fn set_size(&self, context: &Rc<Context>, view: impl Into<View>, size: u64) -> Result<()> {
         let view = &view.into();
+        match self.resize(context, view, size).await {
+            Err(error) if error.code() == Der::DATA_LOSS && size == 0 => {
+                Box::pin(self.empty_damaged(context, view)).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Removes what is left of an array that has lost data. Only then is it declared whole, so no outdated cell is ever read.
+    async fn empty_damaged(&self, context: &Rc<Context>, view: &View) -> Result<()> {
+        let object = Object::open(&self.object.container, self.object.oid(), self.object.mode() | OPEN_SALVAGE)?;
+        Array::with_attributes(object, self.cell_bytes, self.chunk_cells())?.resize(context, view, 0).await?;
+        self.object.forget_losses(context, view).await
+    }
+
+    async fn resize(&self, context: &Rc<Context>, view: &View, size: u64) -> Result<()> {
         let chunk = self.chunk_cells();
         // The chunk that will be the last one, and the last cell's index in it.
         let (last_dkey, last_cell) = match size.checked_sub(1) {

@@ -143,7 +143,9 @@ impl Container {
             let version = self.pool.map_version();
             let oid = UnitOid { oid: ObjectId::default(), shard: 0, layout: LAYOUT_VERSION };
             let (pool, cont_handle) = (self.pool.uuid, self.handle);
-            let header = ObjHeader { pool, cont_handle, oid, map_version: version, epoch, flags: 0 };
+            // Who opens a container by force gets the objects that are left of a loss.
+            let flags = if self.flags & flags::OPEN_FORCE != 0 { flags::SALVAGE } else { 0 };
+            let header = ObjHeader { pool, cont_handle, oid, map_version: version, epoch, flags };
             let what = ListKind::Objects;
             let anchor = anchor.to_vec();
             let body = ObjListRequest { header, what, dkey: Vec::new(), anchor, limit: PAGE, room_bytes: 0 };

@@ -13,7 +13,7 @@
 
 use super::staging::{Draft, Update};
 use crate::container::handle::Container;
-use crate::object::handle::{OPEN_RO, Object};
+use crate::object::handle::{OPEN_RO, OPEN_SALVAGE, Object};
 use crate::object::route::{Route, group_of};
 use crate::object::split::Akeys;
 use crate::runtime::context::Context;
@@ -120,7 +120,8 @@ fn arrays<'a>(container: &Arc<Container>, work: &'a Committing) -> Result<Vec<Ar
     let (mut arrays, mut index_of, mut objects) = (Vec::<Array<'a>>::new(), HashMap::new(), HashMap::new());
     let mut punches: Vec<&Write> = Vec::new();
     for (number, write) in work.writes.iter().enumerate() {
-        let open = || Object::at(container, write.oid, OPEN_RO, work.layouts[&write.oid].clone());
+        // Lost records count as zeros in the parity, and stay lost.
+        let open = || Object::at(container, write.oid, OPEN_RO | OPEN_SALVAGE, work.layouts[&write.oid].clone());
         let object = objects.entry(write.oid).or_insert_with(open);
         if object.codec().is_none() {
             continue;

@@ -14,6 +14,7 @@ use daos_common::placement::Placer;
 use daos_common::props::{self, Prop, PropValue, co};
 use daos_common::{Der, Epoch, ObjectId, Result, flags};
 use daos_wire::Opcode;
+use daos_wire::lost::ContLossesReply;
 use daos_wire::pool::{
     AclChange, AttrAction, AttrReply, AttrRequest, ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest,
     ContCreateRequest, ContDestroyRequest, ContHandleRequest, ContOpenReply, ContOpenRequest, ContQueryReply,
@@ -240,6 +241,28 @@ impl Container {
             Err(error) if error.code() == Der::UNREG => Ok(UsageReply::default()),
             outcome => outcome,
         }
+    }
+
+    /// Asks when it has lost data.
+    ///
+    /// # Errors
+    /// As [`Container::query`].
+    pub async fn losses(&self, context: &Rc<Context>) -> Result<ContLossesReply> {
+        match self.pool.call(context, Opcode::ContLosses, &self.handle_request()).await {
+            // A service of an older version records none.
+            Err(error) if error.code() == Der::UNREG => Ok(ContLossesReply::default()),
+            outcome => outcome,
+        }
+    }
+
+    /// Drops its loss records: what is left of lost data is read from now on.
+    ///
+    /// # Errors
+    /// `NO_PERM`; `BUSY`: it is being recovered; as [`Container::query`].
+    pub async fn forget_losses(&self, context: &Rc<Context>) -> Result<()> {
+        let () = self.pool.call(context, Opcode::ContForgetLosses, &self.handle_request()).await?;
+        // A target that is asked by the new map has to know it.
+        self.pool.refresh_map(context, self.pool.map_version()).await
     }
 
     /// Changes properties.

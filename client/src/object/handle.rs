@@ -37,6 +37,8 @@ pub const OPEN_LIST_AHEAD: u32 = 1 << 31;
 pub const OPEN_KEYS_EPOCH: u32 = 1 << 30;
 /// In no header, for files of libdfs: writes to the array fail with NONEXIST once it has been punched.
 pub const OPEN_NEVER_PUNCHED: u32 = 1 << 29;
+/// In no header: reads give what is left of lost data, in the place of DATA_LOSS.
+pub const OPEN_SALVAGE: u32 = 1 << 28;
 
 /// An open object.
 pub struct Object {
@@ -258,7 +260,7 @@ impl Object {
             oid: if request.of_parity { oid.parity() } else { oid },
             map_version: layout.version,
             epoch: request.epoch,
-            flags: request.flags,
+            flags: request.flags | if self.mode & OPEN_SALVAGE != 0 { daos_common::flags::SALVAGE } else { 0 },
         }
     }
 

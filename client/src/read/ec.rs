@@ -259,7 +259,9 @@ impl Column<'_> {
         let of_parity = shard - self.first >= self.codec.stripes().columns();
         let whom = Whom { route: Route::Shard(shard), of_parity, has_substitute: true };
         let (view, akeys) = (View::At(self.epoch), Akeys { iods: iods.into(), rooms: rooms.into(), data });
-        let (found, _) = self.object.fetch_shard(context, &view, (flags::HERE, whom), self.dkey, &akeys).await?;
+        // The wanted records are known not to be lost. Lost ones in the same rows count as zeros in the parity.
+        let (found, _) =
+            self.object.fetch_shard(context, &view, (flags::HERE | flags::SALVAGE, whom), self.dkey, &akeys).await?;
         let present: u64 = found.iter().flat_map(|found| &found.present).map(|recx| recx.nr).sum();
         if its_own && present != records {
             let (oid, lacking) = (self.object.oid(), records - present.min(records));

@@ -8,6 +8,7 @@ use crate::runtime::operation::Operation;
 use crate::tx::sets::Change;
 use crate::tx::transaction::Transaction;
 use crate::tx::view::View;
+use daos_common::lost::FORGET_DKEY;
 use daos_common::{Der, Key, Result, flags};
 use daos_wire::object::{ObjPunchRequest, ObjUpdateReply};
 use daos_wire::tx::{Precondition, ReadScope};
@@ -137,6 +138,23 @@ impl Object {
     /// `INVAL`: an empty or wrongly sized key; as `Transaction::check_change`.
     pub fn presume(&self, transaction: &Transaction, dkey: Key, precondition: Precondition) -> Result<()> {
         transaction.add_precondition(self, self.route(&dkey)?, ReadScope::Presumed { dkey, precondition })
+    }
+
+    /// Declares that the object lacks nothing: what is left of its lost data is read from now on, but not in earlier snapshots.
+    ///
+    /// # Errors
+    /// As [`Object::punch`].
+    pub async fn forget_losses(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<()> {
+        self.check_writable()?;
+        let (view, dkeys) = (view.into(), [FORGET_DKEY.to_vec()]);
+        let mut routes = (0..self.groups()).map(Route::Group);
+        if let Some(transaction) = view.of_change()? {
+            transaction.check_change(self)?;
+            return routes.try_for_each(|route| transaction.add_punch(self, route, dkeys.to_vec(), Vec::new()));
+        }
+        let punches = routes.map(|route| self.punch_group(context, 0, route, &dkeys, &[]));
+        let results = futures_util::stream::iter(punches).buffer_unordered(CONCURRENT_SHARDS);
+        results.collect::<Vec<_>>().await.into_iter().collect()
     }
 
     async fn punch_group(

@@ -10,11 +10,11 @@
 //!
 //! *Recovery* copies frozen groups from those places to the ones of the current map, as a rebuild does, and ends the freeze. It begins
 //! by itself when the targets with the newest shards are back, and nothing is lost then. Or it begins when somebody accepts the loss: a
-//! group then gets the newest replica that is there, or is empty.
+//! group then gets the newest replica that is there, or is empty, and [`crate::lost`] keeps that from being read as its data.
 //!
 //! Cost: nothing without an outage. With one, a request computes a layout only if its class may have lost too many shards.
 
-use super::oclass::{ObjectClass, Redundancy};
+use super::oclass::{ORDINALS, ObjectClass, Redundancy};
 use super::placement::{Layout, Placer, ShardPlace, Spread};
 use super::pool_map::{DomainKind, PoolMap, Spared, Target};
 use crate::types::error::{Der, Error, Result};
@@ -23,6 +23,10 @@ use crate::types::planted;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
+
+/// Marks a second entry in [`Outage::wiped`] of a target that has kept an older state. Target ids have 24 bits, so readers of format 9
+/// that don't know the mark take the target for empty.
+const ROLLED_BACK: u32 = 1 << 31;
 
 /// What targets have to know of a pool's containers beside its map. It changes only with the map's version.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -35,6 +39,8 @@ pub struct Health {
     pub accepted: BTreeMap<Uuid, u32>,
     /// Percent of each target's space that clients leave to rebuilds (`space_rb`).
     pub rebuild_reserve: u8,
+    /// Some container has lost data. The records ([`crate::lost::LostData`]) have a message of their own. Since version 22.
+    pub has_lost_data: bool,
 }
 
 /// The outages of a pool, and the containers that have not recovered from them.
@@ -54,7 +60,7 @@ struct Outage {
     moved_in: u32,
     /// The targets that could not be read.
     unread: Vec<Target>,
-    /// Targets whose storage was replaced since.
+    /// Targets that have lost their store since; see also [`ROLLED_BACK`].
     wiped: Vec<u32>,
 }
 
@@ -74,6 +80,15 @@ pub enum StoreLoss {
     Replaced,
     /// It has an older state of it.
     RolledBack,
+}
+
+/// What decides whether failures can have cost a container data.
+#[derive(Clone, Copy, Debug)]
+pub struct Exposure {
+    /// Failures that each of its objects tolerates.
+    pub tolerated: u32,
+    /// It held nothing before this version of the map.
+    pub created: u32,
 }
 
 /// Which groups an outage freezes.
@@ -117,6 +132,30 @@ impl Scope {
     pub fn of_reintegration(map: &PoolMap, target: &Target, level: DomainKind) -> Option<Scope> {
         (map.all_lost_later(target).next().is_some() && map.may_lack_sources(level)).then_some(Scope::Redundant)
     }
+
+    /// The same when failed targets lose their stores, of a container whose objects tolerate so many failures.
+    pub fn of_wipe(map: &PoolMap, ids: &[u32], level: DomainKind, tolerated: u32) -> Option<Scope> {
+        if tolerated == 0 && map.targets.iter().any(|it| ids.contains(&it.id) && !it.spared.is_all()) {
+            return Some(Scope::Unprotected);
+        }
+        may_break_group(map, level, tolerated, |target| !target.is_read()).then_some(Scope::Redundant)
+    }
+}
+
+/// Whether a group with several shards, of a class that tolerates at least so many failures, may have too few without some targets.
+fn may_break_group(map: &PoolMap, level: DomainKind, tolerated: u32, is_out: impl Fn(&Target) -> bool) -> bool {
+    let all = map.count_domains(level, Target::is_placed);
+    let rest = map.count_domains(level, |target| target.spared == Spared::None);
+    let out = map.count_domains(level, |target| target.spared == Spared::None && is_out(target));
+    let breaks = |(_, redundancy): &(u8, Redundancy)| {
+        let (needed, size) = match *redundancy {
+            Redundancy::Erasure { data, parity } => (u32::from(data), u32::from(data + parity)),
+            Redundancy::Replicas(replicas) => (1, replicas.into()),
+            Redundancy::EveryDomain => (1, all),
+        };
+        (needed + tolerated.max(1)..=all).contains(&size) && size.min(rest) < out + needed
+    };
+    out > 0 && ORDINALS.iter().any(breaks)
 }
 
 impl Health {
@@ -175,8 +214,14 @@ impl Losses {
 
     /// Has a container recover with the targets that are there now, whatever the others have.
     pub fn accept(&mut self, map: &PoolMap, cont: Uuid) {
+        self.accept_with(map, cont, &[]);
+    }
+
+    /// As [`Losses::accept`], but waits for some targets that are about to return.
+    pub fn accept_with(&mut self, map: &PoolMap, cont: Uuid, returning: &[u32]) {
         if let Some(affected) = self.containers.get_mut(&cont) {
-            affected.recovery = Some(Recovery { without: absent(map).map(|it| it.id).collect(), is_lossy: true });
+            let without = absent(map).map(|it| it.id).filter(|id| !returning.contains(id)).collect();
+            affected.recovery = Some(Recovery { without, is_lossy: true });
         }
     }
 
@@ -199,6 +244,36 @@ impl Losses {
         }
     }
 
+    /// Whether the recovery of a container may leave a group without its newest state.
+    ///
+    /// # Errors
+    /// As [`Losses::frozen`].
+    pub fn may_lose_data(&self, map: &PoolMap, cont: Uuid, exposure: Exposure) -> Result<bool> {
+        let Some(Affected { spread, outages, recovery: Some(recovery) }) = self.containers.get(&cont) else {
+            return Ok(false);
+        };
+        for (version, scope) in outages {
+            let outage = self.outage(*version)?;
+            let then = outage.map(map)?;
+            let is_gone = |it: &Target| outage.wiped.contains(&it.id) || recovery.without.contains(&it.id);
+            // A recovery that nobody has accepted does only without targets that aren't needed.
+            let is_missed = |it: &&Target| {
+                let is_given_up = outage.wiped.contains(&it.id) || (recovery.is_lossy && is_gone(it));
+                is_given_up && !it.spared.is_all() && written_until(it) > exposure.created
+            };
+            let Some(newest) = then.targets.iter().filter(is_missed).map(Target::recency).max() else { continue };
+            let breaks =
+                |is_out: &dyn Fn(&Target) -> bool| may_break_group(&then, spread.level, exposure.tolerated, is_out);
+            let freezes = *scope == Scope::All || breaks(&|it| !it.is_read());
+            if (exposure.tolerated == 0 && *scope > Scope::Redundant)
+                || (freezes && breaks(&|it| is_gone(it) || it.recency() < newest))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Ends the freeze of a container that all targets have recovered; whether data may have been lost.
     pub fn thaw(&mut self, cont: Uuid) -> bool {
         let recovery = self.containers.get(&cont).and_then(|it| it.recovery.as_ref());
@@ -214,9 +289,13 @@ impl Losses {
         self.outages.retain(|outage| self.containers.values().any(|affected| has(affected, outage.version)));
     }
 
-    /// Notes that targets have lost their storage.
-    pub fn wipe(&mut self, ids: &[u32]) {
+    /// Notes that targets have lost their stores.
+    pub fn wipe(&mut self, ids: &[u32], loss: StoreLoss) {
         for outage in &mut self.outages {
+            outage.wiped.retain(|entry| !ids.contains(&(entry & !ROLLED_BACK)));
+            if loss == StoreLoss::RolledBack {
+                outage.wiped.extend(ids.iter().map(|id| id | ROLLED_BACK));
+            }
             outage.wiped.extend(ids);
             outage.wiped.sort_unstable();
             outage.wiped.dedup();
@@ -230,15 +309,32 @@ impl Losses {
     pub fn frozen(&self, map: &PoolMap, cont: Uuid) -> Result<Option<Frozen>> {
         let affected = self.containers.get(&cont).filter(|_| !planted::is("DoubleFaultCountedOnce"));
         let Some(affected) = affected else { return Ok(None) };
-        let prepare = |(version, scope): &(u32, Scope)| {
-            let outage = self.outages.iter().find(|it| it.version == *version);
-            let outage =
-                outage.ok_or_else(|| Der::INVAL.err(format!("there is no outage of map version {version}")))?;
-            Prepared::new(outage, map, affected.spread, *scope)
-        };
-        let outages = affected.outages.iter().map(prepare).collect::<Result<_>>()?;
+        let outages = self.prepare(map, affected)?;
         Ok(Some(Frozen { outages, recovery: affected.running(map).map(|recovery| recovery.without.clone()) }))
     }
+
+    /// As [`Losses::frozen`], of a recovery that has ended: it doesn't matter who takes part by `map`.
+    pub(super) fn recovered(&self, map: &PoolMap, cont: Uuid) -> Result<Option<Frozen>> {
+        let Some(affected) = self.containers.get(&cont) else { return Ok(None) };
+        let recovery = affected.recovery.as_ref().map(|recovery| recovery.without.clone());
+        Ok(Some(Frozen { outages: self.prepare(map, affected)?, recovery }))
+    }
+
+    fn prepare(&self, map: &PoolMap, affected: &Affected) -> Result<Vec<Prepared>> {
+        let prepare =
+            |(version, scope): &(u32, Scope)| Prepared::new(self.outage(*version)?, map, affected.spread, *scope);
+        affected.outages.iter().map(prepare).collect()
+    }
+
+    fn outage(&self, version: u32) -> Result<&Outage> {
+        let outage = self.outages.iter().find(|it| it.version == version);
+        outage.ok_or_else(|| Der::INVAL.err(format!("there is no outage of map version {version}")))
+    }
+}
+
+/// The version of the map from which on a target got no writes.
+fn written_until(target: &Target) -> u32 {
+    if target.state.failed() { target.out_version } else { u32::MAX }
 }
 
 fn absent(map: &PoolMap) -> impl Iterator<Item = &Target> {
@@ -276,7 +372,8 @@ impl Outage {
         if has_unprotected && !away.spared.is_all() {
             return true;
         }
-        if away.id >= self.targets || self.wiped.contains(&away.id) {
+        let is_empty = self.wiped.contains(&away.id) && !self.wiped.contains(&(away.id | ROLLED_BACK));
+        if away.id >= self.targets || is_empty {
             return false;
         }
         let Some(then) = self.find(away.id) else { return true };
@@ -326,6 +423,7 @@ struct Prepared {
     scope: Scope,
     /// By target.
     recency: Vec<(u32, u32)>,
+    written_until: Vec<u32>,
     wiped: Vec<u32>,
     /// Domains that could not be read, and those that were not given up.
     away: u32,
@@ -339,6 +437,7 @@ impl Prepared {
             placer: Placer::of(&map, spread)?,
             scope,
             recency: map.targets.iter().map(Target::recency).collect(),
+            written_until: map.targets.iter().map(written_until).collect(),
             wiped: outage.wiped.clone(),
             away: map.count_domains(spread.level, |target| !target.is_read() && target.spared == Spared::None),
             rest: map.count_domains(spread.level, |target| target.spared == Spared::None),
@@ -376,7 +475,30 @@ impl Prepared {
         let is_whole =
             |place: &ShardPlace| is_there(place) && order.get(needed - 1).is_some_and(|last| recency(place) >= *last);
         let is_enough = shards.iter().filter(|place| is_whole(place)).count() >= needed;
-        shards.iter().map(|it| ShardPlace { failed: !(is_enough && is_whole(it)), rebuilding: false, ..*it }).collect()
+        // Replicas that were rolled back, or rebuilt in part, differ from each other: just one is taken, and only as a last resort.
+        let is_last_resort = needed == 1 && order.first().is_none_or(|(failure_seq, _)| *failure_seq == 0);
+        let is_old =
+            |it: &&ShardPlace| !without.contains(&it.target) && self.wiped.contains(&(it.target | ROLLED_BACK));
+        let old = shards.iter().find(is_old).filter(|_| self.lacks_newest(layout, group, without));
+        let last_resort = old.or_else(|| shards.iter().find(|it| is_whole(it)));
+        let is_source =
+            |it: &ShardPlace| if is_last_resort { last_resort == Some(it) } else { is_enough && is_whole(it) };
+        shards.iter().map(|it| ShardPlace { failed: !is_source(it), rebuilding: false, ..*it }).collect()
+    }
+
+    /// Whether too few shards of a group are left that got its last write.
+    fn lacks_newest(&self, layout: &Layout, group: u32, without: &[u32]) -> bool {
+        let (shards, needed) = (layout.group(group), layout.needed as usize);
+        let recency = |place: &ShardPlace| self.recency[place.target as usize];
+        let is_newest = |place: &&ShardPlace| shards.iter().filter(|it| recency(it) > recency(place)).count() < needed;
+        let is_there = |place: &&ShardPlace| !without.contains(&place.target) && !self.wiped.contains(&place.target);
+        shards.iter().filter(is_newest).filter(is_there).count() < needed
+    }
+
+    /// Whether a group may have been written by a version of the map, or a later one, before it was frozen.
+    fn was_writable(&self, layout: &Layout, group: u32, since: u32) -> bool {
+        let there = layout.group(group).iter().filter(|place| self.written_until[place.target as usize] > since);
+        since <= layout.version && there.count() >= layout.needed as usize
     }
 }
 
@@ -391,6 +513,19 @@ impl Frozen {
         self.outages.iter().any(|outage| {
             outage.layout(oid.oid).is_some_and(|layout| outage.freezes(&layout, oid.place() / layout.group_size))
         })
+    }
+
+    /// Whether recovery leaves a shard's group without its newest state. The object held nothing before map version `created`.
+    pub(super) fn loses(&self, oid: UnitOid, created: u32) -> bool {
+        let without = self.recovery.as_deref().unwrap_or_default();
+        let verdict = |outage: &Prepared| {
+            let layout = outage.layout(oid.oid)?;
+            let group = oid.place() / layout.group_size;
+            let is_lost =
+                || outage.was_writable(&layout, group, created) && outage.lacks_newest(&layout, group, without);
+            outage.freezes(&layout, group).then(is_lost)
+        };
+        self.outages.iter().find_map(verdict).unwrap_or(false)
     }
 
     /// Makes an object's layout the one that rebuild and reclaim work by; the groups that are frozen. Their shards are where the outage

@@ -1,6 +1,7 @@
 //! Where data lives: pool map, object classes, placement, and the health of redundancy groups.
 
 pub mod health;
+pub mod lost;
 pub mod oclass;
 pub mod oclass_registered;
 pub mod placement;

@@ -52,7 +52,7 @@ pub enum Redundancy {
 }
 
 /// (ordinal, redundancy) of every ordinal that classes exist for.
-const ORDINALS: &[(u8, Redundancy)] = &[
+pub(super) const ORDINALS: &[(u8, Redundancy)] = &[
     (1, Redundancy::Replicas(1)),
     (8, Redundancy::Replicas(2)),
     (9, Redundancy::Replicas(3)),

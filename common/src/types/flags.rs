@@ -34,6 +34,8 @@ pub const WITH_PUNCH: u64 = 1 << 34;
 
 /// On the wire only: a read of a transaction that is refused if what it reads has a version in the uncertainty window after its epoch.
 pub const UNCERTAIN: u64 = 1 << 35;
+/// On the wire only: a read of what is left of lost data ([`crate::lost`]), in the place of DATA_LOSS.
+pub const SALVAGE: u64 = 1 << 36;
 
 /// Pool or container opened for reading (`DAOS_PC_RO`, `DAOS_COO_RO`).
 pub const OPEN_RO: u64 = 1 << 0;

@@ -13,6 +13,7 @@
 mod body;
 pub mod diff;
 pub mod history;
+pub mod lost;
 pub mod mgmt;
 pub mod object;
 pub mod pipeline;
@@ -113,6 +114,9 @@ opcodes! {
     ContUsage = 100, "[`pool::ContHandleRequest`] → [`quota::UsageReply`]. Since version 21, as the next two.";
     ContQuotaClaim = 101, "Engine to pool service: [`quota::ClaimRequest`] → [`quota::ClaimReply`].";
     ContTargetUsage = 102, "Pool service to engines, context 0: [`quota::TargetUsageRequest`] → a list of [`quota::TargetUsage`].";
+    PoolLost = 120, "Engine to pool service: [`pool::TargetMapRequest`] → [`lost::PoolLostReply`]. Since version 22, as the next two.";
+    ContLosses = 121, "[`pool::ContHandleRequest`] → [`lost::ContLossesReply`].";
+    ContForgetLosses = 122, "[`pool::ContHandleRequest`] → ().";
 
     ObjUpdate = 60, "Context of the target: [`object::ObjUpdateRequest`] → [`object::ObjUpdateReply`].";
     ObjFetch = 61, "Context of the target: [`object::ObjFetchRequest`] → [`object::ObjFetchReply`].";

@@ -31,13 +31,13 @@ impl Opcode {
             ObjUpdate | ObjFetch | ObjPunch | ObjList | ObjQueryKey | ObjKeyAnchor | ObjVerify | ObjPipeline => {
                 Right::Handle
             }
-            ContDiff | ObjDiff => Right::Handle,
+            ContDiff | ObjDiff | ContLosses | ContForgetLosses => Right::Handle,
             TxEpoch | TxCommit | TxCommitDelta | TxValidate | TxStage => Right::Handle,
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
             | PoolReplicas => Right::Engine,
             PoolShardReport | TargetInspect | TargetRenew => Right::Engine,
-            PoolMapPush | PoolTargetMap | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
+            PoolMapPush | PoolTargetMap | PoolLost | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage => {
                 Right::Engine
             }

@@ -57,7 +57,9 @@ impl Stranger {
             ContOpen => {
                 encode(&ContOpenRequest { pool, handle, cont: name, cont_handle, flags: flags::OPEN_RW, frames: 0 })
             }
-            ContClose | ContQuery | ContSnapList | ContUsage => encode(&ContHandleRequest { pool, cont_handle }),
+            ContClose | ContQuery | ContSnapList | ContUsage | ContLosses | ContForgetLosses => {
+                encode(&ContHandleRequest { pool, cont_handle })
+            }
             ContChangeAcl => {
                 encode(&ContChangeAclRequest { pool, cont_handle, change: AclChange::Remove("OWNER@".into()) })
             }

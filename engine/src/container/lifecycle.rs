@@ -169,7 +169,9 @@ impl ContService {
         let request = ContTargetDestroyRequest { pool: self.db.pool, cont };
         let dropped: Result<Vec<()>> =
             cluster.broadcast_all(&self.db.ranks(), Opcode::ContTargetDestroy, &request).await;
-        match dropped.and_then(|_| self.db.change(vec![Change::Cont(cont, None)])) {
+        // Another container may get its UUID.
+        let forgotten = self.pool_map.forget_losses(cluster, cont).await;
+        match dropped.and(forgotten).and_then(|()| self.db.change(vec![Change::Cont(cont, None)])) {
             Ok(()) => true,
             Err(error) => {
                 tracing::warn!("pool {}: container {cont} is not wholly destroyed yet: {error}", self.db.pool);
@@ -280,7 +282,7 @@ impl ContService {
         if request.count == 0 {
             return Err(Der::INVAL.err("no object numbers asked for"));
         }
-        let first = cont.next_oid;
+        let first = self.db.state.borrow().lost.next_oid(handle.cont, cont.next_oid);
         let next = first.checked_add(request.count);
         cont.next_oid = next.ok_or_else(|| Der::OVERFLOW.err("no object numbers are left in the container"))?;
         let highest = Prop { number: co::ALLOCED_OID, value: PropValue::Number(cont.next_oid) };

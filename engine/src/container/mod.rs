@@ -3,6 +3,7 @@
 pub(crate) mod filter;
 pub(crate) mod handles;
 pub(crate) mod lifecycle;
+mod lost;
 pub(crate) mod quota;
 pub(crate) mod rollback;
 pub(crate) mod snapshot;

@@ -44,7 +44,10 @@ pub(super) fn check_open(service: &Service, opcode: Opcode) -> Result<()> {
             PoolFind | PoolList | PoolConnect | PoolQuery | PoolAttr | PoolListCont | PoolHandleCheck | PoolFilterCont
         ) || matches!(opcode, ContCreate | ContDestroy | ContOpen | ContQuery | ContSetProp | ContChangeAcl | ContAttr)
             || matches!(opcode, ContAllocOids | ContSnapCreate | ContSnapDestroy | ContSnapList | ContSnapOit)
-            || matches!(opcode, ContSnapWait | ContAggregate | ContRollback | ContUsage);
+            || matches!(
+                opcode,
+                ContSnapWait | ContAggregate | ContRollback | ContUsage | ContLosses | ContForgetLosses
+            );
     match service.node.closed.get() && is_clients {
         true => Err(Der::BUSY.err("the system is being checked; `dmg check disable` ends that")),
         false => Ok(()),

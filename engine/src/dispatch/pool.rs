@@ -80,6 +80,9 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
         Opcode::ContHistoryFetch => {
             encode(containers.history(cluster, decode::<wire::history::ContHistoryRequest>(body)?.cont))
         }
+        Opcode::PoolLost => encode(decode(body).map(|_: wire::pool::TargetMapRequest| pool_map.news_with_lost())),
+        Opcode::ContLosses => encode(containers.losses(cont_handle()?)),
+        Opcode::ContForgetLosses => encode(containers.forget_losses(cluster, cont_handle()?).await),
         Opcode::ContUsage => encode(containers.usage(cluster, cont_handle()?).await),
         Opcode::ContQuotaClaim => encode(containers.claim_quota(cluster, decode(body)?).await),
         Opcode::ContAggregate => encode(containers.aggregate(cluster, decode(body)?).await),

@@ -94,6 +94,12 @@ impl Node {
         self.report_of_pool(pool, POOL_REBUILD_FAILED, SEVERITY_ERROR, &format!("rebuild failed: {why}"));
     }
 
+    /// Reports that a container has got a loss record.
+    pub fn report_data_lost(self: &Rc<Self>, pool: Uuid, cont: Uuid) {
+        let what = format!("container {cont} may have lost data; `daos container list-lost` names what is damaged");
+        self.report_of_pool(pool, POOL_CORRUPTION_DETECTED, SEVERITY_ERROR, &what);
+    }
+
     /// Reports that a container has become unclean.
     pub fn report_unclean(self: &Rc<Self>, pool: Uuid, cont: Uuid) {
         let what = daos_common::health::unclean(cont);

@@ -5,6 +5,7 @@
 //! | `meta` | [`Meta`] |
 //! | `map` | the pool map |
 //! | `losses` | frozen groups ([`Losses`]); since format 9 |
+//! | `lost` | loss records ([`LostData`]); since format 10 |
 //! | `prop` | pool properties |
 //! | `h/` + pool handle | [`PoolHandle`] |
 //! | `c/` + container | [`Container`] |
@@ -15,11 +16,12 @@
 //! UUIDs in keys are their 16 bytes. The state in memory is exactly what the records say: a [`Change`] is written, then
 //! applied.
 //!
-//! Format 8 is format 9 without `losses`. A pool has the older number until it first stores that record, so that replicas of the
-//! first release can lead it for as long as possible.
+//! Format 9 is format 10 without `lost`, and format 8 lacks `losses` too. A pool has the older number until it first stores such a
+//! record, so that replicas of older releases can lead it for as long as possible.
 
 use crate::rsvc::store::Write;
 use daos_common::health::Losses;
+use daos_common::lost::LostData;
 use daos_common::placement::Spread;
 use daos_common::pool_map::{DomainKind, PoolMap};
 use daos_common::props::{Prop, co, number};
@@ -29,7 +31,9 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Version of the records.
-pub const FORMAT_VERSION: u32 = 9;
+pub const FORMAT_VERSION: u32 = 10;
+/// Version of the records of a pool that never lost data.
+pub const FORMAT_WITHOUT_LOST_DATA: u32 = 9;
 /// Version of the records of a pool that never had frozen groups.
 pub const FORMAT_WITHOUT_LOSSES: u32 = 8;
 
@@ -137,6 +141,8 @@ pub enum Change {
     Map(PoolMap),
     /// All frozen groups.
     Losses(Losses),
+    /// All loss records.
+    Lost(LostData),
     /// All pool properties.
     Props(Vec<Prop>),
     /// A pool handle.
@@ -160,6 +166,8 @@ pub struct State {
     pub map: Option<PoolMap>,
     /// Frozen groups.
     pub losses: Losses,
+    /// Loss records.
+    pub lost: LostData,
     /// Pool properties, by number.
     pub props: Vec<Prop>,
     /// Open pool handles.
@@ -189,6 +197,7 @@ impl Change {
             Change::Meta(meta) => (b"meta".to_vec(), Some(stored::encode(meta)?)),
             Change::Map(map) => (b"map".to_vec(), Some(stored::encode(map)?)),
             Change::Losses(losses) => (b"losses".to_vec(), Some(stored::encode(losses)?)),
+            Change::Lost(lost) => (b"lost".to_vec(), Some(stored::encode(lost)?)),
             Change::Props(props) => (b"prop".to_vec(), Some(stored::encode(props)?)),
             Change::Handle(uuid, handle) => (key(b"h/", uuid, ""), value(handle)?),
             Change::Cont(uuid, cont) => (key(b"c/", uuid, ""), value(cont)?),
@@ -209,6 +218,7 @@ impl Change {
             b"meta" => stored::decode(value).map(Change::Meta).map_err(damaged),
             b"map" => stored::decode(value).map(Change::Map).map_err(damaged),
             b"losses" => stored::decode(value).map(Change::Losses).map_err(damaged),
+            b"lost" => stored::decode(value).map(Change::Lost).map_err(damaged),
             b"prop" => stored::decode(value).map(Change::Props).map_err(damaged),
             _ => {
                 let (kind, rest) = key.split_at_checked(2).ok_or(()).map_err(|()| damaged(Der::DF_INVAL.into()))?;
@@ -264,6 +274,16 @@ impl State {
         }
     }
 
+    /// The change that makes the records at least of a format, unless they are.
+    pub fn raise_format(&self, format: u32) -> Option<Change> {
+        self.meta.clone().filter(|meta| meta.format < format).map(|meta| Change::Meta(Meta { format, ..meta }))
+    }
+
+    /// The changes that store new loss records.
+    pub fn change_lost(&self, lost: LostData) -> Vec<Change> {
+        self.raise_format(FORMAT_VERSION).into_iter().chain([Change::Lost(lost)]).collect()
+    }
+
     /// The containers that aren't being destroyed.
     pub fn live_conts(&self) -> impl Iterator<Item = (Uuid, &Container)> {
         self.conts.iter().filter(|(_, cont)| !cont.destroying).map(|(uuid, cont)| (*uuid, cont))
@@ -289,6 +309,7 @@ impl State {
             Change::Meta(meta) => self.meta = Some(meta),
             Change::Map(map) => self.map = Some(map),
             Change::Losses(losses) => self.losses = losses,
+            Change::Lost(lost) => self.lost = lost,
             Change::Props(props) => self.props = props,
             Change::Handle(uuid, handle) => put(&mut self.handles, uuid, handle),
             Change::Cont(uuid, cont) => put(&mut self.conts, uuid, cont),
@@ -333,9 +354,13 @@ mod tests {
         let cont_handle = ContHandle { cont: uuid, pool_handle: uuid, flags: 1, permissions: 3 };
         let mut losses = Losses::default();
         losses.freeze(&map, uuid, cont.spread(), daos_common::health::Scope::All);
+        let mut lost = LostData::default();
+        lost.begin_range(&map, uuid, 1, cont.next_oid);
+        lost.record(&map, losses.clone());
         let changes = [
             Change::Meta(Meta { format: FORMAT_VERSION, pool: uuid, service_ranks: vec![Rank(0)], created: 4 }),
             Change::Losses(losses),
+            Change::Lost(lost),
             Change::Map(map),
             Change::Props(props),
             Change::Handle(uuid, Some(handle)),
@@ -379,6 +404,7 @@ mod tests {
             .record::<Meta>("meta")
             .record::<PoolMap>("map")
             .record::<Losses>("losses")
+            .record::<LostData>("lost")
             .record::<Vec<Prop>>("prop")
             .record::<PoolHandle>("h/")
             .record::<Container>("c/")

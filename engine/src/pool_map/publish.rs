@@ -4,7 +4,7 @@
 //! knowing which groups it must refuse.
 
 use crate::membership::cluster::Cluster;
-use crate::pool_db::records::{Change, FORMAT_VERSION, Meta};
+use crate::pool_db::records::{Change, FORMAT_WITHOUT_LOST_DATA};
 use crate::pool_map::state::MapService;
 use daos_common::health::{Health, Losses};
 use daos_common::pool_map::PoolMap;
@@ -57,8 +57,8 @@ impl MapService {
         let unclean: Vec<_> = self.newly_unclean(&map).into_iter().filter(|(cont, _)| !is_changed(*cont)).collect();
         changes.extend(unclean.iter().map(|(uuid, cont)| Change::Cont(*uuid, Some(cont.clone()))));
         if losses != old_losses {
-            let older = self.db.state.borrow().meta.clone().filter(|meta| meta.format < FORMAT_VERSION);
-            changes.extend(older.map(|meta| Change::Meta(Meta { format: FORMAT_VERSION, ..meta })));
+            // In front: other changes may raise it further.
+            changes.splice(..0, self.db.state.borrow().raise_format(FORMAT_WITHOUT_LOST_DATA));
             changes.push(Change::Losses(losses.clone()));
         }
         map.make_at(cluster.node.clock.now());
@@ -81,8 +81,14 @@ impl MapService {
     pub(super) fn news(&self) -> PoolMapReply {
         let map = self.db.map();
         let rebuild_reserve = number(&self.db.state.borrow().props, po::SPACE_RB).min(100) as u8;
-        let health =
-            Health { losses: self.losses(), unclean: self.unclean(), accepted: self.accepted(&map), rebuild_reserve };
+        let has_lost_data = self.db.state.borrow().lost.has_records();
+        let health = Health {
+            losses: self.losses(),
+            unclean: self.unclean(),
+            accepted: self.accepted(&map),
+            rebuild_reserve,
+            has_lost_data,
+        };
         PoolMapReply { pool: self.db.pool, map, health }
     }
 

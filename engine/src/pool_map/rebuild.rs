@@ -158,8 +158,9 @@ impl MapService {
         if !moves && recovered.is_empty() {
             return Ok(());
         }
-        let mut is_lossy = false;
+        let (mut is_lossy, mut damaged) = (false, BTreeSet::new());
         for cont in recovered.iter().filter(|cont| !skipped.contains(cont)) {
+            damaged.extend(self.may_lose_data(&map, *cont)?.then_some(*cont));
             is_lossy |= losses.thaw(*cont);
         }
         if moves && !map.leaving {
@@ -173,11 +174,14 @@ impl MapService {
             // Reclaim drops the shards where they were frozen; containers that were left out are tried again.
             (map.moved_in, map.moving_since) = (map.version, map.version);
         }
-        if is_lossy {
+        if is_lossy || !damaged.is_empty() {
             // They may have later versions than those that the pool goes on with.
             map.targets.iter_mut().filter(|target| target.state.failed()).for_each(|target| target.whole_until = 0);
         }
-        self.publish(cluster, map, losses, Vec::new()).await
+        let changes = self.record_losses(cluster, &mut map, &damaged);
+        self.publish(cluster, map, losses, changes).await?;
+        damaged.into_iter().for_each(|cont| cluster.node.report_data_lost(self.db.pool, cont));
+        Ok(())
     }
 
     /// Whether shards that have been rebuilt may be read in their new places now.

@@ -8,6 +8,7 @@
 use crate::membership::cluster::Cluster;
 use crate::pool_db::records::{Change, Container};
 use crate::pool_map::state::MapService;
+use daos_common::health::Exposure;
 use daos_common::pool_map::PoolMap;
 use daos_common::props::{
     Prop, PropValue, STATUS_ACCEPTED, STATUS_ENFORCES_FACTOR, STATUS_HEALTHY, STATUS_UNCLEAN, co, number,
@@ -35,6 +36,14 @@ impl Status {
     pub(crate) fn of(cont: &Container) -> Status {
         let (state, flags, since) = props::unpack_status(number(&cont.props, co::STATUS));
         Status { is_unclean: state == STATUS_UNCLEAN, flags, since }
+    }
+
+    /// What decides whether the container with this status can have lost data.
+    pub(super) fn exposure(self, cont: &Container) -> Exposure {
+        Exposure {
+            tolerated: if self.flags & STATUS_ENFORCES_FACTOR != 0 { cont.factor() } else { 0 },
+            created: if self.flags == STATUS_ENFORCES_FACTOR { self.since } else { 0 },
+        }
     }
 
     pub(crate) fn set(self, props: &mut Vec<Prop>) {
@@ -140,8 +149,12 @@ impl MapService {
             false => Status { is_unclean: false, flags: before.flags | STATUS_ACCEPTED, since: map.version },
         };
         status.set(&mut cont.props);
-        let changes = vec![Change::Cont(uuid, Some(cont))];
-        let is_well = !losses.affects(uuid) && map.targets.iter().all(|target| !target.state.failed());
+        let (created, next_oid) = (before.exposure(&cont).created, cont.next_oid);
+        let has_failures = map.targets.iter().any(|target| target.state.failed());
+        let was_unclean =
+            before.is_unclean || map.exceeds_factor(cont.spread().level, cont.factor(), before.since, |_| true);
+        let mut changes = vec![Change::Cont(uuid, Some(cont))];
+        let is_well = !losses.affects(uuid) && !has_failures;
         if is_well && status.is_unclean == before.is_unclean {
             return self.db.change(changes);
         }
@@ -149,6 +162,13 @@ impl MapService {
             losses.accept(&map, uuid);
         }
         map.next_version()?;
+        if was_unclean && has_failures && !status.is_unclean {
+            // Objects that are made before the recovery ends have lost nothing.
+            let state = self.db.state.borrow();
+            let mut lost = state.lost.clone();
+            lost.begin_range(&map, uuid, created, next_oid);
+            changes.extend(state.change_lost(lost));
+        }
         self.publish(cluster, map, losses, changes).await?;
         tracing::warn!(
             "pool {}: container {uuid} is set {}",

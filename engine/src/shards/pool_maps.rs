@@ -5,6 +5,7 @@ use daos_common::Result;
 use daos_datapath::shard::pool_map::Published;
 use daos_failpoints::fail_point;
 use daos_wire::Opcode;
+use daos_wire::lost::PoolLostReply;
 use daos_wire::pool::{PoolMapReply, TargetMapRequest};
 use daos_wire::rebuild::{RebuildPlanReply, RebuildPlanRequest, TargetRebuild, TargetRebuiltRequest};
 use std::rc::Rc;
@@ -31,16 +32,24 @@ impl RankPools {
         let request = TargetMapRequest { pool, rank: self.node.rank() };
         let reply: PoolMapReply = self.ask_pool_service(pool, Opcode::PoolTargetMap, &request).await?;
         reply.map.validate()?;
-        Ok(self.keep_map(reply))
+        self.keep_map(reply).await
     }
 
-    fn keep_map(&self, news: PoolMapReply) -> Published {
-        let (pool, news, mut maps) = (news.pool, Published::from(news), self.maps.borrow_mut());
+    async fn keep_map(self: &Rc<Self>, news: PoolMapReply) -> Result<Published> {
+        let (pool, mut news) = (news.pool, Published::from(news));
+        let is_new = self.maps.borrow().get(&pool).is_none_or(|known| known.map.version < news.map.version);
+        if is_new && news.health.has_lost_data {
+            let request = TargetMapRequest { pool, rank: self.node.rank() };
+            let whole: PoolLostReply = self.ask_pool_service(pool, Opcode::PoolLost, &request).await?;
+            whole.news.map.validate()?;
+            news = Published { lost: whole.lost.into(), ..whole.news.into() };
+        }
+        let mut maps = self.maps.borrow_mut();
         let known = maps.entry(pool).or_insert_with(|| news.clone());
         if known.map.version < news.map.version {
             *known = news;
         }
-        known.clone()
+        Ok(known.clone())
     }
 
     /// Asks the pool service what there is to be rebuilt, and tells it which rebuild begins with that.
@@ -63,12 +72,12 @@ impl RankPools {
     ///
     /// # Errors
     /// `INVAL`: no sound map; `NONEXIST`: the pool is not on this rank.
-    pub async fn learn_pool_map(&self, news: PoolMapReply) -> Result<()> {
+    pub async fn learn_pool_map(self: &Rc<Self>, news: PoolMapReply) -> Result<()> {
         let pool = news.pool;
         self.service_ranks(pool)?;
         news.map.validate()?;
         fail_point!(MapArrives, self.node.rank());
-        let (rank, map) = (self.node.rank(), self.keep_map(news));
+        let (rank, map) = (self.node.rank(), self.keep_map(news).await?);
         let learned = self.node.on_targets(move |target| {
             let map = map.clone();
             async move {

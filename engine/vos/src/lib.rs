@@ -38,6 +38,7 @@ pub use media::wal::{Memory, PAGE_BYTES, Wal};
 pub use ops::count::Count;
 pub use ops::fetch::Fetch;
 pub use ops::list::extents_from;
+pub use ops::overwritten::Question;
 pub use ops::query::{GET_AKEY, GET_DKEY, GET_MAX, GET_MIN, GET_RECX};
 pub use ops::resend::{Known, ResendTable};
 pub use ops::rows::Rows;

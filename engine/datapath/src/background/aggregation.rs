@@ -154,10 +154,18 @@ async fn aggregate_container(
     enough: &dyn Fn() -> bool,
 ) -> Result<()> {
     let mut turns = target.load.accepted.get();
+    // The loss records come with the map.
+    if let Some(shard) = shard.upgrade()
+        && let Err(error) = target.ensure_map(&shard, 1).await
+    {
+        tracing::debug!("target {}: container {uuid} is not aggregated: {error}", target.index);
+        return Ok(());
+    }
     loop {
         let Some(strong) = shard.upgrade().filter(|shard| shard.may_aggregate()) else { return Ok(()) };
         let cont = strong.container(uuid)?;
         let _room = strong.store()?.admit(0).await?;
+        cont.set_lost_groups(strong.map.lost_groups(uuid)?);
         drop(strong);
         let merge = || history.aggregate(&cont, wanted, 1);
         if slice(merge, |progress| *progress == Progress::More)? != Progress::More || enough() {
@@ -197,8 +205,10 @@ pub async fn act_on_history(target: &Rc<Target>, pool: Uuid, cont: Uuid, action:
         HistoryAction::Aggregate(_) if !shard.may_aggregate() => return Ok(false),
         HistoryAction::Aggregate(epoch) => {
             fail_point!(AggregationBegins, target.address().rank);
+            target.ensure_map(&shard, 1).await?;
             let merge = || {
-                let cont = shard.container(cont)?;
+                let (lost, cont) = (shard.map.lost_groups(cont)?, shard.container(cont)?);
+                cont.set_lost_groups(lost);
                 let progress = slice(|| history.aggregate(&cont, epoch, 1), |progress| *progress == Progress::More)?;
                 Ok(progress == Progress::Done)
             };

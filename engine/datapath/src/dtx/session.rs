@@ -4,6 +4,7 @@ use crate::background::aggregation;
 use crate::background::quota::Limited;
 use crate::shard::handles::Grant;
 use crate::shard::locks::Locks;
+use crate::shard::lost;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::quota::Admitted;
 use crate::xstream::state::Target;
@@ -70,7 +71,7 @@ impl Session {
     /// That a part was placed by the newest map, and its shards may be used by that.
     ///
     /// # Errors
-    /// `STALE`; as [`crate::shard::pool_map::KnownMap::check_usable`].
+    /// `STALE`; as [`crate::shard::pool_map::KnownMap::check_usable`] and [`lost::check_part`].
     pub(crate) fn check_map(&self, header: &TxHeader, part: &TxPart) -> Result<()> {
         self.shard.check_map_version(header.map_version)?;
         if !self.shard.map.has_losses() {
@@ -80,7 +81,8 @@ impl Session {
             TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. } => Some(*oid),
             _ => None,
         });
-        self.shard.map.check_usable(self.cont, written.chain(part.reads.iter().map(|read| read.oid)))
+        self.shard.map.check_usable(self.cont, written.chain(part.reads.iter().map(|read| read.oid)))?;
+        lost::check_part(&self.shard.map, self.cont, &self.opened.vos, part)
     }
 
     /// That the data of a part has checksums as the container has them, and is what they were made of, if it is to be verified.

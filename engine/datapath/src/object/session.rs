@@ -5,13 +5,14 @@ use crate::runtime::faults;
 use crate::shard::epochs::History;
 use crate::shard::handles::Grant;
 use crate::shard::locks::{Locks, Newest};
+use crate::shard::lost::LostShard;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::transactions::Transactions;
 use crate::xstream::state::Target;
 use daos_common::ids::EPOCH_MAX;
 use daos_common::oclass::ObjectClass;
-use daos_common::{Der, Epoch, Result, UnitOid, flags};
-use daos_vos::VosCont;
+use daos_common::{Der, Epoch, Result, UnitOid, flags, lost};
+use daos_vos::{Question, VosCont};
 use daos_wire::object::{ObjFetchRequest, ObjHeader};
 use daos_wire::tx::ReadScope;
 use std::rc::Rc;
@@ -65,7 +66,7 @@ impl Session {
     ///
     /// # Errors
     /// `INPROGRESS`: the engine is cut off from the others; `TX_BUSY`: the outcome takes too long; `HLC_SYNC`: the epoch is further ahead than a peer's clock may be;
-    /// `TX_RESTART`: an epoch whose state is no longer kept, or a version in its uncertainty window.
+    /// `TX_RESTART`: an epoch whose state is no longer kept, or a version in its uncertainty window; `DATA_LOSS`.
     pub(crate) async fn read_epoch(
         &self,
         target: &Rc<Target>,
@@ -119,11 +120,44 @@ impl Session {
         if has_others() {
             target.check_lease(&self.shard)?;
         }
+        if self.shard.map.has_losses() && header.flags & flags::SALVAGE == 0 {
+            self.check_not_lost(scope, epoch)?;
+        }
         let told = if epoch == EPOCH_MAX { target.clock.now() } else { epoch };
         if header.flags & flags::IN_TRANSACTION != 0 {
             self.shard.store()?.remember(told)?;
         }
         Ok((epoch, told))
+    }
+
+    /// That a read doesn't depend on lost data.
+    #[cold]
+    fn check_not_lost(&self, scope: Scope<'_>, epoch: Epoch) -> Result<()> {
+        match (scope, self.lost(epoch)?) {
+            (Scope::Container, _) if self.shard.map.lost_groups(self.grant.cont)?.is_some() => {
+                Err(lost::objects_unknown())
+            }
+            (_, None) | (Scope::Container, _) => Ok(()),
+            (Scope::Object, Some(_)) => Err(lost::data_loss(self.oid.oid)),
+            (Scope::Dkey(dkey), Some(lost)) => lost.check(dkey, Question::All),
+            (Scope::Fetched(ObjFetchRequest { header, dkey, iods, .. }), Some(lost)) => {
+                lost.check_conditions(header.flags, dkey, iods)?;
+                iods.iter().try_for_each(|iod| lost.check(dkey, Question::Value(iod)))
+            }
+        }
+    }
+
+    /// The shard, if it lacks lost data at an epoch; 0 means the newest.
+    ///
+    /// # Errors
+    /// As [`LostShard::at`].
+    #[inline]
+    pub(crate) fn lost(&self, epoch: Epoch) -> Result<Option<LostShard<'_>>> {
+        if !self.shard.map.has_losses() {
+            return Ok(None);
+        }
+        let epoch = if epoch == 0 { EPOCH_MAX } else { epoch };
+        LostShard::at(&self.shard.map, self.grant.cont, &self.cont, self.oid, epoch)
     }
 
     /// Waits while a transaction holds one of the dkeys, or anything of the shard (`None`).

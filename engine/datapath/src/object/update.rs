@@ -107,6 +107,9 @@ async fn write_once(
     let dkey = std::slice::from_ref(&request.dkey);
     session.until_free(target, Some(dkey)).await?;
     let (header, iods) = (&request.header, &request.iods);
+    if let Some(lost) = session.lost(header.epoch)? {
+        lost.check_conditions(header.flags, &request.dkey, iods)?;
+    }
     // For the conditions now; the epoch of a caller that names none is that of the commit, so that the update does not
     // come to stand behind what others read meanwhile.
     let epoch = Session::write_epoch(target, header)?;
@@ -172,6 +175,9 @@ pub async fn punch(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> 
         Verdict::New(_running) => {
             let _room = session.shard.store()?.admit(0).await?;
             session.until_free(target, (!request.dkeys.is_empty()).then_some(request.dkeys.as_slice())).await?;
+            if let Some(lost) = session.lost(request.header.epoch)? {
+                lost.check_punch(request.header.flags, &request.dkeys, &request.akeys)?;
+            }
             let epoch = Session::write_epoch(target, &request.header)?;
             let _under_way = session.history.begin_write(epoch)?;
             let dkeys: Vec<&[u8]> = request.dkeys.iter().map(Vec::as_slice).collect();

@@ -4,6 +4,7 @@ pub mod committed;
 pub mod epochs;
 pub mod handles;
 pub mod locks;
+pub(crate) mod lost;
 pub mod offers;
 pub(crate) mod outbox;
 pub mod pool_map;

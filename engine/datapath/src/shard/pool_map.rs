@@ -1,6 +1,7 @@
 //! A pool shard's copy of the pool map and of its containers' health, with cached placement.
 
 use daos_common::health::{Frozen, Health};
+use daos_common::lost::{LostData, LostGroups};
 use daos_common::placement::{Layout, Placer, Spread};
 use daos_common::pool_map::PoolMap;
 use daos_common::{Der, ObjectId, Rank, Result, UnitOid, health, pool_map};
@@ -22,11 +23,13 @@ pub struct Published {
     pub map: Arc<PoolMap>,
     /// What goes with it.
     pub health: Arc<Health>,
+    /// The loss records, if [`Health::has_lost_data`].
+    pub lost: Arc<LostData>,
 }
 
 impl From<PoolMapReply> for Published {
     fn from(news: PoolMapReply) -> Published {
-        Published { map: Arc::new(news.map), health: Arc::new(news.health) }
+        Published { map: Arc::new(news.map), health: Arc::new(news.health), lost: Arc::default() }
     }
 }
 
@@ -62,9 +65,11 @@ pub struct KnownMap {
     health: RefCell<Arc<Health>>,
     is_moving: Cell<bool>,
     is_recovering: Cell<bool>,
-    /// Some container is unclean, or has frozen groups.
+    /// Some container is unclean, or has frozen or lost groups.
     has_losses: Cell<bool>,
     frozen: RefCell<FxHashMap<Uuid, Option<Rc<Frozen>>>>,
+    lost: RefCell<Arc<LostData>>,
+    lost_groups: RefCell<FxHashMap<Uuid, Option<Rc<LostGroups>>>>,
     /// Where the targets of each rank begin in it: a transaction looks up each participant.
     firsts: RefCell<FxHashMap<Rank, u32>>,
     placers: RefCell<HashMap<Spread, Rc<Placer>>>,
@@ -103,7 +108,7 @@ impl KnownMap {
         self.health.borrow().clone()
     }
 
-    /// Whether some container is unclean, or has frozen groups.
+    /// Whether some container is unclean, or has frozen or lost groups.
     pub fn has_losses(&self) -> bool {
         self.has_losses.get()
     }
@@ -121,6 +126,23 @@ impl KnownMap {
         let frozen = self.health.borrow().losses.frozen(&map, cont)?.map(Rc::new);
         self.frozen.borrow_mut().insert(cont, frozen.clone());
         Ok(frozen)
+    }
+
+    /// The groups of a container that have lost data; `None` if it has no loss record.
+    ///
+    /// # Errors
+    /// As [`LostData::groups`].
+    pub fn lost_groups(&self, cont: Uuid) -> Result<Option<Rc<LostGroups>>> {
+        if !self.lost.borrow().knows(cont) {
+            return Ok(None);
+        }
+        if let Some(lost) = self.lost_groups.borrow().get(&cont) {
+            return Ok(lost.clone());
+        }
+        let Some(map) = self.get() else { return Ok(None) };
+        let lost = self.lost.borrow().groups(&map, cont)?.map(Rc::new);
+        self.lost_groups.borrow_mut().insert(cont, lost.clone());
+        Ok(lost)
     }
 
     /// That shards of a container may be read and written.
@@ -141,13 +163,15 @@ impl KnownMap {
     }
 
     /// Takes a map if it is newer; whether it was.
-    pub(crate) fn learn(&self, Published { map, health }: Published) -> bool {
+    pub(crate) fn learn(&self, Published { map, health, lost }: Published) -> bool {
         if map.version <= self.version() {
             return false;
         }
         self.is_moving.set(map.is_moving());
         self.is_recovering.set(health.losses.recovering(&map).next().is_some());
-        self.has_losses.set(!health.losses.is_empty() || !health.unclean.is_empty());
+        self.has_losses.set(!health.losses.is_empty() || !health.unclean.is_empty() || lost.has_records());
+        self.lost.replace(lost);
+        self.lost_groups.borrow_mut().clear();
         self.health.replace(health);
         self.frozen.borrow_mut().clear();
         let firsts = map.targets.iter().filter(|target| target.index == 0);
@@ -215,7 +239,11 @@ mod tests {
         let known = KnownMap::default();
         let mut left: Vec<_> = (0..10_000).map(|_| known.changed()).step_by(100).collect();
         assert!(known.waiting.borrow().len() <= 4 * left.len());
-        known.learn(Published { map: Arc::new(PoolMap { version: 1, ..PoolMap::default() }), health: Arc::default() });
+        known.learn(Published {
+            map: Arc::new(PoolMap { version: 1, ..PoolMap::default() }),
+            health: Arc::default(),
+            lost: Arc::default(),
+        });
         assert!(left.iter_mut().all(|waiter| waiter.try_recv() == Ok(Some(()))));
     }
 }

@@ -2,5 +2,6 @@
 
 pub(crate) mod container;
 pub(crate) mod diff;
+pub(crate) mod lost;
 pub(crate) mod md_on_ssd;
 pub(crate) mod pool;

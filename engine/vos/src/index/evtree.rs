@@ -281,6 +281,18 @@ pub(crate) fn shown(mem: &impl Mem, root: u64, query: &Query, version: Version) 
     Ok(parts)
 }
 
+/// Whether every record of the query's range was written or punched after its floor.
+///
+/// # Errors
+/// `DF_INVAL`.
+pub(crate) fn is_covered(mem: &impl Mem, root: u64, query: &Query) -> Result<bool> {
+    let mut walk = Walk { query, pieces: Pieces::new(), spare: Vec::new(), sure: 0, sure_data: 0, stopped: false };
+    if root != 0 {
+        walk.visit(mem, root, 0)?;
+    }
+    Ok(walk.covers(query.lo, query.hi, query.floor.epoch))
+}
+
 /// Bytes of a gap inside an extent of the arena for which it is split: the two entries cost more than less would give.
 const SPLIT_MIN_BYTES: u64 = 512;
 

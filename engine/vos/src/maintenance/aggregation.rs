@@ -46,6 +46,8 @@ pub struct Aggregation {
     akey_done: Option<(u64, Done)>,
     /// Of the akey at the offset: the last extent looked at.
     extent_done: Option<(u64, Words)>,
+    /// The object at hand has lost its data up to this epoch ([`crate::VosCont::set_lost_groups`]).
+    lost_until: Option<Epoch>,
 }
 
 /// Which key a pass has come to.
@@ -79,6 +81,7 @@ impl Aggregation {
             dkey_done: None,
             akey_done: None,
             extent_done: None,
+            lost_until: None,
         }
     }
 
@@ -193,6 +196,7 @@ impl Aggregation {
             return Ok(false);
         }
         let oid = object_of(object.done.words).oid;
+        self.lost_until = cont.lost.borrow().as_ref().and_then(|lost| lost.lost_until(object_of(object.done.words)));
         let floor = punched(mem, &object.record, self.last(), Version::default())?;
         let after = self.dkey_done.as_ref().filter(|done| done.0 == object.record.off).map(|done| &done.1);
         let Some(dkey) = next_child(mem, object.record.root, oid.dkey_order(), after)? else {
@@ -257,6 +261,7 @@ impl Aggregation {
         let before = |cursor: Option<Cursor>| cursor.map(|at| KeyTree::entry(&state.arena, &at)).transpose();
         if let Some(first) = before(KeyTree::first(&state.arena, akey.root)?)?
             && first[3] == 0
+            && self.lost_until.is_none()
             && (first[0], first[1]) == (newest.epoch, newest.seq)
         {
             newest = all;
@@ -297,7 +302,7 @@ impl Aggregation {
             let query = Query { lo: entry[0], hi: entry[4], epoch: self.last(), floor, limit: usize::MAX };
             if self.epochs.contains(&version.epoch) {
                 let shown = evtree::shown(mem, akey.root, &query, version)?;
-                if shown == [(entry[0], entry[4])] {
+                if shown == [(entry[0], entry[4])] && self.lost_until.is_none_or(|lost| version.epoch > lost) {
                     neighbours.add(&entry, akey.extra);
                 }
                 match Cut::plan(mem, &entry, &shown, akey.extra) {
@@ -337,7 +342,7 @@ impl Aggregation {
         let first = at(KeyTree::first(mem, child.record.punches)?)?;
         let last = at(KeyTree::last(mem, child.record.punches)?)?;
         let inside = [first, last].into_iter().flatten().all(|entry| self.epochs.contains(&entry[0]));
-        let gone = child.record.root == 0 && inside;
+        let gone = child.record.root == 0 && inside && self.lost_until.is_none_or(|lost| punch.epoch <= lost);
         if !needless && !gone {
             return Ok(true);
         }

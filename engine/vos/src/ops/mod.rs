@@ -5,6 +5,7 @@ pub(crate) mod count;
 pub(crate) mod fetch;
 pub(crate) mod list;
 pub(crate) mod locate;
+pub(crate) mod overwritten;
 pub(crate) mod query;
 pub(crate) mod resend;
 pub(crate) mod rows;

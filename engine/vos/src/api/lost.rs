@@ -1,0 +1,24 @@
+//! The operations of [`VosCont`] for shards that have lost data.
+
+use super::container::VosCont;
+use crate::maintenance::diff::Between;
+use crate::ops::overwritten::{Question, is_overwritten};
+use daos_common::lost::LostGroups;
+use daos_common::{Result, UnitOid};
+use std::rc::Rc;
+
+impl VosCont {
+    /// Whether the answer to a question at the later of two epochs is the same whatever the shard held at the earlier one.
+    ///
+    /// # Errors
+    /// `INVAL`: a bad key or extent; `CONT_NONEXIST`: destroyed; `DF_INVAL`.
+    pub fn is_overwritten(&self, oid: UnitOid, between: Between, dkey: &[u8], question: Question<'_>) -> Result<bool> {
+        is_overwritten(&self.inner, &self.cont, oid, between.since, between.until, dkey, question)
+    }
+
+    /// Has aggregation keep what [`VosCont::is_overwritten`] needs in these groups: punches after the loss, and the epochs of extents
+    /// before it. It holds while this handle lives.
+    pub fn set_lost_groups(&self, lost: Option<Rc<LostGroups>>) {
+        self.cont.lost.replace(lost);
+    }
+}
