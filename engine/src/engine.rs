@@ -21,7 +21,7 @@ use daos_datapath::runtime::faults;
 use daos_datapath::runtime::lease::ReadLease;
 use daos_datapath::runtime::mailbox::Remote;
 use daos_datapath::storage::directory::Storage;
-use daos_datapath::storage::tier::Tiers;
+use daos_datapath::storage::tier::{Owner, Tiers};
 use daos_datapath::telemetry::{Counters, Telemetry};
 use daos_datapath::xstream::state::Target;
 use daos_fabric::FabricConfig;
@@ -121,11 +121,11 @@ impl Engine {
     /// Starts an engine; `events` is where its threads and signals report to.
     ///
     /// # Errors
-    /// Storage missing or in use, device damaged, port taken, socket directory missing, ...: the message names it.
+    /// Storage missing or in use, port taken, socket directory missing, ...: the message names it.
     pub fn start(config: Config, sender: Sender<Event>, events: Receiver<Event>) -> Result<Engine> {
         faults::reach_devices();
         let tier = match &config.nvme {
-            Some(path) => Tiers::open(path)?.map(Arc::new),
+            Some(path) => Tiers::open(path, &owner(&config, path)?)?.map(Arc::new),
             None => None,
         };
         let beside = config.nvme.as_deref().and_then(Path::parent);
@@ -162,7 +162,7 @@ impl Engine {
             rank: telemetry.rank(),
             deaths: telemetry.deaths(),
             pool_metrics: telemetry.pools(),
-            devices: tier.iter().flat_map(|tier| tier.devices(0, 0)).map(|d| telemetry.device(d.uuid)).collect(),
+            devices: tier.iter().flat_map(|tier| tier.devices(0)).map(|d| telemetry.device(d.uuid)).collect(),
         };
         let fabric = config.environment.fabric.clone();
         // First: context 0 has the fixed port, and a taken one should be found before all else.
@@ -273,6 +273,22 @@ impl Engine {
         }
         tracing::info!("stopped");
     }
+}
+
+/// Who this engine is, by the superblock that daos_server keeps beside the device list. Started without one, it has the nil UUID.
+fn owner(config: &Config, device_list: &Path) -> Result<Owner> {
+    #[derive(serde::Deserialize)]
+    struct Superblock {
+        uuid: Uuid,
+    }
+    let path = device_list.with_file_name("superblock");
+    let damaged = |error| Der::DF_INVAL.err(format!("{} is damaged: {error}", path.display()));
+    let engine = match std::fs::read_to_string(&path) {
+        Ok(text) => serde_saphyr::from_str::<Superblock>(&text).map_err(damaged)?.uuid,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Uuid::nil(),
+        Err(error) => return Err(Error::from(error).at(path.display())),
+    };
+    Ok(Owner { system: config.system.clone(), engine, targets: config.targets })
 }
 
 /// Makes service and targets known to each other.

@@ -2,8 +2,10 @@
 
 use crate::BLOCK;
 use crate::device::{Extents, FAULTY, Shared};
+use crate::header::SUPERBLOCKS;
 use crate::memory::Buffer;
 use crate::ring::{Action, Part, RegisteredFile, Ring};
+use crate::table::Run;
 use daos_common::{Der, Error, Result};
 use std::future::Future;
 use std::ops::Range;
@@ -107,6 +109,7 @@ impl Blob {
     pub fn flush(&self) -> impl Future<Output = Result<()>> + 'static + use<> {
         let inner = Rc::clone(&self.inner);
         async move {
+            inner.shared.health.check_online().map_err(|offline| inner.error(Der::IO, offline.to_string()))?;
             let written = inner.shared.written_behind.load(Ordering::Acquire);
             if inner.shared.flushed.load(Ordering::Acquire) < written {
                 inner.flush().await?;
@@ -114,6 +117,11 @@ impl Blob {
             }
             Ok(())
         }
+    }
+
+    /// Whether its device has gone offline since it was opened: this handle then fails for good.
+    pub fn is_offline(&self) -> bool {
+        self.inner.shared.health.offline().is_some()
     }
 
     /// Counts a stored chunk that was read whole and is not what was written.
@@ -154,13 +162,40 @@ impl Blob {
 }
 
 impl Inner {
+    /// A request for a whole buffer, without retries.
+    fn part(&self, action: Action, device_offset: u64, buffer: Rc<Buffer>) -> Part {
+        let (file, len) = (self.file.clone(), buffer.len() as u32);
+        Part { action, file, device_offset, buffer, at: 0, len, may_retry: false, _extents: Arc::clone(&self.extents) }
+    }
+
     async fn flush(&self) -> Result<()> {
-        let (file, buffer, extents) = (self.file.clone(), Rc::new(self.ring.buffer(0)), Arc::clone(&self.extents));
-        let part = Part { action: Action::Flush, file, device_offset: 0, buffer, at: 0, len: 0, _extents: extents };
-        self.ring.start(part).await.map_err(|error| {
-            self.shared.health.failed(false);
-            self.error(Der::IO, format!("flushing: {error}"))
-        })
+        let part = self.part(Action::Flush, 0, Rc::new(self.ring.buffer(0)));
+        self.ring.start(part).await.map_err(|error| self.error(Der::IO, format!("flushing: {error}")))
+    }
+
+    /// Tells a bad sector from a dead device, which goes offline.
+    async fn read_failed(&self, error: &std::io::Error) {
+        for offset in SUPERBLOCKS {
+            let part = self.part(Action::Read, offset, Rc::new(self.ring.buffer(BLOCK as usize)));
+            if error.kind() != std::io::ErrorKind::UnexpectedEof && self.ring.start(part).await.is_ok() {
+                return self.shared.health.read_failed();
+            }
+        }
+        self.shared.health.read_failed();
+        self.shared.health.take_offline(format!("it can't be read: {error}"));
+    }
+
+    /// Asserted before every transfer, and again when its bytes are handed on.
+    fn assert_inside(&self, device_offset: u64, len: u32) {
+        let superblock = &self.shared.superblock;
+        assert!(device_offset.is_multiple_of(BLOCK) && u64::from(len).is_multiple_of(BLOCK), "whole blocks");
+        assert!(device_offset >= superblock.data_offset, "a transfer spares the header");
+        let start = device_offset - superblock.data_offset;
+        let covers = |run: &Run| {
+            let first = u64::from(run.first) * superblock.cluster_bytes;
+            first <= start && start + u64::from(len) <= first + u64::from(run.count) * superblock.cluster_bytes
+        };
+        assert!(self.extents.runs.iter().any(covers), "a transfer stays in the {}", self.extents.id);
     }
 
     fn check(&self, offset: u64, len: u64) -> Result<()> {
@@ -181,24 +216,28 @@ impl Inner {
         let requests: Vec<_> = parts
             .into_iter()
             .map(|(device_offset, at, len)| {
-                let (file, buffer) = (self.file.clone(), Rc::clone(&buffer));
-                let part = Part { action, file, device_offset, buffer, at, len, _extents: Arc::clone(&self.extents) };
-                (device_offset, self.ring.start(part))
+                self.assert_inside(device_offset, len);
+                let part = Part { at, len, may_retry: true, ..self.part(action, device_offset, Rc::clone(&buffer)) };
+                (device_offset, len, self.ring.start(part))
             })
             .collect();
-        let mut result = Ok(());
-        for (device_offset, request) in requests {
-            if let Err(error) = request.await {
-                self.shared.health.failed(action == Action::Read);
-                let verb = if action == Action::Read { "reading" } else { "writing" };
-                let path = self.shared.path.display();
-                let text =
-                    format!("{verb} {} bytes at {offset} (device offset {device_offset}): {error}", buffer.len());
-                let code = if error.kind() == std::io::ErrorKind::StorageFull { Der::NOSPACE } else { Der::IO };
-                result = Err(Error::new(code, text).at(format!("data device {path}: {}", self.extents.id)));
+        let (mut result, mut moved) = (Ok(()), 0);
+        for (device_offset, len, request) in requests {
+            let Err(error) = request.await else {
+                self.assert_inside(device_offset, len);
+                moved += len as usize;
+                continue;
+            };
+            match action {
+                Action::Read => Box::pin(self.read_failed(&error)).await,
+                _ => self.shared.health.write_failed(format!("a write failed: {error}")),
             }
+            let verb = if action == Action::Read { "reading" } else { "writing" };
+            let text = format!("{verb} {} bytes at {offset} (device offset {device_offset}): {error}", buffer.len());
+            result = Err(self.error(Der::IO, text));
         }
         result?;
+        assert_eq!(moved, buffer.len(), "the parts make up the buffer");
         // Every request is done, and a done request has let go of the buffer.
         Rc::try_unwrap(buffer).map_err(|_| self.error(Der::MISC, "a finished request keeps its buffer".to_owned()))
     }

@@ -2,53 +2,30 @@
 
 use crate::blob::Blob;
 use crate::format::{BLOBS_MAX, Superblock};
-use crate::health::{Errors, Health};
-use crate::medium::Medium;
-use crate::memory::Pool;
+use crate::header::{self, read_superblock, read_tables};
+use crate::health::{Class, Errors, Health, RETRIES, RETRY_PAUSE};
+use crate::label::Label;
+use crate::medium::{Access, Medium};
+use crate::memory::aligned;
 use crate::ring::Ring;
-use crate::table::{Run, Table, allocate, clusters_of, mark};
-use crate::{BLOCK, Buffer, Smart, discard, ioctl};
+use crate::table::{BlobId, Run, Table, allocate, clusters_of, mark};
+use crate::{BLOCK, Smart, discard, ioctl};
 use daos_common::{Der, Error, Result};
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
 use uuid::Uuid;
 
-/// How much of a device is looked at before it is taken as blank.
-const BLANK_CHECK_BYTES: usize = 1 << 20;
 /// Why a write is refused.
 pub(crate) const FAULTY: &str = "it is marked faulty and takes no more writes; `dmg storage replace nvme` ends that";
-
-/// What a blob is for.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[repr(u8)]
-pub enum Kind {
-    /// Large values.
-    Data = 0,
-    /// The WAL of a store's metadata.
-    Log = 1,
-    /// The checkpoint of a store's metadata.
-    Image = 2,
-    /// Memory of a store's metadata that isn't needed just now. Nothing in it counts after the process.
-    Memory = 3,
-}
-
-/// Identity of a blob: pool, target and what it is for.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct BlobId {
-    /// The pool.
-    pub pool: Uuid,
-    /// The target, below 2^24.
-    pub target: u32,
-    /// What it is for.
-    pub kind: Kind,
-}
 
 /// A formatted device: superblock, table of blobs, clusters. `Send + Sync`; shared by the engine's threads.
 ///
 /// An open device is locked (`flock`) against other engines until it and all blobs opened from it are dropped.
+/// Methods that say so block on the device; no other waits for them.
+#[derive(Clone)]
 pub struct Device {
     shared: Arc<Shared>,
 }
@@ -71,7 +48,10 @@ pub(crate) struct Shared {
     pub(crate) discards: AtomicBool,
     /// A durable write needs a flush behind it.
     pub(crate) ignores_fua: bool,
+    /// Never held over I/O.
     state: Mutex<State>,
+    /// Held while the table is changed or free clusters are discarded; taken before `state`.
+    changing: Mutex<()>,
 }
 
 /// The table in force, and what it does not say.
@@ -93,6 +73,18 @@ pub(crate) struct Extents {
 }
 
 impl Shared {
+    pub(crate) fn changing(&self) -> MutexGuard<'_, ()> {
+        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs blocking I/O under the watchdog, unless the device is offline.
+    pub(crate) fn watched<T>(&self, class: Class, io: impl FnOnce(&Medium) -> Result<T>) -> Result<T> {
+        self.health.begin(class).map_err(|offline| Der::IO.err(offline.to_string()))?;
+        let outcome = io(&self.medium);
+        self.health.end(class);
+        outcome
+    }
+
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         // The state is changed only by assignments that cannot panic halfway.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
@@ -119,7 +111,84 @@ impl Device {
         self.shared.health.errors()
     }
 
-    /// The SMART values of its controller. It blocks for a moment.
+    /// Goes on counting from there.
+    pub fn set_errors(&self, errors: Errors) {
+        self.shared.health.set_errors(errors);
+    }
+
+    /// Why it is offline, if it is.
+    pub fn offline(&self) -> Option<&str> {
+        self.shared.health.offline()
+    }
+
+    /// Fails all waiting and later requests. To use the device again, release it and open it anew.
+    pub fn take_offline(&self, cause: String) {
+        self.shared.health.take_offline(cause);
+    }
+
+    /// Takes it offline if it has answered no request of some kind for `timeout`. To be called once in each `period`.
+    pub fn watch(&self, period: Duration, timeout: Duration) {
+        self.shared.health.watch(period, timeout);
+    }
+
+    /// Unlocks it if it is offline and has answered all abandoned requests; whether it did.
+    pub fn release(&self) -> bool {
+        self.offline().is_some() && self.shared.health.is_quiet() && self.shared.medium.unlock().is_ok()
+    }
+
+    /// Whether a path leads to it now. It blocks.
+    pub fn is_at(&self, path: &Path) -> bool {
+        self.shared.medium.is_at(path).unwrap_or(self.shared.path == path)
+    }
+
+    /// Checks that it answers and still has its superblock. It blocks.
+    ///
+    /// # Errors
+    /// `IO`; `DF_INVAL`: it was overwritten or truncated; `TIMEDOUT`: a stalled emulated disk.
+    pub fn probe(&self) -> Result<()> {
+        match self.shared.watched(Class::Background, read_superblock)? == self.shared.superblock {
+            true => Ok(()),
+            false => Err(Der::DF_INVAL.err("it has the superblock of another device")),
+        }
+    }
+
+    /// Reads its label. It blocks.
+    ///
+    /// # Errors
+    /// `IO`; `DF_INCOMPT`.
+    pub fn label(&self) -> Result<Option<Label>> {
+        header::read_label(&self.shared.medium, self.uuid())
+    }
+
+    /// Takes it into use: checks that it stores what is written, gives it a label, repairs damaged copies of superblock and table,
+    /// and begins to discard free clusters. Opening alone changes nothing on it. It blocks.
+    ///
+    /// # Errors
+    /// `IO`.
+    pub fn activate(&self, label: Option<&Label>) -> Result<()> {
+        let Shared { medium, superblock, .. } = &*self.shared;
+        let _changing = self.shared.changing();
+        let mut block = aligned(BLOCK as usize);
+        block[..16].copy_from_slice(Uuid::new_v4().as_bytes());
+        self.ensure(&block, header::PROBE)?;
+        superblock.encode(&mut block);
+        header::SUPERBLOCKS.into_iter().try_for_each(|offset| self.ensure(&block, offset))?;
+        if let Some(label) = label {
+            label.encode(superblock.uuid, &mut block);
+            crate::label::OFFSETS.into_iter().try_for_each(|offset| self.ensure(&block, offset))?;
+        }
+        let table = self.shared.state().table.clone();
+        let is_current = |copy| header::read_table(medium, superblock, copy).is_ok_and(|it| it.blobs == table.blobs);
+        if !(is_current(0) && is_current(1)) {
+            let table = self.store(table)?;
+            self.shared.state().table = table;
+        }
+        let all = 0..superblock.clusters;
+        discard::free_clusters(&self.shared, vec![all]);
+        Ok(())
+    }
+
+    /// The SMART values of its controller. It blocks.
     ///
     /// # Errors
     /// `NO_PERM`: the process lacks `CAP_SYS_ADMIN`; `NOTSUPPORTED`, `IO`: it is no NVMe device of the kernel.
@@ -133,9 +202,9 @@ impl Device {
         self.shared.health.is_faulty()
     }
 
-    /// Whether its completions don't wake anybody: who waits for them has to poll the ring.
-    pub fn must_be_polled(&self) -> bool {
-        self.shared.medium.file().is_none()
+    /// Whether the completions of the device at a path wake nobody: who waits for them has to poll the ring.
+    pub fn must_be_polled(path: &Path) -> bool {
+        cfg!(feature = "spdk") && crate::medium::is_address(path)
     }
 
     /// Marks it faulty, or fit again, until it is closed.
@@ -150,23 +219,20 @@ impl Device {
     /// `EXIST`: formatted or holding data. `NOSPACE`: the file system is full, or the device too small. `BUSY`: an
     /// engine has it open. `IO`.
     pub fn format(path: &Path, bytes: u64, force: bool) -> Result<()> {
-        let place = |error: Error| error.at(format!("formatting {}", path.display()));
-        let medium = Medium::open(path, true).map_err(place)?;
-        medium.lock().map_err(place)?;
-        let result = format_medium(&medium, bytes, force).map_err(place);
-        let unlocked = medium.unlock().map_err(place);
-        result.and(unlocked)
+        Device::format_as(Uuid::new_v4(), path, bytes, force)
     }
 
-    /// Whether the beginning of a device holds nothing but zeros.
+    /// As [`Device::format`], with a given UUID.
     ///
     /// # Errors
-    /// `NONEXIST`; `NO_PERM`; `IO`.
-    pub fn is_blank(path: &Path) -> Result<bool> {
-        let mut start = aligned(BLANK_CHECK_BYTES);
-        let medium = Medium::open(path, false)?;
-        let got = medium.read(&mut start, 0)?;
-        Ok(start[..got].iter().all(|byte| *byte == 0))
+    /// As [`Device::format`].
+    pub fn format_as(uuid: Uuid, path: &Path, bytes: u64, force: bool) -> Result<()> {
+        let place = |error: Error| error.at(format!("formatting {}", path.display()));
+        let medium = Medium::open(path, if bytes > 0 { Access::Create } else { Access::Exclusive }).map_err(place)?;
+        medium.lock().map_err(place)?;
+        let result = header::format(&medium, uuid, bytes, force).map_err(place);
+        let unlocked = medium.unlock().map_err(place);
+        result.and(unlocked)
     }
 
     /// Opens a formatted device.
@@ -176,20 +242,14 @@ impl Device {
     /// open; `IO`.
     pub fn open(path: &Path) -> Result<Device> {
         let place = |error: Error| error.at(format!("data device {}", path.display()));
-        let medium = Medium::open(path, false).map_err(place)?;
+        let medium = Medium::open(path, Access::Exclusive).map_err(place)?;
         medium.lock().map_err(place)?;
         let superblock = read_superblock(&medium).map_err(place)?;
-        let actual = medium.bytes().map_err(place)?;
-        if actual < superblock.device_bytes {
-            let wanted = superblock.device_bytes;
-            let text = format!("truncated: it has {actual} of {wanted} bytes; restore it or format it anew");
-            return Err(place(Error::new(Der::DF_INVAL, text)));
-        }
         // What an earlier process wrote without a flush is about to be read, and relied on.
         medium.sync().map_err(place)?;
         let table = read_tables(&medium, &superblock).map_err(place)?;
         let state = Mutex::new(State { table, ..State::default() });
-        let (discards, all) = (AtomicBool::new(medium.is_block_device()), 0..superblock.clusters);
+        let discards = AtomicBool::new(medium.is_block_device());
         let (path, health, is_mapped) = (path.to_owned(), Health::default(), AtomicBool::new(false));
         let ignores_fua = medium.ignores_fua();
         let (written_behind, flushed) = (AtomicU64::new(0), AtomicU64::new(0));
@@ -204,13 +264,13 @@ impl Device {
             flushed,
             discards,
             state,
+            changing: Mutex::default(),
         });
-        discard::free_clusters(&shared, vec![all]);
         Ok(Device { shared })
     }
 
     /// Makes a blob of `bytes` (rounded up to clusters), durably. A blob of that id and size that exists is no
-    /// error. Its content is unspecified until written.
+    /// error. Its content is unspecified until written. It blocks.
     ///
     /// # Errors
     /// `NOSPACE`; `EXIST`: with another size; `NVME_IO`: the device is marked faulty; `IO`.
@@ -220,6 +280,8 @@ impl Device {
         }
         let superblock = &self.shared.superblock;
         let wanted = bytes.div_ceil(superblock.cluster_bytes).max(1);
+        self.check_online()?;
+        let _changing = self.shared.changing();
         let mut state = self.shared.state();
         if let Some(runs) = state.table.blobs.get(&id) {
             let has = clusters_of(runs);
@@ -237,19 +299,25 @@ impl Device {
         };
         let mut table = state.table.clone();
         table.blobs.insert(id, runs);
-        self.commit(&mut state, table)
+        drop(state);
+        let table = self.store(table)?;
+        self.shared.state().table = table;
+        Ok(())
     }
 
     /// Deletes a blob, durably; absent is no error. Handles to it refuse further requests; its clusters are reused
-    /// when the last request in flight is done.
+    /// when the last request in flight is done. It blocks.
     ///
     /// # Errors
     /// `IO`.
     pub fn delete_blob(&self, id: BlobId) -> Result<()> {
-        let mut state = self.shared.state();
-        let mut table = state.table.clone();
+        self.check_online()?;
+        let _changing = self.shared.changing();
+        let mut table = self.shared.state().table.clone();
         let Some(runs) = table.blobs.remove(&id) else { return Ok(()) };
-        self.commit(&mut state, table)?;
+        let table = self.store(table)?;
+        let mut state = self.shared.state();
+        state.table = table;
         let clusters = |run: &Run| u64::from(run.first)..u64::from(run.first) + u64::from(run.count);
         discard::free_clusters(&self.shared, runs.iter().map(clusters).collect());
         let open = std::mem::take(&mut state.open);
@@ -304,8 +372,9 @@ impl Device {
     /// Opens a blob on this thread.
     ///
     /// # Errors
-    /// `NONEXIST`.
+    /// `NONEXIST`; `IO`: the device is offline.
     pub fn blob(&self, id: BlobId, ring: &Ring) -> Result<Blob> {
+        self.check_online()?;
         let mut state = self.shared.state();
         state.open.retain(|(_, extents)| extents.strong_count() > 0);
         let known = state.open.iter().find(|(other, _)| *other == id).and_then(|(_, extents)| extents.upgrade());
@@ -323,13 +392,51 @@ impl Device {
         Ok(Blob::new(Arc::clone(&self.shared), extents, ring))
     }
 
-    /// Stores a new table in the copy not in force, then puts it in force.
-    fn commit(&self, state: &mut State, mut table: Table) -> Result<()> {
-        table.sequence = state.table.sequence + 1;
-        let Shared { medium, superblock, .. } = &*self.shared;
-        write_table(medium, superblock, &table).map_err(|error| error.at(format!("data device {}", self.name())))?;
-        state.table = table;
-        Ok(())
+    /// Writes a changed table to both copies, the older first; gives it with its new sequence number.
+    fn store(&self, mut table: Table) -> Result<Table> {
+        let superblock = &self.shared.superblock;
+        for _ in 0..2 {
+            table.sequence = table.sequence.wrapping_add(1);
+            let blocks = header::encode_table(superblock, &table)?;
+            self.write_durably(&blocks, superblock.table_offset((table.sequence % 2) as usize))?;
+        }
+        Ok(table)
+    }
+
+    /// Writes a block unless it is there, and reads it back.
+    fn ensure(&self, block: &[u8], offset: u64) -> Result<()> {
+        let is_there = || header::read_block(&self.shared.medium, offset).is_ok_and(|found| found[..] == *block);
+        if is_there() {
+            return Ok(());
+        }
+        self.write_durably(block, offset)?;
+        if is_there() {
+            Ok(())
+        } else {
+            Err(self.error(Der::IO, format!("what was written at {offset} isn't read back")))
+        }
+    }
+
+    /// Blocks, and retries as a ring does. A failure takes the device offline.
+    fn write_durably(&self, blocks: &[u8], offset: u64) -> Result<()> {
+        let shared = &self.shared;
+        assert!(offset + blocks.len() as u64 <= shared.superblock.data_offset, "the header ends before the clusters");
+        let write = || shared.watched(Class::Write, |medium| medium.write(blocks, offset));
+        let mut written = write();
+        for retry in 0..RETRIES {
+            if written.is_err() && self.offline().is_none() {
+                shared.medium.pause(RETRY_PAUSE * (1 << retry));
+                written = write();
+            }
+        }
+        if let Err(error) = written.and_then(|()| shared.watched(Class::Durable, Medium::sync)) {
+            shared.health.write_failed(format!("a write failed: {}", error.message()));
+        }
+        self.check_online()
+    }
+
+    fn check_online(&self) -> Result<()> {
+        self.shared.health.check_online().map_err(|offline| self.error(Der::IO, offline.to_string()))
     }
 
     fn name(&self) -> String {
@@ -352,97 +459,8 @@ impl State {
     }
 }
 
-impl std::fmt::Display for BlobId {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let what = match self.kind {
-            Kind::Data => "blob",
-            Kind::Log => "log",
-            Kind::Image => "metadata",
-            Kind::Memory => "memory",
-        };
-        write!(f, "{what} of pool {} target {}", self.pool, self.target)
-    }
-}
-
 impl std::fmt::Debug for Device {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Device({})", self.name())
     }
-}
-
-fn format_medium(medium: &Medium, bytes: u64, force: bool) -> Result<()> {
-    let existing = medium.bytes()?;
-    if !force {
-        refuse_data(medium, existing)?;
-    }
-    let whole = if bytes == 0 { existing } else { bytes };
-    let superblock = Superblock::plan(whole / BLOCK * BLOCK)?;
-    medium.set_bytes(superblock.device_bytes)?;
-    // The superblock goes last: before it is there, the device is not formatted.
-    let blank = aligned(BLOCK as usize);
-    medium.write(&blank, 0)?;
-    medium.write(&blank, BLOCK)?;
-    medium.write(&blank, superblock.table_offset(1))?;
-    write_table(medium, &superblock, &Table::default())?;
-    let mut block = aligned(BLOCK as usize);
-    superblock.encode(&mut block);
-    medium.write(&block, BLOCK)?;
-    medium.sync()?;
-    medium.write(&block, 0)?;
-    medium.sync()
-}
-
-fn refuse_data(medium: &Medium, existing: u64) -> Result<()> {
-    let mut front = aligned((64 << 10).min((existing / BLOCK * BLOCK) as usize).max(BLOCK as usize));
-    let got = medium.read(&mut front, 0)?;
-    let front = &front[..got];
-    let what = match () {
-        () if Superblock::is_ours(front) => "it is formatted already",
-        () if front.iter().any(|byte| *byte != 0) => "it holds data of something else",
-        () => return Ok(()),
-    };
-    Err(Error::new(Der::EXIST, format!("{what}; formatting with force destroys its content")))
-}
-
-/// The first superblock, or the second where the first is damaged.
-fn read_superblock(medium: &Medium) -> Result<Superblock> {
-    let mut blocks = aligned(2 * BLOCK as usize);
-    let got = medium.read(&mut blocks, 0)?;
-    let (first, second) = blocks[..got].split_at(got.min(BLOCK as usize));
-    match Superblock::decode(first) {
-        Err(error) if error.code() == Der::DF_INVAL => Superblock::decode(second).map_err(|_| error),
-        other => other,
-    }
-}
-
-/// The newer of the valid table copies.
-fn read_tables(medium: &Medium, superblock: &Superblock) -> Result<Table> {
-    let copies = [0, 1].map(|copy| {
-        let mut bytes = aligned(superblock.table_bytes as usize);
-        let got = medium.read(&mut bytes, superblock.table_offset(copy))?;
-        Table::decode(&bytes[..got], superblock)
-    });
-    match copies {
-        [Ok(a), Ok(b)] => Ok(if a.sequence > b.sequence { a } else { b }),
-        [Ok(table), Err(_)] | [Err(_), Ok(table)] => Ok(table),
-        [Err(error), Err(_)] => Err(error.at("both copies of the blob table are unusable")),
-    }
-}
-
-/// Writes a table to the copy its sequence number names, durably.
-fn write_table(medium: &Medium, superblock: &Superblock, table: &Table) -> Result<()> {
-    let encoded = table.encode(superblock.uuid);
-    if encoded.len() as u64 > superblock.table_bytes {
-        return Err(Error::new(Der::NOSPACE, format!("blob table of {} bytes is full", superblock.table_bytes)));
-    }
-    let mut block = aligned(encoded.len());
-    block[..encoded.len()].copy_from_slice(&encoded);
-    medium.write(&block, superblock.table_offset((table.sequence % 2) as usize))?;
-    medium.sync()
-}
-
-/// Zeroed aligned memory, at least `bytes`, a multiple of a block.
-pub(crate) fn aligned(bytes: usize) -> Buffer {
-    // A pool of its own, so the memory is fresh.
-    Rc::new(Pool::default()).buffer(bytes.next_multiple_of(BLOCK as usize))
 }

@@ -1,9 +1,10 @@
 //! Discards (TRIM) of free space on block devices. Files keep their space, since it is allocated for good.
 //!
-//! A discard blocks, so each batch has a thread of its own. Clusters in no blob are discarded when a device is opened and when a blob is
-//! deleted, a step at a time under the table's lock. Free space within a blob is discarded when its owner says so ([`Blob::discard`]).
+//! A discard blocks, so each batch has a thread of its own. Clusters in no blob are discarded when a device is activated and when a blob is
+//! deleted, a step at a time while the table is fixed. Free space within a blob is discarded when its owner says so ([`Blob::discard`]).
 
 use crate::device::Shared;
+use crate::health::Class;
 use crate::{Blob, ioctl};
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -16,19 +17,22 @@ const STEP_BYTES: u64 = 1 << 30;
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// A discard that is under way. Nothing may be written to its ranges until it is finished.
-pub struct Discarding(Option<JoinHandle<()>>);
+pub struct Discarding {
+    thread: Option<JoinHandle<()>>,
+    device: Arc<Shared>,
+}
 
 impl Discarding {
-    /// Whether the device has done it, or has refused it.
+    /// Whether the device has done it, has refused it, or is offline and so takes no writes before it has.
     pub fn is_finished(&self) -> bool {
-        self.0.as_ref().is_none_or(JoinHandle::is_finished)
+        self.thread.as_ref().is_none_or(JoinHandle::is_finished) || self.device.health.offline().is_some()
     }
 }
 
 impl Drop for Discarding {
     fn drop(&mut self) {
-        if let Some(Err(_)) = self.0.take().map(JoinHandle::join) {
-            tracing::error!("the thread of a discard ended by a panic");
+        while !self.is_finished() {
+            std::thread::sleep(PAUSE);
         }
     }
 }
@@ -43,7 +47,7 @@ impl Blob {
     pub fn discard(&self, ranges: Vec<Range<u64>>) -> Discarding {
         let (shared, extents) = self.parts();
         let (shared, extents) = (shared.clone(), extents.clone());
-        Discarding(spawn(move || {
+        let thread = spawn(move || {
             let (cluster, mut start) = (shared.superblock.cluster_bytes, 0);
             for run in &extents.runs {
                 let (end, on_device) = (start + u64::from(run.count) * cluster, shared.offset_of(run.first.into()));
@@ -54,7 +58,8 @@ impl Blob {
                 }
                 start = end;
             }
-        }))
+        });
+        Discarding { thread, device: self.parts().0.clone() }
     }
 }
 
@@ -65,11 +70,11 @@ impl Shared {
 
     fn discard(&self, offset: u64, len: u64) {
         let Some(file) =
-            self.medium.file().filter(|_| self.discards.load(Ordering::Relaxed) && !self.health.is_faulty())
+            self.medium.claim().filter(|_| self.discards.load(Ordering::Relaxed) && !self.health.is_faulty())
         else {
             return;
         };
-        if let Err(error) = ioctl::discard(file, offset, len) {
+        if let Err(error) = self.watched(Class::Background, |_| Ok(ioctl::discard(&file, offset, len)?)) {
             self.discards.store(false, Ordering::Relaxed);
             tracing::info!("{}: free space is not discarded: {error}", self.path.display());
         }
@@ -93,8 +98,8 @@ pub(crate) fn free_clusters(shared: &Arc<Shared>, clusters: Vec<Range<u64>>) {
 fn discard_step(device: &Weak<Shared>, clusters: Range<u64>) -> bool {
     std::thread::sleep(PAUSE);
     let Some(shared) = device.upgrade() else { return false };
-    let state = shared.state();
-    let used = state.table.used(shared.superblock.clusters);
+    let _changing = shared.changing();
+    let used = shared.state().table.used(shared.superblock.clusters);
     let mut first = clusters.start;
     for run in used[clusters.start as usize..clusters.end as usize].chunk_by(|a, b| a == b) {
         if !run[0] {

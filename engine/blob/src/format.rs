@@ -1,11 +1,11 @@
 //! The superblock: what a device is, where its parts are.
 //!
 //! ```text
-//! 0        4096     65536        65536+T      65536+2T   data
-//! | super  | super' | ...        | table A    | table B  | clusters ...            |
+//! 0       4096     8192    12288    16384         65536     65536+T   65536+2T  data
+//! | super | super' | label | label' | probe | ... | table A | table B | ...     | clusters ... |
 //! ```
 //!
-//! Superblock (written when formatting, twice, never again; integers little-endian):
+//! Superblock (it never changes after formatting; integers little-endian):
 //!
 //! | offset | size | field |
 //! |---|---|---|

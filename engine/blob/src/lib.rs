@@ -1,4 +1,4 @@
-//! The data tier: large values on files and block devices, through io_uring with O_DIRECT.
+//! The data tier: large values on files and block devices, with O_DIRECT, through io_uring or a thread pool.
 //!
 //! A [`Device`] (bdev class `file`, `kdev` or `nvme`) holds blobs, each one target's shard of one pool. The service thread
 //! makes and deletes blobs; each target thread opens its blob with its own [`Ring`] and moves bytes. Called by the
@@ -13,6 +13,11 @@
 //! writes of [`Blob::write_behind`] wait for a [`Blob::flush`]: many of them together cost one. Space
 //! is allocated when a device is formatted, so a write never fails for want of space under it.
 //!
+//! # Faults
+//!
+//! A failed read or write is retried for two seconds. A device goes offline when a write fails for good, a flush fails, its
+//! superblock can't be read, or it stalls ([`Device::watch`]). All its requests fail then, until it is opened again.
+//!
 //! # Cost
 //!
 //! A read or write that stays in one run of clusters is one system call to submit; completions are taken in batches
@@ -22,10 +27,13 @@
 mod blob;
 mod device;
 mod discard;
+pub mod emulated;
 mod format;
+mod header;
 mod health;
 #[allow(unsafe_code)]
 mod ioctl;
+mod label;
 mod medium;
 #[allow(unsafe_code)]
 mod memory;
@@ -38,12 +46,15 @@ mod spdk;
 mod table;
 
 pub use blob::Blob;
-pub use device::{BlobId, Device, Kind, Places};
+pub use device::{Device, Places};
 pub use discard::Discarding;
+pub use header::{Content, Formatted, inspect};
 pub use health::Errors;
+pub use label::{Label, Roles, Targets};
 pub use memory::Buffer;
-pub use ring::{Ring, Turn, intercept};
+pub use ring::{Ring, Timer, Turn, intercept};
 pub use smart::Smart;
+pub use table::{BlobId, Kind};
 
 /// Unit of O_DIRECT: offsets, lengths and addresses are multiples of this many bytes.
 pub const BLOCK: u64 = 4096;

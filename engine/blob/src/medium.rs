@@ -1,13 +1,14 @@
 //! What a device is made of: a file or block device, or a disk that SPDK drives. Here is what whole devices need: blocking, on any
 //! thread, seldom. Data goes through a [`crate::Ring`].
 
-use crate::BLOCK;
+use crate::{BLOCK, emulated};
 use daos_common::{Der, Error, Result};
 use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Seek, SeekFrom};
 use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How long a lock may stay with an engine that just died: the kernel releases a dead process's rings late.
@@ -15,9 +16,41 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An open device. Offsets, lengths and addresses are multiples of a block.
 pub(crate) enum Medium {
-    File(File),
+    File {
+        file: File,
+        node: Node,
+        /// A block device opened with `O_EXCL`. Apart from `file`, so that it can be given up while blob handles are left.
+        claim: Mutex<Option<Arc<File>>>,
+    },
+    Emulated(emulated::Handle),
     #[cfg(feature = "spdk")]
     Spdk(crate::spdk::Disk),
+}
+
+/// What a path leads to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Node {
+    Block { device: u64 },
+    Regular { device: u64, inode: u64 },
+}
+
+impl Node {
+    fn of(about: &std::fs::Metadata) -> Node {
+        match about.file_type().is_block_device() {
+            true => Node::Block { device: about.rdev() },
+            false => Node::Regular { device: about.dev(), inode: about.ino() },
+        }
+    }
+}
+
+/// How a medium is opened.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// Beside whoever else has it open.
+    Read,
+    Exclusive,
+    /// Exclusive, and a missing file is created.
+    Create,
 }
 
 /// Whether a path is none, but names a disk for SPDK: a PCI address, `aio:FILE` or `malloc:MIB`.
@@ -32,7 +65,10 @@ impl Medium {
     ///
     /// # Errors
     /// `NONEXIST`; `NO_PERM`; `BUSY`: a block device that is in use; `NOTSUPPORTED`: a PCI address, and this is built without SPDK; `IO`.
-    pub(crate) fn open(path: &Path, create: bool) -> Result<Medium> {
+    pub(crate) fn open(path: &Path, access: Access) -> Result<Medium> {
+        if emulated::is_emulated(path) {
+            return Ok(Medium::Emulated(emulated::Handle::open(path)?));
+        }
         if is_address(path) {
             #[cfg(feature = "spdk")]
             return Ok(Medium::Spdk(crate::spdk::Disk::open(&path.to_string_lossy())?));
@@ -44,23 +80,54 @@ impl Medium {
         }
         let options = |flags| {
             let mut options = OpenOptions::new();
-            options.read(true).write(true).create(create).truncate(false).mode(0o600).custom_flags(flags);
+            options.read(true).write(access != Access::Read).create(access == Access::Create);
+            options.truncate(false).mode(0o600).custom_flags(flags);
             options
         };
         let direct = rustix::fs::OFlags::DIRECT.bits() as i32;
-        if path.metadata().is_ok_and(|about| about.file_type().is_block_device()) {
-            return open_exclusively(options(direct | libc::O_EXCL).create(false), path).map(Medium::File);
-        }
-        Ok(Medium::File(match options(direct).open(path) {
+        let file = match options(direct).open(path) {
             Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => options(0).open(path)?,
             other => other?,
-        }))
+        };
+        let (node, mut claim) = (Node::of(&file.metadata()?), None);
+        if matches!(node, Node::Block { .. }) && access != Access::Read {
+            let exclusive = open_exclusively(options(direct | libc::O_EXCL).create(false), path)?;
+            if Node::of(&exclusive.metadata()?) != node {
+                return Err(Der::BUSY.err("its name went to another disk while it was opened"));
+            }
+            claim = Some(Arc::new(exclusive));
+        }
+        Ok(Medium::File { file, node, claim: Mutex::new(claim) })
+    }
+
+    /// Whether a path leads to it now; `None` for a disk of SPDK, whose address is fixed.
+    pub(crate) fn is_at(&self, path: &Path) -> Option<bool> {
+        match self {
+            Medium::File { node, .. } => Some(path.metadata().is_ok_and(|about| Node::of(&about) == *node)),
+            Medium::Emulated(handle) => Some(handle.is_at(path)),
+            #[cfg(feature = "spdk")]
+            Medium::Spdk(_) => None,
+        }
+    }
+
+    /// The descriptor that holds a block device exclusively: only that one may discard.
+    pub(crate) fn claim(&self) -> Option<Arc<File>> {
+        let Medium::File { claim, .. } = self else { return None };
+        claim.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Waits before a retry; a simulation's time can't pass here.
+    pub(crate) fn pause(&self, duration: Duration) {
+        if !matches!(self, Medium::Emulated(_)) {
+            std::thread::sleep(duration);
+        }
     }
 
     /// The file, if it is one that the kernel knows.
     pub(crate) fn file(&self) -> Option<&File> {
         match self {
-            Medium::File(file) => Some(file),
+            Medium::File { file, .. } => Some(file),
+            Medium::Emulated(_) => None,
             #[cfg(feature = "spdk")]
             Medium::Spdk(_) => None,
         }
@@ -68,7 +135,7 @@ impl Medium {
 
     /// Whether it is a block device of the kernel.
     pub(crate) fn is_block_device(&self) -> bool {
-        self.file().and_then(|file| file.metadata().ok()).is_some_and(|about| about.file_type().is_block_device())
+        matches!(self, Medium::File { node: Node::Block { .. }, .. })
     }
 
     /// Whether it takes a write with Force Unit Access into its volatile cache all the same, as QEMU's NVMe controller does.
@@ -111,7 +178,9 @@ impl Medium {
     /// # Errors
     /// `IO`.
     pub(crate) fn unlock(&self) -> Result<()> {
-        Ok(self.file().map_or(Ok(()), File::unlock)?)
+        let Medium::File { file, claim, .. } = self else { return Ok(()) };
+        claim.lock().unwrap_or_else(PoisonError::into_inner).take();
+        Ok(file.unlock()?)
     }
 
     /// Its size.
@@ -120,7 +189,8 @@ impl Medium {
     /// `IO`.
     pub(crate) fn bytes(&self) -> Result<u64> {
         match self {
-            Medium::File(file) => Ok((&mut &*file).seek(SeekFrom::End(0))?),
+            Medium::File { file, .. } => Ok((&mut &*file).seek(SeekFrom::End(0))?),
+            Medium::Emulated(handle) => Ok(handle.disk.bytes()),
             #[cfg(feature = "spdk")]
             Medium::Spdk(disk) => Ok(disk.bytes()),
         }
@@ -144,7 +214,7 @@ impl Medium {
             Ok(()) => Ok(()),
             // A file system that cannot reserve: what is written is allocated.
             Err(rustix::io::Errno::OPNOTSUPP) => {
-                let zeros = crate::device::aligned(1 << 20);
+                let zeros = crate::memory::aligned(1 << 20);
                 let mut at = 0;
                 while at < bytes {
                     let part = (bytes - at).min(zeros.len() as u64);
@@ -166,6 +236,13 @@ impl Medium {
         if let Medium::Spdk(disk) = self {
             return disk.read(bytes, offset);
         }
+        if let Medium::Emulated(handle) = self {
+            let len = handle.disk.bytes().saturating_sub(offset).min(bytes.len() as u64) as usize;
+            if len > 0 {
+                handle.ready()?.read(offset, &mut bytes[..len])?;
+            }
+            return Ok(len);
+        }
         let Some(file) = self.file() else { return Ok(0) };
         let mut done = 0;
         while done < bytes.len() {
@@ -186,9 +263,10 @@ impl Medium {
     /// # Errors
     /// `IO`.
     pub(crate) fn write(&self, bytes: &[u8], offset: u64) -> Result<()> {
-        debug_assert!(offset.is_multiple_of(BLOCK));
+        assert!(offset.is_multiple_of(BLOCK) && (bytes.len() as u64).is_multiple_of(BLOCK), "whole blocks are written");
         match self {
-            Medium::File(file) => Ok(file.write_all_at(bytes, offset)?),
+            Medium::File { file, .. } => Ok(file.write_all_at(bytes, offset)?),
+            Medium::Emulated(handle) => Ok(handle.ready()?.write(offset, bytes, false)?),
             #[cfg(feature = "spdk")]
             Medium::Spdk(disk) => disk.write(bytes, offset),
         }
@@ -200,7 +278,8 @@ impl Medium {
     /// `IO`.
     pub(crate) fn sync(&self) -> Result<()> {
         match self {
-            Medium::File(file) => Ok(file.sync_data()?),
+            Medium::File { file, .. } => Ok(file.sync_data()?),
+            Medium::Emulated(handle) => Ok(handle.ready()?.flush()?),
             #[cfg(feature = "spdk")]
             Medium::Spdk(disk) => disk.flush(),
         }
@@ -242,7 +321,7 @@ mod tests {
         }
         #[cfg(not(feature = "spdk"))]
         {
-            let error = Medium::open(Path::new("0000:81:00.0"), false).err().unwrap();
+            let error = Medium::open(Path::new("0000:81:00.0"), Access::Read).err().unwrap();
             assert!(error.code() == Der::NOTSUPPORTED && error.message().contains("driver nvme"), "{error}");
         }
     }

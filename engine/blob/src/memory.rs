@@ -128,6 +128,12 @@ impl Pool {
     }
 }
 
+/// Zeroed aligned memory, at least `bytes`, a multiple of a block.
+pub(crate) fn aligned(bytes: usize) -> Buffer {
+    // A pool of its own, so the memory is fresh.
+    Rc::new(Pool::default()).buffer(bytes.next_multiple_of(BLOCK as usize))
+}
+
 fn shelf_of(capacity: usize) -> usize {
     (capacity / BLOCK as usize).trailing_zeros() as usize
 }

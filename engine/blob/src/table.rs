@@ -1,7 +1,7 @@
 //! The blob table: which clusters belong to which blob.
 //!
-//! It is stored whole in one of two places by turns, so the last good one is always there: a torn write spoils only
-//! the copy being written. Integers little-endian:
+//! It is stored whole in two places, one after the other: a torn write spoils only the copy being written, and a damaged copy
+//! loses nothing. Integers little-endian:
 //!
 //! | offset | size | field |
 //! |---|---|---|
@@ -13,7 +13,6 @@
 //! | 48 | 8 | CRC-64/NVME of bytes 0..48 and the entries |
 //! | 56 | ... | entries: pool UUID (16), target (3), kind (1), number of runs (4), then runs: first cluster (4), clusters (4) |
 
-use crate::device::{BlobId, Kind};
 use crate::format::{Superblock, u64_at};
 use crc_fast::{CrcAlgorithm, Digest};
 use daos_common::{Der, Error, Result};
@@ -24,6 +23,43 @@ const MAGIC: &[u8; 8] = b"DAOSBTBL";
 const HEADER: usize = 56;
 const ENTRY: usize = 24;
 const RUN: usize = 8;
+
+/// What a blob is for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[repr(u8)]
+pub enum Kind {
+    /// Large values.
+    Data = 0,
+    /// The WAL of a store's metadata.
+    Log = 1,
+    /// The checkpoint of a store's metadata.
+    Image = 2,
+    /// Memory of a store's metadata that isn't needed just now. Nothing in it counts after the process.
+    Memory = 3,
+}
+
+/// Identity of a blob: pool, target and what it is for.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct BlobId {
+    /// The pool.
+    pub pool: Uuid,
+    /// The target, below 2^24.
+    pub target: u32,
+    /// What it is for.
+    pub kind: Kind,
+}
+
+impl std::fmt::Display for BlobId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let what = match self.kind {
+            Kind::Data => "blob",
+            Kind::Log => "log",
+            Kind::Image => "metadata",
+            Kind::Memory => "memory",
+        };
+        write!(f, "{what} of pool {} target {}", self.pool, self.target)
+    }
+}
 
 /// Neighbouring clusters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

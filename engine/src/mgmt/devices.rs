@@ -2,11 +2,13 @@
 
 use super::answer::run;
 use super::pools::parse;
+use crate::node::devices::QUERY_TIMEOUT;
 use crate::node::events::{DEVICE_LED_SET, SEVERITY_NOTICE};
 use crate::service::state::Service;
 use daos_blob::Kind;
 use daos_common::{Der, Rank, Result};
-use daos_datapath::storage::tier::devices::DeviceInfo;
+use daos_datapath::storage::tier::Replacement;
+use daos_datapath::storage::tier::devices::{DeviceInfo, DeviceState, FaultKind};
 use daos_proto::ctl;
 use daos_proto::ctl::nvme_controller::Namespace;
 use daos_proto::ctl::smd_pool_resp::Pool;
@@ -22,19 +24,26 @@ const LIGHT_MINUTES: u32 = 2;
 pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Option<Reply> {
     let own = service.clone();
     Some(match method {
-        Method::SmdListDevs => run(method, body, |request| async move { Ok(list(&own, &request)) }).await,
+        Method::SmdListDevs => run(method, body, |request| async move { Ok(list(&own, &request).await) }).await,
         Method::SmdListPools => run(method, body, |_: ctl::SmdPoolReq| async move { Ok(pools(&own)) }).await,
-        Method::BioHealthQuery => run(method, body, |request| async move { health(&own, &request) }).await,
+        Method::BioHealthQuery => run(method, body, |request| async move { health(&own, &request).await }).await,
         Method::DevSetFaulty => run(method, body, |request| async move { set_faulty(&own, &request) }).await,
-        Method::DevReplace => run(method, body, |request| async move { replace(&own, &request) }).await,
+        Method::DevReplace => run(method, body, |request| async move { replace(&own, &request).await }).await,
         Method::LedManage => run(method, body, |request| async move { light(&own, &request) }).await,
         _ => return None,
     })
 }
 
-fn list(service: &Service, request: &ctl::SmdDevReq) -> ctl::SmdDevResp {
-    let (rank, devices) = (service.node.rank(), service.node.devices(request.mem_ratio));
+async fn list(service: &Service, request: &ctl::SmdDevReq) -> ctl::SmdDevResp {
+    service.node.scan_devices().await;
+    let (rank, devices) = (service.node.rank(), all(service, request.mem_ratio));
     ctl::SmdDevResp { status: 0, devices: devices.iter().map(|device| described(device, rank)).collect() }
+}
+
+/// The devices with targets, and then the others.
+fn all(service: &Service, mem_ratio: f32) -> Vec<DeviceInfo> {
+    let unused = service.node.tiers().map(|tiers| tiers.unused_devices()).unwrap_or_default();
+    service.node.devices(mem_ratio).into_iter().chain(unused).collect()
 }
 
 fn described(device: &DeviceInfo, rank: Rank) -> ctl::SmdDevice {
@@ -50,7 +59,13 @@ fn described(device: &DeviceInfo, rank: Rank) -> ctl::SmdDevice {
         Some(false) => LedState::Off,
         Some(true) => LedState::QuickBlink,
     };
-    let state = if device.is_faulty { NvmeDevState::Evicted } else { NvmeDevState::Normal };
+    let state = match &device.state {
+        DeviceState::Normal => NvmeDevState::Normal,
+        DeviceState::Failed(fault) if fault.kind == FaultKind::Missing => NvmeDevState::Unplugged,
+        DeviceState::Failed(_) => NvmeDevState::Evicted,
+        DeviceState::New => NvmeDevState::New,
+        DeviceState::Unused(_) => NvmeDevState::Unknown,
+    };
     ctl::SmdDevice {
         uuid: device.uuid.to_string(),
         tgt_ids: device.targets.iter().map(|&target| target as i32).collect(),
@@ -91,14 +106,16 @@ fn pools(service: &Service) -> ctl::SmdPoolResp {
 fn find(service: &Service, id: &str) -> Result<DeviceInfo> {
     let is_it =
         |device: &DeviceInfo| device.uuid.to_string() == id || device.path.to_str() == Some(id) || device.name == id;
-    let found = service.node.devices(0.0).into_iter().find(is_it);
+    let found = all(service, 0.0).into_iter().find(is_it);
     found.ok_or_else(|| Der::NONEXIST.err(format!("this engine has no device {id}")))
 }
 
-fn health(service: &Service, request: &ctl::BioHealthReq) -> Result<ctl::BioHealthResp> {
+async fn health(service: &Service, request: &ctl::BioHealthReq) -> Result<ctl::BioHealthResp> {
     let device = find(service, &request.dev_uuid)?;
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    let smart = service.node.tiers()?.smart(device.uuid).unwrap_or_default();
+    let (uuid, runtime) = (device.uuid, &service.node.runtime);
+    let job = service.node.tiers()?.spawn(move |tiers| Ok(tiers.smart(uuid)));
+    let smart = job.wait_until(runtime, runtime.now() + QUERY_TIMEOUT).await.ok().flatten().unwrap_or_default();
     Ok(ctl::BioHealthResp {
         avail_spare_warn: smart.spare_is_low,
         temp_warn: smart.temperature_is_critical,
@@ -119,7 +136,7 @@ fn health(service: &Service, request: &ctl::BioHealthReq) -> Result<ctl::BioHeal
         bio_read_errs: device.errors.reads,
         bio_write_errs: device.errors.writes,
         checksum_errs: device.errors.checksums,
-        temperature: device.disk.as_ref().and_then(|disk| disk.temperature_k()).unwrap_or(smart.temperature_k),
+        temperature: smart.temperature_k,
         dev_uuid: device.uuid.to_string(),
         total_bytes: device.total_bytes,
         avail_bytes: device.free_bytes,
@@ -138,14 +155,10 @@ fn set_faulty(service: &Rc<Service>, request: &ctl::SetFaultyReq) -> Result<ctl:
     managed(service, &request.uuid)
 }
 
-fn replace(service: &Rc<Service>, request: &ctl::DevReplaceReq) -> Result<ctl::DevManageResp> {
-    if request.old_dev_uuid != request.new_dev_uuid {
-        return Err(Der::NOTSUPPORTED.err(
-            "a device takes another's place when the engine starts with it in bdev_list; \
-             the same UUID twice puts a faulty device back into use",
-        ));
-    }
-    service.node.set_faulty(parse(&request.old_dev_uuid)?, false)?;
+async fn replace(service: &Rc<Service>, request: &ctl::DevReplaceReq) -> Result<ctl::DevManageResp> {
+    let replacement = Replacement { old: parse(&request.old_dev_uuid)?, new: parse(&request.new_dev_uuid)? };
+    service.node.scan_devices().await;
+    service.node.replace_device(replacement).await?;
     managed(service, &request.new_dev_uuid)
 }
 

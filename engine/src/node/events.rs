@@ -31,6 +31,12 @@ const POOL_START_FAILED: u32 = 13;
 const SWIM_RANK_DEAD: u32 = 17;
 /// RAS event `device_set_faulty`.
 pub const DEVICE_SET_FAULTY: u32 = 20;
+/// RAS event `device_media_error`.
+pub const DEVICE_MEDIA_ERROR: u32 = 21;
+/// RAS event `device_unplugged`.
+pub const DEVICE_UNPLUGGED: u32 = 22;
+/// RAS event `device_plugged`.
+pub const DEVICE_PLUGGED: u32 = 23;
 /// RAS event `device_replace`.
 pub const DEVICE_REPLACE: u32 = 24;
 /// RAS event `device_led_set`.

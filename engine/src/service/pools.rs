@@ -17,10 +17,10 @@ impl Service {
     /// # Errors
     /// `IO`: the directory cannot be read or cleaned.
     pub async fn open_pools(self: &Rc<Self>) -> Result<()> {
-        self.node.storage.clean()?;
-        if let Some(tier) = self.node.tier.borrow().as_ref() {
-            tier.delete(|pool| self.node.storage.has(pool));
+        for pool in self.node.storage.interrupted()? {
+            self.node.delete_blobs(pool).await?;
         }
+        self.node.storage.clean()?;
         if variables::text("DAOS_START_POOLS").is_some_and(|value| ["0", "false", "no"].contains(&value.as_str())) {
             tracing::warn!("pools are not started (DAOS_START_POOLS)");
             return Ok(());
@@ -88,6 +88,7 @@ impl Service {
         }
         let targets = self.node.targets.borrow().len() as u32;
         let config = self.shards.store_config(&request, targets)?;
+        self.node.take_blank_devices(&Vec::from_iter(0..targets)).await?;
         let newborn = self.node.storage.begin(pool)?;
         let record = PoolRecord::new(targets, config.blob_bytes, request.service_ranks);
         let made = self
@@ -102,8 +103,8 @@ impl Service {
             })
             .and_then(|()| self.node.storage.finish(pool, &record));
         if let Err(error) = made {
+            self.node.delete_blobs(pool).await?;
             self.node.storage.abandon(pool);
-            self.shards.delete_blobs(pool);
             return Err(error.at(format!("creating pool {pool}")));
         }
         self.open_pool(pool, record).await;
@@ -122,10 +123,11 @@ impl Service {
         closed.await.into_iter().collect::<Result<()>>()?;
         self.shards.records.borrow_mut().remove(&pool);
         self.shards.maps.borrow_mut().remove(&pool);
-        if let Some(remains) = self.node.storage.delete(pool)? {
+        let remains = self.node.storage.delete(pool)?;
+        self.node.delete_blobs(pool).await?;
+        if let Some(remains) = remains {
             self.node.apart(move || remains.remove()).await;
         }
-        self.shards.delete_blobs(pool);
         tracing::info!("pool {pool} is deleted");
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Operations on a pool's shards, carried out on all targets of this rank.
 
 use crate::shards::state::RankPools;
-use daos_blob::{BlobId, Kind};
+use daos_blob::Kind;
 use daos_common::{Der, Error, Result};
 use daos_datapath::background::aggregation;
 use daos_datapath::background::gc;
@@ -13,7 +13,6 @@ use daos_wire::mgmt::TargetCreateRequest;
 use daos_wire::pool::{ContTargetDestroyRequest, HandleRevokeRequest, TargetSpaceReply, TargetSpaceRequest};
 use daos_wire::quota::{TargetUsage, TargetUsageRequest};
 use std::path::Path;
-use uuid::Uuid;
 
 /// Smallest SCM share of a target.
 pub const SCM_MIN_BYTES: u64 = 16 << 20;
@@ -89,7 +88,8 @@ impl RankPools {
     }
 
     pub(crate) async fn make_stores(&self, newborn: &Path, config: &PoolConfig, meta_in_part: bool) -> Result<()> {
-        self.make_blobs(config, meta_in_part)?;
+        let targets: Vec<u32> = (0..self.node.targets.borrow().len() as u32).collect();
+        self.node.make_blobs(config, meta_in_part, &targets).await?;
         let (newborn, config) = (newborn.to_owned(), config.clone());
         let made = self.node.on_targets(move |target| {
             let path = Storage::target_path(&newborn, target.index);
@@ -97,31 +97,6 @@ impl RankPools {
             async move { target.media.create_store(config).await }
         });
         made.await.into_iter().collect()
-    }
-
-    fn make_blobs(&self, config: &PoolConfig, meta_in_part: bool) -> Result<()> {
-        let tier = self.node.tier.borrow();
-        let Some(tier) = tier.as_ref() else { return Ok(()) };
-        for target in 0..self.node.targets.borrow().len() as u32 {
-            let id = |kind| BlobId { pool: config.pool, target, kind };
-            if config.blob_bytes > 0 {
-                tier.create(id(Kind::Data), config.blob_bytes)?;
-            }
-            if tier.keep_metadata() {
-                tier.create(id(Kind::Log), daos_wal::log_bytes(config.arena_bytes))?;
-                tier.create(id(Kind::Image), daos_wal::checkpoint::checkpoint_bytes(config.arena_bytes))?;
-            }
-            if meta_in_part {
-                tier.create(id(Kind::Memory), config.arena_bytes)?;
-            }
-        }
-        Ok(())
-    }
-
-    pub(crate) fn delete_blobs(&self, pool: Uuid) {
-        if let Some(tier) = self.node.tier.borrow().as_ref() {
-            tier.delete(|other| other != pool);
-        }
     }
 
     /// Space of this rank's targets.

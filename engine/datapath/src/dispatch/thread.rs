@@ -19,20 +19,21 @@ use crate::xstream::peers::Peers;
 use crate::xstream::resends::Operations;
 use crate::xstream::service_link::ServiceSlot;
 use crate::xstream::state::Target;
-use daos_blob::Ring;
+use daos_blob::{Ring, Timer};
 use daos_common::hlc::Clock;
 use daos_common::{Rank, Result};
 use daos_fabric::{Endpoint, FabricConfig, Poller, Runtime, Task};
 use daos_metrics::{Metrics, Requests};
 use daos_vos::Durability;
 use futures_channel::oneshot;
+use futures_util::future::LocalBoxFuture;
 use std::cell::{Cell, RefCell};
 use std::os::fd::RawFd;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Bytes of data that requests of one target may have in flight.
 const IN_FLIGHT_BYTES: u64 = 64 << 20;
@@ -98,6 +99,28 @@ impl Poller for RingPoller {
     }
 }
 
+/// The runtime as the ring's timer.
+struct RingTimer(Runtime);
+
+impl Timer for RingTimer {
+    fn now(&self) -> Instant {
+        self.0.now()
+    }
+
+    fn sleep(&self, duration: Duration) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.0.sleep(duration))
+    }
+}
+
+fn open_ring(tier: &Tiers, runtime: &Runtime) -> Result<Ring> {
+    let ring = if tier.is_emulated() { Ring::on_threads(RING_DEPTH)? } else { Ring::new(RING_DEPTH)? };
+    if !tier.is_emulated() {
+        runtime.add_poller(Rc::new(RingPoller { ring: ring.clone(), is_silent: tier.must_be_polled() }))?;
+    }
+    runtime.spawn(ring.drive(Rc::new(RingTimer(runtime.clone())))).detach();
+    Ok(ring)
+}
+
 /// The target thread, from start to stop. Tells `ready` once, when it serves or why it can't.
 ///
 /// # Errors
@@ -155,14 +178,7 @@ type Parts = (Rc<Target>, Remote<Target>, Inbox<Target>, oneshot::Receiver<()>);
 
 fn open(setup: TargetSetup, endpoint: Endpoint) -> Result<Parts> {
     let runtime = Runtime::new(endpoint)?;
-    let ring = match &setup.tier {
-        Some(tier) => {
-            let ring = Ring::new(RING_DEPTH)?;
-            runtime.add_poller(Rc::new(RingPoller { ring: ring.clone(), is_silent: tier.must_be_polled() }))?;
-            Some(ring)
-        }
-        None => None,
-    };
+    let ring = setup.tier.as_deref().map(|tier| open_ring(tier, &runtime)).transpose()?;
     let (remote, inbox) = mailbox(&runtime);
     let (stop, stopped) = oneshot::channel();
     let service = Rc::new(ServiceSlot::default());

@@ -11,10 +11,11 @@
 //! | `.engine.lock` | locked by the running engine |
 //!
 //! A pool therefore exists whole or not at all, whenever the engine dies; start-up removes what is left in NEWBORNS and
-//! ZOMBIES.
+//! ZOMBIES, with its blobs. Blobs of a pool that is nowhere in the directory are kept.
 
 use daos_common::{Der, Error, Rank, Result};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs;
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -63,6 +64,17 @@ pub struct PoolRecord {
 }
 
 impl PoolRecord {
+    pub(super) fn read(directory: &Path) -> Result<PoolRecord> {
+        let path = directory.join(RECORD);
+        let text = fs::read(&path).map_err(|error| Error::from(error).at(path.display()))?;
+        let record: PoolRecord = serde_json::from_slice(&text)
+            .map_err(|error| Der::DF_INVAL.err(format!("{}: damaged: {error}", path.display())))?;
+        match record.version {
+            RECORD_VERSION => Ok(record),
+            version => Err(Der::DF_INCOMPT.err(format!("{}: version {version}", path.display()))),
+        }
+    }
+
     /// A record of the current version.
     pub fn new(targets: u32, blob_bytes: u64, service_ranks: Vec<Rank>) -> PoolRecord {
         PoolRecord { version: RECORD_VERSION, targets, blob_bytes, service_ranks, service_since: 0 }
@@ -101,6 +113,14 @@ impl Storage {
         }
     }
 
+    /// The pools whose creation or deletion was interrupted, and which don't exist.
+    ///
+    /// # Errors
+    /// `IO`, `NO_PERM`: names the path.
+    pub fn interrupted(&self) -> Result<BTreeSet<Uuid>> {
+        Ok(&interrupted(&self.root)? - &pools_in(&self.root)?)
+    }
+
     /// Removes what an interrupted creation or deletion left.
     ///
     /// # Errors
@@ -120,11 +140,7 @@ impl Storage {
     /// # Errors
     /// `IO`: the directory cannot be read.
     pub fn pools(&self) -> Result<Vec<(Uuid, Result<PoolRecord>)>> {
-        let paths = entries(&self.root)?;
-        let uuid_of =
-            |path: &Path| path.file_name().and_then(|name| name.to_str()).and_then(|name| Uuid::parse_str(name).ok());
-        let pools = paths.iter().filter_map(|path| uuid_of(path));
-        Ok(pools.map(|pool| (pool, self.record(pool))).collect())
+        Ok(pools_in(&self.root)?.into_iter().map(|pool| (pool, self.record(pool))).collect())
     }
 
     /// Whether a pool is here.
@@ -137,14 +153,7 @@ impl Storage {
     /// # Errors
     /// `NONEXIST`; `DF_INVAL`: damaged; `DF_INCOMPT`: of another version.
     pub fn record(&self, pool: Uuid) -> Result<PoolRecord> {
-        let path = self.directory(pool).join(RECORD);
-        let text = fs::read(&path).map_err(|error| Error::from(error).at(path.display()))?;
-        let record: PoolRecord = serde_json::from_slice(&text)
-            .map_err(|error| Der::DF_INVAL.err(format!("{}: damaged: {error}", path.display())))?;
-        match record.version {
-            RECORD_VERSION => Ok(record),
-            version => Err(Der::DF_INCOMPT.err(format!("{}: version {version}", path.display()))),
-        }
+        PoolRecord::read(&self.directory(pool))
     }
 
     /// Takes note of where a pool's service is from now on, and gives the new record.
@@ -191,6 +200,7 @@ impl Storage {
             remove_all(&path)?;
         }
         fs::create_dir(&path).map_err(|error| Error::from(error).at(path.display()))?;
+        sync_directory(&self.root.join(NEWBORNS))?;
         Ok(path)
     }
 
@@ -239,6 +249,20 @@ impl Storage {
         }
         Ok(())
     }
+}
+
+/// The pools that have an entry in a directory.
+pub(super) fn pools_in(directory: &Path) -> Result<BTreeSet<Uuid>> {
+    Ok(entries(directory)?.iter().filter_map(|path| Uuid::parse_str(path.file_name()?.to_str()?).ok()).collect())
+}
+
+/// The pools in NEWBORNS and ZOMBIES of an engine's directory.
+pub(super) fn interrupted(root: &Path) -> Result<BTreeSet<Uuid>> {
+    let mut pools = BTreeSet::new();
+    for directory in [NEWBORNS, ZOMBIES].map(|name| root.join(name)).iter().filter(|it| it.exists()) {
+        pools.append(&mut pools_in(directory)?);
+    }
+    Ok(pools)
 }
 
 fn entries(directory: &Path) -> Result<Vec<PathBuf>> {

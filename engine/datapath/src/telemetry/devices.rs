@@ -2,12 +2,14 @@
 
 use super::Telemetry;
 use daos_blob::Errors;
-use daos_metrics::{Counter, Gauge};
+use daos_metrics::{Counter, Gauge, Metrics};
 use uuid::Uuid;
 
 /// What is told of one device.
 #[derive(Debug)]
 pub struct DeviceMetrics {
+    /// The device.
+    pub uuid: Uuid,
     /// Reads that failed, writes that failed, damaged chunks.
     errors: [Counter; 3],
     temperature: Gauge,
@@ -16,6 +18,13 @@ pub struct DeviceMetrics {
 impl Telemetry {
     /// Those of a device.
     pub fn device(&self, uuid: Uuid) -> DeviceMetrics {
+        DeviceMetrics::new(&self.metrics, uuid)
+    }
+}
+
+impl DeviceMetrics {
+    /// Registers those of a device.
+    pub fn new(metrics: &Metrics, uuid: Uuid) -> DeviceMetrics {
         let errors = [
             ("read_errs", "Reads that failed"),
             ("write_errs", "Writes that failed"),
@@ -23,14 +32,12 @@ impl Telemetry {
         ];
         let temperature = format!("nvme/{uuid}/temp/current");
         DeviceMetrics {
-            errors: errors
-                .map(|(name, text)| self.metrics.counter(&format!("nvme/{uuid}/commands/{name}"), text, "errs")),
-            temperature: self.metrics.gauge(&temperature, "Temperature, 0 if unknown", "kelvins"),
+            uuid,
+            errors: errors.map(|(name, text)| metrics.counter(&format!("nvme/{uuid}/commands/{name}"), text, "errs")),
+            temperature: metrics.gauge(&temperature, "Temperature, 0 if unknown", "kelvins"),
         }
     }
-}
 
-impl DeviceMetrics {
     /// Tells what is so now.
     pub fn set(&self, errors: Errors, temperature_k: Option<u32>) {
         for (counter, value) in self.errors.iter().zip([errors.reads, errors.writes, errors.checksums]) {

@@ -1,42 +1,46 @@
-//! The health of the block devices: what administrators see of them and do with them (`dmg storage query list-devices`,
-//! `set nvme-faulty`, `replace nvme`), and which of them fail.
+//! Device faults, and the devices as administrators see them (`dmg storage query list-devices`, `set nvme-faulty`).
 //!
-//! A faulty device takes no more writes: what would write to it answers NVME_IO. What is on it is still read, because no
-//! other copy may exist. The mark is kept in `daos_devices.json` beside `daos_nvme.conf`, and holds over restarts.
+//! A device that is marked faulty takes no more writes: they answer NVME_IO. It is still read, because no other copy may exist.
 
-use super::Tiers;
+use super::config::Class;
 use super::disk::Disk;
-use crate::storage::directory::write_durably;
-use daos_blob::{Device, Errors, Kind, Smart};
+pub use super::state::FaultKind;
+use super::state::{Found, Slot, State, Tiers};
+use daos_blob::{Device, Errors, Kind, Roles, Smart};
 use daos_common::{Der, Error, Result};
 use daos_wal::checkpoint::checkpoint_bytes;
 use daos_wal::log_bytes;
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use uuid::Uuid;
 
-const MARKS: &str = "daos_devices.json";
-
-/// What must hold over restarts.
-#[derive(Default, Serialize, Deserialize)]
-struct Marks {
-    /// UUIDs of the faulty devices.
-    faulty: BTreeSet<Uuid>,
+/// Why a device can't be used in full.
+#[derive(Clone, Debug)]
+pub struct DeviceFault {
+    /// How bad it is.
+    pub kind: FaultKind,
+    /// Names the device, the cause and the remedy.
+    pub error: Error,
 }
 
-/// Errors after which a device is marked faulty (`bdev_auto_faulty`).
-#[derive(Clone, Copy, Deserialize, Debug)]
-#[serde(deny_unknown_fields)]
-pub struct Limits {
-    /// So many failed reads and writes are borne.
-    pub max_io_errs: u32,
-    /// So many damaged chunks are borne.
-    pub max_csum_errs: u32,
+/// What the engine makes of a device.
+#[derive(Clone, Debug, Default)]
+pub enum DeviceState {
+    /// In use.
+    #[default]
+    Normal,
+    /// It has targets, which can't use it.
+    Failed(DeviceFault),
+    /// Blank, and without targets.
+    New,
+    /// In `bdev_list` and left alone, for this reason.
+    Unused(String),
 }
 
 /// A device as administrators see it.
+#[derive(Default)]
 pub struct DeviceInfo {
+    /// Whether it is in use.
+    pub state: DeviceState,
     /// From its superblock.
     pub uuid: Uuid,
     /// The file or block device.
@@ -55,92 +59,150 @@ pub struct DeviceInfo {
     pub usable_bytes: u64,
     /// Sizes of blobs are multiples of it.
     pub cluster_bytes: u64,
-    /// Since the engine started.
+    /// Since the engine started, or it was replaced.
     pub errors: Errors,
-    /// It takes no more writes.
+    /// It is marked faulty.
     pub is_faulty: bool,
     /// What the kernel knows of it; `None` for a file.
     pub disk: Option<Disk>,
 }
 
 impl Tiers {
-    /// The devices, for an engine of so many targets, each with as much memory for a new pool.
-    pub fn devices(&self, targets: u32, arena_bytes: u64) -> Vec<DeviceInfo> {
-        let data_bytes = self.data_of_a_target(targets, arena_bytes);
-        let info = |(index, (path, device)): (usize, &(PathBuf, Device))| {
-            let kinds: Vec<Kind> = [Kind::Data, Kind::Image, Kind::Log]
-                .into_iter()
-                .filter(|kind| self.roles.get(kind).is_some_and(|devices| devices.contains(&index)))
-                .collect();
-            let (total_bytes, free_bytes) = device.space();
-            let disk = Disk::of(path);
-            let address = disk.as_ref().filter(|_| self.nvme.contains(&index)).and_then(Disk::pci_address);
+    /// The worst fault among a target's devices. It never waits for a device.
+    pub fn fault_of(&self, target: u32) -> Option<DeviceFault> {
+        let state = self.state();
+        let slots = state.slots.iter().filter(|slot| slot.record.roles.serves(target));
+        slots.filter_map(|slot| self.fault(&state, slot)).max_by_key(|fault| fault.kind)
+    }
+
+    pub(super) fn fault(&self, state: &State, slot: &Slot) -> Option<DeviceFault> {
+        let Some(device) = slot.online() else { return Some(self.outage(state, slot)) };
+        device.is_faulty().then(|| {
+            let (uuid, path) = (slot.record.uuid, slot.record.path.display());
+            let text = format!(
+                "device {uuid} ({path}) is marked faulty; replace or revive it with `dmg storage replace nvme`"
+            );
+            DeviceFault { kind: FaultKind::Faulty, error: Der::NVME_IO.err(text) }
+        })
+    }
+
+    /// The fault of a slot that has no device online.
+    pub(super) fn outage(&self, state: &State, slot: &Slot) -> DeviceFault {
+        let (uuid, path) = (slot.record.uuid, slot.record.path.display());
+        let found = state.candidate(&slot.record.path).map(|it| &it.found);
+        let fails = matches!(found, Some(Found::Unusable(it)) if ![Der::NONEXIST, Der::DF_INVAL].contains(&it.code()));
+        let is_it = |it: &Found| it.uuid() == Some(uuid) && !it.is_foreign(&self.shared.owner);
+        let is_there = slot.device.is_some() || state.candidates.iter().any(|it| is_it(&it.found));
+        let cause = slot.device.as_ref().and_then(Device::offline).or(slot.failure.as_deref());
+        let (kind, text) = if is_there || (cause.is_some() && (fails || slot.record.generation == 0)) {
+            let cause = cause.unwrap_or("it is being opened");
+            (FaultKind::Offline, format!("({path}) is offline: {cause}; it is taken back when it works again"))
+        } else {
+            let found = found.map_or_else(|| "not in bdev_list".to_owned(), |it| it.describe(&self.shared.owner));
+            (FaultKind::Missing, format!("is missing ({path}: {found}); put it back"))
+        };
+        DeviceFault {
+            kind,
+            error: Der::IO.err(format!("device {uuid} {text}, or replace it with `dmg storage replace nvme`")),
+        }
+    }
+
+    /// The devices that have targets, each of which has so much memory for a new pool.
+    pub fn devices(&self, arena_bytes: u64) -> Vec<DeviceInfo> {
+        let state = self.state();
+        let data_bytes =
+            state.slots.iter().filter_map(|slot| self.data_of_a_target(slot, arena_bytes)).min().unwrap_or(0);
+        let info = |slot: &Slot| {
+            let (roles, device) = (slot.record.roles, slot.device.as_ref());
+            let (total_bytes, free_bytes) = device.map(Device::space).unwrap_or_default();
             DeviceInfo {
-                name: address.unwrap_or_else(|| path.display().to_string()),
-                uuid: device.uuid(),
-                path: path.clone(),
-                targets: (0..targets)
-                    .filter(|target| kinds.iter().any(|kind| self.holds(index, *kind, *target)))
-                    .collect(),
-                kinds,
+                state: self.fault(&state, slot).map_or(DeviceState::Normal, DeviceState::Failed),
+                uuid: slot.record.uuid,
+                path: slot.record.path.clone(),
+                targets: (0..self.shared.owner.targets).filter(|target| roles.serves(*target)).collect(),
+                kinds: roles.kinds().collect(),
                 total_bytes,
                 free_bytes,
-                usable_bytes: self.shard(index, Kind::Data, targets) * data_bytes,
-                cluster_bytes: device.cluster_bytes(),
-                errors: device.errors(),
-                is_faulty: device.is_faulty(),
-                disk,
+                usable_bytes: self.count_targets(roles, Kind::Data) * data_bytes,
+                cluster_bytes: device.map_or(0, Device::cluster_bytes),
+                errors: device.map_or(slot.errors, Device::errors),
+                is_faulty: state.faulty.contains(&slot.record.uuid),
+                ..DeviceInfo::default()
             }
         };
-        self.devices.iter().enumerate().map(info).collect()
+        let devices: Vec<DeviceInfo> = state.slots.iter().map(info).collect();
+        drop(state);
+        devices.into_iter().map(|device| self.with_disk(device)).collect()
     }
 
-    fn holds(&self, index: usize, kind: Kind, target: u32) -> bool {
-        self.roles.get(&kind).is_some_and(|devices| devices[target as usize % devices.len()] == index)
-    }
-
-    /// Of how many targets a device holds a kind.
-    fn shard(&self, index: usize, kind: Kind, targets: u32) -> u64 {
-        (0..targets).filter(|target| self.holds(index, kind, *target)).count() as u64
-    }
-
-    /// Bytes of data that every target of a new pool can have, in whole clusters and beside its log and its checkpoint.
-    fn data_of_a_target(&self, targets: u32, arena_bytes: u64) -> u64 {
-        let room = |(index, (_, device)): (usize, &(PathBuf, Device))| {
-            let clusters = |kind, bytes: u64| self.shard(index, kind, targets) * bytes.div_ceil(device.cluster_bytes());
-            let metadata =
-                clusters(Kind::Log, log_bytes(arena_bytes)) + clusters(Kind::Image, checkpoint_bytes(arena_bytes));
-            let free = device.space().1 / device.cluster_bytes();
-            let each = free.saturating_sub(metadata).checked_div(self.shard(index, Kind::Data, targets))?;
-            Some(each * device.cluster_bytes())
-        };
-        self.devices.iter().enumerate().filter_map(room).min().unwrap_or(0)
-    }
-
-    /// Pools with blobs, and the targets that have them.
-    pub fn pools(&self) -> BTreeMap<Uuid, BTreeSet<u32>> {
-        let mut pools = BTreeMap::<Uuid, BTreeSet<u32>>::new();
-        for (id, _) in self.devices.iter().flat_map(|(_, device)| device.blobs()) {
-            pools.entry(id.pool).or_default().insert(id.target);
+    /// The other entries of `bdev_list`, as of the last scan. One that can't be read has the nil UUID.
+    pub fn unused_devices(&self) -> Vec<DeviceInfo> {
+        let (state, mut devices) = (self.state(), Vec::new());
+        for candidate in state.unused() {
+            let (found, path) = (&candidate.found, candidate.path.clone());
+            let total_bytes = match found {
+                Found::Blank { bytes, .. } => *bytes,
+                Found::Formatted(formatted) => formatted.bytes,
+                // The fault of that slot says it.
+                Found::Unusable(_) if state.slots.iter().any(|slot| slot.record.path == path) => continue,
+                Found::Unusable(_) | Found::Open(_) => 0,
+            };
+            let state =
+                if found.is_new() { DeviceState::New } else { DeviceState::Unused(found.describe(&self.shared.owner)) };
+            let kinds = candidate.listed.iter().flat_map(|listed| listed.roles.kinds()).collect();
+            let uuid = found.uuid().unwrap_or_default();
+            devices.push(DeviceInfo { state, uuid, path, kinds, total_bytes, ..DeviceInfo::default() });
         }
-        pools
+        drop(state);
+        devices.into_iter().map(|device| self.with_disk(device)).collect()
     }
 
-    /// The SMART values of a device, if it is NVMe and they may be read.
+    fn with_disk(&self, device: DeviceInfo) -> DeviceInfo {
+        let class = self.state().candidate(&device.path).and_then(|it| it.listed.as_ref()).map(|it| it.class);
+        // The file system of a file may hang, and the path of a missing device may lead to another.
+        let is_missing = matches!(&device.state, DeviceState::Failed(fault) if fault.kind == FaultKind::Missing);
+        let disk = if class == Some(Class::File) || is_missing { None } else { Disk::of(&device.path) };
+        let address = disk.as_ref().filter(|_| class == Some(Class::Nvme)).and_then(Disk::pci_address);
+        DeviceInfo { name: address.unwrap_or_else(|| device.path.display().to_string()), disk, ..device }
+    }
+
+    fn count_targets(&self, roles: Roles, kind: Kind) -> u64 {
+        (0..self.shared.owner.targets).filter(|target| roles.of(kind).contains(*target)).count() as u64
+    }
+
+    /// Bytes of data that each target of a new pool can have on a device, in whole clusters and beside its log and its checkpoint.
+    fn data_of_a_target(&self, slot: &Slot, arena_bytes: u64) -> Option<u64> {
+        let (device, targets) = (slot.device.as_ref()?, |kind| self.count_targets(slot.record.roles, kind));
+        let clusters = |kind, bytes: u64| targets(kind) * bytes.div_ceil(device.cluster_bytes());
+        let metadata =
+            clusters(Kind::Log, log_bytes(arena_bytes)) + clusters(Kind::Image, checkpoint_bytes(arena_bytes));
+        let free = device.space().1 / device.cluster_bytes();
+        Some(free.saturating_sub(metadata).checked_div(targets(Kind::Data))? * device.cluster_bytes())
+    }
+
+    /// The SMART values of a device that is online: of another than NVMe, or without the right to read them, at most the
+    /// temperature. It blocks.
     pub fn smart(&self, uuid: Uuid) -> Option<Smart> {
-        let (path, device) = self.devices.iter().find(|(_, device)| device.uuid() == uuid)?;
-        Disk::of(path)?.pci_address()?;
-        device
-            .smart()
-            .inspect_err(|error| {
-                tracing::warn!("{}: no SMART values, which take CAP_SYS_ADMIN: {error}", path.display())
-            })
-            .ok()
+        let (disk, device) = self.disk_of(uuid)?;
+        let warn = |error: &Error| tracing::warn!("device {uuid}: no SMART values, which take CAP_SYS_ADMIN: {error}");
+        let smart = disk.pci_address().and_then(|_| device.smart().inspect_err(warn).ok()).unwrap_or_default();
+        Some(Smart { temperature_k: disk.temperature_k().unwrap_or(smart.temperature_k), ..smart })
     }
 
-    /// Whether a device is marked faulty; `None` if it isn't here.
+    /// The temperature of a device that is online. It blocks: the kernel asks the disk.
+    pub fn temperature_k(&self, uuid: Uuid) -> Option<u32> {
+        self.disk_of(uuid)?.0.temperature_k()
+    }
+
+    fn disk_of(&self, uuid: Uuid) -> Option<(Disk, Device)> {
+        let (path, device) =
+            self.state().slot(uuid).map(|slot| (slot.record.path.clone(), slot.online().cloned())).ok()?;
+        device.and_then(|device| Some((Disk::of(&path)?, device)))
+    }
+
+    /// Whether a device has any fault; `None` if it isn't here.
     pub fn is_faulty(&self, uuid: Uuid) -> Option<bool> {
-        self.devices.iter().find(|(_, device)| device.uuid() == uuid).map(|(_, device)| device.is_faulty())
+        Some(self.state().slot(uuid).ok()?.online().is_none_or(Device::is_faulty))
     }
 
     /// Marks a device faulty or fit, durably.
@@ -148,103 +210,31 @@ impl Tiers {
     /// # Errors
     /// `NONEXIST`: there is no such device; `ALREADY`: it is so; `IO`: the mark holds only until the engine ends.
     pub fn set_faulty(&self, uuid: Uuid, faulty: bool) -> Result<()> {
-        let known = self.devices.iter().find(|(_, device)| device.uuid() == uuid);
-        let (path, device) = known.ok_or_else(|| Der::NONEXIST.err(format!("this engine has no device {uuid}")))?;
-        if device.is_faulty() == faulty {
+        let mut state = self.state_mut();
+        let path = state.slot(uuid)?.record.path.clone();
+        if !(if faulty { state.faulty.insert(uuid) } else { state.faulty.remove(&uuid) }) {
             let state = if faulty { "faulty already" } else { "not faulty" };
             return Err(Der::ALREADY.err(format!("device {uuid} ({}) is {state}", path.display())));
         }
-        device.set_faulty(faulty);
-        let marked = self.devices.iter().filter(|(_, device)| device.is_faulty());
-        write_durably(&self.home.join(MARKS), &Marks { faulty: marked.map(|(_, device)| device.uuid()).collect() })
-    }
-
-    /// Marks what was faulty when the engine ended.
-    pub(super) fn restore_marks(&self) -> Result<()> {
-        let path = self.home.join(MARKS);
-        let marks: Marks = match std::fs::read(&path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(Error::from(error).at(path.display())),
-            Ok(text) => {
-                let damaged = |error| Der::DF_INVAL.err(format!("{}: {error}; remove it", path.display()));
-                serde_json::from_slice(&text).map_err(damaged)?
-            }
-        };
-        for (path, device) in &self.devices {
-            if marks.faulty.contains(&device.uuid()) {
-                tracing::error!("{}: the device is marked faulty: it takes no writes", path.display());
-                device.set_faulty(true);
+        if let Some(device) = &state.slot(uuid)?.device {
+            device.set_faulty(faulty);
+            if !faulty {
+                device.set_errors(Errors::default());
             }
         }
-        Ok(())
+        drop(state);
+        self.save()
     }
 
-    /// Devices that had more errors than are borne, and are not marked yet.
-    pub fn failing(&self) -> Vec<(Uuid, Errors)> {
-        let Some(limits) = self.limits else { return Vec::new() };
-        let is_failing = |errors: &Errors| {
+    /// Devices that have had more errors than `bdev_auto_faulty` allows, and are not marked.
+    pub fn failing(&self) -> Vec<DeviceInfo> {
+        let Some(limits) = self.shared.limits else { return Vec::new() };
+        let is_failing = |errors: Errors| {
             errors.reads.saturating_add(errors.writes) > limits.max_io_errs || errors.checksums > limits.max_csum_errs
         };
-        let devices = self.devices.iter().filter(|(_, device)| !device.is_faulty());
-        devices.map(|(_, device)| (device.uuid(), device.errors())).filter(|(_, errors)| is_failing(errors)).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use daos_blob::BlobId;
-
-    /// Aim: devices are listed with roles and targets; a mark refuses new blobs, holds over a restart, and can be taken back.
-    #[test]
-    fn marks() {
-        let dir = tempfile::tempdir().unwrap();
-        let conf = dir.path().join("daos_nvme.conf");
-        let path = |name: &str| dir.path().join(name).display().to_string();
-        let tier = |names: &[&str], roles: &[&str]| {
-            let devices: Vec<String> = names.iter().map(|name| path(name)).collect();
-            serde_json::json!({ "class": "file", "devices": devices, "bytes": 64 << 20, "roles": roles })
-        };
-        let text = serde_json::json!({
-            "tiers": [tier(&["a"], &["wal", "meta"]), tier(&["b", "c"], &["data"])],
-            "auto_faulty": { "max_io_errs": 10, "max_csum_errs": 10 },
-        });
-        std::fs::write(&conf, text.to_string()).unwrap();
-        let tiers = Tiers::open(&conf).unwrap().unwrap();
-        let devices = tiers.devices(3, 0);
-        assert_eq!(devices[0].kinds, [Kind::Image, Kind::Log]);
-        assert_eq!(
-            devices.iter().map(|device| device.targets.clone()).collect::<Vec<_>>(),
-            [vec![0, 1, 2], vec![0, 2], vec![1]]
-        );
-        let cluster = devices[1].cluster_bytes;
-        let usable = devices.iter().map(|device| device.usable_bytes).collect::<Vec<_>>();
-        assert_eq!(usable, [0, 2, 1].map(|targets| targets * (devices[1].free_bytes / cluster / 2 * cluster)));
-        assert!(tiers.failing().is_empty() && devices.iter().all(|device| !device.is_faulty));
-
-        let data = |target| BlobId { pool: Uuid::from_u128(1), target, kind: Kind::Data };
-        tiers.create(data(0), 1 << 20).unwrap();
-        assert_eq!(tiers.pools(), BTreeMap::from([(Uuid::from_u128(1), BTreeSet::from([0]))]));
-        let faulty = devices[2].uuid;
-        tiers.set_faulty(faulty, true).unwrap();
-        assert_eq!(tiers.set_faulty(faulty, true).unwrap_err().code(), Der::ALREADY);
-        assert_eq!(tiers.set_faulty(Uuid::nil(), true).unwrap_err().code(), Der::NONEXIST);
-        drop(tiers);
-
-        let tiers = Tiers::open(&conf).unwrap().unwrap();
-        assert_eq!(tiers.devices(1, 0).iter().map(|d| d.is_faulty).collect::<Vec<_>>(), [false, false, true]);
-        assert_eq!(tiers.create(data(1), 1 << 20).unwrap_err().code(), Der::NVME_IO);
-        tiers.set_faulty(faulty, false).unwrap();
-        tiers.create(data(1), 1 << 20).unwrap();
-        drop(tiers);
-        assert!(Tiers::open(&conf).unwrap().unwrap().devices(1, 0).iter().all(|device| !device.is_faulty));
-        std::fs::write(dir.path().join(MARKS), "{").unwrap();
-        assert_eq!(Tiers::open(&conf).err().map(|error| error.code()), Some(Der::DF_INVAL));
-    }
-
-    /// Aim: what is stored changes only with a new version and its fixtures. The file has no version field: that is version 1.
-    #[test]
-    fn stored_format() {
-        daos_formats::Format::new("device-marks", 1u8).record::<super::Marks>(super::MARKS).check();
+        if !self.state().slots.iter().any(|slot| is_failing(slot.device.as_ref().map_or(slot.errors, Device::errors))) {
+            return Vec::new();
+        }
+        self.devices(0).into_iter().filter(|device| !device.is_faulty && is_failing(device.errors)).collect()
     }
 }

@@ -1,0 +1,98 @@
+//! The blobs of pool shards. They are deleted only for a pool whose destruction is recorded in their device's slot.
+
+use super::job::Job;
+use super::state::Tiers;
+use daos_blob::{Blob, BlobId, Device, Kind, Ring};
+use daos_common::{Der, Result};
+use daos_vos::Memory;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::PoisonError;
+use uuid::Uuid;
+
+impl Tiers {
+    /// Opens a blob on a target's thread.
+    ///
+    /// # Errors
+    /// `NONEXIST`: there is no such blob, or no tier for it; `IO`: its device is offline or missing.
+    pub fn blob(&self, id: BlobId, ring: &Ring) -> Result<Blob> {
+        self.device_of(id)?.blob(id, ring)
+    }
+
+    /// Memory for a target's shard of a pool that is on a device; `None` if its memory is all in the memory tier.
+    ///
+    /// # Errors
+    /// As [`Tiers::blob`].
+    pub fn memory(&self, pool: Uuid, target: u32) -> Result<Option<Memory>> {
+        let id = BlobId { pool, target, kind: Kind::Memory };
+        Ok(self.device_of(id)?.places(id)?.map(|(file, places)| Memory::Device(file, places)))
+    }
+
+    /// Makes a blob, unless it is there. It blocks.
+    ///
+    /// # Errors
+    /// As [`Device::create_blob`] and [`Tiers::blob`].
+    pub fn create(&self, id: BlobId, bytes: u64) -> Result<()> {
+        let device = self.device_of(id)?;
+        self.purge(device.uuid())?;
+        device.create_blob(id, bytes)
+    }
+
+    /// The blobs on the open devices, with their bytes; not those of destroyed pools.
+    pub fn blobs(&self) -> BTreeMap<BlobId, u64> {
+        let mut blobs = BTreeMap::new();
+        for slot in &self.state().slots {
+            blobs.extend(
+                slot.device.iter().flat_map(Device::blobs).filter(|(id, _)| !slot.record.destroyed.contains(&id.pool)),
+            );
+        }
+        blobs
+    }
+
+    /// Pools with blobs, and the targets that have them.
+    pub fn pools(&self) -> BTreeMap<Uuid, BTreeSet<u32>> {
+        let mut pools = BTreeMap::<Uuid, BTreeSet<u32>>::new();
+        for id in self.blobs().keys() {
+            pools.entry(id.pool).or_default().insert(id.target);
+        }
+        pools
+    }
+
+    /// Records that a pool is destroyed, and begins to delete its blobs. Devices with a fault follow when they work again.
+    ///
+    /// # Errors
+    /// `IO`, `NOSPACE`: the record holds only until the engine ends.
+    pub fn destroy(&self, pool: Uuid) -> Result<Vec<Job<()>>> {
+        let mut devices = Vec::new();
+        for slot in &mut self.state_mut().slots {
+            slot.record.destroyed.insert(pool);
+            devices.push(slot.record.uuid);
+        }
+        self.save()?;
+        Ok(devices.into_iter().map(|uuid| self.spawn(move |tiers| tiers.purge(uuid))).collect())
+    }
+
+    /// Deletes the blobs of destroyed pools from a device that takes writes. It blocks.
+    pub(super) fn purge(&self, uuid: Uuid) -> Result<()> {
+        let state = self.state();
+        let slot = state.slot(uuid)?;
+        let Some(device) = slot.online().filter(|device| !device.is_faulty()).cloned() else { return Ok(()) };
+        let purging = slot.purging.clone();
+        drop(state);
+        let _purging = purging.lock().unwrap_or_else(PoisonError::into_inner);
+        let destroyed = self.state().slot(uuid)?.record.destroyed.clone();
+        for (id, _) in device.blobs().into_iter().filter(|(id, _)| destroyed.contains(&id.pool)) {
+            device.delete_blob(id)?;
+            tracing::info!("device {uuid}: deleted the {id}");
+        }
+        self.state_mut().slot_mut(uuid)?.record.destroyed.retain(|pool| !destroyed.contains(pool));
+        // Before the pool can get blobs here again.
+        self.save()
+    }
+
+    fn device_of(&self, BlobId { kind, target, .. }: BlobId) -> Result<Device> {
+        let state = self.state();
+        let none = || Der::NONEXIST.err(format!("no block tier for {kind:?}; does the configuration give its role?"));
+        let slot = state.slots.iter().find(|slot| slot.record.roles.of(kind).contains(target)).ok_or_else(none)?;
+        slot.online().cloned().ok_or_else(|| self.outage(&state, slot).error)
+    }
+}
