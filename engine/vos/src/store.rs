@@ -7,9 +7,9 @@ use crate::media::arena::lease::Ranges;
 use crate::media::run::Run;
 use crate::media::tx::State;
 use crate::types::Place;
-use daos_common::Recx;
+use daos_common::{Der, Error, Recx, Result};
 use rustc_hash::FxHashMap;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -86,12 +86,31 @@ pub(crate) struct Store {
     /// Reservations so far, and what the last of them has found.
     pub(crate) reserved: Cell<u64>,
     pub(crate) way: RefCell<Option<LastReserved>>,
+    /// The first damage to metadata that an operation has met.
+    pub(crate) damage: OnceCell<Error>,
 }
 
 impl Store {
     pub(crate) fn new(state: State) -> Store {
-        let (containers, spare, reserved, way) = Default::default();
-        Store { pool: state.arena.layout().pool, state: RefCell::new(state), containers, spare, reserved, way }
+        let (containers, spare, reserved, way, damage) = Default::default();
+        Store { pool: state.arena.layout().pool, state: RefCell::new(state), containers, spare, reserved, way, damage }
+    }
+
+    /// Runs an operation of the API, and remembers if it meets damaged metadata.
+    #[inline(always)]
+    pub(crate) fn watch<T>(&self, operation: impl FnOnce() -> Result<T>) -> Result<T> {
+        let outcome = operation();
+        if let Err(error) = &outcome {
+            self.note_error(error);
+        }
+        outcome
+    }
+
+    #[cold]
+    fn note_error(&self, error: &Error) {
+        if error.code() == Der::DF_INVAL {
+            self.damage.get_or_init(|| error.clone());
+        }
     }
 }
 

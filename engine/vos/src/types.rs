@@ -1,5 +1,6 @@
 //! Plain types of the API: how to make a store, its space, and where bytes are.
 
+use daos_common::UnitOid;
 use std::path::PathBuf;
 use uuid::Uuid;
 
@@ -59,6 +60,17 @@ pub struct Usage {
     pub objects: u64,
     /// Dkeys of those among them that have the type of directories.
     pub entries: u64,
+}
+
+/// An akey of a container.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct AkeyPath {
+    /// The object shard.
+    pub oid: UnitOid,
+    /// The dkey.
+    pub dkey: Vec<u8>,
+    /// The akey.
+    pub akey: Vec<u8>,
 }
 
 /// Where a run of bytes is.

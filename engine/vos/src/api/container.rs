@@ -77,8 +77,10 @@ impl VosCont {
         iods: &'a [Iod],
         sums: Option<&'a Sums>,
     ) -> Result<Update<'a>> {
-        let asked = Asked { oid, epoch, dkey, flags, iods, sums };
-        Ok(Update { reserved: reserve(&self.inner, &self.cont, asked)? })
+        self.inner.watch(|| {
+            let asked = Asked { oid, epoch, dkey, flags, iods, sums };
+            Ok(Update { reserved: reserve(&self.inner, &self.cont, asked)? })
+        })
     }
 
     /// Finds the data of `iods` at `epoch`. Absent keys are holes of size 0 unless a condition in `flags` says NONEXIST; with
@@ -87,8 +89,10 @@ impl VosCont {
     /// # Errors
     /// `NONEXIST` by the conditions; `INVAL`.
     pub fn fetch(&self, oid: UnitOid, epoch: Epoch, dkey: &[u8], flags: u64, iods: &[Iod]) -> Result<Fetch> {
-        let (iods, pin) = fetch(&self.inner, &self.cont, oid, epoch, dkey, flags, iods)?;
-        Ok(Fetch { iods, pin })
+        self.inner.watch(|| {
+            let (iods, pin) = fetch(&self.inner, &self.cont, oid, epoch, dkey, flags, iods)?;
+            Ok(Fetch { iods, pin })
+        })
     }
 
     /// Adds the data of further extents to descriptor `index` of a fetch, whose other arguments are given again. The parts fit
@@ -104,8 +108,10 @@ impl VosCont {
         flags: u64,
         more: &Iod,
     ) -> Result<()> {
-        assert_eq!(more.kind, daos_common::IodKind::Array, "only an array has further extents");
-        crate::ops::fetch::fetch_more((&mut fetch.iods[index], &mut fetch.pin), place, epoch, flags, more)
+        self.inner.watch(|| {
+            assert_eq!(more.kind, daos_common::IodKind::Array, "only an array has further extents");
+            crate::ops::fetch::fetch_more((&mut fetch.iods[index], &mut fetch.pin), place, epoch, flags, more)
+        })
     }
 
     /// Punches the whole object (no dkeys), dkeys (no akeys), or akeys of the one dkey. Punching what isn't there is
@@ -130,7 +136,8 @@ impl VosCont {
         akeys: &[&[u8]],
         flags: u64,
     ) -> Result<()> {
-        update::punch(&self.inner, &self.cont, epoch, &Punch { oid, dkeys, akeys, flags }, operation)
+        self.inner
+            .watch(|| update::punch(&self.inner, &self.cont, epoch, &Punch { oid, dkeys, akeys, flags }, operation))
     }
 
     /// Lists at `epoch`, in tree order from `anchor` on.
@@ -148,7 +155,8 @@ impl VosCont {
         limit: u32,
         room_bytes: u64,
     ) -> Result<ObjListReply> {
-        list(&self.inner, &self.cont, what, &Request { oid, epoch, dkey, anchor, limit, room_bytes })
+        self.inner
+            .watch(|| list(&self.inner, &self.cont, what, &Request { oid, epoch, dkey, anchor, limit, room_bytes }))
     }
 
     /// The anchor at which a listing of dkeys (without `akey`), or of the akeys of `dkey`, begins at a key; behind it
@@ -157,7 +165,7 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: a bad key.
     pub fn key_anchor(&self, oid: UnitOid, dkey: &[u8], akey: Option<&[u8]>) -> Result<Option<Vec<u8>>> {
-        key_anchor(&self.inner, &self.cont, oid, dkey, akey)
+        self.inner.watch(|| key_anchor(&self.inner, &self.cont, oid, dkey, akey))
     }
 
     /// Largest or smallest keys and records at `epoch`; `what` are `DAOS_GET_*` bits. If the dkey is asked for, `dkey` is the
@@ -173,7 +181,7 @@ impl VosCont {
         dkey: &[u8],
         akey: &[u8],
     ) -> Result<ObjQueryKeyReply> {
-        query::query_key(&self.inner, &self.cont, oid, epoch, what, dkey, akey)
+        self.inner.watch(|| query::query_key(&self.inner, &self.cont, oid, epoch, what, dkey, akey))
     }
 
     /// Goes on counting the records that the array `akey` holds at `epoch`, over all dkeys, for about `steps` dkeys or
@@ -189,7 +197,7 @@ impl VosCont {
         count: &mut Count,
         steps: usize,
     ) -> Result<bool> {
-        count_records(&self.inner, &self.cont, &Counted { oid, epoch, akey }, count, steps)
+        self.inner.watch(|| count_records(&self.inner, &self.cont, &Counted { oid, epoch, akey }, count, steps))
     }
 
     /// Goes on with a pass that drops versions nobody can see, for about `budget` steps of at most 64 removals;
@@ -198,7 +206,7 @@ impl VosCont {
     /// # Errors
     /// `NOSPACE`: not even the space kept for this is left; `DF_INVAL`.
     pub fn aggregate(&self, pass: &mut Aggregation, budget: usize) -> Result<bool> {
-        aggregation::aggregate(&self.inner, &self.cont, pass, budget)
+        self.inner.watch(|| aggregation::aggregate(&self.inner, &self.cont, pass, budget))
     }
 
     /// Goes on with a pass that drops versions by their epoch, for about `budget` steps of at most 64 removals; `true` when
@@ -207,7 +215,7 @@ impl VosCont {
     /// # Errors
     /// As [`VosCont::aggregate`].
     pub fn discard(&self, pass: &mut Discard, budget: usize) -> Result<bool> {
-        discard::discard(&self.inner, &self.cont, pass, budget)
+        self.inner.watch(|| discard::discard(&self.inner, &self.cont, pass, budget))
     }
 
     /// What a peek sees of the newest state of a dkey: `None` unless all its bytes are in the arena, and are those of their checksums.
@@ -215,7 +223,7 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: a bad key; `DF_INVAL`.
     pub fn peek(&self, oid: UnitOid, dkey: &[u8], peek: &Peek) -> Result<Option<Vec<u8>>> {
-        precondition::peek(&self.inner, &self.cont, oid, dkey, peek)
+        self.inner.watch(|| precondition::peek(&self.inner, &self.cont, oid, dkey, peek))
     }
 
     /// Lists at most `limit` dkeys at `epoch` from `anchor` on, and finds the data of `iods` below each. A dkey whose fetch fails
@@ -224,7 +232,7 @@ impl VosCont {
     /// # Errors
     /// As [`VosCont::list`] and [`VosCont::fetch`].
     pub fn rows(&self, oid: UnitOid, epoch: Epoch, anchor: &[u8], limit: u32, iods: &[Iod]) -> Result<Rows> {
-        rows::rows(&self.inner, &self.cont, oid, epoch, anchor, limit, iods)
+        self.inner.watch(|| rows::rows(&self.inner, &self.cont, oid, epoch, anchor, limit, iods))
     }
 
     /// Goes on with a pass to the next value or extent with checksums, for at most `budget` entries without.
@@ -232,7 +240,7 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn next_stored(&self, pass: &mut Scrub, budget: usize) -> Result<Scrubbed> {
-        scrub::next_stored(&self.inner, &self.cont, pass, budget)
+        self.inner.watch(|| scrub::next_stored(&self.inner, &self.cont, pass, budget))
     }
 
     /// Goes on with a pass over an object: the next changes, at most `most`, with about `room_bytes` of data; a single value
@@ -241,7 +249,7 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn versions(&self, pass: &mut Versions, room_bytes: u64, most: usize) -> Result<Option<Changes>> {
-        versions::versions(&self.inner, &self.cont, pass, room_bytes, most)
+        self.inner.watch(|| versions::versions(&self.inner, &self.cont, pass, room_bytes, most))
     }
 
     /// The objects behind `after`, at most `most`, each with the newest epoch that it was written at. In the order of
@@ -250,7 +258,7 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn objects(&self, after: Option<UnitOid>, most: usize) -> Result<Vec<(UnitOid, Epoch)>> {
-        versions::objects(&self.inner, &self.cont, after, most)
+        self.inner.watch(|| versions::objects(&self.inner, &self.cont, after, most))
     }
 
     /// As [`VosCont::apply`], of writes whose large values are in `far`.
@@ -258,7 +266,7 @@ impl VosCont {
     /// # Errors
     /// As [`VosCont::apply`].
     pub fn apply_with(&self, epoch: Epoch, writes: &[TxWrite], far: &mut OutOfLine) -> Result<()> {
-        apply::apply_with(&self.inner, &self.cont, epoch, writes, far)
+        self.inner.watch(|| apply::apply_with(&self.inner, &self.cont, epoch, writes, far))
     }
 
     /// Takes places for the data of sound descriptors.
@@ -266,7 +274,7 @@ impl VosCont {
     /// # Errors
     /// `NOSPACE`: a value or extent has no room in a row.
     pub fn stage(&self, iods: &[Iod]) -> Result<Staged> {
-        out_of_line::stage(&self.inner, &self.cont, iods)
+        self.inner.watch(|| out_of_line::stage(&self.inner, &self.cont, iods))
     }
 
     /// When a dkey of an object was last created or punched; 0 if the object isn't here.
@@ -274,7 +282,7 @@ impl VosCont {
     /// # Errors
     /// `DF_INVAL`.
     pub fn keys_changed(&self, oid: UnitOid) -> Result<Epoch> {
-        times::keys_changed(&self.inner, &self.cont, oid)
+        self.inner.watch(|| times::keys_changed(&self.inner, &self.cont, oid))
     }
 
     /// The newest write to an object at or before `epoch`, and the newest change to its set of dkeys.
@@ -282,7 +290,7 @@ impl VosCont {
     /// # Errors
     /// `DF_INVAL`.
     pub fn times_at(&self, oid: UnitOid, epoch: Epoch) -> Result<(Epoch, Epoch)> {
-        times::times_at(&self.inner, &self.cont, oid, epoch)
+        self.inner.watch(|| times::times_at(&self.inner, &self.cont, oid, epoch))
     }
 
     /// Gives a rebuilt shard the times of its source: the versions that were copied may not show them. Writes that came after the
@@ -291,7 +299,7 @@ impl VosCont {
     /// # Errors
     /// `DF_INVAL`.
     pub fn take_times(&self, oid: UnitOid, times: Times) -> Result<()> {
-        times::take_times(&self.inner, &self.cont, oid, times)
+        self.inner.watch(|| times::take_times(&self.inner, &self.cont, oid, times))
     }
 
     /// What the container has here. The first calls count it, each so many objects and dkeys, and answer `None` until that is done.
@@ -299,7 +307,7 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn usage(&self, steps: usize) -> Result<Option<Usage>> {
-        usage::usage(&self.inner, &self.cont, steps)
+        self.inner.watch(|| usage::usage(&self.inner, &self.cont, steps))
     }
 
     /// The most that an update with so many bytes of data adds to the usage.
@@ -307,7 +315,7 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: a bad key; `DF_INVAL`.
     pub fn growth(&self, oid: UnitOid, dkey: &[u8], iods: &[Iod], data_bytes: u64) -> Result<Usage> {
-        usage::growth(&self.inner, &self.cont, (oid, dkey), iods, data_bytes)
+        self.inner.watch(|| usage::growth(&self.inner, &self.cont, (oid, dkey), iods, data_bytes))
     }
 
     /// The prepared and committed entries of distributed transactions.

@@ -5,3 +5,4 @@ pub(crate) mod diff;
 pub(crate) mod lost;
 pub(crate) mod md_on_ssd;
 pub(crate) mod pool;
+mod repair;

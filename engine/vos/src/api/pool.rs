@@ -16,7 +16,7 @@ use crate::ops::container;
 use crate::ops::fetch::Fetch;
 use crate::store::Store;
 use crate::types::{Durability, MIN_ARENA_BYTES, Place, PoolConfig, Space};
-use daos_common::{Der, Epoch, Result};
+use daos_common::{Der, Epoch, Error, Result};
 use std::path::Path;
 use std::rc::Rc;
 use uuid::Uuid;
@@ -87,6 +87,16 @@ impl VosPool {
         self.inner.pool
     }
 
+    /// A number that grows with each local commit.
+    pub fn commits(&self) -> u64 {
+        self.inner.state.borrow().seq
+    }
+
+    /// The first damage to metadata (`DF_INVAL`) that an operation has met since the store was opened.
+    pub fn damage(&self) -> Option<Error> {
+        self.inner.damage.get().cloned()
+    }
+
     /// Space now.
     pub fn space(&self) -> Space {
         self.inner.state.borrow().space.report()
@@ -103,7 +113,7 @@ impl VosPool {
     /// # Errors
     /// `DF_INVAL`.
     pub fn newest_epoch(&self) -> Result<Epoch> {
-        self.inner.state.borrow().arena.newest_epoch()
+        self.inner.watch(|| self.inner.state.borrow().arena.newest_epoch())
     }
 
     /// Has [`VosPool::newest_epoch`] be at or after `epoch` from now on, also after a crash.
@@ -111,10 +121,12 @@ impl VosPool {
     /// # Errors
     /// `IO`.
     pub fn remember_epoch(&self, epoch: Epoch) -> Result<()> {
-        let mut state = self.inner.state.borrow_mut();
-        let mut tx = Tx::begin(&mut state, Room::Kept)?;
-        tx.note_epoch(epoch);
-        tx.commit()
+        self.inner.watch(|| {
+            let mut state = self.inner.state.borrow_mut();
+            let mut tx = Tx::begin(&mut state, Room::Kept)?;
+            tx.note_epoch(epoch);
+            tx.commit()
+        })
     }
 
     /// Opens a container, making it if `create`.
@@ -122,7 +134,8 @@ impl VosPool {
     /// # Errors
     /// `NONEXIST`; `NOSPACE`.
     pub fn container(&self, cont: Uuid, create: bool) -> Result<VosCont> {
-        Ok(VosCont { inner: Rc::clone(&self.inner), cont: container::open(&self.inner, cont, create)? })
+        self.inner
+            .watch(|| Ok(VosCont { inner: Rc::clone(&self.inner), cont: container::open(&self.inner, cont, create)? }))
     }
 
     /// Makes a container unreachable; its space is freed by [`VosPool::reclaim`]. Absent is no error.
@@ -130,7 +143,7 @@ impl VosPool {
     /// # Errors
     /// `BUSY`: updates or fetches are under way.
     pub fn destroy_container(&self, cont: Uuid) -> Result<()> {
-        container::destroy(&self.inner, cont)
+        self.inner.watch(|| container::destroy(&self.inner, cont))
     }
 
     /// Frees what destroyed containers held, at most about `steps` nodes; `true` when nothing is left to free.
@@ -138,12 +151,12 @@ impl VosPool {
     /// # Errors
     /// `IO`; `DF_INVAL`.
     pub fn reclaim(&self, steps: usize) -> Result<bool> {
-        gc::reclaim(&self.inner, steps)
+        self.inner.watch(|| gc::reclaim(&self.inner, steps))
     }
 
     /// The containers.
     pub fn containers(&self) -> Result<Vec<Uuid>> {
-        container::containers(&self.inner)
+        self.inner.watch(|| container::containers(&self.inner))
     }
 
     /// Bytes of an arena place, valid while the [`Fetch`] that named it lives; empty for a place that it didn't name.

@@ -51,9 +51,11 @@ impl Conflicts<'_> {
     /// # Errors
     /// `INVAL`: a bad key; `DF_INVAL`.
     pub fn newest_change(&self, oid: UnitOid, scope: &ReadScope) -> Result<Epoch> {
-        self.cont.check_alive()?;
-        let state = self.inner.state.borrow();
-        newest_change(&state.arena, self.cont, oid, scope, (0, Epoch::MAX))
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let state = self.inner.state.borrow();
+            newest_change(&state.arena, self.cont, oid, scope, (0, Epoch::MAX))
+        })
     }
 
     /// Whether a dkey, or a part of one, has a version after the first epoch of a window and up to its second. Where aggregation has
@@ -62,9 +64,11 @@ impl Conflicts<'_> {
     /// # Errors
     /// As [`Conflicts::newest_change`].
     pub fn changed_in(&self, oid: UnitOid, scope: &ReadScope, window: (Epoch, Epoch)) -> Result<bool> {
-        self.cont.check_alive()?;
-        let arena = &self.inner.state.borrow().arena;
-        Ok(newest_change(arena, self.cont, oid, scope, widened(arena, self.cont, window)?)? > window.0)
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let arena = &self.inner.state.borrow().arena;
+            Ok(newest_change(arena, self.cont, oid, scope, widened(arena, self.cont, window)?)? > window.0)
+        })
     }
 
     /// The same of a whole shard, by steps: `after` is empty at first. It takes one step, unless the shard has changed after the window;
@@ -73,13 +77,15 @@ impl Conflicts<'_> {
     /// # Errors
     /// As [`Conflicts::newest_change`].
     pub fn shard_changed_in(&self, oid: UnitOid, window: (Epoch, Epoch), after: &[u8]) -> Result<Scan> {
-        self.cont.check_alive()?;
-        let arena = &self.inner.state.borrow().arena;
-        let window = widened(arena, self.cont, window)?;
-        match self.cont.object_in(arena, oid)? {
-            0 => Ok(Scan::Unchanged),
-            off => scan_shard(arena, &Record::read(arena, off)?, oid.oid.dkey_order(), window, after),
-        }
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let arena = &self.inner.state.borrow().arena;
+            let window = widened(arena, self.cont, window)?;
+            match self.cont.object_in(arena, oid)? {
+                0 => Ok(Scan::Unchanged),
+                off => scan_shard(arena, &Record::read(arena, off)?, oid.oid.dkey_order(), window, after),
+            }
+        })
     }
 
     /// Whether anything in the scope may have changed since a read at `epoch`: for certain when it says no. Of a precondition:
@@ -88,9 +94,11 @@ impl Conflicts<'_> {
     /// # Errors
     /// As [`Conflicts::newest_change`].
     pub fn changed_since(&self, oid: UnitOid, scope: &ReadScope, epoch: Epoch) -> Result<bool> {
-        self.cont.check_alive()?;
-        let state = self.inner.state.borrow();
-        changed_since(&state.arena, self.cont, oid, scope, epoch)
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let state = self.inner.state.borrow();
+            changed_since(&state.arena, self.cont, oid, scope, epoch)
+        })
     }
 
     /// That nothing of `reads` has changed since it was read at `epoch`.
@@ -98,9 +106,11 @@ impl Conflicts<'_> {
     /// # Errors
     /// `TX_RESTART`: something has; `INVAL`: a bad key; `DF_INVAL`.
     pub fn validate(&self, epoch: Epoch, reads: &[TxRead]) -> Result<()> {
-        self.cont.check_alive()?;
-        let state = self.inner.state.borrow();
-        validate(&state.arena, self.cont, epoch, reads)
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let state = self.inner.state.borrow();
+            validate(&state.arena, self.cont, epoch, reads)
+        })
     }
 
     /// The newest epoch up to which aggregation has dropped or may be dropping versions: reads at earlier epochs
@@ -109,8 +119,10 @@ impl Conflicts<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn aggregated_to(&self) -> Result<Epoch> {
-        self.cont.check_alive()?;
-        aggregated_to(&self.inner.state.borrow().arena, self.cont)
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            aggregated_to(&self.inner.state.borrow().arena, self.cont)
+        })
     }
 
     /// Notes that versions were written here which aggregation had merged elsewhere, up to `epoch`.
@@ -118,15 +130,17 @@ impl Conflicts<'_> {
     /// # Errors
     /// `NOSPACE`: never in practice; `DF_INVAL`.
     pub fn note_aggregated(&self, epoch: Epoch) -> Result<()> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        if epoch <= aggregated_to(&state.arena, self.cont)? {
-            return Ok(());
-        }
-        let mut tx = Tx::begin(&mut state, Room::Kept)?;
-        tx.touch_nothing();
-        set_aggregated_to(&mut tx, self.cont, epoch)?;
-        tx.commit()
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            if epoch <= aggregated_to(&state.arena, self.cont)? {
+                return Ok(());
+            }
+            let mut tx = Tx::begin(&mut state, Room::Kept)?;
+            tx.touch_nothing();
+            set_aggregated_to(&mut tx, self.cont, epoch)?;
+            tx.commit()
+        })
     }
 }
 

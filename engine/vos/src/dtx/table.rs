@@ -132,38 +132,40 @@ impl DtxTable<'_> {
         writes: &[TxWrite],
         far: &mut OutOfLine,
     ) -> Result<Epoch> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        if let Some((_, found)) = find(&state.arena, self.cont, tx)? {
-            return match found.state {
-                TxState::Committed => Err(Der::ALREADY.err(format!("transaction {tx} is committed"))),
-                TxState::Prepared if found.body(&state.arena)? != body => {
-                    Err(Der::TX_ID_REUSED.err(format!("transaction {tx} is prepared with other contents")))
-                }
-                TxState::Prepared => Ok(found.epoch),
-            };
-        }
-        check_epoch(&state.arena, self.cont, epoch)?;
-        let mut trial = Tx::begin(&mut state, room_for(writes))?;
-        let mut data: Vec<Run> = far.runs.iter().copied().collect();
-        write_all(&mut trial, self.cont, epoch, writes, &mut far.runs, Aim::Try)?;
-        data.truncate(data.len() - far.runs.len());
-        let runs = Promise { room: room(trial.hold()?, &data), data };
-        state.space.promise(self.cont.record, tx, runs.clone());
-        let kept = (|| {
-            let mut change = Tx::begin(&mut state, room_for(writes))?;
-            change.touch_nothing();
-            change.note_epoch(epoch);
-            for run in runs.data.iter().filter(|run| run.tier == Tier::Arena) {
-                change.note_leased(run.unit * UNIT, run.units * UNIT)?;
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            if let Some((_, found)) = find(&state.arena, self.cont, tx)? {
+                return match found.state {
+                    TxState::Committed => Err(Der::ALREADY.err(format!("transaction {tx} is committed"))),
+                    TxState::Prepared if found.body(&state.arena)? != body => {
+                        Err(Der::TX_ID_REUSED.err(format!("transaction {tx} is prepared with other contents")))
+                    }
+                    TxState::Prepared => Ok(found.epoch),
+                };
             }
-            put(&mut change, self.cont, tx, &NewEntry { state: TxState::Prepared, epoch, runs: &runs, body })?;
-            change.commit()
-        })();
-        if kept.is_err() {
-            state.space.release(self.cont.record, tx);
-        }
-        kept.map(|()| epoch)
+            check_epoch(&state.arena, self.cont, epoch)?;
+            let mut trial = Tx::begin(&mut state, room_for(writes))?;
+            let mut data: Vec<Run> = far.runs.iter().copied().collect();
+            write_all(&mut trial, self.cont, epoch, writes, &mut far.runs, Aim::Try)?;
+            data.truncate(data.len() - far.runs.len());
+            let runs = Promise { room: room(trial.hold()?, &data), data };
+            state.space.promise(self.cont.record, tx, runs.clone());
+            let kept = (|| {
+                let mut change = Tx::begin(&mut state, room_for(writes))?;
+                change.touch_nothing();
+                change.note_epoch(epoch);
+                for run in runs.data.iter().filter(|run| run.tier == Tier::Arena) {
+                    change.note_leased(run.unit * UNIT, run.units * UNIT)?;
+                }
+                put(&mut change, self.cont, tx, &NewEntry { state: TxState::Prepared, epoch, runs: &runs, body })?;
+                change.commit()
+            })();
+            if kept.is_err() {
+                state.space.release(self.cont.record, tx);
+            }
+            kept.map(|()| epoch)
+        })
     }
 
     /// Carries out the writes of a prepared transaction at `epoch` and forgets it, in one step; `false` when it isn't
@@ -173,7 +175,9 @@ impl DtxTable<'_> {
     /// `NOSPACE`: no room in a row; `INVAL`: `epoch` is before the prepare's, or a bad write; `NO_PERM`, `REC_SIZE`: its keys
     /// were written meanwhile. The entry stays then.
     pub fn commit_prepared(&self, tx: Uuid, epoch: Epoch, writes: &[TxWrite]) -> Result<bool> {
-        self.commit_decided(&Decision { tx, epoch, operation: OperationId::NONE, body: None, found_at: 0 }, writes)
+        self.inner.watch(|| {
+            self.commit_decided(&Decision { tx, epoch, operation: OperationId::NONE, body: None, found_at: 0 }, writes)
+        })
     }
 
     /// As [`DtxTable::commit_prepared`], where something of the transaction may stay.
@@ -181,34 +185,36 @@ impl DtxTable<'_> {
     /// # Errors
     /// As [`DtxTable::commit_prepared`].
     pub fn commit_decided(&self, decision: &Decision<'_>, writes: &[TxWrite]) -> Result<bool> {
-        let Decision { tx, epoch, .. } = *decision;
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        let Some((cursor, found)) = find(&state.arena, self.cont, tx)? else { return Ok(false) };
-        if found.state == TxState::Committed {
-            return Ok(false);
-        }
-        if epoch < found.epoch {
-            return Err(Der::INVAL.err(format!("commit of {tx} at epoch {epoch}, prepared at {}", found.epoch)));
-        }
-        let released = state.space.release_room(self.cont.record, tx);
-        let mut far = VecDeque::from(released.data.clone());
-        let done = (|| {
-            let mut change = Tx::begin(&mut state, Room::Kept)?;
-            write_all(&mut change, self.cont, epoch, writes, &mut far, Aim::WriteDecided)?;
-            remove(&mut change, self.cont, &cursor, &found)?;
-            self.keep(&mut change, decision)?;
-            if decision.found_at != 0 {
-                touch_objects(&mut change, self.cont, writes, decision.found_at)?;
+        self.inner.watch(|| {
+            let Decision { tx, epoch, .. } = *decision;
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            let Some((cursor, found)) = find(&state.arena, self.cont, tx)? else { return Ok(false) };
+            if found.state == TxState::Committed {
+                return Ok(false);
             }
-            change.commit()
-        })();
-        // Those that no write was found for.
-        far.into_iter().for_each(|run| state.space.give(run));
-        if done.is_err() {
-            state.space.promise_again(self.cont.record, tx, released);
-        }
-        done.map(|()| true)
+            if epoch < found.epoch {
+                return Err(Der::INVAL.err(format!("commit of {tx} at epoch {epoch}, prepared at {}", found.epoch)));
+            }
+            let released = state.space.release_room(self.cont.record, tx);
+            let mut far = VecDeque::from(released.data.clone());
+            let done = (|| {
+                let mut change = Tx::begin(&mut state, Room::Kept)?;
+                write_all(&mut change, self.cont, epoch, writes, &mut far, Aim::WriteDecided)?;
+                remove(&mut change, self.cont, &cursor, &found)?;
+                self.keep(&mut change, decision)?;
+                if decision.found_at != 0 {
+                    touch_objects(&mut change, self.cont, writes, decision.found_at)?;
+                }
+                change.commit()
+            })();
+            // Those that no write was found for.
+            far.into_iter().for_each(|run| state.space.give(run));
+            if done.is_err() {
+                state.space.promise_again(self.cont.record, tx, released);
+            }
+            done.map(|()| true)
+        })
     }
 
     /// Forgets a prepared transaction; `false` when it isn't prepared here (any more).
@@ -216,18 +222,20 @@ impl DtxTable<'_> {
     /// # Errors
     /// `ALREADY`: it is committed.
     pub fn abort_prepared(&self, tx: Uuid) -> Result<bool> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        let Some((cursor, found)) = find(&state.arena, self.cont, tx)? else { return Ok(false) };
-        if found.state == TxState::Committed {
-            return Err(Der::ALREADY.err(format!("transaction {tx} is committed")));
-        }
-        let mut change = Tx::begin(&mut state, Room::Kept)?;
-        change.touch_nothing();
-        remove(&mut change, self.cont, &cursor, &found)?;
-        change.commit()?;
-        state.space.release(self.cont.record, tx);
-        Ok(true)
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            let Some((cursor, found)) = find(&state.arena, self.cont, tx)? else { return Ok(false) };
+            if found.state == TxState::Committed {
+                return Err(Der::ALREADY.err(format!("transaction {tx} is committed")));
+            }
+            let mut change = Tx::begin(&mut state, Room::Kept)?;
+            change.touch_nothing();
+            remove(&mut change, self.cont, &cursor, &found)?;
+            change.commit()?;
+            state.space.release(self.cont.record, tx);
+            Ok(true)
+        })
     }
 
     /// Decides that a transaction commits: carries out `writes` at `epoch` and keeps a committed entry with `body`, in one
@@ -237,8 +245,10 @@ impl DtxTable<'_> {
     /// # Errors
     /// As [`VosCont::apply`]; `TX_RESTART`: `epoch` is not after what is aggregated.
     pub fn decide(&self, tx: Uuid, epoch: Epoch, body: &[u8], writes: &[TxWrite]) -> Result<Epoch> {
-        let decision = Decision { tx, epoch, operation: OperationId::NONE, body: Some(body), found_at: 0 };
-        self.validate_and_decide(&decision, (0, &[]), writes, &mut OutOfLine::new(self.inner, self.cont))
+        self.inner.watch(|| {
+            let decision = Decision { tx, epoch, operation: OperationId::NONE, body: Some(body), found_at: 0 };
+            self.validate_and_decide(&decision, (0, &[]), writes, &mut OutOfLine::new(self.inner, self.cont))
+        })
     }
 
     /// Keeps what a decision says.
@@ -261,32 +271,34 @@ impl DtxTable<'_> {
         writes: &[TxWrite],
         far: &mut OutOfLine,
     ) -> Result<Epoch> {
-        let Decision { tx, epoch, .. } = *decision;
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        let before = find(&state.arena, self.cont, tx)?;
-        if let Some((_, found)) = before.as_ref().filter(|(_, found)| found.state == TxState::Committed) {
-            return Ok(found.epoch);
-        }
-        check_epoch(&state.arena, self.cont, epoch)?;
-        validate(&state.arena, self.cont, reads.0, reads.1)?;
-        let room = if before.is_some() { Room::Kept } else { room_for(writes) };
-        let released = state.space.release_room(self.cont.record, tx);
-        released.data.iter().rev().for_each(|run| far.runs.push_front(*run));
-        let done = (|| {
-            let mut change = Tx::begin(&mut state, room)?;
-            write_all(&mut change, self.cont, epoch, writes, &mut far.runs, Aim::Write)?;
-            if let Some((cursor, found)) = &before {
-                remove(&mut change, self.cont, cursor, found)?;
+        self.inner.watch(|| {
+            let Decision { tx, epoch, .. } = *decision;
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            let before = find(&state.arena, self.cont, tx)?;
+            if let Some((_, found)) = before.as_ref().filter(|(_, found)| found.state == TxState::Committed) {
+                return Ok(found.epoch);
             }
-            self.keep(&mut change, decision)?;
-            change.commit()
-        })();
-        far.runs.drain(..).for_each(|run| state.space.give(run));
-        if done.is_err() && before.is_some() {
-            state.space.promise_again(self.cont.record, tx, released);
-        }
-        done.map(|()| epoch)
+            check_epoch(&state.arena, self.cont, epoch)?;
+            validate(&state.arena, self.cont, reads.0, reads.1)?;
+            let room = if before.is_some() { Room::Kept } else { room_for(writes) };
+            let released = state.space.release_room(self.cont.record, tx);
+            released.data.iter().rev().for_each(|run| far.runs.push_front(*run));
+            let done = (|| {
+                let mut change = Tx::begin(&mut state, room)?;
+                write_all(&mut change, self.cont, epoch, writes, &mut far.runs, Aim::Write)?;
+                if let Some((cursor, found)) = &before {
+                    remove(&mut change, self.cont, cursor, found)?;
+                }
+                self.keep(&mut change, decision)?;
+                change.commit()
+            })();
+            far.runs.drain(..).for_each(|run| state.space.give(run));
+            if done.is_err() && before.is_some() {
+                state.space.promise_again(self.cont.record, tx, released);
+            }
+            done.map(|()| epoch)
+        })
     }
 
     /// Forgets committed transactions; those that aren't here are no error.
@@ -294,21 +306,23 @@ impl DtxTable<'_> {
     /// # Errors
     /// `INVAL`: one is prepared, and its outcome not known here.
     pub fn forget(&self, txs: &[Uuid]) -> Result<()> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        for some in txs.chunks(FORGOTTEN) {
-            let mut change = Tx::begin(&mut state, Room::Kept)?;
-            change.touch_nothing();
-            for tx in some {
-                let Some((cursor, found)) = find(&change, self.cont, *tx)? else { continue };
-                if found.state == TxState::Prepared {
-                    return Err(Der::INVAL.err(format!("transaction {tx} is prepared, not committed")));
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            for some in txs.chunks(FORGOTTEN) {
+                let mut change = Tx::begin(&mut state, Room::Kept)?;
+                change.touch_nothing();
+                for tx in some {
+                    let Some((cursor, found)) = find(&change, self.cont, *tx)? else { continue };
+                    if found.state == TxState::Prepared {
+                        return Err(Der::INVAL.err(format!("transaction {tx} is prepared, not committed")));
+                    }
+                    remove(&mut change, self.cont, &cursor, &found)?;
                 }
-                remove(&mut change, self.cont, &cursor, &found)?;
+                change.commit()?;
             }
-            change.commit()?;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// The entry of a transaction.
@@ -316,12 +330,14 @@ impl DtxTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn outcome(&self, tx: Uuid) -> Result<Option<TxEntry>> {
-        self.cont.check_alive()?;
-        let state = self.inner.state.borrow();
-        match find(&state.arena, self.cont, tx)? {
-            Some((_, found)) => Ok(Some(found.whole(&state.arena, tx)?)),
-            None => Ok(None),
-        }
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let state = self.inner.state.borrow();
+            match find(&state.arena, self.cont, tx)? {
+                Some((_, found)) => Ok(Some(found.whole(&state.arena, tx)?)),
+                None => Ok(None),
+            }
+        })
     }
 
     /// All entries, by UUID.
@@ -329,14 +345,16 @@ impl DtxTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn transactions(&self) -> Result<Vec<TxEntry>> {
-        self.cont.check_alive()?;
-        let state = self.inner.state.borrow();
-        let mut all = Vec::new();
-        each(&state.arena, self.cont.record, |tx, found| {
-            all.push(found.whole(&state.arena, tx)?);
-            Ok(())
-        })?;
-        Ok(all)
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let state = self.inner.state.borrow();
+            let mut all = Vec::new();
+            each(&state.arena, self.cont.record, |tx, found| {
+                all.push(found.whole(&state.arena, tx)?);
+                Ok(())
+            })?;
+            Ok(all)
+        })
     }
 
     /// The earliest epoch that a transaction is prepared at: aggregation stays before it.
@@ -344,8 +362,10 @@ impl DtxTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn oldest_prepared(&self) -> Result<Option<Epoch>> {
-        self.cont.check_alive()?;
-        oldest_prepared(&self.inner.state.borrow().arena, self.cont)
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            oldest_prepared(&self.inner.state.borrow().arena, self.cont)
+        })
     }
 }
 

@@ -116,6 +116,18 @@ pub(crate) fn store(tx: &mut Tx<'_>, kind: Kind, chunk_records: u64, sums: &[u8]
     Ok(off)
 }
 
+/// Replaces checksum number `index`, which exists, without taking space; the new word.
+///
+/// # Errors
+/// `DF_INVAL`.
+pub(crate) fn replace(tx: &mut Tx<'_>, stored: u64, kind: Kind, index: usize, sum: &[u8]) -> Result<u64> {
+    let Some((off, bytes)) = row_of(tx, stored)? else { return store(tx, kind, 1, sum) };
+    let at = ROW_HEADER + (index * sum.len()) as u64;
+    assert!(at + sum.len() as u64 <= bytes, "a checksum that is replaced is inside of its row");
+    tx.write_new(off + at, sum)?;
+    Ok(stored)
+}
+
 /// Frees what a word stands for.
 ///
 /// # Errors

@@ -17,6 +17,7 @@ use crate::media::bytes::Mem;
 use crate::media::record::{RECORD_BYTES, Record};
 use crate::media::tx;
 use crate::media::tx::{State, Tx, set_record_word};
+use crate::types::AkeyPath;
 use daos_common::lost::LostGroups;
 use daos_common::{Der, Epoch, Result, UnitOid};
 use std::cell::{Cell, RefCell};
@@ -45,6 +46,8 @@ pub(crate) struct ContState {
     pub(crate) meter: Meter,
     /// Its groups that have lost data, for aggregation.
     pub(crate) lost: RefCell<Option<Rc<LostGroups>>>,
+    /// Arrays in which aggregation has met damaged data.
+    pub(crate) suspects: RefCell<Vec<AkeyPath>>,
     /// The objects that were found last and before, with their records: a directory and a file in it take turns.
     objects: Cell<[Option<(UnitOid, u64)>; 2]>,
     /// The store's count of freed objects, and its value when `objects` was last checked.
@@ -56,8 +59,8 @@ impl ContState {
     pub(crate) fn new(record: u64, uuid: Uuid, state: &State) -> ContState {
         let (dead, in_flight, swept) = (Cell::new(false), Cell::new(0), Cell::default());
         let frees = (Rc::clone(&state.object_frees), Cell::new(state.object_frees.get()));
-        let (spots, meter, lost, objects) = Default::default();
-        ContState { record, uuid, dead, in_flight, swept, spots, meter, lost, objects, frees }
+        let (spots, meter, lost, suspects, objects) = Default::default();
+        ContState { record, uuid, dead, in_flight, swept, spots, meter, lost, suspects, objects, frees }
     }
 
     /// The object's record as committed; 0 when absent.

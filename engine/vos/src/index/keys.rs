@@ -394,6 +394,21 @@ impl Value {
         Ok(off)
     }
 
+    /// Gives a value that has a checksum another one.
+    ///
+    /// # Errors
+    /// `DF_INVAL`.
+    pub(crate) fn set_sums(&self, tx: &mut Tx<'_>, sums: u64) -> Result<()> {
+        let (mut words, bytes) = match self.blob {
+            None => ([self.len | SUMMED, sums, 0], VALUE_HEADER),
+            Some(offset) => ([self.len | SUMMED | FAR, offset, sums], FAR_VALUE_BYTES),
+        };
+        checksum::close(&mut words, 0);
+        let record = tx.block_mut(self.off, bytes)?;
+        words.into_iter().enumerate().for_each(|(index, word)| set_word(record, index * 8, word));
+        Ok(())
+    }
+
     /// Where its bytes are.
     pub(crate) fn place(&self) -> Place {
         match self.blob {

@@ -19,6 +19,7 @@ use crate::media::record::{Record, Version};
 use crate::media::run::Room;
 use crate::media::tx::{State, Tx, set_record_word};
 use crate::store::Store;
+use crate::types::AkeyPath;
 use daos_common::ids::KeyOrder;
 use daos_common::{Der, Epoch, IodKind, Result};
 use std::ops::RangeInclusive;
@@ -31,6 +32,8 @@ const LOOK: usize = 256;
 const PASS_OVER: usize = 64;
 /// Bytes after whose summing or copying a step ends.
 const TOUCHED_MAX_BYTES: u64 = 256 << 10;
+/// Damaged arrays that a container remembers until they are taken.
+const SUSPECTS_MAX: usize = 64;
 
 /// How far a pass has come: make a new one for each pass.
 #[derive(Clone, Debug)]
@@ -48,6 +51,8 @@ pub struct Aggregation {
     extent_done: Option<(u64, Words)>,
     /// The object at hand has lost its data up to this epoch ([`crate::VosCont::set_lost_groups`]).
     lost_until: Option<Epoch>,
+    /// This step has left extents alone because their data is damaged.
+    met_damage: bool,
 }
 
 /// Which key a pass has come to.
@@ -82,6 +87,7 @@ impl Aggregation {
             akey_done: None,
             extent_done: None,
             lost_until: None,
+            met_damage: false,
         }
     }
 
@@ -229,6 +235,11 @@ impl Aggregation {
             Some(IodKind::Array) => self.extents(state, &akey.record, floor)?,
             _ => self.values(state, &akey.record, floor)?,
         };
+        if std::mem::take(&mut self.met_damage) && cont.suspects.borrow().len() < SUSPECTS_MAX {
+            let key = |child: &Child| record::key_bytes(&state.arena, child.record.off).map(<[u8]>::to_vec);
+            let path = AkeyPath { oid: object_of(object.done.words), dkey: key(&dkey)?, akey: key(&akey)? };
+            cont.suspects.borrow_mut().push(path);
+        }
         if complete {
             let akey = Child { record: Record::read(&state.arena, akey.record.off)?, ..akey };
             if self.finish(state, &dkey.record, &akey, akey.record.key_len())? {
@@ -310,6 +321,7 @@ impl Aggregation {
                     Ok(cut) => cuts.extend(cut),
                     Err(error) if error.code() == Der::CSUM => {
                         tracing::error!("an extent written at {} is not cut: {error}", version.epoch);
+                        self.met_damage = true;
                     }
                     Err(error) => return Err(error),
                 }
@@ -329,7 +341,7 @@ impl Aggregation {
             other => other?,
         }
         let complete = cursor.is_none();
-        neighbours.join(state, akey.off)?;
+        self.met_damage |= neighbours.join(state, akey.off)?;
         Ok(complete)
     }
 

@@ -60,19 +60,24 @@ impl Neighbours {
     }
 
     /// Joins what was found, each group in a transaction of its own. A full store and damaged data are left as they are.
+    /// Returns whether there was damaged data.
     ///
     /// # Errors
     /// `DF_INVAL`; `IO`.
-    pub(crate) fn join(mut self, state: &mut State, akey: u64) -> Result<()> {
+    pub(crate) fn join(mut self, state: &mut State, akey: u64) -> Result<bool> {
         self.close();
+        let mut met_damage = false;
         for group in &self.done {
             match join(state, akey, group) {
-                Err(error) if error.code() == Der::CSUM => tracing::error!("extents are not joined: {error}"),
-                Err(error) if error.code() == Der::NOSPACE => return Ok(()),
+                Err(error) if error.code() == Der::CSUM => {
+                    tracing::error!("extents are not joined: {error}");
+                    met_damage = true;
+                }
+                Err(error) if error.code() == Der::NOSPACE => break,
                 other => other?,
             }
         }
-        Ok(())
+        Ok(met_damage)
     }
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod discard;
 pub(crate) mod gc;
 pub(crate) mod inspect;
 pub(crate) mod rebuild_log;
+pub(crate) mod repair;
 pub(crate) mod scrub;
 pub(crate) mod trim;
 pub(crate) mod usage;

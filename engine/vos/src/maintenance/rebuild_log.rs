@@ -34,11 +34,13 @@ impl RebuildLog<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn rebuilt_until(&self, oids: &[UnitOid]) -> Result<Option<Epoch>> {
-        self.cont.check_alive()?;
-        let state = self.inner.state.borrow();
-        let notes = oids.iter().map(|oid| Ok(note_of(&state.arena, self.cont, *oid)?.map(|cut| cut << CUT)));
-        let notes: Option<Vec<Epoch>> = notes.collect::<Result<_>>()?;
-        Ok(notes.and_then(|notes| notes.into_iter().min()))
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let state = self.inner.state.borrow();
+            let notes = oids.iter().map(|oid| Ok(note_of(&state.arena, self.cont, *oid)?.map(|cut| cut << CUT)));
+            let notes: Option<Vec<Epoch>> = notes.collect::<Result<_>>()?;
+            Ok(notes.and_then(|notes| notes.into_iter().min()))
+        })
     }
 
     /// Notes that objects have all versions up to `until` that others have.
@@ -46,23 +48,25 @@ impl RebuildLog<'_> {
     /// # Errors
     /// `NOSPACE`; `DF_INVAL`.
     pub fn note_rebuilt(&self, oids: &[UnitOid], until: Epoch) -> Result<()> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
-        tx.touch_nothing();
-        let tail = cont_tail(&tx, self.cont.record)?;
-        let mut root = tail.punches;
-        for words in oids.iter().map(|oid| object_words(*oid)) {
-            let (probe, entry) = (Probe::exact(words), [words[0], words[1], words[2], until >> CUT]);
-            match KeyTree::seek(&tx, root, &probe)? {
-                Some(cursor) if KeyTree::entry(&tx, &cursor)?[..3] == words => {
-                    KeyTree::exchange(&mut tx, &cursor, entry)?;
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
+            tx.touch_nothing();
+            let tail = cont_tail(&tx, self.cont.record)?;
+            let mut root = tail.punches;
+            for words in oids.iter().map(|oid| object_words(*oid)) {
+                let (probe, entry) = (Probe::exact(words), [words[0], words[1], words[2], until >> CUT]);
+                match KeyTree::seek(&tx, root, &probe)? {
+                    Some(cursor) if KeyTree::entry(&tx, &cursor)?[..3] == words => {
+                        KeyTree::exchange(&mut tx, &cursor, entry)?;
+                    }
+                    _ => KeyTree::insert(&mut tx, &mut root, &probe, entry)?,
                 }
-                _ => KeyTree::insert(&mut tx, &mut root, &probe, entry)?,
             }
-        }
-        set_root(&mut tx, &tail, root)?;
-        tx.commit()
+            set_root(&mut tx, &tail, root)?;
+            tx.commit()
+        })
     }
 
     /// Forgets some of what [`RebuildLog::note_rebuilt`] noted; `false` when nothing was left.
@@ -70,16 +74,18 @@ impl RebuildLog<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn forget_rebuilt(&self) -> Result<bool> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        if cont_tail(&state.arena, self.cont.record)?.punches == 0 {
-            return Ok(false);
-        }
-        let mut tx = Tx::begin(&mut state, Room::Kept)?;
-        tx.touch_nothing();
-        reclaim(&mut tx, self.cont.record)?;
-        tx.commit()?;
-        Ok(true)
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            if cont_tail(&state.arena, self.cont.record)?.punches == 0 {
+                return Ok(false);
+            }
+            let mut tx = Tx::begin(&mut state, Room::Kept)?;
+            tx.touch_nothing();
+            reclaim(&mut tx, self.cont.record)?;
+            tx.commit()?;
+            Ok(true)
+        })
     }
 }
 

@@ -315,7 +315,7 @@ impl<'a> Tx<'a> {
         Ok(off)
     }
 
-    /// Stores bytes into space of [`Tx::alloc`] at once.
+    /// Stores bytes into space of [`Tx::alloc`], or over damaged data, at once.
     ///
     /// # Errors
     /// `DF_INVAL`; `IO`.
@@ -446,7 +446,7 @@ impl<'a> Tx<'a> {
         self.mark_all()?;
         let State { arena, pending, .. } = &mut *self.state;
         encode(arena, pending)?;
-        if pending.body.len() == 0 && pending.epoch <= arena.newest_epoch()? {
+        if pending.body.len() == 0 && pending.direct.is_empty() && pending.epoch <= arena.newest_epoch()? {
             return Ok(());
         }
         assert!(!self.state.failed, "nothing is committed after a write that failed half-way");

@@ -50,14 +50,16 @@ impl ResendTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn operation(&self, id: OperationId) -> Result<Known> {
-        self.cont.check_alive()?;
-        if id.is_none() || planted::is(Bug::ResendAppliedTwice) {
-            return Ok(Known::New);
-        }
-        Ok(match self.last_of_slot(id)? {
-            Some([_, _, epoch, sequence]) if sequence == u64::from(id.sequence) => Known::Done(epoch),
-            Some([.., sequence]) if sequence > u64::from(id.sequence) => Known::Over,
-            _ => Known::New,
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            if id.is_none() || planted::is(Bug::ResendAppliedTwice) {
+                return Ok(Known::New);
+            }
+            Ok(match self.last_of_slot(id)? {
+                Some([_, _, epoch, sequence]) if sequence == u64::from(id.sequence) => Known::Done(epoch),
+                Some([.., sequence]) if sequence > u64::from(id.sequence) => Known::Over,
+                _ => Known::New,
+            })
         })
     }
 
@@ -78,19 +80,21 @@ impl ResendTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn operations(&self, after: Option<OperationId>, most: usize) -> Result<Vec<(OperationId, Epoch)>> {
-        self.cont.check_alive()?;
-        let (state, mut found) = (self.inner.state.borrow(), Vec::new());
-        let begin = after.map_or([0; 3], |id| [id.session, u64::from(id.slot), u64::MAX]);
-        let root = cont_tail(&state.arena, self.cont.record)?.extra;
-        let mut cursor = KeyTree::seek_above(&state.arena, root, &Probe::exact(begin))?;
-        while let Some(at) = cursor.as_mut().filter(|_| found.len() < most) {
-            let [session, slot, epoch, sequence] = KeyTree::entry(&state.arena, at)?;
-            found.push((OperationId { session, slot: slot as u32, sequence: sequence as u32 }, epoch));
-            if !KeyTree::advance(&state.arena, at)? {
-                cursor = None;
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let (state, mut found) = (self.inner.state.borrow(), Vec::new());
+            let begin = after.map_or([0; 3], |id| [id.session, u64::from(id.slot), u64::MAX]);
+            let root = cont_tail(&state.arena, self.cont.record)?.extra;
+            let mut cursor = KeyTree::seek_above(&state.arena, root, &Probe::exact(begin))?;
+            while let Some(at) = cursor.as_mut().filter(|_| found.len() < most) {
+                let [session, slot, epoch, sequence] = KeyTree::entry(&state.arena, at)?;
+                found.push((OperationId { session, slot: slot as u32, sequence: sequence as u32 }, epoch));
+                if !KeyTree::advance(&state.arena, at)? {
+                    cursor = None;
+                }
             }
-        }
-        Ok(found)
+            Ok(found)
+        })
     }
 
     /// Takes over that operations were carried out, whose changes came another way.
@@ -98,15 +102,17 @@ impl ResendTable<'_> {
     /// # Errors
     /// `NOSPACE`; `DF_INVAL`.
     pub fn learn_operations(&self, done: &[(OperationId, Epoch)]) -> Result<()> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        for some in done.chunks(LEARNED) {
-            let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
-            tx.touch_nothing();
-            some.iter().try_for_each(|(id, epoch)| note(&mut tx, self.cont, *id, *epoch))?;
-            tx.commit()?;
-        }
-        Ok(())
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            for some in done.chunks(LEARNED) {
+                let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
+                tx.touch_nothing();
+                some.iter().try_for_each(|(id, epoch)| note(&mut tx, self.cont, *id, *epoch))?;
+                tx.commit()?;
+            }
+            Ok(())
+        })
     }
 
     /// Goes on with forgetting operations that no client can send again at `now`; how many were forgotten.
@@ -114,39 +120,41 @@ impl ResendTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn forget_operations(&self, now: Epoch) -> Result<usize> {
-        self.cont.check_alive()?;
-        let mut state = self.inner.state.borrow_mut();
-        let before = cont_tail(&state.arena, self.cont.record)?;
-        let (mut old, mut last) = (Vec::new(), None);
-        let mut cursor = KeyTree::seek_above(&state.arena, before.extra, &Probe::exact(self.cont.swept.get()))?;
-        for _ in 0..LOOK {
-            let Some(at) = &mut cursor else { break };
-            let entry = KeyTree::entry(&state.arena, at)?;
-            last = Some([entry[0], entry[1], entry[2]]);
-            if entry[2].saturating_add(AGE_MAX) < now {
-                old.extend(last);
+        self.inner.watch(|| {
+            self.cont.check_alive()?;
+            let mut state = self.inner.state.borrow_mut();
+            let before = cont_tail(&state.arena, self.cont.record)?;
+            let (mut old, mut last) = (Vec::new(), None);
+            let mut cursor = KeyTree::seek_above(&state.arena, before.extra, &Probe::exact(self.cont.swept.get()))?;
+            for _ in 0..LOOK {
+                let Some(at) = &mut cursor else { break };
+                let entry = KeyTree::entry(&state.arena, at)?;
+                last = Some([entry[0], entry[1], entry[2]]);
+                if entry[2].saturating_add(AGE_MAX) < now {
+                    old.extend(last);
+                }
+                if !KeyTree::advance(&state.arena, at)? {
+                    cursor = None;
+                }
             }
-            if !KeyTree::advance(&state.arena, at)? {
-                cursor = None;
+            // At the end from the beginning again.
+            self.cont.swept.set(last.filter(|_| cursor.is_some()).unwrap_or_default());
+            if old.is_empty() {
+                return Ok(0);
             }
-        }
-        // At the end from the beginning again.
-        self.cont.swept.set(last.filter(|_| cursor.is_some()).unwrap_or_default());
-        if old.is_empty() {
-            return Ok(0);
-        }
-        let mut tx = Tx::begin(&mut state, Room::Kept)?;
-        tx.touch_nothing();
-        self.cont.spots.forget();
-        let mut root = before.extra;
-        for words in &old {
-            if let Some(cursor) = KeyTree::seek(&tx, root, &Probe::exact(*words))? {
-                KeyTree::remove(&mut tx, &mut root, &cursor)?;
+            let mut tx = Tx::begin(&mut state, Room::Kept)?;
+            tx.touch_nothing();
+            self.cont.spots.forget();
+            let mut root = before.extra;
+            for words in &old {
+                if let Some(cursor) = KeyTree::seek(&tx, root, &Probe::exact(*words))? {
+                    KeyTree::remove(&mut tx, &mut root, &cursor)?;
+                }
             }
-        }
-        set_root(&mut tx, &before, root)?;
-        tx.commit()?;
-        Ok(old.len())
+            set_root(&mut tx, &before, root)?;
+            tx.commit()?;
+            Ok(old.len())
+        })
     }
 }
 

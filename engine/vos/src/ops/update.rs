@@ -528,7 +528,7 @@ impl Update<'_> {
     /// # Errors
     /// `NOSPACE`; `EXIST`, `NONEXIST`: a condition no longer holds; nothing is changed.
     pub fn commit(self) -> Result<()> {
-        self.reserved.commit(None, OperationId::NONE)
+        Rc::clone(&self.reserved.inner).watch(|| self.reserved.commit(None, OperationId::NONE))
     }
 
     /// As [`Update::commit`], at an epoch that the caller chooses now that the data has come, so that no reader of an
@@ -545,6 +545,6 @@ impl Update<'_> {
     /// # Errors
     /// As [`Update::commit`].
     pub fn commit_as(self, operation: OperationId, epoch: Epoch) -> Result<()> {
-        self.reserved.commit(Some(epoch), operation)
+        Rc::clone(&self.reserved.inner).watch(|| self.reserved.commit(Some(epoch), operation))
     }
 }

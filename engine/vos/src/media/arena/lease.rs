@@ -1,7 +1,8 @@
 //! Pins on bytes of the arena, so that an RMA can use them while other operations run.
 //!
 //! The allocator gives a range to one owner at a time and the store's code never stores to the data part of a value after
-//! it became visible; that is what makes both leases sound.
+//! it became visible; that is what makes both leases sound. The exception is repair, which restores bytes that the medium has changed.
+//! It runs on the same thread, so only a transfer can be reading them then, and its receiver verifies their checksum.
 
 use super::map::Map;
 use std::cell::Cell;
