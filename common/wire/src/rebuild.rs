@@ -84,6 +84,15 @@ pub struct TargetRebuiltRequest {
     pub skipped: Vec<Uuid>,
 }
 
+/// Tells that a target has no space for what it is to get.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TargetFullRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// Version of the map that it works by.
+    pub map_version: u32,
+}
+
 /// Asks a target which operations were carried out, so that one that is sent again to the asker has no effect twice.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RebuildResendsRequest {
@@ -204,6 +213,8 @@ pub struct RebuildPullRequest {
     pub without_records: bool,
     /// Number of the pass that is to go on; 0: begin one.
     pub pass: u64,
+    /// The source verifies and repairs its data, and sends none: the asker still has a copy that may help. Since version 22.
+    pub check_only: bool,
 }
 
 /// Some of an object's versions, in the order in which they are to be written. The payload is the encoded list of

@@ -551,7 +551,8 @@ impl Rebuilding<'_> {
     ) -> Result<Versions> {
         let (pool, map_version) = (self.shard.pool, self.map.version);
         let (cont, oid, scheme) = (cont.cont, entry.source, cont.scheme);
-        let request = RebuildPullRequest { pool, cont, map_version, oid, scheme, without_records, pass };
+        let request =
+            RebuildPullRequest { pool, cont, map_version, oid, scheme, without_records, pass, check_only: false };
         let body = wire::encode(&request)?;
         let reply = self.target.peers.call(source, Opcode::RebuildPull, &body, &[], TIMEOUT).await?;
         let answer = wire::decode(reply.message.body())?;
