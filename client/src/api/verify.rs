@@ -2,10 +2,12 @@
 //!
 //! Of an erasure-coded one all shards must know the same keys, records and single values; and what each has of a row must follow
 //! from what the others have. That is computed here, so all data travels.
+//!
+//! It goes on after damage, so that the targets meet and repair all of it, and returns the first that it found.
 
 use crate::object::anchor::Anchor;
 use crate::object::handle::{Object, ShardRequest};
-use crate::object::route::Route;
+use crate::object::route::{Route, is_damage};
 use crate::object::split::Akeys;
 use crate::read::fetch::Whom;
 use crate::runtime::context::Context;
@@ -16,6 +18,7 @@ use daos_erasure::Codec;
 use daos_wire::object::{KEY_MAX_BYTES, ListKind, Listed, ObjVerifyReply, ObjVerifyRequest};
 use daos_wire::{Opcode, decode, encode};
 use smallvec::smallvec;
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 /// Dkeys that are listed at once.
@@ -36,6 +39,23 @@ pub struct Verified {
     pub bytes: u64,
     /// Sum of the hashes; the same in all replicas.
     sum: u128,
+}
+
+/// The first damage or difference that a verification has found.
+#[derive(Default)]
+struct Findings(OnceCell<Error>);
+
+impl Findings {
+    /// Keeps a finding and answers `None`; other errors end the verification.
+    fn note<T>(&self, outcome: Result<T>) -> Result<Option<T>> {
+        match outcome {
+            Err(error) if is_damage(&error) || matches!(error.code(), Der::MISMATCH | Der::DATA_LOSS) => {
+                self.0.get_or_init(|| error);
+                Ok(None)
+            }
+            other => other.map(Some),
+        }
+    }
 }
 
 impl Object {
@@ -62,44 +82,59 @@ impl Object {
 
     async fn verify_at(&self, context: &Rc<Context>, epoch: Epoch) -> Result<Verified> {
         let layout = self.layout()?;
-        if let Some(codec) = self.codec() {
-            let mut total = Verified::default();
-            for group in 0..layout.groups {
-                let shards = layout.group(group).iter().filter(|place| !place.failed && !place.rebuilding);
-                let shards: Vec<u32> = shards.map(|place| place.shard).collect();
-                if shards.len() < layout.needed as usize {
-                    let text = format!("object {}: {} shards of group {group} to verify", self.oid(), shards.len());
-                    return Err(Der::DATA_LOSS.err(text));
-                }
-                Coded { object: self, context, codec, epoch, first: group * layout.group_size, shards }
-                    .verify(&mut total)
-                    .await?;
-            }
-            return Ok(total);
-        }
-        let mut total = Verified::default();
+        let (mut total, findings) = (Verified::default(), &Findings::default());
         for group in 0..layout.groups {
-            let mut first: Option<(u32, Verified)> = None;
-            for place in layout.group(group).iter().filter(|place| !place.failed && !place.rebuilding) {
-                let found = self.verify_shard(context, epoch, place.shard).await?;
-                total.akeys += found.akeys;
-                total.bytes += found.bytes;
-                match first {
-                    Some((shard, other)) if other != found => {
-                        let (oid, second) = (self.oid(), place.shard);
-                        return Err(Der::MISMATCH.err(format!("object {oid}: shards {shard} and {second} differ")));
-                    }
-                    _ => first = first.or(Some((place.shard, found))),
-                }
-            }
-            if first.is_none() {
-                return Err(Der::DATA_LOSS.err(format!("object {}: no shard of group {group} to verify", self.oid())));
-            }
+            let shards = layout.group(group).iter().filter(|place| !place.failed && !place.rebuilding);
+            let shards: Vec<u32> = shards.map(|place| place.shard).collect();
+            let outcome = if shards.len() < layout.needed as usize {
+                Err(Der::DATA_LOSS.err(format!(
+                    "object {}: {} shards of group {group} to verify",
+                    self.oid(),
+                    shards.len()
+                )))
+            } else if let Some(codec) = self.codec() {
+                let first = group * layout.group_size;
+                Coded { object: self, context, codec, epoch, first, shards, findings }.verify(&mut total).await
+            } else {
+                self.verify_replicas(context, epoch, &shards, findings, &mut total).await
+            };
+            findings.note(outcome)?;
         }
-        Ok(total)
+        findings.0.get().cloned().map_or(Ok(total), Err)
     }
 
-    async fn verify_shard(&self, context: &Rc<Context>, epoch: Epoch, shard: u32) -> Result<Verified> {
+    async fn verify_replicas(
+        &self,
+        context: &Rc<Context>,
+        epoch: Epoch,
+        shards: &[u32],
+        findings: &Findings,
+        total: &mut Verified,
+    ) -> Result<()> {
+        let mut all = Vec::new();
+        for shard in shards {
+            let Some(found) = findings.note(self.verify_shard(context, epoch, *shard, findings).await)? else {
+                continue;
+            };
+            total.akeys += found.akeys;
+            total.bytes += found.bytes;
+            all.push((*shard, found));
+        }
+        match all.iter().find(|(_, found)| *found != all[0].1) {
+            Some((other, _)) => {
+                Err(Der::MISMATCH.err(format!("object {}: shards {} and {other} differ", self.oid(), all[0].0)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    async fn verify_shard(
+        &self,
+        context: &Rc<Context>,
+        epoch: Epoch,
+        shard: u32,
+        findings: &Findings,
+    ) -> Result<Verified> {
         let route = Route::Shard(shard);
         let (mut anchor, mut found) = (Anchor::default(), Verified::default());
         while !anchor.eof {
@@ -109,8 +144,7 @@ impl Object {
             let Listed::Keys(dkeys) = listed.entries else { return Err(self.malformed()) };
             for dkey in dkeys.iter() {
                 let mut from = (Vec::new(), 0);
-                loop {
-                    let part = self.verify_part(context, route, epoch, dkey, from).await?;
+                while let Some(part) = findings.note(self.verify_part(context, route, epoch, dkey, from).await)? {
                     found.akeys += part.akeys;
                     found.bytes += part.bytes;
                     found.sum = found.sum.wrapping_add(part.sum);
@@ -154,6 +188,7 @@ struct Coded<'a> {
     first: u32,
     /// Those that are whole.
     shards: Vec<u32>,
+    findings: &'a Findings,
 }
 
 impl Coded<'_> {
@@ -165,7 +200,7 @@ impl Coded<'_> {
                 while !akeys.eof {
                     for akey in self.keys(ListKind::Akeys, dkey, &mut akeys).await?.iter() {
                         total.akeys += 1;
-                        total.bytes += self.akey(dkey, akey).await?;
+                        total.bytes += self.findings.note(self.akey(dkey, akey).await)?.unwrap_or(0);
                     }
                 }
             }
@@ -225,7 +260,7 @@ impl Coded<'_> {
                     let stripe = self.codec.stripes().records();
                     let records = (WINDOW_BYTES / extent.size.max(1) / stripe).max(1) * stripe;
                     let window = Recx { idx: done / stripe * stripe, nr: records };
-                    bytes += self.rows(dkey, akey, extent.size, window).await?;
+                    bytes += self.findings.note(self.rows(dkey, akey, extent.size, window).await)?.unwrap_or(0);
                     done = window.idx + window.nr;
                 }
             }

@@ -7,7 +7,7 @@
 //! ([`crate::commit::parity`]), whose arrays are read from several shards ([`crate::read::ec`]).
 
 use super::listed_keys::ListedKeys;
-use super::route::{Route, beyond_redundancy, changes_by_transaction, pick, pick_but, place};
+use super::route::{Route, beyond_redundancy, changes_by_transaction, is_damage, pick, pick_but, place};
 use crate::container::handle::Container;
 use crate::pool::targets::TargetRequest;
 use crate::rpc::retry::Retry;
@@ -188,8 +188,8 @@ impl Object {
         encode: impl Fn(ObjHeader) -> Result<Vec<u8>>,
     ) -> Result<Reply> {
         let mut retry = Retry::new(context);
-        // Shards whose ranks refuse connections or are silent, and those whose data is damaged.
-        let mut silent = Vec::new();
+        // Shards whose ranks refuse connections or are silent, or that can't answer now; and those whose data is damaged.
+        let (mut silent, mut damaged) = (Vec::new(), Vec::new());
         let mut is_first = true;
         // The same each time: who has sent damaged data is asked to look at it.
         let from = match request.route {
@@ -206,10 +206,14 @@ impl Object {
             for rank in context.silent_ranks() {
                 silent.extend(layout.shards.iter().filter(|place| place.rank == rank).map(|place| place.shard));
             }
+            let sound = |damaged: &[u32]| pick_but(&layout, self.oid, request.route, 0, damaged);
             // In a newer map those may be all there are.
             let heard = pick_but(&layout, self.oid, request.route, from, &silent);
-            let heard =
-                if request.has_substitute { heard } else { heard.or_else(|_| pick(&layout, self.oid, request.route)) };
+            let heard = if request.has_substitute {
+                heard
+            } else {
+                heard.or_else(|_| sound(&damaged)).or_else(|_| pick(&layout, self.oid, request.route))
+            };
             let place = match heard {
                 Ok(place) => place,
                 Err(error) if request.has_substitute => return Err(error),
@@ -242,12 +246,18 @@ impl Object {
             if request.has_substitute {
                 return Err(error);
             }
-            if matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::CSUM | Der::IO) && others() {
+            let has_others = if is_damage(&error) {
+                damaged.push(place.shard);
+                sound(&damaged).is_ok()
+            } else {
+                matches!(error.code(), Der::UNREACH | Der::TIMEDOUT | Der::INPROGRESS) && others()
+            };
+            if has_others {
                 silent.push(place.shard);
                 tracing::debug!("{error}; another replica is asked");
                 continue;
             }
-            silent.clear();
+            silent.clone_from(&damaged);
             Box::pin(self.container.pool.back_off(context, &mut retry, error)).await?;
         }
     }

@@ -74,6 +74,11 @@ pub(crate) fn place(container: &Container, oid: ObjectId) -> Result<Arc<Layout>>
     Ok(Arc::new(layout.map_err(|error| error.at(format_args!("placing object {oid}")))?))
 }
 
+/// Whether an error says that one shard's copy is bad, so that others may have a good one.
+pub(crate) fn is_damage(error: &Error) -> bool {
+    matches!(error.code(), Der::CSUM | Der::IO | Der::NVME_IO | Der::DF_INVAL)
+}
+
 /// What a caller is told in the end when too many shards were away all the time.
 pub(crate) fn beyond_redundancy(error: Error) -> Error {
     match error.code() {

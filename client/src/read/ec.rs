@@ -7,7 +7,7 @@
 
 use super::fetch::Whom;
 use crate::object::handle::Object;
-use crate::object::route::{Route, group_of};
+use crate::object::route::{Route, group_of, is_damage};
 use crate::object::split::Akeys;
 use crate::object::split::Fetched;
 use crate::rpc::retry::{Retry, is_passing};
@@ -155,7 +155,7 @@ fn only_column(codec: &Codec, flags: u64, akeys: &Akeys) -> Option<u32> {
 
 /// Whether others can answer in the place of a shard.
 fn can_be_made_up_for(error: &Error) -> bool {
-    is_passing(error.code()) || matches!(error.code(), Der::DATA_LOSS | Der::CSUM | Der::IO)
+    is_passing(error.code()) || is_damage(error) || error.code() == Der::DATA_LOSS
 }
 
 /// The present parts of an array's extents, each with its offset among the bytes of all.
@@ -176,7 +176,7 @@ fn placed<'a>(iod: &'a Iod, present: &'a [Recx], size: u64) -> impl Iterator<Ite
 /// Reads columns. What shards that are out of service have follows from the others, most of which are read anyway.
 async fn read_all(context: &Rc<Context>, columns: &[Column<'_>]) -> Result<()> {
     let (mut lost, mut unread): (Vec<_>, Vec<_>) = columns.iter().partition(|column| column.is_lost(context));
-    let mut there = Vec::new();
+    let (mut there, mut own_errors) = (Vec::new(), Vec::new());
     loop {
         let at_hand: Vec<&Column> = there.iter().chain(&unread).copied().collect();
         let reads = join_all(unread.iter().map(|column| column.read(context)));
@@ -189,12 +189,16 @@ async fn read_all(context: &Rc<Context>, columns: &[Column<'_>]) -> Result<()> {
                     let (oid, shard) = (column.object.oid(), column.first + column.column);
                     tracing::debug!("object {oid}: shard {shard} is made up for: {error}");
                     silent.push(column);
+                    own_errors.push((column.column, error));
                 }
                 outcome => outcome?,
             }
         }
         if silent.is_empty() {
-            return lost.iter().zip(others).try_for_each(|(column, others)| column.make_up(&others?));
+            return lost.iter().zip(others).try_for_each(|(column, others)| {
+                let own = own_errors.iter().find(|(of, _)| *of == column.column).map(|(_, error)| error);
+                column.make_up(&others.map_err(|error| column.verdict(own, error))?)
+            });
         }
         there = at_hand.into_iter().filter(|column| silent.iter().all(|it| it.column != column.column)).collect();
         lost.extend(silent);
@@ -215,6 +219,21 @@ impl Column<'_> {
         let place =
             self.object.layout().ok().and_then(|it| it.shards.get((self.first + self.column) as usize).copied());
         place.is_some_and(|it| it.failed || it.rebuilding || context.silent_ranks().contains(&it.rank))
+    }
+
+    /// The error of a column that neither its own shard nor the others have given: a passing one if waiting may help.
+    fn verdict(&self, own: Option<&Error>, of_others: Error) -> Error {
+        let lacks_others = || {
+            self.object.layout().is_ok_and(|layout| {
+                let group = layout.group(self.first / layout.group_size);
+                group.iter().filter(|place| !place.failed).count() <= layout.needed as usize
+            })
+        };
+        match own {
+            Some(own) if is_passing(own.code()) && is_damage(&of_others) => own.clone(),
+            Some(own) if is_damage(own) && lacks_others() => own.clone(),
+            _ => of_others,
+        }
     }
 
     async fn read(&self, context: &Rc<Context>) -> Result<()> {
@@ -324,7 +343,10 @@ impl Column<'_> {
             for read in join_all(reads).await {
                 match read {
                     Ok(found) => asked.push(found),
-                    Err(error) if can_be_made_up_for(&error) => last = Some(error),
+                    // One that may answer later is worth another attempt.
+                    Err(error) if can_be_made_up_for(&error) => {
+                        last = last.filter(|last: &Error| is_passing(last.code())).or(Some(error))
+                    }
                     Err(error) => return Err(error),
                 }
             }

@@ -10,6 +10,7 @@ pub mod dtx;
 pub mod io;
 pub mod object;
 pub mod rebuild;
+mod repair;
 pub mod runtime;
 pub mod shard;
 pub mod storage;

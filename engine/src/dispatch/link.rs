@@ -10,7 +10,7 @@ use daos_fabric::RemoteWaker;
 use daos_wire::history::ContHistory;
 use daos_wire::pool::{HandleCheckReply, ScrubReply};
 use daos_wire::quota::{ClaimReply, ClaimRequest};
-use daos_wire::rebuild::{RebuildPlanReply, TargetRebuild, TargetRebuiltRequest};
+use daos_wire::rebuild::{RebuildPlanReply, TargetFullRequest, TargetRebuild, TargetRebuiltRequest};
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -69,6 +69,10 @@ impl ServiceLink for Link {
 
     fn target_rebuilt(&self, told: TargetRebuiltRequest) -> Answer<'_, ()> {
         self.ask(move |service| async move { service.shards.target_rebuilt(told).await })
+    }
+
+    fn report_full(&self, request: TargetFullRequest) -> Answer<'_, ()> {
+        self.ask(move |service| async move { service.shards.report_full(request).await })
     }
 
     fn scrub_settings(&self, pool: Uuid) -> Answer<'_, ScrubReply> {

@@ -60,6 +60,7 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
             encode(pool_map.rebuild_plan(decode::<wire::rebuild::RebuildPlanRequest>(body)?.fill))
         }
         Opcode::PoolTargetRebuilt => encode(pool_map.target_rebuilt(cluster, decode(body)?).await),
+        Opcode::PoolTargetFull => encode(pool_map.target_full(cluster, decode(body)?).await),
         Opcode::PoolScrub => encode(decode(body).map(|_: wire::pool::ScrubRequest| pool_map.scrub_settings())),
         Opcode::PoolTargetDamaged => encode(pool_map.target_damaged(cluster, decode(body)?).await),
         Opcode::PoolFilterCont => encode(containers.filter_containers(decode(body)?)),

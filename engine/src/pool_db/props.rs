@@ -7,6 +7,9 @@ use daos_common::props::{CONTAINER, ENCRYPT_GCM128, ENCRYPT_GCM256, POOL, Prop, 
 use daos_common::{Der, Epoch, Rank, Result, props};
 use uuid::Uuid;
 
+/// `scrub` = `lazy` (`DAOS_SCRUB_MODE_LAZY`), which new pools have. One that has no such property stored doesn't scrub.
+pub(crate) const SCRUB_LAZY: u64 = 1;
+
 /// What a pool service is made with.
 pub struct Creation {
     /// The pool.
@@ -30,6 +33,7 @@ impl Creation {
         props::validate_all(asked)?;
         warn_of_idle(asked);
         let mut all = props::defaults(POOL);
+        props::merge(&mut all, &[Prop { number: po::SCRUB_MODE, value: PropValue::Number(SCRUB_LAZY) }]);
         props::merge(&mut all, asked);
         let own = [
             Prop { number: po::OWNER, value: PropValue::Text(owner.user) },

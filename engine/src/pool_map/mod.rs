@@ -1,6 +1,7 @@
 //! Changes of the pool map: exclusion, rebuild, reintegration, drain and extension.
 
 pub(crate) mod admin;
+mod full;
 mod lost;
 pub(crate) mod publish;
 pub(crate) mod rebuild;

@@ -189,7 +189,8 @@ impl MapService {
         let absent = self.absent.borrow();
         let is_expected = map.targets.iter().any(|target| target.state.failed() && !absent.is_lasting(target));
         let waits = is_expected || planted::is(Bug::OneFailureAtATime);
-        self.has_destinations(map) && (!waits || self.scopes(|level| Scope::of_move(map, level)).is_empty())
+        (self.has_destinations(map) || self.extends_first(map))
+            && (!waits || self.scopes(|level| Scope::of_move(map, level)).is_empty())
     }
 
     /// Whether shards that move have enough targets to go to that are there.

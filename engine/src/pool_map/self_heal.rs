@@ -106,7 +106,7 @@ impl MapService {
         let (lost, back) = self.exclude_and_reintegrate(cluster, &mut map, &answers, excludes)?;
         self.absent.borrow_mut().is_rebuild_off = !rebuilds;
         self.absent.borrow_mut().note_down(&map, now);
-        if !map.leaving {
+        if !map.leaving && !self.extends_first(&map) {
             map.change(&to_drain(&map))?;
         }
         if !map.leaving && !map.stopped {
@@ -193,6 +193,7 @@ impl MapService {
     fn to_rebuild(&self, map: &PoolMap, now: Instant) -> Vec<u32> {
         let absent = self.absent.borrow();
         if !map.targets.iter().any(Target::awaits_rebuild)
+            || self.extends_first(map)
             || absent.excluded_at.is_some_and(|at| now.duration_since(at) < EXCLUSION_DELAY)
             || (planted::is(Bug::OneFailureAtATime) && map.may_lack_sources(DomainKind::Rank))
         {

@@ -44,6 +44,8 @@ pub(crate) struct Absent {
     pub(crate) excluded_at: Option<Instant>,
     /// Whether `self_heal` forbade rebuilds at the last look.
     pub(super) is_rebuild_off: bool,
+    /// The version of the map that has last postponed their rebuild, because targets were full.
+    pub(super) postponed_at: u32,
 }
 
 impl Absent {

@@ -6,6 +6,7 @@ use daos_wire::Opcode;
 use daos_wire::history::{ContHistory, ContHistoryRequest};
 use daos_wire::pool::{HandleCheckReply, HandleCheckRequest, ScrubReply, ScrubRequest, TargetDamagedRequest};
 use daos_wire::quota::{ClaimReply, ClaimRequest};
+use daos_wire::rebuild::TargetFullRequest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::rc::Rc;
@@ -44,6 +45,14 @@ impl RankPools {
     /// As [`RankPools::check_handle`].
     pub async fn scrub_settings(self: &Rc<Self>, pool: Uuid) -> Result<ScrubReply> {
         self.ask_pool_service(pool, Opcode::PoolScrub, &ScrubRequest { pool }).await
+    }
+
+    /// Tells the pool service that a target of this rank has no space for its rebuild.
+    ///
+    /// # Errors
+    /// As [`RankPools::check_handle`].
+    pub async fn report_full(self: &Rc<Self>, request: TargetFullRequest) -> Result<()> {
+        self.ask_pool_service(request.pool, Opcode::PoolTargetFull, &request).await
     }
 
     /// Tells the pool service that a target of this rank damages data.

@@ -4,6 +4,7 @@ mod commits;
 mod management;
 mod reading;
 mod rebuild;
+mod repair;
 mod writing;
 
 use daos_sim::client::Client;

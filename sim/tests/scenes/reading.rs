@@ -42,14 +42,22 @@ fn all_replicas_serve() {
 fn damaged_replicas_are_passed_over() {
     Scene::play(3, 1, "RP_3G1", async |scene| {
         scene.put(0, 0, LARGE).await.unwrap();
-        let (pool, head) = (scene.client.container.pool().uuid().to_string(), content(0, 200));
-        for place in &scene.client.object.layout().unwrap().shards {
-            read(&scene.client, 10).await.unwrap();
-            read(&scene.client, LARGE).await.unwrap();
-            let path = Storage::target_path(&scene.world.storage(place.rank.0).join(&pool), place.index);
-            let at = std::fs::read(&path).unwrap().windows(head.len()).position(|bytes| bytes == head).unwrap();
-            std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", at as u64).unwrap();
+        let (pool, head) = (scene.client.container.pool().uuid().to_string(), content(1, 200));
+        let shards = &scene.client.object.layout().unwrap().shards;
+        let damage = |count: usize| {
+            for place in &shards[..count] {
+                let path = Storage::target_path(&scene.world.storage(place.rank.0).join(&pool), place.index);
+                let at = std::fs::read(&path).unwrap().windows(head.len()).position(|bytes| bytes == head).unwrap();
+                std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", at as u64 - 1).unwrap();
+            }
+        };
+        // Anew for each read, which has it repaired.
+        for (count, nr) in [(1, 10), (1, LARGE), (2, 10), (2, LARGE)] {
+            damage(count);
+            read(&scene.client, nr).await.unwrap();
+            scene.world.sleep(std::time::Duration::from_secs(1)).await;
         }
+        damage(3);
         for nr in [10, LARGE] {
             assert_eq!(read(&scene.client, nr).await.unwrap_err().code(), Der::CSUM);
         }

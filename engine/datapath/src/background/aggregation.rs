@@ -8,6 +8,7 @@
 
 use crate::shard::epochs::{History, Progress};
 use crate::shard::pool_shard::PoolShard;
+use crate::shard::repairs::Suspect;
 use crate::xstream::state::Target;
 use daos_common::hlc::UNITS_PER_NS;
 use daos_common::{Der, Epoch, Result};
@@ -28,7 +29,7 @@ const SLICE: Duration = Duration::from_micros(50);
 /// Between slices while requests come.
 const COURTESY: Duration = Duration::from_micros(500);
 /// Age when less than a quarter of the space is free.
-const TIGHT_GAP: Epoch = 2_000_000_000 * UNITS_PER_NS;
+pub(crate) const TIGHT_GAP: Epoch = 2_000_000_000 * UNITS_PER_NS;
 /// How long an action asked for by the pool service is worked on before it is answered.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long writes under way may keep a snapshot from being made.
@@ -58,7 +59,7 @@ pub async fn run(target: Weak<Target>, gap: Duration) {
 }
 
 /// Whether less than a quarter of a tier is free.
-fn is_tight(space: &Space) -> bool {
+pub(crate) fn is_tight(space: &Space) -> bool {
     space.arena_free < space.arena_total / 4 || space.blob_free < space.blob_total / 4
 }
 
@@ -116,6 +117,9 @@ async fn aggregate_shard(
         let pool = strong.pool;
         if let Some(opened) = strong.known(uuid) {
             history.note_written(opened.dtx.newest.get());
+            for path in opened.vos.take_suspects() {
+                strong.repairs.note(Suspect { cont: uuid, path }, 0..u64::MAX, target.runtime.now());
+            }
             if let Err(error) = opened.vos.resends().forget_operations(target.clock.now()) {
                 tracing::error!("target {}: container {uuid}: old operations are not forgotten: {error}", target.index);
             }

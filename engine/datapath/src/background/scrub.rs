@@ -1,26 +1,22 @@
-//! The scrubber: verifies everything that is stored with checksums, again and again, on the target's own thread.
+//! The scrubber: verifies everything that is stored with checksums, again and again, on the target's own thread, and has damage repaired.
+//! `docs/scrubbing.md` has the pool's properties and the limits.
 //!
-//! | pool property | what |
-//! |---|---|
-//! | `scrub` | `off`; `lazy`: goes on only while the target has no request; `timed`: spreads a pass over its time |
-//! | `scrub_freq` | seconds from the beginning of a pass to that of the next |
-//! | `scrub_thresh` | damaged values and extents in one pass after which the target is put into the state "drain"; 0: never |
+//! No position is stored. A pass begins at a random object of a random container and wraps around, so restarts starve no object.
 //!
-//! A target in that state is still read from and written to; its data does not move elsewhere yet. Its scrubber ends.
-//!
-//! Others get their turn after each value or extent, and inside of large ones. Cost when it is off: a question to the pool service
-//! every [`ASK_EVERY`].
+//! Cost between passes, and when it is off: a question to the pool service every [`ASK_EVERY`].
 
-use crate::io::read::{Run, Source};
+use crate::io::read::{Run, Source, is_bad_copy};
+use crate::repair::{poison, worker};
 use crate::runtime::variables;
 use crate::shard::pool_shard::PoolShard;
+use crate::shard::repairs::Verdict;
 use crate::telemetry::scrub::Scrubs;
+use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
-use daos_common::{Der, Result};
+use daos_common::{Der, Result, UnitOid, hash};
 use daos_fabric::Runtime;
 use daos_vos::{Scrub, Scrubbed, Summed};
 use daos_wire::pool::{ScrubMode, ScrubReply};
-use std::cell::OnceCell;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
@@ -29,35 +25,49 @@ use uuid::Uuid;
 const ASK_EVERY: Duration = Duration::from_secs(10);
 /// When there was no answer.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// Between looks at whether the target is idle, or the next value is due.
-const PAUSE: Duration = Duration::from_millis(50);
-/// Entries without checksums that are passed before others get their turn.
+/// A lazy scrubber leaves the first minutes of a pool shard to recovery and rebuild.
+const LAZY_DELAY: Duration = Duration::from_secs(300);
+/// Shorter rests are saved up, which bounds the thread's wake-ups; and a stalled device earns no longer one.
+const REST_MIN: Duration = Duration::from_millis(20);
+const REST_MAX: Duration = Duration::from_secs(10);
+/// Entries that are passed before others get their turn.
 const ENTRIES: usize = 64;
 
-/// The scrubber of one pool shard.
+/// The rest that is owed for a step, by the limits on the share of time and on the rate.
+fn rest_after(mode: ScrubMode, is_busy: bool, worked: Duration, bytes: u64) -> Duration {
+    let (percent, bytes_per_s) = match mode {
+        ScrubMode::Timed => (25, 256 << 20),
+        _ => (if is_busy { 2 } else { 5 }, 32 << 20),
+    };
+    let by_rate = Duration::from_secs_f64(bytes as f64 / f64::from(bytes_per_s));
+    ((worked * 100 / percent).max(by_rate) - worked).min(REST_MAX)
+}
+
+/// The scrubber of one pool shard. Its methods return `None` when the pass is to end: the pool shard is closed, or the schedule has changed.
 struct Scrubber {
     target: Weak<Target>,
-    /// Weak: closing the pool shard ends it.
     shard: Weak<PoolShard>,
     runtime: Runtime,
     pool: Uuid,
     /// Made when there is something to count.
-    metrics: OnceCell<Scrubs>,
+    metrics: Option<Scrubs>,
     settings: ScrubReply,
     asked: Option<Instant>,
     /// Values and extents in the last pass.
     before: u64,
 }
 
-/// How a pass ended.
-#[derive(PartialEq, Eq)]
-enum End {
-    /// Everything was verified.
-    Complete,
-    /// It is switched off now.
-    Off,
-    /// The pool shard is closed, or the target marked.
-    Over,
+/// A pass under way.
+struct Pass {
+    started: Instant,
+    values: u64,
+    /// Values and extents that this target has damaged beyond repair.
+    lost: u64,
+    /// Rest that is owed.
+    owed: Duration,
+    /// The target's count of requests at the last rest, and whether some had come since the one before.
+    served: u64,
+    is_busy: bool,
 }
 
 /// Scrubs a pool shard as long as it is open.
@@ -70,7 +80,7 @@ pub fn run_in_background(target: &Rc<Target>, shard: &Rc<PoolShard>) {
         shard: Rc::downgrade(shard),
         runtime: target.runtime.clone(),
         pool: shard.pool,
-        metrics: OnceCell::new(),
+        metrics: None,
         settings: ScrubReply::default(),
         asked: None,
         before: 0,
@@ -81,131 +91,209 @@ pub fn run_in_background(target: &Rc<Target>, shard: &Rc<PoolShard>) {
 impl Scrubber {
     async fn run(mut self) {
         // The service of a new pool has yet to begin: every target of a large one would ask for nothing.
-        self.runtime.sleep(ASK_AGAIN).await;
-        while self.learn().await {
+        while self.asked.is_none() && self.open().is_some() {
+            self.runtime.sleep(ASK_AGAIN).await;
+            self.learn().await;
+        }
+        if self.settings.mode == ScrubMode::Lazy {
+            self.rest(LAZY_DELAY.min(self.period())).await;
+        }
+        while self.open().is_some() {
             if self.settings.mode == ScrubMode::Off {
-                self.runtime.sleep(if self.asked.is_some() { ASK_EVERY } else { ASK_AGAIN }).await;
-                continue;
-            }
-            let started = Instant::now();
-            let Some(target) = self.target.upgrade() else { return };
-            self.metrics.get_or_init(|| Scrubs::new(&target.pool_metrics, self.pool, target.index)).begin();
-            drop(target);
-            match self.pass(started).await {
-                Ok(End::Complete) => self.metrics.get().into_iter().for_each(|all| all.complete(started.elapsed())),
-                Ok(End::Off) => continue,
-                Ok(End::Over) => return,
-                Err(error) => tracing::error!("scrubbing pool {}: {error}", self.pool),
-            }
-            while self.settings.mode != ScrubMode::Off && started.elapsed() < self.period() {
-                self.runtime.sleep(ASK_EVERY.min(self.period())).await;
-                if !self.learn().await {
-                    return;
-                }
+                self.rest(ASK_EVERY).await;
+            } else if Box::pin(self.pass()).await.is_none() {
+                self.before = 0;
             }
         }
+    }
+
+    fn open(&self) -> Option<(Rc<Target>, Rc<PoolShard>)> {
+        self.target.upgrade().zip(self.shard.upgrade().filter(|shard| shard.store().is_ok()))
     }
 
     fn period(&self) -> Duration {
-        Duration::from_secs(self.settings.frequency_s.max(1))
+        Duration::from_secs(self.settings.frequency_s.clamp(1, u32::MAX.into()))
     }
 
-    /// Asks for the pool's properties if that is due; `false` when the pool shard is closed.
-    async fn learn(&mut self) -> bool {
-        if self.asked.is_none_or(|asked| asked.elapsed() >= ASK_EVERY) {
-            let Some(target) = self.target.upgrade().filter(|_| self.shard.strong_count() > 0) else { return false };
+    /// Asks for the pool's properties if that is due.
+    async fn learn(&mut self) -> Option<()> {
+        let target = self.open()?.0;
+        let schedule = (self.settings.mode, self.settings.frequency_s);
+        if self.asked.is_none_or(|asked| self.runtime.now() >= asked + ASK_EVERY) {
             match async { target.service.get()?.scrub_settings(self.pool).await }.await {
-                Ok(settings) => (self.settings, self.asked) = (settings, Some(Instant::now())),
-                Err(error) => tracing::debug!("scrubber of pool {}: {error}", self.pool),
+                Ok(settings) => (self.settings, self.asked) = (settings, Some(self.runtime.now())),
+                Err(error) => {
+                    tracing::debug!("scrubber of pool {}: {error}", self.pool);
+                    self.asked = self.asked.map(|_| self.runtime.now());
+                }
             }
         }
-        self.shard.strong_count() > 0
+        (schedule == (self.settings.mode, self.settings.frequency_s)).then_some(())
     }
 
-    /// Verifies everything once.
-    async fn pass(&mut self, started: Instant) -> Result<End> {
-        let Some(shard) = self.shard.upgrade() else { return Ok(End::Over) };
-        let conts = shard.store()?.vos.containers()?;
-        drop(shard);
-        let (mut values, mut damaged) = (0, 0);
-        for cont in conts.into_iter().filter(|cont| !self.settings.skipped.contains(cont)).collect::<Vec<_>>() {
-            let mut place = Scrub::default();
-            loop {
-                self.wait_for_turn(started, values).await;
-                if !self.learn().await {
-                    return Ok(End::Over);
-                }
-                if self.settings.mode == ScrubMode::Off {
-                    return Ok(End::Off);
-                }
-                let (Some(target), Some(shard)) = (self.target.upgrade(), self.shard.upgrade()) else {
-                    return Ok(End::Over);
+    async fn rest(&mut self, mut time: Duration) -> Option<()> {
+        loop {
+            self.runtime.sleep(time.min(ASK_EVERY)).await;
+            self.learn().await?;
+            time = time.saturating_sub(ASK_EVERY);
+            if time.is_zero() {
+                return Some(());
+            }
+        }
+    }
+
+    /// Verifies everything once, and waits until the next pass is due.
+    async fn pass(&mut self) -> Option<()> {
+        let (target, shard) = self.open()?;
+        self.metrics.get_or_insert_with(|| Scrubs::new(&target.pool_metrics, self.pool, target.index)).begin();
+        let listed = shard.store().and_then(|store| store.vos.containers());
+        let mut conts =
+            listed.inspect_err(|error| tracing::error!("scrubbing pool {}: {error}", self.pool)).unwrap_or_default();
+        let (seed, started) = (target.clock.now(), self.runtime.now());
+        drop((target, shard));
+        conts.retain(|cont| !self.settings.skipped.contains(cont));
+        conts.sort_by_key(|cont| hash::mix(seed, cont.as_u64_pair().1));
+        let mut pass = Pass { started, values: 0, lost: 0, owed: Duration::ZERO, served: 0, is_busy: false };
+        for cont in conts {
+            let Some(oid) = self.random_object(&mut pass, cont, seed).await? else { continue };
+            for mut place in Scrub::split_at(oid) {
+                while self.step(&mut pass, cont, &mut place).await? {}
+            }
+        }
+        let took = self.runtime.now().duration_since(started);
+        self.metrics.iter().for_each(|metrics| metrics.complete(took));
+        self.before = pass.values;
+        self.rest(self.period().saturating_sub(took)).await
+    }
+
+    /// One of a container's objects, if it has any.
+    async fn random_object(&mut self, pass: &mut Pass, cont: Uuid, seed: u64) -> Option<Option<UnitOid>> {
+        let (mut chosen, mut after) = (None, None);
+        loop {
+            let began = self.runtime.now();
+            let opened = self.open()?.1.existing(cont);
+            let objects =
+                opened.and_then(|opened| opened.map_or(Ok(Vec::new()), |opened| opened.vos.objects(after, ENTRIES)));
+            let objects =
+                objects.inspect_err(|error| tracing::error!("scrubbing container {cont}: {error}")).unwrap_or_default();
+            let Some((last, _)) = objects.last() else { return Some(chosen) };
+            after = Some(*last);
+            chosen = objects
+                .iter()
+                .map(|(oid, _)| *oid)
+                .chain(chosen)
+                .min_by_key(|it| hash::mix(seed ^ it.oid.hi, it.oid.lo));
+            self.throttle(pass, self.runtime.now().duration_since(began), 0).await?;
+        }
+    }
+
+    /// Verifies the next value or extent; whether there may be more.
+    async fn step(&mut self, pass: &mut Pass, cont: Uuid, place: &mut Scrub) -> Option<bool> {
+        let ((target, shard), mut began, mut bytes) = (self.open()?, self.runtime.now(), 0);
+        let lost_before = pass.lost;
+        let next = shard
+            .existing(cont)
+            .and_then(|it| it.map_or(Ok(Scrubbed::Done), |opened| opened.vos.next_stored(place, ENTRIES)));
+        match next {
+            Ok(Scrubbed::More) => {}
+            Ok(Scrubbed::Done) => return Some(false),
+            Ok(Scrubbed::Value(stored)) => {
+                let source = Source {
+                    target: &target,
+                    shard: &shard,
+                    cont,
+                    oid: stored.oid,
+                    dkey: &stored.dkey,
+                    akey: &stored.akey,
                 };
-                let Some(opened) = shard.existing(cont)? else { break };
-                match opened.vos.next_stored(&mut place, ENTRIES) {
-                    Ok(Scrubbed::More) => {}
-                    Ok(Scrubbed::Done) => break,
-                    Ok(Scrubbed::Value(stored)) => {
-                        values += 1;
-                        damaged += u64::from(!self.is_sound(&target, &shard, cont, &stored).await);
+                (pass.values, bytes) = (pass.values + 1, stored.fetch.iods[0].places[0].len());
+                match while_open(&target, &shard, self.verify(&source, &stored)).await {
+                    Ok(()) => {}
+                    Err(error) if is_bad_copy(&error) => {
+                        self.metrics.iter().for_each(|metrics| metrics.damaged.add(1));
+                        pass.lost += u64::from(is_lost_here(&source, &stored).await);
+                        began = self.runtime.now();
                     }
-                    Err(error) if error.code() == Der::CONT_NONEXIST => break,
-                    Err(error) => return Err(error),
+                    Err(error) => tracing::error!("scrubbing container {cont}, object {}: {error}", stored.oid.oid),
                 }
-                if damaged > 0 && damaged == self.settings.threshold {
-                    tracing::error!("target {}: pool {}: {damaged} damaged values", target.index, self.pool);
-                    return target.service.get()?.report_damaged(self.pool, target.index).await.map(|()| End::Over);
+            }
+            Err(error) if error.code() == Der::CONT_NONEXIST => return Some(false),
+            Err(error) => {
+                tracing::error!("scrubbing pool {}, container {cont}: {error}", self.pool);
+                if !place.skip_object() {
+                    return Some(false);
                 }
             }
         }
-        self.before = values;
-        Ok(End::Complete)
+        let worked = self.runtime.now().duration_since(began);
+        drop(shard);
+        if pass.lost > lost_before && pass.lost == self.settings.threshold {
+            tracing::error!(
+                "target {}: pool {}: {} values are damaged beyond repair",
+                target.index,
+                self.pool,
+                pass.lost
+            );
+            if let Err(error) = async { target.service.get()?.report_damaged(self.pool, target.index).await }.await {
+                tracing::warn!("target {}: pool {}: it isn't drained: {error}", target.index, self.pool);
+            }
+        }
+        drop(target);
+        self.throttle(pass, worked, bytes).await.map(|()| true)
     }
 
-    /// Verifies one value or extent; what damage is found is logged and counted by the reader.
-    async fn is_sound(&self, target: &Target, shard: &PoolShard, cont: Uuid, stored: &Summed) -> bool {
-        let Summed { oid, dkey, akey, fetch, .. } = stored;
-        let source = Source { target, shard, cont, oid: *oid, dkey, akey };
-        let metrics = self.metrics.get();
+    /// Damage is logged and queued for repair by the reader.
+    async fn verify(&self, source: &Source<'_>, stored: &Summed) -> Result<()> {
         let count = |run: Run<'_>| {
-            if let (Run::Bytes(bytes), Some(metrics)) = (run, metrics) {
+            if let (Run::Bytes(bytes), Some(metrics)) = (run, &self.metrics) {
                 metrics.checksums.add(1);
                 metrics.bytes.add(bytes.len() as u64);
             }
         };
-        match source.each_run(fetch, 0, count).await {
-            Err(error) if error.code() == Der::CSUM => {
-                metrics.into_iter().for_each(|metrics| metrics.damaged.add(1));
-                false
-            }
-            Err(error) => {
-                tracing::error!("scrubbing pool {}, container {cont}, object {}: {error}", self.pool, oid.oid);
-                true
-            }
-            Ok(()) => true,
-        }
+        source.each_run(&stored.fetch, 0, count).await
     }
 
-    /// Gives others their turn; waits until the target is idle, or the next of the values is due.
-    async fn wait_for_turn(&self, started: Instant, values: u64) {
-        let requests = || self.target.upgrade().map(|target| target.load.accepted.get());
-        let before = requests();
-        self.runtime.sleep(Duration::ZERO).await;
-        // Most requests are over as soon as they have come.
-        if self.settings.mode == ScrubMode::Lazy && requests() != before {
-            self.runtime.sleep(PAUSE).await;
+    /// Gives others their turn after a step, and rests if that is due.
+    async fn throttle(&mut self, pass: &mut Pass, worked: Duration, bytes: u64) -> Option<()> {
+        pass.owed += rest_after(self.settings.mode, pass.is_busy, worked, bytes);
+        if self.settings.mode == ScrubMode::Timed && self.before > 0 {
+            let due = pass.started + self.period().mul_f64((pass.values as f64 / self.before as f64).min(1.0));
+            pass.owed = pass.owed.max(due.duration_since(self.runtime.now()));
         }
-        let until_learning = Instant::now() + ASK_EVERY;
-        let is_due = || match self.settings.mode {
-            ScrubMode::Lazy => self.target.upgrade().is_none_or(|target| target.load.requests.used() == 0),
-            ScrubMode::Timed if self.before > 0 => {
-                let shard = (values as f64 / self.before as f64).min(1.0);
-                started.elapsed() >= self.period().mul_f64(shard)
-            }
-            ScrubMode::Timed | ScrubMode::Off => true,
-        };
-        while !is_due() && Instant::now() < until_learning {
-            self.runtime.sleep(PAUSE).await;
+        if pass.owed < REST_MIN {
+            return self.rest(Duration::ZERO).await;
         }
+        let served = self.target.upgrade()?.load.served.get();
+        pass.is_busy = std::mem::replace(&mut pass.served, served) != served;
+        self.rest(std::mem::take(&mut pass.owed)).await
+    }
+}
+
+/// Waits for the repair of a damaged version, which keeps the queue short; whether it has failed, and this target did the damage.
+async fn is_lost_here(source: &Source<'_>, stored: &Summed) -> bool {
+    let (suspect, checks) = (source.suspect(), &stored.fetch.iods[0].checks);
+    if source.shard.repairs.verdict(&suspect) == Verdict::Unrepairable {
+        source.shard.repairs.retry(|queued| *queued == suspect, source.target.runtime.now());
+    }
+    let is_poisoned = |index: usize| {
+        checks.kind.is_some_and(|kind| poison::is_marked(kind, checks.chunks[index].stored.len(), checks.sum(index)))
+    };
+    worker::await_verdict(source.target, source.shard, &suspect).await == Verdict::Unrepairable
+        && !(0..checks.chunks.len()).any(is_poisoned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: rests keep the scrubber within its share of time and its rate, and a busy target still gets a share.
+    #[test]
+    fn rests_keep_the_limits() {
+        let rest_ms = |mode, is_busy, bytes| rest_after(mode, is_busy, Duration::from_millis(1), bytes).as_millis();
+        assert_eq!(
+            [rest_ms(ScrubMode::Lazy, false, 0), rest_ms(ScrubMode::Lazy, true, 0), rest_ms(ScrubMode::Timed, true, 0)],
+            [19, 49, 3]
+        );
+        assert_eq!([rest_ms(ScrubMode::Lazy, false, 32 << 20), rest_ms(ScrubMode::Timed, false, 256 << 20)], [999; 2]);
     }
 }

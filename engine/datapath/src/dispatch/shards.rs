@@ -41,6 +41,7 @@ async fn recovered_shard(target: &Rc<Target>, pool: Uuid, path: &Path, blob_byte
     recovery::recover(target, &shard)?;
     gc::reclaim_in_background(&shard, &target.runtime);
     scrub::run_in_background(target, &shard);
+    crate::repair::worker::run_in_background(target, &shard);
     trim::run_in_background(target, &shard);
     Ok(shard)
 }

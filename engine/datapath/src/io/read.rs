@@ -1,13 +1,17 @@
-//! Reading and verifying stored data on the target itself: for pipelines, verification, rebuild and the scrubber.
+//! Reading and verifying stored data on the target itself: for pipelines, verification, rebuild and the scrubber. Damage is queued
+//! for repair.
 
 use super::transfer;
 use crate::shard::pool_shard::PoolShard;
+use crate::shard::repairs::{Suspect, Verdict};
 use crate::storage::store::Store;
 use crate::xstream::state::Target;
 use daos_blob::Blob;
 use daos_common::checksum::{SumBytes, Summer};
+use daos_common::oclass::ObjectClass;
 use daos_common::{Der, Error, Recx, Result, UnitOid};
-use daos_vos::{Checks, Fetch, Place};
+use daos_erasure::Stripes;
+use daos_vos::{AkeyPath, Checks, Fetch, Fetched, Place};
 use std::ops::Range;
 use uuid::Uuid;
 
@@ -39,7 +43,45 @@ pub struct Source<'a> {
     pub akey: &'a [u8],
 }
 
+/// Whether an error of reading says that this copy is bad: a wrong checksum, or an unreadable sector.
+pub(crate) fn is_bad_copy(error: &Error) -> bool {
+    matches!(error.code(), Der::CSUM | Der::IO)
+}
+
 impl Source<'_> {
+    /// Its name in the repair queue.
+    pub(crate) fn suspect(&self) -> Suspect {
+        Suspect {
+            cont: self.cont,
+            path: AkeyPath { oid: self.oid, dkey: self.dkey.to_vec(), akey: self.akey.to_vec() },
+        }
+    }
+
+    /// Queues what a read has failed on for repair.
+    #[cold]
+    pub(crate) fn report(&self, fetched: &Fetched) {
+        let recxs = fetched.present.iter().copied().chain(fetched.checks.chunks.iter().map(|chunk| chunk.recx));
+        let span = recxs
+            .map(|recx| recx.idx..recx.idx + recx.nr)
+            .reduce(|all, more| all.start.min(more.start)..all.end.max(more.end));
+        self.shard.repairs.note(self.suspect(), span.unwrap_or(0..u64::MAX), self.target.runtime.now());
+    }
+
+    /// What a client is told of an error that was [reported](Source::report). While a repair may succeed that is `INPROGRESS`, so it asks
+    /// the other replicas and then this one again: each may have another bad chunk of what it reads.
+    #[cold]
+    pub(crate) fn for_client(&self, error: Error) -> Error {
+        let class = ObjectClass::from_id(self.oid.oid.class());
+        let is_redundant = class.is_ok_and(|class| class.is_replicated() || Stripes::of(class, 0).is_some());
+        match is_bad_copy(&error)
+            && is_redundant
+            && self.shard.repairs.verdict(&self.suspect()) != Verdict::Unrepairable
+        {
+            true => Der::INPROGRESS.err(format!("{}; it is being repaired", error.message())),
+            false => error,
+        }
+    }
+
     /// That the bytes of a stored chunk are what they were.
     ///
     /// # Errors
@@ -55,8 +97,10 @@ impl Source<'_> {
             return Ok(());
         }
         self.target.counters.checksum_mismatch.add(1);
+        // The device is blamed once, however often the chunk is read.
         if let (Some(Place::Blob { .. }), Ok(Store { blob: Some(blob), .. })) =
             (checks.chunks.get(index).map(|chunk| chunk.stored), self.shard.store())
+            && self.shard.repairs.verdict(&self.suspect()) == Verdict::Sound
         {
             blob.note_damaged();
         }
@@ -73,9 +117,17 @@ impl Source<'_> {
     ///
     /// # Errors
     /// `CSUM`: the data is damaged, and what was visited doesn't count; what the device says.
-    pub async fn each_run(&self, fetch: &Fetch, iod: usize, mut visit: impl FnMut(Run<'_>)) -> Result<()> {
-        let store = self.shard.store()?;
+    pub async fn each_run(&self, fetch: &Fetch, iod: usize, visit: impl FnMut(Run<'_>)) -> Result<()> {
         let Some(fetched) = fetch.iods.get(iod) else { return Ok(()) };
+        let outcome = self.each_place(fetch, fetched, visit).await;
+        if outcome.as_ref().is_err_and(is_bad_copy) {
+            self.report(fetched);
+        }
+        outcome
+    }
+
+    async fn each_place(&self, fetch: &Fetch, fetched: &Fetched, mut visit: impl FnMut(Run<'_>)) -> Result<()> {
+        let store = self.shard.store()?;
         let (checks, mut next) = (&fetched.checks, 0);
         for place in &fetched.places {
             if let Place::Hole { len } = place {
@@ -204,6 +256,20 @@ impl Source<'_> {
         self.target.counters.bytes_blob.add(len);
         blob.read(offset, transfer::length(len)?).await
     }
+}
+
+/// A copy of pinned bytes, unverified.
+///
+/// # Errors
+/// What the device says.
+pub(crate) async fn read_place(store: &Store, fetch: &Fetch, place: Place) -> Result<Vec<u8>> {
+    let Place::Blob { offset, len } = place else { return Ok(store.vos.bytes(fetch, place).to_vec()) };
+    let mut bytes = Vec::with_capacity(transfer::length(len)?);
+    for at in (0..len).step_by(STEP_BYTES as usize) {
+        let (buffer, range) = blob_of(store)?.read(offset + at, STEP_BYTES.min(len - at) as usize).await?;
+        bytes.extend_from_slice(&buffer[range]);
+    }
+    Ok(bytes)
 }
 
 /// The data tier of a store that names it.

@@ -5,7 +5,7 @@
 //! data; only where a part of a chunk is wanted all of it is read and summed.
 
 use super::session::{Scope, Session};
-use crate::io::read::{Source, blob_of};
+use crate::io::read::{Source, blob_of, is_bad_copy};
 use crate::io::reply::{decode, fail, reply};
 use crate::io::transfer::{Remote, Step};
 use crate::io::validate::{check_iods, check_key, check_regions, regions};
@@ -13,7 +13,7 @@ use crate::io::{strided, transfer};
 use crate::runtime::faults;
 use crate::xstream::state::Target;
 use daos_common::checksum::{Kind, SumBytes};
-use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, flags};
+use daos_common::{Der, Epoch, Error, Iod, IodKind, Recx, Result, flags};
 use daos_fabric::Incoming;
 use daos_vos::{Checks, Chunk, Fetch, Fetched, Place, VosPool};
 use daos_wire as wire;
@@ -49,7 +49,7 @@ pub async fn fetch(target: &Rc<Target>, incoming: Incoming) {
         (Err(error), _) | (_, Err(error)) => Err(error.clone()),
     };
     let described = match &mut found {
-        Ok(found) => found.describe(target).await.map(|()| &*found),
+        Ok(found) => found.describe(target).await.map_err(|error| found.failed(target, error)).map(|()| &*found),
         Err(error) => Err(error.clone()),
     };
     let told = match described {
@@ -62,12 +62,13 @@ pub async fn fetch(target: &Rc<Target>, incoming: Incoming) {
     };
     match &found.request.data {
         DataPath::Bulk(regions) => {
-            let outcome = Box::pin(push(target, &incoming, found, regions)).await;
+            let outcome =
+                Box::pin(push(target, &incoming, found, regions)).await.map_err(|error| found.failed(target, error));
             reply(target, incoming, outcome.and_then(|()| wire::encode(&*found.reply.borrow())));
         }
         DataPath::Inline => match inline(target, found).await {
             Ok(far) => found.answer_inline(target, incoming, &far),
-            Err(error) => fail(target, incoming, &error),
+            Err(error) => fail(target, incoming, &found.failed(target, error)),
         },
     }
 }
@@ -338,6 +339,22 @@ impl Found<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Queues all akeys for repair if one has a bad copy; what the client is told.
+    #[cold]
+    fn failed(&self, target: &Target, error: Error) -> Error {
+        if !is_bad_copy(&error) {
+            return error;
+        }
+        let (mut told, mut is_final) = (error.clone(), false);
+        for (fetched, iod) in self.fetch.iods.iter().zip(&self.request.iods).filter(|(fetched, _)| fetched.size != 0) {
+            let source = self.session.source(target, &self.request.dkey, &iod.akey);
+            source.report(fetched);
+            told = source.for_client(error.clone());
+            is_final |= is_bad_copy(&told);
+        }
+        if is_final { error } else { told }
     }
 
     /// Waits until nobody can lose again what it says.

@@ -222,7 +222,7 @@ impl Scan<'_> {
             // No more than `bytes` in all, which fit the address space.
             Run::Hole(len) => data.resize(data.len() + len as usize, 0),
         };
-        source.each_run(fetch, index, gather).await?;
+        source.each_run(fetch, index, gather).await.map_err(|error| source.for_client(error))?;
         let place = start..data.len();
         if place.len() as u64 != bytes {
             return Err(Der::DF_INVAL.err(format!("{} bytes are stored of a value of {bytes}", place.len())));

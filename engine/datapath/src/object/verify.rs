@@ -8,7 +8,7 @@
 
 use super::query::ANCHOR_MAX_BYTES;
 use super::session::{Scope, Session};
-use crate::io::read::Run;
+use crate::io::read::{Run, is_bad_copy};
 use crate::io::reply::decode;
 use crate::io::validate::check_key;
 use crate::xstream::state::Target;
@@ -25,6 +25,8 @@ const WINDOW_BYTES: u64 = 1 << 20;
 const PART_BYTES: u64 = 16 << 20;
 /// Other requests get their turn after so many bytes at once.
 const YIELD_BYTES: u64 = 64 * 1024;
+/// Akeys of a damaged dkey that are queued for repair.
+const QUEUED_MAX: u32 = 256;
 
 /// Reads a part of a dkey.
 pub async fn verify(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
@@ -64,7 +66,11 @@ impl Part<'_> {
                 return Err(Der::MISC.err("the store listed something else than akeys"));
             };
             if let Some(akey) = akeys.iter().next() {
-                if let Some(next) = self.akey(akey, record).await? {
+                let outcome = self.akey(akey, record).await;
+                if outcome.as_ref().is_err_and(is_bad_copy) {
+                    self.queue_the_rest(&anchor)?;
+                }
+                if let Some(next) = outcome? {
                     self.reply.next = Some((anchor, next));
                     return Ok(self.reply);
                 }
@@ -80,6 +86,19 @@ impl Part<'_> {
                 return Ok(self.reply);
             }
         }
+    }
+
+    /// After damage the client goes on with the next dkey. Repair verifies the rest of this one, as far as its queue has room.
+    fn queue_the_rest(&self, anchor: &[u8]) -> Result<()> {
+        let (cont, oid) = (&self.session.cont, self.session.oid);
+        let listed = cont.list(oid, self.epoch, &ListKind::Akeys, self.dkey, anchor, QUEUED_MAX, KEY_MAX_BYTES)?;
+        if let Listed::Keys(akeys) = listed.entries {
+            for akey in akeys.iter() {
+                let suspect = self.session.source(self.target, self.dkey, akey).suspect();
+                self.session.shard.repairs.note(suspect, 0..u64::MAX, self.target.runtime.now());
+            }
+        }
+        Ok(())
     }
 
     /// Reads one akey from a record on; where to go on if the part is full before its end.

@@ -17,6 +17,7 @@ use super::source::open;
 use crate::shard::offers::Scope;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::scan_cache::ENTRIES_MAX;
+use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
 use daos_common::placement::Spread;
 use daos_common::pool_map::PoolMap;
@@ -181,12 +182,14 @@ impl Node {
     }
 
     async fn gather(self, scope: Scope) {
-        let outcome = match (scope, ancestors(self.position).nth(1)) {
-            (Scope::Subtree, _) => self.gather_subtree().await.map(Rc::new),
-            (Scope::Pool, None) => self.outcome(Scope::Subtree).await,
-            (Scope::Pool, Some(parent)) => self.ask(parent, Some(self.position as u32)).await.map(Rc::new),
+        let work = async {
+            match (scope, ancestors(self.position).nth(1)) {
+                (Scope::Subtree, _) => self.gather_subtree().await.map(Rc::new),
+                (Scope::Pool, None) => self.outcome(Scope::Subtree).await,
+                (Scope::Pool, Some(parent)) => self.ask(parent, Some(self.position as u32)).await.map(Rc::new),
+            }
         };
-        let outcome = match outcome {
+        let outcome = match while_open(&self.target, &self.shard, work).await {
             Err(error) if error.code() == Der::UNREG => Ok(Rc::new(incomplete())),
             outcome => outcome,
         };

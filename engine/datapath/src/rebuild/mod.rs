@@ -1,8 +1,12 @@
 //! Rebuild, reintegration, drain and extension: scan on the sources, pull on the destination, then reclaim.
 
 pub mod discovery;
+mod migrate;
+mod pace;
+mod progress;
 pub mod pull;
 pub(crate) mod reclaim;
 pub(crate) mod reconstruct;
 pub mod scan;
 pub mod source;
+mod space;

@@ -16,72 +16,57 @@
 //!
 //! Cost: a small commit per object; on resumption a tree lookup instead of an RPC. The log is dropped when the target is in service.
 
-use super::discovery;
-use super::reconstruct::Reconstruction;
+use super::migrate::{AHEAD_BYTES, Rebuilding, TIMEOUT, made_of};
+use super::pace::Pace;
+use super::progress::Progress;
 use super::source::await_older_transactions;
+use super::space::Relief;
+use super::{discovery, reclaim};
 use crate::background::gc;
-use crate::dtx::{out_of_line, resume};
-use crate::rebuild::reclaim;
+use crate::dtx::resume;
 use crate::runtime::budget::Budget;
-use crate::runtime::variables;
 use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
-use daos_common::oclass::ObjectClass;
 use daos_common::placement::{LAYOUT_VERSION, ShardPlace};
-use daos_common::pool_map::{ComponentState, PoolMap, Wanted};
-use daos_common::{Der, Epoch, OperationId, Result, UnitOid, pool_map};
-use daos_erasure::Stripes;
+use daos_common::pool_map::{ComponentState, Wanted};
+use daos_common::{Der, Epoch, Result, UnitOid, pool_map};
 use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
-use daos_vos::{Discard, Times};
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::pool::RebuildProgress;
 use daos_wire::rebuild::{
-    RebuildChange, RebuildCont, RebuildEntry, RebuildPlanReply, RebuildPullReply, RebuildPullRequest,
-    RebuildResendsReply, RebuildResendsRequest, RebuildScanReply, RebuildScanRequest, TargetRebuild,
-    TargetRebuiltRequest,
+    RebuildCont, RebuildEntry, RebuildPlanReply, RebuildResendsReply, RebuildResendsRequest, RebuildScanReply,
+    RebuildScanRequest, TargetRebuild, TargetRebuiltRequest,
 };
-use daos_wire::tx::{TxTarget, TxWrite};
+use daos_wire::tx::TxTarget;
 use futures_channel::oneshot;
-use futures_util::future::{join, select, try_join_all};
+use futures_util::future::{select, try_join_all};
 use futures_util::stream;
 use futures_util::stream::StreamExt;
-use std::cell::Cell;
+use std::cell::OnceCell;
 use std::collections::HashSet;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Before another attempt.
 const RETRY: Duration = Duration::from_millis(500);
 /// How often the pool's service is told that this target has all: another replica may lead it by now.
 const REMIND: Duration = Duration::from_secs(2);
-/// Timeout for a source's answer.
-const TIMEOUT: Duration = Duration::from_secs(20);
 /// Other targets that are asked at once what they have for this one.
 const ASKED_AT_ONCE: usize = 32;
 /// Objects looked at in one step.
 const LOOK: usize = 512;
 /// Objects that are rebuilt at once.
 const OBJECTS: usize = 4;
-/// Changes of each that are made from what other shards have at once, and the bytes that all of them may have.
-const AHEAD: usize = 16;
-const AHEAD_BYTES: u64 = 8 << 20;
-/// Percent of the time that rebuilding takes while clients are served, unless the environment says otherwise, and the longest rest.
-const PART: u32 = 50;
-const REST_MAX: Duration = Duration::from_secs(1);
-/// How long it works at a stretch, at least: a sleep takes longer than it is told to.
-const STINT: Duration = Duration::from_millis(1);
-/// So long after a client's request the next one is expected.
-const LINGERS: Duration = Duration::from_millis(100);
-/// Steps of removal before others get their turn.
-const SLICE: usize = 16;
 
 /// Starts what a new pool map calls for.
 pub(crate) fn on_new_map(target: &Rc<Target>, shard: &Rc<PoolShard>) {
+    // Other shards may be there now.
+    shard.repairs.retry(|_| true, target.runtime.now());
     match shard.map.all_rebuild() || target.own_state(shard) == Some(ComponentState::Up) {
         true => begin(target, shard),
         false => reclaim::begin(target, shard),
@@ -98,20 +83,22 @@ pub(super) fn begin(target: &Rc<Target>, shard: &Rc<PoolShard>) {
     let (target, shard) = (Rc::downgrade(target), Rc::downgrade(shard));
     let task = async move {
         let mut done = Rebuilt { began, ..Rebuilt::default() };
-        while let Some((outcome, changed)) = attempt(&target, &shard, &mut done).await {
+        let progress = Progress::new(&own);
+        while let Some((outcome, changed)) = attempt(&target, &shard, &progress, &mut done).await {
             let pause = match outcome {
                 Ok(()) => REMIND,
                 Err(error) => {
                     tracing::info!("rebuild is tried again: {error}");
-                    RETRY
+                    if error.code() == Der::NOSPACE { REMIND } else { RETRY }
                 }
             };
             select(Box::pin(own.sleep(pause)), changed).await;
         }
         if let Some(shard) = shard.upgrade() {
             shard.rebuilding.set(false);
+            shard.rebuild_obstacle.take();
         }
-        if let (Some(target), Some(shard)) = (target.upgrade(), shard.upgrade())
+        if let (Some(target), Some(shard)) = (target.upgrade(), shard.upgrade().filter(|shard| shard.store().is_ok()))
             && let Err(error) = forget(&target, &shard).await
         {
             tracing::warn!("pool {}: the rebuild log is not removed: {error}", shard.pool);
@@ -154,15 +141,17 @@ struct Rebuilt {
     skipped: Vec<Uuid>,
     /// When the last rebuilding began.
     began: Epoch,
+    relief: Relief,
 }
 
 /// Rebuilds what is missing and says so, and resolves when the map changes; `None` when there is nothing to be rebuilt any more.
 async fn attempt(
     target: &Weak<Target>,
     shard: &Weak<PoolShard>,
+    progress: &Progress,
     done: &mut Rebuilt,
 ) -> Option<(Result<()>, oneshot::Receiver<()>)> {
-    let (target, shard) = (target.upgrade()?, shard.upgrade()?);
+    let (target, shard) = (target.upgrade()?, shard.upgrade().filter(|shard| shard.store().is_ok())?);
     let (changed, map) = (shard.map.changed(), shard.map.get()?);
     let own =
         shard.map.target(target.address()).filter(|own| own.state.takes_part() && own.wanted != Wanted::Excluded)?;
@@ -170,71 +159,20 @@ async fn attempt(
         return None;
     }
     if map.stopped {
+        progress.end_attempt(&shard, &Ok(()));
         return Some((Ok(()), changed));
     }
-    let part = variables::number("DAOS_REBUILD_SHARE", 100).unwrap_or_else(|error| {
-        tracing::warn!("{error}; {PART} is taken");
-        None
-    });
-    let part = part.filter(|part| *part > 0).map_or(PART, |part| part as u32);
-    let pace = Pace::new(part, &target);
-    let rebuilding = Rebuilding { target: &target, shard: &shard, map, own, room: Budget::new(AHEAD_BYTES), pace };
-    let outcome =
-        rebuilding.run(done).await.map_err(|error| error.at(format!("target {}, pool {}", target.index, shard.pool)));
-    Some((outcome, changed))
-}
-
-/// One attempt.
-struct Rebuilding<'a> {
-    target: &'a Rc<Target>,
-    shard: &'a Rc<PoolShard>,
-    map: Arc<PoolMap>,
-    own: pool_map::Target,
-    /// For what is made ahead.
-    room: Rc<Budget>,
-    pace: Pace,
-}
-
-/// Leaves time to clients.
-struct Pace {
-    /// Percent of the time that rebuilding may take while they are served (`DAOS_REBUILD_SHARE`).
-    part: u32,
-    /// Their requests when it was last looked, and until when more are expected.
-    served: Cell<u64>,
-    expected: Cell<Instant>,
-    /// When the last rest ended, or ends.
-    since: Cell<Instant>,
-}
-
-impl Pace {
-    fn new(part: u32, target: &Target) -> Pace {
-        let now = target.runtime.now();
-        Pace { part, served: Cell::new(target.load.served.get()), expected: Cell::new(now), since: Cell::new(now) }
-    }
-
-    /// Rests for as long as what was done since the last time is worth, if clients are there; others get their turn
-    /// anyway.
-    async fn keep(&self, target: &Target) {
-        let (now, served) = (target.runtime.now(), target.load.served.get());
-        if self.served.replace(served) != served {
-            self.expected.set(now + LINGERS);
-        }
-        if self.since.get() <= now {
-            let worked = now.duration_since(self.since.get());
-            if worked < STINT {
-                return;
-            }
-            let rest = worked * (100 - self.part) / self.part;
-            self.since.set(now + if self.expected.get() <= now { Duration::ZERO } else { rest.min(REST_MAX) });
-        }
-        target.runtime.sleep(self.since.get().duration_since(now)).await;
-    }
-}
-
-/// Some of an object's versions.
-struct Versions {
-    answer: RebuildPullReply,
-    changes: Vec<RebuildChange>,
+    let (room, pace, full) = (Budget::new(AHEAD_BYTES), Pace::new(&target), OnceCell::new());
+    let rebuilding = Rebuilding { target: &target, shard: &shard, map, own, room, pace, progress, full };
+    let work = async {
+        done.relief.free_space(&target, &shard, &rebuilding.map).await;
+        let outcome = rebuilding.run(done).await;
+        done.relief.note_outcome(&target, shard.pool, &rebuilding.map, &outcome).await;
+        outcome
+    };
+    let outcome = while_open(&target, &shard, progress.watch(&shard, Box::pin(work))).await;
+    progress.end_attempt(&shard, &outcome);
+    Some((outcome.map_err(|error| error.at(format!("target {}, pool {}", target.index, shard.pool))), changed))
 }
 
 impl Rebuilding<'_> {
@@ -308,7 +246,14 @@ impl Rebuilding<'_> {
         let here = self.shard.store()?.vos.containers()?;
         let plan: RebuildPlanReply = self.target.service.get()?.rebuild_plan(pool, pull).await?;
         for cont in here.into_iter().filter(|cont| plan.containers.iter().all(|it| it.cont != *cont)) {
-            gc::destroy_container(self.target, pool, cont).await?;
+            // A target in service has heard of every destroy. What it has beyond the plan is kept.
+            if self.own.state == ComponentState::Up {
+                tracing::info!(
+                    "target {}: pool {pool}: container {cont} was destroyed while it was away",
+                    self.target.index
+                );
+                gc::destroy_container(self.target, pool, cont).await?;
+            }
         }
         (done.objects, done.kept, done.skipped) = (0, 0, Vec::new());
         self.shard.rebuild_began.set(Some(self.target.runtime.now()));
@@ -329,6 +274,7 @@ impl Rebuilding<'_> {
                 rebuilt => rebuilt.map_err(|error| error.at(format!("container {}", cont.cont)))?,
             }
         }
+        self.full.get().cloned().map_or(Ok(()), Err)?;
         self.shard.store()?.settled().await?;
         self.shard
             .rebuilt
@@ -430,6 +376,7 @@ impl Rebuilding<'_> {
         let request = RebuildScanRequest { pool, cont: cont.cont, map_version, spread: cont.spread, to, after };
         let body = wire::encode(&request)?;
         let reply = self.target.peers.call(source, Opcode::RebuildScan, &body, &[], TIMEOUT).await?;
+        self.progress.step();
         wire::decode(reply.message.body())
     }
 
@@ -447,7 +394,8 @@ impl Rebuilding<'_> {
         let (since, mut missing) = (done.since.map_or(Epoch::MAX, |(_, made_at)| made_at), Vec::new());
         for entry in entries {
             let before = if entry.blank { 0 } else { self.own.whole_until.min(resume::abandoned_since(opened)) };
-            if entry.changed <= before || planted::is(Bug::RebuildSkipped) {
+            // An extension may have given it the shard while it was away.
+            if (entry.changed <= before && opened.vos.has_object(entry.own)?) || planted::is(Bug::RebuildSkipped) {
                 continue;
             }
             match opened.vos.rebuild_log().rebuilt_until(&made_of(cont, &entry)?)? {
@@ -456,183 +404,29 @@ impl Rebuilding<'_> {
             }
         }
         let whole = all - missing.len();
-        let pull = |entry: RebuildEntry| async move { self.pull_object(source, cont, opened, &entry).await };
+        let pull = |entry: RebuildEntry| async move {
+            // A full target goes on with what may free space: old copies, and in the end the objects that are gone.
+            if self.full.get().is_some() && !self.has_old_copy(opened, &entry)? {
+                return Ok(false);
+            }
+            self.pull_object(source, cont, opened, &entry).await.map(|()| true)
+        };
         let mut rebuilding = pin!(stream::iter(missing).map(pull).buffer_unordered(OBJECTS));
         let mut count = whole;
         while let Some(rebuilt) = rebuilding.next().await {
-            rebuilt?;
-            (count, done.objects) = (count + 1, done.objects + 1);
-            look(count);
+            match rebuilt {
+                Ok(true) => {
+                    (count, done.objects) = (count + 1, done.objects + 1);
+                    self.progress.object_done();
+                    Relief::note_rebuilt(self.shard, cont.cont);
+                    look(count);
+                }
+                Ok(false) => {}
+                Err(error) if error.code() == Der::NOSPACE => _ = self.full.set(error),
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
-    }
-
-    /// Rebuilds an object.
-    async fn pull_object(
-        &self,
-        source: TxTarget,
-        cont: &RebuildCont,
-        opened: &Opened,
-        entry: &RebuildEntry,
-    ) -> Result<()> {
-        fail_point!(ObjectListed, self.own.rank, source.rank);
-        let restore = self.restore(cont, opened, entry)?;
-        let ask = |pass| self.ask_versions(source, cont, entry, restore.is_some(), pass);
-        let mut versions = ask(0).await?;
-        let until = versions.answer.until;
-        let (own, changed, since) = (entry.own, entry.changed, self.own.whole_until);
-        tracing::debug!(
-            "target {}: shard {} of object {} is rebuilt from rank {}, target {}, up to {until}; changed at {changed}, whole until {since}",
-            self.target.index,
-            own.shard,
-            own.oid,
-            source.rank,
-            source.target,
-        );
-        // It may be the source of others as soon as it has this, with what is written by a clock that is ahead.
-        self.target.clock.start_after(until)?;
-        self.remove(opened, own, until).await?;
-        if restore.is_some() {
-            self.remove(opened, own.parity(), until).await?;
-        }
-        fail_point!(OldVersionsDropped, self.own.rank, source.rank);
-        let progress = self.shard.rebuilt.get();
-        self.shard.rebuilt.set(RebuildProgress { objects: progress.objects + 1, ..progress });
-        loop {
-            let Versions { answer, changes } = versions;
-            // The next ones come while these are written.
-            let next = async {
-                match answer.pass {
-                    0 => Ok(None),
-                    pass => ask(pass).await.map(Some),
-                }
-            };
-            let (written, next) = join(self.write_all(opened, own, restore.as_ref(), changes), next).await;
-            written?;
-            let room = self.shard.store()?.admit(0).await?;
-            opened.vos.conflicts().note_aggregated(answer.aggregated_to)?;
-            drop(room);
-            match next? {
-                Some(more) => {
-                    fail_point!(PartWritten, self.own.rank, source.rank);
-                    versions = more;
-                }
-                None => {
-                    fail_point!(ObjectRebuilt, self.own.rank, source.rank);
-                    let times = Times { changed, keys_changed: answer.keys_changed, until };
-                    return self.finish(opened, &made_of(cont, entry)?, times).await;
-                }
-            }
-        }
-    }
-
-    /// Notes that all of some objects is here, with their source's `times`; without room for that they are rebuilt again if need be.
-    async fn finish(&self, opened: &Opened, objects: &[UnitOid], times: Times) -> Result<()> {
-        let _room = self.shard.store()?.admit(0).await?;
-        // This target may be the next source.
-        objects.iter().try_for_each(|oid| opened.vos.take_times(*oid, times))?;
-        // By a newer map they may be on their way out already.
-        if self.shard.map.version() != self.map.version {
-            return Ok(());
-        }
-        match opened.vos.rebuild_log().note_rebuilt(objects, self.map.made_at) {
-            Err(error) if error.code() != Der::NOSPACE => Err(error),
-            _ => Ok(()),
-        }
-    }
-
-    async fn ask_versions(
-        &self,
-        source: TxTarget,
-        cont: &RebuildCont,
-        entry: &RebuildEntry,
-        without_records: bool,
-        pass: u64,
-    ) -> Result<Versions> {
-        let (pool, map_version) = (self.shard.pool, self.map.version);
-        let (cont, oid, scheme) = (cont.cont, entry.source, cont.scheme);
-        let request =
-            RebuildPullRequest { pool, cont, map_version, oid, scheme, without_records, pass, check_only: false };
-        let body = wire::encode(&request)?;
-        let reply = self.target.peers.call(source, Opcode::RebuildPull, &body, &[], TIMEOUT).await?;
-        let answer = wire::decode(reply.message.body())?;
-        Ok(Versions { answer, changes: wire::decode(reply.message.payload())? })
-    }
-
-    /// Writes changes, made anew where they come from another shard.
-    async fn write_all(
-        &self,
-        opened: &Opened,
-        own: UnitOid,
-        restore: Option<&Reconstruction<'_>>,
-        changes: Vec<RebuildChange>,
-    ) -> Result<()> {
-        let progress = self.shard.rebuilt.get();
-        self.shard.rebuilt.set(RebuildProgress { records: progress.records + changes.len() as u64, ..progress });
-        let make = |change: RebuildChange| async move {
-            let Some(restore) = restore else { return Ok((change, None)) };
-            let held = self.room.take(change.bytes()).await;
-            let own = restore.own(change).await?;
-            fail_point!(CellsReconstructed, self.own.rank);
-            Ok::<_, daos_common::Error>((own, Some(held)))
-        };
-        let mut changes = pin!(stream::iter(changes).map(make).buffered(AHEAD));
-        while let Some(made) = changes.next().await {
-            let (change, _held) = made?;
-            self.write(opened, own, change).await?;
-            self.pace.keep(self.target).await;
-        }
-        Ok(())
-    }
-
-    /// What it takes to make an object from one that another shard is the source of, if shards differ.
-    fn restore<'f>(
-        &'f self,
-        cont: &'f RebuildCont,
-        opened: &'f Opened,
-        entry: &RebuildEntry,
-    ) -> Result<Option<Reconstruction<'f>>> {
-        let Some(stripes) = stripes(cont, entry)? else { return Ok(None) };
-        let layout = self.shard.map.locator(cont.cont, cont.spread)?.layout(entry.own.oid)?;
-        Reconstruction::new((self.target, self.shard), (cont, opened), entry.own, stripes, &layout).map(Some)
-    }
-
-    async fn write(&self, opened: &Opened, own: UnitOid, change: RebuildChange) -> Result<()> {
-        let RebuildChange { epoch, mut writes } = change;
-        let mut bytes = 0;
-        for write in &mut writes {
-            match write {
-                TxWrite::Update { oid, data, .. } => {
-                    bytes += data.len() as u64;
-                    *oid = if oid.is_parity() { own.parity() } else { own };
-                }
-                TxWrite::Punch { oid, .. } => *oid = if oid.is_parity() { own.parity() } else { own },
-                TxWrite::Sums(_) | TxWrite::OutOfLine | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
-            }
-        }
-        let _room = self.shard.store()?.admit(bytes).await?;
-        let mut far = out_of_line::move_out_of_line(
-            self.target,
-            self.shard,
-            opened,
-            (OperationId::NONE, opened.vos.rebuild_space()),
-            &mut writes,
-        )
-        .await?;
-        opened.vos.apply_with(epoch, &writes, &mut far)
-    }
-
-    /// Removes what an object has that is not later than `until`.
-    async fn remove(&self, opened: &Opened, oid: UnitOid, until: Epoch) -> Result<()> {
-        let mut pass = Discard::object(oid, until);
-        loop {
-            let room = self.shard.store()?.admit(0).await?;
-            if opened.vos.discard(&mut pass, SLICE)? {
-                return Ok(());
-            }
-            drop(room);
-            self.target.runtime.sleep(Duration::ZERO).await;
-        }
     }
 
     /// Removes objects that the sources no longer had at `listed`.
@@ -652,10 +446,14 @@ impl Rebuilding<'_> {
             for (oid, _) in objects.iter().filter(|(oid, _)| !visited.contains(oid)) {
                 let layout = placer.layout(oid.oid)?;
                 let group = oid.place() / layout.group_size.max(1);
-                let is_same = |it: &ShardPlace| it.shard == oid.place() && !it.failed && !it.rebuilding;
+                // That a blank target doesn't list an object says nothing.
+                let is_source =
+                    |it: &&ShardPlace| !it.failed && !it.rebuilding && !self.map.targets[it.target as usize].is_blank();
+                let sources = || layout.group(group).iter().filter(is_source);
                 // Without a source nothing is listed, whatever there is. A frozen group that can't be recovered is empty from now on.
-                let has_source =
-                    layout.can_read(group) || layout.group(group).iter().any(is_same) || placer.recovers(*oid);
+                let has_source = sources().count() >= layout.needed as usize
+                    || sources().any(|it| it.shard == oid.place())
+                    || placer.recovers(*oid);
                 let mut places = layout.places(group);
                 let is_rebuilt = places.any(|it| it.target == self.own.id && it.rebuilding && it.shard == oid.place());
                 if has_source && is_rebuilt {
@@ -665,21 +463,8 @@ impl Rebuilding<'_> {
             if objects.len() < LOOK {
                 return Ok(());
             }
+            self.progress.step();
             self.target.runtime.sleep(Duration::ZERO).await;
         }
     }
-}
-
-/// How an object is made from others, if its source is a shard with other data.
-fn stripes(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Option<Stripes>> {
-    if entry.own == entry.source {
-        return Ok(None);
-    }
-    Ok(Stripes::of(ObjectClass::from_id(entry.own.oid.class())?, cont.cell))
-}
-
-/// The objects that an entry stands for: the parity of a shard is made with it, but copied on its own.
-fn made_of(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Vec<UnitOid>> {
-    let own = entry.own;
-    Ok(if stripes(cont, entry)?.is_some() { vec![own, own.parity()] } else { vec![own] })
 }

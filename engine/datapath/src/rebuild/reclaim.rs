@@ -3,9 +3,12 @@
 //! When nothing moves any more, each target scans its objects once and drops those that the pool map places elsewhere, such as the spares
 //! of a reintegrated target. It stops at a newer map, which may give it such a shard again; the rebuild then discards the rest first
 //! ([`crate::rebuild::pull`]). An excluded target keeps everything for its reintegration.
+//!
+//! A target that is short of space doesn't wait for the end of a move: it drops the shards that are neither read nor written here.
 
 use crate::shard::pool_map::Locator;
 use crate::shard::pool_shard::PoolShard;
+use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
 use daos_common::placement::LAYOUT_VERSION;
 use daos_common::pool_map::{ComponentState, PoolMap};
@@ -49,7 +52,7 @@ pub(super) fn begin(target: &Rc<Target>, shard: &Rc<PoolShard>) {
 
 /// The map by which there may be such shards.
 fn due(target: &Target, shard: &PoolShard) -> Option<Arc<PoolMap>> {
-    let map = shard.map.get()?;
+    let map = shard.map.get().filter(|_| shard.store().is_ok())?;
     let is_settled = !shard.map.all_rebuild() && map.count_targets(&[ComponentState::Up]) == 0;
     let is_due = is_settled && map.moved_in != shard.reclaimed_as_of.get();
     (is_due && shard.map.target(target.address())?.is_read()).then_some(map)
@@ -58,10 +61,12 @@ fn due(target: &Target, shard: &PoolShard) -> Option<Arc<PoolMap>> {
 async fn attempt(target: &Weak<Target>, shard: &Weak<PoolShard>) -> Option<Result<()>> {
     let (target, shard) = (target.upgrade()?, shard.upgrade()?);
     let map = due(&target, &shard)?;
-    Some(drop_all(&target, &shard, &map).await)
+    let outcome = while_open(&target, &shard, drop_all(&target, &shard, &map)).await;
+    Some(outcome.map(|()| shard.reclaimed_as_of.set(map.moved_in)))
 }
 
-async fn drop_all(target: &Rc<Target>, shard: &Rc<PoolShard>, map: &PoolMap) -> Result<()> {
+/// Drops the shards that have no place on this target, which is in service.
+pub(super) async fn drop_all(target: &Rc<Target>, shard: &Rc<PoolShard>, map: &PoolMap) -> Result<()> {
     let pool = shard.pool;
     let plan: RebuildPlanReply = target.service.get()?.rebuild_plan(pool, None).await?;
     let mut count = 0;
@@ -87,7 +92,6 @@ async fn drop_all(target: &Rc<Target>, shard: &Rc<PoolShard>, map: &PoolMap) -> 
             check_map(shard, map, cont.cont)?;
         }
     }
-    shard.reclaimed_as_of.set(map.moved_in);
     if count > 0 {
         tracing::info!("target {}: pool {pool}: reclaim has dropped {count} shards that have moved away", target.index);
     }
@@ -123,7 +127,8 @@ async fn drop_one(
     (cont, vos): (Uuid, &VosCont),
     oid: UnitOid,
 ) -> Result<()> {
-    assert!(!map.is_moving(), "reclaim waits until no shard moves");
+    let own = map.find_target(target.address().rank, target.index)?;
+    assert!(own.is_read(), "a target that is out of service keeps everything");
     let mut pass = Discard::object(oid, Epoch::MAX);
     loop {
         let room = shard.store()?.admit(0).await?;

@@ -2,21 +2,19 @@
 //!
 //! Any intact shard lists the changes and their epochs, and each is replayed here. Its data is decoded from the same rows of *k* other
 //! shards at that epoch, or, where those are aggregated already, at the next epoch that is kept: no read can see a state in between.
+//!
+//! Where shards are damaged, each chunk is decoded from those that are sound there. One that has too few is [poisoned](poison).
 
-use super::source::TIMEOUT;
+use crate::repair::group::{GroupReader, Records};
+use crate::repair::poison;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::xstream::state::Target;
 use daos_common::checksum::Sums;
 use daos_common::placement::{Layout, ShardPlace};
-use daos_common::{Der, Epoch, Iod, IodKind, Iods, Recx, Result, UnitOid};
+use daos_common::{Der, Epoch, Iod, IodKind, Iods, Result, UnitOid};
 use daos_erasure::{Codec, Ranges, Stripes};
-use daos_fabric::Reply;
-use daos_wire as wire;
-use daos_wire::Opcode;
-use daos_wire::rebuild::{RebuildCellsReply, RebuildCellsRequest, RebuildChange, RebuildCont};
-use daos_wire::tx::{TxTarget, TxWrite, with_data};
-use futures_util::future::try_join_all;
-use std::ops::Range;
+use daos_wire::rebuild::{RebuildChange, RebuildCont};
+use daos_wire::tx::{TxWrite, with_data};
 use std::rc::Rc;
 
 /// Makes a shard from others.
@@ -30,32 +28,8 @@ pub(super) struct Reconstruction<'a> {
     /// Number of the own shard in its group.
     index: u32,
     codec: Codec,
-    /// Others that are whole, as many as there are columns, with their numbers in the group.
-    others: Vec<(u32, ShardPlace)>,
-}
-
-/// What others have in some rows of an array.
-struct Rows {
-    /// Bytes of a record; 0: none has any.
-    size: u64,
-    data: Vec<(u32, Found)>,
-}
-
-/// What one of them has.
-enum Found {
-    /// All rows, as it answered.
-    Answered(Reply),
-    /// The same where the array doesn't exist, or ends before.
-    Rebuilt(Vec<u8>),
-}
-
-impl Found {
-    fn bytes(&self) -> &[u8] {
-        match self {
-            Found::Answered(reply) => reply.payload(),
-            Found::Rebuilt(bytes) => bytes,
-        }
-    }
+    /// Others that are whole, at least as many as there are columns.
+    others: Vec<ShardPlace>,
 }
 
 impl<'a> Reconstruction<'a> {
@@ -72,9 +46,8 @@ impl<'a> Reconstruction<'a> {
     ) -> Result<Reconstruction<'a>> {
         let size = layout.group_size.max(1);
         let index = own.place() % size;
-        let is_whole = |(number, place): &(u32, &ShardPlace)| *number != index && !place.failed && !place.rebuilding;
-        let others = (0..).zip(layout.group(own.place() / size)).filter(is_whole);
-        let others: Vec<_> = others.map(|(number, place)| (number, *place)).take(stripes.columns() as usize).collect();
+        let is_whole = |place: &&ShardPlace| place.shard != own.place() && !place.failed && !place.rebuilding;
+        let others: Vec<_> = layout.group(own.place() / size).iter().filter(is_whole).copied().collect();
         if others.len() < stripes.columns() as usize {
             let (oid, there) = (own.oid, others.len());
             let text = format!("object {oid}: {there} other shards are whole; it takes {}", stripes.columns());
@@ -94,10 +67,11 @@ impl<'a> Reconstruction<'a> {
     /// What the others answer.
     pub(super) async fn own(&self, change: RebuildChange) -> Result<RebuildChange> {
         let RebuildChange { epoch, writes } = change;
-        let mut own = Vec::with_capacity(writes.len());
+        let (mut own, mut sums) = (Vec::with_capacity(writes.len()), None);
         for write in writes {
             match write {
-                TxWrite::Sums(_) | TxWrite::Elsewhere | TxWrite::OutOfLine | TxWrite::Staged(_) => {}
+                TxWrite::Sums(_) => sums = Some(write),
+                TxWrite::Elsewhere | TxWrite::OutOfLine | TxWrite::Staged(_) => {}
                 TxWrite::Punch { dkeys, akeys, .. } => {
                     if self.is_parity() {
                         let (oid, dkeys, akeys) = (self.own.parity(), dkeys.clone(), akeys.clone());
@@ -108,11 +82,13 @@ impl<'a> Reconstruction<'a> {
                 TxWrite::Update { dkey, iods, data, .. } => {
                     let has_records = |iod: &Iod| iod.kind == IodKind::Array;
                     if !iods.iter().any(has_records) {
-                        self.put(self.own, &dkey, iods, data, false, &mut own)?;
+                        // With the source's checksums: it may be poisoned.
+                        own.extend(sums.take());
+                        own.push(TxWrite::Update { oid: self.own, dkey, flags: 0, iods, data });
                         continue;
                     }
                     // One change is of one akey.
-                    self.put(self.own, &dkey, iods.clone(), Vec::new(), true, &mut own)?;
+                    self.put(self.own, &dkey, iods.clone(), true, &mut own)?;
                     for iod in iods {
                         match self.is_parity() {
                             true => self.parity(epoch, &dkey, &iod, &mut own).await?,
@@ -135,10 +111,8 @@ impl<'a> Reconstruction<'a> {
         if cells.is_empty() {
             return Ok(());
         }
-        let rows: Vec<Range<u64>> = cells.iter().map(|cell| cell.row..cell.row + cell.recx.nr).collect();
-        let data = self.restore(self.read(epoch, dkey, iod, &rows).await?)?;
         let iod = Iod { recxs: cells.iter().map(|cell| cell.recx).collect(), ..iod.clone() };
-        self.put(self.own, dkey, vec![iod].into(), data, false, own)
+        self.put_decoded(self.own, epoch, dkey, iod, own).await
     }
 
     /// The parity of all rows that a change is in.
@@ -155,10 +129,9 @@ impl<'a> Reconstruction<'a> {
             cells.for_each(|cell| rows.add(cell.row, cell.row + cell.recx.nr));
         }
         let rows = rows.settle();
-        let ranges: Vec<Range<u64>> = rows.iter().collect();
         let mut size = iod.size;
         if size == 0 && !rows.is_empty() {
-            size = self.read(epoch, dkey, iod, &ranges).await?.size;
+            size = self.decode(self.own.parity(), epoch, dkey, &Iod { recxs: rows.recxs(), ..iod.clone() }).await?.size;
         }
         if size == 0 {
             rows.iter().for_each(|rows| emptied.add(rows.start, rows.end));
@@ -166,81 +139,65 @@ impl<'a> Reconstruction<'a> {
         let emptied = emptied.settle();
         if !emptied.is_empty() {
             let iod = Iod { size: 0, recxs: emptied.recxs(), ..iod.clone() };
-            self.put(self.own.parity(), dkey, vec![iod].into(), Vec::new(), false, own)?;
+            self.put(self.own.parity(), dkey, vec![iod].into(), false, own)?;
         }
         if size == 0 || rows.is_empty() {
             return Ok(());
         }
         let iod = Iod { size, recxs: rows.recxs(), ..iod.clone() };
-        let data = self.restore(self.read(epoch, dkey, &iod, &ranges).await?)?;
-        self.put(self.own.parity(), dkey, vec![iod].into(), data, false, own)
+        self.put_decoded(self.own.parity(), epoch, dkey, iod, own).await
     }
 
-    fn restore(&self, rows: Rows) -> Result<Vec<u8>> {
-        let others: Vec<(u32, &[u8])> = rows.data.iter().map(|(index, data)| (*index, data.bytes())).collect();
-        self.codec.restore(self.index, &others).map(Vec::from)
-    }
-
-    fn put(
-        &self,
-        oid: UnitOid,
-        dkey: &[u8],
-        iods: Iods,
-        data: Vec<u8>,
-        elsewhere: bool,
-        own: &mut Vec<TxWrite>,
-    ) -> Result<()> {
+    /// Adds an update that has no data here.
+    fn put(&self, oid: UnitOid, dkey: &[u8], iods: Iods, elsewhere: bool, own: &mut Vec<TxWrite>) -> Result<()> {
         own.extend(elsewhere.then_some(TxWrite::Elsewhere));
         if let Some(scheme) = self.cont.scheme {
-            own.push(TxWrite::Sums(Sums::of(scheme, &with_data(&iods, elsewhere), &[&data])?));
+            own.push(TxWrite::Sums(Sums::of(scheme, &with_data(&iods, elsewhere), &[&[]])?));
         }
-        own.push(TxWrite::Update { oid, dkey: dkey.into(), flags: 0, iods, data });
+        own.push(TxWrite::Update { oid, dkey: dkey.into(), flags: 0, iods, data: Vec::new() });
         Ok(())
     }
 
-    /// What the others have in some rows at an epoch, or at the next one that all of them have kept.
-    async fn read(&self, epoch: Epoch, dkey: &[u8], iod: &Iod, rows: &[Range<u64>]) -> Result<Rows> {
-        let (stripes, mut at) = (self.codec.stripes(), epoch);
-        loop {
-            let answers = self.others.iter().map(|(index, place)| async move {
-                let recxs = match *index < stripes.columns() {
-                    true => {
-                        rows.iter().flat_map(|rows| stripes.in_column(*index, rows.clone())).map(|it| it.recx).collect()
+    /// Adds an update of records that are decoded from the others.
+    async fn put_decoded(
+        &self,
+        oid: UnitOid,
+        epoch: Epoch,
+        dkey: &[u8],
+        iod: Iod,
+        own: &mut Vec<TxWrite>,
+    ) -> Result<()> {
+        let (iods, mut data, mut lost) = (std::slice::from_ref(&iod), Vec::new(), Vec::new());
+        match (self.decode(oid, epoch, dkey, &iod).await, self.cont.scheme) {
+            (Err(error), Some(scheme)) if matches!(error.code(), Der::CSUM | Der::IO) => {
+                for chunk in scheme.covered(iods) {
+                    let end = data.len() + chunk.bytes as usize;
+                    match self.decode(oid, epoch, dkey, &Iod { recxs: vec![chunk.recx], ..iod.clone() }).await {
+                        Err(error) if error.code() == Der::CSUM => lost.push(data.len()..end),
+                        found => data.extend(found?.data),
                     }
-                    false => rows.iter().map(|rows| Recx { idx: rows.start, nr: rows.end - rows.start }).collect(),
-                };
-                let oid = UnitOid { shard: place.shard, ..self.own };
-                let oid = if *index < stripes.columns() { oid } else { oid.parity() };
-                let (pool, cont, map_version) = (self.shard.pool, self.cont.cont, self.map_version);
-                let (dkey, iod) = (dkey.to_vec(), Iod { recxs, ..iod.clone() });
-                let body = wire::encode(&RebuildCellsRequest { pool, cont, map_version, oid, dkey, iod, epoch: at })?;
-                let to = TxTarget { rank: place.rank, target: place.index };
-                let reply = self.target.peers.call(to, Opcode::RebuildCells, &body, &[], TIMEOUT).await?;
-                let answer: RebuildCellsReply = wire::decode(reply.message.body())?;
-                Ok::<_, daos_common::Error>((*index, answer, reply))
-            });
-            let answers = try_join_all(answers).await?;
-            let kept = answers.iter().map(|(_, answer, _)| answer.epoch).max().unwrap_or(at);
-            if at != epoch {
-                // Here, too, nothing in between is to be read.
-                let merged = answers.iter().map(|(_, answer, _)| answer.aggregated_to).max().unwrap_or(0);
-                let _room = self.shard.store()?.admit(0).await?;
-                self.opened.vos.conflicts().note_aggregated(merged)?;
+                    data.resize(end, 0);
+                }
             }
-            if kept == at {
-                let size = answers.iter().map(|(_, answer, _)| answer.size).max().unwrap_or(0);
-                let wanted = rows.iter().map(|rows| rows.end - rows.start).sum::<u64>() * iod.size;
-                let data = answers.into_iter().map(|(index, _, reply)| {
-                    if reply.payload().len() as u64 == wanted {
-                        return (index, Found::Answered(reply));
-                    }
-                    let mut data = reply.payload().to_vec();
-                    data.resize(wanted as usize, 0);
-                    (index, Found::Rebuilt(data))
-                });
-                return Ok(Rows { size, data: data.collect() });
-            }
-            at = kept;
+            (found, _) => data = found?.data,
         }
+        if let Some(scheme) = self.cont.scheme {
+            own.push(TxWrite::Sums(poison::sums_without(scheme, iods, &mut data, &lost)?));
+        }
+        own.push(TxWrite::Update { oid, dkey: dkey.into(), flags: 0, iods: vec![iod].into(), data });
+        Ok(())
+    }
+
+    /// Records of the own shard or its parity at an epoch, or at the next one that the others have kept.
+    async fn decode(&self, own: UnitOid, epoch: Epoch, dkey: &[u8], iod: &Iod) -> Result<Records> {
+        let (pool, cont, map_version) = (self.shard.pool, self.cont.cont, self.map_version);
+        let group = GroupReader { target: self.target, pool, cont, map_version, own, dkey };
+        let found = group.decode(&self.codec, &self.others, epoch, iod).await?;
+        if found.epoch != epoch {
+            // Here, too, nothing in between is to be read.
+            let _room = self.shard.store()?.admit(0).await?;
+            self.opened.vos.conflicts().note_aggregated(found.aggregated_to)?;
+        }
+        Ok(found)
     }
 }

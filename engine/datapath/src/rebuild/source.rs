@@ -1,24 +1,29 @@
 //! Rebuild, the serving side: sends all versions of an object, EC cells and the resend table to a target that pulls them.
+//!
+//! Damaged data is repaired from the rest of its group before it is sent. What has no sound copy is sent [poisoned](poison).
 
-use crate::io::read::{Run, Source};
+use crate::io::read::{Run, Source, is_bad_copy, read_place};
+use crate::repair::{poison, worker};
 use crate::shard::locks::Locks;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::pull_cursors::Pass;
+use crate::shard::repairs::Verdict;
 use crate::xstream::state::Target;
 use daos_common::checksum::{Scheme, SumBytes, Sums};
-use daos_common::{Der, Epoch, Iod, Result, UnitOid, flags};
+use daos_common::{Der, Epoch, Error, Iod, Result, UnitOid, flags};
 use daos_erasure::Ranges;
 use daos_fabric::Incoming;
 use daos_failpoints as failpoints;
 use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
-use daos_vos::{Change, Changes, Versions};
+use daos_vos::{Change, Changes, Fetch, Versions};
 use daos_wire as wire;
 use daos_wire::rebuild::{
     RebuildCellsReply, RebuildCellsRequest, RebuildChange, RebuildPullReply, RebuildPullRequest, RebuildResendsReply,
     RebuildResendsRequest,
 };
 use daos_wire::tx::TxWrite;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -34,8 +39,6 @@ const AROUND_CHANGE: usize = 256;
 const OPERATIONS: usize = 4096;
 /// How long a request waits for what was placed by older maps.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(3);
-/// Timeout of a request for cells.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Lists operations that were carried out here.
@@ -51,7 +54,7 @@ pub async fn operations(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<
 /// Gives some of an object's versions: the answer's payload behind its body, of which the length is told.
 ///
 /// # Errors
-/// As [`crate::rebuild::scan::list`]; `NONEXIST`: the pass was given up; `CSUM`: a version is damaged.
+/// As [`crate::rebuild::scan::list`]; `NONEXIST`: the pass was given up; `IO`, `CSUM`: a version is damaged, and may yet be repaired.
 pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>, usize)> {
     let request: RebuildPullRequest = wire::decode(incoming.message.body())?;
     let (shard, opened) = open(target, request.pool, request.cont, request.map_version).await?;
@@ -74,6 +77,9 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
         }
     };
     let (until, mut changes) = (pass.until, Vec::new());
+    if until < shard.passes.aggregated_to.get() {
+        return Err(Der::NONEXIST.err("that pass over an object was given up to free space"));
+    }
     let count = if failpoints::in_small_steps() { CHANGES_SMALL } else { CHANGES };
     let more = match opened.vos.versions(&mut pass.versions, ROOM_BYTES, count)? {
         Some(found) => {
@@ -81,6 +87,10 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
             let RebuildPullRequest { cont, oid, scheme, without_records, .. } = request;
             let reading = Reading { target, shard: &shard, cont, oid, scheme, without_records };
             changes = reading.changes(found).await?;
+            assert!(changes.iter().all(|change| change.epoch <= until), "a pass has no version behind its end");
+            if request.check_only {
+                changes.clear();
+            }
             true
         }
         None => false,
@@ -133,7 +143,10 @@ pub async fn cells(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>,
             Run::Bytes(bytes) => data.extend_from_slice(bytes),
             Run::Hole(len) => data.resize(data.len() + len as usize, 0),
         };
-        source.each_run(&fetch, 0, add).await?;
+        // Not waiting for its repair: that may be waiting for the asker.
+        let judge =
+            |error: Error| if is_lasting(&source, &error) { Der::CSUM.err(error.message().to_owned()) } else { error };
+        source.each_run(&fetch, 0, add).await.map_err(judge)?;
     }
     Ok((data, body_len))
 }
@@ -167,6 +180,7 @@ pub(super) async fn await_older_transactions(
 ) -> Result<()> {
     let mut waited = Duration::ZERO;
     while !are_over()? {
+        shard.store()?;
         if waited >= OUTCOME_TIMEOUT {
             let code = if shard.map.health().is_unclean(cont) { Der::RF } else { Der::INPROGRESS };
             return Err(code.err("the outcome of a transaction that was placed by an older pool map is not known yet"));
@@ -210,16 +224,17 @@ impl Reading<'_> {
                     }
                 }
                 Change::Update { epoch, dkey, iod, data: index, .. } => {
-                    let mut data = Vec::with_capacity(iod.data_bytes()? as usize);
                     let (target, shard, cont, oid) = (self.target, self.shard, self.cont, self.oid);
                     let source = Source { target, shard, cont, oid, dkey: &dkey, akey: &iod.akey };
-                    let mut keep = |run: Run<'_>| match run {
-                        Run::Bytes(bytes) => data.extend_from_slice(bytes),
-                        Run::Hole(_) => {}
-                    };
-                    source.each_run(&fetch, index, &mut keep).await?;
+                    let Salvaged { mut data, lost } = read_or_repair(&source, &fetch, index).await?;
+                    assert_eq!(data.len() as u64, iod.data_bytes()?, "a version is sent with all of its data");
+                    if self.scheme.is_none() && !lost.is_empty() {
+                        return Err(Der::CSUM
+                            .err(format!("object {} is damaged, and was asked for without checksums", oid.oid)));
+                    }
                     let iods = vec![iod];
-                    let sums = self.scheme.map(|scheme| Sums::of(scheme, &iods, &[&data])).transpose()?;
+                    let sums =
+                        self.scheme.map(|scheme| poison::sums_without(scheme, &iods, &mut data, &lost)).transpose()?;
                     let update =
                         TxWrite::Update { oid: self.oid, dkey: dkey.into(), flags: 0, iods: iods.into(), data };
                     RebuildChange { epoch, writes: sums.map(TxWrite::Sums).into_iter().chain([update]).collect() }
@@ -229,6 +244,53 @@ impl Reading<'_> {
         }
         Ok(all)
     }
+}
+
+/// The data of a version, with zeros for the bytes that are lost.
+#[derive(Default)]
+struct Salvaged {
+    data: Vec<u8>,
+    lost: Vec<Range<usize>>,
+}
+
+/// Whether a read has failed on damage, and not on a device that may work again in a moment.
+fn is_lasting(source: &Source<'_>, error: &Error) -> bool {
+    error.code() == Der::CSUM
+        || (is_bad_copy(error) && source.shard.repairs.is_lasting(&source.suspect(), source.target.runtime.now()))
+}
+
+async fn read_or_repair(source: &Source<'_>, fetch: &Fetch, index: usize) -> Result<Salvaged> {
+    let read = async || {
+        let mut data = Vec::with_capacity(fetch.iods[index].places.iter().map(|place| place.len() as usize).sum());
+        let keep = |run: Run<'_>| match run {
+            Run::Bytes(bytes) => data.extend_from_slice(bytes),
+            Run::Hole(_) => {}
+        };
+        source.each_run(fetch, index, keep).await.map(|()| Salvaged { data, lost: Vec::new() })
+    };
+    match read().await {
+        Err(error) if is_bad_copy(&error) => {}
+        outcome => return outcome,
+    }
+    let (verdict, checks) =
+        (worker::await_verdict(source.target, source.shard, &source.suspect()).await, &fetch.iods[index].checks);
+    if verdict != Verdict::Unrepairable || checks.kind.is_none() {
+        return read().await;
+    }
+    let mut all = Salvaged::default();
+    for (number, chunk) in checks.chunks.iter().enumerate() {
+        let bytes = read_place(source.shard.store()?, fetch, chunk.stored).await;
+        match bytes.and_then(|bytes| source.verify(checks, number, &bytes).map(|()| bytes)) {
+            Ok(bytes) => all.data.extend_from_slice(&bytes[chunk.skip as usize..][..chunk.len as usize]),
+            Err(error) if is_lasting(source, &error) => {
+                let end = all.data.len() + chunk.len as usize;
+                all.lost.push(all.data.len()..end);
+                all.data.resize(end, 0);
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(all)
 }
 
 /// Adds records of an array to a change, if that is of the same epoch and array: what a shard has itself of an update, and what

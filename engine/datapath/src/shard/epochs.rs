@@ -218,6 +218,13 @@ impl History {
         self.known.borrow().background
     }
 
+    /// Has the next pass look at everything again: a rebuild has brought versions of epochs that were passed already.
+    pub(crate) fn forget_passes(&self) {
+        self.pass.take();
+        self.passed.take();
+        self.complete.set(false);
+    }
+
     /// Whether a pass up to `wanted` would find anything new.
     pub fn is_due(&self, wanted: Epoch) -> bool {
         if self.pass.borrow().is_some() {

@@ -11,6 +11,7 @@ pub mod pool_map;
 pub mod pool_shard;
 pub mod pull_cursors;
 pub mod quota;
+pub mod repairs;
 pub mod scan_cache;
 pub mod staged;
 pub mod table;

@@ -6,6 +6,7 @@ use super::offers::Offers;
 use super::pool_map::KnownMap;
 use super::pull_cursors::PullCursors;
 use super::quota::Allowances;
+use super::repairs::Repairs;
 use super::scan_cache::ScanCache;
 use super::transactions::Transactions;
 use crate::storage::store::Store;
@@ -55,6 +56,8 @@ pub struct PoolShard {
     pub scan_cache: ScanCache,
     /// Who has objects for this one, while shards move.
     pub offers: Offers,
+    /// Damaged data that is to be repaired.
+    pub repairs: Repairs,
     /// This one is being rebuilt.
     pub rebuilding: Cell<bool>,
     /// How far that has come, or the last time came.
@@ -89,6 +92,7 @@ impl PoolShard {
             passes: PullCursors::default(),
             scan_cache: ScanCache::default(),
             offers: Offers::default(),
+            repairs: Repairs::default(),
             rebuilding: Cell::new(false),
             rebuilt: Cell::default(),
             rebuild_began: Cell::default(),

@@ -15,6 +15,8 @@ const IDLE: Duration = Duration::from_secs(60);
 pub struct PullCursors {
     last: Cell<u64>,
     pub(crate) passes: RefCell<HashMap<u64, Pass>>,
+    /// How far a full pool shard has aggregated during a rebuild. Passes that end earlier are void.
+    pub(crate) aggregated_to: Cell<Epoch>,
 }
 
 impl PullCursors {

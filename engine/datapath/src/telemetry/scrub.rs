@@ -1,5 +1,5 @@
 //! Metrics of the scrubber of one pool on one target, under the names that the original gives them:
-//! `pool/<UUID>/tgt_<n>/scrubber/…`.
+//! `pool/<UUID>/tgt_<n>/scrubber/…`; and those of repair.
 
 use daos_metrics::{Counter, Metrics, Moment, Took};
 use std::time::Duration;
@@ -72,5 +72,26 @@ impl Tally {
     pub fn add(&self, amount: u64) {
         self.current.add(amount);
         self.total.add(amount);
+    }
+}
+
+/// What repair counts: `pool/<UUID>/tgt_<n>/repair/…`.
+#[derive(Debug)]
+pub struct RepairCounts {
+    /// Chunks that were rewritten.
+    pub repaired: Counter,
+    /// Akeys with damage that could not be repaired.
+    pub unrepairable: Counter,
+}
+
+impl RepairCounts {
+    /// Those of a pool on a target.
+    pub fn new(metrics: &Metrics, pool: Uuid, target: u32) -> RepairCounts {
+        let metrics = metrics.of_pool(pool);
+        let counter = |name: &str, text: &str| metrics.counter(&format!("tgt_{target}/repair/{name}"), text, "");
+        RepairCounts {
+            repaired: counter("repaired_total", "Damaged chunks that were rewritten from replicas or parity"),
+            unrepairable: counter("unrepairable_total", "Akeys with damaged data that could not be repaired"),
+        }
     }
 }

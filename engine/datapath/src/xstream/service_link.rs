@@ -7,7 +7,7 @@ use daos_common::{Rank, Result};
 use daos_wire::history::ContHistory;
 use daos_wire::pool::{HandleCheckReply, ScrubReply};
 use daos_wire::quota::{ClaimReply, ClaimRequest};
-use daos_wire::rebuild::{RebuildPlanReply, TargetRebuild, TargetRebuiltRequest};
+use daos_wire::rebuild::{RebuildPlanReply, TargetFullRequest, TargetRebuild, TargetRebuiltRequest};
 use futures_util::future::LocalBoxFuture;
 use uuid::Uuid;
 
@@ -43,6 +43,9 @@ pub trait ServiceLink {
 
     /// Reports that the target has finished a rebuild.
     fn target_rebuilt(&self, told: TargetRebuiltRequest) -> Answer<'_, ()>;
+
+    /// Reports that the target has no space for its rebuild.
+    fn report_full(&self, request: TargetFullRequest) -> Answer<'_, ()>;
 
     /// How a pool's data is to be scrubbed.
     fn scrub_settings(&self, pool: Uuid) -> Answer<'_, ScrubReply>;

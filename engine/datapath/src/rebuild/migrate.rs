@@ -1,0 +1,303 @@
+//! Migration of one object shard to this target: discards its old versions, and writes those of the source with their original epochs.
+
+use super::pace::Pace;
+use super::progress::Progress;
+use super::reconstruct::Reconstruction;
+use crate::dtx::out_of_line;
+use crate::repair::poison;
+use crate::runtime::budget::Budget;
+use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::shard::repairs::Suspect;
+use crate::xstream::state::Target;
+use daos_common::oclass::ObjectClass;
+use daos_common::placement::{Layout, ShardPlace};
+use daos_common::pool_map::PoolMap;
+use daos_common::{Der, Epoch, Error, OperationId, Result, UnitOid, pool_map};
+use daos_erasure::Stripes;
+use daos_failpoints::fail_point;
+use daos_vos::{AkeyPath, Discard, Times};
+use daos_wire as wire;
+use daos_wire::Opcode;
+use daos_wire::pool::RebuildProgress;
+use daos_wire::rebuild::{RebuildChange, RebuildCont, RebuildEntry, RebuildPullReply, RebuildPullRequest};
+use daos_wire::tx::{TxTarget, TxWrite};
+use futures_util::future::{join, try_join_all};
+use futures_util::stream;
+use futures_util::stream::StreamExt;
+use std::cell::OnceCell;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Timeout for a source's answer.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
+/// Changes of an object that are made from what other shards have at once, and the bytes that all of them may have.
+const AHEAD: usize = 16;
+pub(super) const AHEAD_BYTES: u64 = 8 << 20;
+/// Steps of removal before others get their turn.
+const SLICE: usize = 16;
+
+/// One attempt at a rebuild.
+pub(super) struct Rebuilding<'a> {
+    pub(super) target: &'a Rc<Target>,
+    pub(super) shard: &'a Rc<PoolShard>,
+    pub(super) map: Arc<PoolMap>,
+    pub(super) own: pool_map::Target,
+    /// For what is made ahead.
+    pub(super) room: Rc<Budget>,
+    pub(super) pace: Pace,
+    pub(super) progress: &'a Progress,
+    /// The first write that has found no space.
+    pub(super) full: OnceCell<Error>,
+}
+
+/// Some of an object's versions.
+struct Versions {
+    answer: RebuildPullReply,
+    changes: Vec<RebuildChange>,
+}
+
+impl Rebuilding<'_> {
+    /// Rebuilds an object.
+    pub(super) async fn pull_object(
+        &self,
+        source: TxTarget,
+        cont: &RebuildCont,
+        opened: &Opened,
+        entry: &RebuildEntry,
+    ) -> Result<()> {
+        fail_point!(ObjectListed, self.own.rank, source.rank);
+        self.shard.check_map_version(self.map.version)?;
+        let layout = self.shard.map.locator(cont.cont, cont.spread)?.layout(entry.own.oid)?;
+        let is_destination =
+            |it: &ShardPlace| it.target == self.own.id && it.shard == entry.own.place() && it.rebuilding;
+        if entry.own.oid != entry.source.oid
+            || !layout.places(entry.own.place() / layout.group_size).any(is_destination)
+        {
+            return Err(Der::PROTO
+                .err(format!("rank {} lists object {}, which isn't to be rebuilt here", source.rank, entry.own.oid)));
+        }
+        let reconstruct =
+            |stripes| Reconstruction::new((self.target, self.shard), (cont, opened), entry.own, stripes, &layout);
+        let restore = stripes(cont, entry)?.map(reconstruct).transpose()?;
+        if self.has_old_copy(opened, entry)? {
+            self.check_sources(cont, entry, &layout).await?;
+        }
+        let (request, without_records) = (self.request(cont, entry.source), restore.is_some());
+        let ask = |pass| self.ask_versions(source, RebuildPullRequest { pass, without_records, ..request });
+        let mut versions = ask(0).await?;
+        let until = versions.answer.until;
+        let (own, changed) = (entry.own, entry.changed);
+        tracing::debug!("target {}: {entry:?} is rebuilt from {source:?}, up to {until}", self.target.index);
+        if until < self.shard.passes.aggregated_to.get() {
+            return Err(
+                Der::HLC_SYNC.err(format!("the clock of rank {} is behind what is aggregated here", source.rank))
+            );
+        }
+        // It may be the source of others as soon as it has this, with what is written by a clock that is ahead.
+        self.target.clock.start_after(until)?;
+        self.remove(opened, own, until).await?;
+        if restore.is_some() {
+            self.remove(opened, own.parity(), until).await?;
+        }
+        fail_point!(OldVersionsDropped, self.own.rank, source.rank);
+        let progress = self.shard.rebuilt.get();
+        self.shard.rebuilt.set(RebuildProgress { objects: progress.objects + 1, ..progress });
+        loop {
+            let Versions { answer, changes } = versions;
+            if answer.until != until || changes.iter().any(|change| change.epoch > until) {
+                return Err(Der::PROTO.err(format!("rank {} sends versions from outside of its pass", source.rank)));
+            }
+            // The next ones come while these are written.
+            let next = async {
+                match answer.pass {
+                    0 => Ok(None),
+                    pass => ask(pass).await.map(Some),
+                }
+            };
+            let (written, next) = join(self.write_all(cont.cont, opened, own, restore.as_ref(), changes), next).await;
+            written?;
+            let room = self.shard.store()?.admit(0).await?;
+            opened.vos.conflicts().note_aggregated(answer.aggregated_to)?;
+            drop(room);
+            match next? {
+                Some(more) => {
+                    fail_point!(PartWritten, self.own.rank, source.rank);
+                    versions = more;
+                }
+                None => {
+                    fail_point!(ObjectRebuilt, self.own.rank, source.rank);
+                    let times = Times { changed, keys_changed: answer.keys_changed, until };
+                    return self.finish(opened, &made_of(cont, entry)?, times).await;
+                }
+            }
+        }
+    }
+
+    /// Notes that all of some objects is here, with their source's `times`; without room for that they are rebuilt again if need be.
+    async fn finish(&self, opened: &Opened, objects: &[UnitOid], times: Times) -> Result<()> {
+        let _room = self.shard.store()?.admit(0).await?;
+        // This target may be the next source.
+        objects.iter().try_for_each(|oid| opened.vos.take_times(*oid, times))?;
+        // By a newer map they may be on their way out already.
+        if self.shard.map.version() != self.map.version {
+            return Ok(());
+        }
+        match opened.vos.rebuild_log().note_rebuilt(objects, self.map.made_at) {
+            Err(error) if error.code() == Der::NOSPACE => return Ok(()),
+            noted => noted?,
+        }
+        let noted = opened.vos.rebuild_log().rebuilt_until(objects)?;
+        assert!(noted.is_some(), "the rebuild log has what was just noted");
+        Ok(())
+    }
+
+    /// Whether this target has the shard from before it was away.
+    pub(super) fn has_old_copy(&self, opened: &Opened, entry: &RebuildEntry) -> Result<bool> {
+        Ok(!entry.blank && !self.own.is_blank() && opened.vos.has_object(entry.own)?)
+    }
+
+    /// Has the group verify an object before the old copy is discarded here: their repair may need it.
+    async fn check_sources(&self, cont: &RebuildCont, entry: &RebuildEntry, layout: &Layout) -> Result<()> {
+        let check = async |place: &ShardPlace| {
+            let (to, oid) =
+                (TxTarget { rank: place.rank, target: place.index }, UnitOid { shard: place.shard, ..entry.own });
+            let has_parity = layout.needed > 1 && place.shard % layout.group_size >= layout.needed;
+            for oid in [oid].into_iter().chain(has_parity.then(|| oid.parity())) {
+                let mut request = RebuildPullRequest { check_only: true, ..self.request(cont, oid) };
+                loop {
+                    request.pass = self.ask_versions(to, request.clone()).await?.answer.pass;
+                    if request.pass == 0 {
+                        break;
+                    }
+                    self.pace.keep(self.target).await;
+                }
+            }
+            Ok(())
+        };
+        let group = layout.group(entry.own.place() / layout.group_size);
+        try_join_all(group.iter().filter(|place| !place.failed && !place.rebuilding).map(check)).await.map(drop)
+    }
+
+    /// The request that begins a pass over a shard.
+    fn request(&self, cont: &RebuildCont, oid: UnitOid) -> RebuildPullRequest {
+        let (pool, map_version, RebuildCont { cont, scheme, .. }) = (self.shard.pool, self.map.version, *cont);
+        RebuildPullRequest { pool, cont, map_version, oid, scheme, without_records: false, pass: 0, check_only: false }
+    }
+
+    async fn ask_versions(&self, source: TxTarget, request: RebuildPullRequest) -> Result<Versions> {
+        let body = wire::encode(&request)?;
+        let reply = self.target.peers.call(source, Opcode::RebuildPull, &body, &[], TIMEOUT).await?;
+        self.progress.step();
+        let answer = wire::decode(reply.message.body())?;
+        Ok(Versions { answer, changes: wire::decode(reply.message.payload())? })
+    }
+
+    /// Writes changes, made anew where they come from another shard.
+    async fn write_all(
+        &self,
+        cont: Uuid,
+        opened: &Opened,
+        own: UnitOid,
+        restore: Option<&Reconstruction<'_>>,
+        changes: Vec<RebuildChange>,
+    ) -> Result<()> {
+        let progress = self.shard.rebuilt.get();
+        self.shard.rebuilt.set(RebuildProgress { records: progress.records + changes.len() as u64, ..progress });
+        let make = |change: RebuildChange| async move {
+            let Some(restore) = restore else { return Ok((change, None)) };
+            let held = self.room.take(change.bytes()).await;
+            let own = restore.own(change).await?;
+            fail_point!(CellsReconstructed, self.own.rank);
+            Ok::<_, daos_common::Error>((own, Some(held)))
+        };
+        let mut changes = pin!(stream::iter(changes).map(make).buffered(AHEAD));
+        while let Some(made) = changes.next().await {
+            let (change, _held) = made?;
+            self.write(cont, opened, own, change).await?;
+            self.pace.keep(self.target).await;
+        }
+        Ok(())
+    }
+
+    async fn write(&self, cont: Uuid, opened: &Opened, own: UnitOid, change: RebuildChange) -> Result<()> {
+        let RebuildChange { epoch, mut writes } = change;
+        let mut bytes = 0;
+        for write in &mut writes {
+            match write {
+                TxWrite::Update { oid, data, .. } => {
+                    bytes += data.len() as u64;
+                    *oid = if oid.is_parity() { own.parity() } else { own };
+                }
+                TxWrite::Punch { oid, .. } => *oid = if oid.is_parity() { own.parity() } else { own },
+                TxWrite::Sums(_) | TxWrite::OutOfLine | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
+            }
+        }
+        assert!(epoch <= self.target.clock.now(), "the clock is past a version before that is stored");
+        let poisoned = verify(&writes)?;
+        let _room = self.shard.store()?.admit(bytes).await?;
+        let mut far = out_of_line::move_out_of_line(
+            self.target,
+            self.shard,
+            opened,
+            (OperationId::NONE, opened.vos.rebuild_space()),
+            &mut writes,
+        )
+        .await?;
+        opened.vos.apply_with(epoch, &writes, &mut far)?;
+        assert!(far.is_empty(), "all data that was written belongs to a version");
+        for path in poisoned {
+            self.shard.repairs.note(Suspect { cont, path }, 0..u64::MAX, self.target.runtime.now());
+        }
+        self.progress.step();
+        Ok(())
+    }
+
+    /// Removes what an object has that is not later than `until`.
+    pub(super) async fn remove(&self, opened: &Opened, oid: UnitOid, until: Epoch) -> Result<()> {
+        let mut pass = Discard::object(oid, until);
+        loop {
+            let room = self.shard.store()?.admit(0).await?;
+            if opened.vos.discard(&mut pass, SLICE)? {
+                return Ok(());
+            }
+            drop(room);
+            self.progress.step();
+            self.target.runtime.sleep(Duration::ZERO).await;
+        }
+    }
+}
+
+/// How an object is made from others, if its source is a shard with other data.
+fn stripes(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Option<Stripes>> {
+    if entry.own == entry.source {
+        return Ok(None);
+    }
+    Ok(Stripes::of(ObjectClass::from_id(entry.own.oid.class())?, cont.cell))
+}
+
+/// The objects that an entry stands for: the parity of a shard is made with it, but copied on its own.
+pub(super) fn made_of(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Vec<UnitOid>> {
+    let own = entry.own;
+    Ok(if stripes(cont, entry)?.is_some() { vec![own, own.parity()] } else { vec![own] })
+}
+
+/// Verifies the data of writes; the akeys that have poisoned chunks.
+fn verify(writes: &[TxWrite]) -> Result<Vec<AkeyPath>> {
+    let mut poisoned = Vec::new();
+    for pair in writes.windows(2) {
+        if let [TxWrite::Sums(sums), TxWrite::Update { oid, dkey, iods, data, .. }] = pair
+            && !data.is_empty()
+            && poison::verify(sums, iods, data)?
+        {
+            poisoned.extend(iods.iter().map(|iod| AkeyPath {
+                oid: *oid,
+                dkey: dkey.to_vec(),
+                akey: iod.akey.to_vec(),
+            }));
+        }
+    }
+    Ok(poisoned)
+}

@@ -1,0 +1,248 @@
+//! Damaged data: repair by readers, the scrubber and rebuild. And rebuilds of full pools.
+
+use crate::Scene;
+use daos_client::{UserMemory, View};
+use daos_common::placement::ShardPlace;
+use daos_common::pool_map::{ComponentState, Wanted};
+use daos_common::{Der, Iod, IodKind, Recx, Result};
+use daos_datapath::storage::directory::Storage;
+use rand::rngs::StdRng;
+use rand::{RngCore, SeedableRng};
+use std::collections::HashSet;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::time::Duration;
+
+/// Bytes that one checksum covers.
+const CHUNK: usize = 32 << 10;
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Random bytes for an akey of an object.
+#[derive(Clone)]
+struct Data {
+    object: u64,
+    /// The first record; `None` for a single value.
+    first: Option<usize>,
+    bytes: Vec<u8>,
+}
+
+impl Data {
+    fn new(seed: u64, first: Option<usize>, len: usize) -> Data {
+        let mut bytes = vec![0; len];
+        StdRng::seed_from_u64(seed).fill_bytes(&mut bytes);
+        Data { object: 0, first, bytes }
+    }
+
+    fn part(&self, at: usize, len: usize) -> Data {
+        Data { first: self.first.map(|first| first + at), bytes: self.bytes[at..at + len].to_vec(), ..*self }
+    }
+
+    fn iod(&self) -> Iod {
+        let len = self.bytes.len() as u64;
+        match self.first.map(|first| Recx { idx: first as u64, nr: len }) {
+            Some(recx) => Iod { akey: b"array".into(), kind: IodKind::Array, size: 1, recxs: vec![recx], flags: 0 },
+            None => Iod { akey: b"single".into(), kind: IodKind::Single, size: len, recxs: Vec::new(), flags: 0 },
+        }
+    }
+}
+
+/// A flipped bit in a store.
+struct Flip {
+    file: File,
+    at: u64,
+    before: u8,
+}
+
+impl Flip {
+    fn is_repaired(&self) -> bool {
+        let mut byte = [0];
+        self.file.read_exact_at(&mut byte, self.at).unwrap();
+        byte == [self.before]
+    }
+}
+
+impl Scene {
+    async fn store(&self, data: &Data) -> Result<()> {
+        let (mut bytes, iods) = (data.bytes.clone(), vec![data.iod()].into());
+        // SAFETY: `bytes` outlives the operation, which is awaited here.
+        let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
+        self.open(data.object)?.update(&self.client.context, View::Newest, 0, b"d".into(), iods, &memory).await
+    }
+
+    async fn stored(&self, seed: u64, first: Option<usize>, len: usize) -> Data {
+        let data = Data::new(seed, first, len);
+        self.store(&data).await.unwrap();
+        data
+    }
+
+    /// Reads data back, which has to be right or an error.
+    async fn compare(&self, view: View, data: &Data) -> Result<()> {
+        let (mut bytes, iods) = (vec![0; data.bytes.len()], vec![data.iod()].into());
+        // SAFETY: as above.
+        let memory = [unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) }];
+        self.open(data.object)?.fetch(&self.client.context, view, 0, b"d".into(), iods, &memory).await?;
+        assert!(bytes == data.bytes, "wrong data");
+        Ok(())
+    }
+
+    async fn check_all_shards(&self) -> Result<()> {
+        self.open(0)?.verify(&self.client.context, 0).await.map(drop)
+    }
+
+    fn place_of(&self, shard: usize) -> ShardPlace {
+        self.open(0).unwrap().layout().unwrap().shards[shard]
+    }
+
+    fn flip_where(&self, shard: usize, find: impl Fn(&[u8]) -> Option<usize>) -> Flip {
+        let (place, pool) = (self.place_of(shard), self.client.container.pool().uuid().to_string());
+        let path = Storage::target_path(&self.world.storage(place.rank.0).join(pool), place.index);
+        let (bytes, file) = (std::fs::read(&path).unwrap(), File::options().read(true).write(true).open(path).unwrap());
+        let at = find(&bytes).expect("the data is in the store");
+        file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
+        Flip { file, at: at as u64, before: bytes[at] }
+    }
+
+    fn flip_in(&self, shard: usize, data: &Data, at: usize) -> Flip {
+        self.flip_where(shard, |store| store.windows(16).position(|bytes| bytes == &data.bytes[at..at + 16]))
+    }
+
+    /// Excludes a rank, and waits until its shards are rebuilt.
+    async fn rebuild_without(&self, rank: u32) {
+        assert!(self.world.want("tank", rank, Wanted::Excluded).await);
+        self.until(2, ComponentState::DownOut).await;
+        self.world.sleep(SECOND).await;
+    }
+}
+
+/// Aim: a read succeeds though each replica has a bad chunk of it, and leaves both repaired.
+#[test]
+fn reads_repair() {
+    Scene::play(3, 1, "RP_2G1", async |scene| {
+        let data = scene.stored(1, Some(0), 3 * CHUNK).await;
+        let flips = [scene.flip_in(0, &data, 5), scene.flip_in(1, &data, 2 * CHUNK)];
+        scene.compare(View::Newest, &data).await.unwrap();
+        scene.world.sleep(SECOND).await;
+        assert!(flips.iter().all(Flip::is_repaired));
+    });
+}
+
+/// Aim: a verification reports damage, and goes on to other akeys and replicas, so that all of it is repaired.
+#[test]
+fn verification_repairs_everything() {
+    Scene::play(3, 1, "RP_3G1", async |scene| {
+        let all = [scene.stored(1, Some(0), 3 * CHUNK).await, scene.stored(2, None, 3 * CHUNK).await];
+        let flips: Vec<Flip> = all.iter().flat_map(|data| [0, 2].map(|shard| scene.flip_in(shard, data, 9))).collect();
+        assert_eq!(scene.check_all_shards().await.unwrap_err().code(), Der::CSUM);
+        scene.world.sleep(SECOND).await;
+        assert!(flips.iter().all(Flip::is_repaired));
+    });
+}
+
+/// Aim: a new pool's scrubber repairs what nobody reads: a cell that only a snapshot keeps, parity, and a single value.
+#[test]
+fn new_pools_are_scrubbed() {
+    Scene::play(4, 1, "EC_2P2G1", async |scene| {
+        let (context, container) = (&scene.client.context, &scene.client.container);
+        let old = scene.stored(1, Some(0), 8 * CHUNK).await;
+        let is_random = |bytes: &[u8]| bytes[0] != 0 && bytes.iter().collect::<HashSet<_>>().len() > 150;
+        let parity = scene.flip_where(2, |store| store.chunks(256).position(is_random).map(|at| at * 256 + 128));
+        let snapshot = container.create_snapshot(context, String::new()).await.unwrap();
+        scene.stored(2, Some(0), 8 * CHUNK).await;
+        let single = scene.stored(3, None, 3 * CHUNK).await;
+        let flips = [parity, scene.flip_in(0, &old, 0), scene.flip_in(3, &single, 0)];
+        scene.world.sleep(310 * SECOND).await;
+        assert_eq!(flips.each_ref().map(Flip::is_repaired), [true; 3]);
+        scene.compare(View::At(snapshot), &old).await.unwrap();
+    });
+}
+
+/// Aim: aggregation has a chunk repaired whose damaged part is overwritten, and gone on the other replica.
+#[test]
+fn a_chunk_that_others_have_cut_is_repaired() {
+    Scene::play(3, 1, "RP_2G1", async |scene| {
+        let old = scene.stored(1, Some(0), 3 * CHUNK).await;
+        let new = scene.stored(2, Some(0), CHUNK / 2).await;
+        scene.flip_in(0, &old, 100);
+        scene.client.container.aggregate(&scene.client.context, 0).await.unwrap();
+        scene.world.sleep(3 * SECOND).await;
+        scene.check_all_shards().await.unwrap();
+        scene.compare(View::Newest, &new).await.unwrap();
+        scene.compare(View::Newest, &old.part(CHUNK / 2, CHUNK)).await.unwrap();
+    });
+}
+
+fn rebuilds_around_damage(class: &'static str) {
+    Scene::play(5, 1, class, async |scene| {
+        let data = scene.stored(1, Some(0), 8 * CHUNK).await;
+        scene.flip_in(0, &data, 0);
+        let second = scene.flip_in(1, &data, 8 * CHUNK - 16);
+        scene.rebuild_without(scene.place_of(2).rank.0).await;
+        // The rebuild need not have read this one.
+        second.file.write_all_at(&[second.before], second.at).unwrap();
+        scene.check_all_shards().await.unwrap();
+        scene.compare(View::Newest, &data).await.unwrap();
+    });
+}
+
+/// Aim: a rebuild ends with three sound replicas though each source has a bad chunk.
+#[test]
+fn rebuild_uses_all_replicas() {
+    rebuilds_around_damage("RP_3G1");
+}
+
+/// Aim: so does a reconstruction.
+#[test]
+fn reconstruction_uses_all_shards() {
+    rebuilds_around_damage("EC_2P2G1");
+}
+
+fn lost_chunks_stay_errors(class: &'static str) {
+    Scene::play(4, 1, class, async |scene| {
+        let (data, single) = (scene.stored(1, Some(0), 8 * CHUNK).await, scene.stored(2, None, 3 * CHUNK).await);
+        scene.flip_in(0, &data, 0);
+        let width = scene.open(0).unwrap().group_size() as usize;
+        (0..width - 1).for_each(|shard| drop(scene.flip_in(shard, &single, 0)));
+        let rank = scene.place_of(width - 1).rank.0;
+        scene.rebuild_without(rank).await;
+        for lost in [&data.part(0, 10), &data, &single] {
+            assert_eq!(scene.compare(View::Newest, lost).await.unwrap_err().code(), Der::CSUM);
+        }
+        scene.compare(View::Newest, &data.part(4 * CHUNK, 4 * CHUNK)).await.unwrap();
+        assert!(scene.world.want("tank", rank, Wanted::In).await);
+        scene.until(8, ComponentState::UpIn).await;
+        scene.world.sleep(SECOND).await;
+        scene.check_all_shards().await.unwrap();
+        scene.compare(View::Newest, &data).await.unwrap();
+    });
+}
+
+/// Aim: a chunk without a sound source doesn't stop a rebuild, is an error afterwards, and is repaired when a good copy is back.
+#[test]
+fn lost_chunks_of_replicas_stay_errors() {
+    lost_chunks_stay_errors("RP_2G1");
+}
+
+/// Aim: the same with an erasure code.
+#[test]
+fn lost_cells_stay_errors() {
+    lost_chunks_stay_errors("EC_2P1G1");
+}
+
+/// Aim: a reintegration doesn't replace the only good copy of a chunk by a damaged one, however late in the object that comes.
+#[test]
+fn reintegration_keeps_the_good_copy() {
+    Scene::play(2, 1, "RP_2G1", async |scene| {
+        for mebibyte in 0..2 {
+            scene.stored(1, Some(mebibyte << 20), 1 << 20).await;
+        }
+        let (data, rank) = (scene.stored(2, Some(4 << 20), 3 * CHUNK).await, 1);
+        let other = usize::from(scene.place_of(0).rank.0 == rank);
+        scene.rebuild_without(rank).await;
+        scene.stored(3, None, 8).await;
+        scene.flip_in(other, &data, 0);
+        assert!(scene.world.want("tank", rank, Wanted::In).await);
+        scene.until(4, ComponentState::UpIn).await;
+        scene.check_all_shards().await.unwrap();
+        scene.compare(View::Newest, &data).await.unwrap();
+    });
+}
