@@ -22,12 +22,12 @@ fn what_does_not_agree_is_found_and_mended() {
     let refused = system.tool("daos", &["container", "list", "pond"]);
     assert!(text(&refused.stderr).contains("DER_BUSY"), "{}", text(&refused.stderr));
 
-    system.said("dmg", &["check", "start", "--dry-run"]);
+    system.said("dmg", &["check", "start", "--dry-run", "--policies", "CONT_NONEXIST_ON_PS:DISCARD"]);
     let seen = checked(&system, "COMPLETED");
     assert_eq!(of(&seen, "pond"), [(7, 5, 1), (11, 3, 1)]);
     assert_eq!(of(&seen, "tank"), [(2, 6, 1), (4, 4, 1)]);
 
-    system.said("dmg", &["check", "start", "--policies", "POOL_BAD_LABEL:INTERACT"]);
+    system.said("dmg", &["check", "start", "--policies", "POOL_BAD_LABEL:INTERACT,CONT_NONEXIST_ON_PS:DISCARD"]);
     let seen = checked(&system, "RUNNING");
     assert_eq!(of(&seen, "pond"), [(7, 1, 0)]);
     assert_eq!(of(&seen, "tank"), [(2, 6, 0), (4, 4, 0), (10, 7, 0)]);

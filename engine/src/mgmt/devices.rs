@@ -87,6 +87,11 @@ fn described(device: &DeviceInfo, rank: Rank) -> ctl::SmdDevice {
             ..Default::default()
         }),
         ctrlr_namespace_id: 1,
+        problem: match &device.state {
+            DeviceState::Failed(fault) => fault.error.message().to_owned(),
+            DeviceState::Unused(why) => format!("{} is not used: {why}", device.name),
+            DeviceState::Normal | DeviceState::New => String::new(),
+        },
         ..Default::default()
     }
 }
@@ -98,6 +103,8 @@ fn pools(service: &Service) -> ctl::SmdPoolResp {
         uuid: uuid.to_string(),
         tgt_ids: targets.into_iter().map(|target| target as i32).collect(),
         blobs: Vec::new(),
+        // While a pool is created or destroyed, it has blobs without a record.
+        orphan: service.is_orphan(uuid) && service.changing.try_lock().is_some(),
     };
     ctl::SmdPoolResp { status: 0, pools: pools.into_iter().map(pool).collect() }
 }

@@ -54,7 +54,7 @@ impl Service {
 
     async fn look_here(self: &Rc<Self>, only: Option<Uuid>) -> Result<RankLook> {
         let mut pools = Vec::new();
-        for (pool, _) in self.node.storage.pools()? {
+        for pool in self.stored_pools()? {
             if only.is_none_or(|only| only == pool) {
                 pools.push(self.look_at(pool).await);
             }
@@ -82,7 +82,14 @@ impl Service {
             Err(error) => unreadable(error),
         });
         let containers = containers.iter().map(Uuid::to_string).collect();
-        PoolLook { uuid: pool.to_string(), tier_bytes, damaged_targets, containers, service }
+        PoolLook {
+            uuid: pool.to_string(),
+            tier_bytes,
+            damaged_targets,
+            containers,
+            service,
+            adoptable: self.is_adoptable(pool),
+        }
     }
 
     /// Repairs something on ranks; without any named, here. Repeating it does no harm.
@@ -100,7 +107,7 @@ impl Service {
             return Ok(DaosResp::default());
         }
         let pool = parse(&request.pool)?;
-        if !self.node.keeps_clients_out() {
+        if !self.node.keeps_clients_out() && !matches!(request.deed, Some(Deed::Adopt(_))) {
             return Err(Der::NOTAPPLICABLE.err("nothing is mended while clients are served; run `dmg check enable`"));
         }
         match request.deed {
@@ -111,6 +118,7 @@ impl Service {
             Some(Deed::SetService(service)) => {
                 self.set_service(pool, service.replicas.into_iter().map(Rank).collect()).await?;
             }
+            Some(Deed::Adopt(order)) => self.adopt(pool, order).await?,
             None => return Err(Der::INVAL.err("nothing to mend")),
         }
         Ok(DaosResp::default())

@@ -1,6 +1,7 @@
 //! The service thread as a whole, and the pools on this rank.
 
 mod check;
+mod orphans;
 pub mod pools;
 mod replicas;
 pub mod state;

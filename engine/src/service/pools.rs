@@ -2,10 +2,11 @@
 
 use super::state::Service;
 use crate::pool::service::PoolService;
-use daos_common::{Error, Result};
+use daos_common::{Der, Error, Result};
 use daos_datapath::dispatch::shards;
 use daos_datapath::runtime::variables;
 use daos_datapath::storage::directory::{PoolRecord, Storage};
+use daos_proto::chk::Adopt;
 use daos_wire::mgmt::{TargetCreateRequest, TargetDestroyRequest};
 use std::rc::Rc;
 use uuid::Uuid;
@@ -21,6 +22,11 @@ impl Service {
             self.node.delete_blobs(pool).await?;
         }
         self.node.storage.clean()?;
+        for pool in self.stored_pools()?.into_iter().filter(|pool| self.is_orphan(*pool)) {
+            let what = self.describe_orphan(pool);
+            tracing::error!("{what}");
+            self.node.report_pool_failure(pool, what);
+        }
         if variables::text("DAOS_START_POOLS").is_some_and(|value| ["0", "false", "no"].contains(&value.as_str())) {
             tracing::warn!("pools are not started (DAOS_START_POOLS)");
             return Ok(());
@@ -30,6 +36,16 @@ impl Service {
                 Ok(record) => self.open_pool(pool, record).await,
                 Err(error) => tracing::error!("pool {pool} is out of service: {error}"),
             }
+        }
+        Ok(())
+    }
+
+    /// Opens a pool if it is an orphan that can be adopted.
+    pub(super) async fn adopt(self: &Rc<Self>, pool: Uuid, order: Adopt) -> Result<()> {
+        let _changing = self.changing.lock().await;
+        let is_open = self.shards.records.borrow().contains_key(&pool);
+        if let Some(record) = self.record_orphan(pool, order)?.filter(|_| !is_open) {
+            self.open_pool(pool, record).await;
         }
         Ok(())
     }
@@ -75,7 +91,7 @@ impl Service {
     /// Makes this rank's shard of a pool. One that is there is no error.
     ///
     /// # Errors
-    /// `INVAL`: too small; `NOSPACE`; `NONEXIST`: data bytes without a data tier; `IO`.
+    /// `INVAL`: too small; `NOSPACE`; `NONEXIST`: data bytes without a data tier; `EXIST`: it is an orphan here; `IO`.
     pub async fn target_create(self: &Rc<Self>, request: TargetCreateRequest) -> Result<()> {
         let _changing = self.changing.lock().await;
         let pool = request.pool;
@@ -89,6 +105,9 @@ impl Service {
         let targets = self.node.targets.borrow().len() as u32;
         let config = self.shards.store_config(&request, targets)?;
         self.node.take_blank_devices(&Vec::from_iter(0..targets)).await?;
+        if self.is_adoptable(pool) {
+            return Err(Der::EXIST.err(self.describe_orphan(pool)));
+        }
         let newborn = self.node.storage.begin(pool)?;
         let record = PoolRecord::new(targets, config.blob_bytes, request.service_ranks);
         let made = self

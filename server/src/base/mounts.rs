@@ -13,3 +13,12 @@ pub fn mount_options(path: &Path) -> Option<String> {
 fn unescape(field: &str) -> String {
     field.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\")
 }
+
+/// `f_type` of tmpfs and of ramfs.
+const MEMORY_FILE_SYSTEMS: [u32; 2] = [0x0102_1994, 0x8584_58f6];
+
+/// Whether a path is in a file system in memory, or will be when it is created.
+pub fn is_in_memory(path: &Path) -> bool {
+    let found = path.ancestors().find_map(|existing| rustix::fs::statfs(existing).ok());
+    found.is_some_and(|stat| MEMORY_FILE_SYSTEMS.contains(&(stat.f_type as u32)))
+}

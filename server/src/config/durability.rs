@@ -3,11 +3,8 @@
 //! The same warnings are given by `daos_server start`, `daos_server config validate` and `dmg storage format`.
 
 use super::{BdevRole, EngineConfig, ServerConfig, TierClass};
-use crate::base::mounts;
+use crate::base::mounts::{self, is_in_memory};
 use std::path::Path;
-
-/// `f_type` of tmpfs and of ramfs.
-const MEMORY_FILE_SYSTEMS: [u32; 2] = [0x0102_1994, 0x8584_58f6];
 
 impl ServerConfig {
     /// A warning for each engine that would lose its pools in a reboot.
@@ -45,10 +42,4 @@ impl ServerConfig {
         let (key, path) = paths.find(|(_, path)| is_in_memory(path))?;
         Some(format!("{key} {} is on a tmpfs; choose a place on a disk", path.display()))
     }
-}
-
-/// Whether a path is in a file system in memory, or will be when it is created.
-fn is_in_memory(path: &Path) -> bool {
-    let found = path.ancestors().find_map(|existing| rustix::fs::statfs(existing).ok());
-    found.is_some_and(|stat| MEMORY_FILE_SYSTEMS.contains(&(stat.f_type as u32)))
 }

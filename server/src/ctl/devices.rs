@@ -1,6 +1,7 @@
 //! What this host's engines tell of their block devices, and what is done with them: SmdQuery and SmdManage of CtlSvc.
 
 use super::Ctl;
+use crate::base::reason;
 use crate::engine::instance::Instance;
 use daos_common::{Der, Error, Result};
 use daos_proto::Message;
@@ -80,8 +81,12 @@ impl Ctl {
             if !request.omit_pools {
                 let pools: SmdPoolResp = instance.call(Method::SmdListPools, &SmdPoolReq {}, LIMIT).await?;
                 Error::from_status(pools.status, format!("pools of engine {}", instance.index))?;
-                let pool =
-                    |pool: smd_pool_resp::Pool| Pool { uuid: pool.uuid, tgt_ids: pool.tgt_ids, blobs: pool.blobs };
+                let pool = |pool: smd_pool_resp::Pool| Pool {
+                    uuid: pool.uuid,
+                    tgt_ids: pool.tgt_ids,
+                    blobs: pool.blobs,
+                    orphan: pool.orphan,
+                };
                 answer.pools = pools.pools.into_iter().filter(|pool| is_wanted(&pool.uuid)).map(pool).collect();
             }
             ranks.push(answer);
@@ -96,6 +101,10 @@ impl Ctl {
             let devices = self.devices_of(&instance, &ScanNvmeReq::default()).await?;
             all.extend(devices.into_iter().map(|device| Place { instance: instance.clone(), rank, device }));
         }
+        // An engine also lists a neighbour's device that has got one of its names.
+        let used: Vec<String> =
+            all.iter().filter(|it| !it.device.tgt_ids.is_empty()).map(|it| it.device.uuid.clone()).collect();
+        all.retain(|place| !place.device.tgt_ids.is_empty() || !used.contains(&place.device.uuid));
         let mut wanted: Vec<&str> = ids.split(',').map(str::trim).filter(|id| !id.is_empty()).collect();
         if wanted.is_empty() {
             return Ok(all);
@@ -146,5 +155,7 @@ impl Ctl {
 
 async fn manage(place: &Place, method: Method, request: &impl Message) -> Result<Outcome> {
     let answer: DevManageResp = place.instance.call(method, request, LIMIT).await?;
-    Ok(Outcome { status: answer.status, device: Some(answer.device.unwrap_or_else(|| place.device.clone())) })
+    let refusal = reason::of_status(answer.status, format!("device {}", place.device.uuid)).err();
+    let reason = refusal.map(|error| error.message().to_owned()).unwrap_or_default();
+    Ok(Outcome { status: answer.status, reason, device: Some(answer.device.unwrap_or_else(|| place.device.clone())) })
 }

@@ -211,7 +211,12 @@ impl Ctl {
                  format the whole system anew",
             ));
         }
-        let format = || format::format(&self.server.config, instance.index, request.reformat);
+        let consent = match (request.reformat, request.replace) {
+            (true, _) => format::Consent::Everything,
+            (false, true) => format::Consent::LostEngine,
+            (false, false) => format::Consent::Nothing,
+        };
+        let format = || format::format(&self.server.config, instance.index, consent);
         let formatted = self.without_system(instance, format)?;
         instance.replace(request.replace);
         tracing::info!(
@@ -250,7 +255,7 @@ impl Ctl {
         let devices = tiers.flat_map(|tier| tier.devices.iter().map(move |device| (tier, device)));
         let controller = |(tier, device): (&BdevTier, &String)| {
             let is_it = |known: &SmdDevice| known.ctrlr.as_ref().is_some_and(|known| known.pci_addr == *device);
-            if let Some(known) = known.iter().find(|known| is_it(known)) {
+            if let Some(known) = known.iter().filter(|known| is_it(known)).max_by_key(|known| known.cluster_size) {
                 let smd_devices = vec![SmdDevice { ctrlr: None, ..known.clone() }];
                 return NvmeController { smd_devices, ..known.ctrlr.clone().unwrap_or_default() };
             }

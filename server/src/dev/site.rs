@@ -28,6 +28,8 @@ use std::time::Duration;
 
 /// Start of the names of throw-away directories.
 const PREFIX: &str = "daos-dev-";
+/// The file that marks them: a `--dir` may have such a name, too.
+const THROW_AWAY: &str = "throw-away";
 /// Where memory can be had as files.
 const MEMORY_DIR: &str = "/dev/shm";
 /// A directory younger than this may still be about to be locked.
@@ -209,6 +211,7 @@ fn make_temporary(parent: &Path, locks: &mut Vec<File>) -> Result<PathBuf> {
         match std::fs::DirBuilder::new().mode(0o700).create(&dir) {
             Ok(()) => {
                 locks.push(lock(&dir)?);
+                File::create(dir.join(THROW_AWAY)).map_err(|error| Error::from(error).at(dir.display()))?;
                 return Ok(dir);
             }
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
@@ -244,7 +247,7 @@ fn sweep(parent: &Path) {
             .write(true)
             .open(path.join("lock"))
             .is_ok_and(|file| flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok());
-        if free {
+        if free && path.join(THROW_AWAY).exists() {
             let _ = std::fs::remove_dir_all(&path);
         }
     }
@@ -309,5 +312,19 @@ mod tests {
         let site = Site::open(&args(&["--dir", deep.to_str().unwrap()])).unwrap();
         assert!(site.run.as_os_str().len() <= SOCKET_DIR_MAX);
         site.close();
+    }
+
+    /// Aim: what a killed system left is swept away, and a system that was asked to stay is not, whatever its name.
+    #[test]
+    fn only_throw_away_directories_are_swept() {
+        let parent = tempfile::tempdir().unwrap();
+        let (left, kept) =
+            (make_temporary(parent.path(), &mut Vec::new()).unwrap(), parent.path().join("daos-dev-1-1"));
+        make_private(&kept).and_then(|()| lock(&kept)).unwrap();
+        for dir in [&left, &kept] {
+            File::open(dir).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        }
+        sweep(parent.path());
+        assert!(!left.exists() && kept.exists());
     }
 }

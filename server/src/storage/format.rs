@@ -9,13 +9,15 @@
 //!
 //! `daos_nvme.conf` beside the superblock is JSON:
 //! `{"tiers":[{"class":"file","devices":["/path"],"bytes":N,"roles":["data"]}],
-//! "auto_faulty":{"max_io_errs":10,"max_csum_errs":N}}`; `bytes` is per device.
+//! "auto_faulty":{"max_io_errs":10,"max_csum_errs":N},"neighbours":["/other"]}`; `bytes` is per device.
 
 use super::bdev;
+use super::ownership::{self, Inspected, Owner};
 use super::superblock::Superblock;
 use crate::base::durable;
-use crate::base::mounts::mount_options;
+use crate::base::mounts::{is_in_memory, mount_options};
 use crate::config::{AutoFaulty, BdevTier, EngineConfig, ServerConfig, TierClass};
+use daos_blob::Kind;
 use daos_common::{Der, Error, Result};
 use rustix::io::Errno;
 use rustix::mount::{MountFlags, mount};
@@ -27,6 +29,8 @@ use std::path::{Path, PathBuf};
 pub const NVME_CONF: &str = "daos_nvme.conf";
 /// Has the engine format disks that only it can reach, whatever they hold.
 const FORMAT_MARK: &str = "daos_nvme.format";
+/// What the engine records of its devices.
+const DEVICE_RECORDS: [&str; 2] = ["daos_slots.json", "daos_devices.json"];
 
 /// The device list that an engine is given.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -36,6 +40,9 @@ pub struct NvmeConf {
     /// When a device is taken out of use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_faulty: Option<AutoFaulty>,
+    /// The devices of the host's other engines, with which these may trade names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub neighbours: Vec<String>,
 }
 
 /// One block tier of [`NvmeConf`].
@@ -52,7 +59,7 @@ pub struct NvmeConfTier {
 }
 
 impl NvmeConf {
-    fn of(engine: &EngineConfig) -> NvmeConf {
+    fn of(engine: &EngineConfig, neighbours: Vec<String>) -> NvmeConf {
         let tier = |tier: &BdevTier| NvmeConfTier {
             class: tier.class.name().to_string(),
             devices: tier
@@ -66,7 +73,7 @@ impl NvmeConf {
                 false => tier.roles.iter().map(|role| role.name().to_string()).collect(),
             },
         };
-        NvmeConf { tiers: engine.bdevs.iter().map(tier).collect(), auto_faulty: engine.auto_faulty }
+        NvmeConf { tiers: engine.bdevs.iter().map(tier).collect(), auto_faulty: engine.auto_faulty, neighbours }
     }
 }
 
@@ -79,12 +86,24 @@ pub struct Formatted {
     pub note: String,
 }
 
+/// What a format may destroy.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Consent {
+    /// Nothing that could still be read.
+    Nothing,
+    /// Device files of an engine that is declared lost (`--replace`).
+    LostEngine,
+    /// Everything but the devices of other engines (`--force`).
+    Everything,
+}
+
 /// Formats the storage of engine `index`.
 ///
 /// # Errors
-/// `EXIST` when it is formatted and `reformat` isn't given; `BUSY` when it holds data without being formatted;
+/// `EXIST` when it is formatted and not everything may go; `BUSY` when it holds data without being formatted;
 /// otherwise what the system says.
-pub fn format(config: &ServerConfig, index: usize, reformat: bool) -> Result<Formatted> {
+pub fn format(config: &ServerConfig, index: usize, consent: Consent) -> Result<Formatted> {
+    let reformat = consent == Consent::Everything;
     let (Some(engine), Some(home)) = (config.engines.get(index), config.superblock_dir(index)) else {
         return Err(Der::NONEXIST.err(format!("engine {index} isn't in the configuration")));
     };
@@ -99,17 +118,29 @@ pub fn format(config: &ServerConfig, index: usize, reformat: bool) -> Result<For
     for (class, device) in devices() {
         bdev::check_formattable(config, class, device, reformat)?;
     }
-    let note = prepare_mount(engine)?;
+    let mut note = prepare_mount(engine)?;
+    let devices = ownership::inspect(config, index);
+    if !reformat {
+        check_files(config, engine, &devices, consent)?;
+    }
     clear(mount, reformat)?;
     if config.control_metadata.is_some() {
         clear_control_metadata(config, index, &home, reformat)?;
     }
-    if reformat {
-        blank_devices(engine)?;
+    for found in devices.iter().filter(|found| reformat || (found.device.is_file && !found.is_blank())) {
+        match found.owner {
+            Owner::Neighbour(other) => {
+                note += &format!("\n{} is engine {other}'s, and is left as it is", found.device.path)
+            }
+            Owner::This | Owner::Unknown => found.blank()?,
+        }
+    }
+    for name in DEVICE_RECORDS {
+        remove_file(&home.join(name))?;
     }
     std::fs::create_dir_all(&home).map_err(|error| Error::from(error).at(home.display()))?;
     remove_file(&Superblock::path(&home))?;
-    write_nvme_conf(&home, engine)?;
+    write_nvme_conf(config, index)?;
     if reformat && uses_spdk(engine) {
         durable::replace(&home.join(FORMAT_MARK), b"")?;
     }
@@ -118,7 +149,16 @@ pub fn format(config: &ServerConfig, index: usize, reformat: bool) -> Result<For
     Ok(Formatted { superblock, note })
 }
 
-/// Removes what DAOS left on the storage of engine `index`, whose devices are blank then.
+/// Checks that the device files of an engine without a superblock hold nothing of worth.
+fn check_files(config: &ServerConfig, engine: &EngineConfig, devices: &[Inspected], consent: Consent) -> Result<()> {
+    // A reboot has taken the metadata, without which the data can't be read.
+    let is_volatile = config.control_metadata.is_none() && is_in_memory(&engine.scm.mount);
+    let expendable = |kind| consent == Consent::LostEngine || (is_volatile && kind == Kind::Data);
+    let mut files = devices.iter().filter(|found| found.device.is_file && !found.is_blank());
+    files.try_for_each(|found| found.check_expendable(&config.name, expendable))
+}
+
+/// Removes what DAOS left on the storage of engine `index`, and blanks those devices that are its own.
 ///
 /// # Errors
 /// `NONEXIST`: no such engine; what the system says.
@@ -126,6 +166,7 @@ pub fn erase(config: &ServerConfig, index: usize) -> Result<()> {
     let (Some(engine), Some(home)) = (config.engines.get(index), config.superblock_dir(index)) else {
         return Err(Der::NONEXIST.err(format!("engine {index} isn't in the configuration")));
     };
+    let devices = ownership::inspect(config, index);
     // Without it, the rest is of no use any more.
     remove_file(&Superblock::path(&home))?;
     if engine.scm.mount.is_dir() {
@@ -137,7 +178,10 @@ pub fn erase(config: &ServerConfig, index: usize) -> Result<()> {
     if home.is_dir() && uses_spdk(engine) {
         durable::replace(&home.join(FORMAT_MARK), b"")?;
     }
-    blank_devices(engine)
+    for name in DEVICE_RECORDS {
+        remove_file(&home.join(name))?;
+    }
+    devices.iter().filter(|found| found.owner == Owner::This).try_for_each(Inspected::blank)
 }
 
 fn uses_spdk(engine: &EngineConfig) -> bool {
@@ -145,30 +189,16 @@ fn uses_spdk(engine: &EngineConfig) -> bool {
     addresses.any(|address| bdev::block_device(TierClass::Nvme, address).is_none())
 }
 
-/// Has the devices of an engine that it can lay out anew. Those that only it can reach are formatted by it.
-fn blank_devices(engine: &EngineConfig) -> Result<()> {
-    for tier in &engine.bdevs {
-        for device in &tier.devices {
-            match bdev::block_device(tier.class, device) {
-                Some(path) => bdev::blank(&path)?,
-                None if tier.class == TierClass::Nvme => {}
-                _ => remove_file(Path::new(device))?,
-            }
-        }
-    }
-    Ok(())
-}
-
 /// The device list of an engine with block tiers, brought up to date with the configuration; `None` without.
 ///
 /// # Errors
 /// What the file system says.
-pub fn write_nvme_conf(home: &Path, engine: &EngineConfig) -> Result<Option<PathBuf>> {
-    if engine.bdevs.is_empty() {
-        return Ok(None);
-    }
+pub fn write_nvme_conf(config: &ServerConfig, index: usize) -> Result<Option<PathBuf>> {
+    let engine = config.engines.get(index).filter(|engine| !engine.bdevs.is_empty());
+    let Some((engine, home)) = engine.zip(config.superblock_dir(index)) else { return Ok(None) };
+    let conf = NvmeConf::of(engine, ownership::neighbours(config, index).map(|device| device.path).collect());
     let path = home.join(NVME_CONF);
-    let text = serde_json::to_vec_pretty(&NvmeConf::of(engine)).map_err(|e| Der::MISC.err(e.to_string()))?;
+    let text = serde_json::to_vec_pretty(&conf).map_err(|e| Der::MISC.err(e.to_string()))?;
     if std::fs::read(&path).is_ok_and(|old| old == text) {
         return Ok(Some(path));
     }
@@ -329,6 +359,8 @@ fn beside_targets(engine: &EngineConfig) -> u64 {
 mod tests {
     use super::*;
     use crate::config::tests::sample;
+    use daos_blob::{BlobId, Device, Label, Roles};
+    use rustix::fs::{CWD, RenameFlags, renameat_with};
 
     /// Aim: format writes superblock and device list, refuses a second time without force, and with force removes
     /// what DAOS left and nothing else.
@@ -339,22 +371,82 @@ mod tests {
         let mount = &config.engines[0].scm.mount;
         std::fs::create_dir_all(mount).unwrap();
         std::fs::write(mount.join("notes.txt"), "mine").unwrap();
-        let first = format(&config, 0, false).unwrap();
+        let first = format(&config, 0, Consent::Nothing).unwrap();
         assert_eq!(Superblock::read(mount, &config.name).unwrap(), Some(first.superblock.clone()));
         assert!(first.note.contains("plain directory"), "{}", first.note);
         let conf: NvmeConf = serde_json::from_slice(&std::fs::read(mount.join(NVME_CONF)).unwrap()).unwrap();
         assert_eq!(conf.tiers[0].class, "file");
         assert_eq!(conf.tiers[0].roles, ["data"]);
 
-        let again = format(&config, 0, false).unwrap_err();
+        let again = format(&config, 0, Consent::Nothing).unwrap_err();
         assert_eq!(again.code(), Der::EXIST);
         assert!(again.message().contains("--force"), "{again}");
 
         let pool = mount.join(uuid::Uuid::new_v4().to_string());
         std::fs::create_dir(&pool).unwrap();
-        let second = format(&config, 0, true).unwrap();
+        let second = format(&config, 0, Consent::Everything).unwrap();
         assert_ne!(second.superblock.uuid, first.superblock.uuid);
         assert!(!pool.exists() && mount.join("notes.txt").exists());
+    }
+
+    /// Two formatted engines with their memory tiers in `dir`, each with a data blob on its device file.
+    fn two_engines(dir: &Path) -> (ServerConfig, [PathBuf; 2]) {
+        let mut config = sample(dir);
+        config.engines = vec![config.engines[0].clone(); 2];
+        let files = [0, 1].map(|index| dir.join(format!("device{index}")));
+        for (engine, file) in config.engines.iter_mut().zip(&files) {
+            (engine.scm.mount, engine.bdevs[0].devices) =
+                (file.with_extension("scm"), vec![file.display().to_string()]);
+            lose_memory_tier(engine);
+        }
+        for (index, file) in files.iter().enumerate() {
+            let engine = format(&config, index, Consent::Nothing).unwrap().superblock.uuid;
+            Device::format(file, 8 << 20, false).unwrap();
+            let device = Device::open(file).unwrap();
+            device
+                .activate(Some(&Label { system: config.name.clone(), engine, generation: 1, roles: Roles::default() }))
+                .unwrap();
+            device.create_blob(BlobId { pool: engine, target: 0, kind: Kind::Data }, 1).unwrap();
+        }
+        (config, files)
+    }
+
+    fn lose_memory_tier(engine: &EngineConfig) {
+        let _ = std::fs::remove_dir_all(&engine.scm.mount);
+        // Nothing is mounted on a directory that holds something.
+        std::fs::create_dir_all(engine.scm.mount.join("other")).unwrap();
+    }
+
+    /// Aim: where two engines' devices have traded names, a forced format and an erase blank the engine's own and spare the other.
+    #[test]
+    fn blanking_goes_by_labels() {
+        let by_force = |config: &ServerConfig, index| format(config, index, Consent::Everything).map(drop);
+        for destroy in [by_force, erase] {
+            let dir = tempfile::tempdir().unwrap();
+            let (config, [first, second]) = two_engines(dir.path());
+            let kept = daos_blob::inspect(&second).unwrap();
+            renameat_with(CWD, &first, CWD, &second, RenameFlags::EXCHANGE).unwrap();
+            destroy(&config, 0).unwrap();
+            assert_eq!((daos_blob::inspect(&first), second.exists()), (Ok(kept), false));
+        }
+    }
+
+    /// Aim: a missing superblock lets a device file go only if a reboot explains it, or the engine is declared lost.
+    #[test]
+    fn device_files_outlive_the_superblock() {
+        let dir = tempfile::tempdir_in("/var/tmp").unwrap();
+        let (config, [file, _]) = two_engines(dir.path());
+        lose_memory_tier(&config.engines[0]);
+        let error = format(&config, 0, Consent::Nothing).unwrap_err();
+        assert!(error.message().contains("device0 belongs to engine") && file.exists(), "{error}");
+        format(&config, 0, Consent::LostEngine).unwrap();
+        assert!(!file.exists());
+
+        let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+        let (config, [file, _]) = two_engines(dir.path());
+        lose_memory_tier(&config.engines[0]);
+        format(&config, 0, Consent::Nothing).unwrap();
+        assert!(!file.exists());
     }
 
     /// Aim: data without a superblock isn't taken for empty storage.
@@ -364,7 +456,7 @@ mod tests {
         let config = sample(dir.path());
         let mount = &config.engines[0].scm.mount;
         std::fs::create_dir_all(mount.join("control_raft")).unwrap();
-        let error = format(&config, 0, false).unwrap_err();
+        let error = format(&config, 0, Consent::Nothing).unwrap_err();
         assert_eq!(error.code(), Der::BUSY);
         assert!(error.message().contains("control_raft"), "{error}");
     }

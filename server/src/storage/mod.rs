@@ -2,4 +2,5 @@
 
 pub(crate) mod bdev;
 pub mod format;
+mod ownership;
 pub mod superblock;

@@ -119,7 +119,7 @@ async fn await_storage(
         }
         instance.set_state(MemberState::AwaitFormat, "");
         if config.auto_format {
-            let formatted = format::format(config, instance.index, false)?;
+            let formatted = format::format(config, instance.index, format::Consent::Nothing)?;
             if !formatted.note.is_empty() {
                 tracing::info!("engine {}: {}", instance.index, formatted.note);
             }
@@ -144,13 +144,10 @@ async fn run_engine(
     instance.set_state(MemberState::Starting, "");
     let mut ready = instance.ready_out.lock().await;
     while ready.try_recv().is_ok() {} // of an earlier process
-    let nvme_conf = match (config.superblock_dir(instance.index), config.engines.get(instance.index)) {
-        (Some(home), Some(engine)) => {
-            format::prepare_memory(config, engine)?;
-            format::write_nvme_conf(&home, engine)?
-        }
-        _ => None,
-    };
+    if let Some(engine) = config.engines.get(instance.index) {
+        format::prepare_memory(config, engine)?;
+    }
+    let nvme_conf = format::write_nvme_conf(config, instance.index)?;
     let for_check = instance.for_check.load(Ordering::Relaxed);
     let mut child = process::spawn(config, instance.index, nvme_conf.as_deref(), for_check)?;
     let pid = child.id();
@@ -199,8 +196,12 @@ async fn stop_process(instance: &Instance, child: &mut Child, at_once: bool) {
             Err(_) => tracing::warn!("engine {} didn't stop within {STOP_TIMEOUT:?}: killed", instance.index),
         }
     }
-    if let Err(error) = child.kill().await {
-        tracing::warn!("engine {}: kill: {error}", instance.index);
+    match tokio::time::timeout(STOP_TIMEOUT, child.kill()).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::warn!("engine {}: kill: {error}", instance.index),
+        Err(_) => {
+            tracing::error!("engine {}: process {pid} is killed, but stays until a hung device answers", instance.index)
+        }
     }
 }
 

@@ -214,6 +214,17 @@ impl Storage {
         self.rename(&path, &self.directory(pool))
     }
 
+    /// Gives a pool that has lost its record, or its whole directory, a new one. Not by way of NEWBORNS: a crash would delete it.
+    ///
+    /// # Errors
+    /// `IO`, `NOSPACE`.
+    pub fn adopt(&self, pool: Uuid, record: &PoolRecord) -> Result<()> {
+        let path = self.directory(pool);
+        fs::create_dir_all(&path).map_err(|error| Error::from(error).at(path.display()))?;
+        write_durably(&path.join(RECORD), record)?;
+        sync_directory(&self.root)
+    }
+
     /// Drops a creation that failed.
     pub fn abandon(&self, pool: Uuid) {
         if let Err(error) = remove_all(&self.newborn(pool)) {

@@ -75,6 +75,8 @@ pub enum Repair {
     SetService { on: Vec<u32>, replicas: Vec<u32> },
     /// A rank, or a target of it, goes out of the pool map.
     Exclude { rank: u32, target: Option<u32> },
+    /// A rank opens the part of which it has lost its record.
+    Adopt { rank: u32, replicas: Vec<u32> },
     /// A rank's part is deleted.
     DropShare(u32),
     /// A container's parts on these ranks are deleted.
@@ -149,6 +151,12 @@ impl Known {
             let asks = self.entry.iter().flat_map(|entry| &entry.ranks).any(|rank| !self.looked_at.contains(rank));
             return vec![Found { asks, ..Found::new(Class::CicPoolNonexistOnEngine, text.into(), vec![gone]) }];
         }
+        // What they hold may change all other findings.
+        let orphans: Vec<Found> =
+            self.parts.iter().filter(|(_, part)| part.adoptable).map(|(rank, _)| self.orphan(*rank)).collect();
+        if !orphans.is_empty() {
+            return orphans;
+        }
         let destroy = || choice(Action::CiaDiscard, "delete the pool with all its data", Repair::Destroy);
         let Some((rank, best)) = self.leader().or_else(|| self.best()) else {
             // It was never told to anybody that a pool exists whose creation was cut off.
@@ -169,7 +177,9 @@ impl Known {
             );
             let go_on = format!("go on from the replica of rank {rank} alone; the last changes may be lost");
             let go_on = choice(Action::CiaTrustPs, go_on, Repair::SetService { on, replicas: vec![rank] });
-            found.push(Found::new(Class::CicPoolLessSvcWithoutQuorum, text, vec![go_on, destroy()]));
+            // The others may only be away.
+            let asks = best.replicas.iter().any(|rank| !self.looked_at.contains(rank));
+            found.push(Found { asks, ..Found::new(Class::CicPoolLessSvcWithoutQuorum, text, vec![go_on, destroy()]) });
         }
         if self.entry.is_none() {
             let part = self.parts.iter().find(|(_, part)| part.damaged_targets.is_empty());
@@ -188,6 +198,18 @@ impl Known {
             found.push(Found::new(Class::CicPoolNonexistOnMs, text, vec![add, destroy()]));
         }
         found
+    }
+
+    fn orphan(&self, rank: u32) -> Found {
+        let of_service = self.leader().or_else(|| self.best()).map(|(_, service)| &service.replicas);
+        let replicas = of_service.or(self.entry.as_ref().map(|entry| &entry.replicas));
+        let adopt = Repair::Adopt { rank, replicas: replicas.cloned().unwrap_or_else(|| vec![rank]) };
+        let choices = vec![
+            choice(Action::CiaReadd, "adopt it; check the pool again afterwards", adopt),
+            choice(Action::CiaDiscard, "delete what the rank has of it", Repair::DropShare(rank)),
+        ];
+        let text = format!("rank {rank} has data of the pool, and has lost its record of it");
+        Found { rank: Some(rank), asks: replicas.is_none(), ..Found::new(Class::CicEngineHasNoStorage, text, choices) }
     }
 
     fn compare_ranks(&self, service: &ServiceLook) -> Vec<Found> {
@@ -232,7 +254,7 @@ impl Known {
         let orphan = (!is_known).then(|| {
             let delete = choice(Action::CiaDiscard, "delete what the rank has of it", Repair::DropShare(rank));
             let text = format!("rank {rank} has a part of the pool, and the pool map doesn't know the rank");
-            Found::new(Class::CicEngineNonexistInMap, text, vec![delete])
+            Found { asks: true, ..Found::new(Class::CicEngineNonexistInMap, text, vec![delete]) }
         });
         let down = service.down_ranks.contains(&rank).then(|| {
             let text = format!("rank {rank} is out of the pool; `dmg pool reintegrate` takes it back with what it has");
@@ -274,7 +296,7 @@ impl Known {
                 format!("ranks {} have data of a container that the pool doesn't have", ranks::format(on.clone()));
             let delete = choice(Action::CiaDiscard, "delete that data", Repair::DropContainer { on, container });
             let found = Found::new(Class::CicContNonexistOnPs, text, vec![delete]);
-            Some(Found { container: Some(container), ..found })
+            Some(Found { container: Some(container), asks: true, ..found })
         });
         found.collect()
     }
@@ -359,6 +381,22 @@ mod tests {
         let orphan = known(&[(1, replica(9, &[1]))], None).compare(Phase::CspPoolList, |label| format!("{label}-1"));
         let again = PoolService { label: "tank-1".into(), ..entry(&[1]) };
         assert_eq!(orphan[0].choices[0].repair, Repair::Enter(again));
+    }
+
+    /// Aim: data that the service doesn't know is deleted only on an administrator's word, and an orphan is adopted.
+    #[test]
+    fn absence_deletes_nothing() {
+        let leader = ServiceLook { leads: true, ranks: vec![0, 1], ..replica(9, &[0]) };
+        let mut pool = known(&[(0, leader)], Some(entry(&[0])));
+        pool.parts[0].1.containers.push(Uuid::nil().to_string());
+        pool.parts[1].1.adoptable = true;
+        let found = PHASES.into_iter().flat_map(|phase| pool.compare(phase, str::to_string));
+        let expected = [
+            (Repair::Adopt { rank: 1, replicas: vec![0] }, false),
+            (Repair::DropShare(2), true),
+            (Repair::DropContainer { on: vec![0], container: Uuid::nil() }, true),
+        ];
+        assert_eq!(found.map(|it| (it.choices[0].repair.clone(), it.asks)).collect::<Vec<_>>(), expected);
     }
 
     /// Aim: a rank without storage goes, one that the map doesn't know loses what it has, a replica that isn't one any more goes, and one

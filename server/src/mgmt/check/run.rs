@@ -197,6 +197,11 @@ impl Mgmt {
                 self.mend(pool, on, mend_req::Deed::DropShare(Default::default())).await?;
                 system.commit(|state| Ok(state.pools.get(&pool).map(|_| Change::RemovePool(pool)))).await.map(drop)
             }
+            Repair::Adopt { rank, replicas } => {
+                let data_bytes = known.entry.as_ref().and_then(|entry| entry.tier_bytes.get(1)).copied().unwrap_or(0);
+                self.mend(pool, vec![rank], mend_req::Deed::Adopt(daos_proto::chk::Adopt { replicas, data_bytes }))
+                    .await
+            }
             Repair::DropShare(rank) => self.mend(pool, vec![rank], mend_req::Deed::DropShare(Default::default())).await,
             Repair::DropContainer { on, container } => {
                 let uuid = container.to_string();

@@ -75,7 +75,7 @@ pub struct Usage {
 /// States that can be set.
 #[derive(Subcommand)]
 pub enum Set {
-    /// Mark a device faulty: it takes no more writes, and what is on it is still read
+    /// Mark a device faulty: it takes no more writes, and its targets are excluded unless they have the last copy
     NvmeFaulty(SetFaulty),
 }
 
@@ -93,7 +93,7 @@ pub struct SetFaulty {
 /// What can be replaced.
 #[derive(Subcommand)]
 pub enum Replace {
-    /// Put a faulty device back into use
+    /// Put a new device in the place of a failed one, or a faulty one back into use
     Nvme(ReplaceNvme),
 }
 
@@ -103,7 +103,7 @@ pub struct ReplaceNvme {
     /// UUID of the faulty device
     #[arg(long)]
     old_uuid: String,
-    /// UUID of the device for its place: the same one puts it back into use
+    /// UUID of the device for its place, listed as NEW; the same one puts it back into use
     #[arg(long)]
     new_uuid: String,
 }
@@ -150,7 +150,7 @@ impl Query {
                     ..Default::default()
                 };
                 let mut hosts = ask(context, request).await;
-                let evicted = |device: &SmdDevice| state(device) == "EVICTED";
+                let evicted = |device: &SmdDevice| ["EVICTED", "UNPLUGGED"].contains(&state(device));
                 for rank in hosts.answers.values_mut().flat_map(|answer| &mut answer.ranks) {
                     rank.devices.retain(|device| !options.show_evicted || evicted(device));
                 }
@@ -208,6 +208,7 @@ fn device_text(hosts: &ByHost<SmdQueryResp>, with_health: bool) -> String {
     let mut table = Table::new(&["Host", "Rank", "UUID", "Device", "Roles", "Targets", "State", "LED", "Size", "Free"]);
     let errors = ["Device", "Temperature", "Read Errors", "Write Errors", "Checksum Errors"];
     let mut health = Table::new(&[errors, ["Media Errors", "Unsafe Shutdowns", "Hours", "Worn", "Warnings"]].concat());
+    let mut problems = String::new();
     for (host, rank, device) in hosts.answers.iter().flat_map(|(host, answer)| {
         answer.ranks.iter().flat_map(move |rank| rank.devices.iter().map(move |d| (host, rank.rank, d)))
     }) {
@@ -223,6 +224,9 @@ fn device_text(hosts: &ByHost<SmdQueryResp>, with_health: bool) -> String {
             print_size_decimal(device.total_bytes),
             print_size_decimal(device.avail_bytes),
         ]);
+        if !device.problem.is_empty() {
+            problems += &format!("Rank {rank}: {}\n", device.problem);
+        }
         if let Some(stats) = device.ctrlr.as_ref().and_then(|controller| controller.health_stats.as_ref()) {
             // A device in use has been written to, unless its SMART values aren't known.
             let smart = |text: String| if stats.host_bytes_written == 0 { "-".to_owned() } else { text };
@@ -242,8 +246,8 @@ fn device_text(hosts: &ByHost<SmdQueryResp>, with_health: bool) -> String {
     }
     match (table.is_empty(), with_health) {
         (true, _) => "No block devices\n".to_owned(),
-        (false, false) => table.render(),
-        (false, true) => format!("{}\n{}", table.render(), health.render()),
+        (false, false) => table.render() + &problems,
+        (false, true) => format!("{}{problems}\n{}", table.render(), health.render()),
     }
 }
 
@@ -262,12 +266,17 @@ fn warnings(stats: &BioHealthResp) -> String {
 fn pool_text(hosts: &ByHost<SmdQueryResp>, verbose: bool) -> String {
     let titles = ["Host", "Rank", "Pool", "Targets"];
     let mut table = Table::new(if verbose { &titles } else { &titles[..3] });
+    let mut orphans = String::new();
     for (host, answer) in &hosts.answers {
         for (rank, pool) in answer.ranks.iter().flat_map(|rank| rank.pools.iter().map(move |pool| (rank.rank, pool))) {
             table.row([host.clone(), rank.to_string(), pool.uuid.clone(), numbers(&pool.tgt_ids)]);
+            if pool.orphan {
+                let remedy = "`dmg pool reintegrate` takes the rank back; `dmg check` adopts or deletes it";
+                orphans += &format!("Rank {rank} has data of pool {}, and no record of it: {remedy}\n", pool.uuid);
+            }
         }
     }
-    if table.is_empty() { "No pools on block devices\n".to_owned() } else { table.render() }
+    if table.is_empty() { "No pools on block devices\n".to_owned() } else { table.render() + &orphans }
 }
 
 fn health_json(stats: &BioHealthResp) -> Value {
@@ -295,7 +304,7 @@ fn device_json(device: &SmdDevice) -> Value {
         "uuid": device.uuid, "tgt_ids": device.tgt_ids, "rank": device.rank, "total_bytes": device.total_bytes,
         "avail_bytes": device.avail_bytes, "usable_bytes": device.usable_bytes, "cluster_size": device.cluster_size,
         "roles": roles(device), "ctrlr": device.ctrlr.as_ref().map(controller),
-        "ctrlr_namespace_id": device.ctrlr_namespace_id,
+        "ctrlr_namespace_id": device.ctrlr_namespace_id, "problem": device.problem,
     })
 }
 
@@ -303,7 +312,9 @@ fn query_json(answer: &SmdQueryResp) -> Value {
     let devices: Vec<Value> = answer.ranks.iter().flat_map(|rank| &rank.devices).map(device_json).collect();
     let mut pools = Map::new();
     for (rank, pool) in answer.ranks.iter().flat_map(|rank| rank.pools.iter().map(move |pool| (rank.rank, pool))) {
-        let part = json!({ "uuid": pool.uuid, "tgt_ids": pool.tgt_ids, "blobs": pool.blobs, "rank": rank });
+        let part = json!({
+            "uuid": pool.uuid, "tgt_ids": pool.tgt_ids, "blobs": pool.blobs, "rank": rank, "orphan": pool.orphan,
+        });
         if let Value::Array(parts) = pools.entry(pool.uuid.clone()).or_insert_with(|| json!([])) {
             parts.push(part);
         }
@@ -404,6 +415,8 @@ async fn manage(context: &Context, op: Op) -> Result<Outcome> {
         for (rank, result) in answer.ranks.iter().flat_map(|rank| rank.results.iter().map(move |r| (rank.rank, r))) {
             let device = result.device.clone().unwrap_or_default();
             let outcome = Error::from_status(result.status, format!("device {}", device.uuid));
+            let explain =
+                |error: Error| if result.reason.is_empty() { error } else { error.code().err(result.reason.clone()) };
             table.row([
                 host.clone(),
                 rank.to_string(),
@@ -413,7 +426,7 @@ async fn manage(context: &Context, op: Op) -> Result<Outcome> {
                 led(&device).to_owned(),
                 outcome.as_ref().map_or_else(|error| error.code().to_string(), |()| "OK".to_owned()),
             ]);
-            refused.extend(outcome.err());
+            refused.extend(outcome.err().map(explain));
         }
     }
     let text = error_lines(&hosts) + &if table.is_empty() { "No block devices\n".to_owned() } else { table.render() };

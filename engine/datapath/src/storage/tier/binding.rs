@@ -7,7 +7,7 @@ use super::config::Class;
 use super::job::Job;
 use super::record::SlotRecord;
 use super::state::{Candidate, Found, Slot, State, Tiers};
-use daos_blob::{BlobId, Content, Device, Label};
+use daos_blob::{BlobId, Content, Device, Label, Roles};
 use daos_common::{Der, Result};
 use daos_failpoints::planted::{self, Bug};
 use std::path::PathBuf;
@@ -20,6 +20,7 @@ pub(super) struct Binding {
     path: PathBuf,
     found: Found,
     class: Option<Class>,
+    /// Of its label; 0: it gets none, and is on probation.
     generation: u64,
 }
 
@@ -83,9 +84,16 @@ impl Tiers {
         if record.generation > 0 {
             return None;
         }
-        let agreeing: Vec<_> = state.unused().filter(|it| self.agrees(state, record, it)).collect();
-        let [only] = agreeing[..] else { return None };
-        Some(self.binding(state, slot, only))
+        let is_free = |uuid| !state.refuted.contains(&uuid) && state.slot(uuid).is_err();
+        let free = state.candidates.iter().filter(|it| it.found.uuid().is_some_and(is_free));
+        let in_reach = free.filter(|it| it.listed.is_some() || !state.refuted.is_empty());
+        let agreeing: Vec<_> = in_reach.filter(|it| self.agrees(state, record, it)).collect();
+        // Several agree only if they hold blobs, and then probation decides.
+        let chosen =
+            agreeing.iter().find(|it| it.path == record.path).or(agreeing.first().filter(|_| agreeing.len() == 1))?;
+        let binding = self.binding(state, slot, chosen);
+        let has_blobs = chosen.found.formatted().is_some_and(|it| !it.blobs.is_empty());
+        Some(Binding { generation: if has_blobs { 0 } else { binding.generation }, ..binding })
     }
 
     /// Whether a device holds just what a slot that has had no labelled device must hold. Empty ones go by their names.
@@ -135,6 +143,7 @@ impl Tiers {
         if uuid != slot.record.uuid {
             *slot = Slot { reported: slot.reported, ..Slot::new(SlotRecord { uuid, ..slot.record.clone() }) };
         }
+        slot.probation = (binding.generation == 0).then(|| device.blobs().iter().map(|(id, _)| id.pool).collect());
         device.set_errors(slot.errors);
         (slot.record.generation, slot.record.path) = (binding.generation, binding.path.clone());
         (slot.device, slot.failure, slot.failed_probes, slot.opened) = (Some(device), None, 0, opened);
@@ -167,18 +176,17 @@ impl Tiers {
         }
         // A faulty device that can't be written any more may still hold the only copy.
         let is_faulty = self.state().faulty.contains(&device.uuid());
-        if !is_faulty {
-            let owner = &self.shared.owner;
-            let label = Label {
-                system: owner.system.clone(),
-                engine: owner.engine,
-                generation: *generation,
-                roles: binding.slot.roles,
-            };
+        if !is_faulty && *generation > 0 {
+            let label = self.label(binding.slot.roles, *generation);
             let is_by_name = planted::is(Bug::DevicesTakenByName) && found.label().is_some();
             device.activate((!is_by_name).then_some(&label))?;
         }
         Ok(device)
+    }
+
+    pub(super) fn label(&self, roles: Roles, generation: u64) -> Label {
+        let owner = &self.shared.owner;
+        Label { system: owner.system.clone(), engine: owner.engine, generation, roles }
     }
 
     /// As [`Tiers::bind`], and the slot remembers why it failed.

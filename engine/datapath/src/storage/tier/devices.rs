@@ -138,7 +138,10 @@ impl Tiers {
     /// The other entries of `bdev_list`, as of the last scan. One that can't be read has the nil UUID.
     pub fn unused_devices(&self) -> Vec<DeviceInfo> {
         let (state, mut devices) = (self.state(), Vec::new());
-        for candidate in state.unused() {
+        let is_neighbours = |slot: &Slot| state.candidate(&slot.record.path).is_some_and(|it| it.listed.is_none());
+        // Where two engines have traded names, each lists its own devices.
+        let has_traded = state.slots.iter().any(is_neighbours);
+        for candidate in state.unused().filter(|it| !(has_traded && it.found.is_foreign(&self.shared.owner))) {
             let (found, path) = (&candidate.found, candidate.path.clone());
             let total_bytes = match found {
                 Found::Blank { bytes, .. } => *bytes,

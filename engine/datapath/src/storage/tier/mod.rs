@@ -19,6 +19,7 @@ pub mod disk;
 mod inventory;
 mod job;
 pub mod monitor;
+pub mod probation;
 mod record;
 mod replace;
 mod start;

@@ -103,7 +103,7 @@ impl Tiers {
         let Err(error) = probed else {
             slot.failed_probes = 0;
             drop(state);
-            return self.purge(device.uuid());
+            return self.end_probation(device).and_then(|()| self.purge(device.uuid()));
         };
         // A stalled emulated disk says so at once, where a real one would keep the probe waiting.
         let has_failed = match self.is_emulated() && error.code() == Der::TIMEDOUT {

@@ -28,7 +28,7 @@ pub(super) struct SlotRecord {
     pub(super) roles: Roles,
     /// Of its device; a random one until it has had one.
     pub(super) uuid: Uuid,
-    /// Of its device's label; 0 until it has had one.
+    /// Of its device's label; 0 until it has had a device with one.
     pub(super) generation: u64,
     /// Where the device was last seen.
     pub(super) path: PathBuf,

@@ -40,6 +40,7 @@ impl Tiers {
             slots: record.slots.iter().cloned().map(Slot::new).collect(),
             candidates: own.chain(config.neighbours.into_iter().map(|path| candidate(path, None))).collect(),
             faulty: record.faulty.clone(),
+            refuted: BTreeSet::new(),
             retired: Vec::new(),
             uptime: Duration::ZERO,
         };
@@ -61,7 +62,7 @@ impl Tiers {
         tiers.lay_out(&listed);
         tiers.open_slots()?;
         for unused in tiers.state().unused() {
-            tracing::error!("{} is not used: {}", unused.path.display(), unused.found.describe(owner));
+            tracing::warn!("{} is not used: {}", unused.path.display(), unused.found.describe(owner));
         }
         Ok(Some(tiers))
     }
@@ -90,6 +91,7 @@ impl Tiers {
             );
         }
         for slot in state.slots.iter_mut().filter(|slot| slot.record.generation == 0) {
+            slot.record.uuid = Uuid::new_v4();
             if let Some(listed) = listed.iter().find(|it| it.roles == slot.record.roles) {
                 slot.record.path.clone_from(&listed.path);
             }

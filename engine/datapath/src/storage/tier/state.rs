@@ -48,6 +48,8 @@ pub(super) struct State {
     pub(super) slots: Vec<Slot>,
     pub(super) candidates: Vec<Candidate>,
     pub(super) faulty: BTreeSet<Uuid>,
+    /// Devices without a label that have turned out to be another engine's.
+    pub(super) refuted: BTreeSet<Uuid>,
     /// Replaced devices that are still open.
     pub(super) retired: Vec<Device>,
     /// The sum of the monitor's periods.
@@ -69,6 +71,8 @@ pub(super) struct Slot {
     pub(super) record: SlotRecord,
     /// Kept while offline, until no request is outstanding.
     pub(super) device: Option<Device>,
+    /// Its device has no label yet, and waits for samples of these pools.
+    pub(super) probation: Option<BTreeSet<Uuid>>,
     /// Why its device was closed, or could not be opened.
     pub(super) failure: Option<String>,
     /// Of the device when it was closed.
@@ -194,6 +198,7 @@ impl Slot {
         Slot {
             record,
             device: None,
+            probation: None,
             failure: None,
             errors: Errors::default(),
             busy: Busy::default(),
