@@ -15,6 +15,25 @@ use uuid::Uuid;
 
 const MIB: u64 = 1 << 20;
 
+thread_local! {
+    static ON_THREADS: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+fn new_ring(depth: u32) -> daos_common::Result<Ring> {
+    if ON_THREADS.get() { Ring::on_threads(depth) } else { Ring::new(depth) }
+}
+
+/// Aim: all that holds with io_uring holds on threads.
+#[test]
+fn on_threads() {
+    ON_THREADS.set(true);
+    for test in
+        [writing_behind, reading_and_writing, dropped_futures, injected_errors, health, deletion_under_way, model]
+    {
+        test();
+    }
+}
+
 /// Runs a future as the engine does: sleep on the ring's descriptor, then take completions.
 fn run<T>(ring: &Ring, future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);
@@ -110,7 +129,7 @@ fn writing_behind() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
     device.create_blob(id(1, 0), MIB).unwrap();
-    let ring = Ring::new(4).unwrap();
+    let ring = new_ring(4).unwrap();
     let blob = device.blob(id(1, 0), &ring).unwrap();
     run(&ring, blob.flush()).unwrap();
     let writes = (0..8u64).map(|at| blob.write_behind(at * 8192, filled(&ring, 8192, at)));
@@ -141,7 +160,7 @@ fn memory_on_a_device() {
     assert!(device.places(memory).unwrap().is_none());
     device.create_blob(memory, 2 * MIB).unwrap();
     device.create_blob(id(1, 0), MIB).unwrap();
-    let ring = Ring::new(8).unwrap();
+    let ring = new_ring(8).unwrap();
     let blob = device.blob(memory, &ring).unwrap();
     run(&ring, blob.write(MIB, filled(&ring, 4096, 3))).unwrap();
     let (file, places) = device.places(memory).unwrap().unwrap();
@@ -173,12 +192,12 @@ fn damage() {
     let file = std::fs::OpenOptions::new().read(true).write(true).open(&path).unwrap();
     let blobs = || Device::open(&device_at(&path)).map(|device| device.blobs().len());
 
-    // Sequence 2 is in copy 0: without it the state before the last change is there.
+    // Both copies have the last change.
     let plan = crate::format::Superblock::plan(16 * MIB).unwrap();
     let mut copy = vec![0u8; 4096];
     file.read_exact_at(&mut copy, plan.table_offset(0)).unwrap();
     file.write_all_at(&[0xff; 40], plan.table_offset(0) + 20).unwrap();
-    assert_eq!(blobs().unwrap(), 1);
+    assert_eq!(blobs().unwrap(), 2);
     file.write_all_at(&[0xff; 40], plan.table_offset(1) + 20).unwrap();
     assert_eq!(code(blobs()), Some(Der::DF_INVAL));
     file.write_all_at(&copy, plan.table_offset(0)).unwrap();
@@ -228,7 +247,7 @@ fn reading_and_writing() {
     }
     let pieces = device.space().1 / cluster;
     device.create_blob(id(2, 0), pieces * cluster).unwrap();
-    let ring = Ring::new(4).unwrap();
+    let ring = new_ring(4).unwrap();
     let blob = device.blob(id(2, 0), &ring).unwrap();
     let size = 8 * cluster as usize - 100;
     let data = filled(&ring, size, 1).to_vec();
@@ -252,7 +271,7 @@ fn dropped_futures() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
     device.create_blob(id(1, 0), 4 * MIB).unwrap();
-    let ring = Ring::new(2).unwrap();
+    let ring = new_ring(2).unwrap();
     let blob = device.blob(id(1, 0), &ring).unwrap();
     let mut context = Context::from_waker(Waker::noop());
     for round in 0..50u64 {
@@ -283,20 +302,14 @@ fn dropped_futures() {
     Device::open(&device_at(&path)).unwrap();
 }
 
-/// Aim: errors of the device come out with device and place, others go on, interrupted and short transfers continue.
+/// Aim: errors of the device come out with device and place; interrupted and short transfers continue.
 #[test]
 fn injected_errors() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
     device.create_blob(id(1, 0), 4 * MIB).unwrap();
-    let ring = Ring::new(8).unwrap();
+    let ring = new_ring(8).unwrap();
     let blob = device.blob(id(1, 0), &ring).unwrap();
-    ring.inject(Some(Box::new(|write, _, result| if write { -5 } else { result })));
-    let error = run(&ring, blob.write(8192, filled(&ring, 4096, 3))).unwrap_err();
-    assert_eq!(error.code(), Der::IO);
-    assert!(error.message().contains("bdev") && error.message().contains("at 8192"), "{error}");
-    ring.inject(Some(Box::new(|_, _, _| -28)));
-    assert_eq!(code(run(&ring, blob.read(0, 1))), Some(Der::NOSPACE));
     let mut calls = 0;
     ring.inject(Some(Box::new(move |_, _, result| {
         calls += 1;
@@ -311,10 +324,24 @@ fn injected_errors() {
     ring.inject(None);
     let (buffer, range) = run(&ring, blob.read(0, 65536)).unwrap();
     assert!(buffer[range] == filled(&ring, 65536, 4)[..]);
-    ring.inject(Some(Box::new(|_, _, _| 0)));
-    assert_eq!(code(run(&ring, blob.read(0, 1))), Some(Der::IO));
-    ring.inject(Some(Box::new(|_, _, _| 100)));
-    assert_eq!(code(run(&ring, blob.read(0, 4096))), Some(Der::IO));
+    drop(blob);
+    // Each takes the device offline. It opens again although handles of the old one are left.
+    let mut device = device;
+    for answer in [-5, -28, 0, 100] {
+        let blob = device.blob(id(1, 0), &ring).unwrap();
+        ring.inject(Some(Box::new(move |_, _, _| answer)));
+        assert!(!device.release());
+        let error = run(&ring, blob.write(8192, filled(&ring, 4096, 3))).unwrap_err();
+        assert_eq!(error.code(), Der::IO);
+        assert!(error.message().contains("bdev") && error.message().contains("at 8192"), "{error}");
+        ring.inject(None);
+        assert!(device.release());
+        // SPDK lets go of a disk with its last handle.
+        let left = (!is_spdk()).then_some(blob);
+        drop(device);
+        device = Device::open(&device_at(&path)).unwrap();
+        assert!(left.is_none_or(|blob| code(run(&ring, blob.read(0, 1))) == Some(Der::IO)));
+    }
 }
 
 /// Aim: failures are counted by kind; a device marked faulty is read from and refuses writes and new blobs until it is fit again.
@@ -323,16 +350,10 @@ fn health() {
     let (_folder, path) = formatted(16 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
     device.create_blob(id(1, 0), 4 * MIB).unwrap();
-    let ring = Ring::new(8).unwrap();
+    let ring = new_ring(8).unwrap();
     let blob = device.blob(id(1, 0), &ring).unwrap();
     run(&ring, blob.write(0, filled(&ring, 4096, 7))).unwrap();
     assert_eq!(device.errors(), Errors::default());
-    ring.inject(Some(Box::new(|_, _, _| -5)));
-    assert_eq!(code(run(&ring, blob.read(0, 4096))), Some(Der::IO));
-    assert_eq!(code(run(&ring, blob.write(4096, filled(&ring, 4096, 8)))), Some(Der::IO));
-    ring.inject(None);
-    blob.note_damaged();
-    assert_eq!(device.errors(), Errors { reads: 1, writes: 1, checksums: 1 });
 
     device.set_faulty(true);
     assert_eq!(code(run(&ring, blob.write(0, filled(&ring, 4096, 8)))), Some(Der::NVME_IO));
@@ -341,6 +362,12 @@ fn health() {
     assert!(buffer[range] == filled(&ring, 4096, 7)[..]);
     device.set_faulty(false);
     run(&ring, blob.write(0, filled(&ring, 4096, 8))).unwrap();
+
+    ring.inject(Some(Box::new(|_, offset, result| if offset > 0 { -5 } else { result })));
+    assert_eq!(code(run(&ring, blob.read(0, 4096))), Some(Der::IO));
+    assert_eq!(code(run(&ring, blob.write(4096, filled(&ring, 4096, 8)))), Some(Der::IO));
+    blob.note_damaged();
+    assert_eq!(device.errors(), Errors { reads: 1, writes: 1, checksums: 1 });
 }
 
 /// Aim: a deleted blob's handle is refused, and its clusters are not given away while a request is in flight.
@@ -350,7 +377,7 @@ fn deletion_under_way() {
     let device = Device::open(&device_at(&path)).unwrap();
     let (total, _) = device.space();
     device.create_blob(id(1, 0), total).unwrap();
-    let ring = Ring::new(8).unwrap();
+    let ring = new_ring(8).unwrap();
     let blob = device.blob(id(1, 0), &ring).unwrap();
     device.delete_blob(id(1, 0)).unwrap();
     assert_eq!(code(run(&ring, blob.read(0, 1))), Some(Der::NONEXIST));
@@ -368,7 +395,7 @@ fn model() {
     let mut rng = StdRng::seed_from_u64(seed);
     let (_folder, path) = formatted(24 * MIB);
     let mut device = Some(Device::open(&device_at(&path)).unwrap());
-    let mut ring = Ring::new(8).unwrap();
+    let mut ring = new_ring(8).unwrap();
     let mut model: HashMap<BlobId, Vec<u8>> = HashMap::new();
     for _ in 0..steps {
         let open = device.as_ref().unwrap();
@@ -398,7 +425,7 @@ fn model() {
             }
             (2, _) => {
                 device = None;
-                ring = Ring::new(rng.random_range(1..9)).unwrap();
+                ring = new_ring(rng.random_range(1..9)).unwrap();
                 device = device.or_else(|| Some(Device::open(&device_at(&path)).unwrap()));
                 let mut sizes: Vec<_> =
                     device.as_ref().unwrap().blobs().into_iter().map(|(id, size)| (id.pool, id.target, size)).collect();
@@ -439,7 +466,7 @@ fn throughput() {
     let (_folder, path) = formatted(256 * MIB);
     let device = Device::open(&device_at(&path)).unwrap();
     device.create_blob(id(1, 0), 200 * MIB).unwrap();
-    let ring = Ring::new(32).unwrap();
+    let ring = new_ring(32).unwrap();
     let blob = device.blob(id(1, 0), &ring).unwrap();
     let plain = std::fs::OpenOptions::new().read(true).write(true).custom_direct().open(&path).unwrap();
     for size in [4096u64, 1 << 20] {
@@ -510,7 +537,7 @@ impl CustomDirect for std::fs::OpenOptions {
 fn killed_child() {
     let Some(path) = std::env::var_os("BLOB_CHILD") else { return };
     let device = Device::open(&device_at(path.as_ref())).unwrap();
-    let ring = Ring::new(8).unwrap();
+    let ring = new_ring(8).unwrap();
     for turn in 0u32.. {
         let id = id(7, turn % 12);
         device.delete_blob(id).unwrap();
@@ -542,7 +569,7 @@ fn killed() {
         child.kill().unwrap();
         child.wait().unwrap();
         let device = Device::open(&device_at(&path)).unwrap();
-        let ring = Ring::new(8).unwrap();
+        let ring = new_ring(8).unwrap();
         // Turns after the last one heard of may have replaced the oldest blobs; the last four are certain.
         for turn in last.saturating_sub(3)..=last {
             let blob = device.blob(id(7, turn % 12), &ring).unwrap();

@@ -104,7 +104,9 @@ impl Service {
         }
         let targets = self.node.targets.borrow().len() as u32;
         let config = self.shards.store_config(&request, targets)?;
-        self.node.take_blank_devices(&Vec::from_iter(0..targets)).await?;
+        if config.blob_bytes > 0 || self.node.tiers().is_ok_and(|tiers| tiers.keep_metadata()) {
+            self.node.take_blank_devices(&Vec::from_iter(0..targets)).await?;
+        }
         if self.is_adoptable(pool) {
             return Err(Der::EXIST.err(self.describe_orphan(pool)));
         }

@@ -1,32 +1,24 @@
 //! Devices that fail, or do half of what they were asked for.
 
 use super::data::{fetch, single, update, write_nvme};
-use super::world::{World, code};
-use daos_common::{Der, Result};
+use super::world::World;
+use daos_common::Result;
 use daos_wire::Opcode;
 use daos_wire::mgmt::{DebugAction, DebugReply, DebugRequest};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// Errors that the device may have before it is taken out of use.
-const BORNE: u32 = 79;
 const BYTES: usize = 10_000;
 /// `DAOS_NVME_WRITE_ERR`, `DAOS_NVME_READ_ERR`, some times.
 const WRITE: u64 = 0x201_0051;
 const READ: u64 = 0x201_0052;
 
-/// Aim: a failed write is never acknowledged and a failed read never answered with data, whether it is EIO or ENOSPC; transfers cut
-/// short are completed; what was acknowledged is there. After too many errors the device takes no more writes and is still read.
+/// Aim: passing errors, whether EIO or ENOSPC, are retried and transfers cut short are completed. While an error lasts, no write is
+/// acknowledged and no read answered with data. Afterwards the device returns by itself, with all that was acknowledged.
 #[test]
 fn failing_device() {
-    let mut world = World::empty(|dir| {
-        let conf = write_nvme(dir)?;
-        let mut text: serde_json::Value = serde_json::from_slice(&std::fs::read(&conf).unwrap()).unwrap();
-        text["auto_faulty"] = serde_json::json!({ "max_io_errs": BORNE, "max_csum_errs": 1 });
-        std::fs::write(&conf, text.to_string()).unwrap();
-        Some(conf)
-    });
+    let mut world = World::empty(write_nvme);
     world.start_program_with("DAOS_FAULT_INJECTION", "1");
     let (_, handle) = world.make_writable(64 << 20);
     let set = |key, value, extra| {
@@ -40,8 +32,8 @@ fn failing_device() {
     let get = |dkey: &str| -> Result<Vec<u8>> {
         Ok(fetch(&world, handle, dkey, vec![single("s", 0)], vec![BYTES as u64])?.1)
     };
-    let (mut stored, mut errors, mut shortened, mut missed) = (BTreeMap::<String, u8>::new(), 0, 0, 0);
-    while errors <= BORNE {
+    let mut stored = BTreeMap::<String, u8>::new();
+    for _ in 0..80 {
         let (dkey, fill) = (format!("d{}", rng.random_range(0..40)), rng.random());
         let errno = [0u64, 5, 28][rng.random_range(0..3)];
         let reads = rng.random_bool(0.5) && stored.contains_key(&dkey);
@@ -52,31 +44,22 @@ fn failing_device() {
             false => put(&dkey, fill).map(|_| _ = stored.insert(dkey.clone(), fill)),
         };
         set(0, 0, 0);
-        match (errno, outcome) {
-            (0, outcome) => {
-                outcome.unwrap();
-                shortened += 1;
-            }
-            // The engine makes room and writes again; whether that holds is seen below.
-            (28, Ok(())) if !reads => errors += 1,
-            (_, Ok(())) => missed += 1,
-            (errno, Err(error)) => {
-                assert_eq!(error.code(), if errno == 5 { Der::IO } else { Der::NOSPACE }, "{error}");
-                errors += 1;
-            }
-        }
+        outcome.unwrap();
     }
-    println!("injected {} errors, found {errors}, missed {missed}; {shortened} transfers cut short", errors + missed);
-    assert_eq!(missed, 0);
     let all_there = || stored.iter().all(|(dkey, fill)| get(dkey).unwrap() == [*fill; BYTES]);
     assert!(all_there());
 
-    let began = Instant::now();
-    while put("late", 1).is_ok() {
-        assert!(began.elapsed() < Duration::from_secs(30), "the device is still in use");
-        std::thread::sleep(Duration::from_millis(100));
+    set(1, 5, 0);
+    for fault in [READ, WRITE] {
+        set(0, fault, u64::MAX);
+        assert!(if fault == READ { get(stored.keys().next().unwrap()).is_err() } else { put("refused", 1).is_err() });
+        set(0, 0, 0);
+        let began = Instant::now();
+        while let Err(error) = put("late", 1) {
+            assert!(began.elapsed() < Duration::from_secs(60), "the device doesn't return: {error}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
     }
-    assert_eq!(code(put("later", 1)), Der::NVME_IO);
     assert!(all_there());
     world.stop();
 }

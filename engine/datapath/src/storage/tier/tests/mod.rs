@@ -1,5 +1,9 @@
 //! The life cycle of devices.
 
+mod health;
+mod identity;
+mod rig;
+
 use super::record::MARKS;
 use super::*;
 use daos_blob::{BlobId, Kind};
