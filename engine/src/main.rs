@@ -24,7 +24,7 @@ fn main() -> ExitCode {
         engine::run(&options, signals)
     });
     match outcome {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => watch::exit_stopped(),
         Err(error) => {
             tracing::error!("{error}");
             eprintln!("daos_engine: {error}");

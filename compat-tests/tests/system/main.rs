@@ -14,6 +14,7 @@ mod checker;
 mod commands;
 mod contract;
 mod copy;
+mod devices;
 mod dfuse;
 mod disks;
 mod ds3;

@@ -8,7 +8,7 @@ use daos_common::{Error, Result};
 use rustix::event::{PollFd, PollFlags, poll};
 use std::fs::File;
 use std::io::Read;
-use std::os::fd::{FromRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::sync::mpsc::Sender;
 
 /// What the main thread has to act upon.
@@ -108,4 +108,26 @@ fn watch_loop(mut signals: File, parent: Option<OwnedFd>, events: &Sender<Event>
             return;
         }
     }
+}
+
+/// Ends the process of a stopped engine. A thread that hangs on a device would keep all descriptors open, and with them the ports and
+/// locks that the next engine needs. So they are closed first.
+pub fn exit_stopped() -> ! {
+    if has_hung_thread() {
+        let names = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
+        let open: Vec<i32> = names.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+        if let Ok(null) = File::open("/dev/null") {
+            for fd in open {
+                // SAFETY: every descriptor stays valid for its owner, and so isn't given out again.
+                unsafe { libc::dup2(null.as_raw_fd(), fd) };
+            }
+        }
+    }
+    std::process::exit(0)
+}
+
+/// Whether a thread is in uninterruptible sleep.
+fn has_hung_thread() -> bool {
+    let mut threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
+    threads.any(|thread| std::fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(") D ")))
 }

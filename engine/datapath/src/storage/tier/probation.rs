@@ -41,8 +41,10 @@ impl Tiers {
     }
 
     /// Takes the samples of all open shards of a pool. A device passes on evidence for it, or when no pool is left to speak against it.
-    pub fn judge(&self, samples: &[Sample]) {
+    /// Gives `false` if one is refuted.
+    pub fn judge(&self, samples: &[Sample]) -> bool {
         let state = &mut *self.state_mut();
+        let refuted = state.refuted.len();
         for slot in &mut state.slots {
             let roles = slot.record.roles;
             let (Some(pools), Some(device)) = (&mut slot.probation, &slot.device) else { continue };
@@ -69,6 +71,7 @@ impl Tiers {
                 slot.due = state.uptime;
             }
         }
+        state.refuted.len() == refuted
     }
 
     /// Labels a device that has passed. It blocks.
