@@ -53,6 +53,7 @@ const MESSAGES: &[fn(&[u8])] = messages![
     ContSnapCreateRequest, ContSnapListReply, PoolFilterContRequest, PoolFilterContReply, ContTargetDestroyRequest,
     ContHistoryRequest, ContTargetRequest, ContTargetReply, ContAggregateRequest, ContSnapOitRequest, RebuildPlanRequest, RebuildPlanReply,
     TargetRebuiltRequest, RebuildResendsReply, RebuildScanRequest, RebuildScanReply, RebuildPullRequest, RebuildPullReply, RebuildCellsRequest,
+    TargetFullRequest,
     ObjUpdateRequest, ObjFetchRequest, ObjFetchReply, ObjPunchRequest, ObjListRequest, ObjListReply, ObjQueryKeyRequest,
     ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
     TxStageRequest, TxCommitReply, TxDeltaRequest, TxOldDataRequest, RebuildOfferRequest, RebuildGatherRequest, Gathered,

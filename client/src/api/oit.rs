@@ -12,6 +12,7 @@
 use crate::container::handle::Container;
 use crate::object::anchor::Anchor;
 use crate::object::handle::{OPEN_RW, Object};
+use crate::pool::targets::TargetRequest;
 use crate::read::fan_out::CONCURRENT_SHARDS;
 use crate::read::list::KeyList;
 use crate::rpc::retry::Retry;
@@ -24,6 +25,7 @@ use daos_common::placement::LAYOUT_VERSION;
 use daos_common::{Der, Epoch, Iod, IodKind, Key, ObjectId, Rank, Result, UnitOid, flags};
 use daos_wire::history::{ContSnapOitReply, ContSnapOitRequest, OitAction};
 use daos_wire::object::{ListKind, Listed, ObjHeader, ObjListReply, ObjListRequest};
+use daos_wire::tx::TxTarget;
 use daos_wire::{Opcode, decode, encode};
 use futures_util::StreamExt;
 use std::rc::Rc;
@@ -102,7 +104,10 @@ impl Container {
             let mut anchor = Vec::new();
             let mut before = None;
             loop {
-                let reply = self.list_target(context, target.rank, target.index, epoch, &anchor).await?;
+                let Some(reply) = self.list_target(context, target.rank, target.index, epoch, &anchor).await? else {
+                    // Its shards may be on targets that were listed already.
+                    return Box::pin(self.create_oit(context, epoch)).await;
+                };
                 let Listed::Objects(units) = reply.entries else {
                     return Err(Der::PROTO.err("a list of objects was answered with something else"));
                 };
@@ -129,7 +134,7 @@ impl Container {
         Ok(ObjectId { lo: epoch, hi: 0 }.with_class(OTYPE_OIT, self.table_class(BUCKETS)?.id()))
     }
 
-    /// One page of the shards that a target holds at an epoch.
+    /// One page of the shards that a target holds at an epoch; `None` if it has left the pool.
     async fn list_target(
         &self,
         context: &Rc<Context>,
@@ -137,7 +142,7 @@ impl Container {
         index: u32,
         epoch: Epoch,
         anchor: &[u8],
-    ) -> Result<ObjListReply> {
+    ) -> Result<Option<ObjListReply>> {
         let mut retry = Retry::new(context);
         loop {
             let version = self.pool.map_version();
@@ -150,14 +155,16 @@ impl Container {
             let anchor = anchor.to_vec();
             let body = ObjListRequest { header, what, dkey: Vec::new(), anchor, limit: PAGE, room_bytes: 0 };
             let body = encode(&body)?;
-            match context.send(rank, index + 1, Opcode::ObjList, body, &[], retry.remaining()).await {
-                Ok(reply) => return decode(reply.message.body()),
-                Err(error) => {
-                    if error.code() == Der::STALE {
-                        self.pool.refresh_map(context, version).await?;
-                    }
-                    retry.after(context, error).await?;
-                }
+            let (to, opcode, timeout) = (TxTarget { rank, target: index }, Opcode::ObjList, retry.remaining());
+            let request =
+                TargetRequest { to, others: &|| false, writes_back: false, opcode, body, payload: &[], timeout };
+            match context.send_to_target(&self.pool, request).await {
+                Ok(reply) => return decode(reply.message.body()).map(Some),
+                Err(error) if self.pool.was_stale(context, version, &error).await? => {}
+                Err(error) => self.pool.back_off(context, &mut retry, error).await?,
+            }
+            if !self.pool.map().find_target(rank, index)?.state.in_service() {
+                return Ok(None);
             }
         }
     }

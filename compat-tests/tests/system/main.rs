@@ -45,6 +45,7 @@ mod preload;
 mod programs;
 mod quotas;
 mod reboot;
+mod repair;
 mod replicas;
 mod rights;
 mod s3;

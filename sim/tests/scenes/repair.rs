@@ -6,11 +6,15 @@ use daos_common::placement::ShardPlace;
 use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Der, Iod, IodKind, Recx, Result};
 use daos_datapath::storage::directory::Storage;
+use daos_sim::client::Client;
+use daos_sim::world::World;
+use futures_util::future::{Either, select};
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 use std::collections::HashSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::pin::pin;
 use std::time::Duration;
 
 /// Bytes that one checksum covers.
@@ -244,5 +248,91 @@ fn reintegration_keeps_the_good_copy() {
         scene.until(4, ComponentState::UpIn).await;
         scene.check_all_shards().await.unwrap();
         scene.compare(View::Newest, &data).await.unwrap();
+    });
+}
+
+/// Aim: what has rotted on a target while it was excluded is repaired by its reintegration, though nothing has changed.
+#[test]
+fn reintegration_verifies_what_it_keeps() {
+    Scene::play(3, 1, "RP_2G1", async |scene| {
+        let (data, rank) = (scene.stored(1, Some(0), 3 * CHUNK).await, scene.place_of(1).rank.0);
+        scene.world.sleep(2 * SECOND).await;
+        let flip = scene.flip_in(1, &data, 0);
+        scene.rebuild_without(rank).await;
+        assert!(scene.world.want("tank", rank, Wanted::In).await);
+        scene.until(6, ComponentState::UpIn).await;
+        assert!(flip.is_repaired());
+    });
+}
+
+/// Fills a pool on four of six ranks and excludes one, which stalls its rebuild; tells `story` what was written.
+fn play_full(story: impl AsyncFnOnce(&Scene, &[Data])) {
+    tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
+    daos_sim::os::enter(1);
+    let (world, class) = (World::new(1, 6).unwrap(), "RP_2G1");
+    let client = world.tell(async {
+        for rank in 0..6 {
+            world.start(rank).await.unwrap();
+        }
+        world.create_pool("tank", 4, 1).await.unwrap();
+        Client::connect(&world, "tank", 0, [class; 2]).await.unwrap()
+    });
+    let scene = Scene { client: client.unwrap(), world, class };
+    let run = async {
+        let (model, mut all) = (Data::new(1, Some(0), 4 * CHUNK), Vec::new());
+        for object in 0..520 {
+            let data = Data { object, ..model.clone() };
+            match scene.store(&data).await {
+                Ok(()) => all.push(data),
+                Err(error) => assert_eq!(error.code(), Der::NOSPACE),
+            }
+        }
+        assert!(scene.world.want("tank", 3, Wanted::Excluded).await);
+        scene.world.sleep(8 * SECOND).await;
+        assert!(scene.world.is_moving("tank"), "the pool wasn't full");
+        story(&scene, &all).await;
+        for object in 1000..1020 {
+            scene.store(&Data { object, ..model.clone() }).await.unwrap();
+        }
+    };
+    let is_told =
+        scene.world.tell(async { matches!(select(pin!(run), pin!(scene.world.manage())).await, Either::Left(_)) });
+    assert!(is_told.unwrap());
+}
+
+impl Scene {
+    async fn check_rebuilt(&self, all: &[Data]) {
+        self.world.sleep(20 * SECOND).await;
+        assert!(!self.world.is_moving("tank"), "the rebuild doesn't end");
+        for data in all {
+            self.compare(View::Newest, data).await.unwrap();
+        }
+        for data in all.iter().step_by(8) {
+            assert_eq!(self.open(data.object).unwrap().verify(&self.client.context, 0).await.unwrap().akeys, 2);
+        }
+    }
+}
+
+/// Aim: the rebuild of a full pool ends when the pool is extended, and it takes writes again.
+#[test]
+fn a_full_pool_is_extended() {
+    play_full(async |scene, all| {
+        assert!(scene.world.extend("tank", 4).await && scene.world.extend("tank", 5).await);
+        scene.check_rebuilt(all).await;
+    });
+}
+
+/// Aim: so it does when data is removed, which stays removed.
+#[test]
+fn a_full_pool_is_emptied() {
+    play_full(async |scene, all| {
+        let (context, (kept, removed)) = (&scene.client.context, all.split_at(all.len() / 3));
+        for data in removed {
+            scene.open(data.object).unwrap().punch_dkey(context, View::Newest, 0, b"d".to_vec()).await.unwrap();
+        }
+        scene.check_rebuilt(kept).await;
+        for data in removed {
+            assert_eq!(scene.open(data.object).unwrap().verify(context, 0).await.unwrap().akeys, 0);
+        }
     });
 }

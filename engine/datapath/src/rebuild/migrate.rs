@@ -3,6 +3,7 @@
 use super::pace::Pace;
 use super::progress::Progress;
 use super::reconstruct::Reconstruction;
+use super::source;
 use crate::dtx::out_of_line;
 use crate::repair::poison;
 use crate::runtime::budget::Budget;
@@ -141,6 +142,25 @@ impl Rebuilding<'_> {
         let _room = self.shard.store()?.admit(0).await?;
         // This target may be the next source.
         objects.iter().try_for_each(|oid| opened.vos.take_times(*oid, times))?;
+        self.note_whole(opened, objects)
+    }
+
+    /// Verifies a shard that needs no rebuild, before the spare that has a copy of it drops that.
+    pub(super) async fn check_kept(&self, cont: &RebuildCont, opened: &Opened, entry: &RebuildEntry) -> Result<()> {
+        let objects = made_of(cont, entry)?;
+        for oid in &objects {
+            let mut pass = daos_vos::Versions::new(*oid, self.own.whole_until);
+            while source::check_next(self.target, self.shard, cont.cont, *oid, &mut pass).await? {
+                self.progress.step();
+                self.pace.keep(self.target).await;
+            }
+        }
+        self.progress.object_done();
+        let _room = self.shard.store()?.admit(0).await?;
+        self.note_whole(opened, &objects)
+    }
+
+    fn note_whole(&self, opened: &Opened, objects: &[UnitOid]) -> Result<()> {
         // By a newer map they may be on their way out already.
         if self.shard.map.version() != self.map.version {
             return Ok(());

@@ -29,7 +29,7 @@ use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
 use daos_common::placement::{LAYOUT_VERSION, ShardPlace};
-use daos_common::pool_map::{ComponentState, Wanted};
+use daos_common::pool_map::{ComponentState, Spared, Wanted};
 use daos_common::{Der, Epoch, Result, UnitOid, pool_map};
 use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
@@ -395,11 +395,13 @@ impl Rebuilding<'_> {
         for entry in entries {
             let before = if entry.blank { 0 } else { self.own.whole_until.min(resume::abandoned_since(opened)) };
             // An extension may have given it the shard while it was away.
-            if (entry.changed <= before && opened.vos.has_object(entry.own)?) || planted::is(Bug::RebuildSkipped) {
+            let is_unchanged = entry.changed <= before && opened.vos.has_object(entry.own)?;
+            if (is_unchanged && self.own.spared == Spared::None) || planted::is(Bug::RebuildSkipped) {
                 continue;
             }
             match opened.vos.rebuild_log().rebuilt_until(&made_of(cont, &entry)?)? {
                 Some(rebuilt) if rebuilt >= since.min(entry.changed) => done.kept += 1,
+                _ if is_unchanged => self.check_kept(cont, opened, &entry).await?,
                 _ => missing.push(entry),
             }
         }

@@ -151,6 +151,26 @@ pub async fn cells(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>,
     Ok((data, body_len))
 }
 
+/// Verifies the next versions of a shard on this target, and has damage repaired; whether there may be more.
+///
+/// # Errors
+/// `IO`, `CSUM`: a version is damaged, and may yet be repaired.
+pub(super) async fn check_next(
+    target: &Target,
+    shard: &PoolShard,
+    cont: Uuid,
+    oid: UnitOid,
+    pass: &mut Versions,
+) -> Result<bool> {
+    let Some(found) = shard.container(cont)?.versions(pass, ROOM_BYTES, CHANGES)? else { return Ok(false) };
+    for change in &found.changes {
+        if let Change::Update { dkey, iod, data, elsewhere: false, .. } = change {
+            read_or_repair(&Source { target, shard, cont, oid, dkey, akey: &iod.akey }, &found.data, *data).await?;
+        }
+    }
+    Ok(true)
+}
+
 /// Opens a container when all that was placed by maps older than `version` is over, and if there is none newer.
 ///
 /// # Errors

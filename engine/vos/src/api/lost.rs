@@ -13,7 +13,7 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: a bad key or extent; `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn is_overwritten(&self, oid: UnitOid, between: Between, dkey: &[u8], question: Question<'_>) -> Result<bool> {
-        is_overwritten(&self.inner, &self.cont, oid, between.since, between.until, dkey, question)
+        self.inner.watch(|| is_overwritten(&self.inner, &self.cont, oid, between.since, between.until, dkey, question))
     }
 
     /// Has aggregation keep what [`VosCont::is_overwritten`] needs in these groups: punches after the loss, and the epochs of extents

@@ -9,6 +9,7 @@ use crate::index::checksums;
 use crate::index::container::ContState;
 use crate::index::evtree::Piece;
 use crate::index::keys::Value;
+use crate::media::bytes::Mem;
 use crate::media::run::Room;
 use crate::media::tx::Tx;
 use crate::ops::locate::{find_akey, locate};
@@ -49,6 +50,9 @@ pub(crate) fn next_of_akey(inner: &Rc<Store>, cont: &Rc<ContState>, scan: &mut A
         scan.done = found.words;
         let has_data = matches!(found.fetched.places[..], [Place::Arena { .. } | Place::Blob { .. }]);
         if has_data && found.recx.is_none_or(|recx| recx.idx + recx.nr > scan.records.start) {
+            if let [Place::Arena { offset, len }] = found.fetched.places[..] {
+                state.arena.view(offset, len)?;
+            }
             drop(state);
             return Ok(found.pinned(inner, cont, scan.path.clone()));
         }

@@ -18,6 +18,7 @@ mod metadata;
 mod model;
 mod operations;
 mod rebuild_log;
+mod repair;
 mod soak;
 mod times;
 mod transactions;
