@@ -6,7 +6,7 @@
 //!
 //! A second container in the same pool has a lower factor, so it loses more than it covers. That must not hold up the first, and its
 //! clients must never read anything wrong. In the end either all ranks come back, and it has all its data; or the loss is accepted, and
-//! it can be written again.
+//! each key reads right or fails until it is written again.
 
 use crate::client::{Client, Deeds, KEYS};
 use crate::register::What;
@@ -274,10 +274,19 @@ async fn bring_back(world: &World, users: [&Users; 2], ranks: &Ranks) -> Vec<Str
     violations
 }
 
-/// Goes on without the dead: every key of the weaker container can be written and read again, and its shards agree.
+/// Goes on without the dead: every key of the weaker container reads right or is lost, and can be written and read again. Its shards agree.
 async fn accept_loss(world: &World, [strong, weak]: [&Users; 2], ranks: &Ranks, factor: u32) -> Result<(), String> {
     let client = &weak.clients[0];
     client.set_healthy().await.map_err(|error| format!("a loss can't be accepted: {error}"))?;
+    for key in 0..KEYS {
+        // A read that is answered goes into the history, where an empty or an old value isn't linearizable.
+        if !client.operate(world, key, What::Read(0), &weak.deeds).await
+            && let Err(error) = client.read_at(key, 0).await
+            && error.code() != Der::DATA_LOSS
+        {
+            return Err(format!("key {key} of class {} is neither read nor lost: {error}", weak.classes[0]));
+        }
+    }
     let deeds = RefCell::new(Deeds { histories: vec![Vec::new(); KEYS as usize], ..Deeds::default() });
     for key in 0..KEYS {
         let (writes, reads) = (What::Write(u64::MAX - key), What::Read(0));
@@ -288,6 +297,7 @@ async fn accept_loss(world: &World, [strong, weak]: [&Users; 2], ranks: &Ranks, 
         }
     }
     await_healing(world, weak, ranks, factor).await?;
+    client.container.forget_losses(&client.context).await.map_err(|error| format!("a loss stays: {error}"))?;
     verify(client).await?;
     verify(&strong.clients[0]).await
 }

@@ -18,7 +18,7 @@ use super::oclass::{ORDINALS, ObjectClass, Redundancy};
 use super::placement::{Layout, Placer, ShardPlace, Spread};
 use super::pool_map::{DomainKind, PoolMap, Spared, Target};
 use crate::types::error::{Der, Error, Result};
-use crate::types::ids::{ObjectId, UnitOid};
+use crate::types::ids::{Epoch, ObjectId, UnitOid};
 use crate::types::planted;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -27,6 +27,10 @@ use uuid::Uuid;
 /// Marks a second entry in [`Outage::wiped`] of a target that has kept an older state. Target ids have 24 bits, so readers of format 9
 /// that don't know the mark take the target for empty.
 const ROLLED_BACK: u32 = 1 << 31;
+/// Bits of a target's id.
+const ID_BITS: u32 = 24;
+/// [`Target::whole_until`] of a blank target that has kept an older state. Nothing is written that early.
+const HAS_OLD_STORE: Epoch = 1;
 
 /// What targets have to know of a pool's containers beside its map. It changes only with the map's version.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -105,6 +109,9 @@ pub enum Scope {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Recovery {
     /// The targets that it does without. It runs while all others take part.
+    ///
+    /// An entry with a number above its [`ID_BITS`] is a target that an earlier attempt has given up, in so many of the first outages.
+    /// That attempt may have dropped shards, so it is final.
     without: Vec<u32>,
     /// Somebody has accepted that data may be lost.
     is_lossy: bool,
@@ -204,9 +211,10 @@ impl Losses {
         if affected.outages.iter().any(covers) {
             return;
         }
-        affected.outages.push((outage.version, scope));
         // It was decided without this outage.
-        affected.recovery = None;
+        affected.recover_without(Vec::new(), false);
+        affected.recovery.take_if(|recovery| recovery.without.is_empty());
+        affected.outages.push((outage.version, scope));
         if self.outages.last().is_none_or(|last| last.version != outage.version) {
             self.outages.push(outage);
         }
@@ -221,7 +229,7 @@ impl Losses {
     pub fn accept_with(&mut self, map: &PoolMap, cont: Uuid, returning: &[u32]) {
         if let Some(affected) = self.containers.get_mut(&cont) {
             let without = absent(map).map(|it| it.id).filter(|id| !returning.contains(id)).collect();
-            affected.recovery = Some(Recovery { without, is_lossy: true });
+            affected.recover_without(without, true);
         }
     }
 
@@ -230,16 +238,14 @@ impl Losses {
         for affected in self.containers.values_mut().filter(|it| it.running(map).is_none() && !map.leaving) {
             let Recovery { without, is_lossy } =
                 affected.recovery.clone().unwrap_or(Recovery { without: Vec::new(), is_lossy: false });
+            let Ok(outages) = affected.outages_in(&self.outages) else { continue };
             let is_needless = |away: &Target| {
-                let lacks = |(version, scope): &(u32, Scope)| {
-                    let outage = self.outages.iter().find(|it| it.version == *version);
-                    outage.is_some_and(|outage| outage.needs(map, away, affected.spread.level, *scope))
-                };
+                let lacks = |(outage, scope): &(Outage, Scope)| outage.needs(map, away, affected.spread.level, *scope);
                 // Until it has a spare, recovered shards may have to go there.
-                away.spared != Spared::None && !affected.outages.iter().any(lacks)
+                away.spared != Spared::None && !outages.iter().any(lacks)
             };
             if absent(map).all(|away| without.contains(&away.id) || is_needless(away)) {
-                affected.recovery = Some(Recovery { without: absent(map).map(|it| it.id).collect(), is_lossy });
+                affected.recover_without(absent(map).map(|it| it.id).collect(), is_lossy);
             }
         }
     }
@@ -249,11 +255,10 @@ impl Losses {
     /// # Errors
     /// As [`Losses::frozen`].
     pub fn may_lose_data(&self, map: &PoolMap, cont: Uuid, exposure: Exposure) -> Result<bool> {
-        let Some(Affected { spread, outages, recovery: Some(recovery) }) = self.containers.get(&cont) else {
+        let Some(affected @ Affected { spread, recovery: Some(recovery), .. }) = self.containers.get(&cont) else {
             return Ok(false);
         };
-        for (version, scope) in outages {
-            let outage = self.outage(*version)?;
+        for (outage, scope) in &affected.outages_in(&self.outages)? {
             let then = outage.map(map)?;
             let is_gone = |it: &Target| outage.wiped.contains(&it.id) || recovery.without.contains(&it.id);
             // A recovery that nobody has accepted does only without targets that aren't needed.
@@ -289,8 +294,11 @@ impl Losses {
         self.outages.retain(|outage| self.containers.values().any(|affected| has(affected, outage.version)));
     }
 
-    /// Notes that targets have lost their stores.
-    pub fn wipe(&mut self, ids: &[u32], loss: StoreLoss) {
+    /// Notes how targets have lost their stores, after [`PoolMap::wipe`].
+    pub fn wipe(&mut self, map: &mut PoolMap, ids: &[u32], loss: StoreLoss) {
+        for target in map.targets.iter_mut().filter(|it| loss == StoreLoss::RolledBack && ids.contains(&it.id)) {
+            target.whole_until = HAS_OLD_STORE;
+        }
         for outage in &mut self.outages {
             outage.wiped.retain(|entry| !ids.contains(&(entry & !ROLLED_BACK)));
             if loss == StoreLoss::RolledBack {
@@ -321,14 +329,8 @@ impl Losses {
     }
 
     fn prepare(&self, map: &PoolMap, affected: &Affected) -> Result<Vec<Prepared>> {
-        let prepare =
-            |(version, scope): &(u32, Scope)| Prepared::new(self.outage(*version)?, map, affected.spread, *scope);
-        affected.outages.iter().map(prepare).collect()
-    }
-
-    fn outage(&self, version: u32) -> Result<&Outage> {
-        let outage = self.outages.iter().find(|it| it.version == version);
-        outage.ok_or_else(|| Der::INVAL.err(format!("there is no outage of map version {version}")))
+        let prepare = |(outage, scope): &(Outage, Scope)| Prepared::new(outage, map, affected.spread, *scope);
+        affected.outages_in(&self.outages)?.iter().map(prepare).collect()
     }
 }
 
@@ -342,9 +344,43 @@ fn absent(map: &PoolMap) -> impl Iterator<Item = &Target> {
 }
 
 impl Affected {
+    /// Replaces its recovery. What the last one has given up stays so.
+    fn recover_without(&mut self, mut without: Vec<u32>, is_lossy: bool) {
+        let (mut given_up, outages) = (BTreeMap::new(), u8::try_from(self.outages.len()).unwrap_or(u8::MAX));
+        if let Some(last) = &self.recovery {
+            given_up.extend(last.given_up());
+            let is_dropped = |id: &&u32| last.is_lossy && **id >> ID_BITS == 0 && !without.contains(id);
+            given_up.extend(last.without.iter().filter(is_dropped).map(|id| (*id, outages)));
+        }
+        without.extend(given_up.into_iter().map(|(id, outages)| id | (u32::from(outages) << ID_BITS)));
+        self.recovery = Some(Recovery { without, is_lossy });
+    }
+
+    /// Its outages, in which the targets that it has given up count as wiped.
+    fn outages_in(&self, all: &[Outage]) -> Result<Vec<(Outage, Scope)>> {
+        let own = |(index, (version, scope)): (usize, &(u32, Scope))| {
+            let outage = all.iter().find(|it| it.version == *version).cloned();
+            let mut outage =
+                outage.ok_or_else(|| Der::INVAL.err(format!("there is no outage of map version {version}")))?;
+            let given_up = self.recovery.iter().flat_map(Recovery::given_up);
+            let given_up = given_up.filter(|(_, outages)| index < usize::from(*outages) || *outages == u8::MAX);
+            outage.wiped.extend(given_up.map(|(id, _)| id));
+            Ok((outage, *scope))
+        };
+        self.outages.iter().enumerate().map(own).collect()
+    }
+
     fn running(&self, map: &PoolMap) -> Option<&Recovery> {
         let can_run = |recovery: &&Recovery| absent(map).all(|target| recovery.without.contains(&target.id));
         self.recovery.as_ref().filter(|_| !map.leaving).filter(can_run)
+    }
+}
+
+impl Recovery {
+    /// The targets that earlier attempts have given up, each with the number of outages that there were.
+    fn given_up(&self) -> impl Iterator<Item = (u32, u8)> {
+        let split = |entry: &u32| (entry & ((1 << ID_BITS) - 1), (entry >> ID_BITS) as u8);
+        self.without.iter().map(split).filter(|(_, outages)| *outages > 0)
     }
 }
 
@@ -425,6 +461,8 @@ struct Prepared {
     recency: Vec<(u32, u32)>,
     written_until: Vec<u32>,
     wiped: Vec<u32>,
+    /// Targets that were rolled back, before the outage or since.
+    old: Vec<u32>,
     /// Domains that could not be read, and those that were not given up.
     away: u32,
     rest: u32,
@@ -433,12 +471,17 @@ struct Prepared {
 impl Prepared {
     fn new(outage: &Outage, later: &PoolMap, spread: Spread, scope: Scope) -> Result<Prepared> {
         let map = outage.map(later)?;
+        let is_old = |it: &&Target| match outage.wiped.contains(&it.id) {
+            true => outage.wiped.contains(&(it.id | ROLLED_BACK)),
+            false => it.is_blank() && it.whole_until == HAS_OLD_STORE,
+        };
         Ok(Prepared {
             placer: Placer::of(&map, spread)?,
             scope,
             recency: map.targets.iter().map(Target::recency).collect(),
             written_until: map.targets.iter().map(written_until).collect(),
             wiped: outage.wiped.clone(),
+            old: map.targets.iter().filter(is_old).map(|it| it.id).collect(),
             away: map.count_domains(spread.level, |target| !target.is_read() && target.spared == Spared::None),
             rest: map.count_domains(spread.level, |target| target.spared == Spared::None),
         })
@@ -477,8 +520,7 @@ impl Prepared {
         let is_enough = shards.iter().filter(|place| is_whole(place)).count() >= needed;
         // Replicas that were rolled back, or rebuilt in part, differ from each other: just one is taken, and only as a last resort.
         let is_last_resort = needed == 1 && order.first().is_none_or(|(failure_seq, _)| *failure_seq == 0);
-        let is_old =
-            |it: &&ShardPlace| !without.contains(&it.target) && self.wiped.contains(&(it.target | ROLLED_BACK));
+        let is_old = |it: &&ShardPlace| !without.contains(&it.target) && self.old.contains(&it.target);
         let old = shards.iter().find(is_old).filter(|_| self.lacks_newest(layout, group, without));
         let last_resort = old.or_else(|| shards.iter().find(|it| is_whole(it)));
         let is_source =

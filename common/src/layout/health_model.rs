@@ -1,9 +1,10 @@
 //! A model of a pool whose service moves shards while any number of ranks fail: one object, of whose writes each is a bit.
 
 use super::*;
+use crate::Rank;
+use crate::lost::LostData;
 use crate::placement::tests::{extend, oid, pool};
 use crate::pool_map::{ComponentState, Wanted};
-use crate::{Epoch, Rank};
 use proptest::prelude::*;
 use std::collections::HashMap;
 
@@ -31,9 +32,15 @@ enum Step {
     Rebuild,
     RebuildAll,
     Extend,
+    Wipe(StoreLoss),
+    Accept,
 }
 
-fn steps() -> impl Strategy<Value = Vec<(Step, u32)>> {
+/// The steps by which data gets lost.
+const LOSSES: [Step; 4] =
+    [Step::Lose, Step::Wipe(StoreLoss::Replaced), Step::Wipe(StoreLoss::RolledBack), Step::Accept];
+
+fn steps(more: &[Step]) -> impl Strategy<Value = Vec<(Step, u32)>> {
     use Step::*;
     let all = [
         Lose,
@@ -53,30 +60,34 @@ fn steps() -> impl Strategy<Value = Vec<(Step, u32)>> {
         RebuildAll,
         Extend,
     ];
-    proptest::collection::vec((proptest::sample::select(all.to_vec()), 0..RANKS.1 as u32), 1..100)
+    proptest::collection::vec((proptest::sample::select([&all, more].concat()), 0..RANKS.1 as u32), 1..100)
 }
 
 proptest! {
     /// Aim: whatever fails, is given up, emptied or added, whoever is read by whatever map has every write; and when all ranks are back
     /// nothing is frozen or lost, and all shards are home again.
     #[test]
-    fn nothing_is_lost_or_misread(lo: u64, class in proptest::sample::select(CLASSES.to_vec()), steps in steps()) {
+    fn nothing_is_lost_or_misread(lo: u64, class in proptest::sample::select(CLASSES.to_vec()), steps in steps(&[])) {
         let mut model = Model::new(oid(lo, class));
         model.run(&steps)?;
-        for _ in 0..12 {
-            for rank in 0..RANKS.1 as u32 {
-                model.run_without_writes(&[(Step::Hear, rank), (Step::Reintegrate, rank), (Step::Rebuild, rank)])?;
-            }
-            model.write();
-        }
-        prop_assert!(!model.map.is_filling() && model.losses.is_empty(), "{:?}\n{:?}", model.map.targets, model.losses);
+        model.bring_all_back()?;
+        prop_assert!(!model.lost.has_records());
         let well = pool(model.map.ranks().count() as u32, 1, 2);
         prop_assert_eq!(model.layout().shards, Placer::of(&well, SPREAD).unwrap().layout(model.oid).unwrap().shards);
     }
 
+    /// Aim: when stores are lost and losses accepted, a shard that is read has every write but those that a loss record covers; and
+    /// every rebuild ends.
+    #[test]
+    fn every_loss_is_recorded(lo: u64, class in proptest::sample::select(CLASSES.to_vec()), steps in steps(&LOSSES)) {
+        let mut model = Model::new(oid(lo, class));
+        model.run(&steps)?;
+        model.bring_all_back()?;
+    }
+
     /// Aim: ranks that stay dead keep no rebuild, reintegration, drain or extension from ending.
     #[test]
-    fn everything_ends_without_the_dead(lo: u64, class in proptest::sample::select(CLASSES.to_vec()), steps in steps()) {
+    fn everything_ends_without_the_dead(lo: u64, class in proptest::sample::select(CLASSES.to_vec()), steps in steps(&[])) {
         let mut model = Model::new(oid(lo, class));
         model.run(&steps)?;
         for _ in 0..8 {
@@ -90,9 +101,57 @@ proptest! {
     }
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    /// Aim: as many lost stores as the class tolerates freeze nothing. Nothing is recorded if all other ranks then go and return.
+    #[test]
+    fn tolerated_wipes_lose_nothing(lo: u64, class in proptest::sample::select(CLASSES[1..].to_vec())) {
+        let mut model = Model::new(oid(lo, class));
+        for rank in 0..model.exposure().tolerated {
+            model.run(&[(Step::Lose, rank), (LOSSES[1 + rank as usize % 2], rank), (Step::Return, rank)])?;
+        }
+        prop_assert!(model.losses.is_empty());
+        for rank in model.exposure().tolerated..RANKS.0 {
+            model.run(&[(Step::Lose, rank)])?;
+        }
+        model.run(&[(Step::RebuildAll, 0)])?;
+        model.bring_all_back()?;
+        prop_assert!(!model.lost.has_records());
+    }
+
+    /// Aim: a store that was rolled back is kept where nobody else has anything, and counts as outdated.
+    #[test]
+    fn an_old_store_is_the_last_resort(lo: u64, class in proptest::sample::select(CLASSES[..3].to_vec()), old: u8) {
+        let mut model = Model::new(oid(lo, class));
+        let group = model.layout().group(0).to_vec();
+        (0..3).for_each(|_| model.write());
+        for (at, place) in group.iter().enumerate() {
+            let loss = if at == usize::from(old) % group.len() { StoreLoss::RolledBack } else { StoreLoss::Replaced };
+            model.run(&[(Step::Lose, place.rank.0), (Step::Wipe(loss), place.rank.0)])?;
+        }
+        model.bring_all_back()?;
+        prop_assert!(model.unknown[0] != 0 && group.iter().all(|it| model.content[&(it.target, it.shard)] & 4 != 0));
+    }
+}
+
+/// Aim: a recovery that has dropped shards ends with a loss record, also if it begins anew because their ranks return.
+#[test]
+fn an_accepted_loss_is_final() {
+    use Step::*;
+    let mut model = Model::new(oid(13_129_745_683_440_704_303, CLASSES[1]));
+    model.run(&[(Lose, 2), (Lose, 3), (Lose, 4), (Return, 3), (Lose, 0), (RebuildAll, 0), (Accept, 0)]).unwrap();
+    model.bring_all_back().unwrap();
+    assert!(model.lost.has_records());
+}
+
 struct Model {
     map: PoolMap,
     losses: Losses,
+    lost: LostData,
+    /// By group: the writes that a loss record covers.
+    unknown: Vec<u128>,
+    is_accepted: bool,
     oid: ObjectId,
     /// Number of writes, and by group which of them it got.
     writes: u32,
@@ -109,10 +168,25 @@ struct Model {
 
 impl Model {
     fn new(oid: ObjectId) -> Model {
-        let (losses, written, content, readable, got, told) = Default::default();
+        let (losses, lost, unknown, is_accepted, written, content, readable, got, told) = Default::default();
         let map = pool(RANKS.0, 1, 2);
-        let mut model = Model { map, losses, oid, writes: 0, written, content, readable, known: [1; _], got, told };
+        let mut model = Model {
+            map,
+            losses,
+            lost,
+            unknown,
+            is_accepted,
+            oid,
+            writes: HAS_OLD_STORE as u32,
+            written,
+            content,
+            readable,
+            known: [1; _],
+            got,
+            told,
+        };
         model.written = vec![0; model.layout().groups as usize];
+        model.unknown = model.written.clone();
         model.readable.push((1, model.layout().shards));
         model
     }
@@ -130,6 +204,60 @@ impl Model {
             self.take(*step, *rank);
             self.check()
         })
+    }
+
+    fn bring_all_back(&mut self) -> Result<(), TestCaseError> {
+        for _ in 0..12 {
+            for rank in 0..RANKS.1 as u32 {
+                self.run_without_writes(&[(Step::Hear, rank), (Step::Reintegrate, rank), (Step::Rebuild, rank)])?;
+            }
+            self.write();
+        }
+        prop_assert!(!self.map.is_filling() && self.losses.is_empty(), "{:?}\n{:?}", self.map.targets, self.losses);
+        Ok(())
+    }
+
+    fn exposure(&self) -> Exposure {
+        Exposure { tolerated: ObjectClass::from_id(self.oid.class()).unwrap().tolerated_failures(), created: 1 }
+    }
+
+    /// Has failed targets lose all writes, or the later half.
+    fn wipe(&mut self, ids: &[u32], loss: StoreLoss) {
+        let before = self.map.clone();
+        if self.map.wipe(ids).is_err() {
+            return;
+        }
+        if let Some(scope) = Scope::of_wipe(&before, ids, LEVEL, self.exposure().tolerated) {
+            self.losses.freeze(&before, CONT, SPREAD, scope);
+        }
+        self.losses.wipe(&mut self.map, ids, loss);
+        let kept = if loss == StoreLoss::Replaced { 0 } else { (2 << (self.writes / 2)) - 1 };
+        self.content.iter_mut().filter(|((id, _), _)| ids.contains(id)).for_each(|(_, content)| *content &= kept);
+    }
+
+    /// Ends a recovery, with a loss record if the service would make one.
+    fn thaw(&mut self) {
+        let is_damaged = self.losses.may_lose_data(&self.map, CONT, self.exposure()).unwrap();
+        if is_damaged {
+            self.map.make_at(0);
+            self.lost.record(&self.map, self.losses.clone());
+            let (lost, size) = (self.lost.groups(&self.map, CONT).unwrap().unwrap(), self.layout().group_size);
+            for (unknown, group) in self.unknown.iter_mut().zip(0..) {
+                if lost.lost_until(UnitOid { oid: self.oid, shard: group * size, layout: 0 }) == Some(self.map.made_at)
+                {
+                    *unknown = (2 << self.writes) - 1;
+                }
+            }
+        }
+        let is_lossy = self.losses.thaw(CONT);
+        assert!(self.is_accepted || !is_lossy);
+        if is_lossy || is_damaged {
+            self.map
+                .targets
+                .iter_mut()
+                .filter(|it| it.state.failed() && !it.is_blank())
+                .for_each(|it| it.whole_until = 0);
+        }
     }
 
     fn layout(&self) -> Layout {
@@ -153,6 +281,12 @@ impl Model {
                 self.map.lose_rank(rank, now).unwrap();
                 // One that is dead, or cut off, answers no more until it knows what has become of it.
                 self.known[number] = u32::MAX;
+            }
+            Step::Wipe(loss) => self.wipe(&ids, loss),
+            Step::Accept => {
+                self.is_accepted = true;
+                self.losses.accept(&self.map, CONT);
+                self.map.next_version().unwrap();
             }
             Step::Return => self.take_back(rank),
             Step::GiveUp if first.state == ComponentState::Down && self.map.targets.iter().any(Target::is_read) => {
@@ -294,15 +428,16 @@ impl Model {
     }
 
     fn take_step(&mut self) {
-        let map = &mut self.map;
+        let map = &self.map;
         let is_awaited = |it: &&Target| if map.leaving { it.state.in_service() } else { it.state.takes_part() };
         if !map.targets.iter().filter(is_awaited).all(|it| self.told.get(&it.id) == Some(&map.moving_since)) {
             return;
         }
         let is_recovered = self.losses.recovering(map).next().is_some();
         if is_recovered {
-            assert!(!self.losses.thaw(CONT));
+            self.thaw();
         }
+        let map = &mut self.map;
         if map.leaving || (map.is_moving() && map.has_destinations(LEVEL) && map.has_unprotected_destinations()) {
             if let Some(scope) = Scope::of_move(map, LEVEL).filter(|_| !map.leaving) {
                 self.losses.freeze(map, CONT, SPREAD, scope);
@@ -323,7 +458,8 @@ impl Model {
             for place in places {
                 let content = self.content.get(&(place.target, place.shard)).copied().unwrap_or(0);
                 let is_answered = *version == self.map.version || self.known[place.rank.0 as usize] <= *version;
-                let is_right = !is_answered || content == self.written[(place.shard / size) as usize];
+                let group = (place.shard / size) as usize;
+                let is_right = !is_answered || (content ^ self.written[group]) & !self.unknown[group] == 0;
                 prop_assert!(is_right, "{version}: {place:?}\n{:?}\n{:?}", self.map.targets, self.losses);
             }
         }

@@ -2,7 +2,7 @@
 
 use super::unclean::Status;
 use crate::membership::cluster::Cluster;
-use crate::pool_db::records::Change;
+use crate::pool_db::records::{Change, Container};
 use crate::pool_map::state::MapService;
 use daos_common::Result;
 use daos_common::health::{Losses, Scope, StoreLoss};
@@ -35,7 +35,7 @@ impl MapService {
                 losses.accept_with(map, uuid, ids);
             }
         }
-        losses.wipe(ids, loss);
+        losses.wipe(map, ids, loss);
         Ok(())
     }
 
@@ -76,9 +76,12 @@ impl MapService {
     /// # Errors
     /// As [`Losses::may_lose_data`].
     pub(crate) fn losses_of(&self, cont: Uuid) -> Result<ContLossesReply> {
-        let epochs = self.db.state.borrow().lost.epochs(cont).collect();
-        let is_pending = self.db.state.borrow().losses.affects(cont) && self.may_lose_data(&self.db.map(), cont)?;
-        Ok(ContLossesReply { epochs, is_pending })
+        let (state, map) = (self.db.state.borrow(), self.db.map());
+        // A loss may be accepted before the rebuild has frozen anything.
+        let awaits_rebuild = |it: &Container| map.exceeds_factor(it.spread().level, it.factor(), 0, |_| true);
+        let is_early = state.lost.knows(cont) && state.conts.get(&cont).is_some_and(awaits_rebuild);
+        let is_pending = is_early || self.may_lose_data(&map, cont)?;
+        Ok(ContLossesReply { epochs: state.lost.epochs(cont).collect(), is_pending })
     }
 
     /// Drops the loss records of a container, if it has any.

@@ -176,7 +176,7 @@ impl MapService {
         }
         if is_lossy || !damaged.is_empty() {
             // They may have later versions than those that the pool goes on with.
-            map.targets.iter_mut().filter(|target| target.state.failed()).for_each(|target| target.whole_until = 0);
+            map.targets.iter_mut().filter(|it| it.state.failed() && !it.is_blank()).for_each(|it| it.whole_until = 0);
         }
         let changes = self.record_losses(cluster, &mut map, &damaged);
         self.publish(cluster, map, losses, changes).await?;
