@@ -12,6 +12,8 @@
 #define DAOS_OO_KEYS_EPOCH 0x40000000U
 /** Mode of daos_array_open_with_attr(): once the array is punched, nothing more is written to it. */
 #define DAOS_OO_NEVER_PUNCHED 0x20000000U
+/** Mode of both: reads give what is left of lost data, in the place of -DER_DATA_LOSS. */
+#define DAOS_OO_SALVAGE 0x10000000U
 /** Flag of daos_tx_open(): at the first try, reads don't wait for each other's epoch; the commit checks them. */
 #define DAOS_TF_READS_APART 0x100000000ULL
 
@@ -50,6 +52,18 @@ daos_cont_usage(daos_handle_t coh, uint64_t *used, uint64_t *limit, daos_event_t
 /** Wraps the data key of an encrypted container with the agent's newest master key. */
 int
 daos_cont_rekey(daos_handle_t coh, daos_event_t *ev);
+
+/** The epoch of a container's newest loss record (0: none), and whether a recovery is about to add one. */
+int
+daos_cont_losses(daos_handle_t coh, daos_epoch_t *epoch, bool *pending);
+
+/** Has what is left of lost data be read from now on: of one object, or for NULL of the whole container. */
+int
+daos_cont_forget_losses(daos_handle_t coh, const daos_obj_id_t *oid);
+
+/** The version of the pool map with which a rebuild last began or ended, as far as this process knows; sends nothing. */
+int
+daos_cont_rebuild_version(daos_handle_t coh, uint32_t *version);
 
 /** Sends nr messages to a context of a rank, and measures each. */
 int

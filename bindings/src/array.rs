@@ -56,7 +56,7 @@ impl Array {
         )
     }
 
-    fn open_with(
+    pub(crate) fn open_with(
         cont: ContRef,
         oid: ObjectId,
         tx: sys::daos_handle_t,

@@ -129,7 +129,7 @@ impl Object {
         Object::open_with(cont, oid, mode.bits() | sys::DAOS_OO_LIST_AHEAD | sys::DAOS_OO_KEYS_EPOCH)
     }
 
-    fn open_with(cont: ContRef, oid: ObjectId, mode: u32) -> Result<Object> {
+    pub(crate) fn open_with(cont: ContRef, oid: ObjectId, mode: u32) -> Result<Object> {
         let mut handle = sys::daos_handle_t { cookie: 0 };
         // SAFETY: `handle` is valid for the call.
         let rc = unsafe {

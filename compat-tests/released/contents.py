@@ -243,8 +243,14 @@ def await_rebuild(disabled: bool) -> None:
 
 
 def freeze() -> str:
-    """Excludes two of three ranks, and names them. That is more than any container survives, so groups are frozen."""
+    """Excludes two of three ranks, and names them. That is more than any container survives, so groups are frozen.
+
+    One more container goes on without them, and so has a loss record.
+    """
+    run("daos", "container", "create", POOL, "damaged", "--type", "POSIX", "--properties", "rd_fac:1,rd_lvl:rank")
     run("dmg", "pool", "exclude", POOL, "--ranks", "1,2")
+    await_rebuild(disabled=True)
+    run("daos", "container", "set-prop", POOL, "damaged", "status:healthy")
     await_rebuild(disabled=True)
     return "1,2"
 
@@ -269,6 +275,7 @@ def main() -> None:
     if action == "interrupt":
         interrupt(manifest, path, processes[0], processes[1:])
     if action == "freeze":
+        manifest["settings"][f"daos container query {POOL} damaged"] = "Lost data"
         path.write_text(json.dumps({**manifest, "excluded": freeze()}))
         return
     labels = [*manifest["files"]["containers"], "python"]

@@ -14,6 +14,7 @@ mod api_container;
 mod api_event;
 mod api_kv;
 mod api_library;
+mod api_lost;
 mod api_mgmt;
 mod api_object;
 mod api_object_info;

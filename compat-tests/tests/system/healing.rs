@@ -14,13 +14,13 @@ const LIMIT: Duration = Duration::from_secs(150);
 const FILES: usize = 12;
 
 /// A system whose pool `dev` is on all ranks.
-struct Site {
-    system: System,
+pub struct Site {
+    pub system: System,
     program: PathBuf,
 }
 
 impl Site {
-    fn start(engines: u32) -> Site {
+    pub fn start(engines: u32) -> Site {
         let system = System::start_in_memory(&["--engines", &engines.to_string(), "--targets", "1", "--size", "256M"]);
         let program = compile(&tree().join("compat-tests/c/healing/healing.c"), &LIBRARIES, system.dir());
         std::fs::create_dir(system.dir().join("files")).expect("a directory");
@@ -31,7 +31,7 @@ impl Site {
     }
 
     /// What a command prints, and whether it succeeds.
-    fn attempt(&self, line: &str) -> (String, bool) {
+    pub fn attempt(&self, line: &str) -> (String, bool) {
         let words: Vec<&str> = line.split(' ').collect();
         let output = match words[0] {
             "healing" => self.system.command(&self.program).args(&words[1..]).output().expect("it runs"),
@@ -40,7 +40,7 @@ impl Site {
         (text(&output.stdout) + &text(&output.stderr), output.status.success())
     }
 
-    fn run(&self, line: &str) -> String {
+    pub fn run(&self, line: &str) -> String {
         let (said, succeeded) = self.attempt(line);
         assert!(succeeded, "{line}: {said}");
         said
@@ -60,7 +60,7 @@ impl Site {
     }
 
     /// Waits until so many targets are in service, and all is rebuilt.
-    fn wait_for_rebuild(&self, targets: u32) {
+    pub fn wait_for_rebuild(&self, targets: u32) {
         self.wait_for("the rebuild is done", || {
             let pool = self.query();
             pool["active_targets"] == targets

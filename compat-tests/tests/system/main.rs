@@ -32,6 +32,7 @@ mod healing;
 mod histories;
 mod kill;
 mod libfabric;
+mod lost_data;
 mod management;
 mod membership;
 mod messages;

@@ -1,4 +1,4 @@
-/* The functions that upstream lacks and the tools use: quotas, keys, send and receive. */
+/* The functions that upstream lacks and the tools use: quotas, keys, losses, send and receive. */
 #include "check.h"
 #include "../../../bindings/daos-sys/extensions.h"
 #include <unistd.h>
@@ -67,6 +67,24 @@ backups(daos_handle_t poh, daos_handle_t coh)
 	CHECK_RC(daos_cont_receive_token(poh, "extensions-copy", token, sizeof(token)), -DER_NONEXIST);
 }
 
+static void
+losses(daos_handle_t coh)
+{
+	daos_obj_id_t oid     = check_oid(coh, DAOS_OT_KV_HASHED, OC_S1);
+	daos_epoch_t  epoch   = 1;
+	bool          pending = true;
+	uint32_t      version = 0;
+
+	STEP("a container that has lost nothing has nothing to forget");
+	OK(daos_cont_forget_losses(coh, NULL));
+	OK(daos_cont_forget_losses(coh, &oid));
+	OK(daos_cont_losses(coh, &epoch, &pending));
+	OK(daos_cont_rebuild_version(coh, &version));
+	CHECK(epoch == 0 && !pending && version > 0);
+	CHECK_RC(daos_cont_losses(coh, NULL, &pending), -DER_INVAL);
+	CHECK_RC(daos_cont_forget_losses(DAOS_HDL_INVAL, NULL), -DER_NO_HDL);
+}
+
 int
 main(void)
 {
@@ -81,6 +99,7 @@ main(void)
 	CHECK_RC(daos_cont_rekey(plain, NULL), -DER_INVAL);
 	quotas(coh);
 	backups(poh, coh);
+	losses(coh);
 	OK(daos_cont_close(coh, NULL));
 	OK(daos_cont_destroy(poh, "extensions", 0, NULL));
 	daos_prop_free(encrypted);

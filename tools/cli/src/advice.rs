@@ -41,7 +41,7 @@ pub(crate) fn advice(code: Der) -> Option<&'static str> {
         }
         Der::CSUM => "data was damaged on its way or on a disk: see `daos container check` and the health of devices",
         Der::DATA_LOSS => {
-            "more copies are away than the data has spare: bring ranks back (`dmg system query`, `dmg system start`)"
+            "bring back ranks that are away (`dmg system query`); overwrite or remove what `daos container list-lost` names"
         }
         Der::RF => {
             "more fault domains are away than the redundancy factor covers: bring ranks back, or accept the loss with \

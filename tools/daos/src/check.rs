@@ -5,7 +5,7 @@ use daos_api::check_errno;
 use daos_cli::Outcome;
 use daos_common::{Der, Result};
 use daos_dfs::admin::check;
-use daos_dfs::admin::check::Wanted;
+use daos_dfs::admin::check::{Found, Wanted};
 use daos_dfs::errno::Errno;
 use daos_tool::cli::{CheckFlag, ContArgs};
 use serde_json::json;
@@ -35,9 +35,16 @@ impl Tool {
         let _ = writeln!(text, "{found}");
         let json = json!({
             "entries": found.entries, "leaked": found.leaked, "miscounted": found.miscounted, "damaged": found.damaged,
-            "messages": lines,
+            "lost": found.lost, "kept": found.kept, "messages": lines,
         });
-        let damaged = (found.damaged > 0).then(|| Der::MISMATCH.err("replicas of some objects differ"));
+        let damaged = match found {
+            Found { lost: 1.., .. } => Some(Der::DATA_LOSS.err("some objects have lost data")),
+            Found { damaged: 1.., .. } => Some(Der::MISMATCH.err("replicas of some objects differ, or can't be read")),
+            Found { kept: 1.., .. } => {
+                Some(Der::DATA_LOSS.err("nothing is removed from a container that has lost data: use relink"))
+            }
+            _ => None,
+        };
         Ok(Outcome::new(json, text).with_failure(damaged))
     }
 
@@ -56,6 +63,9 @@ impl Tool {
 }
 
 fn failure(Errno(number): Errno, cont: &str) -> daos_common::Error {
+    if let Some(cause) = Errno(number).cause().filter(|cause| cause.code() == Der::DATA_LOSS) {
+        return cause.at(format!("container {cont}"));
+    }
     let error = check_errno(number, &format!("container {cont}")).err();
     error.unwrap_or_else(|| Der::MISC.err(format!("container {cont}")))
 }

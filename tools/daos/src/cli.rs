@@ -380,6 +380,16 @@ pub enum Container {
         #[arg(short = 'e', long)]
         epc: Option<String>,
     },
+    /// List the objects that have lost data, and in a POSIX container their paths
+    ListLost(ContArgs),
+    /// End the errors of lost data: it reads as holes or as an outdated copy from now on
+    ForgetLost {
+        #[command(flatten)]
+        which: ContArgs,
+        /// Only of this object
+        #[arg(short = 'i', long, value_name = "HI.LO")]
+        oid: Option<String>,
+    },
     /// Wrap the key of an encrypted container with the newest master key; no data is rewritten
     Rekey(ContArgs),
     /// Revoke your handles of a container

@@ -46,6 +46,7 @@ impl Tool {
         let from_pool = self.connect(&src_pool, true)?;
         let from = open_cont(&from_pool, &src_pool, &src_cont, Open::Write)?;
         check_whole(&from, &src_cont)?;
+        crate::lost::incomplete(from.as_ref())?.map_or(Ok(()), Err)?;
         let (Character { props: mut values, attributes, .. }, roots) = (Character::of(&from)?, roots(&from)?);
         values.extend(label.map(|label| Prop { number: co::LABEL, value: PropValue::Text(label) }));
         let to_pool = self.connect(&dst_pool, true)?;

@@ -305,6 +305,7 @@ fn describe(pool: &Pool, cont: &Container) -> Result<Outcome> {
         layout,
         redundancy: number(co::REDUN_FAC),
         unclean: props::unpack_status(number(co::STATUS)).0 == props::STATUS_UNCLEAN,
+        has_lost_data: crate::lost::incomplete(cont.as_ref())?.is_some(),
         posix,
         storage: storage_props(cont.as_ref())?,
         quotas: cont.as_ref().quotas()?,

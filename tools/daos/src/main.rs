@@ -12,6 +12,7 @@ mod faults;
 mod files;
 mod filesystem;
 mod health;
+mod lost;
 mod objects;
 mod pool;
 mod preserve;
@@ -20,7 +21,7 @@ mod snapshots;
 mod transfer;
 
 use clap::CommandFactory;
-use daos_api::{ContRef, Container, Pool, PropList};
+use daos_api::{ContRef, Container, Pool, PoolRef, PropList};
 use daos_cli::{Outcome, finish};
 use daos_common::props::po;
 use daos_common::{Der, Error, Result, flags};
@@ -158,6 +159,8 @@ impl Tool {
             }
             Cont::ListObjects { which, epc } => self.list_objects(&which, epc.as_deref()),
             Cont::Check { which, epc } => self.check_objects(&which, epc.as_deref()),
+            Cont::ListLost(which) => self.list_lost(&which),
+            Cont::ForgetLost { which, oid } => self.forget_lost(&which, oid.as_deref()),
             Cont::CreateSnap { which, snap } => self.create_snap(&which, snap.as_deref()),
             Cont::ListSnap(which) => self.list_snap(&which),
             Cont::DestroySnap { which, epc, epcrange, snap } => {
@@ -223,10 +226,21 @@ impl Tool {
         open: Open,
         work: impl FnOnce(ContRef, String) -> Result<Outcome>,
     ) -> Result<Outcome> {
+        self.on_pool_and_cont(which, open, |_, cont, place| work(cont, place))
+    }
+
+    /// As [`Tool::on_cont`], with the pool's handle.
+    fn on_pool_and_cont(
+        &self,
+        which: &ContArgs,
+        open: Open,
+        work: impl FnOnce(PoolRef, ContRef, String) -> Result<Outcome>,
+    ) -> Result<Outcome> {
         let (pool_name, name) = names(which)?;
         let pool = self.connect(&pool_name, matches!(open, Open::Write))?;
         let cont = open_cont(&pool, &pool_name, &name, open)?;
-        work(cont.as_ref(), format!("container {name}")).map_err(|error| error.at(format!("container {name}")))
+        work(pool.as_ref(), cont.as_ref(), format!("container {name}"))
+            .map_err(|error| error.at(format!("container {name}")))
     }
 }
 

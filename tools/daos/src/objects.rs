@@ -1,14 +1,15 @@
 //! `daos container list-objects`, `stat` and `check`, and `daos object query`.
 
-use crate::{Open, Tool};
+use crate::{Open, Tool, lost};
 use daos_api::{Anchor, ContRef, ObjectTable};
 use daos_cli::{Meter, Outcome, Table};
 use daos_common::oclass;
 use daos_common::{Der, ObjectId, Result};
+use daos_dfs::admin::damage::Finding;
 use daos_tool::cli::ContArgs;
 use daos_tool::options;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
 
 /// Objects listed at once.
@@ -29,7 +30,7 @@ impl Tool {
             found.iter().for_each(|oid| table.row([oid.to_string(), oclass::name(oid.class())]));
             let json: Vec<String> = found.iter().map(ObjectId::to_string).collect();
             let text = if found.is_empty() { "No objects.".to_owned() } else { table.render() };
-            Ok(Outcome::new(json!(json), text))
+            Ok(Outcome::new(json!(json), text).with_failure(lost::incomplete(cont)?))
         })
     }
 
@@ -45,7 +46,8 @@ impl Tool {
             let mut table = Table::new(&["Class", "Objects"]);
             classes.iter().for_each(|(class, count)| table.row([class.clone(), count.to_string()]));
             let text = format!("{total} objects\n{}", if total > 0 { table.render() } else { String::new() });
-            Ok(Outcome::new(json!({ "objects": total, "classes": classes }), text))
+            Ok(Outcome::new(json!({ "objects": total, "classes": classes }), text)
+                .with_failure(lost::incomplete(cont)?))
         })
     }
 
@@ -73,13 +75,17 @@ impl Tool {
     /// Compares the shards of all objects of a snapshot, or of a container as it is now.
     pub fn check_objects(&self, which: &ContArgs, epoch: Option<&str>) -> Result<Outcome> {
         let epoch = epoch.map(options::epoch).transpose()?;
-        self.on_cont(which, Open::Write, |cont, place| {
+        self.on_pool_and_cont(which, Open::Write, |pool, cont, place| {
             let (table, began) = (table(cont, epoch)?, Instant::now());
-            let (meter, mut checked, mut wrong) =
-                (Meter::of_objects(format!("checking {place}"), self.json), 0, Vec::new());
+            let (meter, mut checked) = (Meter::of_objects(format!("checking {place}"), self.json), 0);
+            // Only their names tell of objects that are wholly lost.
+            let incomplete = lost::incomplete(cont)?;
+            let by_path = if incomplete.is_some() { lost::lost_paths(pool, cont, table.epoch())? } else { None };
+            let (incomplete, mut wrong) = (incomplete.filter(|_| by_path.is_none()), by_path.unwrap_or_default());
+            let known: HashSet<ObjectId> = wrong.iter().map(|finding| finding.oid).collect();
             each_object(&table, |oid| {
-                if !table.verify(oid)? {
-                    wrong.push(oid.to_string());
+                if !known.contains(&oid) {
+                    wrong.extend(Finding::verify(cont, oid, table.epoch(), b"")?);
                 }
                 checked += 1;
                 meter.show_objects(checked);
@@ -88,13 +94,14 @@ impl Tool {
             drop(meter);
             let seconds = began.elapsed().as_secs_f64();
             let mut text = format!("{checked} objects checked in {seconds:.1} s, {} are inconsistent\n", wrong.len());
-            wrong.iter().for_each(|oid| text.push_str(&format!("  {oid}\n")));
+            wrong.iter().for_each(|finding| text.push_str(&format!("  {finding}\n")));
             let (inconsistent, speed) = (wrong.len(), checked as f64 / seconds);
             text.push_str(&format!("checked: {checked}\nskipped: 0\ninconsistent: {inconsistent}\n"));
             text.push_str(&format!("run_time: {seconds:.0} seconds\nscan_speed: {speed:.0} objs/sec\n"));
-            let json = json!({ "checked": checked, "inconsistent": wrong, "seconds": seconds });
-            let failure = (!wrong.is_empty()).then(|| Der::MISMATCH.err("the shards of some objects differ"));
-            Ok(Outcome::new(json, text).with_failure(failure))
+            let oids: Vec<String> = wrong.iter().map(|finding| finding.oid.to_string()).collect();
+            let json = json!({ "checked": checked, "inconsistent": oids, "findings": lost::as_json(&wrong), "seconds": seconds });
+            let failure = wrong.first().map(|first| first.error.code().err("the shards of some objects differ, or can't be read"));
+            Ok(Outcome::new(json, text).with_failure(incomplete.or(failure)))
         })
     }
 }
@@ -103,7 +110,8 @@ fn table(cont: ContRef, epoch: Option<u64>) -> Result<ObjectTable> {
     epoch.map_or_else(|| ObjectTable::new(cont), |epoch| ObjectTable::of_snapshot(cont, epoch))
 }
 
-fn each_object(table: &ObjectTable, mut visit: impl FnMut(ObjectId) -> Result<()>) -> Result<()> {
+/// Visits the objects of a table.
+pub fn each_object(table: &ObjectTable, mut visit: impl FnMut(ObjectId) -> Result<()>) -> Result<()> {
     let mut anchor = Anchor::default();
     while !anchor.is_eof() {
         table.list(&mut anchor, LISTED)?.into_iter().try_for_each(&mut visit)?;

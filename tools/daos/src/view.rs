@@ -29,6 +29,8 @@ pub struct ContView {
     pub redundancy: u64,
     /// Whether it lost more than its redundancy covers.
     pub unclean: bool,
+    /// Whether it has a loss record, or is about to get one.
+    pub has_lost_data: bool,
     /// How it was made, if it is a POSIX container.
     pub posix: Option<DfsAttributes>,
     /// Its encryption, compression and data format.
@@ -97,6 +99,10 @@ pub fn container(view: &ContView) -> Outcome {
         if !posix.hints.is_empty() {
             json["hints"] = json!(posix.hints);
         }
+    }
+    if view.has_lost_data {
+        rows.push(("Lost data", "see daos container list-lost".to_owned()));
+        json["lost_data"] = json!(true);
     }
     add_storage(&view.storage, &mut rows, &mut json);
     if let [Some(Quota { used, limit }), _] = view.quotas {
@@ -315,6 +321,7 @@ mod tests {
             layout: 1,
             redundancy: 0,
             unclean: false,
+            has_lost_data: false,
             posix: Some(DfsAttributes { chunk_bytes: 1 << 20, class: 1 << 24 | 0xffff, ..Default::default() }),
         };
         let outcome = container(&view);

@@ -57,6 +57,13 @@ pub struct Volume {
 /// A mounted file system that disconnects when it is dropped.
 pub struct Connection(Option<Box<Dfs>>);
 
+impl Connection {
+    fn new(mut dfs: Dfs) -> Connection {
+        dfs.stats_damaged_files = true;
+        Connection(Some(Box::new(dfs)))
+    }
+}
+
 impl Deref for Connection {
     type Target = Dfs;
 
@@ -86,7 +93,7 @@ impl Volume {
             Err(Errno(libc::EPERM | libc::EACCES)) if !access.read_only => connect(libc::O_RDONLY)?,
             connected => connected?,
         };
-        let dfs = Connection(Some(Box::new(dfs)));
+        let dfs = Connection::new(dfs);
         let caching = if access.disable_caching { Caching::NONE } else { Caching::of_container(dfs.cont)? };
         let pool = dfs.pool.query(0)?.uuid;
         Ok(Volume::new(dfs, caching, pool, salt, None))
@@ -98,7 +105,7 @@ impl Volume {
     /// As [`Dfs::mount`].
     pub fn view(live: &Arc<Volume>, epoch: u64) -> Result<Volume> {
         let dfs = Dfs::mount(live.dfs.pool, live.dfs.cont, libc::O_RDONLY | MODE_BALANCED as i32, epoch)?;
-        let dfs = Connection(Some(Box::new(dfs)));
+        let dfs = Connection::new(dfs);
         Ok(Volume::new(dfs, live.caching, live.pool, live.salt_of_view(epoch), Some(live.clone())))
     }
 

@@ -3,7 +3,11 @@
 //! A crash between the steps of a change in a relaxed mount leaves objects without a name. They are found by marking, in a
 //! table of all objects, what the directories lead to. Cost: a message for every few hundred entries and one for every
 //! object; memory for the ids of all directories and of the files with several names.
+//!
+//! A damaged object is reported, and the check goes on. Where names may be missing, what has none is never removed.
 
+use super::damage;
+use super::damage::Finding;
 use crate::errno::{Errno, Result};
 use crate::inode::links;
 use crate::layout::entry;
@@ -16,7 +20,7 @@ use crate::ops::open::OpenRequest;
 use crate::ops::tree::{BATCH, walk};
 use crate::ops::{lookup, open};
 use daos_api::{Anchor, Array, Container, NO_TX, Object, ObjectMode, ObjectTable, PoolRef};
-use daos_common::{ObjectId, flags};
+use daos_common::{Der, ObjectId, flags};
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 
@@ -49,8 +53,12 @@ pub struct Found {
     pub leaked: u64,
     /// Files with another number of names than they say.
     pub miscounted: u64,
-    /// Objects whose replicas differ.
+    /// Objects whose replicas differ, that can't be read, or that have lost data.
     pub damaged: u64,
+    /// Those of them that have lost data.
+    pub lost: u64,
+    /// Objects without a name that were to be removed or relinked, and were left as they are.
+    pub kept: u64,
 }
 
 impl fmt::Display for Found {
@@ -58,6 +66,9 @@ impl fmt::Display for Found {
         writeln!(f, "DFS checker: marked {} files/directories", self.entries)?;
         if self.damaged > 0 {
             writeln!(f, "DFS checker: {} OIDs failed data consistency check!", self.damaged)?;
+        }
+        if self.kept > 0 {
+            writeln!(f, "DFS checker: {} leaked OIDs are kept: their names may be in a damaged directory", self.kept)?;
         }
         writeln!(f, "DFS checker: Number of files with a wrong number of names = {}", self.miscounted)?;
         write!(f, "DFS checker: Number of leaked OIDs in namespace = {}", self.leaked)
@@ -74,14 +85,22 @@ pub fn check(pool: PoolRef, name: &str, wanted: &Wanted, say: &mut dyn FnMut(Str
         return Errno::err(libc::EINVAL);
     }
     let bits = flags::OPEN_EX as u32 | if wanted.evict { EVICT_ALL } else { 0 };
-    let cont = Container::open(pool, name, bits)?;
+    let mut cont = Container::open(pool, name, bits)?;
+    let losses = cont.as_ref().losses()?;
+    let has_losses = losses.recorded.is_some() || losses.is_pending;
+    if has_losses {
+        // Only such a handle gets a table of the objects that are left.
+        drop(cont);
+        cont = Container::open(pool, name, bits | flags::OPEN_FORCE as u32)?;
+    }
     let dfs = Dfs::mount(pool, cont.as_ref(), libc::O_RDWR | MODE_BALANCED as i32, u64::MAX)?;
     let table = ObjectTable::new(cont.as_ref())?;
-    let mut check = Check { dfs: &dfs, table, wanted, say, found: Found::default(), names: HashMap::new() };
-    check.mark(dfs.super_oid)?;
-    check.mark(dfs.root.oid)?;
-    check.mark_below(dfs.root.oid)?;
-    if wanted.relink {
+    let (found, names, reported) = Default::default();
+    let mut check = Check { dfs: &dfs, table, wanted, say, found, names, reported, has_losses, has_unlisted: false };
+    check.mark(dfs.super_oid, damage::SUPERBLOCK)?;
+    check.mark(dfs.root.oid, b"/")?;
+    check.mark_below(dfs.root.oid, b"/")?;
+    if wanted.relink && !check.has_unlisted {
         check.relink()?;
     } else {
         check.count_names()?;
@@ -98,36 +117,54 @@ struct Check<'a> {
     found: Found,
     /// Files with several names: their entry, and how many were found.
     names: HashMap<ObjectId, (Inode, u32)>,
+    /// The damaged objects.
+    reported: HashSet<ObjectId>,
+    /// The container has a loss record.
+    has_losses: bool,
+    /// Some directory couldn't be listed.
+    has_unlisted: bool,
 }
 
 impl Check<'_> {
-    /// Marks an object as one that a name leads to.
-    fn mark(&mut self, oid: ObjectId) -> Result<()> {
-        if self.table.mark(oid)? {
-            self.verify(oid)?;
+    /// Marks an object as one that a name leads to, and examines it.
+    fn mark(&mut self, oid: ObjectId, path: &[u8]) -> Result<()> {
+        // The table lacks an object that is wholly lost.
+        if self.table.mark(oid)? || self.has_losses {
+            self.examine(oid, path)?;
         }
         Ok(())
     }
 
-    /// Compares the replicas of an object if that is wanted.
-    fn verify(&mut self, oid: ObjectId) -> Result<()> {
-        if !self.wanted.verify {
-            return Ok(());
+    /// Asks whether an object has lost data, and compares its replicas if that is wanted.
+    fn examine(&mut self, oid: ObjectId, path: &[u8]) -> Result<()> {
+        let mut finding = if self.has_losses { Finding::probe(self.dfs.cont, oid, NO_TX, path)? } else { None };
+        if finding.is_none() && self.wanted.verify {
+            finding = Finding::verify(self.dfs.cont, oid, self.table.epoch(), path)?;
         }
-        if !self.table.verify(oid)? {
-            self.found.damaged += 1;
-            self.tell(|| format!("{oid} failed data consistency check!"));
-        }
+        finding.into_iter().for_each(|finding| self.report(finding));
         Ok(())
+    }
+
+    fn report(&mut self, finding: Finding) {
+        if self.reported.insert(finding.oid) {
+            self.found.damaged += 1;
+            self.found.lost += u64::from(finding.error.code() == Der::DATA_LOSS);
+            (self.say)(finding.to_string());
+        }
+    }
+
+    /// Whether all names were seen that the file system is meant to have.
+    fn knows_all_names(&self) -> bool {
+        !self.has_losses && !self.has_unlisted
     }
 
     /// Marks all that is below a directory.
-    fn mark_below(&mut self, top: ObjectId) -> Result<()> {
+    fn mark_below(&mut self, top: ObjectId, top_path: &[u8]) -> Result<()> {
         let dfs = self.dfs;
-        walk(dfs, NO_TX, top, &mut |_, inode| {
+        let unlisted = damage::walk_paths(dfs, top, top_path, &mut |path, inode| {
             self.found.entries += 1;
-            if inode.has_location_record() {
-                self.mark(dfs.lock_table_oid(inode.oid))?;
+            if inode.has_location_record() && self.table.mark(dfs.lock_table_oid(inode.oid))? {
+                self.examine(dfs.lock_table_oid(inode.oid), path)?;
             }
             if let Some(shared) = inode.shared() {
                 let (_, count) = self.names.entry(shared).or_insert_with(|| (inode.clone(), 0));
@@ -135,22 +172,34 @@ impl Check<'_> {
                 if *count > 1 {
                     return Ok(());
                 }
-                self.mark(shared)?;
+                self.mark(shared, path)?;
             }
-            self.mark(inode.oid)
-        })
+            match damage::own_object(inode) {
+                Some(oid) => self.mark(oid, path),
+                None => Ok(self.table.mark(inode.oid).map(drop)?),
+            }
+        })?;
+        self.has_unlisted |= !unlisted.is_empty();
+        unlisted.into_iter().for_each(|finding| self.report(finding));
+        Ok(())
     }
 
     /// Compares the numbers of names.
     fn count_names(&mut self) -> Result<()> {
-        for (entry, count) in std::mem::take(&mut self.names).into_values() {
-            let says = links::resolve(self.dfs, NO_TX, entry.clone())?.map(|inode| inode.links());
+        for (shared, (entry, count)) in std::mem::take(&mut self.names) {
+            let says = match links::resolve(self.dfs, NO_TX, entry.clone()) {
+                Ok(inode) => inode.map(|inode| inode.links()),
+                Err(errno) => {
+                    self.report(damage::finding_of(shared, b"", errno)?);
+                    continue;
+                }
+            };
             if says == Some(count) {
                 continue;
             }
             self.found.miscounted += 1;
             self.tell(|| format!("file {} has {count} names and says {}", entry.oid, says.unwrap_or(0)));
-            if self.wanted.remove || self.wanted.relink {
+            if (self.wanted.remove || self.wanted.relink) && self.knows_all_names() {
                 match links::set_count(self.dfs, &entry, count) {
                     // Its shared inode was removed: the names lead to nothing, and can be removed too.
                     Err(Errno(libc::ENOENT)) => self.tell(|| format!("file {} is lost", entry.oid)),
@@ -165,7 +214,9 @@ impl Check<'_> {
     fn remove(&mut self) -> Result<()> {
         self.each_unmarked(|check, oid| {
             check.leaked(oid)?;
-            if check.wanted.remove {
+            if !check.knows_all_names() {
+                check.found.kept += u64::from(check.wanted.remove || check.wanted.relink);
+            } else if check.wanted.remove {
                 Object::open(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
             }
             Ok(())
@@ -179,20 +230,25 @@ impl Check<'_> {
             if is_file(oid) {
                 return Ok(());
             }
-            if let Some(inode) = links::shared_inode_in(check.dfs, oid)? {
+            let is_lost = check.has_losses && check.dfs.cont.has_lost(oid, NO_TX)?;
+            if !is_lost && let Some(inode) = links::shared_inode_in(check.dfs, oid)? {
                 if inode.kind() == libc::S_IFLNK {
                     // No data is lost with it.
-                    check.mark(oid)?;
+                    check.mark(oid, b"")?;
                     return Ok(Object::open(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?);
                 }
-                check.mark(oid)?;
+                check.mark(oid, b"")?;
                 inodes.insert(inode.oid, inode);
                 return Ok(());
             }
-            check.mark_below(oid)
+            check.mark_below(oid, format!("{oid}/").as_bytes())
         })?;
         // Names below such a directory count: it comes back.
         self.count_names()?;
+        if self.has_unlisted {
+            // A second name that the file doesn't count would take its data with it.
+            return self.remove();
+        }
         let mut directory = None;
         self.each_unmarked(|check, oid| {
             check.leaked(oid)?;
@@ -242,7 +298,7 @@ impl Check<'_> {
         let number = self.found.leaked;
         self.tell(|| format!("oid[{number}]: {oid}"));
         self.found.leaked += 1;
-        self.verify(oid)
+        self.examine(oid, b"")
     }
 
     fn tell(&mut self, line: impl FnOnce() -> String) {
@@ -257,7 +313,7 @@ impl Check<'_> {
             for oid in self.table.unmarked(&mut anchor, BATCH as u32)? {
                 if oid.type_byte() != TYPE_LOCKS {
                     act(self, oid)?;
-                } else if self.wanted.remove || self.wanted.relink {
+                } else if (self.wanted.remove || self.wanted.relink) && self.knows_all_names() {
                     // No name leads to locks. What a killed client left of them is of no use to anybody.
                     Object::open(self.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
                 }
@@ -344,7 +400,7 @@ fn is_file(oid: ObjectId) -> bool {
 
 /// The furthest end of data in any chunk of a file.
 fn longest_chunk(dfs: &Dfs, oid: ObjectId) -> Result<u64> {
-    let object = Object::open(dfs.cont, oid, ObjectMode::ReadOnly)?;
+    let object = Object::open_salvaging(dfs.cont, oid)?;
     let (mut anchor, mut longest) = (Anchor::default(), 0);
     while !anchor.is_eof() {
         for dkey in object.list_dkeys(NO_TX, &mut anchor, BATCH, 8)?.iter() {

@@ -2,5 +2,6 @@
 
 pub mod check;
 pub mod cont;
+pub mod damage;
 pub mod global;
 pub mod repair;

@@ -17,8 +17,9 @@ use daos_api::{
 };
 use daos_common::ObjectId;
 use daos_common::ids::EPOCH_MAX;
+use daos_common::lost::RANGE_BITS;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use uuid::Uuid;
 
 /// Step of the 32-bit counter that spreads one allocated number over many object ids.
@@ -70,6 +71,8 @@ pub struct Dfs {
     pub pool_users: AtomicU32,
     /// Users that got the container handle (`dfs_cont_get`).
     pub cont_users: AtomicU32,
+    /// A stat of a file that has lost data succeeds ([`crate::ops::attr`]).
+    pub stats_damaged_files: bool,
     /// Where directories were last seen.
     pub(crate) parents: ParentCache,
     /// Which files and directories entries named.
@@ -90,12 +93,14 @@ struct OidNumbers {
     left: u64,
     /// Process that may use them: a forked child's copy is still its parent's.
     process: u32,
+    /// [`ContRef::rebuild_version`] when `lo` was allocated. A later rebuild may record a loss that covers all older numbers.
+    rebuild_version: u32,
 }
 
 impl OidNumbers {
     fn start(lo: u64, process: u32) -> OidNumbers {
         // The high parts start at a place of their own, so that ids of one `lo` are spread over placement.
-        OidNumbers { lo, hi: start_number(lo), left: 1 << 32, process }
+        OidNumbers { lo, hi: start_number(lo), left: 1 << 32, process, rebuild_version: 0 }
     }
 
     /// The next number; none if another `lo` is needed.
@@ -194,6 +199,7 @@ impl Dfs {
             prefix: Mutex::new(Vec::new()),
             pool_users: AtomicU32::new(0),
             cont_users: AtomicU32::new(0),
+            stats_damaged_files: false,
             parents: ParentCache::default(),
             dentries: DentryCache::default(),
             prediction: OidPrediction::default(),
@@ -282,16 +288,37 @@ impl Dfs {
         file.with_class(kind, class)
     }
 
+    /// To be called when the entry of a new object is stored. That may be how this process first hears of a loss that the object's
+    /// number is older than: it is then declared whole. If that fails, it stays a damaged one.
+    pub fn note_made(&self, oid: ObjectId) {
+        let declare = || -> Result<()> {
+            let OidNumbers { lo, rebuild_version, .. } = *self.numbers();
+            let newest = if rebuild_version < self.cont.rebuild_version()? { self.next_number()?.lo } else { lo };
+            if newest >> RANGE_BITS != oid.lo >> RANGE_BITS {
+                for oid in [oid, self.lock_table_oid(oid), self.shared_inode_oid(oid)] {
+                    self.cont.forget_losses(Some(oid))?;
+                }
+            }
+            Ok(())
+        };
+        let _ = declare();
+    }
+
+    fn numbers(&self) -> MutexGuard<'_, OidNumbers> {
+        self.numbers.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+
     fn next_number(&self) -> Result<ObjectId> {
-        let process = std::process::id();
-        let numbers = || self.numbers.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let (process, rebuild_version) = (std::process::id(), self.cont.rebuild_version()?);
+        let next =
+            |numbers: &mut OidNumbers| numbers.next(process).filter(|_| numbers.rebuild_version >= rebuild_version);
         loop {
-            if let Some(number) = numbers().next(process) {
+            if let Some(number) = next(&mut self.numbers()) {
                 return Ok(number);
             }
             // Not under the lock: a child forked meanwhile would find it taken for ever.
             let lo = self.cont.alloc_oids(1)?;
-            *numbers() = OidNumbers::start(lo, process);
+            *self.numbers() = OidNumbers { rebuild_version, ..OidNumbers::start(lo, process) };
         }
     }
 

@@ -3,6 +3,10 @@
 //! A file's last change is the newest epoch of its object, a directory's the newest at which an entry was made or removed. The inode's
 //! mtime counts only when it was set by hand since (its `object_hlc` is not before that epoch). atime is not kept and shows the later
 //! of the others.
+//!
+//! A file that has lost data has no size, so its stat is EIO. But the kernel, `mv` and `cp` stat what they remove or replace. For them
+//! ([`Dfs::stats_damaged_files`]) it is one byte longer than what is left of it. That byte can't be read, so no reader gets to the end
+//! without an error.
 
 use crate::cache::oid_prediction::is_as_made;
 use crate::errno::{Errno, Result};
@@ -13,7 +17,7 @@ use crate::layout::entry::{Inode, Time, check_name};
 use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, NodeKind};
 use daos_api::{Array, ArrayStat, Object, ObjectMode, TxRef};
-use daos_common::ObjectId;
+use daos_common::{Der, Error, ObjectId};
 
 /// Size that a directory shows: that of an entry in memory upstream.
 const DIRECTORY_BYTES: u64 = 128;
@@ -95,7 +99,7 @@ pub(crate) struct Told {
     of: (ObjectId, u64),
     /// It was never seen under the name ([`crate::cache::oid_prediction`]).
     is_guess: bool,
-    answer: Result<ArrayStat>,
+    answer: daos_common::Result<ArrayStat>,
 }
 
 /// Reads an entry by `work`, and meanwhile asks the file or directory that was `seen` there, or that is guessed, for its size and time.
@@ -111,7 +115,7 @@ pub(crate) fn ask_beside<T>(dfs: &Dfs, seen: Option<&Inode>, work: impl FnOnce()
         file.stat_beside(dfs.tx, work)
     };
     let (of, is_guess) = ((inode.oid, inode.chunk_bytes), guess.is_some());
-    (done, Some(Told { of, is_guess, answer: answer.map_err(Errno::from) }))
+    (done, Some(Told { of, is_guess, answer }))
 }
 
 /// As [`of_inode`]; without a message if the right object has been asked.
@@ -121,7 +125,7 @@ pub(crate) fn of_told(dfs: &Dfs, inode: &Inode, told: Option<Told>, open: Option
         dfs.prediction.follow(inode);
     }
     if let Some(told) = told.filter(|told| !told.is_guess || is_as_made(inode)) {
-        return complete(dfs, inode, told.answer?);
+        return complete(dfs, inode, told.answer.or_else(|error| of_damaged(dfs, inode, error))?);
     }
     of_inode(dfs, inode, open)
 }
@@ -140,8 +144,12 @@ pub fn stat_node(dfs: &Dfs, node: &Node) -> Result<Stat> {
     Ok(stat)
 }
 
-/// Does `work`, and meanwhile asks an open node for its size and time.
-pub(crate) fn ask_node_beside<T>(dfs: &Dfs, node: &Node, work: impl FnOnce() -> Result<T>) -> Result<(T, ArrayStat)> {
+/// Finds an open node's inode by `work`, and meanwhile asks the node for its size and time.
+pub(crate) fn ask_node_beside(
+    dfs: &Dfs,
+    node: &Node,
+    work: impl FnOnce() -> Result<(Home, Inode)>,
+) -> Result<((Home, Inode), ArrayStat)> {
     let (done, told) = match &node.kind {
         NodeKind::File(_) => node.file()?.stat_beside(dfs.tx, work),
         NodeKind::Directory(directory) => {
@@ -150,7 +158,27 @@ pub(crate) fn ask_node_beside<T>(dfs: &Dfs, node: &Node, work: impl FnOnce() -> 
         }
         NodeKind::Symlink(_) | NodeKind::Special => (work(), Ok(ArrayStat::default())),
     };
-    Ok((done?, told?))
+    let (home, inode) = done?;
+    let told = told.or_else(|error| of_damaged(dfs, &inode, error))?;
+    Ok(((home, inode), told))
+}
+
+/// Size and time of an object that has answered with an error, if that is because it has lost data.
+#[cold]
+fn of_damaged(dfs: &Dfs, inode: &Inode, error: Error) -> Result<ArrayStat> {
+    match (error.code(), inode.kind()) {
+        (Der::DATA_LOSS, libc::S_IFDIR) => {
+            Ok(of_directory(Object::open_salvaging(dfs.cont, inode.oid)?.max_epoch(dfs.tx)?))
+        }
+        (Der::DATA_LOSS, libc::S_IFREG) if dfs.stats_damaged_files => {
+            let left =
+                Array::open_salvaging(dfs.cont, inode.oid, open_file(dfs, inode)?.chunk_cells()?)?.stat(dfs.tx)?;
+            // Without holes, which copying programs would skip.
+            let size = left.size.saturating_add(1);
+            Ok(ArrayStat { size, stored: size, ..left })
+        }
+        _ => Err(error.into()),
+    }
 }
 
 /// The root's inode as it is now.
@@ -167,13 +195,13 @@ pub fn root_inode(dfs: &Dfs) -> Result<Inode> {
 /// What the queries give.
 pub fn of_inode(dfs: &Dfs, inode: &Inode, open: Option<&Node>) -> Result<Stat> {
     let told = match (inode.kind(), open.filter(|node| node.mode & libc::S_IFMT == inode.kind())) {
-        (libc::S_IFDIR, Some(node)) => of_directory(node.directory()?.object.max_epoch(dfs.tx)?),
-        (libc::S_IFDIR, None) => of_directory(open_directory(dfs, inode)?.max_epoch(dfs.tx)?),
-        (libc::S_IFREG, Some(node)) => node.file()?.stat(dfs.tx)?,
-        (libc::S_IFREG, None) => open_file(dfs, inode)?.stat(dfs.tx)?,
-        _ => ArrayStat::default(),
+        (libc::S_IFDIR, Some(node)) => node.directory()?.object.max_epoch(dfs.tx).map(of_directory),
+        (libc::S_IFDIR, None) => open_directory(dfs, inode)?.max_epoch(dfs.tx).map(of_directory),
+        (libc::S_IFREG, Some(node)) => node.file()?.stat(dfs.tx),
+        (libc::S_IFREG, None) => open_file(dfs, inode)?.stat(dfs.tx),
+        _ => Ok(ArrayStat::default()),
     };
-    complete(dfs, inode, told)
+    complete(dfs, inode, told.or_else(|error| of_damaged(dfs, inode, error))?)
 }
 
 /// As [`of_inode`] for each of several, whose objects are asked at the same time.
@@ -184,8 +212,18 @@ pub fn of_inodes(dfs: &Dfs, tx: TxRef, inodes: &[Inode]) -> Result<Vec<Stat>> {
     let of_kind = |kind: u32| inodes.iter().filter(move |inode| inode.kind() == kind);
     let directories = of_kind(libc::S_IFDIR).map(|inode| open_directory(dfs, inode)).collect::<Result<Vec<_>>>()?;
     let files = of_kind(libc::S_IFREG).map(|inode| open_file(dfs, inode)).collect::<Result<Vec<_>>>()?;
-    let mut directories = Object::max_epoch_each(&directories, tx)?.into_iter();
-    let mut files = Array::stat_each(&files, tx)?.into_iter();
+    let ask = || {
+        daos_common::Result::Ok((
+            Object::max_epoch_each(&directories, tx)?.into_iter(),
+            Array::stat_each(&files, tx)?.into_iter(),
+        ))
+    };
+    let (mut directories, mut files) = match ask() {
+        Err(error) if Error::code(&error) == Der::DATA_LOSS && tx.cookie == dfs.tx.cookie => {
+            return inodes.iter().map(|inode| of_inode(dfs, inode, None)).collect();
+        }
+        told => told?,
+    };
     let told = |inode: &Inode| match inode.kind() {
         libc::S_IFDIR => directories.next().map(of_directory),
         libc::S_IFREG => files.next(),

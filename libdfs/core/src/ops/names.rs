@@ -39,6 +39,7 @@ pub fn mkdir(dfs: &Dfs, parent: &Node, name: &[u8], mode: u32, class: u32, owner
     let mode = libc::S_IFDIR | (mode & !libc::S_IFMT);
     let inode = new_directory_inode(dfs, directory, mode, class, owner)?;
     entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[])?;
+    dfs.note_made(inode.oid);
     dfs.dentries.note(parent.oid, name, &inode);
     Ok(())
 }

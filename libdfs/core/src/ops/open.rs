@@ -62,6 +62,7 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
     };
     match entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[]) {
         Ok(()) => {
+            dfs.note_made(inode.oid);
             dfs.dentries.note(parent.oid, name, &inode);
             // A creator may write whatever the access bits say, as in POSIX.
             let open_flags = (request.flags & !libc::O_ACCMODE) | libc::O_RDWR;
@@ -101,6 +102,7 @@ pub fn make_unnamed(dfs: &Dfs, parent: &Node, mode: u32, owner: Ids) -> Result<(
     dfs.check_writable()?;
     let mut inode = new_file_inode(dfs, parent.directory()?, libc::S_IFREG | mode & !libc::S_IFMT, (0, 0), owner)?;
     links::store_shared(dfs, NO_TX, &mut inode, b"", &[])?;
+    dfs.note_made(inode.oid);
     let name = format!("#{}", inode.oid);
     Ok((Node::from_inode(dfs, parent.oid, name.as_bytes(), &inode, Vec::new(), libc::O_RDWR)?, inode))
 }

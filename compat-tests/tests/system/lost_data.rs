@@ -1,0 +1,98 @@
+//! Files and directories after a loss beyond the redundancy, by the commands of `docs/lost-data.md`.
+
+use crate::dfuse::{Mount, there_is_fuse};
+use crate::harness::text;
+use crate::healing::Site;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::Command;
+
+/// One group in three is lost: of so many objects, some are and some aren't.
+const FILES: usize = 60;
+
+fn content(name: &str) -> Vec<u8> {
+    name.repeat(1000).into_bytes()
+}
+
+/// The objects that `list-lost` names, by path.
+fn listed(site: &Site) -> BTreeMap<String, String> {
+    let output = site.system.tool("daos", &["--json", "container", "list-lost", "dev", "c"]);
+    let said: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let objects = said["response"]["objects"].as_array().unwrap_or_else(|| panic!("{said}"));
+    assert_eq!(output.status.success(), objects.is_empty());
+    let field = |object: &Value, name: &str| object[name].as_str().expect("text").to_owned();
+    objects.iter().map(|object| (field(object, "path")[1..].to_owned(), field(object, "oid"))).collect()
+}
+
+fn shell(mount: &Mount, line: &str) {
+    let output = Command::new("sh").args(["-ec", line]).current_dir(mount.path("")).output().expect("it runs");
+    assert!(output.status.success(), "{line}: {}", text(&output.stderr));
+}
+
+/// Makes files, and directories that are no safer than they; then loses two ranks of three. The mount stays.
+fn lose_some(site: &Site) -> Mount {
+    site.run("daos container create dev c --type POSIX --properties rd_fac:1,rd_lvl:rank --oclass RP_3G1 --dir-oclass RP_3G1 --file-oclass RP_2G1");
+    fs::create_dir(site.system.dir().join("mount")).expect("a directory");
+    let mount = Mount::at(&site.system, site.system.dir().join("mount"), &["dev", "c", "--disable-caching"]);
+    shell(&mount, "mkdir files weak");
+    site.run(&format!("daos filesystem set-attr --path {} --oclass RP_2G1", mount.path("weak").display()));
+    for number in 0..FILES {
+        fs::create_dir(mount.path(&format!("weak/{number}"))).expect("a directory");
+        for name in [format!("files/{number}"), format!("weak/{number}/below")] {
+            fs::write(mount.path(&name), content(&name)).expect("a file");
+        }
+    }
+    site.run("dmg pool exclude dev --ranks 1,2");
+    site.wait_for_rebuild(1);
+    site.run("daos container set-prop dev c status:healthy");
+    site.wait_for_rebuild(1);
+    mount
+}
+
+/// Aim: a file reads right or is listed and gives EIO; damaged ones can be replaced and removed; new ones are sound; the checkers name
+/// all, and keep what was below a lost directory.
+#[test]
+fn damaged_files_are_listed_and_replaced() {
+    if !there_is_fuse() {
+        return;
+    }
+    let site = Site::start(3);
+    let mount = lose_some(&site);
+    shell(&mount, "for n in $(seq 20); do echo new > new$n; grep -q new new$n; done");
+    let lost = listed(&site);
+    for name in (0..FILES).map(|number| format!("files/{number}")) {
+        let expected = if lost.contains_key(&name) { Err(Some(libc::EIO)) } else { Ok(content(&name)) };
+        assert!(fs::read(mount.path(&name)).map_err(|error| error.raw_os_error()) == expected, "{name}");
+    }
+    let (said, succeeded) = site.attempt("daos container check dev c");
+    assert!(!succeeded && lost.keys().all(|path| said.contains(&format!("/{path}\n"))), "{said}");
+    assert!(site.run("daos container query dev c").contains("Lost data"));
+    site.run("daos container create-snap dev c --snap s");
+    for line in ["daos container send dev c --snap s", "daos container clone --src daos://dev/c --dst daos://dev/copy"]
+    {
+        let (said, succeeded) = site.attempt(line);
+        assert!(!succeeded && said.contains("lost data"), "{line}: {said}");
+    }
+
+    let files: Vec<&String> = lost.keys().filter(|path| path.starts_with("files/")).collect();
+    let [a, b, c, ..] = files[..] else { panic!("{lost:?}") };
+    shell(&mount, &format!("ls -l files; cp new1 {a}; cmp new1 {a}; mv new2 {b}; cmp new1 {b}; rm {c}"));
+    assert_eq!(listed(&site).len(), lost.len() - 3);
+    shell(&mount, "rm -r files");
+    let (directory, oid) = lost.iter().find(|(path, _)| path.ends_with('/')).expect("a lost directory");
+    let error = fs::metadata(mount.path(directory).join("below")).expect_err("no entry");
+    assert_eq!(error.raw_os_error(), Some(libc::EIO));
+    site.run(&format!("daos container forget-lost dev c --oid {oid}"));
+    shell(&mount, &format!("rm -r {directory}"));
+    drop(mount);
+
+    let (said, succeeded) = site.attempt("daos filesystem check dev c --flags evict,verify,remove");
+    assert!(!succeeded && said.contains("are kept"), "{said}");
+    assert!(listed(&site).keys().all(|path| said.contains(&format!("/{path}\n"))), "{said}");
+    let (said, _) = site.attempt("daos filesystem check dev c --flags relink");
+    assert!(said.contains("inserted in /lost+found"), "{said}");
+    site.run("daos container forget-lost dev c");
+    assert!(listed(&site).is_empty());
+    assert!(site.run("daos filesystem check dev c --flags verify").contains("namespace = 0"));
+}

@@ -1,0 +1,45 @@
+//! Lost data: functions for libdfs and the tools.
+
+use crate::c::Out;
+use crate::call::answer;
+use crate::handles::CONTAINERS;
+use daos_client::object::handle::{OPEN_RW, OPEN_SALVAGE};
+use daos_client::{Object, View, block_on};
+use daos_common::ObjectId;
+use daos_sys::{daos_handle_t, daos_obj_id_t};
+use std::ffi::c_int;
+
+const _: () = assert!(daos_sys::DAOS_OO_SALVAGE == OPEN_SALVAGE);
+
+daos_export::export! { Der;
+    fn daos_cont_losses(coh: daos_handle_t, epoch: *mut u64, pending: *mut bool) -> c_int {
+        // SAFETY: the contract of `c`.
+        let (epoch, pending) = unsafe { (Out::required(epoch, "epoch"), Out::required(pending, "pending")) };
+        answer((|| {
+            let (epoch, pending, container) = (epoch?, pending?, CONTAINERS.get(coh.cookie)?);
+            let losses = block_on(|context| async move { container.losses(&context).await })?;
+            epoch.set(losses.epochs.last().copied().unwrap_or(0));
+            pending.set(losses.is_pending);
+            Ok(())
+        })())
+    }
+
+    fn daos_cont_forget_losses(coh: daos_handle_t, oid: *const daos_obj_id_t) -> c_int {
+        // SAFETY: the contract of `c`.
+        let oid = unsafe { oid.as_ref() }.map(|oid| ObjectId { lo: oid.lo, hi: oid.hi });
+        answer(CONTAINERS.get(coh.cookie).and_then(|container| {
+            block_on(|context| async move {
+                match oid {
+                    Some(oid) => Object::open(&container, oid, OPEN_RW)?.forget_losses(&context, View::Newest).await,
+                    None => container.forget_losses(&context).await,
+                }
+            })
+        }))
+    }
+
+    fn daos_cont_rebuild_version(coh: daos_handle_t, version: *mut u32) -> c_int {
+        // SAFETY: the contract of `c`.
+        let place = unsafe { Out::required(version, "version") };
+        answer(place.and_then(|place| CONTAINERS.get(coh.cookie).map(|it| place.set(it.pool().map().moving_since))))
+    }
+}

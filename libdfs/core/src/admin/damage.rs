@@ -1,0 +1,140 @@
+//! Damaged files and directories, by their paths: a walk that goes on behind errors.
+//!
+//! Cost: a message for every few hundred entries, and one for each group of every object that is asked whether it has lost data.
+
+use crate::errno::{Errno, Result};
+use crate::layout::entry::Inode;
+use crate::layout::filter::{EVERYTHING, list};
+use crate::layout::ids::prop;
+use crate::mount::dfs::{Dfs, roots};
+use crate::ops::tree::BATCH;
+use daos_api::{Anchor, ContRef, Object, PoolRef, PropList, TxRef};
+use daos_common::{Der, Error, ObjectId};
+use std::collections::HashSet;
+use std::fmt;
+
+/// What stands for the path of the superblock's object.
+pub(super) const SUPERBLOCK: &[u8] = b"(superblock)";
+
+/// A damaged object.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// The object.
+    pub oid: ObjectId,
+    /// A path that leads to it, with a slash behind a directory's; empty if none is known.
+    pub path: Vec<u8>,
+    /// What is wrong.
+    pub error: Error,
+}
+
+impl Finding {
+    /// Asks whether an object has lost data.
+    ///
+    /// # Errors
+    /// As [`Finding::of`].
+    pub fn probe(cont: ContRef, oid: ObjectId, tx: TxRef, path: &[u8]) -> daos_common::Result<Option<Finding>> {
+        match cont.has_lost(oid, tx) {
+            Ok(false) => Ok(None),
+            Ok(true) => Finding::of(oid, path, Der::DATA_LOSS.err("has lost data")).map(Some),
+            Err(error) => Finding::of(oid, path, error).map(Some),
+        }
+    }
+
+    /// Of an error that a check of an object has met.
+    ///
+    /// # Errors
+    /// That error, if every other object would give it too.
+    pub fn of(oid: ObjectId, path: &[u8], error: Error) -> daos_common::Result<Finding> {
+        match error.code() {
+            Der::NO_HDL | Der::NO_PERM | Der::RF => Err(error),
+            _ => Ok(Finding { oid, path: path.to_vec(), error }),
+        }
+    }
+
+    /// Compares the shards of an object at an epoch.
+    ///
+    /// # Errors
+    /// As [`Finding::of`].
+    pub fn verify(cont: ContRef, oid: ObjectId, epoch: u64, path: &[u8]) -> daos_common::Result<Option<Finding>> {
+        match cont.verify(oid, epoch) {
+            Ok(true) => Ok(None),
+            Ok(false) => Finding::of(oid, path, Der::MISMATCH.err("failed data consistency check!")).map(Some),
+            Err(error) => Finding::of(oid, path, error).map(Some),
+        }
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.oid, self.error.message())?;
+        if self.path.is_empty() {
+            return Ok(());
+        }
+        write!(f, ": {}", String::from_utf8_lossy(&self.path).replace(char::is_control, "?"))
+    }
+}
+
+/// The files and directories that have lost data at an epoch ([`u64::MAX`]: now), and the directories that can't be listed. Needs no
+/// superblock, and others may use the container meanwhile.
+///
+/// # Errors
+/// EINVAL: no POSIX container; as [`Finding::of`].
+pub fn list_lost(pool: PoolRef, cont: ContRef, epoch: u64) -> Result<Vec<Finding>> {
+    let (info, super_oid, root) = roots(cont, &mut PropList::query(&[prop::LAYOUT_TYPE, prop::ROOTS]))?;
+    let dfs = &Dfs::assemble(pool, cont, info.uuid, libc::O_RDONLY, epoch, super_oid, root)?;
+    let mut found = Vec::from_iter(Finding::probe(cont, super_oid, dfs.tx, SUPERBLOCK)?);
+    found.extend(Finding::probe(cont, root, dfs.tx, b"/")?);
+    let unlisted = walk_paths(dfs, root, b"/", &mut |path, inode| {
+        for oid in inode.shared().into_iter().chain(own_object(inode)) {
+            found.extend(Finding::probe(cont, oid, dfs.tx, path)?);
+        }
+        Ok(())
+    })?;
+    found.extend(unlisted);
+    found.sort_by(|a, b| a.path.cmp(&b.path));
+    Ok(found)
+}
+
+/// The object of an entry, unless it never holds anything.
+pub(super) fn own_object(inode: &Inode) -> Option<ObjectId> {
+    (inode.kind() != libc::S_IFLNK && !inode.is_special()).then_some(inode.oid)
+}
+
+/// What a failed call of this crate says about an object.
+pub(super) fn finding_of(oid: ObjectId, path: &[u8], errno: Errno) -> Result<Finding> {
+    let error = errno.cause().unwrap_or_else(|| std::io::Error::from_raw_os_error(errno.0).into());
+    Ok(Finding::of(oid, path, error)?)
+}
+
+/// Visits the entries that are left below a directory, with their paths; the directories that couldn't be listed to their end.
+pub(super) fn walk_paths(
+    dfs: &Dfs,
+    top: ObjectId,
+    top_path: &[u8],
+    visit: &mut impl FnMut(&[u8], &Inode) -> Result<()>,
+) -> Result<Vec<Finding>> {
+    let (mut seen, mut pending, mut unlisted) = (HashSet::from([top]), vec![(top, top_path.to_vec())], Vec::new());
+    while let Some((directory, above)) = pending.pop() {
+        let (object, mut anchor) = (Object::open_salvaging(dfs.cont, directory), Anchor::default());
+        while !anchor.is_eof() {
+            let object = object.as_ref().map_err(|error| Errno::from(error.clone()));
+            let entries =
+                match object.and_then(|it| list(dfs.cont, dfs.tx, it, &EVERYTHING, &mut anchor, BATCH, &mut 0)) {
+                    Ok(entries) => entries,
+                    Err(errno) => {
+                        unlisted.push(finding_of(directory, &above, errno)?);
+                        break;
+                    }
+                };
+            for (name, inode) in entries {
+                let is_directory = inode.kind() == libc::S_IFDIR;
+                let path = [&above[..], &name, if is_directory { b"/" } else { b"" }].concat();
+                visit(&path, &inode)?;
+                if is_directory && seen.insert(inode.oid) {
+                    pending.push((inode.oid, path));
+                }
+            }
+        }
+    }
+    Ok(unlisted)
+}
