@@ -98,7 +98,6 @@ pub(crate) fn tell(error: &Error) {
         | Der::TIMEDOUT
         | Der::HG
         | Der::PROTO
-        | Der::DATA_LOSS
         | Der::NO_SERVICE
         | Der::NO_CERT
         | Der::BAD_CERT
@@ -107,7 +106,7 @@ pub(crate) fn tell(error: &Error) {
         | Der::NOTSUPPORTED
         | Der::IO
         | Der::CSUM => tracing::error!("{error}"),
-        Der::INVAL | Der::NO_PERM | Der::NOSPACE | Der::RF => tracing::warn!("{error}"),
+        Der::INVAL | Der::NO_PERM | Der::NOSPACE | Der::RF | Der::DATA_LOSS => tracing::warn!("{error}"),
         _ => tracing::debug!("{error}"),
     }
 }

@@ -416,6 +416,8 @@ impl Array {
 
     /// Removes what is left of an array that has lost data. Only then is it declared whole, so no outdated cell is ever read.
     async fn empty_damaged(&self, context: &Rc<Context>, view: &View) -> Result<()> {
+        // Cutting it cell by cell would read the frames of an encrypted or compressed one.
+        self.object.punch_dkey(context, view, 0, dkey_of(1).into()).await?;
         let object = Object::open(&self.object.container, self.object.oid(), self.object.mode() | OPEN_SALVAGE)?;
         Array::with_attributes(object, self.cell_bytes, self.chunk_cells())?.resize(context, view, 0).await?;
         self.object.forget_losses(context, view).await

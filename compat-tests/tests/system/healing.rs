@@ -51,7 +51,7 @@ impl Site {
         serde_json::from_slice::<Value>(&said).expect("JSON")["response"].take()
     }
 
-    fn wait_for(&self, what: &str, mut holds: impl FnMut() -> bool) {
+    pub fn wait_for(&self, what: &str, mut holds: impl FnMut() -> bool) {
         let began = Instant::now();
         while !holds() {
             assert!(began.elapsed() < LIMIT, "{what}: not after {LIMIT:?}: {}", self.query());

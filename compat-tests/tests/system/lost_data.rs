@@ -32,7 +32,7 @@ fn shell(mount: &Mount, line: &str) {
 
 /// Makes files, and directories that are no safer than they; then loses two ranks of three. The mount stays.
 fn lose_some(site: &Site) -> Mount {
-    site.run("daos container create dev c --type POSIX --properties rd_fac:1,rd_lvl:rank --oclass RP_3G1 --dir-oclass RP_3G1 --file-oclass RP_2G1");
+    site.run("daos container create dev c --type POSIX --properties rd_fac:1,rd_lvl:rank,compression:lz4 --oclass RP_3G1 --dir-oclass RP_3G1 --file-oclass RP_2G1");
     fs::create_dir(site.system.dir().join("mount")).expect("a directory");
     let mount = Mount::at(&site.system, site.system.dir().join("mount"), &["dev", "c", "--disable-caching"]);
     shell(&mount, "mkdir files weak");
@@ -43,15 +43,18 @@ fn lose_some(site: &Site) -> Mount {
             fs::write(mount.path(&name), content(&name)).expect("a file");
         }
     }
+    site.run("daos container create dev bare --type POSIX --properties rd_fac:0 --oclass SX --dir-oclass SX");
     site.run("dmg pool exclude dev --ranks 1,2");
     site.wait_for_rebuild(1);
     site.run("daos container set-prop dev c status:healthy");
+    site.run("daos container set-prop dev bare status:healthy");
+    site.wait_for("the losses are recorded", || site.attempt("daos container list-lost dev bare").0.contains(": /\n"));
     site.wait_for_rebuild(1);
     mount
 }
 
 /// Aim: a file reads right or is listed and gives EIO; damaged ones can be replaced and removed; new ones are sound; the checkers name
-/// all, and keep what was below a lost directory.
+/// all, and keep what was below a lost directory; a container without its root is salvaged.
 #[test]
 fn damaged_files_are_listed_and_replaced() {
     if !there_is_fuse() {
@@ -76,10 +79,13 @@ fn damaged_files_are_listed_and_replaced() {
     }
 
     let files: Vec<&String> = lost.keys().filter(|path| path.starts_with("files/")).collect();
-    let [a, b, c, ..] = files[..] else { panic!("{lost:?}") };
+    let [a, b, c, d, ..] = files[..] else { panic!("{lost:?}") };
     shell(&mount, &format!("ls -l files; cp new1 {a}; cmp new1 {a}; mv new2 {b}; cmp new1 {b}; rm {c}"));
     assert_eq!(listed(&site).len(), lost.len() - 3);
-    shell(&mount, "rm -r files");
+    let backup = site.system.dir().join("backup");
+    fs::write(&backup, "new\n").expect("a file");
+    site.run(&format!("daos filesystem copy --src {} --dst daos://dev/c/{d}", backup.display()));
+    shell(&mount, &format!("cmp new1 {d}; rm -r files"));
     let (directory, oid) = lost.iter().find(|(path, _)| path.ends_with('/')).expect("a lost directory");
     let error = fs::metadata(mount.path(directory).join("below")).expect_err("no entry");
     assert_eq!(error.raw_os_error(), Some(libc::EIO));
@@ -95,4 +101,11 @@ fn damaged_files_are_listed_and_replaced() {
     site.run("daos container forget-lost dev c");
     assert!(listed(&site).is_empty());
     assert!(site.run("daos filesystem check dev c --flags verify").contains("namespace = 0"));
+
+    let (said, _) = site.attempt("daos container list-lost dev bare");
+    for (oid, _) in said.lines().filter_map(|line| line.split_once(" has lost data: ")) {
+        site.run(&format!("daos container forget-lost dev bare --oid {oid}"));
+    }
+    site.run("daos filesystem fix-sb dev bare");
+    site.run("daos filesystem check dev bare");
 }

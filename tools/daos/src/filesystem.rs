@@ -31,7 +31,9 @@ pub struct Mounted {
 pub fn mount(pool: Pool, cont: Container, how: Open) -> Result<Mounted> {
     let access = if matches!(how, Open::Write) { libc::O_RDWR } else { libc::O_RDONLY };
     let flags = access | MODE_BALANCED as i32;
-    let dfs = Dfs::mount(pool.as_ref(), cont.as_ref(), flags, daos_common::ids::EPOCH_MAX).map_err(files::error)?;
+    let mut dfs = Dfs::mount(pool.as_ref(), cont.as_ref(), flags, daos_common::ids::EPOCH_MAX).map_err(files::error)?;
+    // A copy looks at what it replaces.
+    dfs.stats_damaged_files = matches!(how, Open::Write);
     let fs = Arc::new(PathFs::new(Box::new(dfs)).map_err(files::error)?);
     Ok(Mounted { fs, cont, pool })
 }
