@@ -1,7 +1,7 @@
 //! The service thread as a whole, and the pools on this rank.
 
 mod check;
-mod orphans;
+mod orphan_pools;
 pub mod pools;
 mod replicas;
 pub mod state;

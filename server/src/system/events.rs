@@ -16,7 +16,7 @@ pub const SWIM_RANK_DEAD: u32 = 17;
 pub const ENGINE_JOIN_FAILED: u32 = 26;
 
 /// Upstream's names of the events that servers and engines send.
-const NAMES: [(u32, &str); 13] = [
+const NAMES: [(u32, &str); 16] = [
     (ENGINE_DIED, "engine_died"),
     (5, "engine_self_terminated"),
     (6, "pool_corruption_detected"),
@@ -27,6 +27,9 @@ const NAMES: [(u32, &str); 13] = [
     (13, "pool_start_failed"),
     (SWIM_RANK_DEAD, "swim_rank_dead"),
     (20, "device_set_faulty"),
+    (21, "device_media_error"),
+    (22, "device_unplugged"),
+    (23, "device_plugged"),
     (24, "device_replace"),
     (ENGINE_JOIN_FAILED, "engine_join_failed"),
     (30, "device_led_set"),

@@ -3,7 +3,7 @@
 //! Cost while all is well: one read of a superblock for each device every three seconds.
 
 use super::binding::Binding;
-use super::devices::DeviceFault;
+use super::devices::{DeviceFault, FaultKind};
 use super::state::{Slot, Tiers};
 use daos_blob::Device;
 use daos_common::{Der, Result};
@@ -123,6 +123,14 @@ impl Tiers {
         let mut state = self.state_mut();
         let fault = self.fault(&state, &state.slots[index]);
         let (kind, slot) = (fault.as_ref().map(|fault| fault.kind), &mut state.slots[index]);
+        // One that is found and being opened has no new fault.
+        if slot.reported.is_some()
+            && kind == Some(FaultKind::Offline)
+            && slot.device.is_none()
+            && slot.failure.is_none()
+        {
+            return None;
+        }
         (std::mem::replace(&mut slot.reported, kind) != kind).then_some(Change { uuid: slot.record.uuid, fault })
     }
 }

@@ -40,11 +40,14 @@ impl Tiers {
         self.state().slots.iter().any(awaits)
     }
 
+    /// Whether a device has been refuted since the engine started.
+    pub fn has_refuted(&self) -> bool {
+        !self.state().refuted.is_empty()
+    }
+
     /// Takes the samples of all open shards of a pool. A device passes on evidence for it, or when no pool is left to speak against it.
-    /// Gives `false` if one is refuted.
-    pub fn judge(&self, samples: &[Sample]) -> bool {
+    pub fn judge(&self, samples: &[Sample]) {
         let state = &mut *self.state_mut();
-        let refuted = state.refuted.len();
         for slot in &mut state.slots {
             let roles = slot.record.roles;
             let (Some(pools), Some(device)) = (&mut slot.probation, &slot.device) else { continue };
@@ -71,7 +74,6 @@ impl Tiers {
                 slot.due = state.uptime;
             }
         }
-        state.refuted.len() == refuted
     }
 
     /// Labels a device that has passed. It blocks.

@@ -247,7 +247,7 @@ impl Found {
         let uuid = self.uuid().unwrap_or_default();
         match (self, self.label()) {
             (Found::Unusable(error), _) => error.message().to_owned(),
-            (Found::Open(_), _) => format!("it is device {uuid} of this engine"),
+            (Found::Open(_), _) => format!("it is device {uuid}, which this engine has open"),
             (_, Some(Label { engine, system, .. })) if self.is_foreign(owner) => {
                 format!("it belongs to engine {engine} of system {system}, and is left untouched")
             }
