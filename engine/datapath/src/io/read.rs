@@ -12,6 +12,7 @@ use daos_common::oclass::ObjectClass;
 use daos_common::{Der, Error, Recx, Result, UnitOid};
 use daos_erasure::Stripes;
 use daos_vos::{AkeyPath, Checks, Fetch, Fetched, Place};
+use futures_util::{Stream, StreamExt, stream};
 use std::ops::Range;
 use uuid::Uuid;
 
@@ -97,10 +98,11 @@ impl Source<'_> {
             return Ok(());
         }
         self.target.counters.checksum_mismatch.add(1);
-        // The device is blamed once, however often the chunk is read.
+        // It is logged, and the device is blamed, once, however often it is read.
+        let is_new = self.shard.repairs.verdict(&self.suspect()) == Verdict::Sound;
         if let (Some(Place::Blob { .. }), Ok(Store { blob: Some(blob), .. })) =
             (checks.chunks.get(index).map(|chunk| chunk.stored), self.shard.store())
-            && self.shard.repairs.verdict(&self.suspect()) == Verdict::Sound
+            && is_new
         {
             blob.note_damaged();
         }
@@ -108,7 +110,11 @@ impl Source<'_> {
         let (dkey, akey) = (self.dkey.escape_ascii(), self.akey.escape_ascii());
         let place = format!("object {}, dkey {dkey}, akey {akey}, {nr} records from {idx}", self.oid.oid);
         let (target, pool, cont) = (self.target.index, self.shard.pool, self.cont);
-        tracing::error!("target {target}: pool {pool}, container {cont}, {place}: stored data is damaged (checksum)");
+        if is_new {
+            tracing::error!(
+                "target {target}: pool {pool}, container {cont}, {place}: stored data is damaged (checksum)"
+            );
+        }
         Err(Der::CSUM.err(format!("{place}: the stored data is damaged")))
     }
 
@@ -270,6 +276,12 @@ pub(crate) async fn read_place(store: &Store, fetch: &Fetch, place: Place) -> Re
         bytes.extend_from_slice(&buffer[range]);
     }
     Ok(bytes)
+}
+
+/// As [`read_place`], of several in order. Some are read at once, because a device takes seconds to give up on a sector.
+pub(crate) fn read_places(store: &Store, fetch: &Fetch, places: Vec<Place>) -> impl Stream<Item = Result<Vec<u8>>> {
+    const AT_ONCE: usize = 32;
+    stream::iter(places).map(move |place| read_place(store, fetch, place)).buffered(AT_ONCE)
 }
 
 /// The data tier of a store that names it.

@@ -2,7 +2,7 @@
 //!
 //! Damaged data is repaired from the rest of its group before it is sent. What has no sound copy is sent [poisoned](poison).
 
-use crate::io::read::{Run, Source, is_bad_copy, read_place};
+use crate::io::read::{Run, Source, is_bad_copy, read_places};
 use crate::repair::{poison, worker};
 use crate::shard::locks::Locks;
 use crate::shard::pool_shard::{Opened, PoolShard};
@@ -23,7 +23,9 @@ use daos_wire::rebuild::{
     RebuildResendsRequest,
 };
 use daos_wire::tx::TxWrite;
+use futures_util::StreamExt;
 use std::ops::Range;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -81,6 +83,8 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
         return Err(Der::NONEXIST.err("that pass over an object was given up to free space"));
     }
     let count = if failpoints::in_small_steps() { CHANGES_SMALL } else { CHANGES };
+    // Each damaged version may take seconds, and the asker has a timeout.
+    let count = if shard.repairs.has_object(request.oid) { 1 } else { count };
     let more = match opened.vos.versions(&mut pass.versions, ROOM_BYTES, count)? {
         Some(found) => {
             fail_point!(VersionsFound, target.address().rank);
@@ -298,8 +302,10 @@ async fn read_or_repair(source: &Source<'_>, fetch: &Fetch, index: usize) -> Res
         return read().await;
     }
     let mut all = Salvaged::default();
-    for (number, chunk) in checks.chunks.iter().enumerate() {
-        let bytes = read_place(source.shard.store()?, fetch, chunk.stored).await;
+    let places = checks.chunks.iter().map(|chunk| chunk.stored).collect();
+    let mut reads = pin!(read_places(source.shard.store()?, fetch, places).enumerate());
+    while let Some((number, bytes)) = reads.next().await {
+        let chunk = &checks.chunks[number];
         match bytes.and_then(|bytes| source.verify(checks, number, &bytes).map(|()| bytes)) {
             Ok(bytes) => all.data.extend_from_slice(&bytes[chunk.skip as usize..][..chunk.len as usize]),
             Err(error) if is_lasting(source, &error) => {

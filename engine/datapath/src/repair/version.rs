@@ -11,7 +11,7 @@
 
 use super::group::{GroupReader, Records};
 use super::poison;
-use crate::io::read::{blob_of, read_place};
+use crate::io::read::{blob_of, read_place, read_places};
 use crate::storage::store::Store;
 use daos_blob::BLOCK;
 use daos_common::checksum::{SumBytes, chunks};
@@ -19,7 +19,9 @@ use daos_common::placement::ShardPlace;
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Recx, Result, flags};
 use daos_erasure::Codec;
 use daos_vos::{Fetched, Place, Summed, VosCont};
+use futures_util::StreamExt;
 use std::ops::Range;
+use std::pin::pin;
 
 /// Bytes that are written at once, and that count as a chunk where there are no checksums.
 const STEP_BYTES: u64 = 256 << 10;
@@ -77,9 +79,12 @@ impl VersionRepair<'_> {
     /// Those of writing.
     pub(super) async fn run(&self) -> Result<Outcome> {
         let (mut patches, mut outcome) = (Vec::new(), Outcome::default());
-        for chunk in self.chunks() {
+        let chunks = self.chunks();
+        let mut reads =
+            pin!(read_places(self.store, &self.stored.fetch, chunks.iter().map(|chunk| chunk.place).collect()));
+        for chunk in chunks {
             self.group.target.yield_turn().await;
-            let local = read_place(self.store, &self.stored.fetch, chunk.place).await.ok();
+            let local = reads.next().await.and_then(Result::ok);
             if local.as_ref().is_some_and(|bytes| self.passes(chunk, bytes)) {
                 continue;
             }

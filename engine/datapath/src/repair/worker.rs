@@ -81,7 +81,8 @@ impl Worker {
         let place = format!("target {}: pool {}, container {cont}, {keys}", target.index, shard.pool);
         if repaired > 0 {
             counts.repaired.add(repaired);
-            tracing::warn!("{place}: damaged data is repaired ({repaired} chunks)");
+            // At the level of the line that has told of the damage.
+            tracing::error!("{place}: damaged data is repaired ({repaired} chunks)");
         }
         match (shard.repairs.finish(job, verdict, target.runtime.now()), outcome) {
             (true, Err(error)) => {

@@ -3,6 +3,7 @@
 //! An akey is queued once, with a range that spans all records that were reported. One that can't be repaired stays, and is retried with
 //! back-off, and with each new pool map. The queue is bounded and volatile: what it loses, the next reader or scrub reports again.
 
+use daos_common::UnitOid;
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
 use daos_vos::AkeyPath;
@@ -121,6 +122,11 @@ impl Repairs {
         }
     }
 
+    /// Whether an object shard of this id is queued, in any container.
+    pub(crate) fn has_object(&self, oid: UnitOid) -> bool {
+        self.entries.borrow().iter().any(|entry| entry.job.suspect.path.oid == oid)
+    }
+
     /// Whether an akey has been damaged for so long that a read error in it won't pass.
     pub(crate) fn is_lasting(&self, suspect: &Suspect, now: Instant) -> bool {
         self.entries
@@ -167,7 +173,7 @@ impl Repairs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use daos_common::{ObjectId, UnitOid};
+    use daos_common::ObjectId;
 
     fn suspect(number: usize) -> Suspect {
         let oid = UnitOid { oid: ObjectId { lo: number as u64, hi: 0 }, shard: 0, layout: 0 };
