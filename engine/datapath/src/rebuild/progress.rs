@@ -60,6 +60,8 @@ impl Progress {
         self.steps.set(0);
         match outcome {
             Ok(()) => self.object_done(),
+            // A new map is no cause.
+            Err(error) if error.code() == Der::STALE => {}
             Err(error) => _ = self.failure.replace(Some(error.clone())),
         }
         self.publish(shard);
