@@ -15,6 +15,8 @@
 //! | 16 | 8 | number of blocks |
 //! | 24 | 8 | end of the log that the pages need |
 //! | 32 | 8 | XXH3-64 of the blocks |
+//! | 40 | 8 | number of the superblock that the step follows; older engines write 0 here and in the next two |
+//! | 48 | 16 | digest before the step, and after it |
 //! | 64 | 4 each | where in the checkpoint the blocks belong |
 //! | 4088 | 8 | XXH3-64 of the bytes before |
 //!
@@ -28,6 +30,10 @@
 //! begins when these are durable. A crash tears either the step beside, which is then void and has changed nothing, or pages in
 //! their places, which the step beside makes whole. So every page always fits its sum, and one that doesn't is damaged.
 //! That costs each page a second write, in a row; sums that may be old or new would cost less and find less.
+//!
+//! # Lost writes
+//! A page and its sum may both be old if the device has lost writes. So the superblock and each step record a digest, the sum of all
+//! pages' sums, and the later of the two has to fit when the checkpoint is opened.
 
 use crate::media::Media;
 use crate::superblock::{Superblock, VERSION};
@@ -77,6 +83,7 @@ pub(crate) struct Checkpoint<M: Media> {
     /// Number of the last superblock.
     number: Cell<u64>,
     sums: RefCell<Vec<u64>>,
+    digest: Cell<u64>,
 }
 
 /// What is written at once: blocks and where they belong.
@@ -84,6 +91,16 @@ pub(crate) struct Checkpoint<M: Media> {
 pub(crate) struct Step {
     numbers: Vec<u32>,
     bytes: Vec<u8>,
+    lineage: Lineage,
+}
+
+/// Where a step stands in the life of a checkpoint.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+struct Lineage {
+    /// Number of the superblock before it.
+    superblock: u64,
+    digest_before: u64,
+    digest_after: u64,
 }
 
 impl Step {
@@ -98,7 +115,11 @@ impl Step {
     /// Stored form, with its head in front.
     fn encode(&self, generation: u64, needs: u64) -> Vec<u8> {
         let mut all = vec![0; BLOCK_LEN];
-        let words = [MAGIC, generation, self.numbers.len() as u64, needs, xxh3_64(&self.bytes)];
+        assert!(self.numbers.len() <= STEP_BLOCKS, "a step fits into its place");
+        assert_eq!(self.bytes.len(), self.numbers.len() * BLOCK_LEN, "each block of a step has a place");
+        let Lineage { superblock, digest_before, digest_after } = self.lineage;
+        let (count, body_sum) = (self.numbers.len() as u64, xxh3_64(&self.bytes));
+        let words = [MAGIC, generation, count, needs, body_sum, superblock, digest_before, digest_after];
         for (index, value) in words.into_iter().enumerate() {
             set_word(&mut all, index * 8, value);
         }
@@ -127,6 +148,7 @@ struct StepHead {
     numbers: Vec<u32>,
     needs: u64,
     sum: u64,
+    lineage: Lineage,
 }
 
 impl StepHead {
@@ -138,7 +160,9 @@ impl StepHead {
             return None;
         }
         let numbers = head[NUMBERS..].as_chunks::<4>().0.iter().take(count as usize);
-        Some(StepHead { numbers: numbers.map(|number| u32::from_le_bytes(*number)).collect(), needs, sum })
+        let lineage =
+            Lineage { superblock: word(head, 40), digest_before: word(head, 48), digest_after: word(head, 56) };
+        Some(StepHead { numbers: numbers.map(|number| u32::from_le_bytes(*number)).collect(), needs, sum, lineage })
     }
 }
 
@@ -153,7 +177,7 @@ impl<M: Media> Checkpoint<M> {
             return Err(daos_common::Der::NOSPACE.err(format!("an image of {has} bytes for {arena_bytes} bytes")));
         }
         let sums = RefCell::new(vec![0; page_count(arena_bytes) as usize]);
-        let image = Checkpoint { media, generation, arena_bytes, number: Cell::new(0), sums };
+        let image = Checkpoint { media, generation, arena_bytes, number: Cell::new(0), sums, digest: Cell::new(0) };
         // No superblock, no step.
         image.put(0, &[0; 3 * BLOCK_LEN], true).await?;
         let blocks = sums_blocks(arena_bytes);
@@ -194,34 +218,54 @@ impl<M: Media> Checkpoint<M> {
         if arena_bytes == 0 || arena_bytes > media.bytes() || checkpoint_bytes(arena_bytes) > media.bytes() {
             return Err(damaged(format!("an arena of {arena_bytes} bytes in an image of {}", media.bytes())));
         }
-        let image =
-            Checkpoint { media, generation, arena_bytes, number: Cell::new(number), sums: RefCell::new(Vec::new()) };
+        let image = Checkpoint {
+            media,
+            generation,
+            arena_bytes,
+            number: Cell::new(number),
+            sums: RefCell::default(),
+            digest: Cell::new(0),
+        };
         image.put_superblock(&superblock).await?;
-        let needs = match image.read_step().await? {
-            Some((step, needs)) => {
-                let end = checkpoint_bytes(arena_bytes) / BLOCK;
-                if step.numbers.iter().any(|number| u64::from(*number) < SUMS || u64::from(*number) >= end) {
-                    return Err(damaged("a step that belongs outside of the image"));
-                }
-                image.put_in_place(&step).await?;
-                needs
-            }
-            None => 0,
+        let head = StepHead::decode(&image.media.read(HEAD * BLOCK, BLOCK_LEN).await?, generation);
+        let is_whole = match &head {
+            Some(head) => image.redo_step(head).await?,
+            None => false,
         };
         image.load_sums().await?;
-        Ok((image, superblock, needs))
+        let is_now = |digest| fits(digest, image.digest.get());
+        let is_current = match head.as_ref().map(|head| head.lineage) {
+            // A crash has torn the head, so there is no telling how many steps followed the superblock.
+            None => true,
+            Some(step) if step.superblock < number => superblock.digest.is_none_or(is_now),
+            Some(step) => is_now(step.digest_after) || (!is_whole && is_now(step.digest_before)),
+        };
+        if !is_current {
+            return Err(damaged("the device has lost writes of the checkpoint"));
+        }
+        Ok((image, superblock, head.map_or(0, |head| head.needs)))
     }
 
-    /// The step that stands beside, with the end of the log that it needs.
-    async fn read_step(&self) -> Result<Option<(Step, u64)>> {
-        let head = self.media.read(HEAD * BLOCK, BLOCK_LEN).await?;
-        let Some(head) = StepHead::decode(&head, self.generation) else { return Ok(None) };
+    /// Writes the step that stands beside to its places; `false` if it is torn.
+    async fn redo_step(&self, head: &StepHead) -> Result<bool> {
         if head.numbers.is_empty() {
-            return Ok(None);
+            return Ok(false);
         }
         let bytes = self.media.read((HEAD + 1) * BLOCK, head.numbers.len() * BLOCK_LEN).await?;
-        let whole = fits(head.sum, xxh3_64(&bytes));
-        Ok(whole.then(|| (Step { numbers: head.numbers, bytes: bytes.to_vec() }, head.needs)))
+        if !fits(head.sum, xxh3_64(&bytes)) {
+            return Ok(false);
+        }
+        if !self.has_places(&head.numbers) {
+            return Err(damaged("a step that belongs outside of the image"));
+        }
+        self.put_in_place(&Step { numbers: head.numbers.clone(), bytes: bytes.to_vec(), lineage: head.lineage })
+            .await?;
+        Ok(true)
+    }
+
+    /// Whether all of these blocks hold sums or pages.
+    fn has_places(&self, numbers: &[u32]) -> bool {
+        numbers.iter().all(|number| (SUMS..checkpoint_bytes(self.arena_bytes) / BLOCK).contains(&u64::from(*number)))
     }
 
     async fn load_sums(&self) -> Result<()> {
@@ -241,6 +285,8 @@ impl<M: Media> Checkpoint<M> {
             first += count;
         }
         sums.truncate(page_count(self.arena_bytes) as usize);
+        assert_eq!(sums.len() as u64, page_count(self.arena_bytes), "each page has a sum");
+        self.digest.set(sums.iter().copied().fold(0, u64::wrapping_add));
         self.sums.replace(sums);
         Ok(())
     }
@@ -290,22 +336,52 @@ impl<M: Media> Checkpoint<M> {
     /// # Errors
     /// `DF_INVAL`: never for a store of this image.
     pub(crate) fn collect(&self, vos: &VosPool, from: &mut u64) -> Result<Option<Step>> {
-        let (mut step, mut sums_changed) = (Step::default(), Vec::new());
-        while step.numbers.len() < STEP_PAGES {
-            let Some(page) = vos.next_changed_page(*from) else { break };
+        let next = || vos.next_changed_page(*from).inspect(|page| *from = page + 1);
+        let pages: Vec<u64> = std::iter::from_fn(next).take(STEP_PAGES).collect();
+        (!pages.is_empty()).then(|| self.step_of(vos, &pages)).transpose()
+    }
+
+    /// A step that writes these pages as they are now, with their sums.
+    ///
+    /// # Errors
+    /// As [`Checkpoint::collect`].
+    pub(crate) fn step_of(&self, vos: &VosPool, pages: &[u64]) -> Result<Step> {
+        assert!(pages.len() <= STEP_PAGES && pages.is_sorted(), "a step has few pages, in order");
+        let (mut step, digest_before) = (Step::default(), self.digest.get());
+        for &page in pages {
             let block = step.add(self.page_offset(page) / BLOCK);
             vos.take_page(page, block)?;
-            if let Some(sum) = self.sums.borrow_mut().get_mut(page as usize) {
-                *sum = page_sum(page, block);
-            }
-            sums_changed.push(page / SUMS_IN_BLOCK);
-            *from = page + 1;
+            let sum = page_sum(page, block);
+            let old = std::mem::replace(&mut self.sums.borrow_mut()[page as usize], sum);
+            self.digest.set(self.digest.get().wrapping_sub(old).wrapping_add(sum));
         }
-        sums_changed.dedup();
-        for number in &sums_changed {
-            self.encode_sums(*number, step.add(SUMS + number));
+        step.lineage = Lineage { superblock: self.number.get(), digest_before, digest_after: self.digest.get() };
+        for neighbours in pages.chunk_by(|one, next| one / SUMS_IN_BLOCK == next / SUMS_IN_BLOCK) {
+            let number = neighbours[0] / SUMS_IN_BLOCK;
+            self.encode_sums(number, step.add(SUMS + number));
         }
-        Ok((!sums_changed.is_empty()).then_some(step))
+        Ok(step)
+    }
+
+    /// Reads one block of sums and its pages, the blocks in turn by `round`; the pages to write so that all of that is sound again.
+    pub(crate) async fn find_damage(&self, round: u64) -> Vec<u64> {
+        let number = round % sums_blocks(self.arena_bytes);
+        let (first, mut expected) = (number * SUMS_IN_BLOCK, [0; BLOCK_LEN]);
+        self.encode_sums(number, &mut expected);
+        let sum_of = |page: u64| word(&expected, (page - first) as usize * 8);
+        let mut damaged: Vec<u64> = (first..first + SUMS_IN_BLOCK).filter(|page| sum_of(*page) != 0).collect();
+        if let Some(last) = damaged.last()
+            && let Ok(pages) = self.media.read(self.page_offset(first), (last + 1 - first) as usize * BLOCK_LEN).await
+        {
+            damaged.retain(|&page| {
+                sum_of(page) != page_sum(page, &pages[(page - first) as usize * BLOCK_LEN..][..BLOCK_LEN])
+            });
+        }
+        let stored = self.media.read((SUMS + number) * BLOCK, BLOCK_LEN).await;
+        if damaged.is_empty() && !stored.is_ok_and(|stored| *stored == expected) {
+            damaged.push(first);
+        }
+        damaged
     }
 
     fn encode_sums(&self, number: u64, block: &mut [u8; BLOCK_LEN]) {
@@ -323,6 +399,8 @@ impl<M: Media> Checkpoint<M> {
     /// # Errors
     /// `IO`.
     pub(crate) async fn write(&self, step: &Step, needs: u64) -> Result<()> {
+        assert!(self.has_places(&step.numbers), "a step writes only sums and pages");
+        assert_eq!(step.lineage.digest_after, self.digest.get(), "steps are written in the order of their collection");
         self.put(HEAD * BLOCK, &step.encode(self.generation, needs), true).await?;
         self.put_in_place(step).await
     }
@@ -346,6 +424,7 @@ impl<M: Media> Checkpoint<M> {
     /// # Errors
     /// `IO`.
     pub(crate) async fn commit(&self, log_bytes: u64, tail: u64, previous: u64) -> Result<()> {
+        assert!(tail.is_multiple_of(BLOCK), "replay begins at a group");
         self.number.set(self.number.get() + 1);
         let Checkpoint { generation, arena_bytes, .. } = *self;
         let number = self.number.get();
@@ -357,6 +436,7 @@ impl<M: Media> Checkpoint<M> {
             log_bytes,
             tail,
             previous,
+            digest: Some(self.digest.get()),
         })
         .await
     }

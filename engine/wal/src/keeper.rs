@@ -1,6 +1,6 @@
 //! A store with its log and checkpoint: made, opened, kept.
 
-use crate::checkpoint::{Checkpoint, checkpoint_bytes};
+use crate::checkpoint::{Checkpoint, STEP_PAGES, Step, checkpoint_bytes};
 use crate::log::{Admission, Log};
 use crate::media::{Devices, Media};
 use crate::replay;
@@ -16,6 +16,8 @@ use uuid::Uuid;
 
 /// Longest time between a change and the checkpoint after it, as upstream's default.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(5);
+/// After so many of those periods 2 MiB of the checkpoint are verified. Else damage would gather on all hosts until they restart together.
+const SCRUB_EVERY: u64 = 12;
 
 /// Keeps one store durable. Its two loops ([`Keeper::write_log`], [`Keeper::checkpoints`]) run as long as the store is
 /// used; without the first nothing becomes durable.
@@ -84,15 +86,34 @@ impl<M: Media> Keeper<M> {
 
     /// Writes checkpoints when the log is half full, or some time after a change. Ends when a device fails.
     pub async fn checkpoints<F: Future>(&self, sleep: impl Fn(Duration) -> F) {
-        loop {
+        for period in 1.. {
             select(pin!(self.log.checkpoint_wanted()), pin!(sleep(CHECKPOINT_EVERY))).await;
-            if self.log.used() > 0
-                && let Err(error) = self.checkpoint().await
-            {
+            let mut written = if self.log.used() > 0 { self.checkpoint().await } else { Ok(()) };
+            if written.is_ok() && period % SCRUB_EVERY == 0 {
+                written = self.scrub(period / SCRUB_EVERY - 1).await;
+            }
+            if let Err(error) = written {
                 // Pages that were taken for it are in no later one.
                 return self.log.fail(error.at("metadata checkpoint"));
             }
         }
+    }
+
+    /// Verifies a part of the checkpoint, and writes again from memory what is damaged.
+    ///
+    /// # Errors
+    /// `IO`: it can't be written.
+    pub(crate) async fn scrub(&self, round: u64) -> Result<()> {
+        for pages in self.image.find_damage(round).await.chunks(STEP_PAGES) {
+            self.write_step(&self.image.step_of(&self.vos, pages)?).await?;
+            tracing::error!("pool {}: {} damaged pages of a checkpoint are repaired", self.vos.pool(), pages.len());
+        }
+        Ok(())
+    }
+
+    async fn write_step(&self, step: &Step) -> Result<()> {
+        self.log.wait(self.log.appended()).await?;
+        self.image.write(step, self.log.durable_end()).await
     }
 
     /// Brings the checkpoint up to date with this moment and moves the log's tail here.
@@ -103,10 +124,10 @@ impl<M: Media> Keeper<M> {
         let mark = self.log.mark();
         let mut from = 0;
         while let Some(step) = self.image.collect(&self.vos, &mut from)? {
-            self.log.wait(self.log.appended()).await?;
-            self.image.write(&step, self.log.durable_end()).await?;
+            self.write_step(&step).await?;
         }
         self.log.wait(mark.records).await?;
+        assert!(self.log.durable() >= mark.records, "the log has all that a checkpoint shows");
         self.image.commit(self.log.bytes(), mark.position, mark.previous).await?;
         self.log.release(mark.position);
         Ok(())

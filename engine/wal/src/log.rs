@@ -19,6 +19,7 @@
 
 use crate::data::{DataWrite, DataWrites};
 use crate::media::Devices;
+use crate::word;
 use crate::{BLOCK, Media, set_word};
 use daos_common::{Der, Error, Result};
 use daos_vos::Wal;
@@ -223,6 +224,8 @@ impl Wal for Log {
 impl Log {
     /// A log of `bytes` on a device, of which `used` has to be kept; `previous` is the sum of the last group.
     pub(crate) fn at(bytes: u64, generation: u64, used: (u64, u64), previous: u64) -> Log {
+        assert!(used.0 <= used.1 && used.1 - used.0 <= bytes, "what was replayed fits into the ring");
+        assert!(used.0.is_multiple_of(BLOCK) && used.1.is_multiple_of(BLOCK), "a group is whole blocks");
         let state = RefCell::new(State::new(used.0, used.1, previous));
         Log { generation, bytes: bytes / BLOCK * BLOCK, state, turn: futures_util::lock::Mutex::new(()) }
     }
@@ -261,6 +264,7 @@ impl Log {
     pub(crate) async fn write_group<M: Media>(&self, devices: &Devices<M>) -> Result<()> {
         let (position, mut group, has_data) = self.state.borrow_mut().close_group(self.generation);
         let (appended, log, end) = (self.appended(), &devices.log, position + group.len() as u64);
+        self.assert_next(position, &group);
         // With large groups the file system's share of a flush is small, and zeros would only double the bytes.
         let are_small = self.state.borrow_mut().note_size(group.len());
         if are_small && end < self.bytes && end > self.state.borrow().prefilled && log.is_file() {
@@ -291,6 +295,15 @@ impl Log {
         drop(state);
         done.into_iter().for_each(|(_, waker)| waker.wake());
         Ok(())
+    }
+
+    /// What replay requires of a group, before it is written.
+    fn assert_next(&self, position: u64, group: &[u8]) {
+        let state = self.state.borrow();
+        assert_eq!(position, state.durable_end, "one group is written at a time, behind the last durable one");
+        assert!(state.head - state.tail <= self.bytes, "a group overwrites nothing that replay needs");
+        assert!(!group.is_empty() && (group.len() as u64).is_multiple_of(BLOCK), "a group is whole blocks");
+        assert_eq!(word(group, 32), state.appended - state.durable, "a group has all records since the last one");
     }
 
     /// Writes a group, which may wrap around the end of the ring.
@@ -341,9 +354,13 @@ impl Log {
         .await
     }
 
+    /// Why the log has failed, if it has.
+    pub fn failure(&self) -> Option<Error> {
+        self.state.borrow().failed.clone()
+    }
+
     /// Ends the log's life: every change and every wait fails from here on.
-    pub(crate) fn fail(&self, error: Error) {
-        tracing::error!("{error}; the store refuses changes until it is opened again");
+    pub fn fail(&self, error: Error) {
         let mut state = self.state.borrow_mut();
         state.failed.get_or_insert(error);
         let waiting = std::mem::take(&mut state.waiting);
@@ -407,6 +424,7 @@ impl Log {
     /// Gives up what is before a position.
     pub(crate) fn release(&self, position: u64) {
         let mut state = self.state.borrow_mut();
+        assert!((state.tail..=state.head).contains(&position), "the tail of the log moves toward its head");
         state.tail = position;
         let room = state.room.take();
         drop(state);

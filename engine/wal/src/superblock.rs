@@ -11,6 +11,8 @@
 //! | 48 | 8 | position in the log where replay begins |
 //! | 56 | 8 | sum of the group before that |
 //! | 64 | 8 | XXH3-64 of the 64 bytes before |
+//! | 72 | 8 | digest of the checkpoint's pages (`checkpoint`) |
+//! | 80 | 8 | XXH3-64 of the 80 bytes before; if it doesn't fit there is no digest, as in what older engines write |
 //!
 //! It stands twice, in the first two blocks of the checkpoint. A new one goes to the first place, then to the second, and only then is
 //! the log before its position given up: whatever a crash or one damaged block leaves, the newest good one counts, and what it
@@ -23,6 +25,7 @@ use xxhash_rust::xxh3::xxh3_64;
 const MAGIC: u64 = u64::from_le_bytes(*b"DAOSMDSB");
 pub(crate) const VERSION: u64 = 2;
 const CHECKED: usize = 64;
+const DIGEST: usize = 72;
 
 /// A decoded superblock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,19 +37,25 @@ pub(crate) struct Superblock {
     pub(crate) log_bytes: u64,
     pub(crate) tail: u64,
     pub(crate) previous: u64,
+    pub(crate) digest: Option<u64>,
 }
 
 impl Superblock {
     /// Writes it into a block.
     pub(crate) fn encode(&self, block: &mut [u8]) {
         block.fill(0);
-        let Superblock { version, generation, number, arena_bytes, log_bytes, tail, previous } = *self;
+        let Superblock { version, generation, number, arena_bytes, log_bytes, tail, previous, digest } = *self;
         let words = [MAGIC, version, generation, number, arena_bytes, log_bytes, tail, previous];
         for (index, value) in words.into_iter().enumerate() {
             set_word(block, index * 8, value);
         }
         let sum = xxh3_64(&block[..CHECKED]);
         set_word(block, CHECKED, sum);
+        if let Some(digest) = digest {
+            set_word(block, DIGEST, digest);
+            set_word(block, DIGEST + 8, xxh3_64(&block[..DIGEST + 8]));
+        }
+        assert_eq!(Superblock::decode(block).ok(), Some(*self), "a superblock reads as it was written");
     }
 
     /// Reads it from a block.
@@ -66,7 +75,9 @@ impl Superblock {
         }
         let [generation, number, arena_bytes, log_bytes, tail, previous] =
             [16, 24, 32, 40, 48, 56].map(|at| word(block, at));
-        Ok(Superblock { version, generation, number, arena_bytes, log_bytes, tail, previous })
+        let has_digest = block.get(..DIGEST + 8).is_some_and(|checked| word(block, DIGEST + 8) == xxh3_64(checked));
+        let digest = has_digest.then(|| word(block, DIGEST));
+        Ok(Superblock { version, generation, number, arena_bytes, log_bytes, tail, previous, digest })
     }
 }
 
@@ -79,6 +90,7 @@ mod tests {
     fn round_trip() {
         let one = Superblock {
             version: VERSION,
+            digest: None,
             generation: 1,
             number: 2,
             arena_bytes: 3,

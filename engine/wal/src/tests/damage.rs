@@ -113,3 +113,51 @@ fn full_log() {
     at_once(keeper.checkpoint()).unwrap();
     put().unwrap();
 }
+
+/// Aim: whichever writes of a checkpoint the device loses, the store opens with all that it had or not at all.
+#[test]
+fn lost_writes_of_a_checkpoint() {
+    let (dir, mut rng) = (folder(), StdRng::seed_from_u64(1));
+    let path = dir.path().join("vos-0");
+    let machine = Machine::new(blank_disks(false));
+    let (keeper, tasks) = filled(&path, &machine);
+    let before = machine.lose_power(&mut rng);
+    at_once(keeper.checkpoint()).unwrap();
+    let after = machine.lose_power(&mut rng);
+    drop((keeper, tasks));
+    let whole = recover(&path, after.clone(), false).unwrap();
+    let block = BLOCK as usize;
+    let bounds = [0, 2 * block, (3 + 2 * crate::checkpoint::STEP_PAGES) * block, after[1].len()];
+    let mut found = 0;
+    // Each set of: the superblocks, the step beside, the pages with their sums.
+    for lost in 1..8 {
+        let mut disks = after.clone();
+        for range in (0..3).filter(|part| lost >> part & 1 == 1).map(|part| bounds[part]..bounds[part + 1]) {
+            disks[1][range.clone()].copy_from_slice(&before[1][range]);
+        }
+        match recover(&path, disks, false) {
+            Ok(contents) => assert_eq!(contents, whole, "lost parts {lost:03b}"),
+            Err(error) => {
+                assert_eq!(error.code(), Der::DF_INVAL, "{error}");
+                found += 1;
+            }
+        }
+    }
+    assert!(found > 0);
+}
+
+/// Aim: pages and sums that have rotted are written again from memory.
+#[test]
+fn a_checkpoint_is_scrubbed() {
+    use crate::Media;
+    let (dir, mut rng) = (folder(), StdRng::seed_from_u64(1));
+    let path = dir.path().join("vos-0");
+    let machine = Machine::new(blank_disks(false));
+    let (keeper, _tasks) = filled(&path, &machine);
+    let whole = recover(&path, machine.lose_power(&mut rng), false).unwrap();
+    let image = ranges(&machine, false).devices().image;
+    at_once(image.write(2 * BLOCK, vec![0x5a; (image.bytes() - 2 * BLOCK) as usize])).unwrap();
+    assert_eq!(recover(&path, machine.lose_power(&mut rng), false).unwrap_err().code(), Der::DF_INVAL);
+    (0..=image.bytes() >> 20).for_each(|round| at_once(keeper.scrub(round)).unwrap());
+    assert_eq!(recover(&path, machine.lose_power(&mut rng), false).unwrap(), whole);
+}
