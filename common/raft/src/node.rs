@@ -53,10 +53,16 @@ impl<C: Types> Node<C> {
     pub async fn start<T: Transport<C>>(
         (id, settings): (C::NodeId, Settings),
         (executor, seed): (Rc<dyn Executor>, u64),
-        (store, content): (impl LogStore<C>, LogContent<C>),
+        (store, mut content): (impl LogStore<C>, LogContent<C>),
         state: impl StateMachine<C>,
         transport: T,
     ) -> Result<Rc<Node<C>>> {
+        // A leader has to be elected again: if its log went back in time, it would give new entries the IDs of committed ones.
+        if let Some(vote) = content.vote.as_mut().filter(|vote| vote.leader_id.node_id == id)
+            && state.applied().membership.voter_ids().count() > 1
+        {
+            vote.committed = false;
+        }
         let config = Arc::new(Config {
             heartbeat_interval: settings.heartbeat_ms,
             election_timeout_min: settings.election_ms.0,
