@@ -20,6 +20,11 @@ pub async fn execute(service: &Rc<Service>, opcode: Opcode, body: &[u8]) -> Resu
             let request: wire::pool::ReplicateRequest = decode(body)?;
             return encode(service.replica(request.pool)?.db.replica.receive(&request.message).await);
         }
+        // Most of them need no quorum.
+        Opcode::PoolShardReport => {
+            let request: wire::shards::ShardReportRequest = decode(body)?;
+            return encode(service.pool(request.pool)?.pool_map.shard_report(&service.cluster, request).await);
+        }
         // It ends the turn that the others wait for.
         Opcode::PoolStopService => {
             let request: wire::pool::PoolHandleRequest = decode(body)?;

@@ -79,6 +79,11 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
             Opcode::PoolList => encode(service.node.pool_list(wire::decode(&body)?).await),
             Opcode::TargetCreate => encode(service.target_create(wire::decode(&body)?).await),
             Opcode::TargetDestroy => encode(service.target_destroy(wire::decode(&body)?).await),
+            Opcode::TargetInspect => encode(service.shards.inspect_targets(wire::decode(&body)?).await),
+            Opcode::TargetRenew => {
+                let _changing = service.changing.lock().await;
+                encode(service.shards.renew_targets(wire::decode(&body)?).await)
+            }
             Opcode::MgmtForward => encode(calls::forwarded(&service, wire::decode(&body)?).await),
             Opcode::PoolTargetQuery => encode(service.shards.target_space(wire::decode(&body)?).await),
             Opcode::PoolHandleRevoke => encode(service.shards.handle_revoke(wire::decode(&body)?).await),

@@ -44,13 +44,13 @@ pub async fn extend(
 /// The pool shard that further ranks are to make.
 fn shares(service: &Service, pool: &PoolService, bytes: &[u64]) -> Result<TargetCreateRequest> {
     let [scm_bytes, data_bytes] = tier_bytes(bytes)?;
-    let tiers = service.node.tiers().ok().filter(|tiers| tiers.keep_metadata());
+    let blobs = service.node.tiers().map(|tiers| tiers.blobs()).unwrap_or_default();
     Ok(TargetCreateRequest {
         pool: pool.db.pool(),
         scm_bytes,
         data_bytes,
         data_threshold_bytes: props::number(&pool.db.props(), po::DATA_THRESH),
-        meta_in_part: tiers.map(|tiers| tiers.memory(pool.db.pool(), 0)).transpose()?.flatten().is_some(),
+        meta_in_part: blobs.keys().any(|id| id.pool == pool.db.pool() && id.kind == daos_blob::Kind::Memory),
         service_ranks: pool.db.service_ranks(),
     })
 }
@@ -58,7 +58,7 @@ fn shares(service: &Service, pool: &PoolService, bytes: &[u64]) -> Result<Target
 /// Carries out POOL_REINT.
 ///
 /// # Errors
-/// As [`PoolService::reintegrate`] and [`PoolService::take_in_anew`].
+/// As [`crate::pool_map::state::MapService::reintegrate`].
 pub async fn reintegrate(
     service: Rc<Service>,
     pool: Rc<PoolService>,
@@ -67,22 +67,9 @@ pub async fn reintegrate(
     let rank = Rank(request.rank);
     if pool.db.map().ranks().any(|other| other == rank) {
         until_known(&service, || service.cluster.check_up(rank)).await?;
+        service.adopt_on(rank, &pool.db, request.tier_bytes.get(1).copied().unwrap_or(0)).await;
     }
-    match pool.pool_map.is_bare(&service.cluster, rank).await {
-        true => {
-            let mut share = shares(&service, &pool, &request.tier_bytes)?;
-            // A replica of the pool's service that has forgotten what it agreed to must not agree to something else.
-            share.service_ranks.retain(|other| *other != rank);
-            let make = async {
-                service
-                    .cluster
-                    .call_rank::<_, ()>(rank, Opcode::TargetCreate, &share)
-                    .await
-                    .map_err(|error| error.at("its pool shard"))
-            };
-            pool.pool_map.take_in_anew(&service.cluster, rank, make).await?;
-        }
-        false => pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx).await?,
-    }
+    let sizes = || shares(&service, &pool, &request.tier_bytes);
+    pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx, sizes).await?;
     Ok(mgmt::PoolReintResp::default())
 }

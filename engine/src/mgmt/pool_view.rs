@@ -1,6 +1,7 @@
 //! Pool queries of daos_server: state, targets and properties.
 
 use crate::pool::service::PoolService;
+use crate::pool_map::failed_targets::TargetProblem;
 use crate::pool_map::space::TargetSpaces;
 use crate::service::state::Service;
 use daos_common::pool_map::{ComponentState, PoolMap};
@@ -69,9 +70,14 @@ pub async fn query(
         svc_ldr: service.node.rank().0,
         svc_reps: pool.db.service_ranks().into_iter().map(|rank| rank.0).collect(),
         query_mask: mask,
+        problems: pool.pool_map.problems(&service.cluster).into_iter().map(problem).collect(),
         self_heal_policy: if asks(ASK_SELF_HEAL) { self_heal(&list) } else { String::new() },
         ..Default::default()
     })
+}
+
+fn problem(TargetProblem { rank, index, text, fails_io }: TargetProblem) -> mgmt::PoolTargetProblem {
+    mgmt::PoolTargetProblem { rank: rank.0, target: index, text, fails_io }
 }
 
 fn rebuild_status(status: RebuildStatus) -> mgmt::PoolRebuildStatus {

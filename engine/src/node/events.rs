@@ -112,6 +112,11 @@ impl Node {
         self.report_of_pool(pool, POOL_CORRUPTION_DETECTED, SEVERITY_ERROR, what.message());
     }
 
+    /// Reports that targets of a pool have failed, or have lost their stores.
+    pub fn report_target_failure(self: &Rc<Self>, pool: Uuid, what: &str) {
+        self.report_of_pool(pool, POOL_CORRUPTION_DETECTED, SEVERITY_ERROR, what);
+    }
+
     /// Logs an event here, and sends it.
     fn report_of_pool(self: &Rc<Self>, pool: Uuid, id: u32, severity: u32, what: &str) {
         let what = format!("pool {pool}: {what}");

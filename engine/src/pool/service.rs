@@ -49,8 +49,8 @@ impl PoolService {
         let store = Store::open(path, pool, cluster.node.durability)?;
         let replica = Replica::open(cluster, pool, store).await.map_err(|error| error.at(path.display()))?;
         let db = Rc::new(PoolDb { pool, replica, state: RefCell::default() });
-        let (reports, absent, map_waits, holds, returning) = Default::default();
-        let pool_map = Rc::new(MapService { db: db.clone(), reports, absent, map_waits });
+        let (reports, absent, map_waits, shards, holds, returning) = Default::default();
+        let pool_map = Rc::new(MapService { db: db.clone(), reports, absent, map_waits, shards });
         let containers = Rc::new(ContService {
             db: db.clone(),
             pool_map: pool_map.clone(),

@@ -1,14 +1,12 @@
-//! Exclusion, drain, reintegration and extension on an administrator's command.
+//! Exclusion, drain and extension on an administrator's command.
 
 use crate::membership::cluster::Cluster;
 use crate::pool_map::state::MapService;
-use daos_common::health::StoreLoss;
 use daos_common::oclass::{ObjectClass, Redundancy};
 use daos_common::placement::Placer;
 use daos_common::pool_map::{PoolMap, Target, Wanted};
 use daos_common::props::{co, number};
 use daos_common::{Der, Rank, Result, oclass};
-use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -87,58 +85,6 @@ impl MapService {
         Ok(true)
     }
 
-    /// Takes targets of a rank back into service (none named: all): they get what they missed.
-    ///
-    /// # Errors
-    /// `NONEXIST`; `UNREACH`: the rank isn't there; `NOTLEADER`; `NOSPACE`.
-    pub async fn reintegrate(&self, cluster: &Rc<Cluster>, rank: Rank, targets: &[u32]) -> Result<()> {
-        let mut map = self.db.map();
-        let ids = chosen(&map, rank, targets)?;
-        cluster.check_up(rank)?;
-        match map.want(&ids, Wanted::In)? {
-            true => self.change_map(cluster, map).await,
-            false => Ok(()),
-        }
-    }
-
-    /// Takes a rank back into service that has nothing of the pool any more; `make` gives it an empty share. It gets all that others
-    /// have; what had no other copy is lost.
-    ///
-    /// # Errors
-    /// `BUSY`: the pool takes it for a rank in service; those of `make`; `NOTLEADER`; `NOSPACE`.
-    pub async fn take_in_anew(
-        &self,
-        cluster: &Rc<Cluster>,
-        rank: Rank,
-        make: impl Future<Output = Result<()>>,
-    ) -> Result<()> {
-        let mut map = self.db.map();
-        let ids = chosen(&map, rank, &[])?;
-        if ids.iter().any(|id| !map.targets[*id as usize].state.failed()) {
-            return Err(
-                Der::BUSY.err(format!("rank {rank} has lost its pool shards; exclude it first (dmg pool exclude)"))
-            );
-        }
-        // It must not come in with its empty share before the map says that it lacks everything.
-        if map.want(&ids, Wanted::Excluded)? {
-            self.change_map(cluster, map).await?;
-        }
-        make.await?;
-        let mut map = self.db.map();
-        let mut losses = self.losses();
-        self.write_off(&mut map, &mut losses, &ids, StoreLoss::Replaced)?;
-        map.want(&ids, Wanted::In)?;
-        self.publish(cluster, map, losses, Vec::new()).await?;
-        tracing::warn!("pool {}: rank {rank} begins with empty storage; what had no other copy is lost", self.db.pool);
-        Ok(())
-    }
-
-    /// Whether a rank that is up has nothing of the pool.
-    pub async fn is_bare(&self, cluster: &Rc<Cluster>, rank: Rank) -> bool {
-        let is_other = rank != cluster.node.rank() && cluster.is_member(rank);
-        is_other && self.reach(cluster, rank).await.is_err_and(|error| error.code() == Der::NONEXIST)
-    }
-
     /// Has rebuilding wait until something else changes, or somebody has it go on.
     ///
     /// # Errors
@@ -194,7 +140,8 @@ impl MapService {
     }
 }
 
-fn chosen(map: &PoolMap, rank: Rank, targets: &[u32]) -> Result<Vec<u32>> {
+/// The numbers in the map of some targets of a rank, or of all.
+pub(super) fn chosen(map: &PoolMap, rank: Rank, targets: &[u32]) -> Result<Vec<u32>> {
     if map.targets_of(rank).is_empty() {
         return Err(Der::NONEXIST.err(format!("the pool is not on rank {rank}")));
     }

@@ -1,12 +1,15 @@
 //! Changes of the pool map: exclusion, rebuild, reintegration, drain and extension.
 
 pub(crate) mod admin;
+pub mod failed_targets;
 mod full;
 mod lost;
 pub(crate) mod publish;
 pub(crate) mod rebuild;
+mod reintegration;
 pub(crate) mod scrub;
 pub(crate) mod self_heal;
 pub mod space;
 pub mod state;
 pub(crate) mod unclean;
+mod watermarks;

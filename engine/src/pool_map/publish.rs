@@ -13,6 +13,7 @@ use daos_common::{Der, Rank, Result};
 use daos_failpoints::fail_point;
 use daos_wire::Opcode;
 use daos_wire::pool::PoolMapReply;
+use daos_wire::shards::MapPushReply;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -63,6 +64,7 @@ impl MapService {
         }
         map.make_at(cluster.node.clock.now());
         changes.push(Change::Map(map.clone()));
+        self.save_watermarks();
         self.db.change(changes)?;
         // Before the await: later changes may be proposed meanwhile, and those can still be taken back.
         let news = self.news();
@@ -103,7 +105,7 @@ impl MapService {
     ///
     /// # Errors
     /// `NONEXIST`: it has nothing of the pool; others: it doesn't.
-    pub(super) async fn reach(&self, cluster: &Rc<Cluster>, rank: Rank) -> Result<()> {
+    pub(super) async fn reach(&self, cluster: &Rc<Cluster>, rank: Rank) -> Result<MapPushReply> {
         let news = self.news();
         if cluster.is_dead(rank) {
             return Err(Der::UNREACH.err(format!("rank {rank} is taken for dead")));
@@ -128,7 +130,7 @@ impl MapService {
 pub fn push_map(cluster: &Rc<Cluster>, news: PoolMapReply, ranks: Vec<Rank>) {
     let (own, pool) = (cluster.clone(), news.pool);
     let task = async move {
-        for (rank, answer) in own.broadcast::<_, ()>(&ranks, Opcode::PoolMapPush, &news).await {
+        for (rank, answer) in own.broadcast::<_, MapPushReply>(&ranks, Opcode::PoolMapPush, &news).await {
             if let Err(error) = answer {
                 tracing::debug!("pool {pool}: rank {rank} has not got map version {}: {error}", news.map.version);
             }

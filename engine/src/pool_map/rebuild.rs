@@ -244,8 +244,9 @@ impl MapService {
         let is_up = |rank: Rank| rank == cluster.node.rank() || (cluster.is_member(rank) && !cluster.is_dead(rank));
         let heals =
             !absent.is_rebuild_off && map.targets.iter().any(Target::awaits_rebuild) && self.is_within_limit(&map);
+        let is_broken = |it: &Target| self.shards().problems.get(&it.id).is_some_and(|problem| problem.is_failure());
         let is_pending = |it: &Target| match it.wanted {
-            Wanted::In => (it.awaits_rebuild() && heals) || (it.state.failed() && is_up(it.rank)),
+            Wanted::In => (it.awaits_rebuild() && heals) || (it.state.failed() && is_up(it.rank) && !is_broken(it)),
             Wanted::Drained => it.state == ComponentState::UpIn || (it.awaits_rebuild() && heals),
             Wanted::Excluded => it.state != ComponentState::DownOut,
         };
@@ -258,7 +259,7 @@ impl MapService {
             0 => (RebuildState::Idle, 0),
             version => (RebuildState::Done, version),
         };
-        let degraded = map.targets.iter().any(|target| !target.is_read() && target.spared == Spared::None);
+        let degraded = map.targets.iter().any(|it| (!it.is_read() || is_broken(it)) && it.spared == Spared::None);
         RebuildStatus { state, version, degraded, ..RebuildStatus::default() }
     }
 }

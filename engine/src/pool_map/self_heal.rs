@@ -12,10 +12,12 @@
 //! The leader decides by the map and by what it sees of the ranks every [`LOOK`], so a new leader goes on where the last one was; only
 //! its timers begin anew. Whoever is cut off from most other engines changes nothing.
 
-use super::state::{ABSENCE, MapService, setting};
+use super::state::{ABSENCE, MapService, Problem, setting};
 use super::unclean::Status;
 use crate::membership::cluster::Cluster;
+use crate::node::self_heal::Allowed;
 use crate::pool_map::publish;
+use crate::pool_map::watermarks::SAVE_EVERY;
 use daos_common::pool_map::{ComponentState, DomainKind, PoolMap, Spared, Target, Wanted};
 use daos_common::props::{number, po};
 use daos_common::{Der, Rank, Result};
@@ -49,6 +51,8 @@ struct Answers {
     known: BTreeMap<Rank, u32>,
     /// Those that have nothing of the pool any more.
     bare: BTreeSet<Rank>,
+    /// By rank: its targets that can't serve.
+    unready: BTreeMap<Rank, Vec<u32>>,
 }
 
 impl MapService {
@@ -57,7 +61,12 @@ impl MapService {
         cluster.node.runtime.spawn(self.db.clone().watch_replicas(cluster.clone())).detach();
         self.absent.take();
         let (tenure, mut reminded) = (self.db.replica.tenure(), cluster.node.runtime.now());
+        let mut saved = reminded;
         while self.db.replica.leads() && self.db.replica.tenure() == tenure {
+            if cluster.node.runtime.now().duration_since(saved) >= SAVE_EVERY {
+                saved = cluster.node.runtime.now();
+                self.save_watermarks();
+            }
             if cluster.has_lease()
                 && let Err(error) = self.look_at_ranks(&cluster).await
             {
@@ -101,7 +110,7 @@ impl MapService {
         let (now, mut map) = (cluster.node.runtime.now(), self.db.map());
         let known = map.version;
         let policy = number(&self.db.state.borrow().props, po::SELF_HEAL);
-        let excludes = policy & EXCLUDE != 0 && allowed.is_none_or(|allowed| allowed.exclude);
+        let excludes = self.may_exclude(allowed);
         let rebuilds = policy & (REBUILD | DELAY_REBUILD) == REBUILD && allowed.is_none_or(|allowed| allowed.rebuild);
         let (lost, back) = self.exclude_and_reintegrate(cluster, &mut map, &answers, excludes)?;
         self.absent.borrow_mut().is_rebuild_off = !rebuilds;
@@ -136,13 +145,25 @@ impl MapService {
         Ok(())
     }
 
+    /// Whether the pool's `self_heal` allows automatic exclusion, and the system's if that was asked for.
+    pub(super) fn may_exclude(&self, system: Option<Allowed>) -> bool {
+        number(&self.db.state.borrow().props, po::SELF_HEAL) & EXCLUDE != 0 && system.is_none_or(|it| it.exclude)
+    }
+
     async fn ask_ranks(&self, cluster: &Rc<Cluster>) -> Answers {
         let mut answers = Answers::default();
         for rank in self.db.map().ranks().filter(|rank| cluster.is_member(*rank)) {
             let map = self.db.map();
-            if !map.returning(rank).is_empty() || !leaving(&map, rank).is_empty() {
+            // A target with a dead device may be away for weeks.
+            let returning = map.returning(rank);
+            if returning.len() > self.with_problem(&returning, Problem::is_failure).len()
+                || !leaving(&map, rank).is_empty()
+            {
                 match self.reach(cluster, rank).await {
-                    Ok(()) => drop(answers.known.insert(rank, map.version)),
+                    Ok(reply) => {
+                        answers.known.insert(rank, map.version);
+                        answers.unready.insert(rank, reply.unready);
+                    }
                     Err(error) if error.code() == Der::NONEXIST => drop(answers.bare.insert(rank)),
                     Err(_) => {}
                 }
@@ -172,15 +193,18 @@ impl MapService {
             let excluded = leaving(map, rank);
             let knows = is_gone || answers.bare.contains(&rank) || answers.known.get(&rank) == Some(&known);
             if excludes && is_gone {
-                if map.lose_rank(rank, cluster.node.clock.now())? {
+                let ids: Vec<u32> = map.targets_of(rank).iter().map(|target| target.id).collect();
+                if self.lose(map, &ids, cluster.node.clock.now())? {
                     lost.push(rank);
                 }
             } else if !excluded.is_empty() && knows {
-                map.lose(&excluded, cluster.node.clock.now())?;
+                self.lose(map, &excluded, cluster.node.clock.now())?;
                 absent.excluded_at = Some(now);
                 lost.push(rank);
-            } else if answers.known.contains_key(&rank) {
-                let changes: Vec<_> = map.returning(rank).into_iter().map(|id| (id, ComponentState::Up)).collect();
+            } else if let Some(unready) = answers.unready.get(&rank) {
+                let ready =
+                    map.returning(rank).into_iter().filter(|id| !unready.contains(&map.targets[*id as usize].index));
+                let changes: Vec<_> = ready.map(|id| (id, ComponentState::Up)).collect();
                 if map.change(&changes)? {
                     back.push(rank);
                 }

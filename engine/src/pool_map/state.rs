@@ -5,8 +5,10 @@ use daos_common::Rank;
 use daos_common::pool_map::{ComponentState, PoolMap, Target, Wanted};
 use daos_datapath::runtime::variables;
 use daos_wire::rebuild::TargetRebuild;
+use daos_wire::shards::{Condition, Watermark};
 use futures_channel::oneshot;
 use std::cell::RefCell;
+use std::cell::RefMut;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -29,6 +31,46 @@ pub struct MapService {
     pub(crate) absent: RefCell<Absent>,
     /// Dropped when the map changes, which wakes the task that watches the ranks.
     pub(crate) map_waits: RefCell<Option<oneshot::Sender<()>>>,
+    /// See [`MapService::shards`].
+    pub(crate) shards: RefCell<ReportedShards>,
+}
+
+impl MapService {
+    /// What ranks have reported of their shards since this replica leads.
+    pub(super) fn shards(&self) -> RefMut<'_, ReportedShards> {
+        let (mut shards, tenure) = (self.shards.borrow_mut(), self.db.replica.tenure());
+        if shards.tenure != tenure {
+            *shards = ReportedShards { tenure, ..ReportedShards::default() };
+        }
+        shards
+    }
+}
+
+/// Reports of pool shards, by the target's number in the map.
+#[derive(Default)]
+pub(crate) struct ReportedShards {
+    tenure: u64,
+    /// Watermarks that are later than the stored ones.
+    pub(super) unsaved: BTreeMap<u32, Watermark>,
+    pub(super) problems: BTreeMap<u32, Problem>,
+}
+
+/// What is wrong with a pool shard.
+pub(super) struct Problem {
+    pub(super) condition: Condition,
+    pub(super) text: String,
+}
+
+impl Problem {
+    /// Whether its store went back in time, which is the only problem that an unverified one can have.
+    pub(super) fn is_rollback(&self) -> bool {
+        self.condition == Condition::Unverified
+    }
+
+    /// Whether requests to it fail.
+    pub(super) fn is_failure(&self) -> bool {
+        !matches!(self.condition, Condition::Serving | Condition::Failing)
+    }
 }
 
 /// What the leader has seen of ranks that aren't in service.

@@ -11,7 +11,7 @@ use daos_common::{Der, Error, Rank, Result};
 use daos_datapath::storage::directory::Storage;
 use daos_proto::Message;
 use daos_proto::chk::mend_req::Deed;
-use daos_proto::chk::{LookReq, LookResp, MendReq, PoolLook, RankLook, ServiceLook};
+use daos_proto::chk::{Adopt, LookReq, LookResp, MendReq, PoolLook, RankLook, ServiceLook};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::DaosResp;
 use daos_wire::Opcode;
@@ -122,6 +122,15 @@ impl Service {
             None => return Err(Der::INVAL.err("nothing to mend")),
         }
         Ok(DaosResp::default())
+    }
+
+    /// Has a rank adopt its orphan of a pool, if it has one. If that fails, it refuses new stores in the orphan's place.
+    pub(crate) async fn adopt_on(self: &Rc<Self>, rank: Rank, db: &PoolDb, data_bytes: u64) {
+        let replicas = db.service_ranks().into_iter().map(|rank| rank.0).collect();
+        let deed = Some(Deed::Adopt(Adopt { replicas, data_bytes }));
+        if let Err(error) = self.mend(MendReq { ranks: vec![rank.0], pool: db.pool().to_string(), deed }).await {
+            tracing::debug!("pool {}: rank {rank} adopts nothing: {error}", db.pool());
+        }
     }
 
     /// The replicas of a pool's service are on these ranks from now on: this one's goes if it isn't among them, and goes on by itself

@@ -5,6 +5,7 @@ use crate::node::state::Node;
 use crate::pool::service::PoolService;
 use crate::shards::state::RankPools;
 use daos_common::{Der, Result};
+use daos_datapath::dispatch::supervision;
 use daos_datapath::telemetry::Counters;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -41,8 +42,20 @@ impl Service {
 
     /// Opens the engine for service.
     pub fn set_up(self: &Rc<Self>) {
-        self.up.set(true);
+        if !self.up.replace(true) {
+            self.start_shards();
+        }
         self.cluster.watch_engines();
+    }
+
+    fn start_shards(&self) {
+        if !self.node.keeps_clients_out() {
+            return self.node.runtime.spawn(self.shards.clone().monitor()).detach();
+        }
+        for target in self.node.targets.borrow().iter() {
+            // The end of a target's thread ends the engine.
+            let _ = target.post(async |target| supervision::start_for_check(&target));
+        }
     }
 
     /// The pool service of a pool whose leading replica is here.

@@ -1,6 +1,9 @@
 //! This rank's shards of pools, and its questions to their services.
 
+mod monitor;
 pub mod pool_client;
 pub(crate) mod pool_maps;
+mod probation;
+mod renewal;
 pub mod state;
 pub mod targets;

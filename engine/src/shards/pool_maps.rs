@@ -1,13 +1,16 @@
 //! Cache of pool maps, and their distribution to this engine's targets.
 
 use crate::shards::state::RankPools;
-use daos_common::Result;
+use daos_common::{Der, Result};
+use daos_datapath::background::watermark;
+use daos_datapath::dispatch::supervision;
 use daos_datapath::shard::pool_map::Published;
 use daos_failpoints::fail_point;
 use daos_wire::Opcode;
 use daos_wire::lost::PoolLostReply;
 use daos_wire::pool::{PoolMapReply, TargetMapRequest};
 use daos_wire::rebuild::{RebuildPlanReply, RebuildPlanRequest, TargetRebuild, TargetRebuiltRequest};
+use daos_wire::shards::{Condition, MapPushReply};
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -52,11 +55,20 @@ impl RankPools {
         Ok(known.clone())
     }
 
+    /// During a check the stores are not compared with their watermarks, so none may be a source or get a new stamp.
+    fn check_verified(&self) -> Result<()> {
+        match self.node.keeps_clients_out() {
+            true => Err(Der::INPROGRESS.err("the system is being checked; `dmg check disable` ends that")),
+            false => Ok(()),
+        }
+    }
+
     /// Asks the pool service what there is to be rebuilt, and tells it which rebuild begins with that.
     ///
     /// # Errors
     /// As [`RankPools::check_handle`]; `STALE`: there is nothing to be rebuilt so any more.
     pub async fn rebuild_plan(self: &Rc<Self>, pool: Uuid, fill: Option<TargetRebuild>) -> Result<RebuildPlanReply> {
+        self.check_verified()?;
         self.ask_pool_service(pool, Opcode::PoolRebuildPlan, &RebuildPlanRequest { pool, fill }).await
     }
 
@@ -65,6 +77,13 @@ impl RankPools {
     /// # Errors
     /// As [`RankPools::check_handle`]; as the pool service answers.
     pub async fn target_rebuilt(self: &Rc<Self>, told: TargetRebuiltRequest) -> Result<()> {
+        self.check_verified()?;
+        // Rebuilt data has old epochs: only a new stamp tells the store from a copy that lacks it.
+        let (pool, remote) = (told.pool, self.node.targets.borrow()[told.fill.target as usize].clone());
+        remote
+            .ask(&self.node.home, async move |target| watermark::flush(&target, &*target.shards.get(pool)?).await)
+            .await?;
+        self.send_reports(pool, &self.reports_of(pool).await?).await?;
         self.ask_pool_service(told.pool, Opcode::PoolTargetRebuilt, &told).await
     }
 
@@ -72,7 +91,7 @@ impl RankPools {
     ///
     /// # Errors
     /// `INVAL`: no sound map; `NONEXIST`: the pool is not on this rank.
-    pub async fn learn_pool_map(self: &Rc<Self>, news: PoolMapReply) -> Result<()> {
+    pub async fn learn_pool_map(self: &Rc<Self>, news: PoolMapReply) -> Result<MapPushReply> {
         let pool = news.pool;
         self.service_ranks(pool)?;
         news.map.validate()?;
@@ -83,9 +102,10 @@ impl RankPools {
             async move {
                 target.set_rank(rank);
                 let shard = target.shards.get(pool)?;
-                target.learn_map(&shard, map)
+                target.learn_map(&shard, map)?;
+                Ok((supervision::report(&target, &shard).condition != Condition::Serving).then_some(target.index))
             }
         });
-        learned.await.into_iter().collect()
+        Ok(MapPushReply { unready: learned.await.into_iter().filter_map(Result::transpose).collect::<Result<_>>()? })
     }
 }

@@ -7,12 +7,14 @@ use daos_datapath::background::aggregation;
 use daos_datapath::background::gc;
 use daos_datapath::background::quota;
 use daos_datapath::storage::directory::Storage;
+use daos_datapath::xstream::state::Target;
 use daos_vos::PoolConfig;
 use daos_wire::history::{ContTargetReply, ContTargetRequest};
 use daos_wire::mgmt::TargetCreateRequest;
 use daos_wire::pool::{ContTargetDestroyRequest, HandleRevokeRequest, TargetSpaceReply, TargetSpaceRequest};
 use daos_wire::quota::{TargetUsage, TargetUsageRequest};
 use std::path::Path;
+use uuid::Uuid;
 
 /// Smallest SCM share of a target.
 pub const SCM_MIN_BYTES: u64 = 16 << 20;
@@ -28,7 +30,10 @@ impl RankPools {
         let ContTargetRequest { pool, cont, action } = request;
         let acted = self.node.on_targets(move |target| {
             let action = action.clone();
-            async move { aggregation::act_on_history(&target, pool, cont, action).await }
+            async move {
+                let acted = unless_excluded(&target, pool, aggregation::act_on_history(&target, pool, cont, action));
+                Ok(acted.await?.unwrap_or(true))
+            }
         });
         let mut done = true;
         for outcome in acted.await {
@@ -54,6 +59,16 @@ impl RankPools {
     }
 
     pub(crate) fn store_config(&self, request: &TargetCreateRequest, targets: u32) -> Result<PoolConfig> {
+        let config = self.shard_config(request, targets)?;
+        let (_, free) = self.node.storage.space()?;
+        if request.scm_bytes > free && !request.meta_in_part {
+            return Err(Der::NOSPACE.err(format!("{} bytes of SCM wanted, {free} free", request.scm_bytes)));
+        }
+        Ok(config)
+    }
+
+    /// The store of one of so many targets.
+    pub(super) fn shard_config(&self, request: &TargetCreateRequest, targets: u32) -> Result<PoolConfig> {
         let share = |bytes: u64| bytes / u64::from(targets.max(1)) / UNIT_BYTES * UNIT_BYTES;
         let (arena_bytes, blob_bytes) = (share(request.scm_bytes), share(request.data_bytes));
         if arena_bytes < SCM_MIN_BYTES {
@@ -68,10 +83,6 @@ impl RankPools {
             return Err(
                 Der::INVAL.err("only metadata on SSD can be larger than memory, and this engine has none there")
             );
-        }
-        let (_, free) = self.node.storage.space()?;
-        if request.scm_bytes > free && !request.meta_in_part {
-            return Err(Der::NOSPACE.err(format!("{} bytes of SCM wanted, {free} free", request.scm_bytes)));
         }
         let has_data = self.node.tier.borrow().as_ref().is_some_and(|tier| tier.has(Kind::Data));
         if blob_bytes > 0 && !has_data {
@@ -143,8 +154,22 @@ impl RankPools {
     /// As [`Target::destroy_container`], of the first target that fails.
     pub async fn cont_target_destroy(&self, request: ContTargetDestroyRequest) -> Result<()> {
         let ContTargetDestroyRequest { pool, cont } = request;
-        let destroyed =
-            self.node.on_targets(move |target| async move { gc::destroy_container(&target, pool, cont).await });
+        let destroyed = self.node.on_targets(move |target| async move {
+            unless_excluded(&target, pool, gc::destroy_container(&target, pool, cont)).await.map(drop)
+        });
         destroyed.await.into_iter().collect()
     }
+}
+
+/// Carries out an order of the pool service to all targets; `None` on one that has failed and is excluded.
+async fn unless_excluded<T>(target: &Target, pool: Uuid, order: impl Future<Output = Result<T>>) -> Result<Option<T>> {
+    if target.is_excluded(pool) {
+        return Ok(None);
+    }
+    let started = target.await_start(&*target.shards.get(pool)?).await;
+    let outcome = match started {
+        Ok(()) => order.await,
+        Err(error) => Err(error),
+    };
+    outcome.map(Some).map_err(|error| target.error_for_sender(pool, error))
 }

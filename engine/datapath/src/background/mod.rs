@@ -2,6 +2,8 @@
 
 pub mod aggregation;
 pub mod gc;
+pub mod ownership;
 pub mod quota;
 pub mod scrub;
 pub(crate) mod trim;
+pub mod watermark;

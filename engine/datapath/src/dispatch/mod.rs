@@ -2,4 +2,5 @@
 
 pub mod requests;
 pub mod shards;
+pub mod supervision;
 pub mod thread;

@@ -1,49 +1,138 @@
-//! Opening a pool shard, with DTX recovery and its background tasks, and closing it.
+//! Opening a pool shard, starting it with DTX recovery and its background tasks, and closing it.
 
 use crate::background::{gc, scrub, trim};
 use crate::dtx::recovery;
 use crate::runtime::clock;
+use crate::shard::availability::Stage;
 use crate::shard::pool_shard::PoolShard;
 use crate::telemetry::pools::Traffic;
 use crate::xstream::state::{STOP_TIMEOUT, Target};
 use daos_common::{Der, Error, Result};
+use daos_vos::PoolConfig;
+use daos_wire::shards::Watermark;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-/// Opens a pool shard; one that cannot be opened stands for why. Opening one again is no error.
+/// Opens a pool shard, unless it is there already. A new one serves at once, any other when the pool service allows it
+/// ([`crate::dispatch::supervision`]).
 ///
 /// # Errors
 /// Why it cannot be opened; only this pool shard is out of service then.
 pub async fn open_shard(target: &Rc<Target>, pool: Uuid, path: PathBuf, blob_bytes: u64) -> Result<()> {
-    if target.shards.get(pool).is_ok_and(|shard| shard.store().is_ok()) {
-        return Ok(());
+    if target.shards.get(pool).is_err() {
+        let stage = Stage::Failed(Der::IO.err("the store is being opened"));
+        target.shards.insert(Rc::new(PoolShard::closed(pool, traffic(target, pool), stage, Weak::new())));
     }
-    let opened = recovered_shard(target, pool, &path, blob_bytes).await.map_err(|error| error.at(path.display()));
-    let outcome = opened.as_ref().map(|_| ()).map_err(Error::clone);
-    if let Err(error) = &outcome {
-        tracing::error!("target {}: pool {pool} is out of service: {error}", target.index);
+    let closed = target.shards.get(pool)?;
+    let _alone = closed.availability.reopening.lock().await;
+    match closed.availability.stage() {
+        _ if !target.shards.holds(&closed) => Ok(()),
+        Stage::Failed(_) => open_in_place_of(target, &closed, &path, blob_bytes).await,
+        Stage::Lost(error) => Err(error),
+        _ => Ok(()),
     }
-    let shard = opened.unwrap_or_else(|error| {
-        Rc::new(PoolShard::new(pool, Traffic::new(&target.pool_metrics, pool, target.index), Err(error)))
-    });
-    target.shards.insert(shard);
-    outcome
 }
 
-/// A pool shard that goes on with what an earlier run did not get to finish.
-async fn recovered_shard(target: &Rc<Target>, pool: Uuid, path: &Path, blob_bytes: u64) -> Result<Rc<PoolShard>> {
+/// Replaces the store of a closed pool shard by an empty one. The pool service has recorded that the old one is lost.
+///
+/// # Errors
+/// `BUSY`: requests still use the old one; what creating and opening a store says.
+pub async fn renew_shard(target: &Rc<Target>, config: PoolConfig) -> Result<()> {
+    let closed = target.shards.get(config.pool)?;
+    let _alone = closed.availability.reopening.lock().await;
+    if closed.open_store().is_some() || !target.shards.holds(&closed) {
+        return Ok(());
+    }
+    await_release(target, config.pool, &closed.predecessor).await?;
+    match std::fs::remove_file(&config.path) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            return Err(Error::from(error).at(config.path.display()));
+        }
+        _ => target.media.create_store(config.clone()).await?,
+    }
+    tracing::warn!("target {}: pool {} has a new, empty store", target.index, config.pool);
+    closed.availability.backoff.take();
+    open_in_place_of(target, &closed, &config.path, config.blob_bytes).await
+}
+
+fn traffic(target: &Target, pool: Uuid) -> Traffic {
+    Traffic::new(&target.pool_metrics, pool, target.index)
+}
+
+async fn open_in_place_of(target: &Rc<Target>, closed: &Rc<PoolShard>, path: &Path, blob_bytes: u64) -> Result<()> {
+    let (pool, state) = (closed.pool, &closed.availability);
+    await_release(target, pool, &closed.predecessor).await?;
+    let is_new = target.media.take_created(pool);
+    let error = match open_store(target, pool, path, blob_bytes).await {
+        Ok(_) if !target.shards.holds(closed) => return Ok(()),
+        Ok(shard) => {
+            let shard = replace(target, closed, shard);
+            return if is_new { start(target, &shard) } else { Ok(()) };
+        }
+        Err(error) if target.media.has_wal => error,
+        Err(error) => error.at(path.display()),
+    };
+    let (stage, error) = match target.media.fault().filter(|_| target.media.has_wal || blob_bytes > 0) {
+        Some(fault) => (Stage::Failed(fault.error.clone()), fault.error),
+        None if matches!(error.code(), Der::DF_INVAL | Der::NONEXIST) => (Stage::Lost(error.clone()), error),
+        None => (Stage::Failed(error.clone()), error),
+    };
+    tracing::error!("target {}: pool {pool} is out of service: {error}", target.index);
+    state.enter(stage);
+    state.backoff.set(state.backoff.get().next(target.runtime.now()));
+    Err(error)
+}
+
+async fn open_store(target: &Target, pool: Uuid, path: &Path, blob_bytes: u64) -> Result<PoolShard> {
     let store = target.media.open_store(pool, path, blob_bytes).await?;
+    let stamp = store.vos.newest_epoch()?;
     // Before anything is written: what a wall clock that was set back would say hides behind stored versions.
-    clock::start_after(&target.clock, store.vos.newest_epoch()?, path.display())?;
-    let shard = Rc::new(PoolShard::new(pool, Traffic::new(&target.pool_metrics, pool, target.index), Ok(store)));
-    recovery::recover(target, &shard)?;
-    gc::reclaim_in_background(&shard, &target.runtime);
-    scrub::run_in_background(target, &shard);
-    crate::repair::worker::run_in_background(target, &shard);
-    trim::run_in_background(target, &shard);
+    clock::start_after(&target.clock, stamp, path.display())?;
+    let shard = PoolShard::open(pool, traffic(target, pool), store);
+    shard.availability.watermark.set(Watermark { opened: target.clock.now(), stamp, whole_until: 0 });
     Ok(shard)
+}
+
+/// Puts a shard into the place of another, with that one's pool map.
+fn replace(target: &Rc<Target>, old: &Rc<PoolShard>, new: PoolShard) -> Rc<PoolShard> {
+    assert!(target.shards.holds(old), "pool {} has one shard on a target", old.pool);
+    let new = Rc::new(new);
+    new.availability.backoff.set(old.availability.backoff.get());
+    if let Some(map) = old.map.published() {
+        // The clock has passed this map before.
+        let _ = target.learn_map(&new, map);
+    }
+    target.shards.insert(new.clone());
+    new
+}
+
+/// Lets an open shard serve, and go on with what an earlier run did not get to finish.
+///
+/// # Errors
+/// `DF_INVAL`: its DTX table is damaged; it is closed then.
+pub(super) fn start(target: &Rc<Target>, shard: &Rc<PoolShard>) -> Result<()> {
+    shard.availability.enter(Stage::Serving);
+    shard.availability.stamp.take();
+    recovery::recover(target, shard).inspect_err(|error| fail(target, shard, Stage::Lost, error.clone()))?;
+    gc::reclaim_in_background(shard, &target.runtime);
+    scrub::run_in_background(target, shard);
+    crate::repair::worker::run_in_background(target, shard);
+    trim::run_in_background(target, shard);
+    if shard.map.get().is_some() {
+        (target.on_new_map)(target, shard);
+    }
+    Ok(())
+}
+
+/// Takes an open shard out of service. Its store is closed when the requests on it have failed.
+pub(super) fn fail(target: &Rc<Target>, shard: &Rc<PoolShard>, stage: fn(Error) -> Stage, error: Error) {
+    tracing::error!("target {}: pool {} is out of service: {error}", target.index, shard.pool);
+    shard.fail(&error);
+    shard.availability.backoff.set(shard.availability.backoff.get().next(target.runtime.now()));
+    let closed = PoolShard::closed(shard.pool, traffic(target, shard.pool), stage(error), Rc::downgrade(shard));
+    replace(target, shard, closed);
 }
 
 /// Closes a pool shard, when requests on it are done.
@@ -53,9 +142,17 @@ async fn recovered_shard(target: &Rc<Target>, pool: Uuid, path: &Path, blob_byte
 pub async fn close_shard(target: &Rc<Target>, pool: Uuid) -> Result<()> {
     let Some(shard) = target.shards.remove(pool) else { return Ok(()) };
     shard.revoke_all();
+    let (own, predecessor) = (Rc::downgrade(&shard), shard.predecessor.clone());
+    drop(shard);
+    await_release(target, pool, &own).await?;
+    await_release(target, pool, &predecessor).await
+}
+
+/// Waits until nothing uses a shard that has left the target's table.
+async fn await_release(target: &Target, pool: Uuid, shard: &Weak<PoolShard>) -> Result<()> {
     let deadline = Instant::now() + STOP_TIMEOUT;
     let mut hung_up = Vec::new();
-    while Rc::strong_count(&shard) > 1 {
+    while shard.strong_count() > 0 {
         // A client that doesn't poll would keep the pool. It sends its requests again when it does.
         for peer in target.budget.stalled(STOP_TIMEOUT / 2) {
             if !hung_up.contains(&peer.id()) {

@@ -12,7 +12,8 @@
 use super::delta::Delta;
 use super::outcome::{News, deliver, tell_all, while_there};
 use super::session::Session;
-use super::{deferred, participant, resume};
+use super::{deferred, participant};
+use crate::dtx::resync::speak_for_all;
 use crate::io::reply::Answer;
 use crate::io::validate::check_part;
 use crate::shard::pool_shard::Opened;
@@ -297,7 +298,7 @@ impl Parts<'_> {
     fn are_redundant(&self) -> bool {
         let groups = self.places.iter().map(|place| &place.groups[..]);
         groups.clone().map(<[_]>::len).sum::<usize>() <= PARALLEL_PARTS_MAX
-            && resume::speak_for_all(groups.clone(), groups.flatten(), 1)
+            && speak_for_all(groups.clone(), groups.flatten(), 1)
     }
 }
 

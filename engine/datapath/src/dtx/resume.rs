@@ -4,6 +4,7 @@
 //! them. They keep a commit until it has heard, so a transaction that none of them knows was aborted.
 
 use super::resync::{ask, has_lost, orphaned, unspoken};
+use crate::dtx::resync::speak_for_all;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::transactions::{Prepared, Promise};
 use crate::xstream::state::Target;
@@ -11,19 +12,10 @@ use daos_common::pool_map::ComponentState;
 use daos_common::{Der, Epoch, Result, UnitOid};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
-use daos_wire::tx::{TxGroup, TxOutcome, TxParty, TxStatusRequest, TxWrite};
+use daos_wire::tx::{TxOutcome, TxParty, TxStatusRequest, TxWrite};
 use futures_util::future::join_all;
 use std::rc::Rc;
 use uuid::Uuid;
-
-/// Whether each redundancy group has `spare` more speakers among `parties` than it needs.
-pub(super) fn speak_for_all<'a>(
-    parties: impl Iterator<Item = &'a [TxGroup]> + Clone,
-    mut groups: impl Iterator<Item = &'a TxGroup>,
-    spare: usize,
-) -> bool {
-    groups.all(|group| parties.clone().filter(|party| party.contains(group)).count() >= group.needed as usize + spare)
-}
 
 /// Whether an administrator has accepted the loss of all participants that are away, and there are some.
 fn are_written_off(promise: &Promise, shard: &PoolShard, cont: Uuid) -> bool {
@@ -92,9 +84,11 @@ pub(super) async fn find_outcome(
     }
 }
 
-/// Stops waiting for the outcome of own parallel commits whose objects are all `pulled` from other targets: the participants may be gone
-/// for good, but their data is not. The rebuild has to pull what has changed since [`abandoned_since`], and then to call
-/// [`drop_abandoned`]. Until then the entries stay in VOS, for a restart.
+/// Stops waiting for the outcome of transactions whose objects are all `pulled` from other targets: own parallel commits, and those of a
+/// leader that was given up while this target was away. Those who know the outcome may be gone for good, but their data is not.
+///
+/// The rebuild has to pull what has changed since [`abandoned_since`], and then to call [`drop_abandoned`]. Until then the entries stay
+/// in VOS, for a restart.
 pub(crate) fn abandon(
     target: &Target,
     shard: &PoolShard,
@@ -106,9 +100,13 @@ pub(crate) fn abandon(
             TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. } => pulled(*oid),
             _ => true,
         };
-        prepared.promise.leader.target == target.address()
-            && orphaned(&prepared.promise, shard, cont).is_some()
-            && prepared.part.writes.iter().all(is_pulled)
+        let Promise { leader, map_version, .. } = &prepared.promise;
+        let is_given_up = shard.map.target(leader.target).is_some_and(|it| it.state.failed() && !it.awaits_rebuild());
+        let has_no_outcome = match leader.target == target.address() {
+            true => orphaned(&prepared.promise, shard, cont).is_some(),
+            false => is_given_up && has_lost(shard, target.address(), *map_version).is_some(),
+        };
+        has_no_outcome && prepared.part.writes.iter().all(is_pulled)
     };
     let dropped: Vec<_> = opened.dtx.prepared.borrow_mut().extract_if(|_, prepared| is_replaced(prepared)).collect();
     for (tx, prepared) in dropped {

@@ -35,7 +35,9 @@ pub(super) fn unspoken(promise: &Promise, shard: &PoolShard, fits: impl Fn(Compo
     let recency = shard.map.target(promise.leader.target).map(|leader| leader.recency());
     let speaks = |party: &&TxParty| {
         let known = shard.map.target(party.target);
-        known.is_some_and(|it| fits(it.state) && (it.state.in_service() || Some(it.recency()) >= recency))
+        known.is_some_and(|it| {
+            fits(it.state) && !it.is_blank() && (it.state.in_service() || Some(it.recency()) >= recency)
+        })
     };
     let mut speakers = HashMap::new();
     let spoken = promise.participants.iter().filter(speaks).flat_map(|party| &party.groups);
@@ -44,6 +46,15 @@ pub(super) fn unspoken(promise: &Promise, shard: &PoolShard, fits: impl Fn(Compo
     let needed = |group: &TxGroup| if planted::is(Bug::OneSpeaksForAll) { 1 } else { group.needed };
     let is_unspoken = |group: &&TxGroup| speakers.get(&group.number).is_none_or(|count| *count < needed(group));
     groups.find(is_unspoken).map(|group| group.number)
+}
+
+/// Whether each redundancy group has `spare` more speakers among `parties` than it needs.
+pub(super) fn speak_for_all<'a>(
+    parties: impl Iterator<Item = &'a [TxGroup]> + Clone,
+    mut groups: impl Iterator<Item = &'a TxGroup>,
+    spare: usize,
+) -> bool {
+    groups.all(|group| parties.clone().filter(|party| party.contains(group)).count() >= group.needed as usize + spare)
 }
 
 /// Whether the participants may go on without the leader.
@@ -110,12 +121,19 @@ pub(super) async fn find_outcome(
     if let Some(known) = known {
         return Ok(*known);
     }
-    let (mut epoch, mut aborted) = (prepared.epoch, false);
-    for answer in answers {
+    // One that was lost since may have come back with an empty or older store, so what it doesn't know proves nothing.
+    let was_lost = |other: TxTarget| has_lost(shard, other, promise.map_version).is_some();
+    let is_reliable = |party: &&TxParty| {
+        !was_lost(party.target) && shard.map.target(party.target).is_some_and(|it| it.state.in_service())
+    };
+    let reliable = promise.participants.iter().filter(is_reliable).map(|party| &party.groups[..]);
+    let groups = promise.participants.iter().chain([&promise.leader]).flat_map(|party| &party.groups);
+    let (mut epoch, mut aborted, is_spoken) = (prepared.epoch, false, speak_for_all(reliable, groups, 0));
+    for (other, answer) in asked.into_iter().zip(answers) {
         match answer? {
             TxOutcome::Committed(_) => {}
             TxOutcome::Prepared(other) => epoch = epoch.max(other),
-            TxOutcome::Aborted | TxOutcome::Undecided => aborted = true,
+            TxOutcome::Aborted | TxOutcome::Undecided => aborted |= !(is_spoken && was_lost(other)),
         }
     }
     Ok(if aborted { TxOutcome::Aborted } else { TxOutcome::Committed(epoch) })

@@ -49,7 +49,10 @@ pub(crate) fn fail(target: &Target, incoming: Incoming, error: &Error) {
         target.counters.malformed.add(1);
     }
     tracing::debug!("operation {}: {error}", incoming.opcode);
-    incoming.fail(error);
+    match wire::pool_of(incoming.message.body()) {
+        Some(pool) if !error.code().is_routine() => incoming.fail(&target.error_for_sender(pool, error.clone())),
+        _ => incoming.fail(error),
+    }
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(target: &Target, incoming: &Incoming) -> Result<T> {

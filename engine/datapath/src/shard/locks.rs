@@ -198,6 +198,11 @@ impl Locks {
         self.table.borrow().held.get(&tx).map(|held| held.epoch)
     }
 
+    /// The earliest epoch of all holders.
+    pub fn oldest_epoch(&self) -> Option<Epoch> {
+        self.table.borrow().held.values().map(|held| held.epoch).min()
+    }
+
     /// Locks what a transaction held before this process began.
     pub fn restore(&self, tx: Uuid, epoch: Epoch, part: &TxPart) {
         self.table.borrow_mut().insert(tx, epoch, &claims(part));

@@ -93,6 +93,11 @@ impl KnownMap {
         self.map.borrow().clone()
     }
 
+    /// The map with all that came with it.
+    pub(crate) fn published(&self) -> Option<Published> {
+        Some(Published { map: self.get()?, health: self.health(), lost: self.lost.borrow().clone() })
+    }
+
     /// Whether shards are on their way to other targets.
     pub fn is_moving(&self) -> bool {
         self.is_moving.get()

@@ -9,8 +9,10 @@ use super::quota::Allowances;
 use super::repairs::Repairs;
 use super::scan_cache::ScanCache;
 use super::transactions::Transactions;
+use crate::shard::availability::{Availability, Stage};
 use crate::storage::store::Store;
 use crate::telemetry::pools::Traffic;
+use daos_common::Epoch;
 use daos_common::pool_map::{ComponentState, PoolMap};
 use daos_common::{Der, Error, Result};
 use daos_fabric::Runtime;
@@ -22,6 +24,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::rc::Weak;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
@@ -70,7 +73,10 @@ pub struct PoolShard {
     pub reclaiming_shards: Cell<bool>,
     /// The moves as of which they were dropped ([`PoolMap::moved_in`]).
     pub reclaimed_as_of: Cell<u32>,
-    store: Result<Store>,
+    pub(crate) availability: Availability,
+    /// The failed shard that it stands for. Requests may still be using that one's store.
+    pub(crate) predecessor: Weak<PoolShard>,
+    store: Option<Store>,
     map_version: Cell<u32>,
     /// Transactions under way that this target leads, by the version of the map that they were placed by.
     placed: RefCell<BTreeMap<u32, usize>>,
@@ -81,8 +87,13 @@ pub struct PoolShard {
 }
 
 impl PoolShard {
-    /// A pool shard, or why it is out of service.
-    pub fn new(pool: Uuid, traffic: Traffic, store: Result<Store>) -> PoolShard {
+    /// A pool shard whose store is open, and does not serve yet.
+    pub(crate) fn open(pool: Uuid, traffic: Traffic, store: Store) -> PoolShard {
+        PoolShard { store: Some(store), ..PoolShard::closed(pool, traffic, Stage::Opened, Weak::new()) }
+    }
+
+    /// A pool shard without a store.
+    pub(crate) fn closed(pool: Uuid, traffic: Traffic, stage: Stage, predecessor: Weak<PoolShard>) -> PoolShard {
         PoolShard {
             pool,
             traffic,
@@ -99,7 +110,9 @@ impl PoolShard {
             rebuild_obstacle: RefCell::default(),
             reclaiming_shards: Cell::new(false),
             reclaimed_as_of: Cell::new(0),
-            store,
+            availability: Availability::new(stage),
+            predecessor,
+            store: None,
             map_version: Cell::new(0),
             placed: RefCell::default(),
             containers: RefCell::default(),
@@ -114,7 +127,30 @@ impl PoolShard {
     /// # Errors
     /// Why the pool shard is out of service.
     pub fn store(&self) -> Result<&Store> {
-        self.store.as_ref().map_err(Error::clone)
+        self.availability.check()?;
+        Ok(self.store.as_ref().unwrap_or_else(|| unreachable!("a pool shard serves without a store")))
+    }
+
+    /// The store, even if it may not serve.
+    pub(crate) fn open_store(&self) -> Option<&Store> {
+        self.store.as_ref()
+    }
+
+    /// Makes the requests in progress fail, and drops the transactions with their locks.
+    pub(crate) fn fail(&self, error: &Error) {
+        self.availability.enter(Stage::Failed(error.clone()));
+        // It gets no more maps, so nothing may be prepared or read by the last one.
+        self.map_version.set(u32::MAX);
+        self.revoke_all();
+        drop(self.containers.take());
+        if let Some(kept) = self.store.as_ref().and_then(|store| store.kept.as_ref()) {
+            kept.log.fail(Der::IO.err(error.message()));
+        }
+    }
+
+    /// The earliest epoch at which a transaction in progress may commit.
+    pub(crate) fn oldest_transaction(&self) -> Option<Epoch> {
+        self.containers.borrow().values().filter_map(|opened| opened.dtx.locks.oldest_epoch()).min()
     }
 
     /// Takes note of a version of the pool's map.

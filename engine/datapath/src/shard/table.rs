@@ -34,6 +34,15 @@ impl Shards {
         self.by_pool.borrow().values().filter(|shard| shard.store().is_ok()).cloned().collect()
     }
 
+    pub(crate) fn all(&self) -> Vec<Rc<PoolShard>> {
+        self.by_pool.borrow().values().cloned().collect()
+    }
+
+    /// Whether a shard has been neither closed nor replaced.
+    pub(crate) fn holds(&self, shard: &Rc<PoolShard>) -> bool {
+        self.by_pool.borrow().get(&shard.pool).is_some_and(|other| Rc::ptr_eq(other, shard))
+    }
+
     pub(crate) fn insert(&self, shard: Rc<PoolShard>) {
         self.by_pool.borrow_mut().insert(shard.pool, shard);
     }
@@ -52,7 +61,7 @@ impl Shards {
     /// As [`Shards::get`].
     pub fn space(&self, pool: Uuid) -> Result<[TierSpace; 2]> {
         let shard = self.get(pool)?;
-        let space = shard.store()?.vos.space();
+        let space = shard.open_store().map_or_else(|| shard.store(), Ok)?.vos.space();
         Ok([
             TierSpace { total: space.arena_total, free: space.arena_free },
             TierSpace { total: space.blob_total, free: space.blob_free },

@@ -2,6 +2,7 @@
 
 use super::store::{Kept, Store};
 use super::tier::Tiers;
+use crate::storage::tier::devices::DeviceFault;
 use daos_blob::{Blob, BlobId, Kind, Ring};
 use daos_common::{Der, Result};
 use daos_fabric::Runtime;
@@ -9,6 +10,7 @@ use daos_vos::{Durability, Memory, PoolConfig, VosPool};
 use daos_wal::{Devices, Keeper};
 use futures_util::future::LocalBoxFuture;
 use std::cell::RefCell;
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -33,6 +35,8 @@ pub struct Media {
     memory: PathBuf,
     /// Whether block devices keep the metadata (MD-on-SSD).
     pub(crate) has_wal: bool,
+    /// Pools whose stores were created and have not been opened yet.
+    created: RefCell<HashSet<Uuid>>,
 }
 
 impl Media {
@@ -55,12 +59,23 @@ impl Media {
             durability,
             memory,
             has_wal,
+            created: RefCell::default(),
         }
     }
 
     /// The ring to the block devices.
     pub(crate) fn ring(&self) -> Option<&Ring> {
         self.ring.as_ref()
+    }
+
+    /// What is wrong with the target's block devices.
+    pub(crate) fn fault(&self) -> Option<DeviceFault> {
+        self.tier.borrow().as_ref()?.fault_of(self.target)
+    }
+
+    /// Whether a pool's store has just been created; true only once.
+    pub(crate) fn take_created(&self, pool: Uuid) -> bool {
+        self.created.borrow_mut().remove(&pool)
     }
 
     /// Lets go of the block devices.
@@ -73,6 +88,13 @@ impl Media {
     /// # Errors
     /// As [`VosPool::create`].
     pub async fn create_store(&self, config: PoolConfig) -> Result<()> {
+        let pool = config.pool;
+        self.format_store(config).await?;
+        self.created.borrow_mut().insert(pool);
+        Ok(())
+    }
+
+    async fn format_store(&self, config: PoolConfig) -> Result<()> {
         if let Some(stores) = &self.wal_stores {
             let memory = self.arena_memory(config.pool)?;
             return stores.create(config, memory, self.runtime.clone()).await;
@@ -89,15 +111,16 @@ impl Media {
         let blob = match (self.tier.borrow().as_ref(), &self.ring) {
             (Some(tier), Some(ring)) if blob_bytes > 0 => Some(tier.blob(id, ring)?),
             _ if blob_bytes > 0 => {
-                return Err(
-                    Der::NONEXIST.err("the pool has data on the data tier, but the engine was started without (-n)")
-                );
+                return Err(Der::NOTSUPPORTED
+                    .err("the pool has data on the data tier, but the engine was started without (-n)"));
             }
             _ => None,
         };
+        let mut blobs = Vec::from_iter(blob.clone());
         let kept = match (&self.wal_stores, self.metadata_devices(pool, blob.clone())?) {
             (Some(stores), _) => Some(stores.open(pool, self.arena_memory(pool)?, self.runtime.clone()).await?),
             (None, Some(devices)) => {
+                blobs.extend([devices.log.clone(), devices.image.clone()]);
                 let memory = self.arena_memory(pool)?;
                 Some(Kept::start(Keeper::open(&memory, devices).await?, &self.runtime))
             }
@@ -110,7 +133,7 @@ impl Media {
         if vos.pool() != pool {
             return Err(Der::DF_INVAL.err(format!("the store belongs to pool {}, not {pool}", vos.pool())));
         }
-        Ok(Store { vos, blob, kept })
+        Ok(Store { vos, blob, kept, blobs })
     }
 
     /// The WAL and the checkpoint of a pool shard; `None`: its metadata is in the memory tier.

@@ -5,6 +5,7 @@
 //! would undo. Only a fetch that found its dkey waits for less, the last change of that dkey ([`Store::wait`]).
 
 use daos_blob::{Blob, Buffer};
+use daos_common::Error;
 use daos_common::hlc::UNITS_PER_NS;
 use daos_common::{Der, Epoch, Result};
 use daos_fabric::{Runtime, Task};
@@ -102,9 +103,23 @@ pub struct Store {
     pub blob: Option<Blob>,
     /// What keeps the trees durable where the arena isn't.
     pub kept: Option<Kept>,
+    /// All of its blobs: data, WAL and checkpoint.
+    pub(crate) blobs: Vec<Blob>,
 }
 
 impl Store {
+    /// Why the store takes no more commits, if its medium has failed.
+    pub(crate) fn failure(&self) -> Option<Error> {
+        if self.blobs.iter().any(Blob::is_offline) {
+            return Some(Der::IO.err("a device of the target has been offline"));
+        }
+        match &self.kept {
+            Some(kept) => kept.log.failure(),
+            // An empty commit writes nothing.
+            None => self.vos.remember_epoch(0).err().filter(|error| error.code() == Der::IO),
+        }
+    }
+
     /// Makes sure that no later life of this target gives an epoch up to this one. What is read from now on is answered when that is
     /// durable.
     ///

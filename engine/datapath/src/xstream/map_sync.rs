@@ -95,12 +95,14 @@ impl Target {
         self.clock.merge(news.map.made_at)?;
         shard.learn_map_version(news.map.version);
         if shard.map.learn(news) {
-            if let Ok(store) = shard.store() {
+            if let Some(store) = shard.open_store() {
                 store.vos.set_rebuild_reserve(shard.map.health().rebuild_reserve);
             }
             shard.scan_cache.clear();
             shard.offers.clear();
-            (self.on_new_map)(self, shard);
+            if shard.store().is_ok() {
+                (self.on_new_map)(self, shard);
+            }
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! A target thread (upstream: xstream): the state that it owns, and its links to the service thread and to other targets.
 
 pub mod count_cache;
+pub(crate) mod failure;
 pub(crate) mod lifetime;
 pub mod load;
 pub mod lock_waiters;

@@ -30,6 +30,9 @@ use uuid::Uuid;
 /// How long a stopping thread waits for requests in progress.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long a request waits for the pool service to let a shard serve.
+const START_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// State of a target thread.
 pub struct Target {
     /// Number within the engine.
@@ -101,10 +104,10 @@ impl Target {
         }
     }
 
-    /// Nothing is told of a pool that isn't here, or is out of service.
+    /// Nothing is told of a pool that isn't here.
     fn shard_with_wal(&self, request: &Incoming) -> Option<Rc<PoolShard>> {
         let pool = self.media.has_wal.then(|| wire::pool_of(request.message.body()))??;
-        self.shards.get(pool).ok().filter(|shard| shard.store().is_ok())
+        self.shards.get(pool).ok()
     }
 
     /// Drops all that is under way and closes the stores. Not to be called from a task of the target.
@@ -139,7 +142,9 @@ impl Target {
     /// As [`Shards::get`], [`ServiceLink::check_handle`]; why the pool shard is out of service.
     pub async fn grant(&self, pool: Uuid, handle: Uuid) -> Result<(Rc<PoolShard>, Grant)> {
         let shard = self.shards.get(pool)?;
-        shard.store()?;
+        if shard.store().is_err() {
+            Box::pin(self.await_start(&shard)).await?;
+        }
         if let Some(grant) = shard.handles.known(handle) {
             return Ok((shard, grant));
         }
@@ -152,6 +157,18 @@ impl Target {
         };
         let grant = Box::pin(shard.handles.grant(handle, check)).await?;
         Ok((shard, grant))
+    }
+
+    /// Waits a moment for the pool service's verdict on a shard that has just been opened, or has just failed.
+    ///
+    /// # Errors
+    /// Why the pool shard is out of service.
+    pub async fn await_start(&self, shard: &PoolShard) -> Result<()> {
+        let deadline = self.runtime.now() + START_TIMEOUT;
+        while shard.availability.awaits_verdict() && self.runtime.now() < deadline {
+            self.runtime.sleep(Duration::from_millis(10)).await;
+        }
+        shard.store().map(drop)
     }
 
     /// That a message for `to` is for this target.

@@ -1,0 +1,101 @@
+//! Reintegration on an administrator's command, also of targets that have lost their stores.
+//!
+//! The map says that a target is blank before that gets an empty store. So no crash in between lets it serve as if it had data.
+
+use crate::membership::cluster::Cluster;
+use crate::pool_map::admin::chosen;
+use crate::pool_map::state::{MapService, Problem};
+use daos_common::health::StoreLoss;
+use daos_common::pool_map::Wanted;
+use daos_common::{Der, Rank, Result};
+use daos_failpoints::planted::{self, Bug};
+use daos_wire::Opcode;
+use daos_wire::mgmt::TargetCreateRequest;
+use daos_wire::shards::{TargetInspectReply, TargetInspectRequest, TargetRenewRequest};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How long the command waits for the last step of a rebuild, and between looks at that.
+const TIMEOUT: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(50);
+
+impl MapService {
+    /// Takes targets of a rank back into service (none named: all). They get what they missed; those without a store get one of
+    /// `sizes`, and all that others have.
+    ///
+    /// # Errors
+    /// `NONEXIST`; `UNREACH`: the rank isn't there; `BUSY`: a target without a store isn't excluded; what is wrong with a device;
+    /// `NOTLEADER`; `NOSPACE`.
+    pub async fn reintegrate(
+        &self,
+        cluster: &Rc<Cluster>,
+        rank: Rank,
+        targets: &[u32],
+        sizes: impl FnOnce() -> Result<TargetCreateRequest>,
+    ) -> Result<()> {
+        let mut ids = chosen(&self.db.map(), rank, targets)?;
+        cluster.check_up(rank)?;
+        if self.is_bare(cluster, rank).await {
+            ids = chosen(&self.db.map(), rank, &[])?;
+            let mut sizes = sizes()?;
+            // A replica of the pool's service that has forgotten what it agreed to must not agree to something else.
+            sizes.service_ranks.retain(|other| *other != rank);
+            self.accept_store_loss(cluster, &ids, StoreLoss::Replaced).await?;
+            let created = cluster.call_rank::<_, ()>(rank, Opcode::TargetCreate, &sizes).await;
+            created.map_err(|error| error.at("its pool shards"))?;
+        } else {
+            let lost = self.inspect(cluster, rank, &ids).await?;
+            if !lost.is_empty() && !planted::is(Bug::StoreNotRenewed) {
+                let lost_ids = chosen(&self.db.map(), rank, &lost)?;
+                let request = TargetRenewRequest { sizes: sizes()?, targets: lost };
+                self.accept_store_loss(cluster, &lost_ids, StoreLoss::Replaced).await?;
+                cluster.call_rank::<_, ()>(rank, Opcode::TargetRenew, &request).await?;
+                self.shards().problems.retain(|id, _| !lost_ids.contains(id));
+            }
+            let old = self.with_problem(&ids, Problem::is_rollback);
+            if !old.is_empty() {
+                self.accept_store_loss(cluster, &old, StoreLoss::RolledBack).await?;
+            }
+        }
+        let mut map = self.db.map();
+        match map.want(&ids, Wanted::In)? {
+            true => self.change_map(cluster, map).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Whether a rank that is up has nothing of the pool.
+    async fn is_bare(&self, cluster: &Rc<Cluster>, rank: Rank) -> bool {
+        rank != cluster.node.rank() && self.reach(cluster, rank).await.is_err_and(|error| error.code() == Der::NONEXIST)
+    }
+
+    /// Of some targets of a rank, those whose stores are lost, by their numbers there.
+    async fn inspect(&self, cluster: &Rc<Cluster>, rank: Rank, ids: &[u32]) -> Result<Vec<u32>> {
+        let map = self.db.map();
+        let targets = ids.iter().map(|id| map.targets[*id as usize].index).collect();
+        match cluster
+            .call_rank(rank, Opcode::TargetInspect, &TargetInspectRequest { pool: self.db.pool, targets })
+            .await
+        {
+            Ok(TargetInspectReply { lost }) => Ok(lost),
+            // An engine of an older version.
+            Err(error) if error.code() == Der::UNREG => Ok(Vec::new()),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn accept_store_loss(&self, cluster: &Rc<Cluster>, ids: &[u32], how: StoreLoss) -> Result<()> {
+        let (runtime, began) = (&cluster.node.runtime, cluster.node.runtime.now());
+        while self.db.map().leaving && runtime.now().duration_since(began) < TIMEOUT {
+            runtime.sleep(PAUSE).await;
+        }
+        let map = self.db.map();
+        if let Some(target) = ids.iter().map(|id| &map.targets[*id as usize]).find(|target| !target.state.failed()) {
+            return Err(Der::BUSY.err(format!(
+                "target {} of rank {} has lost its store, and the pool still counts on it; exclude it first (dmg pool exclude)",
+                target.index, target.rank
+            )));
+        }
+        self.publish_store_loss(cluster, ids, how).await
+    }
+}
