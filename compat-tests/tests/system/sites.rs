@@ -133,3 +133,14 @@ fn the_prefix_links() {
         |name: &str| symbols.lines().find_map(|line| line.strip_suffix(&format!(" T {name}"))).expect(name).to_owned();
     assert_eq!(address("daos_cont_open"), address("daos_cont_open2"));
 }
+
+/// Aim: a new pool scrubs as the system's properties say, unless it has its own.
+#[test]
+fn scrub_defaults_of_the_system() {
+    let system = System::start_in_memory(&["--targets", "1", "--size", "64M"]);
+    assert!(said(&system, "dmg pool get-prop dev scrub").contains("lazy"));
+    said(&system, "dmg system set-prop pool_scrub_mode:timed,pool_scrub_thresh:77777");
+    said(&system, "dmg pool create other --scm-size 64M --properties scrub:off");
+    let shown = said(&system, "dmg pool get-prop other scrub,scrub_thresh");
+    assert!(shown.contains("off") && shown.contains("77777"), "{shown}");
+}

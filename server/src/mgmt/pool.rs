@@ -9,6 +9,7 @@ use super::pool_size::{Place, Wish, per_rank};
 use crate::base::time::now_s;
 use crate::system::domains;
 use crate::system::member::MemberState;
+use crate::system::properties::add_scrub_defaults;
 use crate::system::state::{Change, PoolService, PoolState, State};
 use daos_common::label::check_label;
 use daos_common::{Der, Error, Result};
@@ -81,6 +82,7 @@ impl Mgmt {
         request.total_bytes = 0;
         request.tier_ratio.clear();
         request.fault_domains = plan.fault_domains;
+        add_scrub_defaults(&state, &mut request.properties);
         add_redundancy(&mut request, domains::count(&state, &plan.pool.ranks) as u64);
         let outcome = self.create_on_engines(&request).await;
         match outcome {
