@@ -76,10 +76,21 @@ fn has_record(cont: ContRef) -> Result<bool> {
 
 /// The damaged files and directories at an epoch; `None` if it is no POSIX container.
 pub fn lost_paths(pool: PoolRef, cont: ContRef, epoch: u64) -> Result<Option<Vec<Finding>>> {
+    is_posix(cont)?.then(|| damage::list_lost(pool, cont, epoch).map_err(files::error)).transpose()
+}
+
+/// In a POSIX container, gives findings the paths of their objects.
+pub fn add_paths(pool: PoolRef, cont: ContRef, epoch: u64, findings: &mut [Finding]) -> Result<()> {
+    match !findings.is_empty() && is_posix(cont)? {
+        true => damage::add_paths(pool, cont, epoch, findings).map_err(files::error),
+        false => Ok(()),
+    }
+}
+
+fn is_posix(cont: ContRef) -> Result<bool> {
     let mut layout = PropList::query(&[co::LAYOUT_TYPE]);
     cont.query(&mut layout)?;
-    let is_posix = layout.number(co::LAYOUT_TYPE) == Some(LAYOUT_POSIX);
-    is_posix.then(|| damage::list_lost(pool, cont, epoch).map_err(files::error)).transpose()
+    Ok(layout.number(co::LAYOUT_TYPE) == Some(LAYOUT_POSIX))
 }
 
 /// The objects that have lost data, of those that any shard is left of.

@@ -91,7 +91,7 @@ impl Tool {
                 meter.show_objects(checked);
                 Ok(())
             })?;
-            drop(meter);
+            drop(meter);let unnamed = lost::add_paths(pool, cont, table.epoch(), &mut wrong).err();
             let seconds = began.elapsed().as_secs_f64();
             let mut text = format!("{checked} objects checked in {seconds:.1} s, {} are inconsistent\n", wrong.len());
             wrong.iter().for_each(|finding| text.push_str(&format!("  {finding}\n")));
@@ -101,7 +101,7 @@ impl Tool {
             let oids: Vec<String> = wrong.iter().map(|finding| finding.oid.to_string()).collect();
             let json = json!({ "checked": checked, "inconsistent": oids, "findings": lost::as_json(&wrong), "seconds": seconds });
             let failure = wrong.first().map(|first| first.error.code().err("the shards of some objects differ, or can't be read"));
-            Ok(Outcome::new(json, text).with_failure(incomplete.or(failure)))
+            Ok(Outcome::new(json, text).with_failure(incomplete.or(unnamed).or(failure)))
         })
     }
 }

@@ -10,7 +10,7 @@ use crate::mount::dfs::{Dfs, roots};
 use crate::ops::tree::BATCH;
 use daos_api::{Anchor, ContRef, Object, PoolRef, PropList, TxRef};
 use daos_common::{Der, Error, ObjectId};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 
 /// What stands for the path of the superblock's object.
@@ -93,6 +93,28 @@ pub fn list_lost(pool: PoolRef, cont: ContRef, epoch: u64) -> Result<Vec<Finding
     found.extend(unlisted);
     found.sort_by(|a, b| a.path.cmp(&b.path));
     Ok(found)
+}
+
+/// Gives findings without a path one that led to their object at an epoch.
+///
+/// # Errors
+/// As [`list_lost`].
+pub fn add_paths(pool: PoolRef, cont: ContRef, epoch: u64, findings: &mut [Finding]) -> Result<()> {
+    let mut unnamed: HashMap<_, _> =
+        findings.iter_mut().filter(|it| it.path.is_empty()).map(|it| (it.oid, it)).collect();
+    if unnamed.is_empty() {
+        return Ok(());
+    }
+    let mut name = |oid, path: &[u8]| unnamed.remove(&oid).into_iter().for_each(|finding| finding.path = path.to_vec());
+    let (info, super_oid, root) = roots(cont, &mut PropList::query(&[prop::LAYOUT_TYPE, prop::ROOTS]))?;
+    name(super_oid, SUPERBLOCK);
+    name(root, b"/");
+    let dfs = &Dfs::assemble(pool, cont, info.uuid, libc::O_RDONLY, epoch, super_oid, root)?;
+    walk_paths(dfs, root, b"/", &mut |path, inode| {
+        inode.shared().into_iter().chain(own_object(inode)).for_each(|oid| name(oid, path));
+        Ok(())
+    })
+    .map(drop)
 }
 
 /// The object of an entry, unless it never holds anything.
