@@ -61,7 +61,8 @@ impl World {
 
     /// Bytes of a pool on each rank.
     fn tier_bytes(&self) -> Vec<u64> {
-        vec![u64::from(self.targets) * (16 << 20), 0]
+        let data_bytes = if self.enclosure(0).is_some() { 64 << 20 } else { 0 };
+        vec![u64::from(self.targets) * (16 << 20), u64::from(self.targets) * data_bytes]
     }
 
     /// Has an administrator add a rank to a pool that all before it are in; whether the pool service does it.
@@ -96,7 +97,8 @@ impl World {
                 (Method::PoolExclude, request.encode_to_vec())
             }
             Wanted::In => {
-                let request = mgmt::PoolReintReq { id, rank, svc_ranks, ..Default::default() };
+                let request =
+                    mgmt::PoolReintReq { id, rank, svc_ranks, tier_bytes: self.tier_bytes(), ..Default::default() };
                 (Method::PoolReint, request.encode_to_vec())
             }
         };
@@ -105,6 +107,24 @@ impl World {
         let status = answer.and_then(|answer| mgmt::PoolExcludeResp::decode(answer.as_slice()).ok());
         tracing::info!("pool {label}, rank {rank}: wanted {wanted:?}: {status:?}");
         status.is_some_and(|answer| answer.status == 0)
+    }
+
+    /// `dmg pool exclude --force` of one target; whether it is done.
+    pub async fn force_out(&self, label: &str, rank: u32, target: u32) -> bool {
+        let Some(pool) = self.pool(label) else { return false };
+        let (id, svc_ranks) = (pool.to_string(), (0..self.engines()).collect());
+        let request =
+            mgmt::PoolExcludeReq { id, rank, svc_ranks, target_idx: vec![target], force: true, ..Default::default() };
+        let answer = self.ask(Method::PoolExclude, &request.encode_to_vec()).await;
+        answer.and_then(|answer| mgmt::PoolExcludeResp::decode(answer.as_slice()).ok()).is_some_and(|it| it.status == 0)
+    }
+
+    /// `dmg pool query`, with the state of the rebuild; `None` if it fails.
+    pub async fn query_pool(&self, label: &str) -> Option<mgmt::PoolQueryResp> {
+        let (id, svc_ranks) = (self.pool(label)?.to_string(), (0..self.engines()).collect());
+        let request = mgmt::PoolQueryReq { id, svc_ranks, query_mask: 1 << 1, ..Default::default() };
+        let answer = self.ask(Method::PoolQuery, &request.encode_to_vec()).await?;
+        mgmt::PoolQueryResp::decode(answer.as_slice()).ok().filter(|answer| answer.status == 0)
     }
 
     /// Has an administrator destroy a pool on the ranks that run; whether that is done.

@@ -41,6 +41,8 @@ pub struct Deeds {
     pub deals: Vec<Deal>,
     /// Containers that were made, as the pool's service answered.
     pub containers: Vec<Uuid>,
+    /// The errors of reads, writes and transactions.
+    pub errors: Vec<String>,
 }
 
 /// A client.
@@ -199,6 +201,7 @@ impl Client {
             Ok(()) => Some(world.network.elapsed()),
             Err(error) => {
                 tracing::info!("client {}: {what:?} of key {key}: {error}", self.number);
+                deeds.borrow_mut().errors.push(format!("{what:?} of key {key}: {error}"));
                 None
             }
         };
@@ -236,6 +239,7 @@ impl Client {
                 }
                 Err(error) => {
                     tracing::info!("client {}: {deal:?}: {error}", self.number);
+                    deeds.borrow_mut().errors.push(format!("transaction {number}: {error}"));
                     break;
                 }
             }

@@ -54,6 +54,21 @@ pub(crate) fn lose_power(folder: &Path, random: &mut StdRng) -> Result<()> {
     })
 }
 
+/// Gives a file that nobody has mapped an earlier content, durably.
+///
+/// # Errors
+/// What writing it says.
+pub fn restore(path: &Path, content: &[u8]) -> Result<()> {
+    std::fs::write(path, content)?;
+    let inode = path.metadata()?.ino();
+    STORES.with_borrow_mut(|stores| {
+        for store in stores.iter_mut().flatten().filter(|store| store.inode == inode) {
+            (store.safe, store.flushed) = (content.to_vec(), Vec::new());
+        }
+    });
+    Ok(())
+}
+
 impl Store {
     fn new(path: &Path, len: usize) -> std::io::Result<Store> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;

@@ -7,17 +7,20 @@ use daos_proto::drpc::{Handler, Method, Module, Peer, Reply, Status, decode_body
 use daos_proto::shared::RasEvent;
 use daos_proto::{Message, auth, mgmt, srv};
 use daos_server::system::member::Member;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Answers calls of engines and clients.
 pub struct Host {
     replicas: Arc<Replicas>,
     events: Mutex<Vec<RasEvent>>,
+    /// The `crt_timeout` that clients are told.
+    pub timeout_s: AtomicU32,
 }
 
 impl Host {
     pub fn new(replicas: Arc<Replicas>) -> Host {
-        Host { replicas, events: Mutex::default() }
+        Host { replicas, events: Mutex::default(), timeout_s: AtomicU32::new(20) }
     }
 
     /// The events that the management service is yet to get.
@@ -73,7 +76,11 @@ impl Handler for Host {
                     uri: member.uri.clone(),
                     ..Default::default()
                 };
-                let hint = mgmt::ClientNetHint { provider: "memory".into(), crt_timeout: 20, ..Default::default() };
+                let hint = mgmt::ClientNetHint {
+                    provider: "memory".into(),
+                    crt_timeout: self.timeout_s.load(Ordering::Relaxed),
+                    ..Default::default()
+                };
                 mgmt::GetAttachInfoResp {
                     rank_uris: state.group().map(uri).collect(),
                     ms_ranks: state.group().map(|member| member.rank).collect(),

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`os`] | clock and random numbers of the thread |
 //! | `disk` | persistent memory, of which a loss of power leaves what was flushed |
+//! | [`device`], [`enclosure`] | block devices that fail, and the slots that they are in |
 //! | [`world`] | the system: starts, kills, stops and cuts off engines, and turns all that runs |
 //! | `admin` | commands about pools |
 //! | [`management`] | the management service, on three replicas |
@@ -18,12 +19,16 @@
 //! | [`run`] | what happens to a world under a seed |
 //! | [`losses`] | the same with ranks that stay dead, and whether the pool heals |
 //! | [`returns`] | a group that loses too many shards, and gets them back |
+//! | [`disk_faults`] | disks that fail, hang, rot, change their names and go back in time |
 //! | [`fault_matrix`] | each fault at each fail point |
 //! | [`verdict`] | whether all is in order afterwards |
 
 mod admin;
 pub mod client;
-mod disk;
+pub mod device;
+pub mod disk;
+pub mod disk_faults;
+pub mod enclosure;
 pub mod fault_matrix;
 pub mod growth;
 mod host;

@@ -5,6 +5,7 @@ use clap::{Parser, Subcommand};
 use daos_common::{Der, Result};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
+use daos_sim::disk_faults;
 use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
 use daos_sim::{growth, losses, returns, run};
@@ -33,6 +34,9 @@ struct Options {
     /// Runs in which ranks die for good, and the pool has to heal without them
     #[arg(long, conflicts_with = "lost")]
     lasting: bool,
+    /// Runs in which disks fail, hang, rot, change their names and go back in time
+    #[arg(long, conflicts_with_all = ["lost", "lasting"])]
+    disks: bool,
     /// Plant one bug after another, or this one, and tell runs until it is found; at most `seeds` for each
     #[arg(long, value_name = "BUG", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     planted: Option<String>,
@@ -179,6 +183,17 @@ fn find_planted(options: &Options, bugs: &[Bug]) -> ExitCode {
 /// Bugs that few seeds find, and one that did: it is tried first.
 const RARELY_FOUND: [(Bug, u64); 1] = [(Bug::SkippedResync, 28)];
 
+/// Bugs that only failing disks show.
+const OF_DISKS: [Bug; 7] = [
+    Bug::DevicesTakenByName,
+    Bug::FailedTargetStays,
+    Bug::StallUnnoticed,
+    Bug::StoreNotRenewed,
+    Bug::DamageNotRepaired,
+    Bug::RollbackUnnoticed,
+    Bug::LossReadsAsHole,
+];
+
 /// The first seed or crossing that finds a bug, and what it has found.
 fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
     let found = |told: Result<Outcome>| match told {
@@ -195,6 +210,12 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
         return seeds
             .find_map(|seed| Some((format!("--lasting, seed {seed}"), found(losses::tell_alone(seed, Some(bug)))?)));
     }
+    if OF_DISKS.contains(&bug) {
+        let mut seeds = options.first..options.first + options.seeds;
+        return seeds.find_map(|seed| {
+            Some((format!("--disks, seed {seed}"), found(disk_faults::tell_alone(seed, Some(bug)))?))
+        });
+    }
     if bug == Bug::LastOneIsEnough {
         let mut seeds = options.first..options.first + options.seeds;
         return seeds
@@ -207,7 +228,13 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
 
 /// Whether all was in order.
 fn tell(seed: u64, options: &Options) -> bool {
-    let told = if options.lasting { losses::tell_alone(seed, None) } else { run::tell_alone(seed, options.lost, None) };
+    let told = if options.disks {
+        disk_faults::tell_alone(seed, None)
+    } else if options.lasting {
+        losses::tell_alone(seed, None)
+    } else {
+        run::tell_alone(seed, options.lost, None)
+    };
     match told {
         Ok(Outcome { answered, unanswered, faults, took, violations }) => {
             if options.verbose || !violations.is_empty() {

@@ -1,15 +1,18 @@
 //! The system: engines that start, die, stand still and come back, and all that turns them.
 
+use crate::enclosure::{Enclosure, Tier};
 use crate::host::Host;
 use crate::management::Management;
 use crate::os;
 use crate::ssd::Ssd;
 use daos_common::hlc::Clock;
 use daos_common::{Der, Result};
+use daos_datapath::dispatch::supervision;
 use daos_datapath::dispatch::thread::{TargetReady, TargetSetup};
 use daos_datapath::runtime::lease::ReadLease;
 use daos_datapath::storage::directory::Storage;
 use daos_datapath::storage::media::WalStores;
+use daos_datapath::storage::tier::Owner;
 use daos_datapath::telemetry::Telemetry;
 use daos_datapath::xstream::state::Target;
 use daos_engine::dispatch::link;
@@ -25,6 +28,7 @@ use daos_proto::{Message, mgmt};
 use daos_server::system::membership;
 use daos_server::system::state::State;
 use daos_vos::Durability;
+use daos_wire::shards::Condition;
 use futures_util::FutureExt;
 use rand::rngs::StdRng;
 use std::cell::{Cell, RefCell};
@@ -71,6 +75,8 @@ struct Seat {
     directory: PathBuf,
     /// One for each target with MD-on-SSD; none with persistent memory.
     ssds: Vec<Ssd>,
+    /// Block tiers, in the place of those.
+    enclosure: Option<Enclosure>,
     life: RefCell<Option<Rc<Life>>>,
     lives: Cell<u32>,
     /// Its process is stopped (SIGSTOP).
@@ -157,6 +163,25 @@ impl World {
         self
     }
 
+    /// Gives every engine so many targets, on block tiers.
+    ///
+    /// # Errors
+    /// What writing their configuration says.
+    pub fn with_devices(mut self, targets: u32, tiers: &[Tier], random: &mut StdRng) -> Result<World> {
+        self.targets = targets;
+        // The default of real clients, which is longer than that of devices.
+        self.host.timeout_s.store(60, std::sync::atomic::Ordering::Relaxed);
+        for seat in &mut self.seats {
+            (seat.ssds, seat.enclosure) = (Vec::new(), Some(Enclosure::new(&seat.directory, tiers, random)?));
+        }
+        Ok(self)
+    }
+
+    /// The block devices of a rank, if it has some.
+    pub fn enclosure(&self, rank: u32) -> Option<&Enclosure> {
+        self.seats[rank as usize].enclosure.as_ref()
+    }
+
     /// Places for so many engines with persistent memory, on a network of this kind.
     ///
     /// # Errors
@@ -195,6 +220,7 @@ impl World {
             Ok(Seat {
                 directory,
                 ssds: Vec::new(),
+                enclosure: None,
                 life: RefCell::default(),
                 lives: Cell::new(0),
                 stands_still: Cell::new(false),
@@ -302,6 +328,9 @@ impl World {
         let seat = &self.seats[rank as usize];
         let number = seat.lives.get();
         seat.lives.set(number + 1);
+        let owner =
+            Owner { system: SYSTEM.into(), engine: Uuid::from_u128(u128::from(rank) + 1), targets: self.targets };
+        let tier = seat.enclosure.as_ref().map(|enclosure| enclosure.open(&owner)).transpose()?.flatten();
         let storage = Storage::open(&seat.directory, &seat.directory)?;
         let (server, mut callers) = ServerClient::new(self.directory.path());
         let (clock, telemetry) = (Arc::new(Clock::new()), Telemetry::private(self.targets));
@@ -310,7 +339,7 @@ impl World {
             system: SYSTEM.into(),
             clock: clock.clone(),
             storage,
-            tier: None,
+            tier: tier.clone(),
             durability: Durability::Power,
             server,
             timeout: TIMEOUT,
@@ -331,7 +360,7 @@ impl World {
             let setup = TargetSetup {
                 index,
                 clock: clock.clone(),
-                tier: None,
+                tier: tier.clone(),
                 wal_stores: seat.ssds.get(index as usize).map(|ssd| Box::new(ssd.clone()) as Box<dyn WalStores>),
                 durability: Durability::Power,
                 memory: seat.directory.clone(),
@@ -408,6 +437,23 @@ impl World {
     pub fn all_run(&self) -> bool {
         let runs = |seat: &Seat| seat.life.borrow().is_some() && seat.hears();
         self.seats.iter().all(runs) && self.state().group().count() == self.seats.len()
+    }
+
+    /// Whether all engines run, and the shards of a pool serve on all targets.
+    pub fn all_serve(&self, label: &str) -> bool {
+        let Some(pool) = self.pool(label) else { return false };
+        let serves = |target: &Rc<Target>| {
+            target
+                .shards
+                .get(pool)
+                .is_ok_and(|shard| supervision::report(target, &shard).condition == Condition::Serving)
+        };
+        self.all_run()
+            && self
+                .seats
+                .iter()
+                .filter_map(|seat| seat.life.borrow().clone())
+                .all(|life| life.targets.iter().all(serves))
     }
 
     /// Waits until a rank is in the midst of getting a pool's shards; `None` if none is `within` this time.
@@ -488,6 +534,7 @@ impl World {
     /// What reading and writing its files says.
     pub fn cut_power(&self, rank: u32, random: &mut StdRng) -> Result<()> {
         self.kill(rank);
+        self.enclosure(rank).iter().flat_map(|it| it.devices()).for_each(|device| device.lose_power());
         crate::disk::lose_power(&self.seats[rank as usize].directory, random)
     }
 

@@ -261,3 +261,25 @@ fn a_lost_leader_is_rebuilt_without_its_participants() {
         scene.check_last_write().await;
     });
 }
+
+/// Aim: a participant that was lost with a prepared part is reintegrated, though its leader is gone for good by then.
+#[test]
+fn a_lost_participant_is_rebuilt_without_its_leader() {
+    play(5, "RP_2G1", async |scene| {
+        let (leader, participant) = (scene.rank_of(0), scene.rank_of(1));
+        for byte in 1..=4 {
+            scene.set(0, 2 * CELL, byte).await;
+        }
+        for (rank, out) in [(participant, 2), (leader, 4)] {
+            scene.world.kill(rank);
+            scene.world.keep_down(rank, true);
+            scene.world.sleep(Duration::from_secs(10)).await;
+            while !scene.world.want("tank", rank, Wanted::Excluded).await {}
+            scene.until(out, ComponentState::DownOut).await;
+        }
+        scene.reintegrate(participant).await;
+        scene.until(8, ComponentState::UpIn).await;
+        assert_eq!(scene.rank_of(1), participant);
+        scene.check_last_write().await;
+    });
+}

@@ -206,3 +206,24 @@ fn an_outdated_replica() {
         assert_eq!(victim.read(1, 0..10).await, Ok(1));
     });
 }
+
+/// Aim: the rebuild also ends if the outdated replica has a prepared write, whose leader had the only other one.
+#[test]
+fn an_outdated_replica_with_a_prepared_write() {
+    Scene::play(5, 1, "RP_2G1", async |scene| {
+        let victim = Victim::from(scene, 1000);
+        let [leader, participant] = [0, 1].map(|shard| victim.object.layout().expect("a layout").shards[shard].rank.0);
+        for byte in 1..=3 {
+            victim.write(1, 0..10, byte).await;
+        }
+        scene.world.kill(participant);
+        scene.world.keep_down(participant, true);
+        victim.write(1, 0..10, 4).await;
+        stop(scene, leader, 2).await;
+        scene.world.keep_down(participant, false);
+        settle(scene, 4).await;
+        scene.client.set_healthy().await.expect("a status");
+        settle(scene, 4).await;
+        assert_eq!(victim.read(1, 0..10).await, Err(Der::DATA_LOSS));
+    });
+}

@@ -1,6 +1,7 @@
 //! Runs that are written by hand, each in a simulated system of its own.
 
 mod commits;
+mod disks;
 mod lost;
 mod management;
 mod reading;

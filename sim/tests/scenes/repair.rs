@@ -7,6 +7,7 @@ use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Der, Iod, IodKind, Recx, Result};
 use daos_datapath::storage::directory::Storage;
 use daos_sim::client::Client;
+use daos_sim::enclosure::Tier;
 use daos_sim::world::World;
 use futures_util::future::{Either, select};
 use rand::rngs::StdRng;
@@ -288,9 +289,12 @@ fn play_full(story: impl AsyncFnOnce(&Scene, &[Data])) {
             }
         }
         assert!(scene.world.want("tank", 3, Wanted::Excluded).await);
-        scene.world.sleep(8 * SECOND).await;
+        scene.world.sleep(10 * SECOND).await;
         assert!(scene.world.is_moving("tank"), "the pool wasn't full");
+        let problems = async || scene.world.query_pool("tank").await.unwrap().problems;
+        assert!(problems().await.iter().any(|problem| problem.text.contains("the target is full")));
         story(&scene, &all).await;
+        assert_eq!(problems().await, []);
         for object in 1000..1020 {
             scene.store(&Data { object, ..model.clone() }).await.unwrap();
         }
@@ -334,5 +338,36 @@ fn a_full_pool_is_emptied() {
         for data in removed {
             assert_eq!(scene.open(data.object).unwrap().verify(context, 0).await.unwrap().akeys, 0);
         }
+    });
+}
+
+/// Aim: an unreadable sector is read around and rewritten. One of the last copy delays a rebuild, and is an error afterwards.
+#[test]
+fn unreadable_sectors() {
+    let tiers = [Tier { roles: &["wal", "meta", "data"], devices: 2 }];
+    let world = || World::new(1, 3).unwrap().with_devices(2, &tiers, &mut StdRng::seed_from_u64(1)).unwrap();
+    Scene::play_in(world, 1, "RP_2G1", async |scene| {
+        // Two chunks share the block that breaks.
+        let (data, place) = (scene.stored(1, Some(100), 4 * CHUNK).await, scene.place_of(0));
+        scene.world.sleep(SECOND).await;
+        let device = scene.world.enclosure(place.rank.0).unwrap().device(place.index as usize);
+        let break_block = || {
+            let (all, mut one) = (device.image(), device.image());
+            one.retain(|_, block| block[..] == data.bytes[CHUNK - 4096..CHUNK]);
+            assert_eq!(one.len(), 1);
+            device.restore(one);
+            device.break_sector();
+            device.restore(all);
+        };
+        break_block();
+        scene.compare(View::Newest, &data.part(0, 10)).await.unwrap();
+        scene.world.sleep(10 * SECOND).await;
+        scene.check_all_shards().await.unwrap();
+
+        break_block();
+        scene.rebuild_without(scene.place_of(1).rank.0).await;
+        let code = scene.compare(View::Newest, &data).await.unwrap_err().code();
+        assert!(matches!(code, Der::CSUM | Der::IO), "{code}");
+        scene.compare(View::Newest, &data.part(2 * CHUNK, 2 * CHUNK)).await.unwrap();
     });
 }

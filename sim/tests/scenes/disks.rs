@@ -1,0 +1,165 @@
+//! When a target with failed storage leaves its pool, and when it stays. `daos_sim --disks` tries the faults at random.
+
+use crate::Scene;
+use daos_proto::mgmt::PoolQueryResp;
+use daos_sim::client::{Client, Deeds, KEYS, LARGE};
+use daos_sim::device::{Behaviour, Device};
+use daos_sim::enclosure::Tier;
+use daos_sim::register::What;
+use daos_sim::world::World;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Three ranks, each with two targets on two devices.
+fn world() -> World {
+    let tiers = [Tier { roles: &["wal", "meta", "data"], devices: 2 }];
+    World::new(1, 3).and_then(|world| world.with_devices(2, &tiers, &mut StdRng::seed_from_u64(1))).expect("a world")
+}
+
+/// The same, where a device may have one error.
+fn strict_world() -> World {
+    let world = world();
+    for config in (0..3).map(|rank| world.storage(rank).join("daos_nvme.conf")) {
+        let limits = r#"{"auto_faulty": {"max_io_errs": 1, "max_csum_errs": 1}, "#;
+        let text = std::fs::read_to_string(&config).expect("a configuration").replacen('{', limits, 1);
+        std::fs::write(config, text).expect("written");
+    }
+    world
+}
+
+/// The device with a shard of the object.
+fn device_of(scene: &Scene, shard: usize) -> Arc<Device> {
+    let place = scene.client.object.layout().expect("a layout").shards[shard];
+    scene.world.enclosure(place.rank.0).expect("devices").device(place.index as usize)
+}
+
+/// Reads or writes a key; `None` if that fails.
+async fn operate(scene: &Scene, what: What) -> Option<What> {
+    let deeds = RefCell::new(Deeds { histories: vec![Vec::new(); KEYS as usize], ..Deeds::default() });
+    scene.client.operate(&scene.world, 0, what, &deeds).await.then(|| deeds.borrow().histories[0][0].what)
+}
+
+async fn pool_after(scene: &Scene, seconds: u64) -> PoolQueryResp {
+    scene.world.sleep(Duration::from_secs(seconds)).await;
+    scene.world.query_pool("tank").await.expect("a pool")
+}
+
+async fn assert_whole_after(scene: &Scene, seconds: u64, value: u64) {
+    let pool = pool_after(scene, seconds).await;
+    assert_eq!((pool.disabled_targets, pool.problems), (0, Vec::new()));
+    assert!(!scene.client.is_unclean().await.expect("a status"));
+    assert_eq!(operate(scene, What::Read(0)).await, Some(What::Read(value)));
+    scene.client.object.verify(&scene.client.context, 0).await.expect("equal replicas");
+}
+
+fn pause_is_bounded(behaviour: Behaviour, bound: Duration) {
+    Scene::play_in(world, 3, "RP_2G1", async |scene| {
+        // The leader of the writes, then a participant.
+        for shard in 0..2 {
+            operate(scene, What::Write(1)).await.expect("a write");
+            let (device, began) = (device_of(scene, shard), scene.world.network.elapsed());
+            device.behave(behaviour);
+            operate(scene, What::Write(2)).await.expect("a write");
+            let pause = scene.world.network.elapsed() - began;
+            assert!(pause < bound, "{pause:?}");
+            let pool = pool_after(scene, 2).await;
+            assert_eq!((pool.disabled_targets, pool.problems.len()), (1, 1), "the engine's other target goes on");
+            device.behave(Behaviour::Sound);
+            assert_whole_after(scene, 25, 2).await;
+        }
+    });
+}
+
+/// Aim: writes go on within 10 s of a disk's death, and its target returns with it.
+#[test]
+fn a_dead_disk_is_a_short_pause() {
+    pause_is_bounded(Behaviour::Errors(1.0), Duration::from_secs(10));
+}
+
+/// Aim: the same within 45 s for a disk that hangs.
+#[test]
+fn a_hung_disk_is_a_pause() {
+    pause_is_bounded(Behaviour::Stalled, Duration::from_secs(45));
+}
+
+/// Aim: the target with the last replica stays in the pool, which says that I/O fails; all is well when the disks are back.
+#[test]
+fn the_last_copy_is_kept() {
+    Scene::play_in(world, 3, "RP_2G1", async |scene| {
+        operate(scene, What::Write(1)).await.expect("a write");
+        let devices = [0, 1].map(|shard| device_of(scene, shard));
+        devices.iter().for_each(|device| device.behave(Behaviour::Errors(1.0)));
+        let pool = pool_after(scene, 60).await;
+        let failing: Vec<bool> = pool.problems.iter().map(|problem| problem.fails_io).take(2).collect();
+        assert_eq!((pool.disabled_targets, failing), (1, vec![true, false]), "{pool:?}");
+        assert_eq!(operate(scene, What::Read(0)).await, None);
+        devices.iter().for_each(|device| device.behave(Behaviour::Sound));
+        assert_whole_after(scene, 90, 1).await;
+    });
+}
+
+/// Aim: a device with too many errors stays in use while a container without redundancy exists, and not afterwards.
+#[test]
+fn a_failing_device_goes_when_all_can_spare_it() {
+    Scene::play_in(strict_world, 3, "RP_2G1", async |scene| {
+        let cont = Uuid::from_u128(8);
+        let plain = Client::connect_to(&scene.world, "tank", 1, (cont, 0), ["S1"; 2]).await.expect("a client");
+        let device = device_of(scene, 0);
+        let large = Client {
+            records: LARGE,
+            ..Client::connect(&scene.world, "tank", 2, [scene.class; 2]).await.expect("a client")
+        };
+        let deeds = RefCell::new(Deeds { histories: vec![Vec::new(); KEYS as usize], ..Deeds::default() });
+        for _ in 0..3 {
+            assert!(large.operate(&scene.world, 0, What::Write(u64::from_le_bytes([0x5a; 8])), &deeds).await);
+            device.restore(device.image().into_iter().filter(|(_, block)| block[..] != [0x5a; 4096]).collect());
+            // It finds the damage, and may or may not wait for the repair.
+            let _ = large.object.verify(&large.context, 0).await;
+            scene.world.sleep(Duration::from_secs(1)).await;
+        }
+        let pool = pool_after(scene, 20).await;
+        assert!(pool.disabled_targets == 0 && pool.problems[0].text.contains("too many errors"), "{pool:?}");
+        operate(scene, What::Write(5)).await.expect("a write");
+        let name = daos_common::label::ContName::Uuid(cont);
+        plain.container.pool().destroy_container(&plain.context, name, true).await.expect("destroyed");
+        let pool = pool_after(scene, 10).await;
+        assert!(pool.disabled_targets == 1 && pool.problems[0].text.contains("faulty"), "{pool:?}");
+        assert_eq!(operate(scene, What::Read(0)).await, Some(What::Read(5)));
+    });
+}
+
+/// Aim: a copy from before the last start is recognised, though all ranks restart together right after a write.
+#[test]
+fn an_old_image_is_recognised_after_a_restart_of_all() {
+    Scene::play_in(world, 3, "RP_2G1", async |scene| {
+        operate(scene, What::Write(1)).await.expect("a write");
+        let device = device_of(scene, 0);
+        (0..3).for_each(|rank| scene.world.kill(rank));
+        let image = device.image();
+        operate(scene, What::Write(2)).await.expect("a write");
+        (0..3).for_each(|rank| scene.world.kill(rank));
+        device.restore(image);
+        assert_eq!(operate(scene, What::Read(0)).await, Some(What::Read(2)));
+        assert_whole_after(scene, 20, 2).await;
+    });
+}
+
+/// Aim: also on the leader of the pool service, whose replica went back with its stores.
+#[test]
+fn an_old_image_of_the_leader_does_not_lead() {
+    Scene::play(3, 3, "RP_3G1", async |scene| {
+        operate(scene, What::Write(1)).await.expect("a write");
+        let pool = pool_after(scene, 5).await;
+        let files = scene.world.storage(pool.leader).join(pool.uuid).read_dir().expect("a directory").flatten();
+        let image: Vec<_> = files.map(|file| (file.path(), std::fs::read(file.path()).expect("a file"))).collect();
+        operate(scene, What::Write(2)).await.expect("a write");
+        scene.world.sleep(Duration::from_secs(6)).await;
+        (0..3).for_each(|rank| scene.world.kill(rank));
+        image.iter().for_each(|(path, content)| daos_sim::disk::restore(path, content).expect("written"));
+        assert_whole_after(scene, 30, 2).await;
+    });
+}
