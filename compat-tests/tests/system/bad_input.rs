@@ -137,7 +137,8 @@ fn dead_engine() {
 fn full_pool() {
     let system = System::start(&["--size", "256M", "--data-size", "0"]);
     let probe = probe(&system);
-    let output = promptly(system.command(&probe).args(["", "fill"]));
+    // Filling takes as long as the processor needs; the test's own limit ends a hang.
+    let output = system.command(&probe).args(["", "fill"]).output().expect("it runs");
     assert_step(&output, "fill", &[NOSPACE]);
     assert_step(&output, "kept", &[1]);
     let old = system.engines();
