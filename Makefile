@@ -35,10 +35,10 @@ NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CA
 SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
 # What `make test-long` runs.
-LONG = consumers-long counts sim sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+LONG = consumers-long counts drills sim sim-disks sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc trees guest
 
-.PHONY: help setup build stage harness check test test-long lint unit system abi released fixtures consumers io500 demo install \
+.PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
 	packages bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
 
 # Each step keeps all cores busy by itself.
@@ -66,7 +66,7 @@ harness: setup stage
 check: lint unit
 	@echo "make check: all passed"
 
-test: check system abi released consumers
+test: check system disk-drill abi released consumers
 	@echo "make test: all passed"
 
 test-long:
@@ -90,6 +90,12 @@ system: harness
 	DAOS_LIBFABRIC=libfabric.so.1 $(NEXTEST) -E 'package(daos-fabric)'
 	@[ ! -e target/not-run.txt ] || cat target/not-run.txt
 
+disk-drill: setup stage
+	compat-tests/drills/run.sh $(STAGE) dead_disk
+
+drills: setup stage
+	compat-tests/drills/run.sh $(STAGE) $(DRILLS)
+
 abi: harness
 	@target/$(BUILT:dist=optimised)/abi-check --stage $(STAGE)
 
@@ -110,13 +116,19 @@ soak: setup
 tsan: stage
 	compat-tests/tsan/run.sh $(STAGE)
 
-sim: setup
-	@# A process keeps some memory of each run: a hundred seeds at a time.
-	first=$(or $(FIRST),1); left=$(or $(SEEDS),1000); while [ $$left -gt 0 ]; do \
+# Runs the simulator's seeds with some options. A process keeps some memory of each run: a hundred seeds at a time.
+SIM_SEEDS = first=$(or $(FIRST),1); left=$(or $(SEEDS),1000); while [ $$left -gt 0 ]; do \
 		count=$$((left < 100 ? left : 100)); \
-		$(SIM) --seeds $$count --first $$first && $(SIM) --seeds $$count --first $$first --lasting || exit; \
+		$(SIM) --seeds $$count --first $$first $(1) || exit; \
 		first=$$((first + count)); left=$$((left - count)); \
 	done
+
+sim: setup
+	$(call SIM_SEEDS)
+	$(call SIM_SEEDS,--lasting)
+
+sim-disks: setup
+	$(call SIM_SEEDS,--disks)
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
 faults: harness

@@ -1,0 +1,289 @@
+"""A drill for each row of "What to do" in docs/failures.md: real daemons, a load that verifies, and the row's own commands.
+
+drills.py lists them; drills.py DRILL DIRECTORY runs one, inside of the namespaces of run.sh.
+"""
+
+import errno
+import re
+import shutil
+import sys
+import time
+from collections import namedtuple
+from pathlib import Path
+
+import manual
+from cluster import Site, ask, attempt, run, wait_for
+
+Drill = namedtuple("Drill", "event outage play")
+DRILLS = {}
+UUID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
+
+
+def drill(event, outage=False):
+    """In an outage the load may get errors, though never wrong data."""
+    return lambda play: DRILLS.setdefault(play.__name__, Drill(event, outage, play))
+
+
+def device(row, host, states):
+    """The UUID of a host's device in one of these states."""
+
+    def find():
+        entries = re.split(f"({UUID})", row.run("list-devices", rank=host.rank))[1:]
+        return next((uuid for uuid, rest in zip(entries[::2], entries[1::2]) if re.search(states, rest)), None)
+
+    return wait_for(f"a device is {states}", find)
+
+
+def replace(site, row, host, old, slot):
+    host.plug(slot, host.blank())
+    row.run("replace nvme", host=host.address, old=old, new=device(row, host, "NEW"))
+    row.run("reintegrate", rank=host.rank)
+    site.await_rebuild(0)
+
+
+@drill("a crash or a reboot")
+def reboot(site, row):
+    site.start()
+    host = site.hosts[3]
+    host.crash()
+    site.await_progress()
+    first, second = host.disks[0], host.disks[1]
+    host.plug(0, second)
+    host.plug(1, first)
+    host.boot()
+    site.await_rebuild(0)
+
+
+@drill("a power failure of all hosts", outage=True)
+def power_failure(site, row):
+    site.start()
+    for host in site.hosts:
+        host.crash()
+    for host in site.hosts:
+        host.boot()
+    site.await_rebuild(0)
+
+
+@drill("a device has failed")
+def dead_disk(site, row):
+    site.start(hosts=3)
+    host = site.hosts[1]
+    host.disks[0].die()
+    site.await_rebuild(1)
+    assert f"Rank {host.rank}, target 0:" in row.run("pool query")
+    assert row.attempt("reintegrate", rank=host.rank).returncode != 0, "a target on a dead disk is reintegrated"
+    assert site.files("check") == {}
+    # Orders to all targets leave the failed one out.
+    run("daos container create-snap tank files")
+    replace(site, row, host, device(row, host, "EVICTED|UNPLUGGED"), 0)
+
+
+@drill("a device hangs, or fails for a while")
+def hung_disk(site, row):
+    slow = site.images[3] = site.top / "slow"
+    slow.mkdir()
+    for line in [f"truncate -s 2G {slow}.ext4", f"mkfs.ext4 -q {slow}.ext4", f"mount -o loop {slow}.ext4 {slow}"]:
+        run(line)
+    site.start()
+    run(f"fsfreeze --freeze {slow}")
+    try:
+        site.await_rebuild(2)
+        site.await_progress()
+    finally:
+        run(f"fsfreeze --unfreeze {slow}")
+    site.await_rebuild(0)
+
+
+@drill("a device is about to fail")
+def worn_disk(site, row):
+    site.start()
+    host = site.hosts[2]
+    run("daos container create tank scratch --type POSIX --properties rd_fac:0")
+    assert site.files("put", container="scratch") == {}
+    old = device(row, host, r"wal +1 ")
+    row.run("drain", rank=host.rank, targets=1)
+    site.await_rebuild(1)
+    row.run("nvme-faulty", host=host.address, old=old)
+    replace(site, manual.rows()["a device has failed"], host, old, 1)
+    assert site.files("check", container="scratch") == {}
+
+
+@drill("a target's store is damaged")
+def damaged_store(site, row):
+    site.start()
+    host = site.hosts[3]
+    run(f"dmg system stop --ranks {host.rank}")
+    assert host.disks[0].flip(b"DAOSVOS\x01")
+    assert host.disks[0].flip(b"DAOSMDST")
+    run(f"dmg system start --ranks {host.rank}")
+    site.await_problem("damaged")
+    site.await_rebuild(1)
+    row.run("reintegrate", rank=host.rank)
+    site.await_rebuild(0)
+
+
+@drill("a host has started from an old image")
+def old_image(site, row):
+    site.start()
+    host = site.hosts[2]
+    kept = [host.home / "control", *(disk.image for disk in host.disks.values())]
+
+    def reboot_after(copy):
+        host.crash()
+        for path in kept:
+            run("cp -aT --sparse=always " + copy.format(path))
+        site.await_progress()
+        host.boot()
+
+    reboot_after("{0} {0}.old")
+    site.await_rebuild(0)
+    assert site.files("put", "later") == {}
+    reboot_after("{0}.old {0}")
+    site.await_rebuild(0)
+    assert site.files("check", "later") == {}
+    # With data that has no other copy, it waits for the administrator.
+    run("daos container create tank scratch --properties rd_fac:0")
+    reboot_after("{0}.old {0}")
+    site.await_problem("went back in time")
+    row.run("reintegrate", rank=host.rank)
+    site.await_rebuild(0)
+    assert site.files("check", "later") == {}
+
+
+@drill("a host has lost its storage")
+def new_hardware(site, row):
+    site.start()
+    host = site.hosts[3]
+    host.crash()
+    site.await_rebuild(2)
+    host.install()
+    host.boot()
+    host.await_server()
+    row.run("format", host=host.address)
+    host.await_join()
+    row.run("reintegrate", rank=host.rank)
+    site.await_rebuild(0)
+
+
+@drill("a host is gone for good")
+def host_gone(site, row):
+    site.start()
+    host = site.hosts[1]
+    host.crash()
+    site.await_rebuild(2)
+    row.run("system exclude", rank=host.rank)
+    assert host.member()["state"].lower() == "adminexcluded"
+
+
+@drill("nothing yet, but a host is to go")
+def host_leaves(site, row):
+    site.start()
+    host = site.hosts[3]
+    run("daos container create tank scratch --type POSIX --properties rd_fac:0")
+    assert site.files("put", container="scratch") == {}
+    row.run("system drain", rank=host.rank)
+    site.await_rebuild(2)
+    host.crash()
+    assert site.files("check", container="scratch") == {}
+
+
+@drill("a rebuild stays `busy`", outage=True)
+def full_pool(site, row):
+    site.start(hosts=6, pool="--scm-size 32MiB --ranks 0-3", container="--file-oclass RP_2G1")
+    assert list(site.files("put", "fill", 9999).values()) == [errno.ENOSPC]
+    run("dmg pool exclude tank --ranks 3")
+    wait_for("the rebuild says what it waits for", lambda: "dmg pool extend" in row.run("pool query"))
+    row.run("extend", ranks="4,5")
+    site.await_rebuild(2)
+
+
+@drill("most replicas of the management service are lost", outage=True)
+def management_lost(site, row):
+    site.start()
+    for host in site.hosts:
+        host.crash()
+    for host in site.hosts[1:3]:
+        shutil.rmtree(next(host.home.glob("control/**/control_raft")))
+    row.run("ms recover", config=site.hosts[0].config)
+    for host in site.hosts:
+        host.boot()
+    site.await_rebuild(0)
+
+
+@drill("most replicas of a pool's service are lost", outage=True)
+def pool_service_lost(site, row):
+    site.start()
+    row.run("system stop")
+    for store in sorted(site.top.glob("host*/control/**/rdb-pool"))[1:]:
+        store.unlink()
+    row.run("check enable")
+    row.run("check start")
+    wait_for("the check has ended", lambda: "completed" in row.run("check query").lower())
+    row.run("check disable")
+    row.run("system start")
+    site.await_rebuild(0)
+
+
+@drill("-DER_CSUM")
+def rot(site, row):
+    site.start(container="--file-oclass RP_2G1")
+    disks = [disk for host in site.hosts for disk in host.disks.values()]
+    # One copy of a file, which is repaired, and both of another.
+    assert any(disk.flip(b"<cold2        00000001 00001000>") for disk in disks)
+    assert sum(disk.flip(b"<cold5        00000001 00001000>") for disk in disks) == 2
+    checked = row.attempt("container check")
+    assert checked.returncode != 0 and "/cold2" in checked.stdout and "/cold5" in checked.stdout, checked
+    assert site.files("check") == {"cold5": errno.EIO}
+    assert re.search(r"disk\d +- +0 +0 +[1-9]", row.run("list-devices"))
+    wait_for("one copy is repaired", lambda: "inconsistent: 1" in row.attempt("container check").stdout)
+    assert site.files("put") == {}
+
+
+@drill("-DER_RF", outage=True)
+def unclean(site, row):
+    site.start(hosts=5)
+    ranks = f"{site.hosts[3].rank},{site.hosts[4].rank}"
+    run(f"dmg system stop --force --ranks {ranks}")
+    wait_for("the load gets errors", lambda: site.history()[-1].outcome == "error")
+    assert "DER_RF" in attempt("daos container check tank files").stderr
+    row.run("system start", ranks=ranks)
+    site.await_rebuild(0)
+    row.run("status:healthy")
+
+
+@drill("-DER_DATA_LOSS")
+def data_loss(site, row):
+    site.start()
+    run("daos container create tank scratch --type POSIX --properties rd_fac:0 --oclass RP_2G1 --dir-oclass RP_2G1 --file-oclass S1")
+    assert site.files("put", count=60, container="scratch") == {}
+    site.hosts[3].crash()
+    site.await_rebuild(2)
+    run("daos container set-prop tank scratch status:healthy")
+    lost = site.files("check", count=60, container="scratch")
+    assert set(lost.values()) == {errno.EIO}, lost
+    assert set(re.findall(r"cold\d+", row.attempt("list-lost", cont="scratch").stdout)) == set(lost)
+    assert site.files("put", count=60, container="scratch") == {}
+    row.run("forget-lost", cont="scratch")
+    assert site.files("check", count=60, container="scratch") == {}
+    site.await_rebuild(2)
+
+
+def play(name, top):
+    began, site, row = time.monotonic(), Site(top), manual.rows()[DRILLS[name].event]
+    try:
+        DRILLS[name].play(site, row)
+        assert not row.unused, f"the manual also has {row.unused}"
+        pause = site.finish(DRILLS[name].outage)
+    except AssertionError:
+        for log in sorted(top.glob("host*/engine.log")):
+            print(log, *(line[:250] for line in log.read_text().splitlines()[-8:]), sep="\n  ")
+        print(f"{name} has failed; the pool:", {key: ask("pool query tank").get(key) for key in ["rebuild", "problems"]})
+        raise
+    print(f"{name}: {len(site.history())} operations, the longest {pause:.1f} s; {time.monotonic() - began:.0f} s in all")
+
+
+if len(sys.argv) > 1:
+    play(sys.argv[1], Path(sys.argv[2]))
+else:
+    assert sorted(manual.rows()) == sorted(it.event for it in DRILLS.values()), "each row of the manual has one drill"
+    print(*DRILLS)

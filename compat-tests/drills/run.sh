@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# run.sh STAGE [DRILL]...: runs drills, or all. Each has namespaces of its own, so that nothing outlives it. KEEP=1 keeps the logs.
+set -euo pipefail
+stage=$(realpath "$1")
+shift
+here=$(dirname "$(realpath "$0")")
+if [ "$(id -u)" != 0 ] || [ ! -e /dev/loop-control ]; then
+    exec "$here/../../scripts/cannot-run.sh" drills "they need root and loop devices"
+fi
+"$here/../../scripts/install.sh" e2fsprogs iproute2 mount
+# In memory: the times of a drill are those of the faults, not of a disk that four hosts share.
+work=$(mktemp -d -p /dev/shm drills.XXXXXX)
+programs=$(mktemp -d)
+trap 'rm -rf "$programs"; [ -n "${KEEP:-}" ] || rm -rf "$work"' EXIT
+cc -O1 -Wall -Werror "$here/load.c" -I"$stage/include" -L"$stage/lib" -ldfs -ldaos -o "$programs/load"
+export PATH=$stage/bin:$programs:$PATH LD_LIBRARY_PATH=$stage/lib PYTHONDONTWRITEBYTECODE=1
+all=$(python3 "$here/drills.py")
+read -ra drills <<<"${*:-$all}"
+failed=0
+for drill in "${drills[@]}"; do
+    mkdir "$work/$drill"
+    # The shell stays the first process, which reaps the engines of crashed hosts.
+    unshare --mount --net --pid --fork --kill-child --mount-proc \
+        bash -c 'mount -t sysfs none /sys && ip link set lo up && python3 "$@"; exit $?' - "$here/drills.py" "$drill" "$work/$drill" ||
+        failed=$((failed + 1))
+    find "$work/$drill" -type f ! -name '*.log' ! -name '*.out' -delete
+done
+echo "drills: $((${#drills[@]} - failed)) passed, $failed failed"
+[ "$failed" = 0 ]
