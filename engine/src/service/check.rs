@@ -107,7 +107,10 @@ impl Service {
             return Ok(DaosResp::default());
         }
         let pool = parse(&request.pool)?;
-        if !self.node.keeps_clients_out() && !matches!(request.deed, Some(Deed::Adopt(_))) {
+        // No client uses an orphan.
+        let is_adoption =
+            matches!(request.deed, Some(Deed::Adopt(_))) && !self.shards.records.borrow().contains_key(&pool);
+        if !self.node.keeps_clients_out() && !is_adoption {
             return Err(Der::NOTAPPLICABLE.err("nothing is mended while clients are served; run `dmg check enable`"));
         }
         match request.deed {
