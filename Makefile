@@ -127,6 +127,8 @@ sim: setup
 	$(call SIM_SEEDS)
 	$(call SIM_SEEDS,--lasting)
 
+# Small stores for the pool service: each power loss compares them whole.
+sim-disks: export DAOS_MD_CAP = 16
 sim-disks: setup
 	$(call SIM_SEEDS,--disks)
 

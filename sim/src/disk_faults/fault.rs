@@ -263,7 +263,9 @@ impl<'a> Incident<'a> {
 
     /// One step of the administrator: reintegration, and a new device if that is refused again and again.
     pub(super) async fn mend(&mut self) -> Result<(), String> {
-        if self.fault.passes() || self.world.want(POOL, self.rank, Wanted::In).await {
+        // One that takes no writes is not noticed until it is given some.
+        let is_sound = self.enclosure.device(self.slot).behaviour() == Behaviour::Sound;
+        if self.fault.passes() || (self.world.want(POOL, self.rank, Wanted::In).await && is_sound) {
             return Ok(());
         }
         self.refusals += 1;
