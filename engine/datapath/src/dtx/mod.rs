@@ -44,6 +44,14 @@ pub use out_of_line::move_out_of_line;
 
 /// Serves a message about transactions.
 pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
+    // The others name a container handle, and wait when that is checked.
+    if matches!(opcode, Opcode::TxStatus | Opcode::TxKept | Opcode::TxCommitted | Opcode::TxDecide)
+        && let Some(Ok(shard)) = wire::pool_of(incoming.message.body()).map(|pool| target.shards.get(pool))
+        && shard.availability.is_starting()
+        && let Err(error) = Box::pin(target.await_start(&shard)).await
+    {
+        return fail(target, incoming, &error);
+    }
     let outcome = match opcode {
         Opcode::TxEpoch => epoch(target, &incoming).await.map(Answer::Settled),
         Opcode::TxStage => {
