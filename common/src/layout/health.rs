@@ -295,10 +295,19 @@ impl Losses {
     }
 
     /// Notes how targets have lost their stores, after [`PoolMap::wipe`].
-    pub fn wipe(&mut self, map: &mut PoolMap, ids: &[u32], loss: StoreLoss) {
+    pub fn lose_stores(&mut self, map: &mut PoolMap, ids: &[u32], loss: StoreLoss) {
         for target in map.targets.iter_mut().filter(|it| loss == StoreLoss::RolledBack && ids.contains(&it.id)) {
             target.whole_until = HAS_OLD_STORE;
         }
+        self.mark_in_outages(ids, loss);
+    }
+
+    /// Notes that targets have empty stores.
+    pub fn wipe(&mut self, ids: &[u32]) {
+        self.mark_in_outages(ids, StoreLoss::Replaced);
+    }
+
+    fn mark_in_outages(&mut self, ids: &[u32], loss: StoreLoss) {
         for outage in &mut self.outages {
             outage.wiped.retain(|entry| !ids.contains(&(entry & !ROLLED_BACK)));
             if loss == StoreLoss::RolledBack {

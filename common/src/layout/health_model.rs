@@ -230,7 +230,7 @@ impl Model {
         if let Some(scope) = Scope::of_wipe(&before, ids, LEVEL, self.exposure().tolerated) {
             self.losses.freeze(&before, CONT, SPREAD, scope);
         }
-        self.losses.wipe(&mut self.map, ids, loss);
+        self.losses.lose_stores(&mut self.map, ids, loss);
         let kept = if loss == StoreLoss::Replaced { 0 } else { (2 << (self.writes / 2)) - 1 };
         self.content.iter_mut().filter(|((id, _), _)| ids.contains(id)).for_each(|(_, content)| *content &= kept);
     }

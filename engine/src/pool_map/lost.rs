@@ -35,7 +35,7 @@ impl MapService {
                 losses.accept_with(map, uuid, ids);
             }
         }
-        losses.wipe(map, ids, loss);
+        losses.lose_stores(map, ids, loss);
         Ok(())
     }
 
