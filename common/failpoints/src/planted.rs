@@ -83,6 +83,26 @@ pub enum Bug {
     RollbackUnnoticed,
     /// After a loss is accepted, what was lost reads as if it had never been written.
     LossReadsAsHole,
+    /// The service thread waits for the flushes of a pool service's store.
+    FlushBlocksService,
+    /// A committed entry with very many records can't be applied.
+    LargeEntryNotApplied,
+    /// An engine makes epochs from a clock that has stepped.
+    ClockStepTrusted,
+    /// A full pool service refuses removals too.
+    NoReserveForRemovals,
+    /// The checksums of a pool service's store are not verified.
+    ServiceStoreUnchecked,
+    /// A Raft message carries entries of any total size.
+    UnboundedAppend,
+    /// Ranks that can't reach each other both stay in the pool.
+    BrokenLinkIgnored,
+    /// A read lease needs a majority of all ranks, excluded or not.
+    LeaseNeedsMajority,
+    /// The copy of the system database lags behind its changes.
+    BackupIsStale,
+    /// A service replica whose store has failed once stays down.
+    FailedReplicaStaysDown,
 }
 
 impl Bug {

@@ -4,6 +4,7 @@ use super::requests::{accept, execute};
 use crate::membership::cluster::{Cluster, Loopback};
 use crate::membership::liveness::Membership;
 use crate::membership::swim::Timing;
+use crate::node::conditions::Conditions;
 use crate::node::server_client::ServerClient;
 use crate::node::state::Node;
 use crate::node::{devices, self_heal};
@@ -141,6 +142,7 @@ fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
         durability: setup.durability,
         rank_gauge: setup.rank,
         pool_metrics: setup.pool_metrics,
+        conditions: Conditions::default(),
         storage: setup.storage,
         tier: RefCell::new(setup.tier),
         targets: RefCell::default(),

@@ -1,5 +1,6 @@
 //! This engine by itself, and its calls to daos_server.
 
+pub mod conditions;
 pub mod credentials;
 pub mod devices;
 pub mod events;

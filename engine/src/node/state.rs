@@ -1,5 +1,6 @@
 //! [`Node`]: this engine's rank, its targets, and what all parts of the service thread use.
 
+use super::conditions::Conditions;
 use super::self_heal;
 use super::server_client::ServerClient;
 use daos_common::hlc::Clock;
@@ -42,6 +43,8 @@ pub struct Node {
     pub incarnation: u64,
     /// Where metrics of pools go.
     pub pool_metrics: Metrics,
+    /// What is wrong at present.
+    pub conditions: Conditions,
     pub(crate) rank_gauge: Gauge,
     pub(crate) storage: Storage,
     pub(crate) tier: RefCell<Option<Arc<Tiers>>>,
