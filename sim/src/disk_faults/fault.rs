@@ -205,16 +205,19 @@ impl<'a> Incident<'a> {
     }
 
     fn change_devices(&mut self) {
-        let (enclosure, other) = (self.enclosure, (self.slot + 1) % self.enclosure.devices().len());
         match self.fault {
-            Fault::Swapped => {
-                let device = enclosure.device(self.slot);
-                enclosure.plug(self.slot, enclosure.device(other));
-                enclosure.plug(other, device);
-            }
-            Fault::Blank => enclosure.plug(self.slot, self.blank()),
+            Fault::Swapped => self.slot = self.swap_names(),
+            Fault::Blank => self.enclosure.plug(self.slot, self.blank()),
             _ => self.restore(),
         }
+    }
+
+    /// Has the device trade places with the next one; its new slot.
+    fn swap_names(&self) -> usize {
+        let (device, other) = (self.enclosure.device(self.slot), (self.slot + 1) % self.enclosure.devices().len());
+        self.enclosure.plug(self.slot, self.enclosure.device(other));
+        self.enclosure.plug(other, device);
+        other
     }
 
     async fn for_a_while(&mut self, behaviour: Behaviour, most_ms: u64) {
@@ -276,6 +279,9 @@ impl<'a> Incident<'a> {
                 self.power_off();
             }
             self.enclosure.plug(self.slot, self.blank());
+            if !is_hot && self.random.random() {
+                self.slot = self.swap_names();
+            }
             self.power_on().await?;
         }
         Ok(())

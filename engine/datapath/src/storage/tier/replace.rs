@@ -85,10 +85,16 @@ impl Tiers {
 }
 
 fn blank_for(state: &State, slot: &Slot, missing: &[&Slot]) -> Option<Uuid> {
-    let blank: Vec<&Candidate> = state.unused().filter(|it| it.found.is_new() && has_roles_of(it, slot)).collect();
+    let mut blank: Vec<&Candidate> = state.unused().filter(|it| it.found.is_new() && it.listed.is_some()).collect();
     if let Some(named) = blank.iter().find(|it| it.path == slot.record.path) {
         return named.found.uuid();
     }
+    // Once names have shifted, the tier that lists a name says nothing about the device behind it.
+    let is_name_taken = state.slots.iter().filter(|it| it.record.path == slot.record.path).count() > 1;
+    if let ([only], [_], true) = (&blank[..], missing, is_name_taken) {
+        return only.found.uuid();
+    }
+    blank.retain(|it| has_roles_of(it, slot));
     let spare = blank.iter().find(|it| missing.iter().all(|other| other.record.path != it.path))?;
     spare.found.uuid().filter(|_| missing.iter().filter(|other| has_roles_of(spare, other)).count() == blank.len())
 }
