@@ -17,13 +17,12 @@ use daos_common::pool_map::{ComponentState, Target, Wanted};
 use daos_common::{Der, Result};
 use daos_failpoints::planted::Bug;
 use daos_wire::pool::RebuildState;
-use futures_util::future::{Either, join, join_all, select};
+use futures_util::future::{join, join_all};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{Rng, SeedableRng};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::pin::pin;
 use std::time::Duration;
 use uuid::Uuid;
 
@@ -134,12 +133,7 @@ fn tell(seed: u64) -> Result<Outcome> {
         outcome.violations.extend(command(&world, "destroy", async || world.destroy_pool(POOL).await).await.err());
         Ok(())
     };
-    world.tell(async {
-        match select(pin!(run), pin!(world.manage())).await {
-            Either::Left((told, _)) => told,
-            Either::Right(((), _)) => Err(Der::MISC.err("nobody manages the system")),
-        }
-    })??;
+    world.tell_managed(run)?;
     outcome.took = world.network.elapsed();
     Ok(outcome)
 }

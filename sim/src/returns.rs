@@ -9,16 +9,14 @@ use crate::losses::command;
 use crate::register::What;
 use crate::verdict::{Outcome, judge, look_after};
 use crate::world::World;
+use daos_common::Result;
 use daos_common::oclass::ObjectClass;
 use daos_common::pool_map::Wanted;
-use daos_common::{Der, Result};
 use daos_failpoints::planted::Bug;
-use futures_util::future::{Either, select};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use std::cell::RefCell;
-use std::pin::pin;
 use std::time::Duration;
 
 const POOL: &str = "tank";
@@ -53,12 +51,7 @@ fn tell(seed: u64) -> Result<Outcome> {
         outcome.violations.extend(look_after(&world, &clients, &deeds).await);
         Ok(())
     };
-    world.tell(async {
-        match select(pin!(run), pin!(world.manage())).await {
-            Either::Left((told, _)) => told,
-            Either::Right(((), _)) => Err(Der::MISC.err("nobody manages the system")),
-        }
-    })??;
+    world.tell_managed(run)?;
     outcome.took = world.network.elapsed();
     judge(&deeds.borrow(), classes, &mut outcome);
     Ok(outcome)

@@ -273,13 +273,7 @@ pub fn tell(seed: u64, lost_per_million: Option<u32>) -> Result<Outcome> {
         }
         Ok(())
     };
-    let told = world.tell(async {
-        match select(pin!(story), pin!(world.manage())).await {
-            Either::Left((told, _)) => told,
-            Either::Right(((), _)) => Err(Der::MISC.err("nobody manages the system")),
-        }
-    });
-    told??;
+    world.tell_managed(story)?;
     outcome.took = world.network.elapsed();
     judge(&deeds.borrow(), classes, &mut outcome);
     Ok(outcome)

@@ -30,6 +30,7 @@ use daos_server::system::state::State;
 use daos_vos::Durability;
 use daos_wire::shards::Condition;
 use futures_util::FutureExt;
+use futures_util::future::{Either, select};
 use rand::rngs::StdRng;
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -266,6 +267,19 @@ impl World {
     /// Number of engines.
     pub fn engines(&self) -> u32 {
         self.seats.len() as u32
+    }
+
+    /// As [`World::tell`], with [`World::manage`] running beside it.
+    ///
+    /// # Errors
+    /// As [`World::tell`], and the run's own.
+    pub fn tell_managed<T>(&self, run: impl Future<Output = Result<T>>) -> Result<T> {
+        self.tell(async {
+            match select(pin!(run), pin!(self.manage())).await {
+                Either::Left((outcome, _)) => outcome,
+                Either::Right(((), _)) => Err(Der::MISC.err("nobody manages the system")),
+            }
+        })?
     }
 
     /// Turns all that runs until `story` ends.
@@ -507,6 +521,12 @@ impl World {
             .filter_map(|target| target.shards.rebuilt(pool, target.runtime.now()).ok())
             .map(|progress| progress.objects)
             .sum()
+    }
+
+    /// The store of a pool on the first target of a running engine.
+    pub fn store(&self, label: &str, rank: u32) -> Option<daos_vos::VosPool> {
+        let life = self.seats[rank as usize].life.borrow().clone()?;
+        Some(life.targets.first()?.shards.get(self.pool(label)?).ok()?.store().ok()?.vos.clone())
     }
 
     /// Ranks that are up and have a replica of a pool's service.

@@ -69,6 +69,8 @@ pub struct RebuildCont {
 pub struct RebuildPlanReply {
     /// The containers that there are.
     pub containers: Vec<RebuildCont>,
+    /// For a target that is being reintegrated: the containers whose destroy is on record. Since version 22.
+    pub destroyed: Vec<Uuid>,
 }
 
 /// Tells that a target has all it missed, and all that it is to have.

@@ -171,7 +171,8 @@ impl ContService {
             cluster.broadcast_all(&self.db.ranks(), Opcode::ContTargetDestroy, &request).await;
         // Another container may get its UUID.
         let forgotten = self.pool_map.forget_losses(cluster, cont).await;
-        match dropped.and(forgotten).and_then(|()| self.db.change(vec![Change::Cont(cont, None)])) {
+        let changes = self.db.state.borrow().change_to_tombstone(cont);
+        match dropped.and(forgotten).and_then(|()| self.db.change(changes)) {
             Ok(()) => true,
             Err(error) => {
                 tracing::warn!("pool {}: container {cont} is not wholly destroyed yet: {error}", self.db.pool);

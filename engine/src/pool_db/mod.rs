@@ -6,3 +6,4 @@ pub mod db;
 pub(crate) mod props;
 pub(crate) mod reconfiguration;
 pub(crate) mod records;
+mod tombstones;

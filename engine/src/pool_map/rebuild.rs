@@ -36,6 +36,7 @@ impl MapService {
         if let Some((cont, _)) = state.conts.iter().find(|(_, cont)| cont.rolling_back.is_some()) {
             return Err(Der::INPROGRESS.err(format!("container {cont} is being rolled back")));
         }
+        let mut destroyed = Vec::new();
         if let Some(fill) = fill {
             let map = self.db.map();
             let known = self.check_rebuild(&map, fill)?;
@@ -45,6 +46,9 @@ impl MapService {
                 return Err(Der::STALE.err(format!("target {target} of rank {rank} has all it is to have")));
             }
             self.reports.borrow_mut().insert(known.id, Report { fill, done: None });
+            if known.state == ComponentState::Up {
+                destroyed = state.destroyed_conts();
+            }
         }
         let containers = state.live_conts().map(|(uuid, cont)| RebuildCont {
             cont: uuid,
@@ -52,7 +56,7 @@ impl MapService {
             scheme: Scheme::of_container(&cont.props),
             cell: number(&cont.props, co::EC_CELL_SZ),
         });
-        Ok(RebuildPlanReply { containers: containers.collect() })
+        Ok(RebuildPlanReply { containers: containers.collect(), destroyed })
     }
 
     /// The target of a report that still counts.

@@ -18,16 +18,15 @@ use crate::register::What;
 use crate::verdict::{Outcome, judge, verify};
 use crate::world::World;
 use archive::Archive;
-use daos_common::{Der, Result};
+use daos_common::Result;
 use daos_failpoints::planted::Bug;
 use daos_proto::mgmt::pool_rebuild_status::State;
 use fault::Incident;
-use futures_util::future::{Either, join, join_all, select};
+use futures_util::future::{join, join_all};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{Rng, SeedableRng};
 use std::cell::RefCell;
-use std::pin::pin;
 use std::time::Duration;
 
 const POOL: &str = "tank";
@@ -86,12 +85,7 @@ fn tell(seed: u64) -> Result<Outcome> {
         outcome.faults = run.struck.iter().flatten().count() as u32;
         Ok(())
     };
-    world.tell(async {
-        match select(pin!(run), pin!(world.manage())).await {
-            Either::Left((told, _)) => told,
-            Either::Right(((), _)) => Err(Der::MISC.err("nobody manages the system")),
-        }
-    })??;
+    world.tell_managed(run)?;
     outcome.took = world.network.elapsed();
     judge(&deeds.borrow(), classes, &mut outcome);
     Ok(outcome)

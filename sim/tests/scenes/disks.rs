@@ -163,3 +163,27 @@ fn an_old_image_of_the_leader_does_not_lead() {
         assert_whole_after(scene, 30, 2).await;
     });
 }
+
+/// Aim: a target that returns drops a container that was destroyed meanwhile, and keeps one that the pool service knows nothing of.
+#[test]
+fn only_a_recorded_destroy_removes_a_container() {
+    Scene::play(3, 3, "RP_3G1", async |scene| {
+        let (destroyed, unknown) = (Uuid::from_u128(8), Uuid::from_u128(9));
+        let client =
+            Client::connect_to(&scene.world, "tank", 1, (destroyed, 0), [scene.class; 2]).await.expect("a client");
+        let store = || scene.world.store("tank", 2).expect("a store");
+        for cont in [destroyed, unknown] {
+            store().container(cont, true).expect("a container");
+        }
+        operate(scene, What::Write(1)).await.expect("a write");
+        scene.world.keep_down(2, true);
+        scene.world.kill(2);
+        assert_eq!(pool_after(scene, 20).await.disabled_targets, 2);
+        let name = daos_common::label::ContName::Uuid(destroyed);
+        client.container.pool().destroy_container(&client.context, name, true).await.expect("destroyed");
+        scene.world.keep_down(2, false);
+        assert_whole_after(scene, 30, 1).await;
+        let held = store().containers().expect("a list");
+        assert!(held.contains(&unknown) && !held.contains(&destroyed), "{held:?}");
+    });
+}

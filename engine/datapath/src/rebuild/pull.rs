@@ -46,6 +46,7 @@ use futures_util::future::{select, try_join_all};
 use futures_util::stream;
 use futures_util::stream::StreamExt;
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::collections::HashSet;
 use std::pin::pin;
 use std::rc::{Rc, Weak};
@@ -240,20 +241,32 @@ impl Rebuilding<'_> {
         Ok(stranded)
     }
 
+    /// Carries out the destroys of containers that the target missed while it was out.
+    async fn drop_destroyed(&self, here: Vec<Uuid>, plan: &RebuildPlanReply) -> Result<()> {
+        let (pool, index) = (self.shard.pool, self.target.index);
+        let live: BTreeSet<Uuid> = plan.containers.iter().map(|it| it.cont).collect();
+        let destroyed: BTreeSet<&Uuid> = plan.destroyed.iter().collect();
+        for cont in here.into_iter().filter(|cont| !live.contains(cont)) {
+            if destroyed.contains(&cont) {
+                tracing::info!("target {index}: pool {pool}: container {cont} was destroyed while it was away");
+                gc::destroy_container(self.target, pool, cont).await?;
+            } else {
+                tracing::warn!(
+                    "target {index}: pool {pool}: the pool service has no record of container {cont}, nor of its destroy; \
+                     its data is kept until `dmg check` removes it"
+                );
+            }
+        }
+        Ok(())
+    }
+
     async fn pull(&self, done: &mut Rebuilt) -> Result<()> {
         let (pool, pull) = (self.shard.pool, Some(self.as_told(done)));
         // First what is here, then what there should be: none that was made since is dropped.
         let here = self.shard.store()?.vos.containers()?;
         let plan: RebuildPlanReply = self.target.service.get()?.rebuild_plan(pool, pull).await?;
-        for cont in here.into_iter().filter(|cont| plan.containers.iter().all(|it| it.cont != *cont)) {
-            // A target in service has heard of every destroy. What it has beyond the plan is kept.
-            if self.own.state == ComponentState::Up {
-                tracing::info!(
-                    "target {}: pool {pool}: container {cont} was destroyed while it was away",
-                    self.target.index
-                );
-                gc::destroy_container(self.target, pool, cont).await?;
-            }
+        if self.own.state == ComponentState::Up {
+            self.drop_destroyed(here, &plan).await?;
         }
         (done.objects, done.kept, done.skipped) = (0, 0, Vec::new());
         self.shard.rebuild_began.set(Some(self.target.runtime.now()));
