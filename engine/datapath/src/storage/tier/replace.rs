@@ -38,7 +38,7 @@ impl Tiers {
         if candidate.found.is_foreign(&self.shared.owner) || matches!(candidate.found, Found::Open(_)) {
             return refused(&candidate.found.describe(&self.shared.owner));
         }
-        if !has_roles_of(candidate, slot) {
+        if !suits(&state, candidate, slot) {
             return refused("its tier has other bdev_roles");
         }
         let mut blobs = candidate.found.formatted().into_iter().flat_map(|it| &it.blobs);
@@ -85,18 +85,20 @@ impl Tiers {
 }
 
 fn blank_for(state: &State, slot: &Slot, missing: &[&Slot]) -> Option<Uuid> {
-    let mut blank: Vec<&Candidate> = state.unused().filter(|it| it.found.is_new() && it.listed.is_some()).collect();
+    let blank: Vec<&Candidate> = state.unused().filter(|it| it.found.is_new() && suits(state, it, slot)).collect();
     if let Some(named) = blank.iter().find(|it| it.path == slot.record.path) {
         return named.found.uuid();
     }
-    // Once names have shifted, the tier that lists a name says nothing about the device behind it.
-    let is_name_taken = state.slots.iter().filter(|it| it.record.path == slot.record.path).count() > 1;
-    if let ([only], [_], true) = (&blank[..], missing, is_name_taken) {
-        return only.found.uuid();
-    }
-    blank.retain(|it| has_roles_of(it, slot));
     let spare = blank.iter().find(|it| missing.iter().all(|other| other.record.path != it.path))?;
-    spare.found.uuid().filter(|_| missing.iter().filter(|other| has_roles_of(spare, other)).count() == blank.len())
+    spare.found.uuid().filter(|_| missing.iter().filter(|other| suits(state, spare, other)).count() == blank.len())
+}
+
+/// Whether a device is of the slot's tier. Once names have shifted between tiers, the tier that lists a name says nothing about it.
+fn suits(state: &State, candidate: &Candidate, slot: &Slot) -> bool {
+    let has_shifted = |other: &Slot| {
+        state.candidate(&other.record.path).is_some_and(|it| it.listed.is_some() && !has_roles_of(it, other))
+    };
+    has_roles_of(candidate, slot) || (candidate.listed.is_some() && state.slots.iter().any(has_shifted))
 }
 
 fn has_roles_of(candidate: &Candidate, slot: &Slot) -> bool {
