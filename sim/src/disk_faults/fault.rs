@@ -7,6 +7,7 @@ use crate::enclosure::Enclosure;
 use crate::world::World;
 use daos_common::Rank;
 use daos_common::pool_map::Wanted;
+use daos_datapath::storage::tier::devices::DeviceState;
 use daos_engine::mgmt::calls;
 use daos_proto::Message;
 use daos_proto::ctl;
@@ -226,6 +227,11 @@ impl<'a> Incident<'a> {
         self.enclosure.device(self.slot).behave(Behaviour::Sound);
     }
 
+    fn is_out_of_use(&self) -> bool {
+        let devices = self.world.service(self.rank).map(|service| service.node.devices(0.0)).unwrap_or_default();
+        devices.iter().any(|it| it.path == self.enclosure.path(self.slot) && matches!(it.state, DeviceState::Failed(_)))
+    }
+
     async fn set_faulty(&self) {
         let service = self.world.service(self.rank).expect("the engine runs");
         let found = service.node.devices(0.0).into_iter().find(|device| device.path == self.enclosure.path(self.slot));
@@ -274,7 +280,7 @@ impl<'a> Incident<'a> {
         self.refusals += 1;
         if self.refusals == REFUSALS {
             tracing::info!("slot {} of rank {} gets a new device", self.slot, self.rank);
-            let is_hot = self.fault == Fault::Dead && self.random.random();
+            let is_hot = self.fault == Fault::Dead && self.random.random() && self.is_out_of_use();
             if !is_hot {
                 self.power_off();
             }
