@@ -49,6 +49,8 @@ pub struct RebuildPlanRequest {
     /// What begins with the answer. Objects lack something while they are rebuilt, also those that were whole before: until the
     /// target says anew that it has all, it hasn't.
     pub fill: Option<TargetRebuild>,
+    /// The asker can read [`RebuildPlanReply::destroyed`], which is too long for older versions to skip. Since version 22.
+    pub with_destroyed: bool,
 }
 
 /// A container to be rebuilt.

@@ -16,7 +16,7 @@ use daos_common::{Der, Rank, Result};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
 use daos_wire::pool::{RebuildState, RebuildStatus};
-use daos_wire::rebuild::{RebuildCont, RebuildPlanReply, TargetRebuild, TargetRebuiltRequest};
+use daos_wire::rebuild::{RebuildCont, RebuildPlanReply, RebuildPlanRequest, TargetRebuild, TargetRebuiltRequest};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
 use uuid::Uuid;
@@ -31,13 +31,13 @@ impl MapService {
     /// # Errors
     /// `STALE`: that rebuild is over, or is to wait; `INPROGRESS`: a container is being rolled back, and others still have what goes;
     /// `NONEXIST`.
-    pub(crate) fn rebuild_plan(&self, fill: Option<TargetRebuild>) -> Result<RebuildPlanReply> {
+    pub(crate) fn rebuild_plan(&self, request: &RebuildPlanRequest) -> Result<RebuildPlanReply> {
         let state = self.db.state.borrow();
         if let Some((cont, _)) = state.conts.iter().find(|(_, cont)| cont.rolling_back.is_some()) {
             return Err(Der::INPROGRESS.err(format!("container {cont} is being rolled back")));
         }
         let mut destroyed = Vec::new();
-        if let Some(fill) = fill {
+        if let Some(fill) = request.fill {
             let map = self.db.map();
             let known = self.check_rebuild(&map, fill)?;
             let all_rebuild = map.is_moving() || state.losses.recovering(&map).next().is_some();
@@ -46,7 +46,7 @@ impl MapService {
                 return Err(Der::STALE.err(format!("target {target} of rank {rank} has all it is to have")));
             }
             self.reports.borrow_mut().insert(known.id, Report { fill, done: None });
-            if known.state == ComponentState::Up {
+            if request.with_destroyed && known.state == ComponentState::Up {
                 destroyed = state.destroyed_conts();
             }
         }

@@ -69,7 +69,8 @@ impl RankPools {
     /// As [`RankPools::check_handle`]; `STALE`: there is nothing to be rebuilt so any more.
     pub async fn rebuild_plan(self: &Rc<Self>, pool: Uuid, fill: Option<TargetRebuild>) -> Result<RebuildPlanReply> {
         self.check_verified()?;
-        self.ask_pool_service(pool, Opcode::PoolRebuildPlan, &RebuildPlanRequest { pool, fill }).await
+        self.ask_pool_service(pool, Opcode::PoolRebuildPlan, &RebuildPlanRequest { pool, fill, with_destroyed: true })
+            .await
     }
 
     /// Tells the pool service that a target of this rank has all it missed.
