@@ -107,11 +107,16 @@ impl Service {
             return Ok(DaosResp::default());
         }
         let pool = parse(&request.pool)?;
-        // No client uses an orphan.
-        let is_adoption =
-            matches!(request.deed, Some(Deed::Adopt(_))) && !self.shards.records.borrow().contains_key(&pool);
-        if !self.node.keeps_clients_out() && !is_adoption {
-            return Err(Der::NOTAPPLICABLE.err("nothing is mended while clients are served; run `dmg check enable`"));
+        if !self.node.keeps_clients_out() {
+            // No client uses an orphan.
+            if !matches!(request.deed, Some(Deed::Adopt(_))) {
+                return Err(
+                    Der::NOTAPPLICABLE.err("nothing is mended while clients are served; run `dmg check enable`")
+                );
+            }
+            if self.shards.records.borrow().contains_key(&pool) {
+                return Ok(DaosResp::default());
+            }
         }
         match request.deed {
             Some(Deed::DropShare(_)) => self.target_destroy(TargetDestroyRequest { pool }).await?,
