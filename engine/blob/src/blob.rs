@@ -37,6 +37,11 @@ impl Blob {
         Blob { inner: Rc::new(Inner { ring: ring.clone(), shared, extents, file, bytes }) }
     }
 
+    /// See [`crate::Device::mark_rolled_back`].
+    pub fn is_rolled_back(&self) -> bool {
+        self.inner.shared.health.is_rolled_back.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Its device, and where it is there.
     pub(crate) fn parts(&self) -> (&Arc<Shared>, &Arc<Extents>) {
         (&self.inner.shared, &self.inner.extents)

@@ -207,6 +207,11 @@ impl Device {
         cfg!(feature = "spdk") && crate::medium::is_address(path)
     }
 
+    /// Notes, until it is closed, that it is an older copy of itself: it lacks writes that were durable.
+    pub fn mark_rolled_back(&self) {
+        self.shared.health.is_rolled_back.store(true, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// Marks it faulty, or fit again, until it is closed.
     pub fn set_faulty(&self, faulty: bool) {
         self.shared.health.set_faulty(faulty);

@@ -53,6 +53,8 @@ pub(crate) struct Health {
     checksums: AtomicU32,
     faulty: AtomicBool,
     is_offline: AtomicBool,
+    /// See [`crate::Device::mark_rolled_back`].
+    pub(crate) is_rolled_back: AtomicBool,
     cause: OnceLock<String>,
     begun: [AtomicU64; CLASSES.len()],
     ended: [AtomicU64; CLASSES.len()],

@@ -80,7 +80,7 @@ pub struct Label {
     pub system: String,
     /// The UUID in the engine's superblock.
     pub engine: Uuid,
-    /// Greater than that of the device which it replaced.
+    /// Greater than that of the device which it replaced, and raised each time that the device is opened.
     pub generation: u64,
     /// What it holds, of which targets.
     pub roles: Roles,

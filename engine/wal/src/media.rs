@@ -21,6 +21,11 @@ pub trait Media: Clone + 'static {
     /// Memory that the device can read and write.
     type Buffer: DerefMut<Target = [u8]> + 'static;
 
+    /// Whether it is known to be an older copy of itself.
+    fn is_rolled_back(&self) -> bool {
+        false
+    }
+
     /// Its size.
     fn bytes(&self) -> u64;
 
@@ -62,6 +67,10 @@ pub trait Media: Clone + 'static {
 
 impl Media for Blob {
     type Buffer = Buffer;
+
+    fn is_rolled_back(&self) -> bool {
+        Blob::is_rolled_back(self)
+    }
 
     fn bytes(&self) -> u64 {
         Blob::bytes(self)

@@ -157,7 +157,8 @@ pub(crate) async fn replay<M: Media>(
     }
     if let Some(Unverified { header, body, writes }) = &last {
         let data = devices.data.as_ref().ok_or_else(|| damaged("the log names a data tier, but there is none"))?;
-        if position <= durable || data::are_whole(data, writes).await? {
+        // An old copy of the data device lacks acknowledged data too. Its records stay, so that reads fail their checksums and repair it.
+        if position <= durable || data.is_rolled_back() || data::are_whole(data, writes).await? {
             each_record(body, header.records, &mut apply)?;
             // If only the store was closed, both may still be in a device's cache.
             data.flush().await?;

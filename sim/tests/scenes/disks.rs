@@ -187,3 +187,31 @@ fn only_a_recorded_destroy_removes_a_container() {
         assert!(held.contains(&unknown) && !held.contains(&destroyed), "{held:?}");
     });
 }
+
+/// Aim: the last write before a restart from an old copy of a data device is repaired, and not dropped as a torn one.
+#[test]
+fn an_old_data_device_does_not_undo_the_last_write() {
+    let tiers = [Tier { roles: &["wal", "meta"], devices: 1 }, Tier { roles: &["data"], devices: 1 }];
+    let world =
+        || World::new(1, 3).and_then(|it| it.with_devices(2, &tiers, &mut StdRng::seed_from_u64(1))).expect("a world");
+    Scene::play_in(world, 3, "RP_2G1", async |scene| {
+        let client = Client::connect(&scene.world, "tank", 1, [scene.class; 2]).await.expect("a client");
+        let client = Client { records: LARGE, ..client };
+        let deeds = RefCell::new(Deeds { histories: vec![Vec::new(); KEYS as usize], ..Deeds::default() });
+        for (value, place) in (1..).zip(&client.object.layout().expect("a layout").shards) {
+            let device = scene.world.enclosure(place.rank.0).expect("devices").device(1);
+            scene.world.kill(place.rank.0);
+            let image = device.image();
+            scene.world.sleep(Duration::from_secs(20)).await;
+            assert!(client.operate(&scene.world, 0, What::Write(value), &deeds).await);
+            scene.world.cut_power(place.rank.0, &mut StdRng::seed_from_u64(1)).expect("files");
+            device.restore(image);
+            scene.world.sleep(Duration::from_secs(20)).await;
+            // It finds the damage, and may or may not wait for the repair.
+            let _ = client.object.verify(&client.context, 0).await;
+            scene.world.sleep(Duration::from_secs(5)).await;
+            client.object.verify(&client.context, 0).await.expect("equal replicas");
+            assert_eq!(client.read_at(0, 0).await.expect("a read"), value);
+        }
+    });
+}

@@ -1,7 +1,7 @@
 //! Finds each slot's device by its identity, and opens it.
 //!
 //! Paths are inspected without locking or writing. A device gets its label before the slot records it, and of two labels for one slot
-//! the later generation counts, so a crash in between loses nothing.
+//! the later generation counts, so a crash in between loses nothing. A label of an earlier generation than its slot is an old copy.
 
 use super::config::Class;
 use super::job::Job;
@@ -76,8 +76,10 @@ impl Tiers {
         let own = state.candidates.iter().filter(|it| it.found.formatted().is_some() && !it.found.is_foreign(owner));
         let known = own.filter(|it| it.found.uuid() == Some(record.uuid) || generation(it) > record.generation);
         if let Some(known) = known.max_by_key(|it| (generation(it), it.path == record.path)) {
+            let latest = generation(known).max(record.generation);
+            let is_labelled_anew = latest > 0 && !state.faulty.contains(&record.uuid);
             return Some(Binding {
-                generation: generation(known).max(record.generation),
+                generation: latest.saturating_add(is_labelled_anew.into()),
                 ..self.binding(state, slot, known)
             });
         }
@@ -173,6 +175,15 @@ impl Tiers {
         // Now that it is locked, no other engine labels it.
         if Some(device.uuid()) != found.uuid() || device.label()?.as_ref() != found.label() {
             return Err(changed());
+        }
+        if device.uuid() == binding.slot.uuid && found.label().is_some_and(|it| it.generation < binding.slot.generation)
+        {
+            tracing::error!(
+                "device {} at {} is a copy from before the engine's last start",
+                device.uuid(),
+                path.display()
+            );
+            device.mark_rolled_back();
         }
         // A faulty device that can't be written any more may still hold the only copy.
         let is_faulty = self.state().faulty.contains(&device.uuid());
