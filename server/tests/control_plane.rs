@@ -307,6 +307,26 @@ async fn crash_stop_start() {
     host.stop().await;
 }
 
+/// Aim: the delay between automatic restarts doesn't hold up an administrator's start.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn start_skips_the_restart_delay() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut config, listener) = configure(dir.path(), 1, None).await;
+    config.engine_restart_min_delay_s = 3600;
+    let host = Host::start(config, listener).await;
+    let pid = || host.running.server.instances[0].status().pid;
+    for _ in 0..2 {
+        host.wait(MemberState::Joined).await;
+        let killed = pid();
+        sys::signal(killed.unwrap(), libc::SIGKILL);
+        until("the engine has ended", || pid() != killed && (pid().is_some() || !host.running.server.instances[0].is_joined())).await;
+    }
+    host.wait(MemberState::Errored).await;
+    let started = host.mgmt().await.system_start(SystemStartReq::default()).await.unwrap().into_inner();
+    assert_eq!(started.results[0].state, "joined", "{started:?}");
+    host.stop().await;
+}
+
 /// Aim: a rank found dead is excluded and joins again when its engine is restarted; word of a former life, or a system that
 /// doesn't heal itself, changes nothing; what an administrator excluded stays out until cleared and started.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -116,7 +116,7 @@ impl Instance {
         });
     }
 
-    /// Asks for the engine to run, also when it failed for good before.
+    /// Asks for the engine to run, also when it failed for good before, or waits for its automatic restart.
     pub fn start(&self) {
         self.set(|status| {
             if matches!(status.state, MemberState::Errored | MemberState::Stopped) {
@@ -125,6 +125,8 @@ impl Instance {
             }
         });
         self.want(Wanted::Run);
+        // It may have been wanted all along.
+        self.wanted.send_modify(|_| ());
     }
 
     /// Has the engine run for a check of the system, or to serve clients, from its next start on.
