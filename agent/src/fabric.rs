@@ -1,15 +1,18 @@
 //! The fabric interfaces of this machine, read from sysfs, and the choice of one for a client: of the class that the
-//! servers use, near the client's processor, in turn.
+//! servers use, with an address, near the client's processor, in turn.
 
 use crate::config::AgentConfig;
 use daos_cli::rdma::{RdmaDevice, needs_rdma};
 use daos_common::{Der, Result};
 use daos_proto::mgmt;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Device class of loopback (ARPHRD_LOOPBACK).
 const CLASS_LOOPBACK: u32 = 772;
+/// Providers whose endpoints have no IP address.
+const WITHOUT_IP: [&str; 8] = ["cxi", "efa", "opx", "psm", "psm2", "psm3", "shm", "ucx"];
 const SYSFS: &str = "/sys";
 
 /// One interface.
@@ -50,6 +53,8 @@ pub struct Wanted<'a> {
 pub struct Fabric {
     interfaces: Vec<Interface>,
     turn: AtomicUsize,
+    /// Called for each choice: addresses come and go while the agent runs.
+    unaddressed: fn() -> Vec<String>,
 }
 
 impl Fabric {
@@ -71,7 +76,7 @@ impl Fabric {
                     && (config.include_interfaces.is_empty() || listed(&config.include_interfaces))
             });
         }
-        Fabric { interfaces, turn: AtomicUsize::new(0) }
+        Fabric { interfaces, turn: AtomicUsize::new(0), unaddressed }
     }
 
     /// All interfaces.
@@ -90,13 +95,13 @@ impl Fabric {
     /// # Errors
     /// NONEXIST when none fits; the message names what was wanted and what there is.
     pub fn choose(&self, wanted: Wanted<'_>, numa_node: u32) -> Result<&Interface> {
-        let fitting: Vec<&Interface> = self.interfaces.iter().filter(|interface| fits(interface, wanted)).collect();
+        let fitting = self.fitting(wanted);
         let near: Vec<&Interface> = fitting.iter().copied().filter(|found| found.numa_node == numa_node).collect();
         let candidates = if near.is_empty() { fitting } else { near };
         if candidates.is_empty() {
             let names: Vec<&str> = self.interfaces.iter().map(|interface| interface.name.as_str()).collect();
             return Err(Der::NONEXIST.err(format!(
-                "no fabric interface of this machine fits provider {} and device class {} (there are: {}): check \
+                "no fabric interface of this machine has an address, and fits provider {} and device class {} (there are: {}): check \
                  include_fabric_ifaces and exclude_fabric_ifaces, or name one under fabric_ifaces in daos_agent.yml",
                 wanted.provider,
                 wanted.class.map_or("any".to_string(), |class| class.to_string()),
@@ -107,9 +112,15 @@ impl Fabric {
         Ok(candidates[turn % candidates.len()])
     }
 
+    fn fitting(&self, wanted: Wanted<'_>) -> Vec<&Interface> {
+        let needs_ip = !wanted.provider.split(['+', ';']).any(|part| WITHOUT_IP.contains(&part));
+        let useless = if needs_ip { (self.unaddressed)() } else { Vec::new() };
+        self.interfaces.iter().filter(|interface| fits(interface, wanted) && !useless.contains(&interface.name)).collect()
+    }
+
     /// The fitting interfaces by NUMA node, as `GetAttachInfoResp` carries them: one entry per node from 0 on.
     pub fn by_node(&self, wanted: Wanted<'_>) -> Vec<mgmt::FabricInterfaces> {
-        let fitting: Vec<&Interface> = self.interfaces.iter().filter(|interface| fits(interface, wanted)).collect();
+        let fitting = self.fitting(wanted);
         let nodes = fitting.iter().map(|interface| interface.numa_node + 1).max().unwrap_or(0);
         let of_node = |node: u32| mgmt::FabricInterfaces {
             numa_node: node,
@@ -149,6 +160,18 @@ fn fits(interface: &Interface, wanted: Wanted<'_>) -> bool {
         (Some(class), Some(wanted)) => class == wanted,
     };
     class && interface.supports(wanted.provider)
+}
+
+/// The interfaces without an IP address, such as the ports of a bridge or a bond. A link-local IPv6 address is none: URIs have no scope.
+fn unaddressed() -> Vec<String> {
+    let entries = nix::ifaddrs::getifaddrs().inspect_err(|error| tracing::warn!("addresses of the interfaces: {error}"));
+    let mut has_address = BTreeMap::<String, bool>::new();
+    for entry in entries.into_iter().flatten() {
+        *has_address.entry(entry.interface_name).or_default() |= entry.address.is_some_and(|address| {
+            address.as_sockaddr_in().is_some() || address.as_sockaddr_in6().is_some_and(|it| !it.ip().is_unicast_link_local())
+        });
+    }
+    has_address.into_iter().filter_map(|(name, has)| (!has).then_some(name)).collect()
 }
 
 fn scan(sysfs: &Path) -> Vec<Interface> {
@@ -204,7 +227,7 @@ mod tests {
             interface("ib0", 0, 32, true),
             interface("lo", 0, CLASS_LOOPBACK, false),
         ];
-        let fabric = Fabric { interfaces, turn: AtomicUsize::new(0) };
+        let fabric = Fabric { interfaces, turn: AtomicUsize::new(0), unaddressed: Vec::new };
         let name = |provider, class, node| fabric.choose(Wanted { provider, class }, node).map(|i| i.name.clone());
         let tcp = "ofi+tcp";
         assert_eq!(name(tcp, Some(CLASS_LOOPBACK), 7).unwrap(), "lo");
@@ -216,6 +239,18 @@ mod tests {
         assert_ne!(name(tcp, None, 0).unwrap(), "lo", "loopback is taken only when asked for");
         let nodes = fabric.by_node(Wanted { provider: tcp, class: Some(1) });
         assert_eq!(nodes.iter().map(|node| node.ifaces.len()).collect::<Vec<_>>(), [1, 2]);
+    }
+
+    /// Aim: a port without an address is neither chosen nor listed, even if it is nearer, unless the provider needs none.
+    #[test]
+    fn ports_without_address() {
+        let interfaces = vec![interface("bond0", 0, 1, true), interface("eth0", 1, 1, true)];
+        let fabric = Fabric { interfaces, turn: AtomicUsize::new(0), unaddressed: || vec!["eth0".into()] };
+        let tcp = Wanted { provider: "ofi+tcp", class: Some(1) };
+        assert!((0..4).all(|_| fabric.choose(tcp, 1).unwrap().name == "bond0"));
+        assert_eq!(fabric.by_node(tcp).len(), 1);
+        assert_eq!(fabric.choose(Wanted { provider: "ofi+cxi", ..tcp }, 1).unwrap().name, "eth0");
+        assert!(!unaddressed().contains(&"lo".to_owned()));
     }
 
     /// Aim: servers on loopback lead to loopback when they don't state a class.
