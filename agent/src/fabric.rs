@@ -115,7 +115,10 @@ impl Fabric {
     fn fitting(&self, wanted: Wanted<'_>) -> Vec<&Interface> {
         let needs_ip = !wanted.provider.split(['+', ';']).any(|part| WITHOUT_IP.contains(&part));
         let useless = if needs_ip { (self.unaddressed)() } else { Vec::new() };
-        self.interfaces.iter().filter(|interface| fits(interface, wanted) && !useless.contains(&interface.name)).collect()
+        self.interfaces
+            .iter()
+            .filter(|interface| fits(interface, wanted) && !useless.contains(&interface.name))
+            .collect()
     }
 
     /// The fitting interfaces by NUMA node, as `GetAttachInfoResp` carries them: one entry per node from 0 on.
@@ -164,11 +167,13 @@ fn fits(interface: &Interface, wanted: Wanted<'_>) -> bool {
 
 /// The interfaces without an IP address, such as the ports of a bridge or a bond. A link-local IPv6 address is none: URIs have no scope.
 fn unaddressed() -> Vec<String> {
-    let entries = nix::ifaddrs::getifaddrs().inspect_err(|error| tracing::warn!("addresses of the interfaces: {error}"));
+    let entries =
+        nix::ifaddrs::getifaddrs().inspect_err(|error| tracing::warn!("addresses of the interfaces: {error}"));
     let mut has_address = BTreeMap::<String, bool>::new();
     for entry in entries.into_iter().flatten() {
         *has_address.entry(entry.interface_name).or_default() |= entry.address.is_some_and(|address| {
-            address.as_sockaddr_in().is_some() || address.as_sockaddr_in6().is_some_and(|it| !it.ip().is_unicast_link_local())
+            address.as_sockaddr_in().is_some()
+                || address.as_sockaddr_in6().is_some_and(|it| !it.ip().is_unicast_link_local())
         });
     }
     has_address.into_iter().filter_map(|(name, has)| (!has).then_some(name)).collect()

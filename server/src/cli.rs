@@ -51,7 +51,7 @@ pub enum Command {
     /// Certificates of a site.
     #[command(subcommand)]
     Certs(CertsCommand),
-    /// The system database on this host, while daos_server is stopped.
+    /// The system database: back it up; or, while daos_server is stopped, inspect, recover or restore it.
     #[command(subcommand)]
     Ms(MsCommand),
     /// Print the NUMA nodes of this host, and what is near them.
@@ -104,7 +104,16 @@ pub enum MsCommand {
         #[arg(short = 'f', long)]
         force: bool,
     },
-    /// Go on from a copy of a snapshot (`daos_system.json` in `control_raft`).
+    /// Write a consistent copy of a running system's database.
+    Backup {
+        /// Flags that all of them have.
+        #[command(flatten)]
+        args: ConfigFile,
+        /// The file to write.
+        #[arg(short = 'p', long)]
+        path: PathBuf,
+    },
+    /// Go on from a backup, or from a copy of `daos_system.json` in `control_raft`.
     Restore {
         /// Flags that all of them have.
         #[command(flatten)]

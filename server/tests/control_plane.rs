@@ -319,7 +319,10 @@ async fn start_skips_the_restart_delay() {
         host.wait(MemberState::Joined).await;
         let killed = pid();
         sys::signal(killed.unwrap(), libc::SIGKILL);
-        until("the engine has ended", || pid() != killed && (pid().is_some() || !host.running.server.instances[0].is_joined())).await;
+        until("the engine has ended", || {
+            pid() != killed && (pid().is_some() || !host.running.server.instances[0].is_joined())
+        })
+        .await;
     }
     host.wait(MemberState::Errored).await;
     let started = host.mgmt().await.system_start(SystemStartReq::default()).await.unwrap().into_inner();

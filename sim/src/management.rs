@@ -90,6 +90,11 @@ impl Management {
         Ok(())
     }
 
+    /// The directory of a replica.
+    pub fn files(&self, number: usize) -> PathBuf {
+        self.directory.join(name(number))
+    }
+
     /// Kills a replica, if it runs.
     pub fn kill(&self, number: usize) {
         self.replicas.all()[number] = None;
@@ -105,7 +110,9 @@ impl Management {
     /// Whether all replicas run, and know of each other as voters.
     pub fn is_complete(&self) -> bool {
         let all = self.replicas.all();
-        all.iter().all(|system| system.as_ref().is_some_and(|system| system.standing().voters == all.len()))
+        all.iter().all(|system| {
+            system.as_ref().is_some_and(|system| system.standing().is_voter && system.standing().voters == all.len())
+        })
     }
 
     /// Has the leader make the change that `decide` derives, as a `daos_server` would: it asks again until one leads.

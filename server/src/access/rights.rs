@@ -32,6 +32,7 @@ const RIGHTS: &[(&str, &[Component], Weight)] = &[
     ("/mgmt.MgmtSvc/Join", &[Server], Change),
     ("/mgmt.MgmtSvc/ClusterEvent", &[Server], Routine),
     ("/mgmt.MgmtSvc/SystemEngineSecret", &[Server], Routine),
+    ("/mgmt.MgmtSvc/SystemBackup", &[Server], Routine),
     ("/mgmt.MgmtSvc/LeaderQuery", &[Admin], Routine),
     ("/mgmt.MgmtSvc/SystemQuery", &[Admin, Server], Routine),
     ("/mgmt.MgmtSvc/SystemErase", &[Admin], Change),
@@ -126,6 +127,7 @@ mod tests {
         let agent = ["GetAttachInfo", "PoolEvict", "SystemCleanup"];
         let server_alone = [
             "SystemEngineSecret",
+            "SystemBackup",
             "Join",
             "ClusterEvent",
             "PrepShutdownRanks",

@@ -3,6 +3,7 @@
 use daos_common::{Error, Result};
 use std::fs::File;
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Replaces `path` by `content`: written beside it, synced, renamed over it, directory synced.
@@ -10,18 +11,34 @@ use std::path::Path;
 /// # Errors
 /// What the file system says, with the path. The old content is still there then.
 pub fn replace(path: &Path, content: &[u8]) -> Result<()> {
-    write_and_rename(path, content).map_err(|error| Error::from(error).at(format!("writing {}", path.display())))
+    replace_with_mode(path, content, 0o666)
 }
 
-fn write_and_rename(path: &Path, content: &[u8]) -> std::io::Result<()> {
-    let mut name = path.file_name().unwrap_or_default().to_os_string();
-    name.push(".new");
-    let new = path.with_file_name(name);
-    let mut file = File::create(&new)?;
+/// As [`replace`], for a file that only its owner may read.
+///
+/// # Errors
+/// As [`replace`].
+pub fn replace_private(path: &Path, content: &[u8]) -> Result<()> {
+    // What is left of an earlier attempt would keep its mode.
+    let _ = std::fs::remove_file(path.with_added_extension("new"));
+    replace_with_mode(path, content, 0o600)
+}
+
+fn replace_with_mode(path: &Path, content: &[u8], mode: u32) -> Result<()> {
+    let new = path.with_added_extension("new");
+    write_and_rename(&new, path, content, mode).map_err(|error| {
+        // On a full disk it would keep the last of the space.
+        let _ = std::fs::remove_file(&new);
+        Error::from(error).at(format!("writing {}", path.display()))
+    })
+}
+
+fn write_and_rename(new: &Path, path: &Path, content: &[u8], mode: u32) -> std::io::Result<()> {
+    let mut file = File::options().write(true).create(true).truncate(true).mode(mode).open(new)?;
     file.write_all(content)?;
     file.sync_all()?;
     drop(file);
-    std::fs::rename(&new, path)?;
+    std::fs::rename(new, path)?;
     match path.parent() {
         Some(dir) if !dir.as_os_str().is_empty() => File::open(dir)?.sync_all(),
         _ => Ok(()),

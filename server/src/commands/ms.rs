@@ -1,5 +1,6 @@
-//! `daos_server ms`: the replica of the system database on this host, while daos_server isn't running.
+//! `daos_server ms`: backs up a running system, or works on the replica of the system database of a stopped server.
 
+use crate::base::durable;
 use crate::cli::MsCommand;
 use crate::config::ServerConfig;
 use crate::node::address;
@@ -10,31 +11,38 @@ use crate::system::replica::{Place, recover};
 use crate::system::state::State;
 use crate::{config, daemon};
 use daos_common::{Der, Error, Result};
+use daos_proto::control::{Caller, ask_mgmt};
+use daos_proto::mgmt::SystemBackupReq;
 use openraft::EntryPayload;
 use std::fmt::Write;
 use std::path::Path;
+use std::time::Duration;
+use tokio::net::TcpListener;
+
+/// How long the leader may take for a backup.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Carries out a command.
 ///
 /// # Errors
 /// `BUSY`: daos_server is running; `NOTREPLICA`: this host has no replica; `NONEXIST`: it is empty; `DF_INVAL`: damaged.
 pub async fn run(command: &MsCommand) -> Result<()> {
-    let (MsCommand::Status(args) | MsCommand::Recover { args, .. } | MsCommand::Restore { args, .. }) = command;
+    let (MsCommand::Status(args)
+    | MsCommand::Backup { args, .. }
+    | MsCommand::Recover { args, .. }
+    | MsCommand::Restore { args, .. }) = command;
     if args.ignore_config {
         return Err(Der::INVAL.err("`ms` needs the configuration file: it says where the database is"));
     }
     let config = config::load(&config::find(args.config.as_deref())?)?;
-    // Held until the end: no server starts meanwhile.
-    let _port = daemon::bind_control(&config).await.map_err(|error| match error.code() {
-        Der::BUSY => {
-            Der::BUSY.err(format!("{}: `daos_server ms` works only while daos_server is stopped", error.message()))
-        }
-        _ => error,
-    })?;
-    let place = place(&config).await?;
     match command {
-        MsCommand::Status(_) => print!("{}", status(&place)?),
+        MsCommand::Backup { path, .. } => println!("{}", backup(&config, path).await?),
+        MsCommand::Status(_) => {
+            let (_port, place) = stopped(&config).await?;
+            print!("{}", status(&place)?);
+        }
         MsCommand::Recover { force, .. } => {
+            let (_port, place) = stopped(&config).await?;
             let warning = "This makes the replica on this host the only one, and goes on from what it has. What others have and it \
                            doesn't is lost; they are filled from it when they start. Stop daos_server on all hosts first.";
             if !*force && !consents(warning)? {
@@ -43,6 +51,7 @@ pub async fn run(command: &MsCommand) -> Result<()> {
             println!("The management service is recovered:\n{}", snapshot(&recover(&place)?));
         }
         MsCommand::Restore { force, path, .. } => {
+            let (_port, place) = stopped(&config).await?;
             let (state, database, last) = Files::read_copy(path)?;
             let warning = format!(
                 "This replaces the system database by that in {} (version {}, {} ranks, {} pools), and makes the replica on this \
@@ -64,9 +73,38 @@ pub async fn run(command: &MsCommand) -> Result<()> {
     Ok(())
 }
 
-async fn place(config: &ServerConfig) -> Result<Place> {
+async fn backup(config: &ServerConfig, path: &Path) -> Result<String> {
+    let ask = |mut client: daos_proto::control::Mgmt| async move {
+        client.system_backup(SystemBackupReq { sys: config.name.clone() }).await
+    };
+    let answer = ask_mgmt(&config.replicas, &Caller::new(&config.transport), BACKUP_TIMEOUT, ask).await;
+    let answer = answer.map_err(|error| match error.code() {
+        Der::UNREACH | Der::NOTLEADER => {
+            error.code().err(format!("{} Of a stopped system, copy control_raft/daos_system.json", error.message()))
+        }
+        Der::NOSYS => Der::NOSYS.err("the leading daos_server is too old to make backups: upgrade it"),
+        _ => error,
+    })?;
+    durable::replace_private(path, &answer.snapshot)?;
+    let (State { version, members, pools, .. }, ..) = Files::read_copy(path)?;
+    Ok(format!(
+        "The system database is in {} (version {version}, {} ranks, {} pools)",
+        path.display(),
+        members.len(),
+        pools.len()
+    ))
+}
+
+/// The replica on this host, with the control port: no server starts while that is held.
+async fn stopped(config: &ServerConfig) -> Result<(TcpListener, Place)> {
+    let port = daemon::bind_control(config).await.map_err(|error| match error.code() {
+        Der::BUSY => {
+            Der::BUSY.err(format!("{}: this command works only while daos_server is stopped", error.message()))
+        }
+        _ => error,
+    })?;
     let place = address::place(config).await;
-    place.ok_or_else(|| {
+    place.map(|place| (port, place)).ok_or_else(|| {
         let replicas = config.replicas.join(", ");
         Der::NOTREPLICA.err(format!("this host isn't a management service replica; those are {replicas}"))
     })

@@ -12,6 +12,7 @@ use crate::storage::superblock::Superblock;
 use crate::storage::{bdev, format};
 use crate::system::member::MemberState;
 use crate::system::ranks;
+use crate::system::replica::startup::History;
 use daos_cli::hardware::{Machine, Pmem};
 use daos_common::{Der, Error, Result};
 use daos_proto::control::WARNING_PREFIX;
@@ -197,7 +198,7 @@ impl Ctl {
         let was_open = instance.index == 0 && self.server.close_system();
         let done = work();
         if was_open && done.is_err() {
-            self.server.open_system()?;
+            self.server.open_system(History::Member)?;
         }
         done
     }

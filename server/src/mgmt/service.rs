@@ -33,6 +33,14 @@ impl MgmtSvc for Mgmt {
         self.answer(self.engine_secret(request.get_ref()).await)
     }
 
+    async fn system_backup(&self, request: Request<SystemBackupReq>) -> Result<Response<SystemBackupResp>, Status> {
+        let backup = async {
+            self.check_name(&request.get_ref().sys)?;
+            Ok(SystemBackupResp { snapshot: self.system()?.backup().await?.encode()? })
+        };
+        self.answer(backup.await)
+    }
+
     async fn cluster_event(&self, request: Request<ClusterEventReq>) -> Result<Response<ClusterEventResp>, Status> {
         let request = request.into_inner();
         if let Some(event) = &request.event {

@@ -8,6 +8,7 @@ use crate::config::ServerConfig;
 use crate::engine::instance::Instance;
 use crate::system::System;
 use crate::system::replica::Place;
+use crate::system::replica::startup::History;
 use daos_common::{Der, Result};
 use daos_proto::control::{Caller, Mgmt as MgmtClient, ask_mgmt};
 use daos_proto::mgmt::EngineSecret;
@@ -89,7 +90,7 @@ impl Server {
     ///
     /// # Errors
     /// Those of [`System::open`].
-    pub fn open_system(&self) -> Result<()> {
+    pub fn open_system(&self, history: History) -> Result<()> {
         let Some(place) = self.is_replica.then(|| place_at(&self.config, self.address.clone(), &self.caller)).flatten()
         else {
             return Ok(());
@@ -97,7 +98,7 @@ impl Server {
         let mut system = self.system.write().unwrap_or_else(PoisonError::into_inner);
         if system.is_none() {
             tracing::info!("system database in {}", place.dir.display());
-            *system = Some(Arc::new(System::open(place)?));
+            *system = Some(Arc::new(System::open(place, history)?));
         }
         Ok(())
     }

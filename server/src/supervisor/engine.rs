@@ -9,6 +9,7 @@ use crate::storage::format;
 use crate::storage::superblock::Superblock;
 use crate::supervisor::report;
 use crate::system::member::MemberState;
+use crate::system::replica::startup::History;
 use daos_common::{Der, Error, Result};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::{JoinResp, SetRankReq};
@@ -113,7 +114,8 @@ async fn await_storage(
     loop {
         if let Some(superblock) = Superblock::read(&home, &config.name)? {
             if instance.index == 0 {
-                server.open_system()?;
+                let was_member = superblock.rank().is_some() || instance.replaces();
+                server.open_system(if was_member { History::Member } else { History::None })?;
             }
             return Ok(Some(superblock));
         }

@@ -14,7 +14,9 @@ pub mod replica;
 pub mod state;
 
 use daos_common::{Der, Result};
-use replica::files::Files;
+use replica::disk::Disk;
+use replica::files::{Files, Image};
+use replica::startup::History;
 use replica::types::Proposal;
 use replica::{Request, hosted};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -48,16 +50,19 @@ impl System {
     /// The replica that is in a directory, or a new one.
     ///
     /// # Errors
-    /// `DF_INVAL` when what is there can't be read or belongs to another system; what the file system says.
-    pub fn open(place: Place) -> Result<System> {
+    /// `DF_INVAL` when what is there belongs to another system; `DF_INCOMPT`. For the only replica, also why its files can't be read.
+    pub fn open(place: Place, history: History) -> Result<System> {
         let caller = place.caller.clone();
         let (mut system, runner) = System::load(place)?;
+        let disk = Disk::spawn()?;
+        let runner = replica::Runner { disk: disk.clone(), history, ..runner };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();
         let run = move || {
             let host = std::rc::Rc::new(hosted::Hosted { caller, clients: Default::default() });
             let replica = Box::pin(runner.run(host.clone(), host));
             tokio::task::LocalSet::new().block_on(&runtime, futures_util::future::select(replica, stopped));
+            disk.drain();
         };
         system.running = Mutex::new(Some((stop, std::thread::Builder::new().name("system".to_owned()).spawn(run)?)));
         Ok(system)
@@ -68,7 +73,11 @@ impl System {
     /// # Errors
     /// As [`System::open`].
     pub fn load(place: Place) -> Result<(System, replica::Runner)> {
-        let content = Files::new(&place.dir)?.load(&place.address)?;
+        let content = match Files::new(&place.dir).and_then(|files| files.load(&place.address)) {
+            // The host's engines can work with the other replicas, which may also refill this one.
+            Err(error) if error.code() != Der::DF_INCOMPT && place.replicas.len() > 1 => None,
+            loaded => loaded?,
+        };
         let other = content.as_ref().and_then(|content| content.image.as_ref()).map(|image| &image.state.system);
         if let Some(other) = other.filter(|other| **other != place.system) {
             return Err(Der::DF_INVAL.err(format!(
@@ -85,7 +94,8 @@ impl System {
             requests: inbox,
             state: state_out,
             standing: standing_out,
-            content,
+            disk: Disk::Inline,
+            history: History::None,
         };
         Ok((System { place, state, standing, requests, running: Mutex::new(None), serial: Default::default() }, runner))
     }
@@ -155,10 +165,18 @@ impl System {
         }
     }
 
+    /// All that is committed now.
+    ///
+    /// # Errors
+    /// `NOTLEADER`.
+    pub async fn backup(&self) -> Result<Image> {
+        self.ask(Request::Backup).await
+    }
+
     /// Answers a message of another replica.
     ///
     /// # Errors
-    /// `PROTO`; `DF_INVAL`, `STALE`: it is of another database; `IO`: this one is out of service.
+    /// `PROTO`; `DF_INVAL`, `STALE`: it is of another database; `UNREACH`: this one is out of service.
     pub async fn answer(&self, message: Vec<u8>) -> Result<Vec<u8>> {
         self.ask(|answer| Request::Answer(message, answer)).await
     }

@@ -1,7 +1,8 @@
-//! The management service loses replicas while engines fail.
+//! The management service loses replicas, their disks and their files.
 
 use super::Scene;
 use daos_server::system::member::MemberState;
+use daos_server::system::replica::files::{Files, LOG, SNAPSHOT};
 use daos_sim::world::{MANAGEMENT_REPLICAS, World};
 use std::time::Duration;
 
@@ -40,5 +41,61 @@ fn membership_survives_its_leader() {
         until(world, "rank 3 has joined again", || world.all_run()).await;
         assert_eq!((state_of(3), world.state().map_version), (MemberState::Joined, version + 1));
         assert!(world.state().pool_by_label("tank").is_some());
+    });
+}
+
+/// Whether a copy of a replica's snapshot file would restore a pool.
+fn has_pool(world: &World, replica: usize, label: &str) -> bool {
+    Files::read_copy(&world.management.files(replica).join(SNAPSHOT))
+        .is_ok_and(|(state, ..)| state.pool_by_label(label).is_some())
+}
+
+/// Aim: the snapshot file has each change. A leader whose writes fail makes way, and counts again when they work.
+#[test]
+fn a_failed_control_disk_comes_back() {
+    Scene::play(2, 1, "RP_2G1", async |Scene { world, .. }| {
+        let service = &world.management;
+        let first = service.leader().unwrap();
+        assert!(has_pool(world, first, "tank"));
+        until(world, "all replicas vote", || service.is_complete()).await;
+        world.sleep(Duration::from_secs(1)).await;
+        let obstacle = service.files(first).join(format!("{SNAPSHOT}.new"));
+        std::fs::create_dir(&obstacle).unwrap();
+        world.create_pool("second", 2, 1).await.unwrap();
+        assert!(service.leader() != Some(first) && !service.is_complete());
+
+        service.kill(service.leader().unwrap());
+        std::fs::remove_dir(&obstacle).unwrap();
+        until(world, "it has caught up", || service.leader().is_some() && has_pool(world, first, "second")).await;
+    });
+}
+
+/// Aim: a replica with a flipped bit helps no outdated one to lead, and is refilled once the others have a leader.
+#[test]
+fn a_damaged_replica_elects_nobody() {
+    Scene::play(2, 1, "RP_2G1", async |Scene { world, .. }| {
+        let service = &world.management;
+        for (file, label) in [(LOG, "second"), (SNAPSHOT, "third")] {
+            until(world, "all replicas vote", || service.is_complete()).await;
+            world.sleep(Duration::from_secs(1)).await;
+            let [leader, damaged, outdated] =
+                [0, 1, 2].map(|step| (service.leader().unwrap() + step) % MANAGEMENT_REPLICAS);
+            service.kill(outdated);
+            world.create_pool(label, 2, 1).await.unwrap();
+            service.kill(leader);
+            service.kill(damaged);
+            let path = service.files(damaged).join(file);
+            let mut bytes = std::fs::read(&path).unwrap();
+            *bytes.iter_mut().nth_back(20).unwrap() ^= 1;
+            std::fs::write(&path, &bytes).unwrap();
+            service.start(damaged).unwrap();
+            service.start(outdated).unwrap();
+            world.sleep(Duration::from_secs(15)).await;
+            assert_eq!((service.leader(), path.exists()), (None, true));
+
+            service.start(leader).unwrap();
+            until(world, "it is refilled", || service.is_complete() && has_pool(world, damaged, label)).await;
+            assert_eq!(std::fs::read(path.with_added_extension("damaged")).unwrap(), bytes);
+        }
     });
 }

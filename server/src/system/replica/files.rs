@@ -1,6 +1,6 @@
 //! What a replica keeps in its directory.
 //!
-//! `daos_system.json` is the newest snapshot: one line `{"schema":2,"crc64":N}`, then an [`Image`] as JSON. The file is
+//! `daos_system.json` is the snapshot: one line `{"schema":2,"crc64":N}`, then an [`Image`] as JSON. The file is
 //! replaced as a whole ([`crate::base::durable`]). Schema 1 has a [`State`] alone, of a system whose database had one replica.
 //!
 //! `daos_system.log` is what came behind it, a sequence of records, of which [`Record::Start`] is the first:
@@ -12,7 +12,7 @@
 //! | 8 | 8 | CRC-64/NVME of the length and the content, little-endian |
 //! | 16 | length | a [`Record`] as JSON |
 //!
-//! Each is synced before the next is begun. So one that isn't whole, with no whole one behind it, was never acknowledged:
+//! Each is synced before the next is begun. So a last one that ends early or has unwritten sectors was never acknowledged:
 //! it is cut off. Anything else is damage, and refused.
 
 use super::types::{Entry, LogId, Vote};
@@ -60,6 +60,17 @@ pub struct Image {
     pub membership: StoredMembership<u64, BasicNode>,
     /// The content.
     pub state: State,
+}
+
+impl Image {
+    /// The content of a snapshot file.
+    ///
+    /// # Errors
+    /// `MISC`: it can't be encoded.
+    pub fn encode(&self) -> Result<Vec<u8>> {
+        let body = json(self)?;
+        Ok([json(&Header { schema: SCHEMA, crc64: checksum(&[&body]) })?, body].join(&b'\n'))
+    }
 }
 
 /// The head of a log.
@@ -148,6 +159,13 @@ impl Files {
                 self.found(address, image.database, image.state, image.last).map(Some)
             }
             (Some(Snapshot::Replicated(image)), Some((start, entries))) => {
+                if start.purged > image.last {
+                    return Err(self.damaged(SNAPSHOT, "it is older than the log"));
+                }
+                // A vote is stored before the entries of its term.
+                if start.vote.map(|vote| vote.leader_id.term) < image.last.map(|last| last.leader_id.term) {
+                    return Err(self.damaged(LOG, "it is older than the snapshot"));
+                }
                 Ok(Some(Content { image: Some(*image), start, entries }))
             }
             (None, Some((start, entries))) if start.purged.is_none() => {
@@ -204,16 +222,27 @@ impl Files {
         Ok(Content { image: None, start, entries: BTreeMap::new() })
     }
 
+    /// Renames the files to `*.damaged`. The snapshot goes first: alone, it could pass for a founding that was cut off.
+    ///
+    /// # Errors
+    /// What the file system says.
+    pub fn set_aside(&self) -> Result<()> {
+        for name in [SNAPSHOT, LOG] {
+            let path = self.dir.join(name);
+            match std::fs::rename(&path, self.dir.join(format!("{name}.damaged"))) {
+                Err(error) if error.kind() != ErrorKind::NotFound => return Err(Error::from(error).at(path.display())),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
     /// Replaces the snapshot.
     ///
     /// # Errors
     /// What the file system says; the old one is there then.
     pub fn write_snapshot(&self, image: &Image) -> Result<()> {
-        let body = json(image)?;
-        let mut content = json(&Header { schema: SCHEMA, crc64: checksum(&[&body]) })?;
-        content.push(b'\n');
-        content.extend_from_slice(&body);
-        durable::replace(&self.dir.join(SNAPSHOT), &content)
+        durable::replace(&self.dir.join(SNAPSHOT), &image.encode()?)
     }
 
     /// A snapshot file from anywhere: its content, the database it is of, and its last entry, as far as it has them.
@@ -266,7 +295,7 @@ impl Files {
         }
     }
 
-    pub(super) fn read_log(&self) -> Result<Option<(Start, BTreeMap<u64, Entry>)>> {
+    fn read_log(&self) -> Result<Option<(Start, BTreeMap<u64, Entry>)>> {
         let path = self.dir.join(LOG);
         let Some(content) = read(&path)? else { return Ok(None) };
         let mut rest = content.as_slice();
@@ -293,7 +322,7 @@ impl Files {
         let behind = &content[whole..];
         let is_followed =
             (1..behind.len()).any(|at| behind[at..].starts_with(MARK) && take_record(&behind[at..]).is_some());
-        if is_followed {
+        if is_followed || whole == 0 || !is_torn(behind) {
             return Err(self.damaged(LOG, format!("the record at byte {whole}")));
         }
         tracing::warn!("{}: the last {} bytes were never acknowledged, and are cut off", path.display(), behind.len());
@@ -336,10 +365,9 @@ impl Files {
 
     fn damaged(&self, name: &str, reason: impl std::fmt::Display) -> Error {
         Der::DF_INVAL.err(format!(
-            "system database {} is damaged ({reason}). If other replicas are whole, remove {} and start daos_server again: \
-             they fill it. Else `daos_server ms restore` takes a copy of {SNAPSHOT}",
-            self.dir.join(name).display(),
-            self.dir.display()
+            "system database {} is damaged ({reason}). Other replicas refill it when they have a leader. Without them, \
+             `daos_server ms restore` takes a backup, or a sound {SNAPSHOT}",
+            self.dir.join(name).display()
         ))
     }
 }
@@ -389,6 +417,16 @@ fn take_record(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let count = u32::from_le_bytes(length.try_into().ok()?);
     let (content, behind) = rest.split_at_checked(count as usize)?;
     (checksum(&[length, content]).to_le_bytes() == sum).then_some((content, behind))
+}
+
+/// Whether a last record that fails its check is an interrupted write. One that was written whole may have been acknowledged.
+fn is_torn(bytes: &[u8]) -> bool {
+    let Some((header, content)) = bytes.split_first_chunk::<HEADER_BYTES>() else { return true };
+    // Sectors that weren't written read as zeros, and JSON has none.
+    let has_hole = header[0] == 0 || content.ends_with(&[0]) || content.windows(8).any(|run| run == [0; 8]);
+    let length = u32::from_le_bytes([header[4], header[5], header[6], header[7]]);
+    let ends_early = header.starts_with(MARK) && content.len() < length as usize;
+    has_hole || (ends_early && serde_json::from_slice::<Record>(content).is_err())
 }
 
 fn read(path: &Path) -> Result<Option<Vec<u8>>> {

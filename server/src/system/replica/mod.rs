@@ -3,13 +3,15 @@
 //!
 //! The first of `mgmt_svc_replicas` founds the database, unless another one has it already. The leader adds the others as soon as they
 //! answer, which they do once their storage is formatted, and two at a time. One whose storage was formatted anew comes back under
-//! another number, in place of the old.
+//! another number, in place of the old. One whose disk fails or hangs leaves service, and tries again each second ([`startup`]).
 
+pub(crate) mod disk;
 pub mod files;
 pub(crate) mod hosted;
 mod log;
 mod machine;
 pub mod network;
+pub mod startup;
 #[cfg(test)]
 mod tests;
 pub mod types;
@@ -18,14 +20,16 @@ use super::state::State;
 use daos_common::{Der, Error, Result};
 use daos_proto::control::Caller;
 use daos_raft::{Executor, LogContent, Node, Settings};
-use files::{Content, Database, Files};
+use disk::Disk;
+use files::{Content, Database, Files, Image};
 use futures_util::StreamExt;
 use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
-use log::Log;
+use log::{Log, Reach};
 use machine::Machine;
-use network::{Envelope, Link, Message, Network, Presence};
+use network::{Envelope, HELLO, Link, Message, Network, Presence};
 use openraft::BasicNode;
+use startup::{History, Startup};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -47,8 +51,10 @@ const LEASE: Duration = Duration::from_millis(1500);
 const ALONE: Duration = Duration::from_secs(3600);
 /// Between renewals of the lease.
 const RENEWAL: Duration = Duration::from_millis(SETTINGS.heartbeat_ms / 2);
-/// How long a replica that is asked who it is may take.
-const HELLO: Duration = Duration::from_secs(2);
+/// Between checks of the disk, and between attempts to return to service.
+const DISK_CHECK: Duration = Duration::from_secs(1);
+/// Checks for which one write may last. Then the replica leaves service, so that another can lead.
+const HUNG_CHECKS: u32 = 10;
 /// How often a leader looks for replicas to add.
 const TAKE_IN: Duration = Duration::from_secs(1);
 /// How long a new replica may take to catch up.
@@ -89,6 +95,8 @@ pub struct Standing {
     pub was_led: bool,
     /// Number of replicas that it knows of and that count.
     pub voters: usize,
+    /// Whether it is one of them.
+    pub is_voter: bool,
     /// Why it is out of service.
     pub failure: Option<Error>,
 }
@@ -99,58 +107,104 @@ pub enum Request {
     Propose(Proposal, oneshot::Sender<Result<bool>>),
     /// Does it lead now?
     Confirm(oneshot::Sender<Result<()>>),
+    /// All that is committed, if it leads.
+    Backup(oneshot::Sender<Result<Image>>),
     /// Which of the others don't answer?
     Down(oneshot::Sender<Result<Vec<String>>>),
     /// A message of another replica.
     Answer(Vec<u8>, oneshot::Sender<Result<Vec<u8>>>),
 }
 
-/// A replica that has been loaded and is yet to run.
+impl Request {
+    /// Answers for a replica that is out of service.
+    fn refuse(self, failure: Error) {
+        match self {
+            Request::Propose(_, answer) => drop(answer.send(Err(failure))),
+            Request::Confirm(answer) => drop(answer.send(Err(failure))),
+            Request::Backup(answer) => drop(answer.send(Err(failure))),
+            Request::Down(answer) => drop(answer.send(Err(failure))),
+            // By this code, a leader pauses between its attempts.
+            Request::Answer(_, answer) => drop(answer.send(Err(Der::UNREACH.err(failure.message().to_owned())))),
+        }
+    }
+}
+
+/// Why a replica stops serving.
+enum End {
+    Closed,
+    Failed,
+    /// The database was recovered elsewhere.
+    Overtaken(Database),
+}
+
+/// A replica that is yet to run.
 pub struct Runner {
     pub(super) place: Place,
     pub(super) requests: mpsc::Receiver<Request>,
     pub(super) state: watch::Sender<Arc<State>>,
     pub(super) standing: watch::Sender<Standing>,
-    pub(super) content: Option<Content>,
+    pub(super) disk: Disk,
+    pub(super) history: History,
 }
 
 impl Runner {
-    /// Runs it until its [`crate::system::System`] is dropped, or it fails. It may be dropped at any point, as it may be killed.
+    /// Runs it until its [`crate::system::System`] is dropped. It may be dropped at any point, as it may be killed.
     pub async fn run(mut self, executor: Rc<dyn Executor>, link: Rc<dyn Link>) {
-        if let Err(error) = self.try_run(executor, link).await {
-            tracing::error!("system database: {error}");
-            self.standing.send_modify(|standing| standing.failure = Some(error));
+        loop {
+            match self.run_once(&executor, &link).await {
+                Ok(End::Closed) => return,
+                Ok(End::Failed) => self.history = History::Failed,
+                Ok(End::Overtaken(newer)) => {
+                    tracing::warn!("the system database was recovered elsewhere: what this replica has is replaced");
+                    self.history = History::Overtaken(newer);
+                }
+                Err(error) => fail(&self.standing, &error),
+            }
         }
     }
 
-    async fn try_run(&mut self, executor: Rc<dyn Executor>, link: Rc<dyn Link>) -> Result<()> {
-        let (files, place) = (Files::new(&self.place.dir)?, &self.place);
-        let mut content = match self.content.take() {
-            Some(content) => content,
-            None => begin(&files, place, Network { link: link.clone(), log: None }).await?,
+    async fn run_once(&mut self, executor: &Rc<dyn Executor>, link: &Rc<dyn Link>) -> Result<End> {
+        let (place, failure) = (&self.place, self.standing.borrow().failure.clone());
+        let startup = Startup { place, disk: &self.disk, network: Network { link: link.clone(), log: None } };
+        let (store, Content { image, start, entries }) = match failure {
+            None => startup.open(self.history).await?,
+            Some(failure) => {
+                let refusing = async {
+                    while let Some(request) = self.requests.recv().await {
+                        request.refuse(failure.clone());
+                    }
+                };
+                let retry = async {
+                    executor.sleep(DISK_CHECK).await;
+                    startup.open(self.history).await
+                };
+                tokio::select! {
+                    biased;
+                    opened = retry => opened?,
+                    () = refusing => return Ok(End::Closed),
+                }
+            }
         };
-        loop {
-            let Content { image, start, entries } = content;
-            let (id, logged) = (start.replica, LogContent { vote: start.vote, purged: start.purged, entries });
-            let log = Log::open(&files, start)?;
-            let machine = Machine::open(&files, &log, image, self.state.clone());
-            let network = Network { link: link.clone(), log: Some(log.clone()) };
-            let raft = Node::start(
-                (id, SETTINGS),
-                (executor.clone(), rand::random()),
-                (log.clone(), logged),
-                machine,
-                network.clone(),
-            );
-            let raft = raft.await.map_err(|error| error.at("system database"))?;
-            let replica = Replica { id, place, raft, executor: &*executor, log, network, standing: &self.standing };
-            let newer = replica.serve(&mut self.requests).await;
-            replica.raft.stop().await;
-            let Some(newer) = newer else { return Ok(()) };
-            tracing::warn!("the system database was recovered elsewhere: what this replica has is replaced");
-            content = files.clear(Some(newer))?;
+        if image.is_none() {
             self.state.send_replace(Arc::new(State::new(&place.system)));
         }
+        let (id, logged) = (start.replica, LogContent { vote: start.vote, purged: start.purged, entries });
+        let log = Log::new(self.disk.clone(), store);
+        let machine = Machine::open(&log, image, self.state.clone());
+        let network = Network { link: link.clone(), log: Some(log.clone()) };
+        let raft = Node::start(
+            (id, SETTINGS),
+            (executor.clone(), rand::random()),
+            (log.clone(), logged),
+            machine.clone(),
+            network.clone(),
+        );
+        let raft = raft.await?;
+        let replica =
+            Replica { id, place, raft, executor: &**executor, log, machine, network, standing: &self.standing };
+        let end = replica.serve(&mut self.requests).await;
+        replica.raft.stop().await;
+        Ok(end)
     }
 }
 
@@ -172,51 +226,52 @@ pub fn recover(place: &Place) -> Result<Content> {
     files.found(&place.address, database, Arc::unwrap_or_clone(state), applied.log)
 }
 
-/// A first start: the first of the replicas founds the database, unless another one has it.
-async fn begin(files: &Files, place: &Place, network: Network) -> Result<Content> {
-    if place.replicas.first() != Some(&place.address) {
-        return files.clear(None);
-    }
-    let asked = place.others().map(|address| network.hello(address, HELLO));
-    let mut present = join_all(asked).await.into_iter().flatten();
-    if present.any(|other| other.database.is_some()) {
-        tracing::info!("other replicas have the system database: they fill this one");
-        return files.clear(None);
-    }
-    let database = Database { id: uuid::Uuid::new_v4(), recoveries: 0 };
-    files.found(&place.address, database, State::new(&place.system), None)
-}
-
 struct Replica<'a> {
     id: u64,
     place: &'a Place,
     raft: Rc<Node<Types>>,
     executor: &'a dyn Executor,
     log: Log,
+    machine: Machine,
     network: Network,
     standing: &'a watch::Sender<Standing>,
 }
 
+impl Drop for Replica<'_> {
+    fn drop(&mut self) {
+        // It fails only for a replica that has nothing to write.
+        let _ = self.machine.store_batch();
+    }
+}
+
 impl Replica<'_> {
-    /// Serves until nobody wants it any more, or the database was recovered elsewhere: that one.
-    async fn serve(&self, requests: &mut mpsc::Receiver<Request>) -> Option<Database> {
+    /// Serves until nobody wants it any more, it fails, or the database was recovered elsewhere.
+    async fn serve(&self, requests: &mut mpsc::Receiver<Request>) -> End {
         let (overtaken, mut newer) = mpsc::channel(1);
         let mut duties = FuturesUnordered::<LocalBoxFuture<()>>::new();
         duties.push(Box::pin(self.watch()));
         duties.push(Box::pin(self.take_in_others()));
+        let mut failure = std::pin::pin!(self.watch_disk());
         loop {
             let request = tokio::select! {
                 biased;
-                Some(database) = newer.recv() => return Some(database),
+                Some(database) = newer.recv() => return End::Overtaken(database),
+                error = &mut failure => {
+                    // Before the requests in progress are dropped, whose callers then look for the reason.
+                    fail(self.standing, &error);
+                    return End::Failed;
+                }
                 Some(()) = duties.next() => continue,
-                request = requests.recv() => request?,
+                request = requests.recv() => request,
             };
+            let Some(request) = request else { return End::Closed };
             let overtaken = overtaken.clone();
             // None waits for another. A caller may have stopped waiting.
             duties.push(Box::pin(async move {
                 match request {
                     Request::Propose(proposal, answer) => drop(answer.send(self.propose(proposal).await)),
-                    Request::Confirm(answer) => drop(answer.send(self.confirm().await)),
+                    Request::Confirm(answer) => drop(answer.send(self.settle().await)),
+                    Request::Backup(answer) => drop(answer.send(self.backup().await)),
                     Request::Down(answer) => drop(answer.send(Ok(self.down().await))),
                     Request::Answer(json, answer) => drop(answer.send(self.answer(&json, overtaken).await)),
                 }
@@ -224,9 +279,44 @@ impl Replica<'_> {
         }
     }
 
+    /// Runs until the disk fails or hangs, or Raft ends.
+    async fn watch_disk(&self) -> Error {
+        let (mut write, mut checks) = (None, 0);
+        loop {
+            let failure = self.raft.within(DISK_CHECK, self.log.failed()).await;
+            let failure = failure.or_else(|| self.raft.failure().map(|why| Der::IO.err(why)));
+            if let Some(error) = failure.or_else(|| self.machine.store_batch().err()) {
+                return error;
+            }
+            let before = std::mem::replace(&mut write, self.log.in_progress());
+            checks = if write.is_some() && write == before { checks + 1 } else { 0 };
+            // The only replica makes way for nobody, and only has to tell.
+            if checks >= HUNG_CHECKS * if self.voters().len() == 1 { 2 } else { 1 } {
+                return Der::TIMEDOUT.err(format!("a write to {} hangs", self.place.dir.display()));
+            }
+        }
+    }
+
+    /// Makes sure that it leads, and that all committed changes are published.
+    async fn settle(&self) -> Result<()> {
+        self.confirm().await?;
+        self.flushed().await
+    }
+
+    async fn backup(&self) -> Result<Image> {
+        self.confirm().await?;
+        let image = self.machine.image()?;
+        self.flushed().await.map(|()| image)
+    }
+
+    async fn flushed(&self) -> Result<()> {
+        self.log.flushed().await.map_err(|error| out_of_service(&error))
+    }
+
     async fn propose(&self, proposal: Proposal) -> Result<bool> {
         let outcome = self.raft.within(QUORUM_TIMEOUT, async { self.raft.propose(proposal)?.await }).await;
         let outcome = outcome.ok_or_else(|| Der::NOTLEADER.err("most replicas of the system database don't answer"))?;
+        self.flushed().await?;
         outcome.map_err(|error| if error.code() == Der::NOTLEADER { not_leader() } else { error.at("system database") })
     }
 
@@ -254,7 +344,7 @@ impl Replica<'_> {
                 return Err(Der::AGAIN.err("this replica makes a new start"));
             }
             (ours, theirs) if is_hello || ours == theirs => {}
-            (None, Some(theirs)) => self.log.adopt(theirs)?,
+            (None, Some(theirs)) => self.log.adopt(theirs),
             (Some(ours), Some(theirs)) if ours.id != theirs.id => {
                 return Err(Der::DF_INVAL.err(format!(
                     "{} has the database of another system of that name: format its storage anew if that one isn't needed",
@@ -272,9 +362,15 @@ impl Replica<'_> {
         match message {
             Message::Hello => {
                 let misses_leader = self.raft.misses_leader();
-                serde_json::to_vec(&Presence { replica: self.id, database: self.log.database(), misses_leader })
+                let leads = Some(self.standing.borrow().leads_until.is_some_and(|until| self.executor.now() < until));
+                serde_json::to_vec(&Presence { replica: self.id, database: self.log.database(), misses_leader, leads })
             }
-            message => serde_json::to_vec(&self.raft.receive(message).await?),
+            message => {
+                let reach = Reach::of(&message);
+                let reply = self.raft.receive(message).await?;
+                self.log.covers(reach).await?;
+                serde_json::to_vec(&reply)
+            }
         }
         .map_err(wrong)
     }
@@ -306,8 +402,6 @@ impl Replica<'_> {
                 Some(id) => self.voters().get(&id).cloned().filter(|_| !self.raft.misses_leader()),
                 None => None,
             };
-            let failure =
-                self.raft.failure().map(|why| Der::IO.err(format!("the system database is out of service: {why}")));
             let voters = self.voters().len();
             let lease = if voters == 1 { ALONE } else { LEASE };
             self.publish(Standing {
@@ -315,7 +409,8 @@ impl Replica<'_> {
                 leads_until: leads.then(|| asked + lease),
                 was_led: false,
                 voters,
-                failure,
+                is_voter: self.voters().contains_key(&self.id),
+                failure: None,
             });
             if let Some(Err(_)) = self.raft.within(RENEWAL, metrics.changed()).await {
                 return;
@@ -330,8 +425,8 @@ impl Replica<'_> {
                 Some(leader) => tracing::info!("the management service is led by {leader}"),
                 None => tracing::info!("the management service has no leader"),
             }
-            if let Some(failure) = new.failure.as_ref().filter(|_| standing.failure.is_none()) {
-                tracing::error!("{failure}");
+            if standing.failure.is_some() {
+                tracing::warn!("this replica of the system database is in service again");
             }
             *standing = Standing { was_led: standing.was_led || new.leader.is_some(), ..new };
         });
@@ -396,6 +491,19 @@ impl Replica<'_> {
         }
         let added = self.raft.within(CATCH_UP, self.raft.add_learner(other.replica, BasicNode::new(address))).await;
         added.ok_or_else(|| Der::TIMEDOUT.err(format!("it didn't catch up within {CATCH_UP:?}")))?
+    }
+}
+
+/// `NOTLEADER`, so that callers turn to the other replicas.
+fn out_of_service(cause: &Error) -> Error {
+    Der::NOTLEADER.err(format!("this replica of the system database is out of service: {}", cause.message()))
+}
+
+fn fail(standing: &watch::Sender<Standing>, cause: &Error) {
+    let failure = out_of_service(cause);
+    let before = standing.send_replace(Standing { failure: Some(failure.clone()), ..Standing::default() });
+    if before.failure.as_ref() != Some(&failure) {
+        tracing::error!("{}", failure.message());
     }
 }
 

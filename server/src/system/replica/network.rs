@@ -4,7 +4,7 @@
 //! (`daos_server ms recover`) replaces what is here.
 
 use super::files::Database;
-use super::log::Log;
+use super::log::{Log, Reach};
 use super::types::Types;
 use daos_common::{Der, Result};
 use daos_raft::Transport;
@@ -17,6 +17,9 @@ use std::time::Duration;
 
 /// Most bytes of entries in a message, unless it is a single one: they must arrive between two heartbeats.
 const ENTRIES_BYTES_MAX: usize = 4 << 20;
+
+/// How long a replica that is asked who it is may take.
+pub(super) const HELLO: Duration = Duration::from_secs(2);
 
 /// What replicas say. `Hello` is answered with a [`Presence`].
 pub type Message = daos_raft::Message<Types>;
@@ -43,6 +46,16 @@ pub struct Presence {
     pub database: Option<Database>,
     /// Whether it hears no leader, and isn't one.
     pub misses_leader: bool,
+    /// Whether it leads, confirmed by a quorum. Older versions don't say.
+    #[serde(default)]
+    pub leads: Option<bool>,
+}
+
+impl Presence {
+    /// Whether it shows that the service has a leader.
+    pub(super) fn is_led(&self) -> bool {
+        self.leads.unwrap_or(!self.misses_leader)
+    }
 }
 
 /// Carries bytes to the replica at an address, and its answer back: gRPC, or the simulator's network.
@@ -72,6 +85,9 @@ impl Network {
         message: Message,
         timeout: Duration,
     ) -> Result<R> {
+        if let Some(log) = &self.log {
+            log.covers(Reach::of(&message)).await?;
+        }
         let can_split = matches!(&message, Message::Append(request) if request.entries.len() > 1);
         let envelope = Envelope { database: self.log.as_ref().and_then(Log::database), to, message };
         let json = serde_json::to_vec(&envelope).map_err(|error| Der::MISC.err(error.to_string()))?;

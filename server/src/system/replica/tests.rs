@@ -1,8 +1,11 @@
 //! Files against a model, and replicas that are killed, on real connections.
 
 use super::Place;
+use super::disk::Disk;
 use super::files::{Content, Database, FORMER, Files, LOG, Record, SNAPSHOT};
+use super::log::{Log, Reach, Store};
 use super::network::{Envelope, Message, Presence};
+use super::startup::History;
 use super::types::{Entry, LogId, Proposal, Vote};
 use crate::system::System;
 use crate::system::replica;
@@ -12,7 +15,9 @@ use daos_proto::control::status::status_of;
 use daos_proto::control::{Caller, Component};
 use daos_proto::ms::Letter;
 use daos_proto::ms::replicas_server::{Replicas, ReplicasServer};
-use openraft::raft::VoteRequest;
+use daos_raft::LogStore;
+use futures_util::FutureExt;
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use openraft::{CommittedLeaderId, EntryPayload};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -29,7 +34,7 @@ fn entry(index: u64, random: &mut StdRng) -> Entry {
     Entry { log_id: LogId::new(CommittedLeaderId::new(1, 1), index), payload }
 }
 
-/// Aim: whatever is cut off of the last record, all that was acknowledged before is there; a flipped bit in front of it is told
+/// Aim: whatever is cut off of the last record, all that was acknowledged before is there; a flipped bit anywhere is told
 /// by name.
 #[test]
 fn a_torn_log_keeps_what_was_acknowledged() {
@@ -63,7 +68,7 @@ fn a_torn_log_keeps_what_was_acknowledged() {
             model = acknowledged;
         } else if random.random_bool(0.3) {
             let mut flipped = whole.clone();
-            flipped[random.random_range(0..before.len())] ^= 1 << random.random_range(0..8);
+            flipped[random.random_range(0..whole.len())] ^= 1 << random.random_range(0..8);
             std::fs::write(dir.path().join(LOG), flipped).unwrap();
             let error = load(&files).unwrap_err();
             assert!(error.code() == Der::DF_INVAL && error.message().contains(LOG), "{error}");
@@ -119,7 +124,7 @@ impl Replicas for Service {
 
 impl Host {
     fn start(&self) {
-        *self.system.write().unwrap() = Some(Arc::new(System::open(self.place.clone()).unwrap()));
+        *self.system.write().unwrap() = Some(Arc::new(System::open(self.place.clone(), History::None).unwrap()));
     }
 
     fn kill(&self) {
@@ -241,4 +246,82 @@ async fn acknowledged_changes_outlive_leaders() {
     model.insert("recovered".into(), "1".into());
     hosts[..2].iter().for_each(Host::start);
     agree(&hosts, &model).await;
+}
+
+async fn until(what: &str, holds: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < Duration::from_secs(60), "never: {what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Aim: while a write hangs, the replica answers its peers, and shows nothing of the change. When the write fails, it comes back.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hung_write_blocks_only_its_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = hosts(dir.path(), 1).await;
+    hosts[0].start();
+    let system = leader(&hosts).await;
+    // Opening a FIFO blocks until it has a reader, and flushing it fails.
+    let fifo = hosts[0].place.dir.join(format!("{SNAPSHOT}.new"));
+    rustix::fs::mkfifoat(rustix::fs::CWD, &fifo, rustix::fs::Mode::RWXU).unwrap();
+    let meanwhile = async {
+        until("it is logged", || {
+            std::fs::read(hosts[0].place.dir.join(LOG)).unwrap().windows(4).any(|it| it == b"slow")
+        })
+        .await;
+        for _ in 0..2 {
+            let lease = system.standing().leads_until;
+            until("a round of heartbeats", || system.standing().leads_until > lease).await;
+        }
+        let seen = system.state();
+        std::fs::read(&fifo).unwrap();
+        assert!(seen.attributes.is_empty());
+    };
+    tokio::join!(set(&hosts, "slow", 1), meanwhile);
+    assert_eq!(Files::read_copy(&hosts[0].place.dir.join(SNAPSHOT)).unwrap().0, system.backup().await.unwrap().state);
+}
+
+/// Aim: a message waits for the writes that it rests on, and for no others.
+#[test]
+fn messages_wait_for_their_entries() {
+    let dir = tempfile::tempdir().unwrap();
+    let (files, disk) = (Files::new(dir.path()).unwrap(), Disk::spawn().unwrap());
+    let log = Log::new(disk.clone(), Store::open(files.clone(), &files.clear(None).unwrap()).unwrap());
+    let entries = [0, 1].map(|index| entry(index, &mut StdRng::seed_from_u64(0)));
+    let vote = Vote::new_committed(1, 1);
+    let passes = |more: &[Entry]| {
+        let request = AppendEntriesRequest {
+            vote,
+            prev_log_id: Some(entries[0].log_id),
+            entries: more.to_vec(),
+            leader_commit: None,
+        };
+        log.covers(Reach::of(&Message::Append(request))).now_or_never() == Some(Ok(()))
+    };
+    log.append(&entries[..1]).unwrap();
+    disk.drain();
+    let (release, held) = std::sync::mpsc::channel::<()>();
+    disk.submit(move || _ = held.recv());
+    log.append(&entries[1..]).unwrap();
+    assert!(passes(&[]) && !passes(&entries[1..]));
+    log.save_vote(&vote).unwrap();
+    assert!(!passes(&[]));
+    drop(release);
+    disk.drain();
+    assert!(passes(&entries[1..]));
+    log.write(None, |_| Err(Der::NOSPACE.err("full")));
+    disk.drain();
+    assert!(!passes(&[]));
+}
+
+/// Aim: a member that has lost the database founds no second one while the other replicas are away.
+#[tokio::test]
+async fn a_member_founds_no_second_database() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = hosts(dir.path(), 3).await;
+    let system = System::open(hosts[0].place.clone(), History::Member).unwrap();
+    system.led().await;
+    assert!(system.standing().failure.unwrap().message().contains("is missing"));
 }
