@@ -107,6 +107,7 @@ systemd-sysusers daos-s3.conf
 
 %files server
 %config(noreplace) %{_sysconfdir}/daos/daos_server.yml
+%config(noreplace) %{_sysconfdir}/logrotate.d/daos-server
 %{_bindir}/daos_engine
 %{_bindir}/daos_metrics
 %{_bindir}/daos_server
@@ -125,6 +126,7 @@ systemd-sysusers daos-s3.conf
 
 %files client
 %config(noreplace) %{_sysconfdir}/daos/daos_agent.yml
+%config(noreplace) %{_sysconfdir}/logrotate.d/daos-client
 %{_bindir}/daos
 %{_bindir}/daos_agent
 %{_bindir}/daos_perf

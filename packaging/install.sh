@@ -34,6 +34,7 @@ for package in daos daos-server daos-client daos-s3; do
         install -D -m 644 "packaging/systemd/$package.tmpfiles" "$root$prefix/lib/tmpfiles.d/$package.conf"
 done
 install -D -m 644 -t "$etc/daos" packaging/etc/*.yml
+install -D -m 644 -t "$etc/logrotate.d" packaging/logrotate/*
 install -D -m 644 packaging/grafana/daos.json "$share/daos/grafana.json"
 install -m 644 packaging/containers/kubernetes.yaml "$share/daos"
 install -D -m 644 target/libfabric/sources/COPYING "$share/doc/daos/COPYING.libfabric"

@@ -15,7 +15,6 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use tracing::level_filters::LevelFilter;
-use tracing_subscriber::fmt::writer::BoxMakeWriter;
 
 /// Daemon of client machines: tells applications where a DAOS system is and vouches for who they are.
 #[derive(Parser)]
@@ -184,7 +183,9 @@ fn execute(mut cli: Cli) -> Result<Outcome> {
         Command::Start(_) => {
             let config = configuration(&cli.global)?;
             start_log(&config, &cli.global)?;
-            daemon::run(config).map(|()| Outcome::default())
+            let ended = daemon::run(config);
+            daos_log::flush();
+            ended.map(|()| Outcome::default())
         }
         Command::Version(_) => Ok(version()),
         Command::NetScan { provider, .. } => net_scan(&cli.global, provider.as_deref()),
@@ -235,14 +236,9 @@ fn configuration(global: &Global) -> Result<AgentConfig> {
 }
 
 fn start_log(config: &AgentConfig, global: &Global) -> Result<()> {
-    let writer = match &config.log_file {
-        None => BoxMakeWriter::new(std::io::stderr),
-        Some(path) => {
-            let file = std::fs::File::options().create(true).append(true).open(path);
-            let file = file.map_err(|error| Error::from(error).at(format!("log file {}", path.display())))?;
-            BoxMakeWriter::new(Arc::new(file))
-        }
-    };
+    let place = config.log_file.as_ref().map_or("the log".into(), |path| format!("log file {}", path.display()));
+    let log = daos_log::start(config.log_file.as_deref()).map_err(|error| Error::from(error).at(place))?;
+    let writer = move || log;
     let builder = tracing_subscriber::fmt().with_max_level(config.log_level).with_target(false).with_ansi(false);
     match global.json_logging {
         true => builder.json().with_writer(writer).init(),

@@ -3,6 +3,7 @@
 //! | signal | effect |
 //! |---|---|
 //! | SIGTERM, SIGINT | stop: close what clients left open, remove the socket, exit 0 |
+//! | SIGHUP | reopen the log |
 //! | SIGUSR1 | close every pool connection that is known |
 //! | SIGUSR2 | forget cached attach information and credentials |
 
@@ -50,6 +51,7 @@ async fn run_async(config: AgentConfig) -> Result<()> {
     let handler = |kind| signal(kind).map_err(|error| Error::from(error).at("signal handler"));
     let (mut terminate, mut interrupt) = (handler(SignalKind::terminate())?, handler(SignalKind::interrupt())?);
     let (mut flush, mut refresh) = (handler(SignalKind::user_defined1())?, handler(SignalKind::user_defined2())?);
+    let mut hangup = handler(SignalKind::hangup())?;
     let metrics =
         daos_metrics::http::bind("telemetry_port", Ipv4Addr::UNSPECIFIED.into(), config.telemetry.port).await?;
     announce(&listener, &config);
@@ -63,6 +65,7 @@ async fn run_async(config: AgentConfig) -> Result<()> {
             tokio::select! {
                 _ = terminate.recv() => return,
                 _ = interrupt.recv() => return,
+                _ = hangup.recv() => daos_log::reopen(),
                 _ = flush.recv() => close_all(&commands).await,
                 _ = refresh.recv() => {
                     commands.attach.clear().await;

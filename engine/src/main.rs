@@ -27,6 +27,7 @@ fn main() -> ExitCode {
         Ok(()) => watch::exit_stopped(),
         Err(error) => {
             tracing::error!("{error}");
+            daos_log::flush();
             eprintln!("daos_engine: {error}");
             ExitCode::FAILURE
         }

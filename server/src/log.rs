@@ -2,10 +2,8 @@
 
 use crate::config::{LogMask, ServerConfig};
 use daos_common::{Error, Result};
-use std::fs::OpenOptions;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
-use std::sync::Mutex;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
@@ -29,8 +27,10 @@ pub fn start(config: &ServerConfig, to_system: bool) -> Result<()> {
     let level = level(config.control_log_mask);
     match &config.control_log_file {
         _ if to_system => install(level, Syslog::open(Path::new(SYSTEM_LOG))?, config.control_log_json),
-        None => install(level, std::io::stderr, config.control_log_json),
-        Some(path) => install(level, Mutex::new(open(path)?), config.control_log_json),
+        path => {
+            let log = open(path.as_deref())?;
+            install(level, move || log, config.control_log_json);
+        }
     }
     Ok(())
 }
@@ -87,12 +87,9 @@ impl<'a> MakeWriter<'a> for Syslog {
     }
 }
 
-fn open(path: &Path) -> Result<std::fs::File> {
-    OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(path)
-        .map_err(|error| Error::from(error).at(format!("control_log_file {}", path.display())))
+fn open(path: Option<&Path>) -> Result<&'static daos_log::Log> {
+    let place = path.map_or("the log".into(), |path| format!("control_log_file {}", path.display()));
+    daos_log::start(path).map_err(|error| Error::from(error).at(place))
 }
 
 fn install<W>(level: LevelFilter, writer: W, json: bool)

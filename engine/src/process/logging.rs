@@ -6,7 +6,7 @@
 use daos_common::{Der, Result};
 use daos_datapath::runtime::variables;
 use std::fmt;
-use std::fs::{File, OpenOptions};
+use std::path::Path;
 use std::sync::OnceLock;
 use std::time::SystemTime;
 use tracing::{Event, Level, Subscriber};
@@ -58,19 +58,9 @@ pub fn start() -> Result<()> {
     let mask = variables::text("D_LOG_MASK").unwrap_or_else(|| DEFAULT_MASK.to_owned());
     let (filter, handle) = reload::Layer::new(parse_mask(&mask)?);
     let layer = tracing_subscriber::fmt::layer().event_format(Line::new());
-    let started = match variables::text("D_LOG_FILE") {
-        Some(path) => {
-            let file = open(&path)?;
-            tracing_subscriber::registry()
-                .with(filter)
-                .with(layer.with_ansi(false).with_writer(move || file.try_clone().map_or(Output::Error, Output::File)))
-                .try_init()
-        }
-        None => tracing_subscriber::registry()
-            .with(filter)
-            .with(layer.with_ansi(false).with_writer(std::io::stderr))
-            .try_init(),
-    };
+    let log = open()?;
+    let started =
+        tracing_subscriber::registry().with(filter).with(layer.with_ansi(false).with_writer(move || log)).try_init();
     started.map_err(|error| Der::INVAL.err(format!("the log cannot start: {error}")))?;
     let _ = FILTER.set(handle);
     Ok(())
@@ -88,34 +78,13 @@ pub fn set_mask(mask: &str) -> Result<()> {
     handle.reload(filter).map_err(|error| Der::MISC.err(format!("the log mask cannot be changed: {error}")))
 }
 
-enum Output {
-    File(File),
-    Error,
-}
-
-impl std::io::Write for Output {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        match self {
-            Output::File(file) => file.write(bytes),
-            Output::Error => std::io::stderr().write(bytes),
-        }
+fn open() -> Result<&'static daos_log::Log> {
+    let Some(mut path) = variables::text("D_LOG_FILE") else { return Ok(daos_log::start(None)?) };
+    if variables::text("D_LOG_FILE_APPEND_PID").is_some_and(|flag| flag != "0") {
+        path = format!("{path}.{}", std::process::id());
     }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        match self {
-            Output::File(file) => file.flush(),
-            Output::Error => std::io::stderr().flush(),
-        }
-    }
-}
-
-fn open(path: &str) -> Result<File> {
-    let path = match variables::text("D_LOG_FILE_APPEND_PID") {
-        Some(flag) if flag != "0" => format!("{path}.{}", std::process::id()),
-        _ => path.to_owned(),
-    };
-    let file = OpenOptions::new().create(true).append(true).open(&path);
-    file.map_err(|error| daos_common::Error::from(error).at(format!("log file {path} (D_LOG_FILE)")))
+    let log = daos_log::start(Some(Path::new(&path)));
+    log.map_err(|error| daos_common::Error::from(error).at(format!("log file {path} (D_LOG_FILE)")))
 }
 
 /// Upstream's mask as a filter: its ten levels on the five of `tracing`, its facilities on our modules.

@@ -1,6 +1,6 @@
 //! The watch thread: signals and the parent's death, turned into events for the main thread.
 //!
-//! SIGTERM and SIGINT ask for a clean stop, SIGUSR1 and SIGUSR2 for telemetry in the log. The signals are blocked in
+//! SIGTERM and SIGINT ask for a clean stop, SIGUSR1 and SIGUSR2 for telemetry in the log, SIGHUP for reopening the log. The signals are blocked in
 //! every thread (so they must be blocked before the first one starts) and read from a signalfd. The parent,
 //! daos_server, is watched through a pidfd: an engine without its server ends.
 
@@ -38,7 +38,7 @@ impl Signals {
         // SAFETY: `set` is a live sigset_t; the numbers are valid signals.
         let blocked = unsafe {
             libc::sigemptyset(&mut set);
-            for signal in [libc::SIGTERM, libc::SIGINT, libc::SIGUSR1, libc::SIGUSR2] {
+            for signal in [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGUSR1, libc::SIGUSR2] {
                 libc::sigaddset(&mut set, signal);
             }
             libc::pthread_sigmask(libc::SIG_BLOCK, &set, std::ptr::null_mut())
@@ -96,6 +96,10 @@ fn watch_loop(mut signals: File, parent: Option<OwnedFd>, events: &Sender<Event>
             match i32::from_ne_bytes([info[0], info[1], info[2], info[3]]) {
                 libc::SIGTERM => Event::Stop("SIGTERM".into()),
                 libc::SIGINT => Event::Stop("SIGINT".into()),
+                libc::SIGHUP => {
+                    daos_log::reopen();
+                    continue;
+                }
                 _ => Event::Report,
             }
         } else if orphaned {
@@ -113,6 +117,7 @@ fn watch_loop(mut signals: File, parent: Option<OwnedFd>, events: &Sender<Event>
 /// Ends the process of a stopped engine. A thread that hangs on a device would keep all descriptors open, and with them the ports and
 /// locks that the next engine needs. So they are closed first.
 pub fn exit_stopped() -> ! {
+    daos_log::flush();
     if has_hung_thread() {
         let names = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
         let open: Vec<i32> = names.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();

@@ -32,6 +32,7 @@ pub fn run(cli: Cli) -> ExitCode {
         }
         _ => return daos_cli::finish("daos_server", cli.json, host::run(cli.command)),
     };
+    daos_log::flush();
     outcome.unwrap_or_else(|error| {
         eprintln!("ERROR: daos_server: {}", error.message());
         ExitCode::FAILURE
@@ -124,6 +125,7 @@ fn apply(args: &StartArgs, config: &mut ServerConfig) -> Result<()> {
 async fn serve(config: ServerConfig) -> Result<()> {
     let mut terminate = signals(SignalKind::terminate())?;
     let mut interrupt = signals(SignalKind::interrupt())?;
+    let mut hangup = signals(SignalKind::hangup())?;
     set_core_dump_filter(config.core_dump_filter);
     if config.engines.is_empty() {
         tracing::warn!("no engines are configured: only scans work");
@@ -139,9 +141,15 @@ async fn serve(config: ServerConfig) -> Result<()> {
     );
     // For `Type=notify`; without systemd this does nothing.
     let _ = sd_notify::notify(&[NotifyState::Ready]);
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
+    loop {
+        tokio::select! {
+            _ = terminate.recv() => break,
+            _ = interrupt.recv() => break,
+            _ = hangup.recv() => {
+                daos_log::reopen();
+                running.server.instances.iter().for_each(|instance| instance.reopen_log());
+            }
+        }
     }
     let _ = sd_notify::notify(&[NotifyState::Stopping]);
     tracing::info!("stopping");

@@ -634,6 +634,7 @@ fn signal_code(number: i32) -> ExitCode {
 
 /// The error with the ends of the logs, which are about to vanish.
 fn with_logs(error: Error, site: &Site) -> Error {
+    daos_log::flush();
     let mut text = error.message().to_string();
     for name in ["server.log", "engine.log", "agent.log", "s3.log"] {
         let content = std::fs::read(site.log(name)).unwrap_or_default();

@@ -1,6 +1,6 @@
 //! [`Instance`]: the status of one engine of this host, what is wanted of it, and calls to it.
 
-use crate::base::reason;
+use crate::base::{reason, sys};
 use crate::system::member::MemberState;
 use daos_common::{Der, Error, Result};
 use daos_proto::Message;
@@ -127,6 +127,17 @@ impl Instance {
         self.want(Wanted::Run);
         // It may have been wanted all along.
         self.wanted.send_modify(|_| ());
+    }
+
+    /// Has the engine reopen its log. One that is starting is told when it is ready: before that, the signal might end it.
+    pub fn reopen_log(&self) {
+        let mut status = self.watch();
+        tokio::spawn(async move {
+            let settled = status.wait_for(|status| status.pid.is_none() || status.socket.is_some()).await;
+            if let Some(pid) = settled.ok().and_then(|status| status.pid) {
+                sys::signal(pid, libc::SIGHUP);
+            }
+        });
     }
 
     /// Has the engine run for a check of the system, or to serve clients, from its next start on.
