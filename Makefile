@@ -78,6 +78,8 @@ lint: harness
 	cargo clippy --workspace --all-targets -- -D warnings
 	scripts/lint.sh $(STAGE)
 	scripts/layers.py
+	scripts/promtool.sh check rules packaging/prometheus/alerts.yml
+	scripts/promtool.sh test rules packaging/prometheus/alerts_test.yml
 
 # .config/nextest.toml says which tests belong to which tier.
 unit: harness

@@ -167,6 +167,7 @@ systemd-sysusers daos-s3.conf
 %files admin
 %config(noreplace) %{_sysconfdir}/daos/daos_control.yml
 %{_bindir}/dmg
+%{_datadir}/daos/alerts.yml
 %{_datadir}/daos/grafana.json
 %{_datadir}/daos/kubernetes.yaml
 %{_datadir}/bash-completion/completions/dmg

@@ -27,7 +27,7 @@ LAYERS = {
     "engine/src": "node membership process shards rsvc pool_db pool_map container pool service mgmt dispatch engine",
     "client/src": "runtime rpc frame pool container object tx read commit write api",
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
-    "server/src": "base config log cli system engine storage node access certs ctl mgmt supervisor page daemon dev commands",
+    "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",
 }
 CYCLE_MAX = 4
 # docs/glossary.md has the terms to use.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# setup.sh [build]: installs what building and testing need, or building alone: Debian packages, and cargo-nextest. Safe to run again.
+# setup.sh [build]: installs what building and testing need, or building alone: Debian packages, promtool and cargo-nextest. Safe to run again.
 set -euo pipefail
 
 "$(dirname "$0")/install.sh" build-essential pkg-config clang libclang-dev uuid-dev libfabric-dev libpmem-dev \
@@ -12,6 +12,7 @@ fi
 [ "${1:-}" != build ] || exit 0
 
 "$(dirname "$0")/install.sh" libfabric-bin curl iproute2 openssl valgrind fuse3
+"$(dirname "$0")/promtool.sh" --version >/dev/null
 if ! cargo nextest --version >/dev/null 2>&1; then
     echo "setup: installing cargo-nextest"
     cargo install --locked cargo-nextest

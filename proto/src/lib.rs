@@ -15,6 +15,7 @@ pub mod connections;
 #[cfg(feature = "grpc")]
 pub mod control;
 pub mod drpc;
+pub mod health;
 pub mod text_file;
 pub mod users;
 #[cfg(feature = "config")]

@@ -13,10 +13,10 @@ use crate::node::address::place_in_system;
 use crate::node::checking::Checking;
 use crate::node::server;
 use crate::node::server::Server;
-use crate::page;
 use crate::supervisor::drpc::EngineCalls;
 use crate::supervisor::engine::supervise;
 use crate::supervisor::{group_map, secret};
+use crate::{health, page};
 use daos_common::{Der, Error, Result};
 use daos_proto::control::Caller;
 use daos_proto::ctl::ctl_svc_server::CtlSvcServer;
@@ -148,6 +148,7 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
         system: RwLock::new(None),
         pool_serial: tokio::sync::Mutex::new(()),
         checking: Checking::default(),
+        health: Default::default(),
         group_wake: Notify::new(),
         stopping: watch::Sender::new(false),
         event_sequence: Mutex::new(0),
@@ -166,16 +167,17 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
         tasks.spawn(secret::maintain(Arc::clone(&server)));
     }
     if let Some(listener) = exporter {
-        let engines = server.instances.clone();
+        let own = Arc::clone(&server);
         tasks.spawn(until_stopped(
             Arc::clone(&server),
-            daos_metrics::http::serve_metrics(listener, move || telemetry::text(&engines)),
+            daos_metrics::http::serve_metrics(listener, move || metrics(&own)),
         ));
     }
     if let Some(listener) = page {
         tasks.spawn(until_stopped(Arc::clone(&server), page::serve(Arc::clone(&server), listener)));
     }
     if server.is_replica {
+        tasks.spawn(until_stopped(Arc::clone(&server), health::monitor(Arc::clone(&server))));
         tasks.spawn(finish_pools(Arc::clone(&server)));
     }
     let mut engines = JoinSet::new();
@@ -183,6 +185,13 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
         engines.spawn(supervise(Arc::clone(&server), Arc::clone(instance)));
     }
     Ok(Running { server, tasks, engines })
+}
+
+/// Those of the engines, and the system's health where that is kept current.
+fn metrics(server: &Server) -> String {
+    let conditions = server.health.last().filter(|_| server.is_replica);
+    telemetry::text(&server.instances)
+        + &conditions.map(|it| health::metrics::text(&server.config.name, &it)).unwrap_or_default()
 }
 
 fn bind_drpc(config: &ServerConfig) -> Result<Listener> {

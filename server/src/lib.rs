@@ -10,6 +10,7 @@
 //! | [`engine`], [`storage`] | an engine's process and its storage |
 //! | [`node`] | the state of this server |
 //! | [`access`], [`certs`] | authentication, rights and the audit log |
+//! | `health` | the conditions of this host and of the system |
 //! | [`ctl`], [`mgmt`] | what this host does on request (gRPC CtlSvc), and the management service (gRPC MgmtSvc) |
 //! | [`supervisor`], `page` | restarts, joins, the engines' dRPC calls; the status page |
 //! | [`daemon`], [`dev`], [`commands`] | a running server; a whole system on one machine; the subcommands |
@@ -28,6 +29,7 @@ pub mod ctl;
 pub mod daemon;
 pub mod dev;
 pub mod engine;
+mod health;
 mod log;
 pub mod mgmt;
 pub mod node;

@@ -87,6 +87,26 @@ fn generated_files() {
     assert_eq!(generate(dir.path()).unwrap_err().code(), Der::EXIST);
 }
 
+/// Aim: a certificate is a warning from 30 days before its end, and an error after it.
+#[test]
+fn expiry_is_announced() {
+    use daos_proto::health::Severity;
+    let dir = tempfile::tempdir().unwrap();
+    let (mut params, end) = (rcgen::CertificateParams::default(), rcgen::date_time_ymd(2040, 1, 31));
+    params.not_after = end;
+    let file = dir.path().join("agent.crt");
+    put(&file, 0o644, &params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem());
+    let at = |year, month, day| {
+        let now = std::time::UNIX_EPOCH
+            + std::time::Duration::from_secs(rcgen::date_time_ymd(year, month, day).unix_timestamp() as u64);
+        daos_proto::control::expiry::of_trusted(&file, now).map(|it| it.severity())
+    };
+    assert_eq!(
+        [at(2039, 12, 31), at(2040, 1, 1), at(2040, 2, 1)],
+        [None, Some(Severity::Warning), Some(Severity::Error)]
+    );
+}
+
 /// Aim: each component gets as far as its certificate allows, and is told who may do what it may not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rights() {

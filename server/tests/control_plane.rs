@@ -5,7 +5,7 @@ mod support;
 
 use daos_common::Der;
 use daos_proto::control::status::error_of;
-use daos_proto::ctl::{RanksReq, ScanNvmeReq, SmdQueryReq, StorageFormatReq, StorageScanReq};
+use daos_proto::ctl::{HealthReq, RanksReq, ScanNvmeReq, SmdQueryReq, StorageFormatReq, StorageScanReq};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::*;
 use daos_proto::shared::{ClusterEventReq, RasEvent};
@@ -328,6 +328,31 @@ async fn start_skips_the_restart_delay() {
     let started = host.mgmt().await.system_start(SystemStartReq::default()).await.unwrap().into_inner();
     assert_eq!(started.results[0].state, "joined", "{started:?}");
     host.stop().await;
+}
+
+/// Aim: any server tells the health, also without a management service. A backup has all ranks.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn health_and_backup() {
+    let (dir_a, dir_b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (config, listener) = configure(dir_a.path(), 1, None).await;
+    let a = Host::start(config, listener).await;
+    a.wait(MemberState::Joined).await;
+    let kinds = async |host: &Host| {
+        let answer = host.ctl().await.system_health(HealthReq::default()).await.unwrap().into_inner();
+        answer.conditions.into_iter().map(|it| it.kind).collect::<Vec<_>>()
+    };
+    assert_eq!(kinds(&a).await, [""; 0]);
+    let (config, listener) = configure(dir_b.path(), 1, Some(&a.address)).await;
+    let b = Host::start(config, listener).await;
+    b.wait(MemberState::Joined).await;
+    let copy = dir_b.path().join("copy");
+    let mut backup = tokio::process::Command::new(env!("CARGO_BIN_EXE_daos_server"));
+    backup.args(["ms", "backup", "-o"]).arg(dir_b.path().join("daos_server.yml")).arg("-p").arg(&copy);
+    assert!(backup.status().await.unwrap().success());
+    assert_eq!(daos_server::system::replica::files::Files::read_copy(&copy).unwrap().0.members.len(), 2);
+    a.stop().await;
+    assert_eq!(kinds(&b).await, ["ms_quorum", "host_down", "ms_replica", "unknown"]);
+    b.stop().await;
 }
 
 /// Aim: a rank found dead is excluded and joins again when its engine is restarted; word of a former life, or a system that

@@ -5,7 +5,7 @@ use daos_common::pool_map::Wanted;
 use daos_common::{Der, Result};
 use daos_engine::mgmt::calls;
 use daos_proto::drpc::Method;
-use daos_proto::{Message, mgmt};
+use daos_proto::{Message, ctl, mgmt};
 use daos_server::system::state::{Change, PoolService, PoolState, State};
 use futures_util::future::{Either, select};
 use std::pin::pin;
@@ -125,6 +125,16 @@ impl World {
         let request = mgmt::PoolQueryReq { id, svc_ranks, query_mask: 1 << 1, ..Default::default() };
         let answer = self.ask(Method::PoolQuery, &request.encode_to_vec()).await?;
         mgmt::PoolQueryResp::decode(answer.as_slice()).ok().filter(|answer| answer.status == 0)
+    }
+
+    /// What the engines that run tell `dmg system health`. None may be killed meanwhile.
+    pub async fn conditions(&self) -> Vec<ctl::HealthCondition> {
+        let mut all = Vec::new();
+        for service in (0..self.engines()).filter_map(|rank| self.service(rank)) {
+            let answer = calls::call(&service, Method::Health, &[]).await.expect("an answer");
+            all.extend(ctl::EngineHealthResp::decode(answer.as_slice()).expect("a report").conditions);
+        }
+        all
     }
 
     /// Has an administrator destroy a pool on the ranks that run; whether that is done.

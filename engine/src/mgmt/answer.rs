@@ -42,6 +42,7 @@ answers!(
     mgmt::PoolReintResp,
     ctl::SetLogMasksResp,
     ctl::BioHealthResp,
+    ctl::EngineHealthResp,
     ctl::SmdDevResp,
     ctl::SmdPoolResp,
     ctl::DevManageResp,

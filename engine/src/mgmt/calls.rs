@@ -5,7 +5,7 @@
 //! call on over the fabric, as it came ([`forwarded`]).
 
 use super::answer::{done, run};
-use super::{devices, pools};
+use super::{devices, health, pools};
 use crate::process::logging;
 use crate::service::state::Service;
 use daos_common::{Der, Rank, Result};
@@ -53,6 +53,7 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Reply {
             let set = service.node.set_secret(decode_body(body)?).await;
             done::<mgmt::DaosResp>(method, set.map(|()| Default::default()))
         }
+        Method::Health => done(method, Ok(health::report(service).await)),
         Method::ChkLook => run(method, body, |request| service.look(request)).await,
         Method::ChkMend => run(method, body, |request| service.mend(request)).await,
         _ => match devices::call(service, method, body).await {

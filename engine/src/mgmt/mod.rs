@@ -3,6 +3,7 @@
 pub mod answer;
 pub mod calls;
 pub(crate) mod devices;
+mod health;
 pub mod listener;
 pub(crate) mod pool_create;
 pub(crate) mod pool_extend;

@@ -1,6 +1,7 @@
 //! The pool service: leadership, pool handles, properties and queries.
 
 pub(crate) mod handles;
+mod metrics;
 pub(crate) mod query;
 pub mod service;
 pub mod settings;

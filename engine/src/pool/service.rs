@@ -1,5 +1,6 @@
 //! [`PoolService`]: opening a replica, founding the service, and taking over as its leader.
 
+use super::metrics::ServiceGauges;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::db::{LOOK, PoolDb};
@@ -30,6 +31,7 @@ pub struct PoolService {
     pub containers: Rc<ContService>,
     /// Its metrics.
     pub operations: ServiceOps,
+    _gauges: Rc<ServiceGauges>,
 }
 
 impl PoolService {
@@ -59,6 +61,7 @@ impl PoolService {
             ledgers: Default::default(),
         });
         let own = Rc::new(PoolService {
+            _gauges: ServiceGauges::start(cluster, pool_map.clone()),
             db,
             pool_map,
             containers,

@@ -1,6 +1,7 @@
 //! Changes of the pool map: exclusion, rebuild, reintegration, drain and extension.
 
 pub(crate) mod admin;
+mod conditions;
 pub mod failed_targets;
 mod full;
 mod lost;

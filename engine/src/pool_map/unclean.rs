@@ -14,7 +14,7 @@ use daos_common::props::{
     Prop, PropValue, STATUS_ACCEPTED, STATUS_ENFORCES_FACTOR, STATUS_HEALTHY, STATUS_UNCLEAN, co, number,
 };
 use daos_common::{Der, Result, props};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -59,6 +59,17 @@ impl MapService {
         let status = Status::of(cont);
         let exceeds = |map: &PoolMap| map.exceeds_factor(cont.spread().level, cont.factor(), status.since, |_| true);
         status.is_unclean || self.db.state.borrow().map.as_ref().is_some_and(exceeds)
+    }
+
+    /// All of which [`MapService::is_unclean`] holds.
+    pub(super) fn unclean_now(&self) -> BTreeSet<Uuid> {
+        let (state, mut verdicts) = (self.db.state.borrow(), std::collections::HashMap::new());
+        let found = state.live_conts().filter(|(_, cont)| {
+            let Status { is_unclean, since, .. } = Status::of(cont);
+            is_unclean
+                || *verdicts.entry((cont.spread().level, cont.factor(), since)).or_insert_with(|| self.is_unclean(cont))
+        });
+        found.map(|(uuid, _)| uuid).collect()
     }
 
     /// The containers that become unclean by a map, as they are then.

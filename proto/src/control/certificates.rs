@@ -225,7 +225,7 @@ fn read<T>(file: &Path, mode: u32, parse: impl Fn(&[u8]) -> Result<T, String>) -
     parse(&std::fs::read(file).map_err(explain)?).map_err(|error| bad(file, &error))
 }
 
-fn certificates_in(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+pub(super) fn certificates_in(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match found {
         Ok(certificates) if certificates.is_empty() => Err("there is no certificate in it (PEM)".into()),

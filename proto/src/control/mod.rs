@@ -6,6 +6,7 @@
 //! the other's component, and nobody else can read along.
 
 mod certificates;
+pub mod expiry;
 mod hosts;
 pub mod status;
 mod transport;
@@ -120,6 +121,11 @@ impl Caller {
     pub fn new(config: &TransportConfig) -> Caller {
         let certificates = (!config.allow_insecure).then(|| Arc::new(Keeper::new(config)));
         Caller { component: config.component, certificates }
+    }
+
+    /// Where its certificates are; `None` if it goes without.
+    pub fn transport(&self) -> Option<&TransportConfig> {
+        self.certificates.as_ref().map(|keeper| &keeper.config)
     }
 
     /// Its certificates as their files are now; none if it goes without.

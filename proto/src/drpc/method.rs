@@ -130,6 +130,7 @@ method_table! {
     SetSecret = Mgmt, 1003, "MGMT_SET_SECRET", "This project's own, server to engine: `mgmt.EngineSecret` → `mgmt.DaosResp`.";
     WrapKey = SecAgent, 1004, "SEC_AGENT_WRAP_KEY", "This project's own, client to agent: `auth.DataKey` → `auth.DataKey`.";
     UnwrapKey = SecAgent, 1005, "SEC_AGENT_UNWRAP_KEY", "This project's own, client to agent: `auth.DataKey` → `auth.DataKey`.";
+    Health = Mgmt, 1006, "MGMT_HEALTH", "This project's own, server to engine: nothing → `ctl.EngineHealthResp`.";
 }
 
 impl fmt::Display for Method {

@@ -29,6 +29,9 @@ const RIGHTS: &[(&str, &[Component], Weight)] = &[
     ("/ctl.CtlSvc/ResetFormatRanks", &[Server], Change),
     ("/ctl.CtlSvc/StartRanks", &[Server], Change),
     ("/ctl.CtlSvc/CheckEngineRepair", &[Server], Change),
+    ("/ctl.CtlSvc/Ping", &[Admin], Routine),
+    ("/ctl.CtlSvc/HostHealth", &[Server], Routine),
+    ("/ctl.CtlSvc/SystemHealth", &[Admin], Routine),
     ("/mgmt.MgmtSvc/Join", &[Server], Change),
     ("/mgmt.MgmtSvc/ClusterEvent", &[Server], Routine),
     ("/mgmt.MgmtSvc/SystemEngineSecret", &[Server], Routine),
@@ -128,6 +131,7 @@ mod tests {
         let server_alone = [
             "SystemEngineSecret",
             "SystemBackup",
+            "HostHealth",
             "Join",
             "ClusterEvent",
             "PrepShutdownRanks",

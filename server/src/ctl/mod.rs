@@ -7,6 +7,7 @@ use crate::config::BdevTier;
 use crate::config::resolve::check_log_mask;
 use crate::engine::instance::{Instance, Wanted};
 use crate::engine::support;
+use crate::health;
 use crate::node::server::Server;
 use crate::storage::superblock::Superblock;
 use crate::storage::{bdev, format};
@@ -467,6 +468,20 @@ fn answer<T>(result: Result<T>) -> Result<Response<T>, Status> {
 
 #[tonic::async_trait]
 impl CtlSvc for Ctl {
+    async fn ping(&self, _: Request<PingReq>) -> Result<Response<PingResp>, Status> {
+        Ok(Response::new(PingResp {}))
+    }
+
+    async fn host_health(&self, request: Request<HealthReq>) -> Result<Response<HostHealthResp>, Status> {
+        answer(self.server.check_name(&request.get_ref().sys))?;
+        Ok(Response::new(health::host::report(&self.server).await))
+    }
+
+    async fn system_health(&self, request: Request<HealthReq>) -> Result<Response<SystemHealthResp>, Status> {
+        answer(self.server.check_name(&request.get_ref().sys))?;
+        Ok(Response::new(SystemHealthResp { conditions: health::examine(&self.server).await }))
+    }
+
     async fn storage_scan(&self, request: Request<StorageScanReq>) -> Result<Response<StorageScanResp>, Status> {
         Ok(Response::new(self.scan(request.get_ref()).await))
     }

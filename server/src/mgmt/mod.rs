@@ -22,7 +22,7 @@ mod system_ops;
 use crate::node::server::Server;
 use crate::system::System;
 use crate::system::state::State;
-use daos_common::{Der, Result};
+use daos_common::Result;
 use std::sync::Arc;
 
 pub use service::Replicas;
@@ -59,32 +59,14 @@ impl Mgmt {
     }
 
     fn check_name(&self, sys: &str) -> Result<()> {
-        let own = &self.server.config.name;
-        let asked = strip_version(sys);
-        match asked.is_empty() || asked == own {
-            true => Ok(()),
-            false => Err(Der::CONTROL_INCOMPAT.err(format!(
-                "the request is for system {asked:?}; this is system {own:?}: check `name` on both sides"
-            ))),
-        }
-    }
-}
-
-/// Older clients append `-x.y.z` to the system's name.
-fn strip_version(sys: &str) -> &str {
-    let Some((name, version)) = sys.rsplit_once('-') else { return sys };
-    let mut parts = version.split('.');
-    let three = (0..3).all(|_| parts.next().is_some_and(|part| part.parse::<u32>().is_ok()));
-    match three && parts.next().is_none() {
-        true => name,
-        false => sys,
+        self.server.check_name(sys)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::base::time::timestamp;
+    use crate::node::server::strip_version;
 
     /// Aim: dates, leap days included.
     #[test]

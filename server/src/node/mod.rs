@@ -2,4 +2,5 @@
 
 pub mod address;
 pub mod checking;
+pub(crate) mod health;
 pub mod server;

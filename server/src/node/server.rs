@@ -4,6 +4,7 @@
 //! leads, and the others ask it by gRPC.
 
 use super::checking::Checking;
+use super::health::Health;
 use crate::config::ServerConfig;
 use crate::engine::instance::Instance;
 use crate::system::System;
@@ -42,6 +43,7 @@ pub struct Server {
     pub(crate) pool_serial: tokio::sync::Mutex<()>,
     /// The check of the system that is under way.
     pub(crate) checking: Checking,
+    pub(crate) health: Health,
     /// Woken when engines of this host may lack the current group map.
     pub(crate) group_wake: Notify,
     pub(crate) stopping: watch::Sender<bool>,
@@ -109,6 +111,21 @@ impl Server {
         system.inspect(|system| system.close()).is_some()
     }
 
+    /// Checks that a request is meant for this system.
+    ///
+    /// # Errors
+    /// `CONTROL_INCOMPAT` naming both systems.
+    pub(crate) fn check_name(&self, sys: &str) -> Result<()> {
+        let own = &self.config.name;
+        let asked = strip_version(sys);
+        match asked.is_empty() || asked == own {
+            true => Ok(()),
+            false => Err(Der::CONTROL_INCOMPAT.err(format!(
+                "the request is for system {asked:?}; this is system {own:?}: check `name` on both sides"
+            ))),
+        }
+    }
+
     /// Engine `index`.
     ///
     /// # Errors
@@ -173,6 +190,17 @@ impl Server {
     pub async fn stopped(&self) {
         let mut stopping = self.stopping.subscribe();
         let _ = stopping.wait_for(|stop| *stop).await;
+    }
+}
+
+/// Older clients append `-x.y.z` to the system's name.
+pub(crate) fn strip_version(sys: &str) -> &str {
+    let Some((name, version)) = sys.rsplit_once('-') else { return sys };
+    let mut parts = version.split('.');
+    let three = (0..3).all(|_| parts.next().is_some_and(|part| part.parse::<u32>().is_ok()));
+    match three && parts.next().is_none() {
+        true => name,
+        false => sys,
     }
 }
 

@@ -1,7 +1,8 @@
 //! A page that shows the system at a glance, `http://HOST:web_port/`: ranks, pools with their space, traffic and rebuilds, devices.
 //!
 //! For looking only, and for everybody who reaches the port; off unless the configuration has a `web_port`. The host whose replica of the
-//! system's database leads answers, others say which one that is. However many look, the system is asked once in [`FRESH`].
+//! system's database leads answers, others show its health and say which one that is.
+//! However many look, the system is asked once in [`FRESH`].
 
 use crate::mgmt::Mgmt;
 use crate::node::server::Server;
@@ -9,6 +10,7 @@ use daos_common::{Error, Result};
 use daos_metrics::http::{Answer, HTML, JSON};
 use daos_metrics::scrape;
 use daos_metrics::scrape::Family;
+use daos_proto::health::{Condition, Severity};
 use daos_proto::mgmt::pool_rebuild_status::State as Rebuild;
 use daos_proto::mgmt::{ListPoolsReq, PoolQueryReq, PoolQueryResp, SystemQueryReq};
 use futures_util::future::join_all;
@@ -37,8 +39,9 @@ pub async fn serve(server: Arc<Server>, listener: TcpListener) {
                 "/status.json" => {
                     let mut kept = kept.lock().await;
                     if kept.as_ref().is_none_or(|(made, _)| made.elapsed() > FRESH) {
-                        let status =
-                            status(&server).await.unwrap_or_else(|error| json!({ "problem": reason(&server, &error) }));
+                        let (status, health) = tokio::join!(status(&server), health(&server));
+                        let mut status = status.unwrap_or_else(|error| json!({ "problem": reason(&server, &error) }));
+                        status["health"] = health;
                         *kept = Some((Instant::now(), status.to_string()));
                     }
                     kept.as_ref().map(|(_, status)| Answer::new(JSON, status.as_str()))
@@ -48,6 +51,17 @@ pub async fn serve(server: Arc<Server>, listener: TcpListener) {
         }
     };
     daos_metrics::http::serve(listener, answer).await;
+}
+
+async fn health(server: &Arc<Server>) -> Value {
+    let conditions = crate::health::examine(server).await;
+    let row = |it: &Condition| {
+        json!({
+            "kind": it.kind, "severity": it.severity().name(), "subject": it.subject, "detail": it.detail, "remedy": it.remedy,
+            "age_s": it.age_ms / 1000,
+        })
+    };
+    json!({ "status": Severity::worst(&conditions).status(), "conditions": conditions.iter().map(row).collect::<Vec<_>>() })
 }
 
 /// Why this host can't say how the system is.

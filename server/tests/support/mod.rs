@@ -69,6 +69,9 @@ impl AsyncHandler for FakeEngine {
                 PoolCreateResp { status: script.create_status, svc_ldr: svc_reps[0], svc_reps, ..Default::default() }
                     .encode_to_vec()
             }
+            Method::Health => {
+                daos_proto::ctl::EngineHealthResp { rank: self.index, ..Default::default() }.encode_to_vec()
+            }
             Method::SetSecret => DaosResp::default().encode_to_vec(),
             Method::PoolDestroy => PoolDestroyResp { status: script.destroy_status }.encode_to_vec(),
             Method::PoolEvict => {

@@ -2,6 +2,7 @@
 
 mod commits;
 mod disks;
+mod health;
 mod lost;
 mod management;
 mod reading;

@@ -35,7 +35,7 @@ impl Scene {
         Object::open(container, oid, OPEN_RW)
     }
 
-    async fn write(&self, number: u64, dkey: &[u8], value: u64) {
+    pub async fn write(&self, number: u64, dkey: &[u8], value: u64) {
         let mut bytes = value.to_le_bytes();
         // SAFETY: `bytes` outlives the operation, which is awaited here.
         let memory = unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) };

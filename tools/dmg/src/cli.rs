@@ -1,8 +1,8 @@
 //! The command tree.
 
 use crate::cmd::{
-    acl, check, cont, devices, generate, maintain, network, pool, pool_ranks, props, rebuild, server, storage, support,
-    system, system_drain, telemetry,
+    acl, check, cont, devices, generate, health, maintain, network, pool, pool_ranks, props, rebuild, server, storage,
+    support, system, system_drain, telemetry,
 };
 use crate::context::Context;
 use crate::{config, log};
@@ -124,6 +124,8 @@ enum Storage {
 
 #[derive(Subcommand)]
 enum System {
+    /// Show what is wrong, since when, and what mends it; fails unless the system is healthy
+    Health(health::Health),
     /// Show which server leads the management service
     LeaderQuery(system::LeaderQuery),
     /// Show the members of the system
@@ -314,6 +316,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<Outcome> {
         Command::Storage(Storage::Set(command)) => command.run(context).await,
         Command::Storage(Storage::Replace(command)) => command.run(context).await,
         Command::Storage(Storage::Led(command)) => command.run(context).await,
+        Command::System(System::Health(command)) => command.run(context).await,
         Command::System(System::LeaderQuery(command)) => command.run(context).await,
         Command::System(System::Query(command)) => command.run(context).await,
         Command::System(System::Stop(command)) => command.run(context).await,

@@ -91,7 +91,11 @@ impl Context {
     }
 }
 
-async fn ask_host<T, F, Fut>(caller: &Caller, host: &str, timeout: Duration, ask: F) -> Result<T>
+/// Asks the control service of one host.
+///
+/// # Errors
+/// Those of [`Caller::ctl`]; `TIMEDOUT`; the host's.
+pub async fn ask_host<T, F, Fut>(caller: &Caller, host: &str, timeout: Duration, ask: F) -> Result<T>
 where
     F: Fn(Ctl) -> Fut,
     Fut: Future<Output = Result<Response<T>, Status>>,

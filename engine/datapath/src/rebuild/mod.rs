@@ -10,3 +10,4 @@ pub(crate) mod reconstruct;
 pub mod scan;
 pub mod source;
 mod space;
+pub mod too_wide;

@@ -61,6 +61,10 @@ pub struct PoolShard {
     pub offers: Offers,
     /// Damaged data that is to be repaired.
     pub repairs: Repairs,
+    /// See [`crate::rebuild::too_wide`].
+    pub(crate) too_wide: RefCell<Option<TooWide>>,
+    /// That scan is under way.
+    pub(crate) seeks_too_wide: Cell<bool>,
     /// This one is being rebuilt.
     pub rebuilding: Cell<bool>,
     /// How far that has come, or the last time came.
@@ -86,6 +90,14 @@ pub struct PoolShard {
     histories: RefCell<FxHashMap<Uuid, Rc<History>>>,
 }
 
+/// What the last scan for groups that can't be rebuilt has found.
+#[derive(Clone)]
+pub(crate) struct TooWide {
+    pub(crate) map_version: u32,
+    pub(crate) expires: Instant,
+    pub(crate) containers: Vec<Uuid>,
+}
+
 impl PoolShard {
     /// A pool shard whose store is open, and does not serve yet.
     pub(crate) fn open(pool: Uuid, traffic: Traffic, store: Store) -> PoolShard {
@@ -104,6 +116,8 @@ impl PoolShard {
             scan_cache: ScanCache::default(),
             offers: Offers::default(),
             repairs: Repairs::default(),
+            too_wide: RefCell::default(),
+            seeks_too_wide: Cell::default(),
             rebuilding: Cell::new(false),
             rebuilt: Cell::default(),
             rebuild_began: Cell::default(),

@@ -9,6 +9,7 @@ use daos_failpoints::planted::Bug;
 use daos_vos::AkeyPath;
 use futures_channel::oneshot;
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
@@ -17,6 +18,8 @@ const ENTRIES_MAX: usize = 1024;
 /// Pauses between attempts.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The longest pause while somebody watches, for each entry of the queue.
+const PAUSE_WATCHED: Duration = Duration::from_secs(5);
 /// How long a repair counts as pending while its sources don't answer.
 const PENDING_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a sector must have been unreadable before it counts as lost, and not as a passing failure of its device.
@@ -120,6 +123,17 @@ impl Repairs {
             Some(entry) if entry.pending_since.is_some() => Verdict::Pending,
             Some(_) => Verdict::Unrepairable,
         }
+    }
+
+    /// The containers with unrepairable data. Shortens the pauses, so that data that was overwritten soon leaves the answer.
+    pub fn unrepaired(&self, now: Instant) -> BTreeSet<Uuid> {
+        let mut entries = self.entries.borrow_mut();
+        let latest = now + PAUSE_WATCHED * entries.len() as u32;
+        for entry in entries.iter_mut().filter(|entry| entry.due > latest) {
+            entry.due = latest;
+            self.worker.take();
+        }
+        entries.iter().filter(|entry| entry.was_reported).map(|entry| entry.job.suspect.cont).collect()
     }
 
     /// Whether an object shard of this id is queued, in any container.

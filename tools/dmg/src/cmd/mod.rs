@@ -6,6 +6,7 @@ mod check_view;
 pub mod cont;
 pub mod devices;
 pub mod generate;
+pub mod health;
 pub mod maintain;
 pub mod network;
 pub mod pool;

@@ -192,6 +192,12 @@ impl Tiers {
         Some(Smart { temperature_k: disk.temperature_k().unwrap_or(smart.temperature_k), ..smart })
     }
 
+    /// The SMART log of an NVMe device that is online, if this process may read it. It blocks.
+    pub fn smart_log(&self, uuid: Uuid) -> Option<Smart> {
+        let (disk, device) = self.disk_of(uuid)?;
+        disk.pci_address().and_then(|_| device.smart().ok())
+    }
+
     /// The temperature of a device that is online. It blocks: the kernel asks the disk.
     pub fn temperature_k(&self, uuid: Uuid) -> Option<u32> {
         self.disk_of(uuid)?.0.temperature_k()

@@ -1,0 +1,83 @@
+//! Health conditions of a target's pool shards, found on its own thread. Their subjects name no target, so that the server merges them.
+
+use daos_common::{Rank, Result};
+use daos_datapath::rebuild::too_wide;
+use daos_datapath::xstream::state::Target;
+use daos_proto::health::Severity::{Error, Warning};
+use daos_proto::health::{Condition, Kind};
+use daos_wire::pool::TierSpace;
+use std::rc::Rc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// Use of a tier from which it is a warning, and an error.
+const NEARLY_FULL_PERCENT: u64 = 85;
+const FULL_PERCENT: u64 = 95;
+/// How long scans for degraded groups are waited for, and between looks at them.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(1);
+const SCAN_POLL: Duration = Duration::from_millis(20);
+
+/// Space, unrepaired data, and groups that are too wide to be rebuilt.
+pub(super) async fn conditions(target: Rc<Target>, rank: Rank) -> Result<Vec<Condition>> {
+    let deadline = target.runtime.now() + SCAN_TIMEOUT;
+    let is_known = || target.shards.in_service().iter().all(|shard| too_wide::containers(&target, shard).is_some());
+    while !is_known() && target.runtime.now() < deadline {
+        target.runtime.sleep(SCAN_POLL).await;
+    }
+    let (mut found, place) = (Vec::new(), format!("rank {rank}, target {}", target.index));
+    for shard in target.shards.in_service() {
+        let pool = shard.pool;
+        if shard.map.target(target.address()).is_some_and(|own| own.state.failed()) {
+            continue;
+        }
+        let tiers = ["SCM", "NVMe"].into_iter().zip(target.shards.space(pool)?);
+        found.extend(tiers.filter_map(|(tier, space)| of_space(pool, tier, space, &place)));
+        for cont in shard.repairs.unrepaired(target.runtime.now()) {
+            let detail = format!("damaged data on {place} has no sound copy to be repaired from");
+            let remedy = format!(
+                "bring missing ranks back, or overwrite or remove what `daos container check {pool} {cont}` names"
+            );
+            found.push(Kind::Unrepaired.found(Error, &format!("pool {pool} container {cont}"), detail, remedy));
+        }
+        let Some(containers) = too_wide::containers(&target, &shard) else {
+            let detail = format!("{place} hasn't finished its search for degraded groups");
+            found.push(Kind::Unknown.found(
+                Warning,
+                &format!("pool {pool}"),
+                detail,
+                "run `dmg system health` again later",
+            ));
+            continue;
+        };
+        for cont in containers {
+            let detail =
+                "groups lack shards that can't be rebuilt: they are wider than the fault domains that are left";
+            let remedy =
+                format!("`dmg pool reintegrate {pool} --ranks RANKS`, or `dmg pool extend {pool} --ranks RANKS`");
+            found.push(Kind::TooWide.found(Warning, &format!("pool {pool} container {cont}"), detail, remedy));
+        }
+    }
+    Ok(found)
+}
+
+fn of_space(pool: Uuid, tier: &str, space: TierSpace, place: &str) -> Option<Condition> {
+    let percent = (space.total.saturating_sub(space.free) * 100).checked_div(space.total)?;
+    let severity = match percent {
+        ..NEARLY_FULL_PERCENT => return None,
+        NEARLY_FULL_PERCENT..FULL_PERCENT => Warning,
+        _ => Error,
+    };
+    let remedy = format!("remove data or snapshots, or `dmg pool extend {pool} --ranks RANKS`");
+    Some(Kind::PoolSpace.found(
+        severity,
+        &format!("pool {pool} tier {tier}"),
+        format!("{percent} % are used on {place}"),
+        remedy,
+    ))
+}
+
+/// Of a target that doesn't answer.
+pub(super) fn silent(rank: Rank, index: u32) -> Condition {
+    let remedy = format!("if that lasts: `dmg system stop --force --ranks {rank}`, `dmg system start --ranks {rank}`");
+    Kind::Unknown.found(Warning, &format!("rank {rank} target {index}"), "its thread doesn't answer", remedy)
+}

@@ -1,0 +1,145 @@
+//! Health conditions of a pool, from what its leader has in memory.
+
+use super::failed_targets::TargetProblem;
+use super::state::MapService;
+use crate::membership::cluster::Cluster;
+use crate::pool_db::props;
+use daos_common::pool_map::{PoolMap, Spared, Target, Wanted};
+use daos_common::props::co;
+use daos_proto::health::Severity::{Error, Notice, Warning};
+use daos_proto::health::{Condition, Kind};
+use daos_wire::pool::RebuildState;
+use daos_wire::shards;
+use std::collections::BTreeSet;
+
+/// Most conditions of containers that are told for one pool.
+const CONTAINERS_MAX: usize = 100;
+
+impl MapService {
+    /// Failed and excluded targets, redundancy, the rebuild, and containers that are unclean or have lost data.
+    pub(crate) fn conditions(&self, cluster: &Cluster) -> Vec<Condition> {
+        let map = self.db.map();
+        let mut found: Vec<Condition> =
+            self.problems(cluster).into_iter().map(|it| self.of_problem(&map, it)).collect();
+        found.extend(self.of_excluded(cluster, &map));
+        found.extend(self.of_rebuild(cluster, &map));
+        found.extend(self.of_containers());
+        found
+    }
+
+    fn of_problem(&self, map: &PoolMap, TargetProblem { rank, index, text, fails_io }: TargetProblem) -> Condition {
+        let pool = self.db.pool;
+        // All that a serving shard can report is the obstacle of its rebuild.
+        let serves = |it: &Target| {
+            self.shards().problems.get(&it.id).is_some_and(|it| it.condition == shards::Condition::Serving)
+        };
+        if map.find_target(rank, index).is_ok_and(serves) {
+            let remedy = format!("`dmg pool query {pool}` has the cause and remedy of each target");
+            return Kind::RebuildStuck.found(
+                Warning,
+                &format!("pool {pool}"),
+                format!("rank {rank}, target {index}: {text}"),
+                remedy,
+            );
+        }
+        let remedy =
+            format!("once its device works, `dmg pool reintegrate {pool} --ranks {rank} --target-idx {index}`");
+        Kind::Target.found(
+            if fails_io { Error } else { Warning },
+            &format!("pool {pool} rank {rank} target {index}"),
+            text,
+            remedy,
+        )
+    }
+
+    fn of_excluded(&self, cluster: &Cluster, map: &PoolMap) -> Option<Condition> {
+        let (pool, out) = (self.db.pool, || map.targets.iter().filter(|it| it.state.failed()));
+        let ranks = ranks_of(out())?;
+        // Ranks that are down have conditions of their own.
+        let could_serve = out().any(|it| it.wanted == Wanted::In && cluster.check_up(it.rank).is_ok());
+        let detail = format!("{} of {} targets are excluded, on ranks {ranks}", out().count(), map.targets.len());
+        let remedy = format!("`dmg pool reintegrate {pool} --ranks {ranks}`");
+        Some(Kind::TargetsOut.found(
+            if could_serve { Warning } else { Notice },
+            &format!("pool {pool}"),
+            detail,
+            remedy,
+        ))
+    }
+
+    fn of_rebuild(&self, cluster: &Cluster, map: &PoolMap) -> Vec<Condition> {
+        let (pool, status) = (self.db.pool, self.rebuild_status(cluster));
+        let (subject, start) = (format!("pool {pool}"), format!("`dmg pool rebuild start {pool}`"));
+        let wait = format!("wait for the rebuild; `dmg pool query {pool}` shows its progress");
+        let lacks_rebuild = map.targets.iter().any(Target::awaits_rebuild);
+        let mut found = Vec::from_iter(match status.state {
+            RebuildState::Stopped => {
+                Some(Kind::RebuildStuck.found(Warning, &subject, "its rebuild was stopped", &start))
+            }
+            RebuildState::Busy => Some(Kind::Rebuild.found(Notice, &subject, "a rebuild is due or under way", &wait)),
+            _ if lacks_rebuild => {
+                let detail = "no rebuild begins: self_heal forbids it, or too many hosts are away";
+                Some(Kind::RebuildStuck.found(Warning, &subject, detail, format!("`dmg system start`, or {start}")))
+            }
+            _ => None,
+        });
+        let is_broken = |it: &Target| self.shards().problems.get(&it.id).is_some_and(|problem| problem.is_failure());
+        let is_away = |it: &&Target| {
+            it.spared == Spared::None && (!it.is_read() || is_broken(it) || cluster.check_up(it.rank).is_err())
+        };
+        if let Some(ranks) = ranks_of(map.targets.iter().filter(is_away)) {
+            let remedy = match status.state {
+                RebuildState::Busy => wait,
+                _ => format!("bring them back (`dmg system start --ranks {ranks}`), or see `dmg pool query {pool}`"),
+            };
+            found.push(Kind::Degraded.found(
+                Warning,
+                &subject,
+                format!("groups lack their shards on ranks {ranks}"),
+                remedy,
+            ));
+        }
+        found
+    }
+
+    fn of_containers(&self) -> Vec<Condition> {
+        let (pool, state, mut found) = (self.db.pool, self.db.state.borrow(), Vec::new());
+        let unclean = self.unclean_now();
+        for (uuid, cont) in state.live_conts() {
+            let name = || match props::label(&cont.props, co::LABEL) {
+                "" => uuid.to_string(),
+                label => label.to_owned(),
+            };
+            let subject = || format!("pool {pool} container {}", name());
+            if unclean.contains(&uuid) {
+                let remedy = format!(
+                    "bring ranks back (`dmg system start`), then `daos container set-prop {pool} {} status:healthy`",
+                    name()
+                );
+                found.push(Kind::Unclean.found(
+                    Error,
+                    &subject(),
+                    "more fault domains have failed than its rd_fac covers",
+                    remedy,
+                ));
+            }
+            if state.lost.epochs(uuid).next().is_some() {
+                let remedy = format!(
+                    "restore or remove what `daos container list-lost {pool} {0}` names, then `daos container forget-lost {pool} {0}`",
+                    name()
+                );
+                found.push(Kind::DataLost.found(Error, &subject(), "it has a record of lost data", remedy));
+            }
+            if found.len() >= CONTAINERS_MAX {
+                break;
+            }
+        }
+        found
+    }
+}
+
+/// The ranks of some targets, as `--ranks` takes them; `None` without any.
+fn ranks_of<'a>(targets: impl Iterator<Item = &'a Target>) -> Option<String> {
+    let ranks: BTreeSet<u32> = targets.map(|it| it.rank.0).collect();
+    ranks.iter().map(u32::to_string).reduce(|all, next| all + "," + &next)
+}
