@@ -11,6 +11,7 @@ from collections import namedtuple
 from pathlib import Path
 
 LIMIT_S = 180
+HEALTH_LIMIT_S = 30
 DISK_BYTES = 4 << 30
 COLD_FILES = 24
 HOT_FILES = 12
@@ -33,10 +34,10 @@ def ask(line):
     return json.loads(attempt(f"dmg -j {line}").stdout or "{}").get("response") or {}
 
 
-def wait_for(what, holds):
+def wait_for(what, holds, limit_s=LIMIT_S):
     began = time.monotonic()
     while not (found := holds()):
-        assert time.monotonic() - began < LIMIT_S, f"not after {LIMIT_S} s: {what}"
+        assert time.monotonic() - began < limit_s, f"not after {limit_s} s: {what}"
         time.sleep(0.3)
     return found
 
@@ -81,6 +82,7 @@ class Host:
     def __init__(self, top, number, images):
         self.number, self.home, self.images = number, top / f"host{number}", images
         self.address, self.config = f"127.0.0.1:{10001 + number}", self.home / "server.yml"
+        self.database = self.home / "control/daos_control/control_raft"
         self.server, self.disks, self.made = None, {}, 0
         self.install()
 
@@ -157,6 +159,7 @@ class Site:
 
     def __init__(self, top):
         self.top, self.hosts, self.images, self.load = top, [], {}, None
+        self.faults = []
 
     def start(self, hosts=4, pool="--scm-size 64MiB --nvme-size 2GiB", container=""):
         top = self.top
@@ -171,12 +174,13 @@ class Site:
         run("dmg storage format")
         for host in self.hosts:
             host.await_join()
-        subprocess.Popen(["daos_agent", "-o", top / "agent.yml", "start"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.agent = subprocess.Popen(["daos_agent", "-o", top / "agent.yml", "start"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         run(f"dmg pool create tank --properties rd_fac:1 {pool}")
         wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
         run(f"daos container create tank files --type POSIX {container}")
         assert self.files("put") == {}
         self.start_load()
+        self.await_health()
 
     def files(self, verb, prefix="cold", count=COLD_FILES, container="files"):
         """Writes or checks files; the errno of each that fails."""
@@ -218,8 +222,23 @@ class Site:
     def await_problem(self, words):
         wait_for(f"the pool's state has {words!r}", lambda: any(words in it["text"] for it in self.pool().get("problems", [])))
 
+    def await_fault(self, kind, words=""):
+        """To be called right after a fault: `dmg system health` has to name it in time, with a remedy, and to fail."""
+
+        def is_named():
+            done = attempt("dmg -j system health")
+            found = [it for it in json.loads(done.stdout)["response"]["conditions"] if it["kind"] == kind and it["remedy"]]
+            return done.returncode == 1 and any(words in f"{it['subject']}: {it['detail']}" for it in found)
+
+        began = time.monotonic()
+        wait_for(f"the health has {kind} {words}", is_named, HEALTH_LIMIT_S)
+        self.faults.append(f"{kind} after {time.monotonic() - began:.0f} s")
+
+    def await_health(self):
+        wait_for("the system is healthy", lambda: attempt("dmg system health").returncode == 0, 3 * HEALTH_LIMIT_S)
+
     def finish(self, outage):
-        """Checks all data; the longest pause of the load. Only in an outage may its operations have failed."""
+        """Checks all data and the health; the longest pause of the load. Only in an outage may its operations have failed."""
         self.await_progress()
         self.load.kill()
         history = self.history()
@@ -227,4 +246,6 @@ class Site:
         assert not bad, f"the load has seen {bad[:5]}"
         assert self.files("check") == {}
         run("daos container check tank files")
+        assert self.faults, "the drill has to call await_fault"
+        self.await_health()
         return max(float(it.seconds) for it in history)

@@ -6,6 +6,7 @@ drills.py lists them; drills.py DRILL DIRECTORY runs one, inside of the namespac
 import errno
 import re
 import shutil
+import signal
 import sys
 import time
 from collections import namedtuple
@@ -46,6 +47,7 @@ def reboot(site, row):
     site.start()
     host = site.hosts[3]
     host.crash()
+    site.await_fault("host_down", host.address)
     site.await_progress()
     first, second = host.disks[0], host.disks[1]
     host.plug(0, second)
@@ -59,6 +61,7 @@ def power_failure(site, row):
     site.start()
     for host in site.hosts:
         host.crash()
+    site.await_fault("host_down", "all hosts")
     for host in site.hosts:
         host.boot()
     site.await_rebuild(0)
@@ -69,6 +72,7 @@ def dead_disk(site, row):
     site.start(hosts=3)
     host = site.hosts[1]
     host.disks[0].die()
+    site.await_fault("device", f"rank {host.rank} ")
     site.await_rebuild(1)
     assert f"Rank {host.rank}, target 0:" in row.run("pool query")
     assert row.attempt("reintegrate", rank=host.rank).returncode != 0, "a target on a dead disk is reintegrated"
@@ -87,6 +91,7 @@ def hung_disk(site, row):
     site.start()
     run(f"fsfreeze --freeze {slow}")
     try:
+        site.await_fault("device", f"rank {site.hosts[3].rank} ")
         site.await_rebuild(2)
         site.await_progress()
     finally:
@@ -104,6 +109,7 @@ def worn_disk(site, row):
     row.run("drain", rank=host.rank, targets=1)
     site.await_rebuild(1)
     row.run("nvme-faulty", host=host.address, old=old)
+    site.await_fault("device", f"rank {host.rank} ")
     replace(site, manual.rows()["a device has failed"], host, old, 1)
     assert site.files("check", container="scratch") == {}
 
@@ -116,6 +122,7 @@ def damaged_store(site, row):
     assert host.disks[0].flip(b"DAOSVOS\x01")
     assert host.disks[0].flip(b"DAOSMDST")
     run(f"dmg system start --ranks {host.rank}")
+    site.await_fault("target", "damaged")
     site.await_problem("damaged")
     site.await_rebuild(1)
     row.run("reintegrate", rank=host.rank)
@@ -144,6 +151,7 @@ def old_image(site, row):
     # With data that has no other copy, it waits for the administrator.
     run("daos container create tank scratch --properties rd_fac:0")
     reboot_after("{0}.old {0}")
+    site.await_fault("target", "went back in time")
     site.await_problem("went back in time")
     row.run("reintegrate", rank=host.rank)
     site.await_rebuild(0)
@@ -155,10 +163,12 @@ def new_hardware(site, row):
     site.start()
     host = site.hosts[3]
     host.crash()
+    site.await_fault("host_down", host.address)
     site.await_rebuild(2)
     host.install()
     host.boot()
     host.await_server()
+    site.await_fault("rank_down", "awaitformat")
     row.run("format", host=host.address)
     host.await_join()
     row.run("reintegrate", rank=host.rank)
@@ -170,9 +180,19 @@ def host_gone(site, row):
     site.start()
     host = site.hosts[1]
     host.crash()
+    site.await_fault("host_down", host.address)
     site.await_rebuild(2)
     row.run("system exclude", rank=host.rank)
     assert host.member()["state"].lower() == "adminexcluded"
+    site.await_fault("ms_replica", host.address)
+    host.install()
+    host.boot()
+    host.await_server()
+    row.run("clear-exclude", rank=host.rank)
+    row.run("format", host=host.address)
+    host.await_join()
+    row.run("reintegrate", rank=host.rank)
+    site.await_rebuild(0)
 
 
 @drill("nothing yet, but a host is to go")
@@ -184,6 +204,8 @@ def host_leaves(site, row):
     row.run("system drain", rank=host.rank)
     site.await_rebuild(2)
     host.crash()
+    site.await_fault("host_down", host.address)
+    row.run("system exclude", rank=host.rank)
     assert site.files("check", container="scratch") == {}
 
 
@@ -191,7 +213,9 @@ def host_leaves(site, row):
 def full_pool(site, row):
     site.start(hosts=6, pool="--scm-size 32MiB --ranks 0-3", container="--file-oclass RP_2G1")
     assert list(site.files("put", "fill", 9999).values()) == [errno.ENOSPC]
+    site.await_fault("pool_space", "pool tank")
     run("dmg pool exclude tank --ranks 3")
+    site.await_fault("rebuild_stuck", "full")
     wait_for("the rebuild says what it waits for", lambda: "dmg pool extend" in row.run("pool query"))
     row.run("extend", ranks="4,5")
     site.await_rebuild(2)
@@ -203,11 +227,76 @@ def management_lost(site, row):
     for host in site.hosts:
         host.crash()
     for host in site.hosts[1:3]:
-        shutil.rmtree(next(host.home.glob("control/**/control_raft")))
+        shutil.rmtree(host.database)
+    site.hosts[0].boot()
+    site.await_fault("ms_quorum")
+    site.hosts[0].crash()
     row.run("ms recover", config=site.hosts[0].config)
     for host in site.hosts:
         host.boot()
     site.await_rebuild(0)
+
+
+@drill("all replicas of the management service are lost", outage=True)
+def management_restored(site, row):
+    site.start()
+    run("dmg system set-attr last:change")
+    row.run("ms backup", config=site.hosts[3].config, file=site.top / "backup")
+    for host in site.hosts[:3]:
+        host.crash()
+        shutil.rmtree(host.database)
+    site.await_fault("ms_quorum")
+    site.hosts[3].crash()
+    row.run("ms restore", config=site.hosts[1].config, file=site.top / "backup")
+    for host in site.hosts:
+        host.boot()
+    site.await_rebuild(0)
+    assert "change" in run("dmg system get-attr last")
+
+
+@drill("a control disk is full, or its system database is damaged")
+def control_disk(site, row):
+    site.start()
+    host, other = site.hosts[:2]
+    # It comes back on a small disk, with a damaged snapshot.
+    host.crash()
+    files = {path: path.read_bytes() for path in host.database.iterdir()}
+    run(f"mount -t tmpfs -o size=1M none {host.database}")
+    for path, content in files.items():
+        path.write_bytes(content.replace(b"tank", b"bank"))
+    host.boot()
+    site.await_health()
+    assert list(host.database.glob("*.damaged"))
+    attempt(f"dd if=/dev/zero of={host.database}/filler")
+    run("dmg system set-attr while:full")
+    site.await_fault("ms_replica", "No space left")
+    assert f"control_disk: host {host.address}" in row.attempt("system health").stdout
+    (host.database / "filler").unlink()
+    site.await_health()
+    other.crash()
+    run("dmg system set-attr without:another")
+    other.boot()
+
+
+@drill("the disk of the logs is full")
+def log_disk(site, row):
+    site.start()
+    host = site.hosts[3]
+    logs = [host.home / "server.log", host.home / "engine.log", site.top / "agent.log"]
+    for log in logs:
+        log.rename(log.with_suffix(".1"))
+    logs[1].symlink_to("/dev/full")
+    for daemon in [host.server, site.agent]:
+        daemon.send_signal(signal.SIGHUP)
+    wait_for("the logs are reopened", lambda: all(log.exists() for log in logs))
+    try:
+        run("dmg pool create other --scm-size 32MiB")
+        site.await_fault("log", f"rank {host.rank}")
+        site.await_progress()
+    finally:
+        logs[1].unlink()
+    host.server.send_signal(signal.SIGHUP)
+    wait_for("the log tells of its loss", lambda: logs[1].exists() and "lines are lost" in logs[1].read_text())
 
 
 @drill("most replicas of a pool's service are lost", outage=True)
@@ -216,6 +305,9 @@ def pool_service_lost(site, row):
     row.run("system stop")
     for store in sorted(site.top.glob("host*/control/**/rdb-pool"))[1:]:
         store.unlink()
+    row.run("system start")
+    site.await_fault("service_quorum", "pool tank")
+    row.run("system stop")
     row.run("check enable")
     row.run("check start")
     wait_for("the check has ended", lambda: "completed" in row.run("check query").lower())
@@ -234,6 +326,7 @@ def rot(site, row):
     checked = row.attempt("container check")
     assert checked.returncode != 0 and "/cold2" in checked.stdout and "/cold5" in checked.stdout, checked
     assert site.files("check") == {"cold5": errno.EIO}
+    site.await_fault("unrepaired", "pool tank")
     assert re.search(r"disk\d +- +0 +0 +[1-9]", row.run("list-devices"))
     wait_for("one copy is repaired", lambda: "inconsistent: 1" in row.attempt("container check").stdout)
     assert site.files("put") == {}
@@ -244,6 +337,7 @@ def unclean(site, row):
     site.start(hosts=5)
     ranks = f"{site.hosts[3].rank},{site.hosts[4].rank}"
     run(f"dmg system stop --force --ranks {ranks}")
+    site.await_fault("unclean", "container files")
     wait_for("the load gets errors", lambda: site.history()[-1].outcome == "error")
     assert "DER_RF" in attempt("daos container check tank files").stderr
     row.run("system start", ranks=ranks)
@@ -257,8 +351,11 @@ def data_loss(site, row):
     run("daos container create tank scratch --type POSIX --properties rd_fac:0 --oclass RP_2G1 --dir-oclass RP_2G1 --file-oclass S1")
     assert site.files("put", count=60, container="scratch") == {}
     site.hosts[3].crash()
+    site.await_fault("unclean", "container scratch")
     site.await_rebuild(2)
     run("daos container set-prop tank scratch status:healthy")
+    site.await_fault("data_lost", "container scratch")
+    run(f"dmg system exclude --ranks {site.hosts[3].rank}")
     lost = site.files("check", count=60, container="scratch")
     assert set(lost.values()) == {errno.EIO}, lost
     assert set(re.findall(r"cold\d+", row.attempt("list-lost", cont="scratch").stdout)) == set(lost)
@@ -278,8 +375,9 @@ def play(name, top):
         for log in sorted(top.glob("host*/engine.log")):
             print(log, *(line[:250] for line in log.read_text().splitlines()[-8:]), sep="\n  ")
         print(f"{name} has failed; the pool:", {key: ask("pool query tank").get(key) for key in ["rebuild", "problems"]})
+        print(attempt("dmg system health").stdout)
         raise
-    print(f"{name}: {len(site.history())} operations, the longest {pause:.1f} s; {time.monotonic() - began:.0f} s in all")
+    print(f"{name}: {len(site.history())} operations, the longest {pause:.1f} s; {time.monotonic() - began:.0f} s in all;", *site.faults)
 
 
 if len(sys.argv) > 1:
