@@ -79,7 +79,8 @@ class Disk:
 
 
 class Host:
-    def __init__(self, top, number, images):
+    def __init__(self, top, number, images, interface, variables):
+        self.interface, self.variables = interface, variables
         self.number, self.home, self.images = number, top / f"host{number}", images
         self.address, self.config = f"127.0.0.1:{10001 + number}", self.home / "server.yml"
         self.database = self.home / "control/daos_control/control_raft"
@@ -107,11 +108,11 @@ engine_auto_restart_min_delay: 0
 transport_config: {{allow_insecure: true}}
 engines:
 - targets: 2
-  fabric_iface: lo
+  fabric_iface: {self.interface}
   fabric_iface_port: {31000 + 100 * self.number}
   log_file: {self.home}/engine.log
   log_mask: INFO
-  env_vars: [DAOS_REBUILD_DELAY=5]
+  env_vars: {["DAOS_REBUILD_DELAY=5", *self.variables]}
   storage:
   - {{class: ram, scm_mount: {self.home}/scm, scm_size: 4}}
   - {{class: kdev, bdev_list: [{self.slot(0)}, {self.slot(1)}], bdev_roles: [wal, meta, data]}}
@@ -131,7 +132,7 @@ engines:
 
     def boot(self):
         """Its memory tier is mounted in a namespace of its own, so that it is empty after a crash."""
-        line = f"unshare --mount --ipc daos_server start -o {self.config}"
+        line = f"unshare --mount --ipc env {' '.join(self.variables)} daos_server start -o {self.config}"
         with open(self.home / "out.log", "a") as log:
             self.server = subprocess.Popen(line.split(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
@@ -159,14 +160,20 @@ class Site:
 
     def __init__(self, top):
         self.top, self.hosts, self.images, self.load = top, [], {}, None
-        self.faults = []
+        self.faults, self.interfaces, self.variables = [], {}, {}
 
     def start(self, hosts=4, pool="--scm-size 64MiB --nvme-size 2GiB", container=""):
         top = self.top
-        self.hosts = [Host(top, number, self.images.get(number, top)) for number in range(hosts)]
+        self.hosts = [
+            Host(top, number, self.images.get(number, top), self.interfaces.get(number, "lo"), self.variables.get(number, []))
+            for number in range(hosts)
+        ]
         addresses, insecure = [host.address for host in self.hosts], "transport_config: {allow_insecure: true}\n"
         (top / "control.yml").write_text(f"hostlist: {addresses}\n{insecure}")
         (top / "agent.yml").write_text(f"access_points: {addresses[:3]}\nruntime_dir: {top}\nlog_file: {top}/agent.log\n{insecure}")
+        if self.interfaces:
+            with open(top / "agent.yml", "a") as config:
+                config.write(f"include_fabric_ifaces: [{self.interfaces[0]}]\n")
         os.environ.update(DAOS_CONTROL_CONFIG=f"{top}/control.yml", DAOS_AGENT_DRPC_DIR=str(top))
         for step in [Host.boot, Host.await_server]:
             for host in self.hosts:
@@ -233,6 +240,11 @@ class Site:
         began = time.monotonic()
         wait_for(f"the health has {kind} {words}", is_named, HEALTH_LIMIT_S)
         self.faults.append(f"{kind} after {time.monotonic() - began:.0f} s")
+
+    def check_harmless(self, version):
+        """For an event that must be no fault: the pool map still has this version."""
+        assert self.pool()["version"] == version, "a target was excluded"
+        self.faults.append("no fault")
 
     def await_health(self):
         wait_for("the system is healthy", lambda: attempt("dmg system health").returncode == 0, 3 * HEALTH_LIMIT_S)

@@ -316,6 +316,102 @@ def pool_service_lost(site, row):
     site.await_rebuild(0)
 
 
+@drill("heavy use of a pool's service")
+def busy_service(site, row):
+    site.start()
+    version = site.pool()["version"]
+    run("daos container create tank many")
+    run("records opens many 1000")
+    run("dmg pool create other --scm-size 512MiB")
+    run("records attributes many 16")
+    run("daos container destroy tank many")
+    site.check_harmless(version)
+
+
+@drill("a stop of the whole system", outage=True)
+def restart_with_snapshots(site, row):
+    site.start()
+    run("daos container create tank many")
+    run("records snapshots many 500")
+    run("dmg system stop")
+    site.await_fault("service_quorum", "pool tank")
+    row.run("system start")
+    site.await_rebuild(0)
+
+
+@drill("a pool's service is full")
+def full_service(site, row):
+    site.variables = {number: ["DAOS_MD_CAP=16"] for number in range(4)}
+    site.start()
+    run("daos container create tank many")
+    assert "DER_NOSPACE" in attempt("records fill many 9999").stdout
+    site.await_fault("service_space", "pool tank")
+    row.run("container destroy", cont="many")
+    run("daos container create tank next")
+
+
+@drill("a replica of a pool's service is damaged", outage=True)
+def damaged_service(site, row):
+    site.start(hosts=3)
+    run("dmg pool update-acl tank --entry A::carol@:rw")
+    site.await_progress()
+    run("dmg system stop")
+    (store,) = site.hosts[0].home.glob("control/**/rdb-pool")
+    assert b"carol@" in store.read_bytes()
+    store.write_bytes(store.read_bytes().replace(b"carol@", b"barol@"))
+    # Alone at first: the others would replace it before anybody looks.
+    run(f"dmg system start --ranks {site.hosts[0].rank}")
+    site.await_fault("service_replica", f"rank {site.hosts[0].rank}")
+    run("dmg system start")
+    site.await_rebuild(0)
+    assert "carol@" in run("dmg pool get-acl tank")
+
+
+@drill("a clock is wrong")
+def clock_step(site, row):
+    step = site.top / "step"
+    site.variables[2] = [f"LD_PRELOAD={shutil.which('clock.so')}", f"CLOCK_STEP={step}"]
+    site.start()
+    step.touch()
+    site.await_fault("clock", f"host {site.hosts[2].address}")
+    site.await_progress()
+    time.sleep(5)
+    step.unlink()
+
+
+@drill("a link between two hosts is broken")
+def broken_link(site, row):
+    site.interfaces = {number: f"fabric{number}" for number in range(4)}
+    for number, name in site.interfaces.items():
+        run(f"ip link add {name} up type veth peer name port{number}")
+        run(f"ip link set port{number} up")
+        run(f"ip address add 10.77.0.{number + 1}/32 dev {name}")
+    # All addresses are local, so the rules that cut the link have to come before the table of those.
+    run("ip rule add priority 100 lookup local")
+    run("ip rule delete priority 0")
+    site.start()
+    for source, destination in [(3, 4), (4, 3)]:
+        run(f"ip rule add priority {source} from 10.77.0.{source} to 10.77.0.{destination} unreachable")
+    site.await_fault("link")
+    site.await_progress()
+    for priority in [3, 4]:
+        run(f"ip rule delete priority {priority}")
+    site.await_rebuild(0)
+
+
+@drill("half of the ranks are lost, within `rd_fac`", outage=True)
+def half_lost(site, row):
+    site.start(container="--properties rd_fac:3")
+    # The pool's service keeps its majority.
+    kept = site.pool()["svc_reps"][:2]
+    ranks = ",".join(str(host.rank) for host in site.hosts if host.rank not in kept)
+    run(f"dmg system stop --force --ranks {ranks}")
+    site.await_fault("rank_down")
+    assert site.files("check") == {}
+    row.run("system start", ranks=ranks)
+    site.await_rebuild(0)
+
+
 @drill("-DER_CSUM")
 def rot(site, row):
     site.start(container="--file-oclass RP_2G1")

@@ -12,7 +12,10 @@ fi
 work=$(mktemp -d -p /dev/shm drills.XXXXXX)
 programs=$(mktemp -d)
 trap 'rm -rf "$programs"; [ -n "${KEEP:-}" ] || rm -rf "$work"' EXIT
-cc -O1 -Wall -Werror "$here/load.c" -I"$stage/include" -L"$stage/lib" -ldfs -ldaos -o "$programs/load"
+for program in load records; do
+    cc -O1 -Wall -Werror "$here/$program.c" -I"$stage/include" -L"$stage/lib" -ldfs -ldaos -lgurt -o "$programs/$program"
+done
+cc -O1 -Wall -Werror -shared -fPIC "$here/clock.c" -o "$programs/clock.so"
 export PATH=$stage/bin:$programs:$PATH LD_LIBRARY_PATH=$stage/lib PYTHONDONTWRITEBYTECODE=1
 all=$(python3 "$here/drills.py")
 read -ra drills <<<"${*:-$all}"
