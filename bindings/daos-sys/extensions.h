@@ -144,4 +144,15 @@ daos_failure_reason(int rc);
 void
 daos_failure_note(int rc, const char *reason);
 
+/**
+ * The cause of the failure that daos_failure_reason(rc) would tell of, so ask for it first. 1: a container's quota; -DER_xxx: the error
+ * that led to it; 0: none. Later versions may have more.
+ */
+int
+daos_failure_cause(int rc);
+
+/** Adds the cause to what daos_failure_note() has noted. */
+void
+daos_failure_note_cause(int cause);
+
 #endif

@@ -170,9 +170,10 @@ fn io(fd: BorrowedFd<'_>, report: &mut Report<'_>) -> sys::daos_stream_io {
 
 /// As [`crate::check`], with the reason of every code.
 fn check(rc: i32) -> Result<()> {
+    let code = Der::from_number(rc).unwrap_or(Der::MISC);
     match rc {
         0 => Ok(()),
-        _ => Err(Der::from_number(rc).unwrap_or(Der::MISC).err(failure::reason(rc).unwrap_or_default())),
+        _ => Err(failure::last(rc, code).unwrap_or_else(|| code.into())),
     }
 }
 

@@ -118,6 +118,6 @@ pub fn check_errno(rc: i32, what: &str) -> Result<()> {
         libc::EIO => Der::IO,
         _ => Der::MISC,
     };
-    let reason = crate::failure::reason(rc).unwrap_or_else(|| std::io::Error::from_raw_os_error(rc).to_string());
-    Err(Error::new(code, format!("{what}: {reason}")))
+    let plain = || Error::new(code, std::io::Error::from_raw_os_error(rc).to_string());
+    Err(crate::failure::last(rc, code).unwrap_or_else(plain).at(what))
 }

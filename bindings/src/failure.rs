@@ -1,14 +1,16 @@
 //! The reasons behind error codes, which libdaos keeps for each thread.
 
+use daos_common::{Cause, Der, Error};
 use daos_sys as sys;
 use std::ffi::{CStr, CString};
 
-/// Why the last call of this thread has answered `rc`, if that is known.
-pub(crate) fn reason(rc: i32) -> Option<String> {
+/// Why the last call of this thread has answered `rc`, if that is known, as an error with `code`.
+pub(crate) fn last(rc: i32, code: Der) -> Option<Error> {
     // SAFETY: no preconditions.
-    let text = unsafe { sys::daos_failure_reason(rc) };
+    let (cause, text) = unsafe { (sys::daos_failure_cause(rc), sys::daos_failure_reason(rc)) };
     // SAFETY: a C string that lasts until the next such call of this thread.
-    (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned())
+    let reason = (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) })?;
+    Some(code.err(reason.to_string_lossy()).with_cause(Cause::from_number(cause)))
 }
 
 /// Logs why a C function of a library above libdaos answers an errno value, and keeps it for [`crate::check_errno`].
@@ -17,4 +19,11 @@ pub fn note_failure(errno: i32, reason: &str) {
         // SAFETY: a C string that outlives the call.
         unsafe { sys::daos_failure_note(errno, reason.as_ptr()) };
     }
+}
+
+/// As [`note_failure`], of the error that the errno value was made of.
+pub fn note_error(errno: i32, error: &Error) {
+    note_failure(errno, &error.to_string().replace('\0', " "));
+    // SAFETY: no preconditions.
+    unsafe { sys::daos_failure_note_cause(error.as_cause().number()) };
 }

@@ -37,10 +37,10 @@ pub use array::{Array, ArrayStat};
 pub use backup::{ReceiveOptions, Selection, SnapshotName, StreamInfo, StreamProgress};
 pub use container::{ContInfo, ContRef, Container, Quota};
 pub use daos_common::Keys;
-pub use daos_common::{Der, Error, ObjectId, Result};
+pub use daos_common::{Cause, Der, Error, ObjectId, Result};
 pub use daos_sys as sys;
 pub use dfs::{DfsAttributes, check_errno, create_posix, query_posix, set_posix_owner};
-pub use failure::note_failure;
+pub use failure::{note_error, note_failure};
 pub use filter::{Filter, FilterPart};
 pub use info::{PoolEntry, PoolInfo, Rebuild, SystemInfo, TargetInfo, TierSpace, list_pools, system_info};
 pub use kv::KeyValue;
@@ -65,8 +65,8 @@ pub fn check(rc: i32, what: &str) -> Result<()> {
         return Ok(());
     }
     let code = Der::from_number(rc).unwrap_or(Der::MISC);
-    Err(match (!code.is_routine()).then(|| failure::reason(rc)).flatten() {
-        Some(reason) => Error::new(code, reason).at(what),
+    Err(match (!code.is_routine()).then(|| failure::last(rc, code)).flatten() {
+        Some(error) => error.at(what),
         None => Error::new(code, what),
     })
 }

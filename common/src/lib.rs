@@ -27,7 +27,7 @@ pub use types::{error, flags, hash, hlc, ids, iod, key, label, size, stored};
 /// MiB of a pool service's store where the engine's environment variable `DAOS_MD_CAP` says nothing.
 pub const POOL_SERVICE_MIB: u64 = 128;
 
-pub use types::error::{Der, Error, Result};
+pub use types::error::{Cause, Der, Error, Result};
 pub use types::ids::{Epoch, ObjectId, OperationId, Rank, TargetIndex, UnitOid};
 pub use types::iod::{Iod, IodKind, Iods, Recx};
 pub use types::key::Key;

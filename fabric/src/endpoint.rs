@@ -419,9 +419,7 @@ impl Core {
             Ok(()) => {}
             Err(error) if status == 0 => {
                 // This reply is short.
-                let text = daos_wire::ErrorBody { message: error.message().to_owned() };
-                let text = daos_wire::encode(&text).unwrap_or_default();
-                self.send_reply(peer, id, instance, error.rc(), &text, &[]);
+                self.send_reply(peer, id, instance, error.rc(), &daos_wire::encode_error(&error), &[]);
             }
             Err(error) => tracing::warn!(%error, "reply not sent"),
         }
@@ -715,8 +713,5 @@ enum Dropped {
 /// The error in a failed reply.
 fn reply_error(status: i32, message: &Message, uri: &str) -> Error {
     let code = Der::from_number(status).unwrap_or(Der::MISC);
-    match daos_wire::decode::<daos_wire::ErrorBody>(message.body()) {
-        Ok(body) => Error::new(code, body.message),
-        Err(_) => Error::new(code, format!("{uri} answered {status}")),
-    }
+    daos_wire::decode_error(code, message.body()).unwrap_or_else(|| code.err(format!("{uri} answered {status}")))
 }

@@ -121,10 +121,7 @@ impl Answer {
     }
 
     pub(crate) fn fail(&mut self, error: &Error) {
-        let body = daos_wire::ErrorBody { message: error.message().to_owned() };
-        // An error without its text is still an error.
-        let body = daos_wire::encode(&body).unwrap_or_default();
-        self.send(error.rc(), &body, &[]);
+        self.send(error.rc(), &daos_wire::encode_error(error), &[]);
     }
 }
 

@@ -17,7 +17,7 @@ use std::os::fd::BorrowedFd;
 fn answer(result: Result<()>) -> c_int {
     let Err(error) = result else { return 0 };
     tracing::debug!("{error}");
-    failure::keep(error.rc(), error.message().to_owned());
+    failure::keep(&error);
     error.rc()
 }
 

@@ -1,12 +1,18 @@
 //! The reason for a thread's last failure. The C API returns only a code; libdfs and the tools ask for the message behind it.
 
-use daos_common::Error;
+use daos_common::{Cause, Error};
 use std::cell::Cell;
 use std::ffi::{CStr, CString, c_char, c_int};
 
+/// What a failure was answered with, and why.
+struct Failure {
+    rc: c_int,
+    cause: Option<Cause>,
+    reason: String,
+}
+
 thread_local! {
-    /// What the last failure was answered with, and why.
-    static LAST: Cell<Option<(c_int, String)>> = const { Cell::new(None) };
+    static LAST: Cell<Option<Failure>> = const { Cell::new(None) };
     /// The reason that was told last.
     static TOLD: Cell<Option<CString>> = const { Cell::new(None) };
 }
@@ -14,20 +20,41 @@ thread_local! {
 /// Notes a failure that is no routine answer.
 pub(crate) fn note(error: &Error) {
     if !error.code().is_routine() {
-        keep(error.rc(), error.message().to_owned());
+        keep(error);
     }
 }
 
 /// Notes any failure.
-pub(crate) fn keep(rc: c_int, reason: String) {
+pub(crate) fn keep(error: &Error) {
+    put(Failure { rc: error.rc(), cause: error.known_cause(), reason: error.message().to_owned() });
+}
+
+fn put(failure: Failure) {
     // A thread that is ending has nobody to tell.
-    let _ = LAST.try_with(|last| last.set(Some((rc, reason))));
+    let _ = LAST.try_with(|last| last.set(Some(failure)));
+}
+
+fn take() -> Option<Failure> {
+    LAST.try_with(Cell::take).ok().flatten()
 }
 
 daos_export::export! { Der;
+    fn daos_failure_cause(rc: c_int) -> c_int {
+        let Some(last) = take() else { return 0 };
+        let cause = last.cause.filter(|_| last.rc == rc);
+        put(last);
+        cause.map_or(0, Cause::number)
+    }
+
+    fn daos_failure_note_cause(cause: c_int) {
+        if let Some(last) = take() {
+            put(Failure { cause: Cause::from_number(cause), ..last });
+        }
+    }
+
     fn daos_failure_reason(rc: c_int) -> *const c_char {
-        let last = LAST.try_with(Cell::take).ok().flatten().filter(|(code, reason)| *code == rc && !reason.is_empty());
-        let Some(reason) = last.and_then(|(_, reason)| CString::new(reason).ok()) else { return std::ptr::null() };
+        let last = take().filter(|last| last.rc == rc && !last.reason.is_empty());
+        let Some(reason) = last.and_then(|last| CString::new(last.reason).ok()) else { return std::ptr::null() };
         let text = reason.as_ptr();
         TOLD.try_with(|told| told.set(Some(reason))).map_or(std::ptr::null(), |()| text)
     }
@@ -39,6 +66,6 @@ daos_export::export! { Der;
         // SAFETY: a C string by the contract of `c`.
         let reason = unsafe { CStr::from_ptr(reason) }.to_string_lossy().into_owned();
         tracing::warn!("libdfs answers errno {rc}: {reason}");
-        keep(rc, reason);
+        put(Failure { rc, cause: None, reason });
     }
 }

@@ -215,10 +215,39 @@ pub fn shortened(text: &str) -> Cow<'_, str> {
     format!("{} [...] {}", &text[..head], &text[tail..]).into()
 }
 
-/// What the message of `NOSPACE` has when a container's quota is the cause. Upstream has no code for that.
+/// What the message of [`Cause::QuotaExceeded`] has. Peers before wire version 22 know the cause by nothing else.
 pub const QUOTA_EXCEEDED: &str = "quota exceeded";
 
-/// A failure: its DER_ code and a message for people.
+/// Why something failed, where the DER_ code doesn't tell. Programs decide by code and cause, never by the message.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Cause {
+    /// A container has reached its quota. Upstream has no code for that; engines answer `NOSPACE`.
+    QuotaExceeded,
+    /// Another error led to this one, and the message quotes it.
+    Underlying(Der),
+}
+
+impl Cause {
+    /// Its number on the wire and in the C ABI; never 0.
+    pub fn number(self) -> i32 {
+        match self {
+            Cause::QuotaExceeded => 1,
+            Cause::Underlying(code) => code.rc(),
+        }
+    }
+
+    /// The cause of a number; `None` for 0, and for those of later versions.
+    pub fn from_number(number: i32) -> Option<Cause> {
+        match number {
+            1 => Some(Cause::QuotaExceeded),
+            _ if number < 0 => Der::from_number(number).map(Cause::Underlying),
+            _ => None,
+        }
+    }
+}
+
+/// A failure: its DER_ code, perhaps a [`Cause`], and a message for people.
 ///
 /// It is one pointer, so that results of the data path are returned in registers.
 #[derive(Clone, PartialEq, Eq)]
@@ -227,6 +256,7 @@ pub struct Error(Box<Failure>);
 #[derive(Clone, PartialEq, Eq)]
 struct Failure {
     code: Der,
+    cause: Option<Cause>,
     message: String,
 }
 
@@ -238,7 +268,35 @@ impl Error {
         if let Cow::Owned(short) = shortened(&message) {
             message = short;
         }
-        Error(Box::new(Failure { code, message }))
+        Error(Box::new(Failure { code, cause: None, message }))
+    }
+
+    /// `NOSPACE` with [`Cause::QuotaExceeded`].
+    pub fn quota_exceeded(detail: impl fmt::Display) -> Error {
+        Der::NOSPACE.err(format!("{QUOTA_EXCEEDED}: {detail}")).with_cause(Cause::QuotaExceeded)
+    }
+
+    /// The error with this cause.
+    #[must_use]
+    pub fn with_cause(mut self, cause: impl Into<Option<Cause>>) -> Error {
+        self.0.cause = cause.into();
+        self
+    }
+
+    /// An error with the same code and cause, and another message.
+    #[must_use]
+    pub fn with_message(&self, message: impl Into<String>) -> Error {
+        Error::new(self.0.code, message).with_cause(self.0.cause)
+    }
+
+    /// The cause, if there is more to tell than the code.
+    pub fn known_cause(&self) -> Option<Cause> {
+        self.0.cause
+    }
+
+    /// The cause of an error that this one leads to.
+    pub fn as_cause(&self) -> Cause {
+        self.0.cause.unwrap_or(Cause::Underlying(self.0.code))
     }
 
     /// The DER_ code.
@@ -259,11 +317,7 @@ impl Error {
     /// The errno value that stands for it: that of its code, but `EDQUOT` for an exceeded quota.
     pub fn errno(&self) -> i32 {
         const EDQUOT: i32 = 122;
-        if self.code() == Der::NOSPACE && self.message().contains(QUOTA_EXCEEDED) {
-            EDQUOT
-        } else {
-            self.code().errno()
-        }
+        if self.0.cause == Some(Cause::QuotaExceeded) { EDQUOT } else { self.code().errno() }
     }
 
     /// The error with "`place`: " in front of its message, unless that stands there already.
@@ -271,8 +325,8 @@ impl Error {
         let place = place.to_string();
         match self.0.message.strip_prefix(&place) {
             Some(rest) if rest.is_empty() || rest.starts_with(": ") => self,
-            _ if self.0.message.is_empty() => Error::new(self.0.code, place),
-            _ => Error::new(self.0.code, format!("{place}: {}", self.0.message)),
+            _ if self.0.message.is_empty() => self.with_message(place),
+            _ => self.with_message(format!("{place}: {}", self.0.message)),
         }
     }
 
@@ -306,7 +360,8 @@ impl From<std::io::Error> for Error {
             ErrorKind::AddrInUse | ErrorKind::ResourceBusy => Der::BUSY,
             _ => Der::IO,
         };
-        Error::new(code, error.to_string())
+        let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
+        Error::new(code, error.to_string()).with_cause(inner.map(Error::as_cause))
     }
 }
 
@@ -368,5 +423,19 @@ mod tests {
         assert!(error.message().starts_with("xxx") && error.message().ends_with("ä\" doesn't exist"));
         let long = "ä".repeat(MESSAGE_BYTES_MAX / 2);
         assert_eq!(shortened(&long), long);
+    }
+
+    /// Aim: the cause decides the errno value, whatever a message quotes or loses by being shortened.
+    #[test]
+    fn causes_are_data() {
+        let long = "x".repeat(MESSAGE_BYTES_MAX);
+        assert_eq!(Error::quota_exceeded(&long).at(&long).at("rank 1").errno(), 122);
+        assert_eq!(Der::NOSPACE.err("full").at("/data/quota exceeded.txt").errno(), 28);
+        let wrapped = Error::from(std::io::Error::other(Der::RF.err("lost")));
+        assert_eq!(wrapped.known_cause(), Some(Cause::Underlying(Der::RF)));
+        for cause in [Cause::QuotaExceeded, Cause::Underlying(Der::RF)] {
+            assert_eq!(Cause::from_number(cause.number()), Some(cause));
+        }
+        assert_eq!([0, 1001, i32::MIN].map(Cause::from_number), [None; 3]);
     }
 }

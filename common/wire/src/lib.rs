@@ -12,6 +12,7 @@
 
 mod body;
 pub mod diff;
+mod failure;
 pub mod history;
 pub mod lost;
 pub mod mgmt;
@@ -26,9 +27,8 @@ pub mod stream;
 pub mod tx;
 
 pub use body::{OLDEST, ShortBody, VERSION, decode, decode_stored, encode, encode_behind, encode_short, pool_of};
+pub use failure::{ErrorBody, decode_error, encode_error};
 pub use rights::Right;
-
-use serde::{Deserialize, Serialize};
 
 /// Data of at most this many bytes travels in the message, more goes by RMA.
 pub const INLINE_MAX_BYTES: usize = 16 * 1024;
@@ -148,11 +148,4 @@ opcodes! {
     TxPrepareDelta = 90, "Leader to parity shard: as TxPrepare, but the part's parity is added to the stored one.";
     TxOldData = 91, "Leader to data shard: [`tx::TxOldDataRequest`] → (), with the records as the payload.";
     TxStage = 86, "Context of a target: [`tx::TxStageRequest`] → ().";
-}
-
-/// Body of a failed reply.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct ErrorBody {
-    /// The message for people; the code is the header's status.
-    pub message: String,
 }

@@ -27,6 +27,7 @@ quotas(daos_handle_t coh)
 	OK(daos_cont_set_prop(coh, quota, NULL));
 	OK(daos_kv_open(coh, check_oid(coh, DAOS_OT_KV_HASHED, OC_S1), DAOS_OO_RW, &kv, NULL));
 	CHECK_RC(daos_kv_put(kv, DAOS_TX_NONE, 0, "key", sizeof(value), value, NULL), -DER_NOSPACE);
+	CHECK(daos_failure_cause(-DER_IO) == 0 && daos_failure_cause(-DER_NOSPACE) == 1);
 	CHECK(strstr(daos_failure_reason(-DER_NOSPACE), "quota_bytes") != NULL);
 	OK(daos_kv_put(kv, DAOS_TX_NONE, 0, "key", 1000, value, NULL));
 	OK(daos_kv_close(kv, NULL));

@@ -18,7 +18,7 @@ thread_local! {
 pub fn answer(outcome: Result<()>) -> i32 {
     let errno = outcome.err().unwrap_or(Errno(0));
     if let Some(cause) = errno.cause() {
-        daos_api::note_failure(errno.0, &cause.to_string());
+        daos_api::note_error(errno.0, &cause);
     }
     errno.0
 }

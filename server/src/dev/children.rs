@@ -95,7 +95,7 @@ pub async fn end(child: &mut Child) {
 /// Runs a tool to its end.
 ///
 /// # Errors
-/// `EXIST` when it says that the thing exists; `MISC` with what it printed when it fails.
+/// `EXIST` when that is the status in its JSON output; `MISC` with what it printed when it fails.
 pub async fn run_tool(program: &Path, arguments: &[&str], environment: &Environment) -> Result<()> {
     let mut command = std::process::Command::new(program);
     command.args(arguments).envs(environment.iter().cloned()).stdin(Stdio::null());
@@ -111,10 +111,8 @@ pub async fn run_tool(program: &Path, arguments: &[&str], environment: &Environm
     if text.is_empty() {
         text = String::from_utf8_lossy(&output.stdout).trim().to_string();
     }
-    let code = match text.contains("DER_EXIST") || text.contains("-1004") {
-        true => Der::EXIST,
-        false => Der::MISC,
-    };
+    let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let code = if answer["status"] == Der::EXIST.rc() { Der::EXIST } else { Der::MISC };
     let name = program.file_name().unwrap_or_default().to_string_lossy();
     Err(code.err(format!("`{name} {}` ended with {}: {text}", arguments.join(" "), output.status)))
 }

@@ -451,7 +451,7 @@ async fn make_ready(
     if !has_pool {
         return Ok(());
     }
-    let mut create = vec!["container", "create", &args.pool, &args.cont, "--type", "POSIX"];
+    let mut create = vec!["--json", "container", "create", &args.pool, &args.cont, "--type", "POSIX"];
     if settings.more_engines > 0 {
         create.extend(["--properties", BY_RANK]);
     }

@@ -81,8 +81,8 @@ pub fn finish(tool: &str, json: bool, result: Result<Outcome>) -> ExitCode {
         None => ExitCode::SUCCESS,
         Some(error) => {
             eprintln!("{tool}: {}", printable_lines(&error.to_string()));
-            // Where the message carries a deeper cause, the usual one of the outer code would mislead.
-            if let Some(advice) = advice::advice(error.code()).filter(|_| !error.message().contains("[DER_")) {
+            // Where the cause is known, the usual one of the code would mislead.
+            if let Some(advice) = advice::advice(error.code()).filter(|_| error.known_cause().is_none()) {
                 eprintln!("{tool}: {advice}");
             }
             ExitCode::FAILURE

@@ -70,13 +70,7 @@ fn execute(cli: Cli) -> Result<Outcome> {
         Command::Filesystem(Filesystem::Evict { path }) => return dfuse::evict(path),
         _ => {}
     }
-    daos_api::init().map_err(|error| match error.code() {
-        // The library has the same codes for an agent that isn't there as for one that finds no interface or no server.
-        Der::NONEXIST | Der::UNREACH if error.message().contains("no daos_agent listens") => {
-            Der::AGENT_COMM.err(error.message())
-        }
-        _ => error,
-    })?;
+    daos_api::init()?;
     let tool = Tool { system: cli.global.sys_name, json: cli.global.json };
     let result = tool.run(cli.command);
     // The process ends: a failure to clean up has no effect on the result.

@@ -421,7 +421,7 @@ impl Receiver<'_> {
                     let _ = self.checkpoint().await;
                 }
                 let kept = "what has arrived is kept: resume (--token), or discard it (--abort)";
-                return error.code().err(format!("{}; {kept}", error.message()));
+                return error.with_message(format!("{}; {kept}", error.message()));
             }
             (_, None | Some(0)) => self.destination.destroy().await,
             (Stage::Begun, _) => self.destination.note(None).await,
@@ -429,7 +429,7 @@ impl Receiver<'_> {
         };
         match undone {
             Ok(()) => error,
-            Err(second) => error.code().err(format!(
+            Err(second) => error.with_message(format!(
                 "{}; what has arrived could not be taken back ({second}): do that later with --abort",
                 error.message()
             )),

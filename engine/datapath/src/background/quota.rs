@@ -6,7 +6,6 @@ use super::aggregation;
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::quota::{Admitted, Allowance, Claiming};
 use crate::xstream::state::Target;
-use daos_common::error::QUOTA_EXCEEDED;
 use daos_common::size::print_size;
 use daos_common::{Der, Iod, Result, UnitOid};
 use daos_vos::{Usage, VosCont};
@@ -109,9 +108,8 @@ impl Limited<'_> {
             BYTES => format!("uses {} of its {} (quota_bytes)", print_size(total), print_size(limit)),
             _ => format!("has {total} of its {limit} objects (quota_objects)"),
         };
-        let error =
-            format!("{QUOTA_EXCEEDED}: container {} {usage}; remove data or snapshots, or raise the quota", self.cont);
-        let refusal = (wanted, Der::NOSPACE.err(error));
+        let error = format!("container {} {usage}; remove data or snapshots, or raise the quota", self.cont);
+        let refusal = (wanted, daos_common::Error::quota_exceeded(error));
         claiming.refuse(&refusal);
         self.shard.traffic.quota_refused();
         Err(refusal.1)
