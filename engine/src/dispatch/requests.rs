@@ -7,6 +7,7 @@ use crate::service::state::Service;
 use daos_common::{Der, Result};
 use daos_datapath::dispatch::requests::ping;
 use daos_datapath::runtime::budget::Budget;
+use daos_datapath::runtime::log_scope::LogScope;
 use daos_fabric::Incoming;
 use daos_wire as wire;
 use daos_wire::Opcode;
@@ -23,12 +24,13 @@ pub(crate) async fn accept(service: Rc<Service>) {
     loop {
         let held = requests.take(1).await;
         let incoming = endpoint.accept().await;
+        let scope = LogScope::request(incoming.opcode, incoming.message.body());
         let own = service.clone();
         let task = async move {
             serve(&own, incoming).await;
             drop(held);
         };
-        service.node.runtime.spawn(task).detach();
+        service.node.runtime.spawn(scope.over(task)).detach();
     }
 }
 

@@ -1,9 +1,10 @@
 //! The log: upstream's line format and masks on top of `tracing`.
 //!
 //! `D_LOG_FILE` names the file (standard error without it), `D_LOG_MASK` is `LEVEL[,FACILITY=LEVEL...]`. A line reads
-//! `MM/DD-HH:MM:SS.cc HOST DAOS[PID/THREAD] FACILITY LEVEL MESSAGE`.
+//! `MM/DD-HH:MM:SS.cc HOST DAOS[PID/THREAD] FACILITY LEVEL MESSAGE pool=UUID op=NAME`.
 
 use daos_common::{Der, Result};
+use daos_datapath::runtime::log_scope::LogScope;
 use daos_datapath::runtime::variables;
 use std::fmt;
 use std::path::Path;
@@ -156,7 +157,7 @@ where
         let (host, pid, facility) = (&self.host, self.pid, facility(module));
         write!(out, " {host} DAOS[{pid}/{thread}] {facility:<6} {level} ")?;
         context.field_format().format_fields(out.by_ref(), event)?;
-        writeln!(out)
+        writeln!(out, "{}", LogScope::current())
     }
 }
 

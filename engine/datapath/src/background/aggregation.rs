@@ -6,6 +6,7 @@
 //! [`TIGHT_GAP`]. A write that finds no space aggregates until there is enough, for at most [`RELIEF_TIMEOUT`]: a pass over millions of
 //! extents takes longer than clients wait.
 
+use crate::runtime::log_scope::LogScope;
 use crate::shard::epochs::{History, Progress};
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::repairs::Suspect;
@@ -53,7 +54,8 @@ pub async fn run(target: Weak<Target>, gap: Duration) {
             let wanted = strong.clock.now().saturating_sub(age);
             // A pass looks at all keys of the objects that were written to since the last one.
             let wanted = wanted - wanted % (age / PASSES_PER_GAP).max(1);
-            aggregate_shard(&strong, Rc::downgrade(&shard), wanted, tight, &|| false).await;
+            let pass = aggregate_shard(&strong, Rc::downgrade(&shard), wanted, tight, &|| false);
+            LogScope::task("aggregation", shard.pool).over(pass).await;
         }
     }
 }

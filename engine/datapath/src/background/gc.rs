@@ -1,5 +1,6 @@
 //! Garbage collection: frees the space of destroyed containers, in slices between requests.
 
+use crate::runtime::log_scope::LogScope;
 use crate::shard::pool_shard::PoolShard;
 use crate::xstream::state::Target;
 use daos_common::Result;
@@ -37,7 +38,7 @@ pub fn reclaim_in_background(shard: &Rc<PoolShard>, runtime: &Runtime) {
             }
         }
     };
-    runtime.spawn(task).detach();
+    runtime.spawn(LogScope::task("gc", shard.pool).over(task)).detach();
 }
 
 /// Drops this target's part of a container; its space is freed in the background.

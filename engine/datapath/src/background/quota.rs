@@ -3,6 +3,7 @@
 //! Cost: in a pool without quotas one branch for each write; else one or two lookups, and a message for each half of the slack.
 
 use super::aggregation;
+use crate::runtime::log_scope::LogScope;
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::quota::{Admitted, Allowance, Claiming};
 use crate::xstream::state::Target;
@@ -171,7 +172,7 @@ impl Limited<'_> {
                 tracing::debug!("{error}");
             }
         };
-        self.target.runtime.spawn(claim).detach();
+        self.target.runtime.spawn(LogScope::current().over(claim)).detach();
     }
 }
 

@@ -7,6 +7,7 @@
 
 use crate::io::read::{Run, Source, is_bad_copy};
 use crate::repair::{poison, worker};
+use crate::runtime::log_scope::LogScope;
 use crate::runtime::variables;
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::repairs::Verdict;
@@ -85,7 +86,7 @@ pub fn run_in_background(target: &Rc<Target>, shard: &Rc<PoolShard>) {
         asked: None,
         before: 0,
     };
-    target.runtime.spawn(scrubber.run()).detach();
+    target.runtime.spawn(LogScope::task("scrub", shard.pool).over(scrubber.run())).detach();
 }
 
 impl Scrubber {

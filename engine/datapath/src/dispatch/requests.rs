@@ -5,6 +5,7 @@ use crate::io::reply;
 use crate::object::diff;
 use crate::rebuild::{discovery, scan, source};
 use crate::runtime::access;
+use crate::runtime::log_scope::LogScope;
 use crate::runtime::mailbox::yield_now;
 use crate::xstream::state::Target;
 use daos_common::Der;
@@ -27,6 +28,7 @@ pub(crate) async fn accept(target: Rc<Target>) {
         let incoming = endpoint.accept().await;
         target.load.accepted.set(target.load.accepted.get() + 1);
         let (own, peer, is_slack) = (target.clone(), incoming.peer().clone(), target.load.requests.is_slack());
+        let scope = LogScope::request(incoming.opcode, incoming.message.body());
         let request = async move {
             let _held = if is_slack { None } else { Some(Box::pin(own.load.requests.take(incoming.peer(), 1)).await) };
             serve(&own, incoming).await;
@@ -38,7 +40,7 @@ pub(crate) async fn accept(target: Rc<Target>) {
                 place
             }
         };
-        match poll!(request.as_mut()) {
+        match poll!(scope.over(request.as_mut())) {
             Poll::Ready(()) => place = Some(request),
             Poll::Pending => {
                 // Most requests end at once, and are never counted.
@@ -47,7 +49,7 @@ pub(crate) async fn accept(target: Rc<Target>) {
                     request.await;
                     drop(held);
                 };
-                target.runtime.spawn(counted).detach();
+                target.runtime.spawn(scope.over(counted)).detach();
             }
         }
         in_a_row += 1;

@@ -3,6 +3,7 @@
 use crate::background::{gc, scrub, trim};
 use crate::dtx::recovery;
 use crate::runtime::clock;
+use crate::runtime::log_scope::LogScope;
 use crate::shard::availability::Stage;
 use crate::shard::pool_shard::PoolShard;
 use crate::telemetry::pools::Traffic;
@@ -65,7 +66,7 @@ async fn open_in_place_of(target: &Rc<Target>, closed: &Rc<PoolShard>, path: &Pa
     let (pool, state) = (closed.pool, &closed.availability);
     await_release(target, pool, &closed.predecessor).await?;
     let is_new = target.media.take_created(pool);
-    let error = match open_store(target, pool, path, blob_bytes).await {
+    let error = match LogScope::task("open", pool).over(open_store(target, pool, path, blob_bytes)).await {
         Ok(_) if !target.shards.holds(closed) => return Ok(()),
         Ok(shard) => {
             let shard = replace(target, closed, shard);

@@ -7,6 +7,7 @@
 use super::anchor::Anchor;
 use super::outcome::{News, deliver};
 use super::resync::has_lost;
+use crate::runtime::log_scope::LogScope;
 use crate::shard::committed::forget;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::transactions::Transactions;
@@ -45,7 +46,7 @@ pub(super) fn tidy_later(dtx: &Transactions, target: &Rc<Target>, shard: &Rc<Poo
             }
         }
     };
-    target.runtime.spawn(task).detach();
+    target.runtime.spawn(LogScope::task("dtx", shard.pool).over(task)).detach();
 }
 
 /// Finds out about those that no leader has named for long.

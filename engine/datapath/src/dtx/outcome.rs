@@ -2,6 +2,7 @@
 
 use super::anchor::Anchor;
 use super::committed;
+use crate::runtime::log_scope::LogScope;
 use crate::shard::pool_shard::PoolShard;
 use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Result};
@@ -67,7 +68,7 @@ pub(super) fn tell_all(
             let _ = sender.send(());
         }
     };
-    target.runtime.spawn(task).detach();
+    target.runtime.spawn(LogScope::current().over(task)).detach();
     heard
 }
 

@@ -15,6 +15,7 @@ use super::{delta, resume, resync};
 use crate::dtx::committed;
 use crate::io::reply::Answer;
 use crate::io::validate::check_part;
+use crate::runtime::log_scope::LogScope;
 use crate::shard::committed::Followed;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::transactions::{Kept, Prepared, PreparedBody, Promise};
@@ -195,7 +196,7 @@ pub(super) fn watch(
             }
         }
     };
-    target.runtime.spawn(task)
+    target.runtime.spawn(LogScope::current().over(task))
 }
 
 /// An outcome, and how it was learned.

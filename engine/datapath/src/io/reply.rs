@@ -48,7 +48,7 @@ pub(crate) fn fail(target: &Target, incoming: Incoming, error: &Error) {
     if error.code() == Der::PROTO {
         target.counters.malformed.add(1);
     }
-    tracing::debug!("operation {}: {error}", incoming.opcode);
+    tracing::debug!("{error}");
     match wire::pool_of(incoming.message.body()) {
         Some(pool) if !error.code().is_routine() => incoming.fail(&target.error_for_sender(pool, error.clone())),
         _ => incoming.fail(error),

@@ -25,6 +25,7 @@ use super::{discovery, reclaim};
 use crate::background::gc;
 use crate::dtx::resume;
 use crate::runtime::budget::Budget;
+use crate::runtime::log_scope::LogScope;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
@@ -81,6 +82,7 @@ pub(super) fn begin(target: &Rc<Target>, shard: &Rc<PoolShard>) {
     }
     shard.rebuilt.take();
     let (runtime, own, began) = (target.runtime.clone(), target.runtime.clone(), target.clock.now());
+    let scope = LogScope::task("rebuild", shard.pool);
     let (target, shard) = (Rc::downgrade(target), Rc::downgrade(shard));
     let task = async move {
         let mut done = Rebuilt { began, ..Rebuilt::default() };
@@ -105,7 +107,7 @@ pub(super) fn begin(target: &Rc<Target>, shard: &Rc<PoolShard>) {
             tracing::warn!("pool {}: the rebuild log is not removed: {error}", shard.pool);
         }
     };
-    runtime.spawn(task).detach();
+    runtime.spawn(scope.over(task)).detach();
 }
 
 /// Drops the notes of what was rebuilt, once this target is in service.

@@ -6,6 +6,7 @@
 //!
 //! A target that is short of space doesn't wait for the end of a move: it drops the shards that are neither read nor written here.
 
+use crate::runtime::log_scope::LogScope;
 use crate::shard::pool_map::Locator;
 use crate::shard::pool_shard::PoolShard;
 use crate::xstream::lifetime::while_open;
@@ -35,6 +36,7 @@ pub(super) fn begin(target: &Rc<Target>, shard: &Rc<PoolShard>) {
         return;
     }
     let (runtime, own) = (target.runtime.clone(), target.runtime.clone());
+    let scope = LogScope::task("reclaim", shard.pool);
     let (target, shard) = (Rc::downgrade(target), Rc::downgrade(shard));
     let task = async move {
         while let Some(outcome) = attempt(&target, &shard).await {
@@ -47,7 +49,7 @@ pub(super) fn begin(target: &Rc<Target>, shard: &Rc<PoolShard>) {
             shard.reclaiming_shards.set(false);
         }
     };
-    runtime.spawn(task).detach();
+    runtime.spawn(scope.over(task)).detach();
 }
 
 /// The map by which there may be such shards.

@@ -2,6 +2,7 @@
 
 use super::group::GroupReader;
 use super::version::{Origin, VersionRepair};
+use crate::runtime::log_scope::LogScope;
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::repairs::{Job, Suspect, Verdict};
 use crate::telemetry::scrub::RepairCounts;
@@ -44,7 +45,7 @@ pub(crate) fn run_in_background(target: &Rc<Target>, shard: &Rc<PoolShard>) {
             }
         }
     };
-    target.runtime.spawn(task).detach();
+    target.runtime.spawn(LogScope::task("repair", shard.pool).over(task)).detach();
 }
 
 /// Waits a few seconds at most for the repair of a queued akey.

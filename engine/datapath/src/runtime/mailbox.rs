@@ -4,6 +4,7 @@
 //! runs it on its own executor with the state in hand, and the asker awaits the answer on its own executor. Used for
 //! control (pool creation, handle checks, revocation, space), never per byte of data.
 
+use crate::runtime::log_scope::LogScope;
 use daos_common::{Der, Error, Result};
 use daos_fabric::{RemoteWaker, Runtime};
 use futures_channel::{mpsc, oneshot};
@@ -48,7 +49,8 @@ impl<S: 'static> Remote<S> {
         F: FnOnce(Rc<S>) -> Fut + Send + 'static,
         Fut: Future<Output = ()> + 'static,
     {
-        let sent = self.jobs.unbounded_send(Box::new(move |state| Box::pin(job(state))));
+        let scope = LogScope::current();
+        let sent = self.jobs.unbounded_send(Box::new(move |state| Box::pin(scope.over(job(state)))));
         sent.map_err(|_| ended())?;
         self.owner.wake();
         Ok(())

@@ -6,6 +6,7 @@ pub mod budget;
 pub mod clock;
 pub mod faults;
 pub mod lease;
+pub mod log_scope;
 pub mod mailbox;
 pub mod slots;
 pub mod variables;
