@@ -178,6 +178,9 @@ def write_settings() -> Manifest:
         ("dmg pool set-prop dev reclaim:time", "dmg pool get-prop dev reclaim", "time"),
         ("dmg system set-attr site:system-note", "dmg system get-attr site", "system-note"),
     ]
+    # So many get records of their own.
+    for number in range(40):
+        changes.append((f"daos container create-snap dev plain --snap many{number}", "daos container list-snap dev plain", "many39"))
     for change, _, _ in changes:
         run(*change.split())
     return {query: answer for _, query, answer in changes}

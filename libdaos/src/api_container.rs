@@ -31,6 +31,10 @@ fn info(uuid: Uuid, handles: u32, snapshots: &[Epoch], open_time: u64, modify_ti
     }
 }
 
+fn with_unlisted(info: daos_cont_info_t, snapshots: u32) -> daos_cont_info_t {
+    daos_cont_info_t { ci_nsnapshots: info.ci_nsnapshots.saturating_add(snapshots), ..info }
+}
+
 /// # Safety
 /// The contract of [`crate::c`].
 unsafe fn create(
@@ -190,7 +194,8 @@ daos_export::export! { Der;
                 let opened = Container::open(&context, &pool, cont, u64::from(flags)).await?;
                 if let Some(place) = info_place {
                     let reply = opened.reply;
-                    place.set(info(reply.cont, reply.other_handles + 1, &reply.snapshots, reply.open_time, reply.modify_time));
+                    let info = info(reply.cont, reply.other_handles + 1, &reply.snapshots, reply.open_time, reply.modify_time);
+                    place.set(with_unlisted(info, reply.unlisted_snapshots));
                 }
                 place.set(daos_handle_t { cookie: CONTAINERS.insert(opened.container)? });
                 Ok(())
@@ -243,7 +248,8 @@ daos_export::export! { Der;
                 props::select_extensions(&mut reply.props, &numbers);
                 if let Some(place) = place {
                     let (uuid, times) = (container.uuid(), (reply.open_time, reply.modify_time));
-                    place.set(info(uuid, reply.handles, &reply.snapshots, times.0, times.1));
+                    let info = info(uuid, reply.handles, &reply.snapshots, times.0, times.1);
+                    place.set(with_unlisted(info, reply.unlisted_snapshots));
                 }
                 // SAFETY: the contract of `c`.
                 unsafe { props::give(cont_prop, &reply.props, &[]) }

@@ -137,6 +137,15 @@ impl World {
         all
     }
 
+    /// `dmg pool evict`; whether it is done.
+    pub async fn evict(&self, label: &str) -> bool {
+        let Some(pool) = self.pool(label) else { return false };
+        let request =
+            mgmt::PoolEvictReq { id: pool.to_string(), svc_ranks: (0..self.engines()).collect(), ..Default::default() };
+        let answer = self.ask(Method::PoolEvict, &request.encode_to_vec()).await;
+        answer.and_then(|answer| mgmt::PoolEvictResp::decode(answer.as_slice()).ok()).is_some_and(|it| it.status == 0)
+    }
+
     /// Has an administrator destroy a pool on the ranks that run; whether that is done.
     pub async fn destroy_pool(&self, label: &str) -> bool {
         let Some(pool) = self.pool(label) else { return false };

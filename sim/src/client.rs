@@ -110,7 +110,11 @@ impl Client {
         Ok(Client { number, context, container, object, ledger, records: 1 })
     }
 
-    async fn write(&self, object: &Object, view: View, key: u64, number: u64) -> Result<()> {
+    /// Writes a number to a key.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub async fn write(&self, object: &Object, view: View, key: u64, number: u64) -> Result<()> {
         let mut bytes = number.to_le_bytes().repeat(self.records as usize);
         // SAFETY: `bytes` outlives the operation, which is awaited here; a transaction copies them.
         let memory = unsafe { UserMemory::new([(bytes.as_mut_ptr(), bytes.len())]) };

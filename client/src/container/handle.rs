@@ -111,8 +111,15 @@ impl Container {
     pub async fn open(context: &Rc<Context>, pool: &Arc<Pool>, cont: ContName, flags: u64) -> Result<Opened> {
         let handle = Uuid::new_v4();
         let (sent, frames) = (flags & !flags::OPEN_STORED, FRAMES);
-        let body =
-            ContOpenRequest { pool: pool.uuid, handle: pool.handle, cont, cont_handle: handle, flags: sent, frames };
+        let body = ContOpenRequest {
+            pool: pool.uuid,
+            handle: pool.handle,
+            cont,
+            cont_handle: handle,
+            flags: sent,
+            frames,
+            brief: true,
+        };
         let reply: ContOpenReply = pool.call(context, Opcode::ContOpen, &body).await?;
         let ContOpenReply { cont: uuid, label, props, scheme, founders, .. } = reply.clone();
         if let Some(warning) = props::stored_as_written(&props) {
@@ -227,7 +234,7 @@ impl Container {
     /// # Errors
     /// `NO_HDL`: closed or evicted; `UNREACH`; `TIMEDOUT`.
     pub async fn query(&self, context: &Rc<Context>) -> Result<ContQueryReply> {
-        let body = ContQueryRequest { pool: self.pool.uuid, cont_handle: self.handle };
+        let body = ContQueryRequest { pool: self.pool.uuid, cont_handle: self.handle, brief: true };
         self.pool.call(context, Opcode::ContQuery, &body).await
     }
 

@@ -155,9 +155,12 @@ impl Fake {
         let body = request.message.body();
         let plain = |body: Vec<u8>| Ok((body, Vec::new()));
         match Opcode::from_number(request.opcode).ok_or(Der::UNREG)? {
-            Opcode::RankInfo => {
-                plain(encode(&RankInfoReply { rank: RANK, incarnation: 1, context_uris: uris.to_vec() })?)
-            }
+            Opcode::RankInfo => plain(encode(&RankInfoReply {
+                rank: RANK,
+                incarnation: 1,
+                context_uris: uris.to_vec(),
+                version: daos_wire::VERSION,
+            })?),
             Opcode::PoolMapFetch => plain(encode(&PoolMapReply {
                 pool: Uuid::from_u128(1),
                 map: map(self.map_version.get()),

@@ -15,8 +15,10 @@
 //!        ◀── reply(epoch) ────────┘
 //! ```
 
+use daos_common::hash::mix;
 use daos_common::{Epoch, ObjectId};
 use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
 use uuid::Uuid;
 
 /// Which epochs of a container are still needed.
@@ -30,6 +32,51 @@ pub struct ContHistory {
     pub held: bool,
     /// The pool's property `reclaim` lets versions be aggregated in the background.
     pub background: bool,
+}
+
+/// Digest of the epochs of a container's snapshots: the sum of their hashes, so that a change costs the same at any number.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct SnapshotDigest([u64; 2]);
+
+impl SnapshotDigest {
+    /// The digest of some epochs.
+    pub fn of(epochs: &[Epoch]) -> SnapshotDigest {
+        epochs.iter().copied().fold(SnapshotDigest::default(), SnapshotDigest::with)
+    }
+
+    /// With one more.
+    #[must_use]
+    pub fn with(self, epoch: Epoch) -> SnapshotDigest {
+        SnapshotDigest([0, 1].map(|half| self.0[half].wrapping_add(mix(epoch, half as u64))))
+    }
+
+    /// Without one that it has.
+    #[must_use]
+    pub fn without(self, epoch: Epoch) -> SnapshotDigest {
+        SnapshotDigest([0, 1].map(|half| self.0[half].wrapping_sub(mix(epoch, half as u64))))
+    }
+}
+
+/// What an operation did to a container's snapshots.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum SnapshotChange {
+    /// Nothing.
+    None,
+    /// It made one.
+    Added(Epoch),
+    /// It destroyed those of a range.
+    Removed(RangeInclusive<Epoch>),
+}
+
+/// A [`ContHistory`] by its difference from the one before. A target that doesn't arrive at the digest needs the whole one.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct HistoryDelta {
+    /// The history without its snapshots.
+    pub head: ContHistory,
+    /// The difference.
+    pub change: SnapshotChange,
+    /// Of all snapshots afterwards.
+    pub digest: SnapshotDigest,
 }
 
 /// Asks for the history of a container.
@@ -61,6 +108,8 @@ pub enum HistoryAction {
         /// Time of the service's clock.
         stamp: Epoch,
     },
+    /// As `Learn`; not done if the target needs the whole history. Since version 22.
+    LearnDelta(HistoryDelta),
 }
 
 /// One action on every target of a rank.

@@ -20,6 +20,8 @@ pub struct RankInfoReply {
     pub incarnation: u64,
     /// Fabric URI of each context: 0 the service thread, `1 + i` target `i`.
     pub context_uris: Vec<String>,
+    /// Its version of the protocol. Since version 22.
+    pub version: u16,
 }
 
 /// Which pool: by label or UUID in text form.

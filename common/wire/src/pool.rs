@@ -242,6 +242,8 @@ pub struct HandleCheckRequest {
     pub pool: Uuid,
     /// The container handle.
     pub cont_handle: Uuid,
+    /// The reply may have a digest in place of the snapshots. Since version 22.
+    pub brief: bool,
 }
 
 /// What an open container handle may do.
@@ -261,6 +263,8 @@ pub struct HandleCheckReply {
     pub verify_updates: bool,
     /// The container's quota. Since version 21.
     pub quota: super::quota::Quota,
+    /// If there is one, `history` lacks its snapshots. Since version 22.
+    pub digest: Option<super::history::SnapshotDigest>,
 }
 
 /// Tells a rank which ones have the replicas of a pool's service.
@@ -402,6 +406,8 @@ pub struct ContOpenRequest {
     pub flags: u64,
     /// The newest version of frames that the client knows (`daos_common::data_format`). Since version 21.
     pub frames: u8,
+    /// The reply is to list only the newest snapshot. Since version 22.
+    pub brief: bool,
 }
 
 /// An open container.
@@ -425,6 +431,8 @@ pub struct ContOpenReply {
     pub founders: u32,
     /// Number of the other open handles. Since version 17.
     pub other_handles: u32,
+    /// Number of the older snapshots that a brief reply leaves out. Since version 22.
+    pub unlisted_snapshots: u32,
 }
 
 /// A request that a container handle alone determines.
@@ -443,6 +451,8 @@ pub struct ContQueryRequest {
     pub pool: Uuid,
     /// The container handle.
     pub cont_handle: Uuid,
+    /// The reply is to list only the newest snapshot. Since version 22.
+    pub brief: bool,
 }
 
 /// A container's state.
@@ -460,6 +470,8 @@ pub struct ContQueryReply {
     pub modify_time: u64,
     /// Of the permissions to get properties and the ACL, those that the handle lacks. Since version 17.
     pub denied: u64,
+    /// Number of the older snapshots that a brief reply leaves out. Since version 22.
+    pub unlisted_snapshots: u32,
 }
 
 /// Changes entries of a container's ACL, which the handle need not be allowed to read.

@@ -54,10 +54,17 @@ impl Stranger {
             PoolFilterCont => encode(&PoolFilterContRequest { pool, handle, parts: Vec::new(), any: false }),
             ContCreate => encode(&ContCreateRequest { pool, handle, cont: Uuid::from_u128(3), props: Vec::new() }),
             ContDestroy => encode(&ContDestroyRequest { pool, handle, cont: name, force: true }),
-            ContOpen => {
-                encode(&ContOpenRequest { pool, handle, cont: name, cont_handle, flags: flags::OPEN_RW, frames: 0 })
-            }
-            ContClose | ContQuery | ContSnapList | ContUsage | ContLosses | ContForgetLosses => {
+            ContOpen => encode(&ContOpenRequest {
+                pool,
+                handle,
+                cont: name,
+                cont_handle,
+                flags: flags::OPEN_RW,
+                frames: 0,
+                brief: true,
+            }),
+            ContQuery => encode(&daos_wire::pool::ContQueryRequest { pool, cont_handle, brief: true }),
+            ContClose | ContSnapList | ContUsage | ContLosses | ContForgetLosses => {
                 encode(&ContHandleRequest { pool, cont_handle })
             }
             ContChangeAcl => {

@@ -20,23 +20,24 @@ impl ContService {
             return Err(Der::INVAL.err(format!("{} conditions; at most {FILTER_PARTS_MAX}", parts.len())));
         }
         let state = self.db.state.borrow();
-        let alive = state.conts.iter().filter(|(_, cont)| !cont.destroying);
-        let mut containers: Vec<ContInfo> = alive.map(|(uuid, cont)| self.info(*uuid, cont)).collect();
+        let by_label = state.index.labels.groups().flatten();
+        let mut containers: Vec<ContInfo> = by_label.map(|uuid| self.info(*uuid, &state.conts[uuid])).collect();
         drop(state);
         containers.retain(|info| {
             let mut met = parts.iter().map(|part| part.comparison.holds(field(info, part.key), part.value));
             parts.is_empty() || if request.any { met.any(|met| met) } else { met.all(|met| met) }
         });
-        containers.sort_by(|a, b| (&a.id.label, a.id.uuid).cmp(&(&b.id.label, b.id.uuid)));
         Ok(PoolFilterContReply { containers })
     }
 
     fn info(&self, uuid: Uuid, cont: &Container) -> ContInfo {
+        let state = self.db.state.borrow();
+        let snapshots = state.snapshots.of(uuid);
         ContInfo {
             id: ContEntry { uuid, label: props::label(&cont.props, co::LABEL).to_owned() },
-            newest_snapshot: cont.snapshots.last().map_or(0, |snapshot| snapshot.epoch),
-            handles: self.handles_of(uuid).len() as u32,
-            snapshots: cont.snapshots.len() as u32,
+            newest_snapshot: snapshots.newest().unwrap_or(0),
+            handles: self.handle_count(uuid),
+            snapshots: snapshots.count() as u32,
             open_time: cont.open_time,
             modify_time: cont.modify_time,
         }

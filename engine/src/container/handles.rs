@@ -5,13 +5,23 @@ use crate::membership::cluster::Cluster;
 use crate::pool_db::db::user_of;
 use crate::pool_db::props;
 use crate::pool_db::records::{Change, ContHandle, Container};
+use crate::pool_db::steps::STEP_RECORDS;
 use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, OPEN_RO_MDSTATS, perm};
 use daos_common::checksum::Scheme;
 use daos_common::props::{Prop, co};
 use daos_common::{Der, Result, acl, flags};
-use daos_wire::pool::{ContOpenReply, ContOpenRequest, HandleCheckReply};
+use daos_wire::pool::{ContOpenReply, ContOpenRequest, HandleCheckReply, HandleCheckRequest};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use uuid::Uuid;
+
+/// What an open does next.
+enum OpenStep {
+    /// It evicts some handles, and is checked again.
+    Evict(Vec<Change>),
+    /// It evicts the last ones, if any, and adds its own.
+    Open(Vec<Change>),
+}
 
 impl ContService {
     /// Opens a handle.
@@ -26,10 +36,22 @@ impl ContService {
         if request.cont_handle.is_nil() {
             return Err(Der::INVAL.err("a nil container handle"));
         }
+        loop {
+            match self.open_step(cluster, &request)? {
+                OpenStep::Evict(changes) => self.db.step(cluster, changes).await?,
+                OpenStep::Open(changes) => {
+                    self.db.change_and_revoke(cluster, changes).await?;
+                    return self.open_reply(&request);
+                }
+            }
+        }
+    }
+
+    fn open_step(&self, cluster: &Cluster, request: &ContOpenRequest) -> Result<OpenStep> {
         let pool_handle = self.db.handle(request.handle)?;
         let (uuid, mut cont) = self.find(&request.cont)?;
-        if self.is_resent_open(&request, uuid)? {
-            return self.open_reply(request.cont_handle);
+        if self.is_resent_open(request, uuid)? {
+            return Ok(OpenStep::Open(Vec::new()));
         }
         if let Some(epoch) = cont.rolling_back {
             return Err(Der::BUSY.err(format!("container {uuid} is being rolled back to {epoch}; try again later")));
@@ -45,19 +67,19 @@ impl ContService {
                 format!("container {uuid} is encrypted or compressed in a format that this client lacks: upgrade it");
             return Err(Der::NOTSUPPORTED.err(text));
         }
-        let evicted = self.to_evict(&request, uuid, &user.name);
-        self.check_cont_exclusive(request.flags, uuid, &evicted)?;
+        let evicted = self.to_evict(request.flags, uuid, &user.name)?;
+        let mut changes: Vec<Change> = evicted.into_iter().map(|handle| Change::ContHandle(handle, None)).collect();
+        if changes.len() == STEP_RECORDS {
+            return Ok(OpenStep::Evict(changes));
+        }
         if request.flags & OPEN_RO_MDSTATS == 0 {
             cont.open_time = cluster.node.clock.now();
         }
         let flags = request.flags & (flags::OPEN_RO | flags::OPEN_RW | flags::OPEN_EX | OPEN_RO_MDSTATS);
         let handle = ContHandle { cont: uuid, pool_handle: request.handle, flags, permissions: access.permissions };
-        let mut changes: Vec<Change> = evicted.iter().map(|handle| Change::ContHandle(*handle, None)).collect();
         changes.push(Change::ContHandle(request.cont_handle, Some(handle)));
         changes.push(Change::Cont(uuid, Some(cont)));
-        self.db.change(changes)?;
-        self.db.revoke(cluster, evicted).await;
-        self.open_reply(request.cont_handle)
+        Ok(OpenStep::Open(changes))
     }
 
     fn is_resent_open(&self, request: &ContOpenRequest, cont: Uuid) -> Result<bool> {
@@ -68,42 +90,39 @@ impl ContService {
         }
     }
 
-    fn open_reply(&self, cont_handle: Uuid) -> Result<ContOpenReply> {
-        let (handle, cont) = self.opened(cont_handle)?;
+    fn open_reply(&self, request: &ContOpenRequest) -> Result<ContOpenReply> {
+        let (handle, cont) = self.opened(request.cont_handle)?;
+        let state = self.db.state.borrow();
+        let all = state.snapshots.of(handle.cont);
+        let snapshots = if request.brief { Vec::from_iter(all.newest()) } else { all.epochs() };
         let cont = self.pool_map.with_health_and_flags(cont);
         Ok(ContOpenReply {
             cont: handle.cont,
             label: props::label(&cont.props, co::LABEL).to_owned(),
             props: visible(&cont, handle.permissions),
-            snapshots: cont.snapshot_epochs(),
+            unlisted_snapshots: (all.count() - snapshots.len()) as u32,
+            snapshots,
             open_time: cont.open_time,
             modify_time: cont.modify_time,
             scheme: Scheme::of_container(&cont.props),
             founders: cont.founders,
-            other_handles: self.handles_of(handle.cont).len() as u32 - 1,
+            other_handles: self.handle_count(handle.cont) - 1,
         })
     }
 
-    /// Handles that this open evicts: all, or the user's own.
-    fn to_evict(&self, request: &ContOpenRequest, cont: Uuid, user: &str) -> Vec<Uuid> {
-        let state = self.db.state.borrow();
-        let same_user = |handle: &ContHandle| state.handles.get(&handle.pool_handle).is_some_and(|by| by.user == user);
-        let chosen = |handle: &ContHandle| {
-            handle.cont == cont
-                && (request.flags & OPEN_EVICT_ALL != 0 || (request.flags & OPEN_EVICT != 0 && same_user(handle)))
-        };
-        state.cont_handles.iter().filter(|(_, handle)| chosen(handle)).map(|(uuid, _)| *uuid).collect()
-    }
-
-    fn check_cont_exclusive(&self, wanted: u64, cont: Uuid, evicted: &[Uuid]) -> Result<()> {
-        let state = self.db.state.borrow();
-        let others = state.cont_handles.iter().filter(|(uuid, open)| open.cont == cont && !evicted.contains(uuid));
-        let (mut count, mut exclusive) = (0, false);
-        for (_, open) in others {
-            count += 1;
-            exclusive |= open.flags & flags::OPEN_EX != 0;
+    /// The next handles that an open evicts: any, or the user's own.
+    ///
+    /// # Errors
+    /// `BUSY`: those that stay keep it out.
+    fn to_evict(&self, wanted: u64, cont: Uuid, user: &str) -> Result<Vec<Uuid>> {
+        let (state, none) = (self.db.state.borrow(), BTreeSet::new());
+        let open = state.open.of(cont);
+        if wanted & OPEN_EVICT_ALL != 0 {
+            return Ok(open.iter().take(STEP_RECORDS).collect());
         }
-        if exclusive {
+        let evicted = if wanted & OPEN_EVICT != 0 { open.by_user.get(user) } else { &none };
+        let count = open.count - evicted.len();
+        if !open.exclusive.is_subset(evicted) {
             return Err(Der::BUSY.err(format!("container {cont} is open exclusively")));
         }
         if wanted & flags::OPEN_EX != 0 && count > 0 {
@@ -111,7 +130,7 @@ impl ContService {
                 Der::BUSY.err(format!("container {cont} cannot be opened exclusively: {count} handles are open"))
             );
         }
-        Ok(())
+        Ok(evicted.iter().copied().take(STEP_RECORDS).collect())
     }
 
     /// Closes a handle. One that isn't open is no error.
@@ -124,9 +143,7 @@ impl ContService {
         if handle.flags & OPEN_RO_MDSTATS == 0 {
             changes.extend(self.db.touched(cluster, handle.cont));
         }
-        self.db.change(changes)?;
-        self.db.revoke(cluster, vec![cont_handle]).await;
-        Ok(())
+        self.db.change_and_revoke(cluster, changes).await
     }
 }
 
@@ -147,10 +164,13 @@ impl ContService {
     ///
     /// # Errors
     /// `NO_HDL`; `INPROGRESS`: the container is being rolled back.
-    pub(crate) fn check_handle(&self, cluster: &Cluster, handle: Uuid) -> Result<HandleCheckReply> {
-        use daos_common::acl::perm;
-        let found = self.db.cont_handle(handle)?;
-        let history = self.history(cluster, found.cont)?;
+    pub(crate) fn check_handle(&self, cluster: &Cluster, request: &HandleCheckRequest) -> Result<HandleCheckReply> {
+        let found = self.db.cont_handle(request.cont_handle)?;
+        let digest = self.snapshot_digest(found.cont).filter(|_| request.brief);
+        let history = match digest {
+            Some(_) => self.history_head(cluster, found.cont)?,
+            None => self.history(cluster, found.cont)?,
+        };
         let may = |permission: u64, flag: u64| if found.permissions & permission != 0 { flag } else { 0 };
         let flags = may(perm::READ, flags::OPEN_RO) | may(perm::WRITE, flags::OPEN_RW);
         let state = self.db.state.borrow();
@@ -162,6 +182,7 @@ impl ContService {
             flags,
             map_version,
             history,
+            digest,
             scheme,
             verify_updates,
             quota: self.quota(cluster, cont)?,

@@ -1,28 +1,22 @@
-//! Containers: create, destroy, properties, object numbers.
+//! Containers: create, find, properties, object numbers.
 
 use super::handles::visible;
 use super::quota;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
-use crate::pool_db::db::user_of;
 use crate::pool_db::props;
 use crate::pool_db::records::{Change, ContHandle, Container};
 use crate::pool_map::unclean::Status;
-use daos_common::acl::{PoolAccess, perm};
+use daos_common::acl::perm;
 use daos_common::label::{ContName, check_label};
 use daos_common::props::{CONTAINER, Prop, PropValue, co};
 use daos_common::{Der, Result, acl, flags};
-use daos_wire::Opcode;
 use daos_wire::pool::{
-    ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest, ContCreateRequest, ContDestroyRequest,
-    ContQueryReply, ContSetPropRequest, ContTargetDestroyRequest,
+    ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest, ContCreateRequest, ContQueryReply,
+    ContQueryRequest, ContSetPropRequest,
 };
 use std::rc::Rc;
-use std::time::Duration;
 use uuid::Uuid;
-
-/// Between attempts to reach all ranks with a destruction.
-const DESTROY_RETRY: Duration = Duration::from_secs(5);
 
 impl ContService {
     /// Creates a container. Repeating it is harmless.
@@ -35,12 +29,11 @@ impl ContService {
         if !handle.create_cont {
             return Err(Der::NO_PERM.err(format!("{} may not create containers over this handle", handle.user)));
         }
-        match self.db.state.borrow().conts.get(&request.cont) {
-            Some(cont) if cont.destroying => {
-                return Err(Der::BUSY.err(format!("container {} is being destroyed", request.cont)));
-            }
-            Some(_) => return Ok(()),
-            None => {}
+        if self.db.state.borrow().is_destroying(request.cont) {
+            return Err(Der::BUSY.err(format!("container {} is being destroyed", request.cont)));
+        }
+        if self.db.state.borrow().conts.contains_key(&request.cont) {
+            return Ok(());
         }
         if request.cont.is_nil() {
             return Err(Der::INVAL.err("a nil container UUID"));
@@ -81,13 +74,12 @@ impl ContService {
     /// A container by name.
     pub(super) fn find(&self, name: &ContName) -> Result<(Uuid, Container)> {
         let state = self.db.state.borrow();
-        let mut alive = state.conts.iter().filter(|(_, cont)| !cont.destroying);
         let found = match name {
-            ContName::Uuid(uuid) => alive.find(|(other, _)| *other == uuid),
+            ContName::Uuid(uuid) => Some(uuid),
             ContName::Label(label) if label.is_empty() => None,
-            ContName::Label(label) => alive.find(|(_, cont)| props::label(&cont.props, co::LABEL) == label),
+            ContName::Label(label) => state.index.labels.get(label).first(),
         };
-        match found {
+        match found.and_then(|uuid| Some((uuid, state.live_cont(*uuid)?))) {
             Some((uuid, cont)) => Ok((*uuid, cont.clone())),
             None => {
                 let shown = match name {
@@ -109,89 +101,26 @@ impl ContService {
         }
     }
 
-    /// Destroys a container.
-    ///
-    /// # Errors
-    /// `NO_HDL`; `NO_PERM`; `NONEXIST`; `BUSY`: it is open, and `force` isn't given; `NOSPACE`.
-    pub async fn cont_destroy(self: &Rc<Self>, cluster: &Rc<Cluster>, request: ContDestroyRequest) -> Result<()> {
-        let handle = self.db.handle(request.handle)?;
-        let (uuid, cont) = self.find(&request.cont)?;
-        let (owner, acl) = props::security(&cont.props, props::CONT_SECURITY)?;
-        let access = PoolAccess { read: true, create_cont: handle.create_cont, delete_cont: handle.delete_cont };
-        if !acl::may_delete_cont(access, handle.flags, &acl, &owner, &user_of(&handle)) {
-            return Err(Der::NO_PERM.err(format!("{} may not delete container {uuid}", handle.user)));
-        }
-        let open = self.handles_of(uuid);
-        if !open.is_empty() && !request.force {
-            let message =
-                format!("container {uuid} has {} open handles; close them or destroy it by force", open.len());
-            return Err(Der::BUSY.err(message));
-        }
-        // The record stays, out of sight, until every target has dropped its part.
-        let mut changes = vec![Change::Cont(uuid, Some(Container { props: Vec::new(), destroying: true, ..cont }))];
-        changes.extend(open.iter().map(|handle| Change::ContHandle(*handle, None)));
-        changes.extend(self.attr_names(uuid).into_iter().map(|name| Change::ContAttr(uuid, name, None)));
-        self.db.change(changes)?;
-        self.ledgers.borrow_mut().remove(&uuid);
-        self.db.settled().await?;
-        self.db.revoke(cluster, open).await;
-        if !self.try_finish_destroy(cluster, uuid).await {
-            let (own, other) = (self.clone(), cluster.clone());
-            cluster.node.runtime.spawn(async move { own.finish_destroy(&other, uuid).await }).detach();
-        }
-        Ok(())
-    }
-
-    fn attr_names(&self, cont: Uuid) -> Vec<String> {
-        let state = self.db.state.borrow();
-        let own = state.cont_attrs.range((cont, String::new())..).take_while(|((uuid, _), _)| *uuid == cont);
-        own.map(|((_, name), _)| name.clone()).collect()
-    }
-
-    /// Handles open on a container.
-    pub(super) fn handles_of(&self, cont: Uuid) -> Vec<Uuid> {
-        let state = self.db.state.borrow();
-        state.cont_handles.iter().filter(|(_, handle)| handle.cont == cont).map(|(uuid, _)| *uuid).collect()
-    }
-
-    /// Makes every target drop its part of a container that is out of sight, until all have.
-    pub(crate) async fn finish_destroy(&self, cluster: &Rc<Cluster>, cont: Uuid) {
-        while !self.try_finish_destroy(cluster, cont).await {
-            cluster.node.runtime.sleep(DESTROY_RETRY).await;
-            // The pool may be gone, or another leader has taken this up.
-            if !self.db.leads() {
-                return;
-            }
-        }
-    }
-
-    async fn try_finish_destroy(&self, cluster: &Rc<Cluster>, cont: Uuid) -> bool {
-        let request = ContTargetDestroyRequest { pool: self.db.pool, cont };
-        let dropped: Result<Vec<()>> =
-            cluster.broadcast_all(&self.db.ranks(), Opcode::ContTargetDestroy, &request).await;
-        // Another container may get its UUID.
-        let forgotten = self.pool_map.forget_losses(cluster, cont).await;
-        let changes = self.db.state.borrow().change_to_tombstone(cont);
-        match dropped.and(forgotten).and_then(|()| self.db.change(changes)) {
-            Ok(()) => true,
-            Err(error) => {
-                tracing::warn!("pool {}: container {cont} is not wholly destroyed yet: {error}", self.db.pool);
-                false
-            }
-        }
+    /// Number of the handles that are open on a container.
+    pub(super) fn handle_count(&self, cont: Uuid) -> u32 {
+        self.db.state.borrow().open.of(cont).count as u32
     }
 
     /// A container's state.
     ///
     /// # Errors
     /// `NO_HDL`.
-    pub fn cont_query(&self, cont_handle: Uuid) -> Result<ContQueryReply> {
-        let (handle, cont) = self.opened(cont_handle)?;
+    pub fn cont_query(&self, request: &ContQueryRequest) -> Result<ContQueryReply> {
+        let (handle, cont) = self.opened(request.cont_handle)?;
+        let state = self.db.state.borrow();
+        let all = state.snapshots.of(handle.cont);
+        let snapshots = if request.brief { Vec::from_iter(all.newest()) } else { all.epochs() };
         let cont = self.pool_map.with_health(cont);
         Ok(ContQueryReply {
             props: visible(&cont, handle.permissions),
-            handles: self.handles_of(handle.cont).len() as u32,
-            snapshots: cont.snapshot_epochs(),
+            handles: self.handle_count(handle.cont),
+            unlisted_snapshots: (all.count() - snapshots.len()) as u32,
+            snapshots,
             open_time: cont.open_time,
             modify_time: cont.modify_time,
             denied: !handle.permissions & (perm::GET_PROP | perm::GET_ACL),

@@ -1,6 +1,6 @@
 //! Rollback of a container to a snapshot.
 //!
-//! First the intention is made durable, together with the end of all later snapshots. From then on nobody opens the
+//! First the intention is made durable, and the later snapshots go, in steps if many. From then on nobody opens the
 //! container, its handles answer INPROGRESS on data, and every target discards what is later than the snapshot, in
 //! small steps that may be repeated. When every target of every rank has said that it is done, the intention goes. A
 //! service that is restarted in between takes it up again.
@@ -10,9 +10,10 @@ use super::snapshot::no_snapshot;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::records::{Change, Container};
+use daos_common::label::ContName;
 use daos_common::pool_map::ComponentState;
 use daos_common::{Der, Epoch, Result};
-use daos_wire::history::{ContProgressReply, ContRollbackRequest, HistoryAction};
+use daos_wire::history::{ContProgressReply, ContRollbackRequest, HistoryAction, SnapshotChange};
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -56,10 +57,10 @@ impl ContService {
     }
 
     fn begin_rollback(&self, cluster: &Cluster, uuid: Uuid, mut cont: Container, epoch: Epoch) -> Result<()> {
-        if !cont.snapshots.iter().any(|snapshot| snapshot.epoch == epoch) {
+        if self.db.state.borrow().snapshots.of(uuid).at(epoch).is_none() {
             return Err(no_snapshot(uuid, epoch));
         }
-        let others = self.handles_of(uuid).len().saturating_sub(1);
+        let others = self.handle_count(uuid).saturating_sub(1);
         if others > 0 {
             let message = format!("container {uuid} has {others} other handles open; close them first");
             return Err(Der::BUSY.err(message));
@@ -67,19 +68,18 @@ impl ContService {
         if self.holds.borrow().contains_key(&uuid) {
             return Err(Der::BUSY.err(format!("a snapshot of container {uuid} is being made")));
         }
-        cont.snapshots.retain(|snapshot| snapshot.epoch <= epoch);
         cont.rolling_back = Some(epoch);
         cont.modify_time = cluster.node.clock.now();
-        self.db.change(vec![Change::Cont(uuid, Some(cont))])
+        self.db.change(self.without_later_snapshots(uuid, cont, epoch))
+    }
+
+    fn without_later_snapshots(&self, uuid: Uuid, cont: Container, epoch: Epoch) -> Vec<Change> {
+        self.db.state.borrow().snapshot_removal_step(uuid, cont, epoch.saturating_add(1)..=Epoch::MAX).changes
     }
 
     /// Takes up what an earlier run left unfinished.
     pub(crate) fn resume_rollbacks(self: &Rc<Self>, cluster: &Rc<Cluster>) {
-        let conts: Vec<Uuid> = {
-            let state = self.db.state.borrow();
-            let on_the_way = state.conts.iter().filter(|(_, cont)| cont.rolling_back.is_some());
-            on_the_way.map(|(uuid, _)| *uuid).collect()
-        };
+        let conts = self.db.state.borrow().index.rolling_back.clone();
         conts.into_iter().for_each(|cont| self.work_on_rollback(cluster, cont));
     }
 
@@ -102,19 +102,32 @@ impl ContService {
             let Some(epoch) = self.db.state.borrow().conts.get(&cont).and_then(|cont| cont.rolling_back) else {
                 return;
             };
-            let action = HistoryAction::Discard { after: epoch, stamp: cluster.node.clock.now() };
-            match self.on_history(cluster, cont, action).await {
-                Ok(reply) if reply.done => match self.end_rollback(cont) {
-                    Ok(()) => return self.push_history(cluster, cont).await,
+            match self.rollback_step(cluster, cont, epoch).await {
+                Ok(true) => match self.end_rollback(cont) {
+                    Ok(()) => {
+                        return self
+                            .push_history(cluster, cont, SnapshotChange::Removed(epoch.saturating_add(1)..=Epoch::MAX))
+                            .await;
+                    }
                     Err(error) => tracing::error!("pool {}: rolling back container {cont}: {error}", self.db.pool),
                 },
-                Ok(_) => continue,
+                Ok(false) => continue,
                 Err(error) => {
                     tracing::warn!("pool {}: container {cont} is not rolled back everywhere yet: {error}", self.db.pool)
                 }
             }
             cluster.node.runtime.sleep(RETRY).await;
         }
+    }
+
+    /// Removes later snapshots, and when none is left has the targets discard; whether they are done.
+    async fn rollback_step(&self, cluster: &Rc<Cluster>, uuid: Uuid, epoch: Epoch) -> Result<bool> {
+        if self.db.state.borrow().snapshots.of(uuid).newest() > Some(epoch) {
+            let (_, cont) = self.find(&ContName::Uuid(uuid))?;
+            return self.db.step(cluster, self.without_later_snapshots(uuid, cont, epoch)).await.map(|()| false);
+        }
+        let action = HistoryAction::Discard { after: epoch, stamp: cluster.node.clock.now() };
+        Ok(self.on_history(cluster, uuid, action).await?.done)
     }
 
     fn end_rollback(&self, cont: Uuid) -> Result<()> {

@@ -5,7 +5,7 @@ use crate::pool_map::state::MapService;
 use daos_common::Epoch;
 use daos_wire::quota::Amount;
 use daos_wire::tx::TxTarget;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Instant;
@@ -21,6 +21,8 @@ pub struct ContService {
     pub(crate) returning: RefCell<BTreeSet<Uuid>>,
     /// What containers with a quota use.
     pub(crate) ledgers: RefCell<BTreeMap<Uuid, Rc<RefCell<Ledger>>>>,
+    /// Inline snapshots are being moved out.
+    pub(crate) migrating: Cell<bool>,
 }
 
 /// What the targets have said of one container's usage.

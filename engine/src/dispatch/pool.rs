@@ -6,7 +6,7 @@ use crate::pool::service::PoolService;
 use crate::service::state::Service;
 use daos_common::{Der, Result};
 use daos_wire as wire;
-use daos_wire::pool::{HandleCheckRequest, PoolMapReply};
+use daos_wire::pool::PoolMapReply;
 use daos_wire::{Opcode, decode};
 use std::rc::Rc;
 
@@ -53,9 +53,7 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
             let request: wire::pool::PoolEvictRequest = decode(body)?;
             encode(pool.evict(cluster, &request.handles, &request.machine).await)
         }
-        Opcode::PoolHandleCheck => {
-            encode(containers.check_handle(cluster, decode::<HandleCheckRequest>(body)?.cont_handle))
-        }
+        Opcode::PoolHandleCheck => encode(containers.check_handle(cluster, &decode(body)?)),
         Opcode::PoolMapFetch => {
             let reply = |_| PoolMapReply { pool: db.pool, map: db.map(), health: Default::default() };
             encode(db.handle(handle()?).map(reply))
@@ -71,7 +69,7 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
         Opcode::ContDestroy => encode(containers.cont_destroy(cluster, decode(body)?).await),
         Opcode::ContOpen => encode(containers.cont_open(cluster, decode(body)?).await),
         Opcode::ContClose => encode(containers.cont_close(cluster, cont_handle()?).await),
-        Opcode::ContQuery => encode(containers.cont_query(decode::<wire::pool::ContQueryRequest>(body)?.cont_handle)),
+        Opcode::ContQuery => encode(containers.cont_query(&decode(body)?)),
         Opcode::ContSetProp => encode(containers.cont_set_prop(cluster, decode(body)?).await),
         Opcode::ContChangeAcl => encode(containers.cont_change_acl(cluster, decode(body)?).await),
         Opcode::ContAttr => encode(db.cont_attr(cluster, decode(body)?)),

@@ -160,7 +160,11 @@ pub async fn call_here(service: &Rc<Service>, method: Method, body: &[u8]) -> Re
                 Err(status) => return Ok(Err(status)),
             };
             let pool = service.pool(parse(request.place().0)?)?;
-            done(method, pool.db.answer($job(service.clone(), pool.clone(), request)).await)
+            match pool.db.answer($job(service.clone(), pool.clone(), request)).await {
+                // The next leader is asked to finish it.
+                Err(error) if error.code() == Der::NOTLEADER && method == Method::PoolEvict => return Err(error),
+                outcome => done(method, outcome),
+            }
         }};
     }
     Ok(match method {

@@ -108,7 +108,12 @@ impl Node {
             return Err(Der::INVAL.err(message));
         }
         let context_uris = self.uris.borrow().clone();
-        Ok(RankInfoReply { rank: self.rank.get(), incarnation: self.incarnation, context_uris })
+        Ok(RankInfoReply {
+            rank: self.rank.get(),
+            incarnation: self.incarnation,
+            context_uris,
+            version: daos_wire::VERSION,
+        })
     }
 
     /// The engine's directory.

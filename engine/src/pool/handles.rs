@@ -1,12 +1,19 @@
 //! Pool handles: connect, disconnect, evict.
+//!
+//! Handles are closed in steps, and the request is answered after the last one. If the leader changes before that, the request is sent
+//! to the next one, which closes the rest.
 
 use super::service::PoolService;
 use crate::membership::cluster::Cluster;
 use crate::node::credentials;
 use crate::pool_db::props;
 use crate::pool_db::records::{Change, PoolHandle};
+use crate::pool_db::state::State;
+use crate::pool_db::steps::{EvictionStep, STEP_RECORDS};
 use daos_common::{Der, Result, acl, flags};
 use daos_wire::pool::{PoolConnectReply, PoolConnectRequest, PoolEvictReply};
+use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -52,11 +59,10 @@ impl PoolService {
 
     fn check_exclusive(&self, wanted: u64) -> Result<()> {
         let state = self.db.state.borrow();
-        let exclusive = |flags: u64| flags & flags::OPEN_EX != 0;
-        if state.handles.values().any(|open| exclusive(open.flags)) {
+        if !state.open.exclusive.is_empty() {
             return Err(Der::BUSY.err(format!("pool {} is open exclusively", self.db.pool)));
         }
-        if exclusive(wanted) && !state.handles.is_empty() {
+        if wanted & flags::OPEN_EX != 0 && !state.handles.is_empty() {
             let message =
                 format!("pool {} cannot be opened exclusively: {} handles are open", self.db.pool, state.handles.len());
             return Err(Der::BUSY.err(message));
@@ -74,7 +80,7 @@ impl PoolService {
     /// # Errors
     /// `NOSPACE`, `IO`.
     pub async fn disconnect(&self, cluster: &Rc<Cluster>, handle: Uuid) -> Result<()> {
-        self.close_handles(cluster, vec![handle]).await.map(|_| ())
+        self.evict(cluster, &[handle], "").await.map(drop)
     }
 
     /// Closes handles on an administrator's or agent's word: these, or all, or all of a machine.
@@ -82,30 +88,27 @@ impl PoolService {
     /// # Errors
     /// `NOSPACE`, `IO`.
     pub async fn evict(&self, cluster: &Rc<Cluster>, handles: &[Uuid], machine: &str) -> Result<PoolEvictReply> {
-        let chosen = {
-            let state = self.db.state.borrow();
-            let wanted = |uuid: &Uuid, open: &PoolHandle| {
-                (handles.is_empty() || handles.contains(uuid)) && (machine.is_empty() || open.machine == machine)
-            };
-            let chosen = state.handles.iter().filter(|(uuid, open)| wanted(uuid, open)).map(|(uuid, _)| *uuid);
-            chosen.collect()
-        };
-        let evicted = self.close_handles(cluster, chosen).await?;
-        Ok(PoolEvictReply { evicted })
+        let named: BTreeSet<Uuid> = handles.iter().copied().collect();
+        // One pass in order of UUID: it ends, however many connect meanwhile.
+        let (mut from, mut evicted) = (Bound::Unbounded, 0);
+        loop {
+            let EvictionStep { changes, closed } = next_step(&self.db.state.borrow(), &named, machine, from);
+            from = closed.last().copied().map_or(from, Bound::Excluded);
+            evicted += closed.len() as u32;
+            if changes.len() < STEP_RECORDS {
+                return self.db.change_and_revoke(cluster, changes).await.map(|()| PoolEvictReply { evicted });
+            }
+            self.db.step(cluster, changes).await?;
+        }
     }
+}
 
-    async fn close_handles(&self, cluster: &Rc<Cluster>, handles: Vec<Uuid>) -> Result<u32> {
-        let (open, cont_handles) = {
-            let state = self.db.state.borrow();
-            let open: Vec<Uuid> = handles.into_iter().filter(|uuid| state.handles.contains_key(uuid)).collect();
-            let below = state.cont_handles.iter().filter(|(_, cont)| open.contains(&cont.pool_handle));
-            let cont_handles: Vec<Uuid> = below.map(|(uuid, _)| *uuid).collect();
-            (open, cont_handles)
-        };
-        let mut changes: Vec<Change> = open.iter().map(|uuid| Change::Handle(*uuid, None)).collect();
-        changes.extend(cont_handles.iter().map(|uuid| Change::ContHandle(*uuid, None)));
-        self.db.change(changes)?;
-        self.db.revoke(cluster, cont_handles).await;
-        Ok(open.len() as u32)
+fn next_step(state: &State, named: &BTreeSet<Uuid>, machine: &str, from: Bound<Uuid>) -> EvictionStep {
+    let rest = (from, Bound::Unbounded);
+    let is_meant = |uuid: &Uuid| state.handles.get(uuid).is_some_and(|it| machine.is_empty() || it.machine == machine);
+    match (named.is_empty(), machine) {
+        (false, _) => state.eviction_step(named.range(rest).copied().filter(is_meant)),
+        (true, "") => state.eviction_step(state.handles.range(rest).map(|(uuid, _)| *uuid)),
+        (true, _) => state.eviction_step(state.open.by_machine.get(machine).range(rest).copied()),
     }
 }

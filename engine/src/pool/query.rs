@@ -3,7 +3,6 @@
 use super::service::PoolService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::props;
-use crate::pool_db::records::Container;
 use crate::pool_map::space::{TargetSpaces, is_down};
 use daos_common::Result;
 use daos_common::props::co;
@@ -42,7 +41,7 @@ impl PoolService {
             service_ranks: self.db.service_ranks(),
             handles: state.handles.len() as u32,
             rebuild,
-            containers: state.conts.values().filter(|cont| !cont.destroying).count() as u32,
+            containers: (state.conts.len() - state.index.destroying.len()) as u32,
         })
     }
 
@@ -87,13 +86,10 @@ impl PoolService {
     /// The containers, in order of label, then UUID.
     pub fn containers(&self) -> Vec<ContEntry> {
         let state = self.db.state.borrow();
-        let alive = state.conts.iter().filter(|(_, cont)| !cont.destroying);
-        let entry = |(uuid, cont): (&Uuid, &Container)| ContEntry {
+        let entry = |uuid: &Uuid| ContEntry {
             uuid: *uuid,
-            label: props::label(&cont.props, co::LABEL).to_owned(),
+            label: props::label(&state.conts[uuid].props, co::LABEL).to_owned(),
         };
-        let mut containers: Vec<ContEntry> = alive.map(entry).collect();
-        containers.sort_by(|a, b| (&a.label, a.uuid).cmp(&(&b.label, b.uuid)));
-        containers
+        state.index.labels.groups().flatten().map(entry).collect()
     }
 }

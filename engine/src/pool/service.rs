@@ -5,7 +5,8 @@ use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::db::{LOOK, PoolDb};
 use crate::pool_db::props::Creation;
-use crate::pool_db::records::{Change, FORMAT_WITHOUT_LOSSES, Meta, State};
+use crate::pool_db::records::{Change, FORMAT_WITHOUT_LOSSES, Meta};
+use crate::pool_db::state::State;
 use crate::pool_map::state::MapService;
 use crate::rsvc::replica::Replica;
 use crate::rsvc::store::Store;
@@ -59,6 +60,7 @@ impl PoolService {
             holds,
             returning,
             ledgers: Default::default(),
+            migrating: Default::default(),
         });
         let own = Rc::new(PoolService {
             _gauges: ServiceGauges::start(cluster, pool_map.clone()),
@@ -134,14 +136,19 @@ impl PoolService {
     }
 
     async fn take_over(self: &Rc<Self>, cluster: &Rc<Cluster>) -> Result<()> {
-        let (version, records) = self.db.replica.newest().await?;
-        let mut state = if records.is_empty() { State::default() } else { State::from_records(&records)? };
+        let (version, mut records) = self.db.replica.newest().await?;
         if planted::is(Bug::HandlesForgotten) {
-            state.cont_handles.clear();
+            records.retain(|key, _| !key.starts_with(b"o/"));
+        }
+        let (vote, runtime) = (self.db.replica.vote(), cluster.node.runtime.clone());
+        let pause = async move || runtime.sleep(Duration::ZERO).await;
+        let state = if records.is_empty() { State::default() } else { State::load(records, &pause).await? };
+        if self.db.replica.vote() != vote || self.db.replica.is_stopped() {
+            return Err(Der::NOTLEADER.err("its term ended while it loaded the records"));
         }
         // A snapshot taken before a restart must not be later than what is written after it.
         clock::start_after(&cluster.node.clock, state.newest_time(), self.db.pool)?;
-        self.db.state.replace(state);
+        cluster.node.runtime.spawn(self.db.state.replace(state).free(pause)).detach();
         self.db.replica.begin(version);
         if self.db.is_founded() {
             tracing::info!("pool {}: this rank leads its service", self.db.pool);
@@ -154,12 +161,8 @@ impl PoolService {
 
     /// Takes up what an earlier run left unfinished.
     fn resume(self: &Rc<Self>, cluster: &Rc<Cluster>) {
-        let dying: Vec<Uuid> =
-            self.db.state.borrow().conts.iter().filter(|(_, cont)| cont.destroying).map(|(uuid, _)| *uuid).collect();
-        for cont in dying {
-            let (own, other) = (self.clone(), cluster.clone());
-            cluster.node.runtime.spawn(async move { own.containers.finish_destroy(&other, cont).await }).detach();
-        }
+        self.containers.resume_destroys(cluster);
+        self.containers.migrate_snapshots(cluster);
         self.containers.resume_rollbacks(cluster);
     }
 

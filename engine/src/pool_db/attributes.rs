@@ -1,12 +1,12 @@
 //! User attributes of pools and containers.
 
 use super::records::{Change, Container};
+use super::state::State;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::db::PoolDb;
 use daos_common::acl::perm;
 use daos_common::{Der, Result, flags};
 use daos_wire::pool::{AttrAction, AttrReply, AttrRequest};
-use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Longest name in bytes.
@@ -15,6 +15,36 @@ const NAME_MAX_BYTES: usize = 511;
 const VALUE_MAX_BYTES: usize = 1 << 20;
 /// Attributes named in one request.
 const NAMES_MAX: usize = 4096;
+
+/// Whose attributes.
+#[derive(Clone, Copy)]
+enum Owner {
+    Pool,
+    Container(Uuid),
+}
+
+impl Owner {
+    fn names(self, state: &State) -> Vec<String> {
+        match self {
+            Owner::Pool => state.pool_attrs.keys().cloned().collect(),
+            Owner::Container(cont) => state.attr_names(cont, "").cloned().collect(),
+        }
+    }
+
+    fn get<'a>(self, state: &'a State, name: &str) -> Option<&'a Vec<u8>> {
+        match self {
+            Owner::Pool => state.pool_attrs.get(name),
+            Owner::Container(cont) => state.cont_attrs.get(&(cont, name.to_owned())),
+        }
+    }
+
+    fn change(self, name: String, value: Option<Vec<u8>>) -> Change {
+        match self {
+            Owner::Pool => Change::PoolAttr(name, value),
+            Owner::Container(cont) => Change::ContAttr(cont, name, value),
+        }
+    }
+}
 
 impl PoolDb {
     /// Reads and changes attributes of the pool.
@@ -27,8 +57,7 @@ impl PoolDb {
         if is_change(&request.action) && handle.flags & flags::OPEN_RO != 0 {
             return Err(Der::NO_PERM.err("the pool is open for reading only"));
         }
-        let attrs = self.state.borrow().pool_attrs.clone();
-        self.attr(request.action, &attrs, Change::PoolAttr, Vec::new())
+        self.attr(request.action, Owner::Pool, Vec::new())
     }
 
     /// Reads and changes attributes of a container.
@@ -43,13 +72,8 @@ impl PoolDb {
             return Err(Der::NO_PERM.err(format!("the handle does not allow that on container {}", handle.cont)));
         }
         let cont = handle.cont;
-        let attrs: BTreeMap<String, Vec<u8>> = {
-            let state = self.state.borrow();
-            let own = state.cont_attrs.range((cont, String::new())..).take_while(|((uuid, _), _)| *uuid == cont);
-            own.map(|((_, name), value)| (name.clone(), value.clone())).collect()
-        };
         let also = if is_change(&request.action) { self.touched(cluster, cont) } else { Vec::new() };
-        self.attr(request.action, &attrs, move |name, value| Change::ContAttr(cont, name, value), also)
+        self.attr(request.action, Owner::Container(cont), also)
     }
 
     /// The change that notes that a container was changed now.
@@ -59,35 +83,29 @@ impl PoolDb {
         found.map(|found| Change::Cont(cont, Some(touch(found)))).into_iter().collect()
     }
 
-    fn attr(
-        &self,
-        action: AttrAction,
-        attrs: &BTreeMap<String, Vec<u8>>,
-        change: impl Fn(String, Option<Vec<u8>>) -> Change,
-        also: Vec<Change>,
-    ) -> Result<AttrReply> {
+    fn attr(&self, action: AttrAction, owner: Owner, also: Vec<Change>) -> Result<AttrReply> {
         let mut reply = AttrReply { names: Vec::new(), values: Vec::new() };
         let mut changes = also;
         match action {
-            AttrAction::List => reply.names = attrs.keys().cloned().collect(),
+            AttrAction::List => reply.names = owner.names(&self.state.borrow()),
             AttrAction::Get(names) => {
                 for name in names {
                     let none = || Der::NONEXIST.err(format!("no attribute {name:?}"));
-                    reply.values.push(attrs.get(&name).ok_or_else(none)?.clone());
+                    reply.values.push(owner.get(&self.state.borrow(), &name).ok_or_else(none)?.clone());
                 }
             }
             AttrAction::Set(pairs) => {
                 check_count(pairs.len())?;
                 for (name, value) in pairs {
                     check(&name, value.len())?;
-                    changes.push(change(name, Some(value)));
+                    changes.push(owner.change(name, Some(value)));
                 }
                 self.change(changes)?;
             }
             AttrAction::Delete(names) => {
                 check_count(names.len())?;
-                changes
-                    .extend(names.into_iter().filter(|name| attrs.contains_key(name)).map(|name| change(name, None)));
+                let present = names.into_iter().filter(|name| owner.get(&self.state.borrow(), name).is_some());
+                changes.extend(present.map(|name| owner.change(name, None)));
                 self.change(changes)?;
             }
         }

@@ -1,7 +1,8 @@
 //! The system checker's view of a replica, and forced recovery when the quorum is lost for good.
 
 use super::db::{LOOK, PoolDb};
-use super::records::{Change, Meta, State};
+use super::records::{Change, Meta};
+use super::state::State;
 use crate::membership::cluster::Cluster;
 use crate::rsvc::replica::Replica;
 use crate::rsvc::store::Store;

@@ -7,7 +7,9 @@
 //! Operations carry UUIDs chosen by the client, so a resend finds its own result.
 
 use super::props;
-use super::records::{Change, ContHandle, PoolHandle, State};
+use super::records::{Change, ContHandle, PoolHandle};
+use super::state::State;
+use super::steps::STEP_RECORDS;
 use crate::membership::cluster::Cluster;
 use crate::rsvc::replica::Replica;
 use daos_common::acl::{Acl, Ownership, User};
@@ -25,6 +27,9 @@ use uuid::Uuid;
 
 /// Between looks whether a replica leads.
 pub(crate) const LOOK: std::time::Duration = std::time::Duration::from_millis(1);
+
+/// Bytes of records beyond which [`PoolDb::change_excess`] begins another proposal.
+const PART_BYTES: usize = 512 << 10;
 
 /// The records of a pool, on one replica.
 pub struct PoolDb {
@@ -123,15 +128,50 @@ impl PoolDb {
         Ok(())
     }
 
+    /// Proposes independent changes in parts of a bounded size, all but the last part, which it returns.
+    pub(crate) fn change_excess(&self, changes: impl Iterator<Item = Change>) -> Result<Vec<Change>> {
+        let (mut part, mut bytes) = (Vec::new(), 0);
+        for change in changes {
+            if part.len() == STEP_RECORDS || bytes > PART_BYTES {
+                self.change(std::mem::take(&mut part))?;
+                bytes = 0;
+            }
+            bytes += change.record()?.1.map_or(0, |value| value.len());
+            part.push(change);
+        }
+        Ok(part)
+    }
+
+    /// As [`PoolDb::change`], and makes the ranks forget the container handles that go.
+    pub(crate) async fn change_and_revoke(&self, cluster: &Rc<Cluster>, changes: Vec<Change>) -> Result<()> {
+        let closed = |change: &Change| if let Change::ContHandle(uuid, None) = change { Some(*uuid) } else { None };
+        let closed = changes.iter().filter_map(closed).collect();
+        self.change(changes)?;
+        self.revoke(cluster, closed).await;
+        Ok(())
+    }
+
+    /// Takes one step of a large change: waits until it is committed, and lets other requests in.
+    ///
+    /// # Errors
+    /// `NOTLEADER`: the tenure has ended meanwhile; `NOSPACE`.
+    pub(crate) async fn step(&self, cluster: &Rc<Cluster>, changes: Vec<Change>) -> Result<()> {
+        let tenure = self.replica.tenure();
+        self.change_and_revoke(cluster, changes).await?;
+        cluster.node.runtime.sleep(std::time::Duration::ZERO).await;
+        self.replica.settled(tenure).await
+    }
+
     /// An open pool handle.
     pub(crate) fn handle(&self, handle: Uuid) -> Result<PoolHandle> {
         let found = self.state.borrow().handles.get(&handle).cloned();
         found.ok_or_else(|| Der::NO_HDL.err(format!("pool handle {handle} is not open")))
     }
 
-    /// An open container handle.
+    /// An open container handle. Those of a container that is being destroyed count as closed.
     pub(crate) fn cont_handle(&self, handle: Uuid) -> Result<ContHandle> {
-        let found = self.state.borrow().cont_handles.get(&handle).cloned();
+        let state = self.state.borrow();
+        let found = state.cont_handles.get(&handle).filter(|it| !state.is_destroying(it.cont)).cloned();
         found.ok_or_else(|| Der::NO_HDL.err(format!("container handle {handle} is not open")))
     }
 
@@ -141,7 +181,7 @@ impl PoolDb {
     }
 
     /// Makes every rank forget container handles. A rank that cannot be reached now knows none when it is back.
-    pub(crate) async fn revoke(&self, cluster: &Rc<Cluster>, cont_handles: Vec<Uuid>) {
+    async fn revoke(&self, cluster: &Rc<Cluster>, cont_handles: Vec<Uuid>) {
         if cont_handles.is_empty() {
             return;
         }

@@ -3,7 +3,13 @@
 pub(crate) mod attributes;
 pub(crate) mod check;
 pub mod db;
+pub(crate) mod index;
+#[cfg(test)]
+mod index_model;
 pub(crate) mod props;
 pub(crate) mod reconfiguration;
 pub(crate) mod records;
+pub(crate) mod snapshots;
+pub(crate) mod state;
+pub(crate) mod steps;
 mod tombstones;

@@ -9,6 +9,7 @@
 //! | `prop` | pool properties |
 //! | `h/` + pool handle | [`PoolHandle`] |
 //! | `c/` + container | [`Container`] |
+//! | `s/` + container + epoch (big-endian) + operation | [`Snapshot`]; since format 11 |
 //! | `o/` + container handle | [`ContHandle`] |
 //! | `a/` + name | user attribute of the pool (raw) |
 //! | `x/` + container + name | user attribute of a container (raw) |
@@ -16,8 +17,8 @@
 //! UUIDs in keys are their 16 bytes. The state in memory is exactly what the records say: a [`Change`] is written, then
 //! applied.
 //!
-//! Format 9 is format 10 without `lost`, and format 8 lacks `losses` too. A pool has the older number until it first stores such a
-//! record, so that replicas of older releases can lead it for as long as possible.
+//! Format 10 is format 11 without `s/`, format 9 lacks `lost` too, and format 8 also `losses`. A pool has the older number until it first
+//! stores such a record, so that replicas of older releases can lead it for as long as possible.
 
 use crate::rsvc::store::Write;
 use daos_common::health::Losses;
@@ -27,11 +28,12 @@ use daos_common::pool_map::{DomainKind, PoolMap};
 use daos_common::props::{Prop, co, number};
 use daos_common::{Der, Epoch, ObjectId, Rank, Result, stored};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// Version of the records.
-pub const FORMAT_VERSION: u32 = 10;
+pub const FORMAT_VERSION: u32 = 11;
+/// Version of the records of a pool whose snapshots are all in the records of their containers.
+pub const FORMAT_WITH_INLINE_SNAPSHOTS: u32 = 10;
 /// Version of the records of a pool that never lost data.
 pub const FORMAT_WITHOUT_LOST_DATA: u32 = 9;
 /// Version of the records of a pool that never had frozen groups.
@@ -72,7 +74,7 @@ pub struct PoolHandle {
 pub struct Container {
     /// Its properties, label, ACL and owner among them.
     pub props: Vec<Prop>,
-    /// Its snapshots, in order of epoch.
+    /// Its inline snapshots, in order of epoch: those without a record of their own. `State::snapshots` has all.
     pub snapshots: Vec<Snapshot>,
     /// Next object number to give out.
     pub next_oid: u64,
@@ -112,10 +114,21 @@ impl Container {
     pub fn factor(&self) -> u32 {
         u32::try_from(number(&self.props, co::REDUN_FAC)).unwrap_or(0)
     }
+}
 
-    /// Epochs of the snapshots, ascending.
-    pub fn snapshot_epochs(&self) -> Vec<Epoch> {
-        self.snapshots.iter().map(|snapshot| snapshot.epoch).collect()
+/// Identity of a snapshot in its container. Two that are made at once may have the same epoch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct SnapshotId {
+    /// See [`Snapshot::epoch`].
+    pub epoch: Epoch,
+    /// See [`Snapshot::operation`].
+    pub operation: Uuid,
+}
+
+impl Snapshot {
+    /// Its identity.
+    pub fn id(&self) -> SnapshotId {
+        SnapshotId { epoch: self.epoch, operation: self.operation }
     }
 }
 
@@ -149,37 +162,14 @@ pub enum Change {
     Handle(Uuid, Option<PoolHandle>),
     /// A container.
     Cont(Uuid, Option<Container>),
+    /// A snapshot of a container that isn't inline.
+    Snapshot(Uuid, SnapshotId, Option<Snapshot>),
     /// A container handle.
     ContHandle(Uuid, Option<ContHandle>),
     /// An attribute of the pool.
     PoolAttr(String, Option<Vec<u8>>),
     /// An attribute of a container.
     ContAttr(Uuid, String, Option<Vec<u8>>),
-}
-
-/// All of it.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct State {
-    /// See [`Meta`].
-    pub meta: Option<Meta>,
-    /// The pool map.
-    pub map: Option<PoolMap>,
-    /// Frozen groups.
-    pub losses: Losses,
-    /// Loss records.
-    pub lost: LostData,
-    /// Pool properties, by number.
-    pub props: Vec<Prop>,
-    /// Open pool handles.
-    pub handles: BTreeMap<Uuid, PoolHandle>,
-    /// Containers, those being destroyed among them.
-    pub conts: BTreeMap<Uuid, Container>,
-    /// Open container handles.
-    pub cont_handles: BTreeMap<Uuid, ContHandle>,
-    /// Attributes of the pool.
-    pub pool_attrs: BTreeMap<String, Vec<u8>>,
-    /// Attributes of containers.
-    pub cont_attrs: BTreeMap<(Uuid, String), Vec<u8>>,
 }
 
 impl Change {
@@ -201,6 +191,10 @@ impl Change {
             Change::Props(props) => (b"prop".to_vec(), Some(stored::encode(props)?)),
             Change::Handle(uuid, handle) => (key(b"h/", uuid, ""), value(handle)?),
             Change::Cont(uuid, cont) => (key(b"c/", uuid, ""), value(cont)?),
+            Change::Snapshot(uuid, id, snapshot) => (
+                [&key(b"s/", uuid, "")[..], &id.epoch.to_be_bytes(), id.operation.as_bytes()].concat(),
+                value(snapshot)?,
+            ),
             Change::ContHandle(uuid, handle) => (key(b"o/", uuid, ""), value(handle)?),
             Change::PoolAttr(name, bytes) => ([b"a/", name.as_bytes()].concat(), raw(bytes)),
             Change::ContAttr(uuid, name, bytes) => (key(b"x/", uuid, name), raw(bytes)),
@@ -231,6 +225,10 @@ impl Change {
                 match kind {
                     b"h/" => stored::decode(value).map(|handle| Change::Handle(uuid, Some(handle))).map_err(damaged),
                     b"c/" => stored::decode(value).map(|cont| Change::Cont(uuid, Some(cont))).map_err(damaged),
+                    b"s/" => {
+                        let snapshot: Snapshot = stored::decode(value).map_err(damaged)?;
+                        Ok(Change::Snapshot(uuid, snapshot.id(), Some(snapshot)))
+                    }
                     b"o/" => {
                         stored::decode(value).map(|handle| Change::ContHandle(uuid, Some(handle))).map_err(damaged)
                     }
@@ -246,85 +244,13 @@ fn key(kind: &[u8], uuid: &Uuid, name: &str) -> Vec<u8> {
     [kind, uuid.as_bytes(), name.as_bytes()].concat()
 }
 
-impl State {
-    /// The state that records stand for.
-    ///
-    /// # Errors
-    /// `DF_INVAL`: a record is damaged or missing; `DF_INCOMPT`: of another version.
-    pub fn from_records<'a>(records: impl IntoIterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>) -> Result<State> {
-        let mut state = State::default();
-        let records: Vec<_> = records.into_iter().collect();
-        // The version first: records of another one need not be readable.
-        for (key, value) in records.iter().filter(|(key, _)| key.as_slice() == b"meta") {
-            if let Change::Meta(meta) = Change::from_record(key, value)?
-                && !(FORMAT_WITHOUT_LOSSES..=FORMAT_VERSION).contains(&meta.format)
-            {
-                return Err(Der::DF_INCOMPT.err(format!("records of format {}, not {FORMAT_VERSION}", meta.format)));
-            }
-        }
-        for (key, value) in records {
-            state.apply(Change::from_record(key, value)?);
-        }
-        match (&state.meta, &state.map) {
-            (Some(_), Some(map)) => {
-                map.validate().map_err(|error| Der::DF_INVAL.err(error.message()))?;
-                Ok(state)
-            }
-            _ => Err(Der::DF_INVAL.err("the records of the pool itself are missing")),
-        }
-    }
-
-    /// The change that makes the records at least of a format, unless they are.
-    pub fn raise_format(&self, format: u32) -> Option<Change> {
-        self.meta.clone().filter(|meta| meta.format < format).map(|meta| Change::Meta(Meta { format, ..meta }))
-    }
-
-    /// The changes that store new loss records.
-    pub fn change_lost(&self, lost: LostData) -> Vec<Change> {
-        self.raise_format(FORMAT_VERSION).into_iter().chain([Change::Lost(lost)]).collect()
-    }
-
-    /// The containers that aren't being destroyed.
-    pub fn live_conts(&self) -> impl Iterator<Item = (Uuid, &Container)> {
-        self.conts.iter().filter(|(_, cont)| !cont.destroying).map(|(uuid, cont)| (*uuid, cont))
-    }
-
-    /// The newest timestamp in the records; 0 without any.
-    pub fn newest_time(&self) -> Epoch {
-        let created = self.meta.iter().map(|meta| meta.created);
-        let times = |cont: &Container| [cont.open_time, cont.modify_time];
-        let conts = self.conts.values().flat_map(|cont| times(cont).into_iter().chain(cont.snapshot_epochs()));
-        created.chain(conts).max().unwrap_or(0)
-    }
-
-    /// Applies a change.
-    pub fn apply(&mut self, change: Change) {
-        fn put<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) {
-            match value {
-                Some(value) => drop(map.insert(key, value)),
-                None => drop(map.remove(&key)),
-            }
-        }
-        match change {
-            Change::Meta(meta) => self.meta = Some(meta),
-            Change::Map(map) => self.map = Some(map),
-            Change::Losses(losses) => self.losses = losses,
-            Change::Lost(lost) => self.lost = lost,
-            Change::Props(props) => self.props = props,
-            Change::Handle(uuid, handle) => put(&mut self.handles, uuid, handle),
-            Change::Cont(uuid, cont) => put(&mut self.conts, uuid, cont),
-            Change::ContHandle(uuid, handle) => put(&mut self.cont_handles, uuid, handle),
-            Change::PoolAttr(name, value) => put(&mut self.pool_attrs, name, value),
-            Change::ContAttr(uuid, name, value) => put(&mut self.cont_attrs, (uuid, name), value),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pool_db::state::State;
     use daos_common::pool_map::RankPlace;
     use daos_common::props::PropValue;
+    use std::collections::BTreeMap;
 
     /// Aim: every kind of change goes through its record and back, a damaged record is an error, and the
     /// newest timestamp is found.
@@ -408,6 +334,7 @@ mod tests {
             .record::<Vec<Prop>>("prop")
             .record::<PoolHandle>("h/")
             .record::<Container>("c/")
+            .record::<Snapshot>("s/")
             .record::<ContHandle>("o/")
             .record::<Rank>("r/rank")
             .record::<openraft::Vote<u32>>("r/vote")

@@ -3,7 +3,8 @@
 //! Format 1: the attribute `tombstones/N` of the nil container holds a container's UUID in 16 bytes. N counts up, in 16 hexadecimal
 //! digits. Replicas of older versions ignore the attributes, so they can still lead the service.
 
-use super::records::{Change, State};
+use super::records::Change;
+use super::state::State;
 use uuid::Uuid;
 
 /// Tombstones kept while all targets are in service: one may yet turn out to have lost its last writes.
@@ -46,7 +47,7 @@ impl State {
 
     /// The containers whose destroy is on record, finished or not. A later container may have the UUID of one.
     pub fn destroyed_conts(&self) -> Vec<Uuid> {
-        let unfinished = self.conts.iter().filter(|(_, cont)| cont.destroying).map(|(uuid, _)| *uuid);
+        let unfinished = self.index.destroying.iter().copied();
         self.tombstones().map(|tombstone| tombstone.cont).chain(unfinished).collect()
     }
 }

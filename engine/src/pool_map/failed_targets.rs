@@ -119,7 +119,7 @@ impl MapService {
 
     fn protections(&self) -> HashSet<Protection> {
         let state = self.db.state.borrow();
-        state.live_conts().map(|(_, it)| Protection { level: it.spread().level, factor: it.factor() }).collect()
+        state.cont_kinds().map(|(_, it)| Protection { level: it.spread().level, factor: it.factor() }).collect()
     }
 
     /// Whether all data has enough shards on other targets that work.

@@ -59,7 +59,7 @@ impl MapService {
     /// Whether the pool is being extended, and no group would lose its data by moving to the targets that are away.
     fn can_extend_first(&self, map: &PoolMap) -> bool {
         map.targets.iter().any(is_added)
-            && self.db.state.borrow().live_conts().all(|(_, cont)| {
+            && self.db.state.borrow().cont_kinds().all(|(_, cont)| {
                 let (level, flags) = (cont.spread().level, unpack_status(number(&cont.props, co::STATUS)).1);
                 let is_protected = cont.factor() > 0 && flags & STATUS_ENFORCES_FACTOR != 0;
                 map.has_destinations(level)

@@ -56,7 +56,9 @@ impl MapService {
         }
         let is_changed = |cont| changes.iter().any(|change| matches!(change, Change::Cont(other, _) if *other == cont));
         let unclean: Vec<_> = self.newly_unclean(&map).into_iter().filter(|(cont, _)| !is_changed(*cont)).collect();
-        changes.extend(unclean.iter().map(|(uuid, cont)| Change::Cont(*uuid, Some(cont.clone()))));
+        // Marks that don't fit the map's entry go ahead of it: none may be missing once the map counts.
+        let marks = unclean.iter().map(|(uuid, cont)| Change::Cont(*uuid, Some(cont.clone())));
+        changes.extend(self.db.change_excess(marks)?);
         if losses != old_losses {
             // In front: other changes may raise it further.
             changes.splice(..0, self.db.state.borrow().raise_format(FORMAT_WITHOUT_LOST_DATA));

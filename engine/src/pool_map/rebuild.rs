@@ -33,7 +33,7 @@ impl MapService {
     /// `NONEXIST`.
     pub(crate) fn rebuild_plan(&self, request: &RebuildPlanRequest) -> Result<RebuildPlanReply> {
         let state = self.db.state.borrow();
-        if let Some((cont, _)) = state.conts.iter().find(|(_, cont)| cont.rolling_back.is_some()) {
+        if let Some(cont) = state.index.rolling_back.first() {
             return Err(Der::INPROGRESS.err(format!("container {cont} is being rolled back")));
         }
         let mut destroyed = Vec::new();
@@ -204,7 +204,7 @@ impl MapService {
 
     /// The redundancy levels of the containers.
     fn levels(&self) -> HashSet<DomainKind> {
-        self.db.state.borrow().live_conts().map(|(_, cont)| cont.spread().level).collect()
+        self.db.state.borrow().cont_kinds().map(|(_, cont)| cont.spread().level).collect()
     }
 
     /// By the levels that containers have: what is to be frozen, if anything.

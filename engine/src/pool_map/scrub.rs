@@ -4,7 +4,7 @@ use crate::membership::cluster::Cluster;
 use crate::pool_db::props::SCRUB_LAZY;
 use crate::pool_map::state::MapService;
 use daos_common::pool_map::Wanted;
-use daos_common::props::{co, number, po};
+use daos_common::props::{number, po};
 use daos_common::{Der, Result, pool_map};
 use daos_wire::pool::{ScrubMode, ScrubReply, TargetDamagedRequest};
 use std::rc::Rc;
@@ -21,12 +21,11 @@ impl MapService {
             TIMED => ScrubMode::Timed,
             _ => ScrubMode::Off,
         };
-        let skips = state.conts.iter().filter(|(_, cont)| number(&cont.props, co::SCRUBBER_DISABLED) != 0);
         ScrubReply {
             mode,
             frequency_s: number(&state.props, po::SCRUB_FREQ),
             threshold: number(&state.props, po::SCRUB_THRESH),
-            skipped: skips.map(|(uuid, _)| *uuid).collect(),
+            skipped: state.index.unscrubbed.iter().copied().collect(),
         }
     }
 

@@ -235,7 +235,7 @@ impl MapService {
     /// Whether so few domains have failed that going on without them is better than waiting. When a good part of a system is off, a
     /// rebuild would only fill the rest.
     pub(super) fn is_within_limit(&self, map: &PoolMap) -> bool {
-        let factors = self.db.state.borrow().live_conts().map(|(_, it)| (it.spread().level, it.factor())).collect();
+        let factors = self.db.state.borrow().cont_kinds().map(|(_, it)| (it.spread().level, it.factor())).collect();
         let mut limits: std::collections::HashSet<(DomainKind, u32)> = factors;
         limits.insert((DomainKind::Node, setting("DAOS_POOL_RF", FAILED_HOSTS_MAX, 4) as u32));
         let is_failed = |target: &Target| target.state.failed() && target.spared == Spared::None;
@@ -250,7 +250,7 @@ impl MapService {
         let Some(first) = first else { return false };
         let state = self.db.state.borrow();
         map.moves_unprotected_anywhere()
-            || state.live_conts().any(|(_, cont)| cont.factor() == 0 && Status::of(cont).since >= first)
+            || state.cont_kinds().any(|(_, cont)| cont.factor() == 0 && Status::of(cont).since >= first)
     }
 
     /// Has the ranks looked at now, by what the system's `self_heal` says.

@@ -78,29 +78,21 @@ impl MapService {
             return Vec::new();
         }
         let (state, absent) = (self.db.state.borrow(), self.absent.borrow());
-        let mut verdicts = std::collections::HashMap::new();
-        let mut exceeds = |cont: &Container| {
-            let key @ (level, factor, since) = (cont.spread().level, cont.factor(), Status::of(cont).since);
-            *verdicts.entry(key).or_insert_with(|| map.exceeds_factor(level, factor, since, |it| absent.is_lasting(it)))
-        };
-        let found = state.live_conts().filter(|(_, cont)| !Status::of(cont).is_unclean && exceeds(cont));
+        let found = state.conts_of_kinds(|cont| {
+            let (status, level) = (Status::of(cont), cont.spread().level);
+            !status.is_unclean && map.exceeds_factor(level, cont.factor(), status.since, |it| absent.is_lasting(it))
+        });
         let marked = |(uuid, cont): (Uuid, &Container)| {
             let mut cont = cont.clone();
             Status { is_unclean: true, ..Status::of(&cont) }.set(&mut cont.props);
             (uuid, cont)
         };
-        found.map(marked).collect()
+        found.into_iter().map(marked).collect()
     }
 
     /// [`daos_common::health::Health::unclean`].
     pub(super) fn unclean(&self) -> Vec<Uuid> {
-        self.db
-            .state
-            .borrow()
-            .live_conts()
-            .filter(|(_, cont)| Status::of(cont).is_unclean)
-            .map(|(uuid, _)| uuid)
-            .collect()
+        self.db.state.borrow().conts_of_kinds(|cont| Status::of(cont).is_unclean).into_keys().collect()
     }
 
     /// [`daos_common::health::Health::accepted`].
@@ -109,8 +101,8 @@ impl MapService {
         let counts =
             |status: &Status| status.flags & STATUS_ACCEPTED != 0 && first.is_some_and(|it| it <= status.since);
         let state = self.db.state.borrow();
-        let all = state.live_conts().map(|(uuid, cont)| (uuid, Status::of(cont)));
-        all.filter(|(_, status)| counts(status)).map(|(uuid, status)| (uuid, status.since)).collect()
+        let found = state.conts_of_kinds(|cont| counts(&Status::of(cont)));
+        found.into_iter().map(|(uuid, cont)| (uuid, Status::of(cont).since)).collect()
     }
 
     /// That a container has all its data.

@@ -234,6 +234,11 @@ impl Replica {
         if self.raft.raft().server_metrics().borrow().vote == term { Ok(read) } else { Err(self.not_leader()) }
     }
 
+    /// Its vote. No other replica has changed its records while that stays the same.
+    pub fn vote(&self) -> openraft::Vote<u32> {
+        self.raft.raft().server_metrics().borrow().vote
+    }
+
     /// Begins a tenure on these records.
     pub fn begin(&self, version: u64) {
         let mut work = self.work.borrow_mut();

@@ -69,7 +69,7 @@ impl RankPools {
     /// # Errors
     /// `NO_HDL`; what reaching the pool service says.
     pub async fn check_handle(self: &Rc<Self>, pool: Uuid, handle: Uuid) -> Result<HandleCheckReply> {
-        let request = HandleCheckRequest { pool, cont_handle: handle };
+        let request = HandleCheckRequest { pool, cont_handle: handle, brief: true };
         self.ask_pool_service(pool, Opcode::PoolHandleCheck, &request).await
     }
 

@@ -37,7 +37,7 @@ fn connecting() {
     for _ in 0..2 {
         world.ask::<_, ()>(0, Opcode::PoolDisconnect, &PoolHandleRequest { pool: POOL, handle: alice }).unwrap();
     }
-    let query = ContQueryRequest { pool: POOL, cont_handle: cont };
+    let query = ContQueryRequest { pool: POOL, cont_handle: cont, brief: false };
     assert_eq!(code(world.ask::<_, ContQueryReply>(0, Opcode::ContQuery, &query)), Der::NO_HDL);
     let map = world.ask::<_, PoolMapReply>(0, Opcode::PoolMapFetch, &PoolHandleRequest { pool: POOL, handle: alice });
     assert_eq!(code(map), Der::NO_HDL);
@@ -119,7 +119,7 @@ fn containers() {
     assert_eq!(code(destroy(alice, false)), Der::BUSY);
     destroy(alice, true).unwrap();
     assert_eq!(code(destroy(alice, true)), Der::NONEXIST);
-    let query = ContQueryRequest { pool: POOL, cont_handle: first };
+    let query = ContQueryRequest { pool: POOL, cont_handle: first, brief: false };
     assert_eq!(code(world.ask::<_, ContQueryReply>(0, Opcode::ContQuery, &query)), Der::NO_HDL);
     world.create_cont(alice, "chest").unwrap();
 }

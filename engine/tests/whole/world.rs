@@ -320,7 +320,7 @@ impl World {
     pub fn open_cont(&self, handle: Uuid, label: &str, flags: u64) -> Result<(Uuid, ContOpenReply)> {
         let cont_handle = Uuid::new_v4();
         let cont = ContName::Label(label.into());
-        let request = ContOpenRequest { pool: POOL, handle, cont, cont_handle, flags, frames: 0 };
+        let request = ContOpenRequest { pool: POOL, handle, cont, cont_handle, flags, frames: 0, brief: false };
         Ok((cont_handle, self.ask(0, Opcode::ContOpen, &request)?))
     }
 

@@ -8,6 +8,7 @@ mod management;
 mod reading;
 mod rebuild;
 mod repair;
+mod scale;
 mod writing;
 
 use daos_sim::client::Client;

@@ -27,6 +27,8 @@ const TICK: Duration = Duration::from_secs(1);
 const PASSES_PER_GAP: u64 = 4;
 /// Work before the thread turns to requests again.
 const SLICE: Duration = Duration::from_micros(50);
+/// Containers that are looked at in one slice.
+const CONTAINERS_PER_SLICE: usize = 128;
 /// Between slices while requests come.
 const COURTESY: Duration = Duration::from_micros(500);
 /// Age when less than a quarter of the space is free.
@@ -113,7 +115,10 @@ async fn aggregate_shard(
     enough: &dyn Fn() -> bool,
 ) {
     let Some(conts) = shard.upgrade().and_then(|shard| shard.store().ok()?.vos.containers().ok()) else { return };
-    for uuid in conts {
+    for (count, uuid) in (1usize..).zip(conts) {
+        if count.is_multiple_of(CONTAINERS_PER_SLICE) {
+            target.runtime.sleep(Duration::ZERO).await;
+        }
         let Some(strong) = shard.upgrade() else { return };
         let history = strong.history(uuid);
         let pool = strong.pool;
@@ -207,6 +212,7 @@ pub async fn act_on_history(target: &Rc<Target>, pool: Uuid, cont: Uuid, action:
     match action {
         HistoryAction::Hold(stamp) => history.hold(stamp),
         HistoryAction::Learn(word) => history.learn(word),
+        HistoryAction::LearnDelta(delta) => return Ok(history.learn_delta(delta)),
         HistoryAction::Close(epoch) => close_history(target, &history, &shard.container(cont)?, epoch).await?,
         HistoryAction::Aggregate(_) if !shard.may_aggregate() => return Ok(false),
         HistoryAction::Aggregate(epoch) => {

@@ -9,7 +9,7 @@
 use daos_common::ids::EPOCH_MAX;
 use daos_common::{Der, Epoch, Result};
 use daos_vos::{Aggregation, Discard, VosCont};
-use daos_wire::history::ContHistory;
+use daos_wire::history::{ContHistory, HistoryDelta, SnapshotChange, SnapshotDigest};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -20,6 +20,8 @@ use uuid::Uuid;
 pub struct History {
     cont: Uuid,
     known: RefCell<ContHistory>,
+    /// Of the known snapshots.
+    digest: Cell<SnapshotDigest>,
     /// Nothing is aggregated before a word later than this.
     held: Cell<Epoch>,
     /// Being rolled back: requests are put off.
@@ -100,6 +102,7 @@ impl History {
         History {
             cont,
             known: RefCell::default(),
+            digest: Cell::default(),
             held: Cell::new(0),
             discarding: Cell::new(false),
             closed: Cell::new(0),
@@ -115,14 +118,48 @@ impl History {
     /// Takes the word of the pool service; one that is older than the last changes nothing.
     pub fn learn(&self, history: ContHistory) {
         if history.stamp > self.known.borrow().stamp {
-            if history.stamp > self.held.get() {
-                self.discarding.set(false);
-                self.discard.replace(None);
-            }
-            let newest = history.snapshots.last().copied().unwrap_or(0);
-            self.closed.set(self.closed.get().max(newest));
-            self.known.replace(history);
+            self.digest.set(SnapshotDigest::of(&history.snapshots));
+            self.adopt(history);
         }
+    }
+
+    /// As [`History::learn`]; `false` if the delta isn't from the known snapshots, and nothing has changed.
+    pub fn learn_delta(&self, HistoryDelta { head, change, digest }: HistoryDelta) -> bool {
+        let (mut known, own) = (self.known.borrow_mut(), self.digest.get());
+        if head.stamp <= known.stamp {
+            return true;
+        }
+        let snapshots = &mut known.snapshots;
+        match change {
+            _ if own == digest => {}
+            SnapshotChange::Added(epoch) if own.with(epoch) == digest => {
+                snapshots.insert(snapshots.partition_point(|other| *other < epoch), epoch);
+            }
+            SnapshotChange::Removed(range) => {
+                let first = snapshots.partition_point(|epoch| epoch < range.start());
+                let gone = first..snapshots.partition_point(|epoch| epoch <= range.end()).max(first);
+                if snapshots[gone.clone()].iter().copied().fold(own, SnapshotDigest::without) != digest {
+                    return false;
+                }
+                snapshots.drain(gone);
+            }
+            SnapshotChange::Added(_) | SnapshotChange::None => return false,
+        }
+        let history = ContHistory { snapshots: std::mem::take(snapshots), ..head };
+        drop(known);
+        self.digest.set(digest);
+        self.adopt(history);
+        true
+    }
+
+    fn adopt(&self, history: ContHistory) {
+        if history.stamp > self.held.get() {
+            self.discarding.set(false);
+            self.discard.replace(None);
+        }
+        let newest = history.snapshots.last().copied().unwrap_or(0);
+        self.closed.set(self.closed.get().max(newest));
+        self.known.replace(history);
     }
 
     /// Whether the pool service has said which snapshots there are, since the start.
@@ -173,7 +210,7 @@ impl History {
     /// `INPROGRESS`: the container is being rolled back; `TX_RESTART`: the versions are aggregated.
     pub fn check_read(&self, cont: &VosCont, epoch: Epoch) -> Result<()> {
         self.check_serving()?;
-        if epoch < cont.conflicts().aggregated_to()? && !self.known.borrow().snapshots.contains(&epoch) {
+        if epoch < cont.conflicts().aggregated_to()? && self.known.borrow().snapshots.binary_search(&epoch).is_err() {
             let message =
                 format!("container {}: versions of epoch {epoch} are aggregated, and it is no snapshot", self.cont);
             return Err(Der::TX_RESTART.err(message));
@@ -188,7 +225,7 @@ impl History {
     pub fn kept_from(&self, cont: &VosCont, epoch: Epoch) -> Result<Epoch> {
         let merged = cont.conflicts().aggregated_to()?;
         let known = self.known.borrow();
-        let next = known.snapshots.iter().copied().find(|snapshot| *snapshot >= epoch);
+        let next = known.snapshots.get(known.snapshots.partition_point(|snapshot| *snapshot < epoch)).copied();
         Ok(if epoch >= merged { epoch } else { next.unwrap_or(merged).min(merged) })
     }
 
@@ -327,7 +364,7 @@ fn stretches(passed: &Passed, over: &Passed) -> Vec<(Epoch, Aggregation)> {
     let mut first = 0;
     for &end in &over.ends {
         let range: RangeInclusive<Epoch> = first..=end;
-        let before = passed.ends.iter().position(|known| *known >= first);
+        let before = Some(passed.ends.partition_point(|known| *known < first)).filter(|at| *at < passed.ends.len());
         let begin = |index: usize| if index == 0 { 0 } else { passed.ends[index - 1] + 1 };
         match before.filter(|index| begin(*index) == first).map(|index| passed.ends[index]) {
             Some(known) if known == end => {}
@@ -465,5 +502,23 @@ mod tests {
         assert_eq!(ends(stretches(&passed, &over(&[10, 50]))), expect(&[new(11..=50)]));
         assert_eq!(ends(stretches(&passed, &over(&[50]))), expect(&[new(0..=50)]));
         assert_eq!(ends(stretches(&Passed::default(), &over(&[7, 9]))), expect(&[new(0..=7), new(8..=9)]));
+    }
+
+    /// Aim: a delta gives the service's snapshots or changes nothing, so a target that has missed one stays held.
+    #[test]
+    fn deltas_need_their_base() {
+        let history = fresh();
+        let learn = |stamp, change, all: &[Epoch]| {
+            history.learn_delta(HistoryDelta { head: word(stamp, &[]), change, digest: SnapshotDigest::of(all) })
+        };
+        assert!(!learn(10, SnapshotChange::None, &[2, 6]) && !history.is_known());
+        history.learn(word(10, &[2, 6]));
+        assert!(learn(11, SnapshotChange::Added(4), &[2, 4, 6]) && learn(12, SnapshotChange::Added(4), &[2, 4, 6]));
+        history.hold(13);
+        assert!(!learn(14, SnapshotChange::Added(8), &[2, 4, 6, 7, 8]));
+        assert!(!learn(14, SnapshotChange::Removed(2..=2), &[4, 6, 7]));
+        assert_eq!((history.bound(100), history.over(9).ends), (None, vec![2, 4, 6, 9]));
+        assert!(learn(15, SnapshotChange::Removed(1..=4), &[6]) && learn(12, SnapshotChange::Added(4), &[4, 6]));
+        assert_eq!((history.bound(100), history.over(9).ends), (Some(100), vec![6, 9]));
     }
 }

@@ -9,6 +9,7 @@ use daos_wire::pool::HandleCheckReply;
 use futures_channel::oneshot;
 use rustc_hash::FxHashMap;
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::future::Future;
 use uuid::Uuid;
 
@@ -67,6 +68,8 @@ enum Entry {
 #[derive(Default)]
 pub struct Handles {
     entries: RefCell<FxHashMap<Uuid, Entry>>,
+    /// Container and handle of the known ones.
+    by_cont: RefCell<BTreeSet<(Uuid, Uuid)>>,
 }
 
 impl Handles {
@@ -117,6 +120,7 @@ impl Handles {
         let answer = if revoked { Err(no_handle(handle)) } else { answer };
         if let Ok(grant) = &answer {
             entries.insert(handle, Entry::Known(*grant));
+            self.by_cont.borrow_mut().insert((grant.cont, handle));
         }
         drop(entries);
         for waiter in waiting {
@@ -131,18 +135,26 @@ impl Handles {
         for handle in handles {
             match entries.get_mut(handle) {
                 Some(Entry::Asked { revoked, .. }) => *revoked = true,
-                Some(Entry::Known(_)) => drop(entries.remove(handle)),
+                Some(Entry::Known(grant)) => {
+                    self.by_cont.borrow_mut().remove(&(grant.cont, *handle));
+                    entries.remove(handle);
+                }
                 None => {}
             }
         }
     }
 
-    /// Forgets all handles, or all of one container.
-    pub fn revoke_where(&self, which: impl Fn(&Grant) -> bool) {
-        self.entries.borrow_mut().retain(|_, entry| match entry {
-            Entry::Known(grant) => !which(grant),
-            Entry::Asked { .. } => true,
-        });
+    /// Forgets the known handles of a container.
+    pub fn revoke_container(&self, cont: Uuid) {
+        let all = (cont, Uuid::nil())..=(cont, Uuid::max());
+        let handles: Vec<Uuid> = self.by_cont.borrow().range(all).map(|(_, handle)| *handle).collect();
+        self.revoke(&handles);
+    }
+
+    /// Forgets all known handles.
+    pub fn revoke_all(&self) {
+        self.by_cont.take();
+        self.entries.borrow_mut().retain(|_, entry| matches!(entry, Entry::Asked { .. }));
     }
 }
 
@@ -167,6 +179,7 @@ mod tests {
             scheme: None,
             verify_updates: true,
             quota: Default::default(),
+            digest: None,
         })
     }
 
@@ -196,5 +209,9 @@ mod tests {
         assert_eq!(blind.check_read().unwrap_err().code(), Der::NO_PERM);
         assert_eq!(handles.grant(handle, || async { unreachable!() }).now_or_never().unwrap().unwrap(), grant);
         assert_eq!(asked.get(), 1);
+        handles.revoke_container(Uuid::from_u128(8));
+        assert_eq!(handles.known(handle), Some(grant));
+        handles.revoke_container(grant.cont);
+        assert_eq!((handles.known(handle), handles.by_cont.borrow().len()), (None, 0));
     }
 }

@@ -267,7 +267,7 @@ impl PoolShard {
 
     /// Forgets every handle.
     pub fn revoke_all(&self) {
-        self.handles.revoke_where(|_| true);
+        self.handles.revoke_all();
     }
 
     /// Makes a container unreachable, when requests on it are done.
@@ -275,7 +275,7 @@ impl PoolShard {
     /// # Errors
     /// `BUSY`: they go on for too long; why the pool shard is out of service.
     pub async fn destroy_container(&self, cont: Uuid, runtime: &Runtime) -> Result<()> {
-        self.handles.revoke_where(|grant| grant.cont == cont);
+        self.handles.revoke_container(cont);
         let held = self.containers.borrow_mut().remove(&cont);
         held.iter().for_each(|held| held.dtx.staging.clear());
         let added = self.dying.borrow_mut().insert(cont);

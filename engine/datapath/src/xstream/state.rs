@@ -19,6 +19,8 @@ use daos_common::{Der, Rank, Result};
 use daos_fabric::{Incoming, Runtime};
 use daos_metrics::{Metrics, Requests};
 use daos_wire as wire;
+use daos_wire::history::{HistoryDelta, SnapshotChange};
+use daos_wire::pool::HandleCheckReply;
 use daos_wire::tx::TxTarget;
 use futures_channel::oneshot;
 use std::cell::{Cell, RefCell};
@@ -151,12 +153,28 @@ impl Target {
         let check = || async {
             let reply = self.service.get()?.check_handle(pool, handle).await?;
             shard.learn_map_version(reply.map_version);
-            shard.history(reply.cont).learn(reply.history.clone());
+            self.learn_history(&shard, &reply).await?;
             shard.allowances.learn(reply.cont, reply.quota);
             Ok(reply)
         };
         let grant = Box::pin(shard.handles.grant(handle, check)).await?;
         Ok((shard, grant))
+    }
+
+    /// Takes the history from a handle's check, and fetches the snapshots if their digest shows that they aren't known.
+    async fn learn_history(&self, shard: &PoolShard, reply: &HandleCheckReply) -> Result<()> {
+        let (history, head) = (shard.history(reply.cont), reply.history.clone());
+        let Some(digest) = reply.digest else {
+            history.learn(head);
+            return Ok(());
+        };
+        if !history.learn_delta(HistoryDelta { head, change: SnapshotChange::None, digest }) {
+            match self.service.get()?.fetch_history(shard.pool, reply.cont).await {
+                Err(error) if error.code() == Der::NONEXIST => return Err(Der::NO_HDL.err(error.message())),
+                whole => history.learn(whole?),
+            }
+        }
+        Ok(())
     }
 
     /// Waits a moment for the pool service's verdict on a shard that has just been opened, or has just failed.
