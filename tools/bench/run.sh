@@ -2,6 +2,7 @@
 # run.sh STAGE [PART...]: measures the parts, by default all, beside their limits and peers; puts the figures into
 # target/bench/results.json and prints them. Fails when something can't be measured. `daos_bench measure --help` names the parts.
 #   VOS_KEYS=10000000   dkeys in the store of part `store`: 4.5 GiB and a minute more
+#   SCALE=10            size of part `scale` in percent
 # What a part needs beside the system is installed (Redis, RocksDB) or built (fio with its dfs engine, once).
 set -euo pipefail
 tree=$(realpath "$(dirname "$0")/../..")
@@ -12,20 +13,21 @@ results=$tree/target/bench/results.json
 mkdir -p target/bench
 whole=
 if [ $# = 0 ]; then
-    set -- durable objects kv files fio checksums aggregation start connections engine fairness redundancy erasure store rocksdb cores
+    set -- durable objects kv files fio checksums aggregation start connections engine fairness redundancy scale erasure store rocksdb cores
     whole=--whole
     rm -f "$results"
 fi
 
 # The parts on three engines with metadata on SSD; with one target, so that nothing else polls; with two, as the limits are given; with a data tier; with six engines;
-# without a system.
-ssd=() one=() two=() tier=() six=() alone=()
+# with three, of which one is killed; without a system.
+ssd=() one=() two=() tier=() six=() three=() alone=()
 for part in "$@"; do
     case $part in
     durable) ssd+=("$part") ;;
     engine) two+=("$part") ;;
     fairness) tier+=("$part") ;;
     redundancy) six+=("$part") ;;
+    scale) three+=("$part") ;;
     erasure | store | rocksdb | cores) alone+=("$part") ;;
     *) one+=("$part") ;;
     esac
@@ -79,6 +81,9 @@ rm -rf "$memory/dev"
     TMPDIR=$tree/target/bench daos_server dev --targets 1 --size 1G --data-size 6G -- "${bench[@]}" "${tier[@]}" || status=1
 [ ${#six[@]} = 0 ] ||
     daos_server dev "${dir[@]}" --engines 6 --targets 1 --size 512M --data-size 0 -- "${bench[@]}" "${six[@]}" || status=1
+rm -rf "$memory/dev"
+[ ${#three[@]} = 0 ] ||
+    daos_server dev "${dir[@]}" --engines 3 --targets 1 --size 64M --data-size 0 -- "${bench[@]}" "${three[@]}" || status=1
 rm -rf "$memory/dev"
 [ ${#alone[@]} = 0 ] || "${bench[@]}" "${alone[@]}" || status=1
 daos_bench table --results "$results" $whole || status=1

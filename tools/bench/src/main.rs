@@ -22,6 +22,7 @@ mod redis;
 mod redundancy;
 mod report;
 mod rocksdb;
+mod scale;
 mod start;
 mod store;
 mod worker;
@@ -100,6 +101,9 @@ struct Setting {
     /// Dkeys in the store of part `store`.
     #[arg(long, env = "VOS_KEYS", default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     keys: u64,
+    /// Size of part `scale`, in percent of 100,000 processes, 10,000 containers and 2,000 snapshots.
+    #[arg(long, env = "SCALE", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1000))]
+    scale: u64,
     /// The program that measures RocksDB (part `rocksdb`).
     #[arg(long, env = "ROCKSDB_BENCH")]
     rocksdb: Option<PathBuf>,
@@ -129,7 +133,7 @@ enum Measure {
 }
 
 /// All parts, in the order of the table.
-const PARTS: [(&str, Measure); 16] = [
+const PARTS: [(&str, Measure); 17] = [
     ("durable", Measure::Alone(durable::measure)),
     ("objects", Measure::Open(objects::measure)),
     ("kv", Measure::Open(kv::measure)),
@@ -146,6 +150,7 @@ const PARTS: [(&str, Measure); 16] = [
     ("aggregation", Measure::Open(aggregation::measure)),
     ("fairness", Measure::Open(fairness::measure)),
     ("redundancy", Measure::Alone(redundancy::measure)),
+    ("scale", Measure::Alone(scale::measure)),
 ];
 
 fn main() -> ExitCode {
