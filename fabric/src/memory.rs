@@ -10,6 +10,7 @@
 //! | delay | each message by a random time between the limits, so they overtake each other | both ways |
 //! | loss | a share of messages vanishes | fails with UNREACH |
 //! | [`MemoryNetwork::cut`] | vanish, both ways | fails with UNREACH |
+//! | [`MemoryNetwork::cut_one_way`] | vanish, one way | fails with UNREACH, both ways |
 //! | [`MemoryNetwork::crash`] | to it: refused, as by a dead process; from it: gone | fails with UNREACH |
 
 use crate::buffer::{BUFFER_BYTES, Buffer, Pool};
@@ -73,7 +74,7 @@ struct Net {
     random: Cell<u64>,
     sequence: Cell<u64>,
     nodes: RefCell<Vec<Node>>,
-    /// Pairs of node numbers, the smaller first.
+    /// Node numbers of sender and receiver.
     cuts: RefCell<BTreeSet<(usize, usize)>>,
     regions: RefCell<BTreeMap<u64, Region>>,
 }
@@ -193,7 +194,15 @@ impl MemoryNetwork {
     /// # Errors
     /// `NONEXIST`: no such endpoint.
     pub fn cut(&self, a: &str, b: &str) -> Result<()> {
-        let pair = self.pair(a, b)?;
+        self.cut_one_way(a, b).and_then(|()| self.cut_one_way(b, a))
+    }
+
+    /// Lets nothing pass from one endpoint to another any more.
+    ///
+    /// # Errors
+    /// `NONEXIST`: no such endpoint.
+    pub fn cut_one_way(&self, from: &str, to: &str) -> Result<()> {
+        let pair = (self.net.find(from)?, self.net.find(to)?);
         self.net.cuts.borrow_mut().insert(pair);
         Ok(())
     }
@@ -264,10 +273,12 @@ impl MemoryNetwork {
     pub fn pass_time(&self, runtimes: &[&Runtime]) -> bool {
         self.net.pass_time(runtimes.iter().filter_map(|runtime| runtime.next_time()).min())
     }
+}
 
-    fn pair(&self, a: &str, b: &str) -> Result<(usize, usize)> {
-        let (a, b) = (self.net.find(a)?, self.net.find(b)?);
-        Ok((a.min(b), a.max(b)))
+impl Endpoint {
+    /// Whether it is on a [`MemoryNetwork`], where time doesn't wait for other threads.
+    pub fn is_in_memory(&self) -> bool {
+        self.uri().starts_with(SCHEME)
     }
 }
 
@@ -290,7 +301,11 @@ impl Net {
     }
 
     fn is_cut(&self, a: usize, b: usize) -> bool {
-        self.cuts.borrow().contains(&(a.min(b), a.max(b)))
+        self.drops(a, b) || self.drops(b, a)
+    }
+
+    fn drops(&self, from: usize, to: usize) -> bool {
+        self.cuts.borrow().contains(&(from, to))
     }
 
     /// splitmix64.
@@ -447,7 +462,7 @@ impl Transport for MemoryTransport {
         }
         self.net.count(self.node, buffer.bytes().len());
         let delay = self.net.random_delay();
-        if !self.net.is_lost() && !self.net.is_cut(self.node, to) {
+        if !self.net.is_lost() && !self.net.drops(self.node, to) {
             self.net.schedule(to, delay, Delivery::Message(buffer.bytes().to_vec()));
         }
         Post::Posted
