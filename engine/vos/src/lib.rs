@@ -17,6 +17,7 @@ mod tests;
 mod types;
 
 pub use api::container::VosCont;
+pub use api::handover::{Mapping, OpenedPool};
 pub use api::md_on_ssd::Recovery;
 pub use api::pool::VosPool;
 pub use dtx::apply::is_removal;
@@ -34,6 +35,7 @@ pub use maintenance::repair::AkeyScan;
 pub use maintenance::scrub::{Scrub, Scrubbed, Summed};
 pub use maintenance::trim::Trim;
 pub use maintenance::versions::{Change, Changes, Versions};
+pub use media::arena::map::Allocation;
 pub use media::tally::KEY_OVERHEAD_BYTES;
 pub use media::wal::{Memory, PAGE_BYTES, Wal};
 pub use ops::count::Count;

@@ -53,12 +53,23 @@ impl<M: Media> Keeper<M> {
     /// # Errors
     /// `DF_INVAL`: not a store, or damaged; `DF_INCOMPT`; `NOSPACE`: not enough `memory`; `IO`.
     pub async fn open(memory: &Memory, devices: Devices<M>) -> Result<Keeper<M>> {
+        Keeper::open_with(async |bytes| memory.allocate(bytes), devices).await
+    }
+
+    /// As [`Keeper::open`], with memory that the caller provides once the arena's size is known.
+    ///
+    /// # Errors
+    /// As [`Keeper::open`]; those of `allocate`.
+    pub async fn open_with(
+        allocate: impl AsyncFnOnce(u64) -> Result<Memory>,
+        devices: Devices<M>,
+    ) -> Result<Keeper<M>> {
         let (image, superblock, needs) = Checkpoint::open(devices.image.clone()).await?;
         if superblock.log_bytes != devices.log.bytes() {
             let (has, wanted) = (devices.log.bytes(), superblock.log_bytes);
             return Err(Der::DF_INVAL.err(format!("the metadata log has {has} bytes, not {wanted}")));
         }
-        let mut rebuild = Recovery::begin(memory, superblock.arena_bytes)?;
+        let mut rebuild = Recovery::begin(&allocate(superblock.arena_bytes).await?, superblock.arena_bytes)?;
         image.load(&mut rebuild).await?;
         let log = Rc::new(replay::replay(&devices, &superblock, needs, |record| rebuild.replay(record)).await?);
         if superblock.version != VERSION {

@@ -2,6 +2,7 @@
 
 pub(crate) mod container;
 pub(crate) mod diff;
+pub(crate) mod handover;
 pub(crate) mod lost;
 pub(crate) mod md_on_ssd;
 pub(crate) mod pool;

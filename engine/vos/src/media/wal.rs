@@ -11,6 +11,7 @@
 //! Space that a commit frees there is reused only after its record is durable, since a crash before would bring back references to it.
 //! The arena needs no such rule, because replay restores what was overwritten.
 
+use super::arena::map::Allocation;
 use daos_common::{Result, UnitOid};
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -43,6 +44,8 @@ pub enum Memory {
     /// for there: an arena can be larger than memory. Who needs a page that isn't in memory waits for the device, and the thread
     /// with him; if the device can't give it back, the process is ended (SIGBUS).
     Device(File, Vec<(u64, u64)>),
+    /// One of these after [`Memory::allocate`].
+    Allocated(Allocation),
 }
 
 impl From<&Path> for Memory {

@@ -28,7 +28,7 @@ pub(crate) enum Event {
 }
 
 /// One file mapped whole, locked while it is.
-pub(super) struct Map {
+pub(crate) struct Map {
     base: NonNull<u8>,
     len: u64,
     flush: Flush,
@@ -36,6 +36,31 @@ pub(super) struct Map {
     populated: Cell<u64>,
     /// Holds the lock.
     _file: File,
+}
+
+// SAFETY: it owns its mapping and its file, and neither is bound to a thread.
+unsafe impl Send for Map {}
+
+/// Zeroed memory for one arena.
+pub struct Allocation(Cell<Option<Map>>);
+
+impl Allocation {
+    pub(super) fn new(map: Map) -> Allocation {
+        Allocation(Cell::new(Some(map)))
+    }
+
+    pub(super) fn take(&self, len: u64) -> Result<Map> {
+        self.0
+            .take()
+            .filter(|map| map.len == len)
+            .ok_or_else(|| Der::IO.err(format!("no arena of {len} bytes is allocated")))
+    }
+}
+
+impl std::fmt::Debug for Allocation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Allocation")
+    }
 }
 
 /// How a range is made to survive power loss.

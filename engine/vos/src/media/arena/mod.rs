@@ -105,6 +105,11 @@ impl Arena {
         }
     }
 
+    /// Another owner of its mapping.
+    pub(crate) fn shared_map(&self) -> Rc<Map> {
+        Rc::clone(&self.map)
+    }
+
     /// Where things are.
     pub(crate) fn layout(&self) -> &Layout {
         &self.layout

@@ -67,11 +67,22 @@ impl Pages {
     }
 }
 
+impl Memory {
+    /// Allocates it ahead for an arena of `bytes`. This is the part of creating or opening a store that blocks; any thread may do it.
+    ///
+    /// # Errors
+    /// `NOSPACE`; `IO`.
+    pub fn allocate(&self, bytes: u64) -> Result<Memory> {
+        Ok(Memory::Allocated(map::Allocation::new(blank(self, bytes / PAGE_BYTES * PAGE_BYTES)?)))
+    }
+}
+
 /// Zeros in new memory.
 fn blank(memory: &Memory, bytes: u64) -> Result<Map> {
     match memory {
         Memory::File(path) => nameless(path, bytes),
         Memory::Device(file, places) => map::map_places(file.try_clone()?, places, bytes),
+        Memory::Allocated(allocation) => allocation.take(bytes),
     }
 }
 
