@@ -5,6 +5,7 @@
 //! a thread does.
 
 use crate::dispatch::thread::{ServiceReady, ServiceSetup};
+use crate::dispatch::watchdog::{Watchdog, Watched};
 use crate::dispatch::{link, thread};
 use crate::mgmt::listener;
 use crate::node::server_client::ServerClient;
@@ -14,9 +15,9 @@ use crate::process::environment::Environment;
 use crate::process::watch::{Event, Signals};
 use crate::process::{cores, environment};
 use crate::service::state::Service;
-use daos_common::hlc::Clock;
 use daos_common::{Der, Error, Result};
 use daos_datapath::dispatch::thread::{TargetReady, TargetSetup};
+use daos_datapath::runtime::clock::Clock;
 use daos_datapath::runtime::faults;
 use daos_datapath::runtime::lease::ReadLease;
 use daos_datapath::runtime::mailbox::Remote;
@@ -111,6 +112,7 @@ pub struct Engine {
     counters: Vec<(String, Arc<Counters>)>,
     threads: Vec<JoinHandle<()>>,
     drpc: Option<Server>,
+    watchdog: Watchdog,
     /// Keeps the metrics readable.
     _telemetry: Telemetry,
     /// URI of context 0.
@@ -135,7 +137,7 @@ impl Engine {
             None => (config.storage.as_path(), config.durability),
         };
         let storage = Storage::open(home, &config.storage)?;
-        let (clock, lease) = (Arc::new(Clock::new()), Arc::new(ReadLease::alone()));
+        let (clock, lease) = (Arc::new(Clock::new(config.environment.clock_max_jump)), Arc::new(ReadLease::alone()));
         let (server, callers) = ServerClient::new(&config.socket_dir);
         let telemetry = Telemetry::new(config.instance, config.targets);
         let cores = Cores::find(config.numa_node, config.first_core, config.targets + 1);
@@ -198,6 +200,7 @@ impl Engine {
             service.open_pools().await
         })?;
         let (counters, threads) = (starter.counters, starter.threads);
+        let watchdog = start_watchdog(&service, &remotes, &counters)?;
         telemetry.serving();
         let drpc = listener::listen(&config.listener, service.clone())?;
         tell_server(&service, &config.listener, config.instance)?;
@@ -209,6 +212,7 @@ impl Engine {
             counters,
             threads,
             drpc: Some(drpc),
+            watchdog,
             _telemetry: telemetry,
             uri,
         })
@@ -254,6 +258,7 @@ impl Engine {
     /// Stops: no new calls, requests in progress end, stores are closed.
     pub fn stop(mut self) {
         drop(self.drpc.take());
+        drop(self.watchdog);
         for target in &self.targets {
             // A thread that has ended needs no word.
             let _ = target.post(|target| async move { target.stop() });
@@ -301,6 +306,21 @@ fn introduce(service: &Remote<Service>, targets: Vec<TargetReady>) -> Result<()>
         service.node.set_targets(targets);
         Ok(())
     })
+}
+
+/// `counters` has the service thread's first, and then the targets'.
+fn start_watchdog(
+    service: &Remote<Service>,
+    targets: &[Remote<Target>],
+    counters: &[(String, Arc<Counters>)],
+) -> Result<Watchdog> {
+    let first = counters.first().map(|(name, counters)| Watched::new(name, counters, service.clone()));
+    let others = counters
+        .iter()
+        .skip(1)
+        .zip(targets)
+        .map(|((name, counters), target)| Watched::new(name, counters, target.clone()));
+    Watchdog::start(service.clone(), first.into_iter().chain(others).collect())
 }
 
 fn tell_server(service: &Remote<Service>, listener: &Path, instance: u32) -> Result<()> {

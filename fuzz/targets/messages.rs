@@ -12,6 +12,7 @@ use daos_wire::diff::*;
 use daos_wire::history::*;
 use daos_wire::mgmt::*;
 use daos_wire::object::*;
+use daos_wire::peers::*;
 use daos_wire::pipeline::*;
 use daos_wire::pool::*;
 use daos_wire::quota::{ClaimReply, ClaimRequest, TargetUsage, TargetUsageRequest};
@@ -59,6 +60,7 @@ const MESSAGES: &[fn(&[u8])] = messages![
     TxStageRequest, TxCommitReply, TxDeltaRequest, TxOldDataRequest, RebuildOfferRequest, RebuildGatherRequest, Gathered,
     TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart, TxValidateRequest, ContChangeAclRequest,
     ContDiffRequest, ContDiffReply, ObjDiffRequest, ObjDiffReply, ClaimRequest, ClaimReply, TargetUsageRequest, TargetUsage,
+    SwimReply, ClockReading, LinkProbe, DetourRequest, LeaseRequest,
 ];
 
 /// Behind those, so that the kept inputs stay what they are.

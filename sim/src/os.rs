@@ -16,6 +16,8 @@ struct Own {
     elapsed: Duration,
     /// How far the wall clock is ahead.
     ahead: Duration,
+    /// Seconds by which it is wrong besides.
+    step_s: i64,
 }
 
 thread_local! {
@@ -24,13 +26,18 @@ thread_local! {
 
 /// Makes this thread a simulated one, at the beginning of time and without files.
 pub fn enter(seed: u64) {
-    OWN.set(Some(Own { random: seed, elapsed: Duration::ZERO, ahead: Duration::ZERO }));
+    OWN.set(Some(Own { random: seed, elapsed: Duration::ZERO, ahead: Duration::ZERO, step_s: 0 }));
     crate::disk::enter();
 }
 
 /// Sets the time that has passed, and how far the wall clock of whoever runs next is ahead.
 pub fn set_time(elapsed: Duration, ahead: Duration) {
-    OWN.set(OWN.get().map(|own| Own { elapsed, ahead, ..own }));
+    OWN.set(OWN.get().map(|own| Own { elapsed, ahead, step_s: 0, ..own }));
+}
+
+/// Has the wall clock be wrong by so many seconds, until the next [`set_time`].
+pub fn step_wall_clock(step_s: i64) {
+    OWN.set(OWN.get().map(|own| Own { step_s, ..own }));
 }
 
 fn next_random(own: &mut Own) -> u64 {
@@ -71,7 +78,9 @@ pub unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::
         return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) as c_int };
     };
     let now = match clock {
-        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => WALL_START + own.elapsed + own.ahead,
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => {
+            Duration::from_secs(WALL_START.as_secs().saturating_add_signed(own.step_s)) + own.elapsed + own.ahead
+        }
         _ => START + own.elapsed,
     };
     let now = libc::timespec { tv_sec: now.as_secs() as i64, tv_nsec: i64::from(now.subsec_nanos()) };

@@ -5,10 +5,10 @@ use crate::host::Host;
 use crate::management::Management;
 use crate::os;
 use crate::ssd::Ssd;
-use daos_common::hlc::Clock;
-use daos_common::{Der, Result};
+use daos_common::{Der, Epoch, Result};
 use daos_datapath::dispatch::supervision;
 use daos_datapath::dispatch::thread::{TargetReady, TargetSetup};
+use daos_datapath::runtime::clock::{self, Clock};
 use daos_datapath::runtime::lease::ReadLease;
 use daos_datapath::storage::directory::Storage;
 use daos_datapath::storage::media::WalStores;
@@ -88,6 +88,8 @@ struct Seat {
     cut_off: Cell<bool>,
     /// How far its wall clock is ahead of those that are most behind.
     ahead: Cell<Duration>,
+    /// Seconds by which that is wrong besides.
+    step_s: Cell<i64>,
 }
 
 impl Seat {
@@ -117,6 +119,8 @@ pub struct World {
     seats: Vec<Seat>,
     clients: RefCell<Vec<Runtime>>,
     next_fault: Cell<Duration>,
+    /// Senders and receivers between which nothing passes, also after their restarts.
+    broken_links: RefCell<Vec<(u32, u32)>>,
     _servers: Vec<Server>,
 }
 
@@ -171,11 +175,16 @@ impl World {
     pub fn with_devices(mut self, targets: u32, tiers: &[Tier], random: &mut StdRng) -> Result<World> {
         self.targets = targets;
         // The default of real clients, which is longer than that of devices.
-        self.host.timeout_s.store(60, std::sync::atomic::Ordering::Relaxed);
+        self.set_client_timeout(Duration::from_secs(60));
         for seat in &mut self.seats {
             (seat.ssds, seat.enclosure) = (Vec::new(), Some(Enclosure::new(&seat.directory, tiers, random)?));
         }
         Ok(self)
+    }
+
+    /// Sets the `crt_timeout` of clients that connect from now on.
+    pub(crate) fn set_client_timeout(&self, timeout: Duration) {
+        self.host.timeout_s.store(timeout.as_secs() as u32, std::sync::atomic::Ordering::Relaxed);
     }
 
     /// The block devices of a rank, if it has some.
@@ -228,6 +237,7 @@ impl World {
                 kept_down: Cell::new(false),
                 cut_off: Cell::new(false),
                 ahead: Cell::new(ahead),
+                step_s: Cell::new(0),
             })
         };
         Ok(World {
@@ -239,6 +249,7 @@ impl World {
             host,
             clients: RefCell::default(),
             next_fault: Cell::default(),
+            broken_links: RefCell::default(),
             _servers: servers,
             directory,
         })
@@ -303,6 +314,7 @@ impl World {
                 running.filter_map(|seat| Some((seat, seat.life.borrow().clone()?))).collect();
             for (seat, life) in &lives {
                 os::set_time(now, seat.ahead.get());
+                os::step_wall_clock(seat.step_s.get());
                 let runtimes = life.targets.iter().map(|target| &target.runtime).chain([&life.service.node.runtime]);
                 let begun = turning.len();
                 turning.extend(runtimes);
@@ -347,7 +359,7 @@ impl World {
         let tier = seat.enclosure.as_ref().map(|enclosure| enclosure.open(&owner)).transpose()?.flatten();
         let storage = Storage::open(&seat.directory, &seat.directory)?;
         let (server, mut callers) = ServerClient::new(self.directory.path());
-        let (clock, telemetry) = (Arc::new(Clock::new()), Telemetry::private(self.targets));
+        let (clock, telemetry) = (Arc::new(Clock::new(clock::DEFAULT_MAX_JUMP)), Telemetry::private(self.targets));
         let lease = Arc::new(ReadLease::alone());
         let setup = ServiceSetup {
             system: SYSTEM.into(),
@@ -367,7 +379,9 @@ impl World {
             devices: Vec::new(),
         };
         let mut names = vec![format!("rank{rank}")];
+        os::step_wall_clock(seat.step_s.get());
         let Opened { service, remote, stopped, serving } = Opened::new(setup, self.network.open(&names[0])?)?;
+        os::step_wall_clock(0);
         serving.into_iter().for_each(daos_fabric::Task::detach);
         let (mut targets, mut ready) = (Vec::new(), Vec::new());
         for index in 0..self.targets {
@@ -404,6 +418,7 @@ impl World {
             _telemetry: telemetry,
         });
         seat.life.replace(Some(life));
+        self.cut_broken_links();
         service.open_pools().await?;
         Ok(service)
     }
@@ -563,6 +578,26 @@ impl World {
         self.seats[rank as usize].ahead.set(ahead);
     }
 
+    /// Has a rank's wall clock be wrong by so many seconds; 0 corrects it.
+    pub fn step_clock(&self, rank: u32, step_s: i64) {
+        self.seats[rank as usize].step_s.set(step_s);
+    }
+
+    /// Sets the time that a running engine makes its epochs from.
+    pub fn set_engine_time(&self, rank: u32, time: Epoch) {
+        self.service(rank).inspect(|service| service.node.clock.set(time));
+    }
+
+    /// Pauses a rank's virtual machine for whole seconds, which its wall clock and its engine's clock don't count.
+    pub async fn pause_host(&self, rank: u32, pause: Duration) {
+        let time = self.service(rank).and_then(|service| service.node.clock.time());
+        self.stand_still(rank, true);
+        self.sleep(pause).await;
+        time.inspect(|time| self.set_engine_time(rank, *time));
+        self.step_clock(rank, -(pause.as_secs() as i64));
+        self.stand_still(rank, false);
+    }
+
     /// Stops an engine's process, or lets it go on (SIGSTOP, SIGCONT).
     pub fn stand_still(&self, rank: u32, still: bool) {
         self.seats[rank as usize].stands_still.set(still);
@@ -588,19 +623,45 @@ impl World {
         self.seats[rank as usize].cut_off.set(true);
         for other in (0..self.engines()).filter(|other| *other != rank) {
             self.cut(rank, other);
-            self.cut_names(&[client_name(client)], &self.names(other));
+            self.cut_client(client, other);
         }
     }
 
     /// Ends every cut.
     pub fn heal(&self) {
         self.seats.iter().for_each(|seat| seat.cut_off.set(false));
+        self.broken_links.take();
         self.network.heal();
     }
 
     /// Lets nothing pass between two engines.
     pub fn cut(&self, a: u32, b: u32) {
         self.cut_names(&self.names(a), &self.names(b));
+    }
+
+    /// Lets nothing pass between a client and an engine.
+    pub fn cut_client(&self, client: u32, rank: u32) {
+        self.cut_names(&[client_name(client)], &self.names(rank));
+    }
+
+    /// As [`World::cut`], but it outlasts restarts.
+    pub fn break_link(&self, a: u32, b: u32) {
+        self.break_one_way(a, b);
+        self.break_one_way(b, a);
+    }
+
+    /// As [`World::break_link`], in one direction.
+    pub fn break_one_way(&self, from: u32, to: u32) {
+        self.broken_links.borrow_mut().push((from, to));
+        self.cut_broken_links();
+    }
+
+    fn cut_broken_links(&self) {
+        for &(from, to) in self.broken_links.borrow().iter() {
+            for sender in self.names(from) {
+                self.names(to).iter().try_for_each(|to| self.network.cut_one_way(&sender, to)).expect("open endpoints");
+            }
+        }
     }
 
     fn cut_names(&self, some: &[String], others: &[String]) {

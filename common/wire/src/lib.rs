@@ -17,6 +17,7 @@ pub mod history;
 pub mod lost;
 pub mod mgmt;
 pub mod object;
+pub mod peers;
 pub mod pipeline;
 pub mod pool;
 pub mod quota;
@@ -62,11 +63,15 @@ opcodes! {
     MgmtForward = 7, "Engine to pool service, context 0: [`mgmt::ForwardRequest`] → [`mgmt::ForwardReply`].";
     GroupMap = 8, "Engine to engine, context 0: [`mgmt::GroupMapRequest`] → [`mgmt::GroupVersion`].";
     Debug = 9, "Context 0: [`mgmt::DebugRequest`] → [`mgmt::DebugReply`].";
-    Swim = 10, "Engine to engine, context 0: [`mgmt::SwimMessage`] → [`mgmt::GroupVersion`].";
+    Swim = 10, "Engine to engine, context 0: [`mgmt::SwimMessage`] → [`peers::SwimReply`].";
     GroupMapFetch = 11, "Engine to engine, context 0: () → [`mgmt::GroupMapRequest`] with the whole map.";
     Relay = 12, "Engine to engine, context 0: [`mgmt::RelayRequest`] → [`mgmt::RelayReply`].";
     TargetInspect = 13, "Pool service to engine, context 0: [`shards::TargetInspectRequest`] → [`shards::TargetInspectReply`]. Since version 22, as the next.";
     TargetRenew = 14, "Pool service to engine, context 0: [`shards::TargetRenewRequest`] → ().";
+    ClockRead = 140, "Engine to engine, context 0: () → [`peers::ClockReading`]. Since version 22, as the next three.";
+    LinkProbe = 141, "Engine to engine, context 0: [`peers::LinkProbe`] → ().";
+    Detour = 142, "Engine to engine, context 0: [`peers::DetourRequest`] → the answer to the request in it.";
+    PoolLease = 143, "Engine to pool service: [`peers::LeaseRequest`] → [`peers::LeaseReply`].";
 
     PoolConnect = 20, "[`pool::PoolConnectRequest`] → [`pool::PoolConnectReply`].";
     PoolDisconnect = 21, "[`pool::PoolHandleRequest`] → ().";

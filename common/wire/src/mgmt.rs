@@ -179,6 +179,8 @@ pub struct RankAnswer {
 pub struct SwimMessage {
     /// A message of the SWIM protocol, in the form of the crate that speaks it.
     pub data: Vec<u8>,
+    /// Suspicions that the sender knows of. Since version 22.
+    pub suspicions: Vec<crate::peers::Suspicion>,
 }
 
 /// What tests ask of engines.

@@ -38,6 +38,7 @@ impl Opcode {
             | PoolReplicas => Right::Engine,
             PoolShardReport | TargetInspect | TargetRenew => Right::Engine,
             PoolMapPush | PoolTargetMap | PoolLost | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
+            ClockRead | LinkProbe | Detour | PoolLease => Right::Engine,
             PoolTargetFull => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage => {
                 Right::Engine

@@ -18,7 +18,7 @@ use uuid::Uuid;
 /// How far a store has come. The pool service keeps the latest one, and by it recognises a store that went back in time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Watermark {
-    /// When the store was opened. A repeated report of one opening is no rollback.
+    /// Identifies an opening of the store. A repeated report of one is no rollback.
     pub opened: Epoch,
     /// An epoch that the store has recorded durably, later than all that it had before.
     pub stamp: Epoch,
@@ -92,6 +92,8 @@ pub struct ShardReportReply {
 pub struct MapPushReply {
     /// The rank's targets that can't be reintegrated as they are.
     pub unready: Vec<u32>,
+    /// The ranks to which its links are broken.
+    pub unreachable: Vec<Rank>,
 }
 
 /// Asks whether targets can be reintegrated. It is refused with the reason if a device of one doesn't work.

@@ -102,6 +102,7 @@ impl ContService {
             let Some(epoch) = self.db.state.borrow().conts.get(&cont).and_then(|cont| cont.rolling_back) else {
                 return;
             };
+            cluster.clock_set().await;
             match self.rollback_step(cluster, cont, epoch).await {
                 Ok(true) => match self.end_rollback(cont) {
                     Ok(()) => {

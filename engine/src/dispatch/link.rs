@@ -43,6 +43,11 @@ impl ServiceLink for Link {
         self.ask(move |service| async move { service.cluster.context_uris(rank).await })
     }
 
+    fn doubt_link(&self, rank: Rank) {
+        // The end of the service thread ends the engine.
+        let _ = self.service.post(async move |service| service.cluster.routes.doubt(rank));
+    }
+
     fn check_handle(&self, pool: Uuid, handle: Uuid) -> Answer<'_, HandleCheckReply> {
         self.ask(move |service| async move { service.shards.check_handle(pool, handle).await })
     }

@@ -7,3 +7,4 @@ pub mod pool;
 pub mod reply;
 pub mod requests;
 pub mod thread;
+pub(crate) mod watchdog;

@@ -59,6 +59,7 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
             encode(db.handle(handle()?).map(reply))
         }
         Opcode::PoolTargetMap => encode(pool_map.map_for(cluster, decode::<wire::pool::TargetMapRequest>(body)?.rank)),
+        Opcode::PoolLease => encode(pool_map.grant_lease(cluster, &decode(body)?)),
         Opcode::PoolRebuildPlan => encode(pool_map.rebuild_plan(&decode(body)?)),
         Opcode::PoolTargetRebuilt => encode(pool_map.target_rebuilt(cluster, decode(body)?).await),
         Opcode::PoolTargetFull => encode(pool_map.target_full(cluster, decode(body)?).await),

@@ -10,23 +10,25 @@ use daos_datapath::runtime::budget::Budget;
 use daos_datapath::runtime::log_scope::LogScope;
 use daos_fabric::Incoming;
 use daos_wire as wire;
-use daos_wire::Opcode;
+use daos_wire::{Opcode, Right};
 use futures_util::future::LocalBoxFuture;
 use std::rc::Rc;
 
-/// Requests worked on at once; more wait in the fabric.
+/// Requests of clients worked on at once; more wait for their turn.
 const IN_FLIGHT_REQUESTS: u64 = 4096;
 
-/// Takes requests as long as there is room for them, each into a task of its own.
+/// Takes each request into a task of its own. Those of engines never wait behind clients, or a busy rank would be taken for dead.
 pub(crate) async fn accept(service: Rc<Service>) {
     let endpoint = service.node.runtime.endpoint().clone();
     let requests = Budget::new(IN_FLIGHT_REQUESTS);
     loop {
-        let held = requests.take(1).await;
         let incoming = endpoint.accept().await;
         let scope = LogScope::request(incoming.opcode, incoming.message.body());
-        let own = service.clone();
+        let is_urgent =
+            Opcode::from_number(incoming.opcode).is_some_and(|it| it == Opcode::Ping || it.right() == Right::Engine);
+        let (own, requests) = (service.clone(), requests.clone());
         let task = async move {
+            let held = if is_urgent { None } else { Some(requests.take(1).await) };
             serve(&own, incoming).await;
             drop(held);
         };
@@ -70,7 +72,18 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
             return Err(Der::INPROGRESS.err("the engine is not up yet; daos_server has not released it"));
         }
         access::check_open(&service, opcode)?;
+        if !served_early
+            && !matches!(
+                opcode,
+                Opcode::Swim | Opcode::ClockRead | Opcode::LinkProbe | Opcode::Detour | Opcode::PoolReplicate
+            )
+        {
+            service.cluster.await_clock().await?;
+        }
         match opcode {
+            Opcode::ClockRead => encode(Ok(service.cluster.tell_clock())),
+            Opcode::LinkProbe => encode(wire::decode(&body).map(|probe| service.cluster.hear_link_probe(probe))),
+            Opcode::Detour => service.cluster.pass_on(wire::decode(&body)?).await,
             Opcode::RankInfo => encode(service.node.rank_info(&wire::decode(&body)?)),
             Opcode::GroupMap => encode(Ok(service.cluster.learn_group(wire::decode(&body)?))),
             Opcode::GroupMapFetch => encode(Ok(service.cluster.whole_group())),

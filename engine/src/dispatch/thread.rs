@@ -10,8 +10,8 @@ use crate::node::state::Node;
 use crate::node::{devices, self_heal};
 use crate::service::state::Service;
 use crate::shards::state::RankPools;
-use daos_common::hlc::Clock;
 use daos_common::{Der, Rank, Result};
+use daos_datapath::runtime::clock::{Clock, host_time};
 use daos_datapath::runtime::lease::ReadLease;
 use daos_datapath::runtime::mailbox::{Inbox, Remote, mailbox};
 use daos_datapath::storage::directory::Storage;
@@ -26,7 +26,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// What the service thread is started with.
 pub struct ServiceSetup {
@@ -125,6 +125,14 @@ impl Opened {
     }
 }
 
+/// A number for this start of the engine. It only has to differ from the last; older releases expect the time of day, like an epoch.
+fn new_incarnation() -> u64 {
+    match host_time() {
+        0 => SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64,
+        time => time,
+    }
+}
+
 type Parts = (Rc<Service>, Remote<Service>, Inbox<Service>, oneshot::Receiver<Result<()>>);
 
 fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
@@ -134,7 +142,7 @@ fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
     let node = Rc::new(Node {
         home: runtime.remote_waker(),
         runtime,
-        incarnation: setup.clock.now(),
+        incarnation: new_incarnation(),
         clock: setup.clock,
         server: setup.server,
         timeout: setup.timeout,
@@ -143,7 +151,7 @@ fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
         rank_gauge: setup.rank,
         pool_metrics: setup.pool_metrics,
         conditions: Conditions::default(),
-        storage: setup.storage,
+        storage: Arc::new(setup.storage),
         tier: RefCell::new(setup.tier),
         targets: RefCell::default(),
         uris: RefCell::default(),
@@ -160,7 +168,15 @@ fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
         });
         let membership = Membership::new(setup.swim, setup.seed, setup.lease);
         let (group, tree, records, maps, up, pools, changing) = Default::default();
-        let cluster = Rc::new(Cluster { node: node.clone(), group, tree, membership, deaths: setup.deaths, loopback });
+        let cluster = Rc::new(Cluster {
+            node: node.clone(),
+            group,
+            tree,
+            routes: Default::default(),
+            membership,
+            deaths: setup.deaths,
+            loopback,
+        });
         let shards = Rc::new(RankPools { node: node.clone(), cluster: cluster.clone(), records, maps });
         Service { node, cluster, shards, counters: setup.counters, up, pools, changing }
     });

@@ -1,7 +1,9 @@
-//! [`Cluster`]: RPCs to the service threads of other ranks. A call ends early when its rank is found dead.
+//! [`Cluster`]: RPCs to the service threads of other ranks. A call ends early when its rank is found dead, and takes a detour around
+//! a broken link.
 
 use super::group_map::Group;
 use super::liveness::Membership;
+use super::routes::Routes;
 use super::tree_broadcast;
 use crate::node::state::Node;
 use daos_common::{Der, Rank, Result};
@@ -10,8 +12,9 @@ use daos_fabric::Request;
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
+use daos_wire::peers::DetourRequest;
 use futures_util::TryFutureExt;
-use futures_util::future::{Either, LocalBoxFuture, select};
+use futures_util::future::{LocalBoxFuture, select};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cell::RefCell;
@@ -28,9 +31,27 @@ pub struct Cluster {
     pub node: Rc<Node>,
     pub(crate) group: RefCell<Group>,
     pub(crate) tree: tree_broadcast::TreeBroadcast,
+    pub(crate) routes: Routes,
     pub(crate) membership: Membership,
     pub(crate) deaths: Deaths,
     pub(crate) loopback: Loopback,
+}
+
+/// The way around a broken link.
+#[derive(Clone, Copy)]
+pub(super) struct Detour {
+    through: Rank,
+    to: Rank,
+    /// How many more engines a request may pass, which ends routing loops.
+    hops: u8,
+}
+
+impl Detour {
+    const HOPS: u8 = 2;
+
+    pub(super) fn new(through: Rank, to: Rank) -> Detour {
+        Detour { through, to, hops: Detour::HOPS }
+    }
 }
 
 /// Carries out an operation of context 0 on this rank.
@@ -114,22 +135,71 @@ impl Cluster {
         if rank == self.node.rank() {
             return (self.loopback)(opcode, body).await;
         }
+        let route = self.routes.detour(rank);
+        let call = async {
+            match route {
+                Some(through) => self.call_by_detour(Detour::new(through, rank), opcode, body, timeout).await,
+                None => self.call_directly(rank, opcode, body, timeout).await,
+            }
+        };
+        let answer = select(pin!(call), pin!(self.loss_of(rank, route))).await.factor_first().0;
+        if answer.as_ref().is_err_and(|error| matches!(error.code(), Der::UNREACH | Der::TIMEDOUT)) {
+            self.routes.doubt(rank);
+        }
+        answer
+    }
+
+    /// Passes a request on for an engine that can't reach its receiver.
+    ///
+    /// # Errors
+    /// `INVAL`: no such operation; as [`Cluster::call_rank`].
+    pub(crate) async fn pass_on(&self, request: DetourRequest) -> Result<Vec<u8>> {
+        let DetourRequest { to, opcode: number, body, timeout_ms, hops } = request;
+        let opcode = Opcode::from_number(number).filter(|opcode| *opcode != Opcode::Detour);
+        let opcode = opcode.ok_or_else(|| Der::INVAL.err(format!("operation {number} takes no detour")))?;
+        let timeout = Duration::from_millis(timeout_ms.into());
+        match self.routes.detour(to).zip(hops.min(Detour::HOPS).checked_sub(1)) {
+            Some((through, hops)) => self.call_by_detour(Detour { through, to, hops }, opcode, body, timeout).await,
+            None => self.call_directly(to, opcode, body, timeout).await,
+        }
+    }
+
+    pub(super) async fn call_by_detour(
+        &self,
+        detour: Detour,
+        opcode: Opcode,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>> {
+        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        let request = DetourRequest { to: detour.to, opcode: opcode as u16, body, timeout_ms, hops: detour.hops };
+        self.call_directly(detour.through, Opcode::Detour, wire::encode(&request)?, timeout).await
+    }
+
+    pub(super) async fn call_directly(
+        &self,
+        rank: Rank,
+        opcode: Opcode,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Vec<u8>> {
         let uri = self.group.borrow().members.get(&rank).map(|member| member.uri.clone());
         let uri = uri.ok_or_else(|| Der::OOG.err(format!("rank {rank} is not in the group map")))?;
         let endpoint = self.node.runtime.endpoint();
         let peer = endpoint.peer(&uri)?;
         let request = Request { opcode: opcode as u16, body, payload: &[], timeout };
         let answer = endpoint.call_authenticated(&peer, request).map_err(|error| error.at(format!("rank {rank}")));
-        match select(pin!(answer), pin!(self.death_of(rank))).await {
-            Either::Left((reply, _)) => Ok(reply?.message.body().to_vec()),
-            Either::Right(_) => Err(Der::UNREACH.err(format!("rank {rank} is dead"))),
-        }
+        Ok(answer.await?.message.body().to_vec())
     }
 
-    /// Waits until a rank is found dead: what it still owes will not come.
-    async fn death_of(&self, rank: Rank) {
+    /// Fails when a rank is found dead, or the route to it broken: what it still owes will not come.
+    async fn loss_of(&self, rank: Rank, route: Option<Rank>) -> Result<Vec<u8>> {
         while !self.is_dead(rank) {
+            if self.routes.detour(rank).is_some_and(|through| Some(through) != route) {
+                return Err(Der::UNREACH.err(format!("the link to rank {rank} has broken")));
+            }
             self.node.runtime.sleep(LOOK).await;
         }
+        Err(Der::UNREACH.err(format!("rank {rank} is dead")))
     }
 }

@@ -3,11 +3,13 @@
 //! A death is reported to daos_server; the management service then excludes the rank, and a new group map comes without it. An engine that
 //! finds itself excluded ends, since others may have taken its place. Its daos_server restarts it, and it joins with a new incarnation.
 
+use super::clock_state::ClockState;
 use super::swim::{Swim, Timing, Verdict};
 use crate::membership::cluster::Cluster;
 use daos_common::{Der, Rank, Result};
 use daos_datapath::runtime::lease::ReadLease;
-use daos_wire::mgmt::{GroupVersion, SwimMessage};
+use daos_wire::mgmt::SwimMessage;
+use daos_wire::peers::SwimReply;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -21,8 +23,9 @@ const RETURN_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Membership {
     timing: Timing,
     seed: u64,
-    lease: Arc<ReadLease>,
-    swim: OnceCell<Rc<Swim>>,
+    pub(super) clock: ClockState,
+    pub(super) lease: Arc<ReadLease>,
+    pub(super) swim: OnceCell<Rc<Swim>>,
     /// Ranks found dead, with the incarnation that died.
     dead: RefCell<BTreeMap<Rank, u64>>,
     /// Ranks of all group maps since the start.
@@ -39,6 +42,7 @@ impl Membership {
             timing,
             seed,
             lease,
+            clock: ClockState::default(),
             swim: OnceCell::new(),
             dead: RefCell::default(),
             seen: RefCell::default(),
@@ -62,20 +66,30 @@ impl Cluster {
             match verdict {
                 Verdict::Dead(rank) => cluster.rank_died(rank),
                 Verdict::Alive(rank) => cluster.rank_lives(rank),
-                Verdict::HasMap(rank, version) => cluster.compare_group(rank, version),
+                Verdict::Silent(rank) => cluster.routes.doubt(rank),
+                Verdict::Answered(rank, SwimReply { version, time }) => {
+                    cluster.compare_group(rank, version);
+                    if time != 0 {
+                        cluster.compare_clock(rank, time);
+                    }
+                }
             }
         };
         let life = (self.node.rank(), self.node.incarnation);
+        if swim.get().is_none() {
+            self.node.runtime.spawn(self.clone().synchronise_clock()).detach();
+            self.node.runtime.spawn(self.clone().watch_links()).detach();
+        }
         swim.get_or_init(|| Swim::new(self.node.runtime.clone(), life, *timing, *seed, lease.clone(), tell));
         self.group_changed();
     }
 
     /// Takes a message of another engine's SWIM. The answer shows it whether it is behind.
-    pub(crate) fn hear_swim(&self, message: &SwimMessage) -> Result<GroupVersion> {
+    pub(crate) fn hear_swim(&self, message: &SwimMessage) -> Result<SwimReply> {
         if let Some(swim) = self.membership.swim.get() {
             swim.hear(message);
         }
-        Ok(GroupVersion { version: self.group_version() })
+        Ok(SwimReply { version: self.group_version(), time: self.read_clock().time })
     }
 
     /// Acts on a new group map.
@@ -87,6 +101,7 @@ impl Cluster {
             self.node.runtime.spawn(self.clone().end_excluded(group.version())).detach();
             return;
         }
+        self.membership.clock.wake.notify_one();
         // One that the map has no more stays dead until it has joined again.
         self.membership.dead.borrow_mut().retain(|&rank, &mut died| group.member(rank).is_none() || has(rank, died));
         if let Some(swim) = self.membership.swim.get() {
@@ -104,10 +119,16 @@ impl Cluster {
     }
 
     /// Reports a death, unless it turns out that it is this engine that was cut off: then all others are dead to it. Of two
-    /// engines neither can tell.
+    /// engines neither can tell, and the lower rank goes first so that they don't exclude each other.
     async fn report_if_sure(self: Rc<Self>, rank: Rank, incarnation: u64) {
         let is_dead = || self.membership.dead.borrow().get(&rank) == Some(&incarnation);
         let can_tell = self.group.borrow().members().nth(2).is_some();
+        if !can_tell && rank < self.node.rank() {
+            self.node.runtime.sleep(RETURN_TIMEOUT).await;
+            if !is_dead() {
+                return;
+            }
+        }
         let mut is_sure = !can_tell || self.has_lease();
         while !is_sure {
             let had_lease = self.has_lease();
@@ -129,6 +150,17 @@ impl Cluster {
     /// Whether enough other engines answer this one for it to judge of any.
     pub fn has_lease(&self) -> bool {
         self.membership.lease.holds(self.node.runtime.now())
+    }
+
+    /// Whether the targets may serve reads without leases of their pool services.
+    pub(crate) fn reads_by_majority(&self) -> bool {
+        self.membership.lease.generation(self.node.runtime.now()).is_some()
+    }
+
+    /// Whether a pool service here may go on without the ranks that are silent. It may not while those could be a majority that still
+    /// serves reads.
+    pub(crate) fn may_exclude(&self) -> bool {
+        self.has_lease() || self.membership.swim.get().is_some_and(|swim| swim.are_few_silent())
     }
 
     /// Whether a rank has been in a group map since this engine started.

@@ -6,17 +6,20 @@
 //! [`PACKET_BYTES`].
 //!
 //! The crate `foca` is the protocol, without I/O; here are its members, messages and timers. Members come and go with the
-//! group map alone: what others tell of engines that the map doesn't have leads to no verdict.
+//! group map alone: what others tell of engines that the map doesn't have leads to no verdict. [`super::lifeguard`] adapts the
+//! times.
 
 #[cfg(test)]
 mod tests;
 
+use super::lifeguard::{LocalHealth, Suspicions};
 use daos_common::{Der, Rank, Result};
 use daos_datapath::runtime::lease::{Answers, ReadLease};
 use daos_fabric::{Request, Runtime};
 use daos_wire as wire;
 use daos_wire::Opcode;
-use daos_wire::mgmt::{GroupMember, GroupVersion, SwimMessage};
+use daos_wire::mgmt::{GroupMember, SwimMessage};
+use daos_wire::peers::{Suspicion, SwimReply};
 use foca::{
     AccumulatingRuntime, Config, Foca, Identity, Member, NoCustomBroadcast, OwnedNotification, PeriodicParams,
     PostcardCodec, State, Timer,
@@ -24,12 +27,12 @@ use foca::{
 use foca_rand::SeedableRng;
 use foca_rand::rngs::SmallRng;
 use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Longest message of the protocol.
 const PACKET_BYTES: NonZeroUsize = NonZeroUsize::new(1400).unwrap();
@@ -56,7 +59,7 @@ pub struct Timing {
     pub period: Duration,
     /// How long an answer may take before others are asked to try.
     pub ping_timeout: Duration,
-    /// How long a suspected engine has to object. Large systems give more time, for word of it to get around.
+    /// How long a suspected engine has to object once others confirm the suspicion. Large systems give more time, for word of it to get around.
     pub suspicion: Duration,
 }
 
@@ -91,7 +94,7 @@ impl Timing {
     }
 }
 
-/// One life of a rank. A later one supersedes it.
+/// One life of a rank. The group map says which incarnation counts: they come from clocks, and have no reliable order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 struct Life {
     /// Changes with every start of the engine.
@@ -108,14 +111,14 @@ impl Life {
 }
 
 impl Identity for Life {
-    type Addr = Rank;
+    type Addr = (Rank, u64);
 
     fn renew(&self) -> Option<Life> {
         Some(Life { returns: self.returns.checked_add(1)?, ..*self })
     }
 
-    fn addr(&self) -> Rank {
-        self.rank
+    fn addr(&self) -> (Rank, u64) {
+        (self.rank, self.incarnation)
     }
 
     fn win_addr_conflict(&self, other: &Life) -> bool {
@@ -130,8 +133,10 @@ pub enum Verdict {
     Dead(Rank),
     /// It lives; said when it is first known, and when it is back.
     Alive(Rank),
-    /// It has this version of the group map; said with each answer.
-    HasMap(Rank, u32),
+    /// It has answered a message.
+    Answered(Rank, SwimReply),
+    /// It has not.
+    Silent(Rank),
 }
 
 type Protocol = Foca<Life, PostcardCodec, SmallRng, NoCustomBroadcast>;
@@ -146,6 +151,12 @@ pub struct Swim {
     /// The other engines of the group map.
     others: RefCell<BTreeMap<Rank, GroupMember>>,
     answers: Answers,
+    health: LocalHealth,
+    suspicions: RefCell<Suspicions>,
+    /// The last suspicion of this engine that it has refuted.
+    refuted: Cell<Option<(Life, u16)>>,
+    /// Whether any engine has answered since the last probe began.
+    was_answered: Cell<bool>,
     lease: Arc<ReadLease>,
     tell: Box<dyn Fn(Verdict)>,
 }
@@ -164,7 +175,20 @@ impl Swim {
         let random = SmallRng::seed_from_u64(seed);
         let protocol = Foca::new(Life::new(rank, incarnation), timing.config(1), random, PostcardCodec);
         let (protocol, others, answers) = (RefCell::new(protocol), RefCell::default(), Answers::default());
-        Rc::new(Swim { runtime, timing, protocol, others, answers, lease, tell: Box::new(tell) })
+        let (health, suspicions, refuted, was_answered) = Default::default();
+        Rc::new(Swim {
+            runtime,
+            timing,
+            protocol,
+            others,
+            answers,
+            health,
+            suspicions,
+            refuted,
+            was_answered,
+            lease,
+            tell: Box::new(tell),
+        })
     }
 
     /// Takes the engines of a new group map: watches those that it has, forgets those that it doesn't.
@@ -183,16 +207,48 @@ impl Swim {
         self.judge_lease();
         self.step(|protocol, effects| {
             let others = self.others.borrow();
-            let absent = protocol.iter_members().filter(|it| !others.contains_key(&it.id().rank));
+            let absent = protocol.iter_members().filter(|it| !self.is_member(it.id()));
             let absent: Vec<_> = absent.map(|it| Member::down(*it.id())).collect();
             protocol.set_config(self.timing.config(others.len() + 1))?;
-            protocol.apply_many(absent.into_iter().chain(present), false, effects)
+            protocol.apply_many(absent.into_iter().chain(present), false, &mut *effects)?;
+            let is_superseded =
+                |life: &Life| (life.rank == own || others.contains_key(&life.rank)) && !self.is_member(life);
+            let superseded: Vec<_> =
+                protocol.iter_membership_state().map(|it| *it.id()).filter(is_superseded).collect();
+            superseded.into_iter().try_for_each(|life| protocol.handle_timer(Timer::RemoveDown(life), &mut *effects))
         });
     }
 
     /// Takes a message of another engine.
     pub fn hear(self: &Rc<Self>, message: &SwimMessage) {
+        let own = *self.protocol.borrow().identity();
+        for suspicion in &message.suspicions {
+            if suspicion.rank == own.rank && self.refuted.get() < Some((own, suspicion.refutations)) {
+                self.refuted.set(Some((own, suspicion.refutations)));
+                self.health.worsen();
+                let suspect = Member::new(own, suspicion.refutations, State::Suspect);
+                self.step(|protocol, effects| protocol.apply_many(std::iter::once(suspect), true, effects));
+            }
+        }
+        message.suspicions.iter().for_each(|suspicion| self.suspicions.borrow_mut().add(suspicion));
         self.step(|protocol, effects| protocol.handle_data(&message.data, effects));
+    }
+
+    /// Takes note that a rank has answered a request that was sent at `asked`.
+    pub(super) fn note_answer(&self, rank: Rank, asked: Instant) {
+        self.was_answered.set(true);
+        self.answers.note(rank, asked);
+        self.judge_lease();
+    }
+
+    /// As [`Answers::last_heard`].
+    pub(super) fn last_heard(&self) -> Vec<Rank> {
+        self.answers.last_heard()
+    }
+
+    /// As [`Answers::are_few_silent`].
+    pub(super) fn are_few_silent(&self) -> bool {
+        self.answers.are_few_silent(self.runtime.now(), self.others.borrow().keys().copied())
     }
 
     /// Lets the protocol do something, and does what follows.
@@ -201,23 +257,60 @@ impl Swim {
         if let Err(error) = act(&mut self.protocol.borrow_mut(), &mut effects) {
             tracing::debug!("SWIM: {error}");
         }
+        self.suspicions.borrow_mut().retain(|suspicion| self.holds(suspicion));
         while let Some((to, data)) = effects.to_send() {
             self.runtime.spawn(self.clone().send(to.rank, data.to_vec())).detach();
         }
-        while let Some((after, timer)) = effects.to_schedule() {
-            self.schedule(after, timer);
-        }
+        let timers: Vec<_> = std::iter::from_fn(|| effects.to_schedule()).collect();
+        self.note_probe(&timers);
+        timers.into_iter().for_each(|(after, timer)| self.schedule(after, timer));
         while let Some(notification) = effects.to_notify() {
             self.judge(notification);
         }
     }
 
+    fn holds(&self, suspicion: &Suspicion) -> bool {
+        let is_meant = |it: &Member<Life>| {
+            (it.id().rank, it.incarnation(), it.state()) == (suspicion.rank, suspicion.refutations, State::Suspect)
+        };
+        self.protocol.borrow().iter_members().any(|it| is_meant(it) && self.is_member(it.id()))
+    }
+
+    /// Other engines that are not suspected.
+    fn unsuspected(&self) -> usize {
+        self.protocol.borrow().iter_members().filter(|it| it.state() == State::Alive).count()
+    }
+
+    /// Takes note of the outcome of a probe, which shows in the timers that the next one begins with.
+    fn note_probe(&self, timers: &[(Duration, Timer<Life>)]) {
+        match timers.first() {
+            Some((_, Timer::ChangeSuspectToDown { member_id, incarnation, .. })) if self.is_member(member_id) => {
+                let witnesses = vec![self.protocol.borrow().identity().rank];
+                self.suspicions.borrow_mut().add(&Suspicion {
+                    rank: member_id.rank,
+                    refutations: *incarnation,
+                    witnesses,
+                });
+                if !self.was_answered.get() && self.unsuspected() > 0 {
+                    self.health.worsen();
+                }
+            }
+            Some((_, Timer::SendIndirectProbe { .. })) => self.health.improve(),
+            _ => return,
+        }
+        self.was_answered.set(false);
+    }
+
     /// Sends a message; the protocol lives with what gets lost.
     async fn send(self: Rc<Self>, to: Rank, data: Vec<u8>) {
-        let sent = async { self.call(to, Opcode::Swim, wire::encode(&SwimMessage { data })?).await };
-        match sent.await.and_then(|answer| wire::decode::<GroupVersion>(&answer)) {
-            Ok(GroupVersion { version }) => (self.tell)(Verdict::HasMap(to, version)),
-            Err(error) => tracing::debug!("SWIM: rank {to}: {error}"),
+        let message = SwimMessage { data, suspicions: self.suspicions.borrow().for_message(to) };
+        let sent = async { self.call(to, Opcode::Swim, wire::encode(&message)?).await };
+        match sent.await.and_then(|answer| wire::decode(&answer)) {
+            Ok(reply) => (self.tell)(Verdict::Answered(to, reply)),
+            Err(error) => {
+                tracing::debug!("SWIM: rank {to}: {error}");
+                (self.tell)(Verdict::Silent(to));
+            }
         }
     }
 
@@ -225,11 +318,15 @@ impl Swim {
         let uri = self.others.borrow().get(&rank).map(|member| member.uri.clone());
         let uri = uri.ok_or_else(|| Der::OOG.err("it is not in the group map"))?;
         let endpoint = self.runtime.endpoint();
-        let request = Request { opcode: opcode as u16, body, payload: &[], timeout: self.timing.ping_timeout };
+        let request = Request {
+            opcode: opcode as u16,
+            body,
+            payload: &[],
+            timeout: self.health.stretch(self.timing.ping_timeout),
+        };
         let asked = self.runtime.now();
         let reply = endpoint.call_authenticated(&endpoint.peer(&uri)?, request).await?;
-        self.answers.note(rank, asked);
-        self.judge_lease();
+        self.note_answer(rank, asked);
         Ok(reply.message.body().to_vec())
     }
 
@@ -240,22 +337,33 @@ impl Swim {
     /// Hands a timer back when its time has come. One that comes late shows that this engine itself stood still: answers
     /// may be here that it hasn't seen yet, so the time begins anew.
     fn schedule(self: &Rc<Self>, after: Duration, timer: Timer<Life>) {
-        let (swim, runtime, patience) = (Rc::downgrade(self), self.runtime.clone(), self.timing.ping_timeout);
+        let is_of_probe = matches!(timer, Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. });
+        let after = if is_of_probe { self.health.stretch(after) } else { after };
+        let (swim, runtime) = (Rc::downgrade(self), self.runtime.clone());
         let task = async move {
+            let (began, mut pause) = (runtime.now(), after);
             loop {
-                let due = runtime.now() + after;
-                runtime.sleep(after).await;
-                if runtime.now() < due + patience {
-                    break;
+                let due = runtime.now() + pause;
+                runtime.sleep(pause).await;
+                let Some(swim) = swim.upgrade().filter(|swim| !swim.is_void(&timer)) else { return };
+                if runtime.now() >= due + swim.health.stretch(swim.timing.ping_timeout) {
+                    swim.health.worsen();
+                    pause = after;
+                } else if runtime.now() - began < swim.timeout_of(&timer, after) {
+                    pause = swim.timing.period;
+                } else {
+                    return swim.step(|protocol, effects| protocol.handle_timer(timer, effects));
                 }
-            }
-            if let Some(swim) = swim.upgrade()
-                && !swim.is_void(&timer)
-            {
-                swim.step(|protocol, effects| protocol.handle_timer(timer, effects));
             }
         };
         self.runtime.spawn(task).detach();
+    }
+
+    fn timeout_of(&self, timer: &Timer<Life>, shortest: Duration) -> Duration {
+        let Timer::ChangeSuspectToDown { member_id, .. } = timer else { return shortest };
+        // An engine that suspects all others is the likelier culprit, and waits for one confirmation in vain.
+        let confirmers = self.unsuspected().max(usize::from(self.others.borrow().len() > 1));
+        self.suspicions.borrow().timeout(member_id.rank, shortest, confirmers)
     }
 
     /// Whether a timer is about a suspicion that the engine has objected to since. foca 2.0.0 would leave the engine alive
@@ -298,7 +406,8 @@ impl Swim {
                 return true;
             }
         }
-        false
+        // It may have answered by a detour.
+        self.answers.is_recent(rank, self.runtime.now())
     }
 
     fn is_member(&self, life: &Life) -> bool {

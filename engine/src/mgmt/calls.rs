@@ -58,7 +58,13 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Reply {
         Method::ChkMend => run(method, body, |request| service.mend(request)).await,
         _ => match devices::call(service, method, body).await {
             Some(reply) => reply,
-            None => pools::call(service, method, body).await.unwrap_or(Err(Status::UnknownMethod)),
+            None => {
+                if service.up.get() {
+                    // If it isn't set in time, what needs an epoch is refused.
+                    let _ = service.cluster.await_clock().await;
+                }
+                pools::call(service, method, body).await.unwrap_or(Err(Status::UnknownMethod))
+            }
         },
     }
 }

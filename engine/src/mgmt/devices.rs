@@ -27,7 +27,7 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Option<
         Method::SmdListDevs => run(method, body, |request| async move { Ok(list(&own, &request).await) }).await,
         Method::SmdListPools => run(method, body, |_: ctl::SmdPoolReq| async move { Ok(pools(&own)) }).await,
         Method::BioHealthQuery => run(method, body, |request| async move { health(&own, &request).await }).await,
-        Method::DevSetFaulty => run(method, body, |request| async move { set_faulty(&own, &request) }).await,
+        Method::DevSetFaulty => run(method, body, |request| async move { set_faulty(&own, &request).await }).await,
         Method::DevReplace => run(method, body, |request| async move { replace(&own, &request).await }).await,
         Method::LedManage => run(method, body, |request| async move { light(&own, &request) }).await,
         _ => return None,
@@ -157,8 +157,8 @@ fn managed(service: &Service, id: &str) -> Result<ctl::DevManageResp> {
     Ok(ctl::DevManageResp { status: 0, device: Some(described(&find(service, id)?, service.node.rank())) })
 }
 
-fn set_faulty(service: &Rc<Service>, request: &ctl::SetFaultyReq) -> Result<ctl::DevManageResp> {
-    service.node.set_faulty(parse(&request.uuid)?, true)?;
+async fn set_faulty(service: &Rc<Service>, request: &ctl::SetFaultyReq) -> Result<ctl::DevManageResp> {
+    service.node.set_faulty(parse(&request.uuid)?, true).await?;
     managed(service, &request.uuid)
 }
 

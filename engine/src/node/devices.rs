@@ -8,6 +8,7 @@ use super::events::{
 use crate::node::state::Node;
 use daos_blob::{BlobId, Kind};
 use daos_common::{Der, Result};
+use daos_datapath::runtime::blocking::offload;
 use daos_datapath::storage::tier::devices::{DeviceFault, DeviceInfo, FaultKind};
 use daos_datapath::storage::tier::monitor::{self, Change};
 use daos_datapath::storage::tier::{Job, Replacement, Tiers};
@@ -76,8 +77,9 @@ impl Node {
     ///
     /// # Errors
     /// As [`Tiers::set_faulty`].
-    pub fn set_faulty(self: &Rc<Self>, uuid: Uuid, faulty: bool) -> Result<()> {
-        let marked = self.tiers()?.set_faulty(uuid, faulty);
+    pub async fn set_faulty(self: &Rc<Self>, uuid: Uuid, faulty: bool) -> Result<()> {
+        let tiers = self.tiers()?;
+        let marked = offload(&self.runtime, move || tiers.set_faulty(uuid, faulty)).await;
         let event = if faulty { DEVICE_SET_FAULTY } else { DEVICE_REPLACE };
         let what = if faulty { "is marked faulty: it takes no more writes" } else { "is in use again" };
         match &marked {
@@ -166,7 +168,8 @@ impl Node {
     /// As [`Tiers::destroy`].
     pub async fn delete_blobs(&self, pool: Uuid) -> Result<()> {
         if let Ok(tiers) = self.tiers() {
-            self.wait_for(tiers.destroy(pool)?, tiers.timeout() / 2).await;
+            let timeout = tiers.timeout() / 2;
+            self.wait_for(offload(&self.runtime, move || tiers.destroy(pool)).await?, timeout).await;
         }
         Ok(())
     }

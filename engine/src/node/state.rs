@@ -3,9 +3,10 @@
 use super::conditions::Conditions;
 use super::self_heal;
 use super::server_client::ServerClient;
-use daos_common::hlc::Clock;
 use daos_common::{Der, Rank, Result};
 use daos_datapath::dispatch::thread::TargetReady;
+use daos_datapath::runtime::blocking::offload;
+use daos_datapath::runtime::clock::Clock;
 use daos_datapath::runtime::mailbox::Remote;
 use daos_datapath::storage::directory::Storage;
 use daos_datapath::storage::tier::Tiers;
@@ -46,7 +47,7 @@ pub struct Node {
     /// What is wrong at present.
     pub conditions: Conditions,
     pub(crate) rank_gauge: Gauge,
-    pub(crate) storage: Storage,
+    pub(crate) storage: Arc<Storage>,
     pub(crate) tier: RefCell<Option<Arc<Tiers>>>,
     pub(crate) targets: RefCell<Vec<Remote<Target>>>,
     pub(crate) uris: RefCell<Vec<String>>,
@@ -134,19 +135,16 @@ impl Node {
         join_all(targets.iter().map(|target| target.ask(&self.home, job.clone()))).await
     }
 
-    /// Does what blocks for long on a thread of its own: other engines take one that doesn't answer for dead.
-    pub(crate) async fn apart(&self, job: impl FnOnce() + Send + 'static) {
-        let ((sender, receiver), home) = (oneshot::channel::<()>(), self.home.clone());
-        let begun = std::thread::Builder::new().spawn(move || {
-            job();
-            drop(sender);
-            home.wake();
-        });
-        if let Err(error) = begun {
-            tracing::error!("what is left of a pool is removed at the next start of the engine: {error}");
-        }
-        // Dropped, not sent: that is its end, too.
-        let _ = receiver.await;
+    /// Offloads work on the engine's directory.
+    ///
+    /// # Errors
+    /// As [`offload`].
+    pub(crate) async fn on_storage<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&Storage) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let storage = self.storage.clone();
+        offload(&self.runtime, move || job(&storage)).await
     }
 }
 

@@ -11,7 +11,6 @@ use crate::pool_map::state::MapService;
 use crate::rsvc::replica::Replica;
 use crate::rsvc::store::Store;
 use daos_common::{Der, Rank, Result};
-use daos_datapath::runtime::clock;
 use daos_datapath::telemetry::ServiceOps;
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
@@ -119,6 +118,7 @@ impl PoolService {
 
     /// Leads whenever this replica is elected.
     async fn lead(self: Rc<Self>, cluster: Rc<Cluster>) {
+        cluster.clock_set().await;
         while self.db.replica.elected().await {
             if let Err(error) = self.take_over(&cluster).await
                 && !self.db.replica.has_ended()
@@ -147,8 +147,9 @@ impl PoolService {
             return Err(Der::NOTLEADER.err("its term ended while it loaded the records"));
         }
         // A snapshot taken before a restart must not be later than what is written after it.
-        clock::start_after(&cluster.node.clock, state.newest_time(), self.db.pool)?;
+        let newest_time = state.newest_time();
         cluster.node.runtime.spawn(self.db.state.replace(state).free(pause)).detach();
+        self.pool_map.admit_times(cluster, newest_time)?;
         self.db.replica.begin(version);
         if self.db.is_founded() {
             tracing::info!("pool {}: this rank leads its service", self.db.pool);

@@ -83,7 +83,7 @@ impl MapService {
             if shards.iter().any(|report| report.condition == Condition::Unverified) {
                 self.save_watermarks();
             }
-            if !self.with_problem(&ids, Problem::is_failure).is_empty() && cluster.has_lease() {
+            if !self.with_problem(&ids, Problem::is_failure).is_empty() && cluster.may_exclude() {
                 self.exclude_failed(cluster, &ids).await?;
                 self.rebuild_rolled_back(cluster, &ids).await?;
             }
@@ -130,6 +130,16 @@ impl MapService {
         );
         map.lose(&ids, 0)?;
         Ok(self.protections().iter().all(|protection| protection.covers(&map)))
+    }
+
+    /// Whether some redundant container can go on without these targets.
+    pub(super) fn redundancy_covers(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
+        let mut map = map.clone();
+        map.lose(ids, 0)?;
+        Ok(self
+            .protections()
+            .iter()
+            .any(|it| it.factor > 0 && it.missing(&map, |target| !target.is_read()) <= it.factor))
     }
 
     /// Whether some container can go on without targets that have failed.
@@ -193,7 +203,7 @@ impl MapService {
             Some(Condition::Failing) if self.may_exclude(None) && self.can_spare(map, &[id])? => Verdict::Dispensable,
             Some(Condition::Failing) => Verdict::Kept,
             _ if map.targets[id as usize].state.failed() => Verdict::Excluded,
-            _ if cluster.has_lease() => Verdict::Kept,
+            _ if cluster.may_exclude() => Verdict::Kept,
             _ => Verdict::Wait,
         })
     }

@@ -46,6 +46,7 @@ impl MapService {
         mut losses: Losses,
         mut changes: Vec<Change>,
     ) -> Result<()> {
+        cluster.node.clock.time().ok_or_else(daos_datapath::runtime::clock::not_set)?;
         let (old_map, old_losses) = (self.db.map(), self.losses());
         assert!(map.version > old_map.version, "a changed map has a new version");
         losses.retain(|cont| self.db.state.borrow().conts.get(&cont).is_some_and(|cont| !cont.destroying));

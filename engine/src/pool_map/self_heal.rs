@@ -10,7 +10,7 @@
 //! How shards move stands in `daos_common::pool_map`; [`crate::pool_map::rebuild`] takes each step when all targets are ready for it.
 //!
 //! The leader decides by the map and by what it sees of the ranks every [`LOOK`], so a new leader goes on where the last one was; only
-//! its timers begin anew. Whoever is cut off from most other engines changes nothing.
+//! its timers begin anew. Whoever is cut off from most other engines changes nothing. Broken links: [`super::partitions`].
 
 use super::state::{ABSENCE, MapService, Problem, setting};
 use super::unclean::Status;
@@ -60,14 +60,16 @@ impl MapService {
     pub(crate) async fn watch_ranks(self: Rc<Self>, cluster: Rc<Cluster>) {
         cluster.node.runtime.spawn(self.db.clone().watch_replicas(cluster.clone())).detach();
         self.absent.take();
+        self.absent.borrow_mut().leases.begin(cluster.node.runtime.now());
         let (tenure, mut reminded) = (self.db.replica.tenure(), cluster.node.runtime.now());
         let mut saved = reminded;
+        cluster.clock_set().await;
         while self.db.replica.leads() && self.db.replica.tenure() == tenure {
             if cluster.node.runtime.now().duration_since(saved) >= SAVE_EVERY {
                 saved = cluster.node.runtime.now();
                 self.save_watermarks();
             }
-            if cluster.has_lease()
+            if cluster.may_exclude()
                 && let Err(error) = self.look_at_ranks(&cluster).await
             {
                 tracing::debug!("pool {}: {error}", self.db.pool);
@@ -97,12 +99,14 @@ impl MapService {
     }
 
     async fn look_at_ranks(&self, cluster: &Rc<Cluster>) -> Result<()> {
+        self.redate_map(cluster).await?;
         let answers = self.ask_ranks(cluster).await;
+        let has_fenced = !self.ranks_to_fence(cluster, &self.db.map())?.is_empty();
         let is_hurt = |rank: Rank| {
             let is_there = rank == cluster.node.rank() || (cluster.is_member(rank) && !cluster.is_dead(rank));
             !is_there || self.db.map().targets_of(rank).iter().any(|target| target.state == ComponentState::Down)
         };
-        let allowed = match self.db.map().ranks().any(is_hurt) {
+        let allowed = match has_fenced || self.db.map().ranks().any(is_hurt) {
             true => Some(cluster.node.self_heal().await),
             false => None,
         };
@@ -112,6 +116,8 @@ impl MapService {
         let policy = number(&self.db.state.borrow().props, po::SELF_HEAL);
         let excludes = self.may_exclude(allowed);
         let rebuilds = policy & (REBUILD | DELAY_REBUILD) == REBUILD && allowed.is_none_or(|allowed| allowed.rebuild);
+        let fenced = if excludes && has_fenced { self.ranks_to_fence(cluster, &map)? } else { BTreeSet::new() };
+        self.absent.borrow_mut().leases.fence(fenced, now);
         let (lost, back) = self.exclude_and_reintegrate(cluster, &mut map, &answers, excludes)?;
         self.absent.borrow_mut().is_rebuild_off = !rebuilds;
         self.absent.borrow_mut().note_down(&map, now);
@@ -161,6 +167,11 @@ impl MapService {
             {
                 match self.reach(cluster, rank).await {
                     Ok(reply) => {
+                        self.absent.borrow_mut().leases.note_links(
+                            rank,
+                            &reply.unreachable,
+                            cluster.node.runtime.now(),
+                        );
                         answers.known.insert(rank, map.version);
                         answers.unready.insert(rank, reply.unready);
                     }
@@ -189,7 +200,8 @@ impl MapService {
             }
             let since = *absent.missing.entry(rank).or_insert(now);
             let is_missing = !is_member && (cluster.was_member(rank) || now.duration_since(since) > ABSENCE);
-            let is_gone = is_missing || cluster.is_dead(rank);
+            let is_gone = (is_missing || cluster.is_dead(rank) || absent.leases.is_due(rank, now))
+                && absent.leases.has_expired(rank, now);
             let excluded = leaving(map, rank);
             let knows = is_gone || answers.bare.contains(&rank) || answers.known.get(&rank) == Some(&known);
             if excludes && is_gone {
@@ -201,7 +213,7 @@ impl MapService {
                 self.lose(map, &excluded, cluster.node.clock.now())?;
                 absent.excluded_at = Some(now);
                 lost.push(rank);
-            } else if let Some(unready) = answers.unready.get(&rank) {
+            } else if let Some(unready) = answers.unready.get(&rank).filter(|_| !absent.leases.is_fenced(rank)) {
                 let ready =
                     map.returning(rank).into_iter().filter(|id| !unready.contains(&map.targets[*id as usize].index));
                 let changes: Vec<_> = ready.map(|id| (id, ComponentState::Up)).collect();

@@ -1,5 +1,6 @@
 //! [`MapService`]: the leader's volatile state for changing the pool map.
 
+use super::leases::Leases;
 use crate::pool_db::db::PoolDb;
 use daos_common::Rank;
 use daos_common::pool_map::{ComponentState, PoolMap, Target, Wanted};
@@ -88,6 +89,8 @@ pub(crate) struct Absent {
     pub(super) is_rebuild_off: bool,
     /// The version of the map that has last postponed their rebuild, because targets were full.
     pub(super) postponed_at: u32,
+    /// Leases of ranks that miss others.
+    pub(super) leases: Leases,
 }
 
 impl Absent {

@@ -2,6 +2,7 @@
 
 use crate::membership::swim::Timing;
 use daos_common::Result;
+use daos_datapath::runtime::clock::DEFAULT_MAX_JUMP;
 use daos_datapath::runtime::variables::{number, text};
 use daos_fabric::FabricConfig;
 use daos_vos::Durability;
@@ -30,11 +31,13 @@ pub struct Environment {
     pub aggregation_gap: Duration,
     /// When a silent engine counts as dead.
     pub swim: Timing,
+    /// How far a store or a minority of the engines may move the clock.
+    pub clock_max_jump: Duration,
 }
 
 impl Environment {
     /// Reads `D_PROVIDER`, `D_INTERFACE`, `D_DOMAIN`, `D_PORT`, `D_PROVIDER_AUTH_KEY`, `DAOS_AUTHENTICATE_ENGINES`,
-    /// `CRT_TIMEOUT`, `DAOS_VOS_AGG_GAP`, and in milliseconds
+    /// `CRT_TIMEOUT`, `DAOS_VOS_AGG_GAP`, `DAOS_CLOCK_MAX_JUMP`, and in milliseconds
     /// `SWIM_PROTOCOL_PERIOD_LEN`, `SWIM_PING_TIMEOUT`, `SWIM_SUSPECT_TIMEOUT`; empty values count as not set.
     ///
     /// # Errors
@@ -56,6 +59,8 @@ impl Environment {
             timeout: timeout.map_or(DEFAULT_TIMEOUT, Duration::from_secs),
             aggregation_gap: gap.map_or(DEFAULT_AGGREGATION_GAP, Duration::from_secs),
             swim: swim_timing()?,
+            clock_max_jump: number("DAOS_CLOCK_MAX_JUMP", u64::from(u32::MAX))?
+                .map_or(DEFAULT_MAX_JUMP, |seconds| Duration::from_secs(seconds.max(10))),
         })
     }
 }

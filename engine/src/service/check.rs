@@ -158,7 +158,7 @@ impl Service {
                 replicas::remove(&path)?;
             }
         }
-        let record = self.node.storage.set_service_ranks(pool, replicas, 0)?;
+        let record = self.node.on_storage(move |storage| storage.set_service_ranks(pool, replicas, 0)).await?;
         self.shards.records.borrow_mut().insert(pool, record);
         Ok(())
     }

@@ -45,7 +45,7 @@ impl Service {
     }
 
     /// Gives an orphan a new record; `None` if the pool is none that can be adopted.
-    pub(super) fn record_orphan(&self, pool: Uuid, order: Adopt) -> Result<Option<PoolRecord>> {
+    pub(super) async fn record_orphan(&self, pool: Uuid, order: Adopt) -> Result<Option<PoolRecord>> {
         if !self.is_adoptable(pool) {
             return Ok(None);
         }
@@ -53,7 +53,7 @@ impl Service {
         let share_bytes = order.data_bytes / u64::from(targets) / daos_blob::BLOCK * daos_blob::BLOCK;
         let blob_bytes = if share_bytes > 0 { share_bytes } else { self.smallest_blob(pool, Kind::Data).unwrap_or(0) };
         let record = PoolRecord::new(targets, blob_bytes, order.replicas.into_iter().map(Rank).collect());
-        self.node.storage.adopt(pool, &record)?;
+        let record = self.node.on_storage(move |storage| storage.adopt(pool, &record).map(|()| record)).await?;
         tracing::warn!("pool {pool}: what this rank had of it is adopted");
         Ok(Some(record))
     }

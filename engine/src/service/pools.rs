@@ -21,7 +21,7 @@ impl Service {
         for pool in self.node.storage.interrupted()? {
             self.node.delete_blobs(pool).await?;
         }
-        self.node.storage.clean()?;
+        self.node.on_storage(Storage::clean).await?;
         for pool in self.stored_pools()?.into_iter().filter(|pool| self.is_orphan(*pool)) {
             let what = self.describe_orphan(pool);
             tracing::error!("{what}");
@@ -44,7 +44,7 @@ impl Service {
     pub(super) async fn adopt(self: &Rc<Self>, pool: Uuid, order: Adopt) -> Result<()> {
         let _changing = self.changing.lock().await;
         let is_open = self.shards.records.borrow().contains_key(&pool);
-        if let Some(record) = self.record_orphan(pool, order)?.filter(|_| !is_open) {
+        if let Some(record) = self.record_orphan(pool, order).await?.filter(|_| !is_open) {
             self.open_pool(pool, record).await;
         }
         Ok(())
@@ -110,22 +110,25 @@ impl Service {
         if self.is_adoptable(pool) {
             return Err(Der::EXIST.err(self.describe_orphan(pool)));
         }
-        let newborn = self.node.storage.begin(pool)?;
+        let newborn = self.node.on_storage(move |storage| storage.begin(pool)).await?;
         let record = PoolRecord::new(targets, config.blob_bytes, request.service_ranks);
-        let made = self
-            .shards
-            .make_stores(&newborn, &config, request.meta_in_part)
-            .await
-            .and_then(|()| match record.service_ranks.contains(&self.node.rank()) {
-                true => {
-                    PoolService::create(&Storage::service_path(&newborn), pool, self.node.rank(), self.node.durability)
-                }
-                false => Ok(()),
-            })
-            .and_then(|()| self.node.storage.finish(pool, &record));
-        if let Err(error) = made {
+        let made = self.shards.make_stores(&newborn, &config, request.meta_in_part).await;
+        let (rank, durability, stored) = (self.node.rank(), self.node.durability, record.clone());
+        let finish = move |storage: &Storage| {
+            made?;
+            if stored.service_ranks.contains(&rank) {
+                PoolService::create(&Storage::service_path(&newborn), pool, rank, durability)?;
+            }
+            storage.finish(pool, &stored)
+        };
+        if let Err(error) = self.node.on_storage(finish).await {
             self.node.delete_blobs(pool).await?;
-            self.node.storage.abandon(pool);
+            self.node
+                .on_storage(move |storage| {
+                    storage.abandon(pool);
+                    Ok(())
+                })
+                .await?;
             return Err(error.at(format!("creating pool {pool}")));
         }
         self.open_pool(pool, record).await;
@@ -144,10 +147,15 @@ impl Service {
         closed.await.into_iter().collect::<Result<()>>()?;
         self.shards.records.borrow_mut().remove(&pool);
         self.shards.maps.borrow_mut().remove(&pool);
-        let remains = self.node.storage.delete(pool)?;
+        let remains = self.node.on_storage(move |storage| storage.delete(pool)).await?;
         self.node.delete_blobs(pool).await?;
         if let Some(remains) = remains {
-            self.node.apart(move || remains.remove()).await;
+            self.node
+                .on_storage(move |_| {
+                    remains.remove();
+                    Ok(())
+                })
+                .await?;
         }
         tracing::info!("pool {pool} is deleted");
         Ok(())

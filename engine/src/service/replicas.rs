@@ -34,7 +34,8 @@ impl Service {
                 _ => {}
             }
             if since > known.service_since {
-                let record = self.node.storage.set_service_ranks(pool, replicas, since)?;
+                let record =
+                    self.node.on_storage(move |storage| storage.set_service_ranks(pool, replicas, since)).await?;
                 self.shards.records.borrow_mut().insert(pool, record);
             }
         }

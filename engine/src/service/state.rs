@@ -52,10 +52,15 @@ impl Service {
         if !self.node.keeps_clients_out() {
             return self.node.runtime.spawn(self.shards.clone().monitor()).detach();
         }
-        for target in self.node.targets.borrow().iter() {
-            // The end of a target's thread ends the engine.
-            let _ = target.post(async |target| supervision::start_for_check(&target));
-        }
+        let cluster = self.cluster.clone();
+        let start = async move {
+            cluster.clock_set().await;
+            for target in cluster.node.targets.borrow().iter() {
+                // The end of a target's thread ends the engine.
+                let _ = target.post(async |target| supervision::start_for_check(&target));
+            }
+        };
+        self.node.runtime.spawn(start).detach();
     }
 
     /// The pool service of a pool whose leading replica is here.

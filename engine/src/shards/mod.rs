@@ -2,6 +2,7 @@
 
 mod monitor;
 pub mod pool_client;
+mod pool_leases;
 pub(crate) mod pool_maps;
 mod probation;
 mod renewal;

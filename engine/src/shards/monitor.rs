@@ -40,6 +40,8 @@ fn is_well(report: &ShardReport) -> bool {
 impl RankPools {
     /// Runs as long as the engine.
     pub(crate) async fn monitor(self: Rc<Self>) {
+        self.cluster.clock_set().await;
+        self.node.runtime.spawn(self.clone().keep_leases()).detach();
         let mut exchanges = BTreeMap::<Uuid, Rc<RefCell<Exchange>>>::new();
         loop {
             let pools = self.check_shards().await;
@@ -53,7 +55,7 @@ impl RankPools {
                     self.node.runtime.spawn(self.clone().exchange(pool, reports, exchange.clone())).detach();
                 }
             }
-            self.evict_failing_devices(&exchanges);
+            self.evict_failing_devices(&exchanges).await;
             self.node.runtime.sleep(CHECK_EVERY).await;
         }
     }
@@ -94,7 +96,7 @@ impl RankPools {
     }
 
     /// Marks the devices faulty that have had too many errors, once no pool needs them.
-    fn evict_failing_devices(&self, exchanges: &BTreeMap<Uuid, Rc<RefCell<Exchange>>>) {
+    async fn evict_failing_devices(&self, exchanges: &BTreeMap<Uuid, Rc<RefCell<Exchange>>>) {
         for device in self.node.failing_devices() {
             let can_spare = |exchange: &Rc<RefCell<Exchange>>| {
                 let verdict = |target: &u32| exchange.borrow().verdicts.get(*target as usize).copied();
@@ -103,7 +105,7 @@ impl RankPools {
             if exchanges.values().all(can_spare) {
                 tracing::error!("device {} fails too often: {:?}", device.uuid, device.errors);
                 // Why a mark can't be kept is logged there.
-                let _ = self.node.set_faulty(device.uuid, true);
+                let _ = self.node.set_faulty(device.uuid, true).await;
             }
         }
     }

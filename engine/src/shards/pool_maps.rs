@@ -107,6 +107,7 @@ impl RankPools {
                 Ok((supervision::report(&target, &shard).condition != Condition::Serving).then_some(target.index))
             }
         });
-        Ok(MapPushReply { unready: learned.await.into_iter().filter_map(Result::transpose).collect::<Result<_>>()? })
+        let unready = learned.await.into_iter().filter_map(Result::transpose).collect::<Result<_>>()?;
+        Ok(MapPushReply { unready, unreachable: self.cluster.report_links() })
     }
 }

@@ -4,6 +4,7 @@ use crate::shards::state::RankPools;
 use daos_common::{Der, Result};
 use daos_datapath::background::ownership;
 use daos_datapath::dispatch::supervision;
+use daos_datapath::runtime::blocking::offload;
 use daos_datapath::storage::tier::probation::Sample;
 use daos_wire::rebuild::RebuildCont;
 use daos_wire::shards::ShardReport;
@@ -19,7 +20,12 @@ impl RankPools {
     pub(super) async fn check_probation(self: &Rc<Self>, pool: Uuid, reports: &[ShardReport]) -> Result<()> {
         let Ok(tiers) = self.node.tiers() else { return Ok(()) };
         if tiers.awaits_samples(pool) {
-            tiers.judge(&self.samples(pool).await?);
+            let (tiers, samples) = (tiers.clone(), self.samples(pool).await?);
+            offload(&self.node.runtime, move || {
+                tiers.judge(&samples);
+                Ok(())
+            })
+            .await?;
         }
         if !tiers.has_refuted() {
             return Ok(());

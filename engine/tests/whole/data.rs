@@ -243,7 +243,7 @@ fn clock_set_back() {
     for text in [b"3rd", b"4th"] {
         world.start();
         let epoch = update(&world, handle, "d", value(), text).unwrap();
-        assert!(epoch > newest && epoch < newest + hlc::MAX_OFFSET, "{epoch} after {newest}");
+        assert!(epoch > newest && epoch < newest + hour, "{epoch} after {newest}");
         assert_eq!(fetch(&world, handle, "d", value(), vec![3]).unwrap().1, text);
         assert_eq!(fetch_at(&world, handle, now + hour, "d", value(), vec![3]).unwrap().1, b"two");
         let mut request = update_request(handle, "e", value(), DataPath::Inline);
@@ -253,7 +253,7 @@ fn clock_set_back() {
             wire::decode::<ObjUpdateReply>(reply.body())
         };
         assert_eq!(send(epoch).unwrap().epoch, epoch);
-        assert_eq!(code(send(epoch + hlc::MAX_OFFSET)), Der::HLC_SYNC);
+        assert_eq!(code(send(epoch + hour)), Der::HLC_SYNC);
         let punch = ObjPunchRequest {
             header: header(handle, 7),
             operation: operation(),

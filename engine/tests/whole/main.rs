@@ -10,6 +10,7 @@ mod life;
 mod malformed;
 mod metadata;
 mod process;
+mod stalls;
 mod transactions;
 mod verify;
 mod world;

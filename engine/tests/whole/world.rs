@@ -4,10 +4,12 @@ use daos_common::label::ContName;
 use daos_common::props::co;
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Error, ObjectId, OperationId, Result, UnitOid, flags};
+use daos_datapath::runtime::mailbox::Remote;
 use daos_engine::engine::{Config, Engine};
 use daos_engine::membership::swim::Timing;
 use daos_engine::process::environment::Environment;
 use daos_engine::process::watch::Event;
+use daos_engine::service::state::Service;
 use daos_fabric::{Endpoint, FabricConfig, Reply, Request, Runtime};
 use daos_proto::drpc::{Client, Handler, Listener, Method, Module, Peer, Server, Status};
 use daos_proto::{Message, auth, mgmt, srv};
@@ -150,6 +152,7 @@ impl World {
             durability: Durability::Process,
             check: false,
             environment: Environment {
+                clock_max_jump: daos_datapath::runtime::clock::DEFAULT_MAX_JUMP,
                 fabric: fabric(),
                 timeout: TIMEOUT,
                 aggregation_gap: self.aggregation_gap,
@@ -194,6 +197,12 @@ impl World {
         // As daos_server sets it for class ram.
         command.env("PMEMOBJ_CONF", "sds.at_create=0").env_remove("D_PORT");
         command
+    }
+
+    /// The service thread of an engine in this process.
+    pub fn service(&self) -> &Remote<Service> {
+        let Some(Running::Here(engine)) = &self.engine else { panic!("no engine runs in this process") };
+        engine.service()
     }
 
     fn welcome(&mut self) {

@@ -168,6 +168,8 @@ fn a_chunk_that_others_have_cut_is_repaired() {
         let old = scene.stored(1, Some(0), 3 * CHUNK).await;
         let new = scene.stored(2, Some(0), CHUNK / 2).await;
         scene.flip_in(0, &old, 100);
+        // The clock of the pool service has to pass the writes.
+        scene.world.sleep(SECOND).await;
         scene.client.container.aggregate(&scene.client.context, 0).await.unwrap();
         scene.world.sleep(3 * SECOND).await;
         scene.check_all_shards().await.unwrap();

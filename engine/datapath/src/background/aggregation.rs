@@ -213,7 +213,11 @@ pub async fn act_on_history(target: &Rc<Target>, pool: Uuid, cont: Uuid, action:
         HistoryAction::Hold(stamp) => history.hold(stamp),
         HistoryAction::Learn(word) => history.learn(word),
         HistoryAction::LearnDelta(delta) => return Ok(history.learn_delta(delta)),
-        HistoryAction::Close(epoch) => close_history(target, &history, &shard.container(cont)?, epoch).await?,
+        HistoryAction::Close(epoch) => {
+            close_history(target, &history, &shard.container(cont)?, epoch).await?;
+            // No later life of this target may write into the snapshot, whatever the clocks say then.
+            return work(target, &shard, || shard.store()?.remember(epoch).map(|()| true)).await;
+        }
         HistoryAction::Aggregate(_) if !shard.may_aggregate() => return Ok(false),
         HistoryAction::Aggregate(epoch) => {
             fail_point!(AggregationBegins, target.address().rank);

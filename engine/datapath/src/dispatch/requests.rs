@@ -62,7 +62,7 @@ pub(crate) async fn accept(target: Rc<Target>) {
 
 /// Each request has room for the largest of these futures: only those of updates, fetches and queries aren't in boxes of their own.
 async fn serve(target: &Rc<Target>, incoming: Incoming) {
-    if let Err(error) = access::check_sender(&incoming) {
+    if let Err(error) = access::check_sender(&incoming).and_then(|()| target.clock.check_settled()) {
         return reply::fail(target, incoming, &error);
     }
     let opcode = Opcode::from_number(incoming.opcode);

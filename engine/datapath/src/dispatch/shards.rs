@@ -2,13 +2,13 @@
 
 use crate::background::{gc, scrub, trim};
 use crate::dtx::recovery;
-use crate::runtime::clock;
+use crate::runtime::blocking::offload;
 use crate::runtime::log_scope::LogScope;
 use crate::shard::availability::Stage;
 use crate::shard::pool_shard::PoolShard;
 use crate::telemetry::pools::Traffic;
 use crate::xstream::state::{STOP_TIMEOUT, Target};
-use daos_common::{Der, Error, Result};
+use daos_common::{Der, Epoch, Error, Result};
 use daos_vos::PoolConfig;
 use daos_wire::shards::Watermark;
 use std::path::{Path, PathBuf};
@@ -47,12 +47,14 @@ pub async fn renew_shard(target: &Rc<Target>, config: PoolConfig) -> Result<()> 
         return Ok(());
     }
     await_release(target, config.pool, &closed.predecessor).await?;
-    match std::fs::remove_file(&config.path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(Error::from(error).at(config.path.display()));
-        }
-        _ => target.media.create_store(config.clone()).await?,
-    }
+    let path = config.path.clone();
+    let remove = move || match std::fs::remove_file(&path) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(Error::from(error).at(path.display())),
+        _ => Ok(()),
+    };
+    offload(&target.runtime, remove).await?;
+    target.clock.forget_refused();
+    target.media.create_store(config.clone()).await?;
     tracing::warn!("target {}: pool {} has a new, empty store", target.index, config.pool);
     closed.availability.backoff.take();
     open_in_place_of(target, &closed, &config.path, config.blob_bytes).await
@@ -89,11 +91,23 @@ async fn open_in_place_of(target: &Rc<Target>, closed: &Rc<PoolShard>, path: &Pa
 async fn open_store(target: &Target, pool: Uuid, path: &Path, blob_bytes: u64) -> Result<PoolShard> {
     let store = target.media.open_store(pool, path, blob_bytes).await?;
     let stamp = store.vos.newest_epoch()?;
-    // Before anything is written: what a wall clock that was set back would say hides behind stored versions.
-    clock::start_after(&target.clock, stamp, path.display())?;
+    admit_epoch(target, stamp)?;
     let shard = PoolShard::open(pool, traffic(target, pool), store);
-    shard.availability.watermark.set(Watermark { opened: target.clock.now(), stamp, whole_until: 0 });
+    shard.availability.watermark.set(Watermark { opened: Uuid::new_v4().as_u64_pair().0, stamp, whole_until: 0 });
     Ok(shard)
+}
+
+/// Has the clock pass a store's newest epoch, or new versions would hide behind stored ones.
+///
+/// # Errors
+/// `HLC_SYNC`: it is too far ahead; `DF_INVAL`.
+pub(super) fn admit_epoch(target: &Target, newest: Epoch) -> Result<()> {
+    target.clock.admit_stored(newest).map_err(|error| match error.code() {
+        Der::HLC_SYNC => {
+            Der::HLC_SYNC.err(format!("{}; or `dmg pool reintegrate` drops the store and rebuilds it", error.message()))
+        }
+        _ => error,
+    })
 }
 
 /// Puts a shard into the place of another, with that one's pool map.
@@ -146,10 +160,11 @@ pub async fn close_shard(target: &Rc<Target>, pool: Uuid) -> Result<()> {
     let (own, predecessor) = (Rc::downgrade(&shard), shard.predecessor.clone());
     drop(shard);
     await_release(target, pool, &own).await?;
+    target.clock.forget_refused();
     await_release(target, pool, &predecessor).await
 }
 
-/// Waits until nothing uses a shard that has left the target's table.
+/// Waits until nothing uses a shard that has left the target's table, and its memory is free.
 async fn await_release(target: &Target, pool: Uuid, shard: &Weak<PoolShard>) -> Result<()> {
     let deadline = Instant::now() + STOP_TIMEOUT;
     let mut hung_up = Vec::new();
@@ -166,5 +181,6 @@ async fn await_release(target: &Target, pool: Uuid, shard: &Weak<PoolShard>) -> 
         }
         target.runtime.sleep(Duration::from_millis(1)).await;
     }
+    target.media.unmap_closed().await;
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! The service thread drives it, and carries reports and verdicts (`daos_wire::shards`).
 
 use crate::background::watermark;
-use crate::dispatch::shards::{fail, open_shard, start};
+use crate::dispatch::shards::{admit_epoch, fail, open_shard, start};
 use crate::shard::availability::Stage;
 use crate::shard::pool_shard::PoolShard;
 use crate::xstream::failure::Fault;
@@ -26,6 +26,11 @@ pub struct Finding {
 
 /// Closes the shards that can't work, and stamps those that have changed. It waits for nothing.
 pub fn check_all(target: &Rc<Target>) -> Vec<Finding> {
+    admit_opened(target);
+    if target.media.has_closed() {
+        let own = target.clone();
+        target.runtime.spawn(async move { own.media.unmap_closed().await }).detach();
+    }
     for shard in target.shards.all() {
         match (target.diagnose(&shard), shard.availability.stage()) {
             (Some(Fault::Fatal(error)), _) => fail(target, &shard, Stage::Failed, error),
@@ -42,6 +47,15 @@ pub fn check_all(target: &Rc<Target>) -> Vec<Finding> {
         Finding { pool: shard.pool, report: report(target, &shard), may_reopen }
     };
     target.shards.all().into_iter().map(finding).collect()
+}
+
+/// Closes the shards whose epochs are too far ahead. They may have been opened before the clock was set.
+fn admit_opened(target: &Rc<Target>) {
+    for shard in target.shards.all().iter().filter(|shard| matches!(shard.availability.stage(), Stage::Opened)) {
+        if let Err(error) = admit_epoch(target, shard.availability.watermark.get().stamp) {
+            fail(target, shard, Stage::Failed, error);
+        }
+    }
 }
 
 /// The condition of a shard.
@@ -92,6 +106,7 @@ pub async fn follow(target: &Rc<Target>, shard: &Rc<PoolShard>, judged: &ShardRe
 
 /// Starts all open shards without a verdict: for the checker, which has to work on pools that have lost their service.
 pub fn start_for_check(target: &Rc<Target>) {
+    admit_opened(target);
     for shard in target.shards.all().iter().filter(|shard| shard.availability.is_starting()) {
         // The checker reports one that fails.
         let _ = start(target, shard);
@@ -115,7 +130,7 @@ pub async fn is_lost(target: &Rc<Target>, pool: Uuid, path: PathBuf, blob_bytes:
     match open_shard(target, pool, path, blob_bytes).await {
         Ok(()) => Ok(false),
         Err(error) if target.media.fault().is_some() => Err(error),
-        Err(error) if matches!(error.code(), Der::DF_INVAL | Der::NONEXIST | Der::IO) => Ok(true),
+        Err(error) if matches!(error.code(), Der::DF_INVAL | Der::NONEXIST | Der::IO | Der::HLC_SYNC) => Ok(true),
         Err(error) => Err(error),
     }
 }

@@ -248,7 +248,7 @@ fn settle(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, opened: &Opene
         // Committed before it was prepared: the message came late, all of it was done before.
         TxOutcome::Committed(epoch) if epoch < prepared.epoch => drop(vos.dtx().abort_prepared(tx)?),
         TxOutcome::Committed(epoch) => {
-            // The decision stands, however far this host's clock is behind: what comes next is after it.
+            // The decision stands, even if this engine's clock is behind: what comes next is after it.
             target.clock.start_after(epoch)?;
             commit(&prepared, target, shard, (cont, opened), (tx, epoch), word.found_at)?;
             dtx.newest.set(dtx.newest.get().max(epoch));

@@ -1,11 +1,13 @@
 //! Read lease: an engine serves replicated reads only while enough others have answered it recently, so a partitioned or paused
 //! one returns no stale data.
 //!
-//! Enough is a majority, itself included, but at most [`ENOUGH`] others. The lease lasts [`LATELY`], which is shorter than the silence
+//! Enough is a majority, itself included, but at most [`ENOUGH`] others. The lease lasts [`LEASE`], which is shorter than the silence
 //! after which others declare a rank dead (`swim::Timing`).
 //!
 //! A lease that has expired and is acquired again has a new generation ([`ReadLease::generation`]). The engine must then have its pool maps
 //! confirmed before it serves reads (`Target::catch_up`).
+//!
+//! An engine without this lease asks the service of each pool for one (`Target::take_pool_lease`).
 
 use daos_common::Rank;
 use std::cell::RefCell;
@@ -15,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// So long an answer counts, from the question on.
-const LATELY: Duration = Duration::from_secs(3);
+pub const LEASE: Duration = Duration::from_secs(3);
 /// More answers than this are not asked for.
 const ENOUGH: usize = 3;
 
@@ -27,12 +29,14 @@ pub struct ReadLease {
     until: AtomicU64,
     /// How often contact was lost and found again.
     generation: AtomicU64,
+    /// Milliseconds since `origin` before which it allows no reads.
+    suspended_until: AtomicU64,
 }
 
 impl ReadLease {
     /// Of an engine that knows of no others.
     pub fn alone() -> ReadLease {
-        ReadLease { origin: OnceLock::new(), until: AtomicU64::new(u64::MAX), generation: AtomicU64::new(0) }
+        ReadLease { until: AtomicU64::new(u64::MAX), ..ReadLease::default() }
     }
 
     /// Whether it is in contact at `now`.
@@ -44,7 +48,18 @@ impl ReadLease {
     /// Which time of unbroken contact `now` is in; `None`: in none.
     pub fn generation(&self, now: Instant) -> Option<u64> {
         // `until` first: it is moved on after the generation that it is of.
-        self.holds(now).then(|| self.generation.load(Ordering::Acquire))
+        (self.holds(now) && !self.is_suspended(now)).then(|| self.generation.load(Ordering::Acquire))
+    }
+
+    /// Allows no reads for some time, whoever answers.
+    pub fn suspend(&self, now: Instant, time: Duration) {
+        self.suspended_until.store(self.since_origin(now) + time.as_millis() as u64, Ordering::Release);
+        self.generation.fetch_add(1, Ordering::Release);
+    }
+
+    fn is_suspended(&self, now: Instant) -> bool {
+        let until = self.suspended_until.load(Ordering::Acquire);
+        until != 0 && self.since_origin(now) < until
     }
 
     fn since_origin(&self, at: Instant) -> u64 {
@@ -66,6 +81,24 @@ impl Answers {
         *last = (*last).max(asked);
     }
 
+    /// Whether a rank's last answer still counts.
+    pub fn is_recent(&self, rank: Rank, now: Instant) -> bool {
+        self.asked.borrow().get(&rank).is_some_and(|asked| now - *asked < LEASE)
+    }
+
+    /// The ranks that have answered, the latest first.
+    pub fn last_heard(&self) -> Vec<Rank> {
+        let asked = self.asked.borrow();
+        let mut ranks: Vec<Rank> = asked.keys().copied().collect();
+        ranks.sort_by_key(|rank| std::cmp::Reverse(asked[rank]));
+        ranks
+    }
+
+    /// Whether the silent ones among all others are too few to give each other a lease.
+    pub fn are_few_silent(&self, now: Instant, others: impl ExactSizeIterator<Item = Rank>) -> bool {
+        needed(others.len()) >= others.filter(|rank| !self.is_recent(*rank, now)).count()
+    }
+
     /// Works out at `now` until when the engine is in contact, if these are all the others.
     pub fn judge(&self, lease: &ReadLease, now: Instant, others: impl Iterator<Item = Rank>) {
         let (known, mut count) = (self.asked.borrow(), 0usize);
@@ -74,9 +107,8 @@ impl Answers {
         asked.sort_unstable_by(|a, b| b.cmp(a));
         let until = match count {
             0 => u64::MAX,
-            // With this engine they are more than half of all.
-            _ => match asked.get(count.div_ceil(2).min(ENOUGH) - 1) {
-                Some(last) => lease.since_origin(*last) + LATELY.as_millis() as u64,
+            _ => match asked.get(needed(count) - 1) {
+                Some(last) => lease.since_origin(*last) + LEASE.as_millis() as u64,
                 None => 0,
             },
         };
@@ -85,6 +117,11 @@ impl Answers {
         }
         lease.until.store(until, Ordering::Release);
     }
+}
+
+/// How many of so many others have to answer.
+fn needed(others: usize) -> usize {
+    others.div_ceil(2).min(ENOUGH)
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod admission;
+pub mod blocking;
 pub mod budget;
 pub mod clock;
 pub mod faults;

@@ -14,6 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 use uuid::Uuid;
 
 /// A version of a pool's map, with the health of its containers.
@@ -76,6 +77,8 @@ pub struct KnownMap {
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
     /// The lease generation in which the pool service confirmed it.
     pub(crate) confirmed: Cell<Option<u64>>,
+    /// The end of the lease that the pool service has granted.
+    pub(crate) leased_until: Cell<Option<Instant>>,
     /// Under way to the pool service, for the generation.
     pub(crate) confirming: RefCell<Option<(u64, Confirmation)>>,
 }

@@ -27,7 +27,7 @@ const RECORD: &str = "rank.json";
 const LOCK: &str = ".engine.lock";
 const RECORD_VERSION: u32 = 1;
 
-/// The directory. Used by the service thread.
+/// The directory. What changes it blocks, so the service thread offloads that.
 pub struct Storage {
     root: PathBuf,
     memory: PathBuf,

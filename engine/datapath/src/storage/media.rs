@@ -1,14 +1,18 @@
 //! Creates and opens the stores of one target, on the memory tier or, with MD-on-SSD, on block devices.
+//!
+//! Allocating, mapping and unmapping an arena take time that grows with it, and are offloaded.
 
 use super::store::{Kept, Store};
 use super::tier::Tiers;
+use crate::runtime::blocking::offload;
 use crate::storage::tier::devices::DeviceFault;
 use daos_blob::{Blob, BlobId, Kind, Ring};
 use daos_common::{Der, Result};
 use daos_fabric::Runtime;
-use daos_vos::{Durability, Memory, PoolConfig, VosPool};
+use daos_vos::{Durability, Mapping, Memory, OpenedPool, PoolConfig, VosPool};
 use daos_wal::{Devices, Keeper};
 use futures_util::future::LocalBoxFuture;
+use futures_util::lock::Mutex;
 use std::cell::RefCell;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -37,6 +41,9 @@ pub struct Media {
     pub(crate) has_wal: bool,
     /// Pools whose stores were created and have not been opened yet.
     created: RefCell<HashSet<Uuid>>,
+    /// The arenas of the stores, kept so that closing one doesn't unmap it on this thread.
+    mappings: RefCell<Vec<Mapping>>,
+    unmapping: Mutex<()>,
 }
 
 impl Media {
@@ -60,6 +67,8 @@ impl Media {
             memory,
             has_wal,
             created: RefCell::default(),
+            mappings: RefCell::default(),
+            unmapping: Mutex::new(()),
         }
     }
 
@@ -81,6 +90,32 @@ impl Media {
     /// Lets go of the block devices.
     pub(crate) fn close(&self) {
         self.tier.take();
+        self.mappings.take();
+    }
+
+    /// Whether a store is closed and still mapped.
+    pub(crate) fn has_closed(&self) -> bool {
+        !self.mappings.borrow().iter().all(Mapping::is_in_use)
+    }
+
+    /// Frees the memory and the file locks of the stores that are closed.
+    pub(crate) async fn unmap_closed(&self) {
+        let _alone = self.unmapping.lock().await;
+        let closed: Vec<_> =
+            self.mappings.borrow_mut().extract_if(.., |it| !it.is_in_use()).map(Mapping::detach).collect();
+        if !closed.is_empty() {
+            // Without a thread they are dropped here.
+            let _ = offload(&self.runtime, move || {
+                drop(closed);
+                Ok(())
+            })
+            .await;
+        }
+    }
+
+    async fn allocate(&self, pool: Uuid, bytes: u64) -> Result<Memory> {
+        let memory = self.arena_memory(pool)?;
+        offload(&self.runtime, move || memory.allocate(bytes)).await
     }
 
     /// Creates the store of a new pool shard and closes it again.
@@ -100,10 +135,15 @@ impl Media {
             return stores.create(config, memory, self.runtime.clone()).await;
         }
         if let Some(devices) = self.metadata_devices(config.pool, None)? {
-            return Keeper::create(&config, &self.arena_memory(config.pool)?, devices).await.map(drop);
+            let memory = self.allocate(config.pool, config.arena_bytes).await?;
+            let mapping = Keeper::create(&config, &memory, devices).await?.vos().mapping();
+            self.mappings.borrow_mut().push(mapping);
+            self.unmap_closed().await;
+            return Ok(());
         }
         let config = PoolConfig { durability: self.durability, ..config };
-        VosPool::create(&config).map(drop).map_err(|error| error.at(config.path.display()))
+        let create = move || VosPool::create(&config).map(drop).map_err(|error| error.at(config.path.display()));
+        offload(&self.runtime, create).await
     }
 
     pub(crate) async fn open_store(&self, pool: Uuid, path: &Path, blob_bytes: u64) -> Result<Store> {
@@ -121,15 +161,19 @@ impl Media {
             (Some(stores), _) => Some(stores.open(pool, self.arena_memory(pool)?, self.runtime.clone()).await?),
             (None, Some(devices)) => {
                 blobs.extend([devices.log.clone(), devices.image.clone()]);
-                let memory = self.arena_memory(pool)?;
-                Some(Kept::start(Keeper::open(&memory, devices).await?, &self.runtime))
+                let keeper = Keeper::open_with(async |bytes| self.allocate(pool, bytes).await, devices).await?;
+                Some(Kept::start(keeper, &self.runtime))
             }
             (None, None) => None,
         };
         let vos = match &kept {
             Some(kept) => kept.vos.clone(),
-            None => VosPool::open(path, self.durability)?,
+            None => {
+                let (path, durability) = (path.to_owned(), self.durability);
+                offload(&self.runtime, move || OpenedPool::open(&path, durability)).await?.into_pool()
+            }
         };
+        self.mappings.borrow_mut().push(vos.mapping());
         if vos.pool() != pool {
             return Err(Der::DF_INVAL.err(format!("the store belongs to pool {}, not {pool}", vos.pool())));
         }

@@ -196,4 +196,6 @@ counters! {
     committed,
     /// Parts of transactions that were prepared for other leaders.
     prepared,
+    /// Times that the thread served nothing for two seconds or more.
+    stalls,
 }

@@ -38,8 +38,10 @@ impl Target {
     /// The error for the sender of a request to a pool. A failure of the shard becomes one that is retried, because the target is about
     /// to be excluded. Only if the pool service keeps the target does the sender get the cause.
     pub fn error_for_sender(&self, pool: Uuid, error: Error) -> Error {
-        let is_of_storage =
-            matches!(error.code(), Der::IO | Der::NVME_IO | Der::NOSPACE | Der::DF_INVAL | Der::DF_INCOMPT);
+        let is_of_storage = matches!(
+            error.code(),
+            Der::IO | Der::NVME_IO | Der::NOSPACE | Der::DF_INVAL | Der::DF_INCOMPT | Der::HLC_SYNC
+        );
         let Some(shard) = is_of_storage.then(|| self.shards.get(pool).ok()).flatten() else { return error };
         let is_sound = shard.store().is_ok() && self.diagnose(&shard).is_none();
         let code = match shard.availability.verdict.get() {

@@ -4,7 +4,8 @@
 //! target's map is at least as new as its callers'.
 //!
 //! That is not enough for reads: a partitioned engine and its clients may both have missed a change. So a pool that spans ranks is read
-//! only under the read lease ([`crate::lease`]), with a map that the pool service has confirmed since the lease began.
+//! only under the read lease ([`crate::lease`]), with a map that the pool service has confirmed since the lease began, or under a
+//! lease of that service.
 
 use super::state::Target;
 use crate::shard::pool_map::{Confirmation, Published};
@@ -16,6 +17,7 @@ use daos_failpoints::planted::Bug;
 use daos_wire::tx::TxTarget;
 use futures_util::FutureExt;
 use std::rc::Rc;
+use std::time::Instant;
 use uuid::Uuid;
 
 impl Target {
@@ -80,10 +82,22 @@ impl Target {
     pub fn check_lease(&self, shard: &PoolShard) -> Result<()> {
         let generation = self.lease.generation(self.runtime.now());
         let is_confirmed = generation.is_some() && generation == shard.map.confirmed.get();
-        match is_confirmed || shard.map.is_local() || planted::is(Bug::LeaseIgnored) {
+        let is_leased = || shard.map.leased_until.get().is_some_and(|until| self.runtime.now() < until);
+        match is_confirmed || is_leased() || shard.map.is_local() || planted::is(Bug::LeaseIgnored) {
             true => Ok(()),
-            false => Err(Der::INPROGRESS.err("the engine has lost contact with most others")),
+            false => Err(Der::INPROGRESS.err("the engine has no read lease: it has lost contact with others")),
         }
+    }
+
+    /// Takes a lease of a pool's service, with the map that goes with it.
+    ///
+    /// # Errors
+    /// `NONEXIST`: the pool has no shard here; as [`Target::learn_map`].
+    pub fn take_pool_lease(self: &Rc<Self>, pool: Uuid, map: Published, until: Instant) -> Result<()> {
+        let shard = self.shards.get(pool)?;
+        self.learn_map(&shard, map)?;
+        shard.map.leased_until.set(Some(until));
+        Ok(())
     }
 
     /// Takes a pool's map, and does what follows for this target.

@@ -43,7 +43,11 @@ impl Peers {
             };
             let payload = [payload];
             let request = Request { opcode: opcode as u16, body: body.to_vec(), payload: &payload, timeout };
-            match self.runtime.endpoint().call_authenticated(&peer, request).await {
+            let answer = self.runtime.endpoint().call_authenticated(&peer, request).await;
+            if answer.as_ref().is_err_and(|error| matches!(error.code(), Der::UNREACH | Der::TIMEDOUT)) {
+                self.service.get()?.doubt_link(to.rank);
+            }
+            match answer {
                 Err(error) if error.code() == Der::UNREACH => {
                     self.contexts.borrow_mut().remove(&to.rank);
                     if last {

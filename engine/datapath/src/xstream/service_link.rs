@@ -23,6 +23,9 @@ pub trait ServiceLink {
     /// URIs of a rank's contexts; `OOG` if it is not in the group map.
     fn context_uris(&self, rank: Rank) -> Answer<'_, Vec<String>>;
 
+    /// Has the link to a rank tested, because a request to it got no answer.
+    fn doubt_link(&self, rank: Rank);
+
     /// What a container handle allows; `NO_HDL` if there is no such handle.
     fn check_handle(&self, pool: Uuid, handle: Uuid) -> Answer<'_, HandleCheckReply>;
 

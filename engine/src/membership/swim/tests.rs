@@ -78,7 +78,11 @@ fn start(network: &MemoryNetwork, member: &GroupMember, seed: u64) -> Engine {
     let runtime = Runtime::new(endpoint.clone()).unwrap();
     let (verdicts, clock) = (Rc::new(RefCell::new(Vec::new())), network.clone());
     let noted = verdicts.clone();
-    let tell = move |verdict| noted.borrow_mut().push((clock.elapsed(), verdict));
+    let tell = move |verdict| {
+        if matches!(verdict, Verdict::Dead(_) | Verdict::Alive(_)) {
+            noted.borrow_mut().push((clock.elapsed(), verdict));
+        }
+    };
     let life = (member.rank, member.incarnation);
     let swim = Swim::new(
         runtime.clone(),
@@ -169,7 +173,7 @@ fn an_engine_that_was_cut_off() {
     }
 }
 
-/// Aim: a restarted engine is alive to all, though its former life was found dead.
+/// Aim: a restarted engine is alive to all, though its former life was found dead, and its clock was set back meanwhile.
 #[test]
 fn a_restarted_engine() {
     let mut world = World::new(1, 0);
@@ -179,11 +183,24 @@ fn a_restarted_engine() {
     let former = world.engines.remove(3);
     former.runtime.cancel_tasks();
     drop(former);
-    world.members[3].incarnation += 1;
+    world.members[3].incarnation -= 1;
     world.engines.insert(3, start(&world.network, &world.members[3], 1));
     world.learn(&world.members);
     world.pass(DETECTION, &[]);
     for (index, verdicts) in world.verdicts().iter().enumerate().filter(|(index, _)| *index != 3) {
         assert!(matches!(verdicts[..], [(_, Verdict::Alive(Rank(3)))]), "engine {index}: {verdicts:?}");
     }
+}
+
+/// Aim: an engine that nobody answers slows down instead of finding the others dead, and recovers afterwards.
+#[test]
+fn local_health() {
+    let (world, period) = (World::new(1, 0), Timing::default().period);
+    (0..4).for_each(|other| world.network.cut_one_way(&other.to_string(), "4").unwrap());
+    world.pass(DETECTION, &[]);
+    assert!(world.engines[4].swim.health.stretch(period) > period);
+    assert!(!world.verdicts()[4].iter().any(|(_, verdict)| is_death(verdict)));
+    world.network.heal();
+    world.pass(2 * DETECTION, &[]);
+    assert_eq!(world.engines[4].swim.health.stretch(period), period);
 }
