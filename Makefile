@@ -35,7 +35,7 @@ NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CA
 SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
 # What `make test-long` runs.
-LONG = consumers-long counts drills sim sim-disks sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+LONG = consumers-long counts drills sim sim-disks sim-services sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc trees guest
 
 .PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
@@ -133,6 +133,10 @@ sim: setup
 sim-disks: export DAOS_MD_CAP = 16
 sim-disks: setup
 	$(call SIM_SEEDS,--disks)
+
+sim-services: export DAOS_MD_CAP = 16
+sim-services: setup
+	$(call SIM_SEEDS,--services)
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
 faults: harness

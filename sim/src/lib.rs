@@ -9,6 +9,7 @@
 //! | `disk` | persistent memory, of which a loss of power leaves what was flushed |
 //! | [`device`], [`enclosure`] | block devices that fail, and the slots that they are in |
 //! | [`world`] | the system: starts, kills, stops and cuts off engines, and turns all that runs |
+//! | `observe` | conditions, leaders and exclusions, seen without a message |
 //! | `admin` | commands about pools |
 //! | [`management`] | the management service, on three replicas |
 //! | `host` | stands in for the daos_server and daos_agent beside engines and clients |
@@ -20,6 +21,7 @@
 //! | [`losses`] | the same with ranks that stay dead, and whether the pool heals |
 //! | [`returns`] | a group that loses too many shards, and gets them back |
 //! | [`disk_faults`] | disks that fail, hang, rot, change their names and go back in time |
+//! | [`service_faults`] | clocks that step, links that break, half of the ranks lost |
 //! | [`fault_matrix`] | each fault at each fail point |
 //! | [`verdict`] | whether all is in order afterwards |
 
@@ -35,10 +37,12 @@ mod host;
 pub mod ledger;
 pub mod losses;
 pub mod management;
+mod observe;
 pub mod os;
 pub mod register;
 pub mod returns;
 pub mod run;
+pub mod service_faults;
 mod ssd;
 pub mod verdict;
 pub mod world;

@@ -8,7 +8,7 @@ use daos_failpoints::planted::Bug;
 use daos_sim::disk_faults;
 use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
-use daos_sim::{growth, losses, returns, run};
+use daos_sim::{growth, losses, returns, run, service_faults};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -37,6 +37,9 @@ struct Options {
     /// Runs in which disks fail, hang, rot, change their names and go back in time
     #[arg(long, conflicts_with_all = ["lost", "lasting"])]
     disks: bool,
+    /// Runs in which clocks step, links break and half of the ranks are lost
+    #[arg(long, conflicts_with_all = ["lost", "lasting", "disks"])]
+    services: bool,
     /// Plant one bug after another, or this one, and tell runs until it is found; at most `seeds` for each
     #[arg(long, value_name = "BUG", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     planted: Option<String>,
@@ -194,6 +197,9 @@ const OF_DISKS: [Bug; 7] = [
     Bug::LossReadsAsHole,
 ];
 
+/// Bugs that only the faults of services show.
+const OF_SERVICES: &[Bug] = &[Bug::ClockStepTrusted, Bug::BrokenLinkIgnored, Bug::LeaseNeedsMajority];
+
 /// The first seed or crossing that finds a bug, and what it has found.
 fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
     let found = |told: Result<Outcome>| match told {
@@ -216,6 +222,12 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
             Some((format!("--disks, seed {seed}"), found(disk_faults::tell_alone(seed, Some(bug)))?))
         });
     }
+    if OF_SERVICES.contains(&bug) {
+        let mut seeds = options.first..options.first + options.seeds;
+        return seeds.find_map(|seed| {
+            Some((format!("--services, seed {seed}"), found(service_faults::tell_alone(seed, Some(bug)))?))
+        });
+    }
     if bug == Bug::LastOneIsEnough {
         let mut seeds = options.first..options.first + options.seeds;
         return seeds
@@ -230,6 +242,8 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
 fn tell(seed: u64, options: &Options) -> bool {
     let told = if options.disks {
         disk_faults::tell_alone(seed, None)
+    } else if options.services {
+        service_faults::tell_alone(seed, None)
     } else if options.lasting {
         losses::tell_alone(seed, None)
     } else {

@@ -83,3 +83,13 @@ fn failing_disks() {
         assert!(outcome.violations.is_empty() && outcome.answered > 100, "seed {seed}: {outcome:?}");
     }
 }
+
+/// Aim: faults of the services cost no operation, and no rank that they needn't.
+#[test]
+fn failing_services() {
+    // They begin with a clock step, a paused host, a nearly isolated rank and half of the ranks lost. The scenes have others.
+    for seed in [0, 3, 6, 8] {
+        let outcome = daos_sim::service_faults::tell_alone(seed, None).expect("a world");
+        assert!(outcome.violations.is_empty() && outcome.answered > 50, "seed {seed}: {outcome:?}");
+    }
+}

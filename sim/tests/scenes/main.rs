@@ -1,10 +1,13 @@
 //! Runs that are written by hand, each in a simulated system of its own.
 
+mod clocks;
 mod commits;
 mod disks;
 mod health;
 mod lost;
 mod management;
+mod overload;
+mod partitions;
 mod reading;
 mod rebuild;
 mod repair;
