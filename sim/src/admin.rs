@@ -128,7 +128,7 @@ impl World {
     }
 
     /// What the engines that run tell `dmg system health`. None may be killed meanwhile.
-    pub async fn conditions(&self) -> Vec<ctl::HealthCondition> {
+    pub async fn health(&self) -> Vec<ctl::HealthCondition> {
         let mut all = Vec::new();
         for service in (0..self.engines()).filter_map(|rank| self.service(rank)) {
             let answer = calls::call(&service, Method::Health, &[]).await.expect("an answer");

@@ -8,7 +8,7 @@ use std::time::Duration;
 async fn until_kinds(world: &World, wanted: &[&str]) {
     let mut kinds = BTreeSet::new();
     for _ in 0..120 {
-        kinds = world.conditions().await.into_iter().map(|it| it.kind).collect();
+        kinds = world.health().await.into_iter().map(|it| it.kind).collect();
         if kinds.iter().eq(wanted) {
             return;
         }
