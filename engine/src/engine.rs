@@ -9,6 +9,7 @@ use crate::dispatch::watchdog::{Watchdog, Watched};
 use crate::dispatch::{link, thread};
 use crate::mgmt::listener;
 use crate::node::server_client::ServerClient;
+use crate::node::service_disk::HostDisk;
 use crate::process::cli::Options;
 use crate::process::cores::Cores;
 use crate::process::environment::Environment;
@@ -153,6 +154,7 @@ impl Engine {
             system: config.system.clone(),
             clock: clock.clone(),
             storage,
+            service_disk: Arc::new(HostDisk),
             tier: tier.clone(),
             durability,
             server,

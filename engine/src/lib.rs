@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `main` | starts the others, waits for signals and ends |
 //! | `service` | [`dispatch`]: context 0; [`pool`] services; calls of daos_server |
+//! | `service-io` | [`node::service_disk`]: file I/O of the service thread; one for each replica of a pool service |
 //! | `target-<i>` | [`daos_datapath`]: context 1 + i; object requests, transactions |
 //! | `drpc-listen` | [`crate::mgmt::listener`]: the socket that daos_server calls |
 //! | `drpc-call-<i>` | [`crate::node::server_client`]: calls to daos_server |

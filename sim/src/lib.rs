@@ -8,6 +8,7 @@
 //! | [`os`] | clock and random numbers of the thread |
 //! | `disk` | persistent memory, of which a loss of power leaves what was flushed |
 //! | [`device`], [`enclosure`] | block devices that fail, and the slots that they are in |
+//! | [`service_store`] | the disk under a rank's pool services: slow, full, failing, damaged |
 //! | [`world`] | the system: starts, kills, stops and cuts off engines, and turns all that runs |
 //! | `observe` | conditions, leaders and exclusions, seen without a message |
 //! | `admin` | commands about pools |
@@ -43,6 +44,7 @@ pub mod register;
 pub mod returns;
 pub mod run;
 pub mod service_faults;
+pub mod service_store;
 mod ssd;
 pub mod verdict;
 pub mod world;

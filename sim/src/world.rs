@@ -4,6 +4,7 @@ use crate::enclosure::{Enclosure, Tier};
 use crate::host::Host;
 use crate::management::Management;
 use crate::os;
+use crate::service_store::ServiceStore;
 use crate::ssd::Ssd;
 use daos_common::{Der, Epoch, Result};
 use daos_datapath::dispatch::supervision;
@@ -78,6 +79,7 @@ struct Seat {
     ssds: Vec<Ssd>,
     /// Block tiers, in the place of those.
     enclosure: Option<Enclosure>,
+    service_store: ServiceStore,
     life: RefCell<Option<Rc<Life>>>,
     lives: Cell<u32>,
     /// Its process is stopped (SIGSTOP).
@@ -231,6 +233,7 @@ impl World {
                 directory,
                 ssds: Vec::new(),
                 enclosure: None,
+                service_store: ServiceStore::default(),
                 life: RefCell::default(),
                 lives: Cell::new(0),
                 stands_still: Cell::new(false),
@@ -265,8 +268,13 @@ impl World {
         &self.seats[rank as usize].directory
     }
 
+    /// The disk under a rank's pool services.
+    pub fn service_store(&self, rank: u32) -> &ServiceStore {
+        &self.seats[rank as usize].service_store
+    }
+
     /// The service of a rank's engine, if it runs.
-    pub(crate) fn service(&self, rank: u32) -> Option<Rc<Service>> {
+    pub fn service(&self, rank: u32) -> Option<Rc<Service>> {
         self.seats.get(rank as usize)?.service()
     }
 
@@ -365,6 +373,7 @@ impl World {
             system: SYSTEM.into(),
             clock: clock.clone(),
             storage,
+            service_disk: Arc::new(seat.service_store.clone()),
             tier: tier.clone(),
             durability: Durability::Power,
             server,
@@ -570,6 +579,7 @@ impl World {
     pub fn cut_power(&self, rank: u32, random: &mut StdRng) -> Result<()> {
         self.kill(rank);
         self.enclosure(rank).iter().flat_map(|it| it.devices()).for_each(|device| device.lose_power());
+        self.service_store(rank).lose_power(random)?;
         crate::disk::lose_power(&self.seats[rank as usize].directory, random)
     }
 

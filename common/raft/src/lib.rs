@@ -3,10 +3,13 @@
 //! - **Pre-vote** ([`Node::start`]): a rejoining replica must not raise the term and depose a healthy leader.
 //! - **Guarded proposals** ([`Applied::advance`]): a proposal takes effect only on the version that it was derived from.
 //! - **Membership change** ([`Node::change_voters`]): by joint consensus, which a new leader finishes before it starts another.
+//! - **Write-behind** ([`Flushes`]): heartbeats don't wait for a slow disk, and a leader whose disk hangs gives way.
+//! - **Bounded appends** ([`MESSAGE_BYTES`]), whose late answers still count.
 //!
 //! Storage ([`LogStore`], [`StateMachine`]), transport ([`Transport`]), tasks and time ([`Executor`]) are traits, so the same code runs
 //! in an engine, in `daos_server` and in the simulator. This crate does no I/O and defines no encoding.
 
+mod flushes;
 mod log;
 mod machine;
 mod network;
@@ -14,8 +17,9 @@ mod node;
 mod runtime;
 mod types;
 
-pub use log::{LogContent, LogStore};
-pub use machine::{Applied, StateMachine};
+pub use flushes::{Flushes, Ticket};
+pub use log::{LogContent, LogStore, MESSAGE_BYTES};
+pub use machine::{Applied, AsyncStateMachine, StateMachine};
 pub use network::{Message, Reply, Transport};
 pub use node::{Node, Settings};
 pub use runtime::{DriverRuntime, Executor};

@@ -1,13 +1,18 @@
 //! The Raft log: all of it in memory, and each change durable in a [`LogStore`] before it counts.
 
-use crate::types::{Types, write_error};
+use crate::flushes::Flushes;
+use crate::types::{Types, entry_bytes, write_error};
 use daos_common::Result;
+use daos_failpoints::planted::{self, Bug};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{Entry, ErrorSubject, LogId, LogState, RaftLogReader, StorageError, Vote};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
 use std::rc::Rc;
+
+/// Most payload of a message between replicas, unless a single entry or record is larger.
+pub const MESSAGE_BYTES: u64 = 256 << 10;
 
 /// A log.
 #[derive(Clone, Default)]
@@ -27,7 +32,8 @@ impl<C: Types> LogContent<C> {
     }
 }
 
-/// Where a log is kept. Each change is atomic, and durable when the call returns; an error stops the replica.
+/// Where a log is kept. Each change is atomic, and durable when the call returns unless the store writes behind; an
+/// error stops the replica.
 #[allow(clippy::missing_errors_doc)]
 pub trait LogStore<C: Types>: Clone + 'static {
     /// Stores a vote.
@@ -38,12 +44,18 @@ pub trait LogStore<C: Types>: Clone + 'static {
 
     /// Removes the entries with these indexes, from either end. `rest` is the log afterwards.
     fn remove(&self, indexes: &[u64], rest: &LogContent<C>) -> Result<()>;
+
+    /// The progress of a store whose calls only queue their changes.
+    fn write_behind(&self) -> Option<Rc<Flushes>> {
+        None
+    }
 }
 
 /// The log as openraft uses it. Clones are the same.
 #[derive(Clone)]
 pub(crate) struct Log<C: Types, S> {
     pub(crate) store: S,
+    pub(crate) flushes: Rc<Flushes>,
     pub(crate) content: Rc<RefCell<LogContent<C>>>,
 }
 
@@ -61,6 +73,15 @@ impl<C: Types, S: LogStore<C>> RaftLogReader<C> for Log<C, S> {
     async fn try_get_log_entries<R: RangeBounds<u64>>(&mut self, range: R) -> Stored<C, Vec<Entry<C>>> {
         Ok(self.content.borrow().entries.range(range).map(|(_, entry)| entry.clone()).collect())
     }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Stored<C, Vec<Entry<C>>> {
+        let (content, mut bytes) = (self.content.borrow(), 0);
+        let fitting = content.entries.range(start..end).take_while(|(index, entry)| {
+            bytes += entry_bytes(entry);
+            **index == start || bytes <= MESSAGE_BYTES || planted::is(Bug::UnboundedAppend)
+        });
+        Ok(fitting.map(|(_, entry)| entry.clone()).collect())
+    }
 }
 
 impl<C: Types, S: LogStore<C>> RaftLogStorage<C> for Log<C, S> {
@@ -77,6 +98,7 @@ impl<C: Types, S: LogStore<C>> RaftLogStorage<C> for Log<C, S> {
 
     async fn save_vote(&mut self, vote: &Vote<C::NodeId>) -> Stored<C, ()> {
         self.store.save_vote(vote).map_err(write_error(ErrorSubject::Vote))?;
+        self.flushes.note_vote();
         self.content.borrow_mut().vote = Some(vote.clone());
         Ok(())
     }
@@ -88,13 +110,21 @@ impl<C: Types, S: LogStore<C>> RaftLogStorage<C> for Log<C, S> {
     async fn append<I: IntoIterator<Item = Entry<C>>>(&mut self, entries: I, flushed: LogFlushed<C>) -> Stored<C, ()> {
         let entries: Vec<Entry<C>> = entries.into_iter().collect();
         self.store.append(&entries).map_err(write_error(ErrorSubject::Logs))?;
+        if let Some(first) = entries.first() {
+            self.flushes.note_append(first.log_id.index);
+        }
+        if planted::is(Bug::FlushBlocksService) {
+            self.flushes.wait(self.flushes.ticket_of(Some(u64::MAX))).await.map_err(write_error(ErrorSubject::Logs))?;
+        }
         self.content.borrow_mut().entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
         flushed.log_io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate(&mut self, from: LogId<C::NodeId>) -> Stored<C, ()> {
-        self.remove(from.index..).map_err(write_error(ErrorSubject::Logs))
+        self.remove(from.index..).map_err(write_error(ErrorSubject::Logs))?;
+        self.flushes.note_truncation();
+        Ok(())
     }
 
     async fn purge(&mut self, last: LogId<C::NodeId>) -> Stored<C, ()> {

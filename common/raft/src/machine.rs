@@ -3,6 +3,7 @@
 //! A proposal takes effect only on the version that it was derived from. So none takes effect twice, and none that a deposed leader
 //! built on entries that were lost.
 
+use crate::flushes::Flushes;
 use crate::types::{Guarded, Types, write_error};
 use daos_common::{Der, Result};
 use openraft::storage::RaftStateMachine;
@@ -78,17 +79,61 @@ pub trait StateMachine<C: Types>: Clone + 'static {
     }
 }
 
+/// A [`StateMachine`] whose changes let other tasks run, or wait for a disk. They never overlap each other.
+#[allow(clippy::missing_errors_doc)]
+pub trait AsyncStateMachine<C: Types>: Clone + 'static {
+    /// As [`StateMachine::applied`].
+    fn applied(&self) -> Applied<C::NodeId, C::Node>;
+
+    /// As [`StateMachine::apply`]. The entries are durable in this replica's log.
+    fn apply(&self, entries: Vec<Entry<C>>) -> impl Future<Output = Result<Vec<bool>>>;
+
+    /// As [`StateMachine::snapshot`].
+    fn snapshot(&self) -> impl Future<Output = Result<Snapshot<C>>>;
+
+    /// As [`StateMachine::install`]; durable when it resolves.
+    fn install(&self, snapshot: &Snapshot<C>) -> impl Future<Output = Result<()>>;
+
+    /// As [`StateMachine::loaded_snapshot`].
+    fn loaded_snapshot(&self) -> Option<Snapshot<C>> {
+        None
+    }
+}
+
+impl<C: Types, S: StateMachine<C>> AsyncStateMachine<C> for S {
+    fn applied(&self) -> Applied<C::NodeId, C::Node> {
+        StateMachine::applied(self)
+    }
+
+    async fn apply(&self, entries: Vec<Entry<C>>) -> Result<Vec<bool>> {
+        StateMachine::apply(self, entries)
+    }
+
+    async fn snapshot(&self) -> Result<Snapshot<C>> {
+        StateMachine::snapshot(self).await
+    }
+
+    async fn install(&self, snapshot: &Snapshot<C>) -> Result<()> {
+        StateMachine::install(self, snapshot)
+    }
+
+    fn loaded_snapshot(&self) -> Option<Snapshot<C>> {
+        StateMachine::loaded_snapshot(self)
+    }
+}
+
 /// A state machine as openraft uses it, with its newest snapshot. Clones are the same.
 #[derive(Clone)]
 pub(crate) struct Machine<C: Types, S> {
     pub(crate) state: S,
+    pub(crate) flushes: Rc<Flushes>,
     pub(crate) snapshot: Rc<RefCell<Option<Snapshot<C>>>>,
 }
 
 type Stored<C, T> = Result<T, StorageError<<C as openraft::RaftTypeConfig>::NodeId>>;
 type Position<I, N> = (Option<LogId<I>>, StoredMembership<I, N>);
 
-impl<C: Types, S: StateMachine<C>> RaftSnapshotBuilder<C> for Machine<C, S> {
+impl<C: Types, S: AsyncStateMachine<C>> RaftSnapshotBuilder<C> for Machine<C, S> {
     async fn build_snapshot(&mut self) -> Stored<C, Snapshot<C>> {
         let built = self.state.snapshot().await.map_err(write_error(ErrorSubject::Snapshot(None)))?;
         // A newer one may have been installed meanwhile.
@@ -99,7 +144,7 @@ impl<C: Types, S: StateMachine<C>> RaftSnapshotBuilder<C> for Machine<C, S> {
     }
 }
 
-impl<C: Types, S: StateMachine<C>> RaftStateMachine<C> for Machine<C, S> {
+impl<C: Types, S: AsyncStateMachine<C>> RaftStateMachine<C> for Machine<C, S> {
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Stored<C, Position<C::NodeId, C::Node>> {
@@ -108,7 +153,10 @@ impl<C: Types, S: StateMachine<C>> RaftStateMachine<C> for Machine<C, S> {
     }
 
     async fn apply<I: IntoIterator<Item = Entry<C>>>(&mut self, entries: I) -> Stored<C, Vec<bool>> {
-        self.state.apply(entries.into_iter().collect()).map_err(write_error(ErrorSubject::StateMachine))
+        let entries: Vec<Entry<C>> = entries.into_iter().collect();
+        let ticket = self.flushes.ticket_of(entries.last().map(|entry| entry.log_id.index));
+        self.flushes.wait(ticket).await.map_err(write_error(ErrorSubject::Logs))?;
+        self.state.apply(entries).await.map_err(write_error(ErrorSubject::StateMachine))
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
@@ -116,7 +164,7 @@ impl<C: Types, S: StateMachine<C>> RaftStateMachine<C> for Machine<C, S> {
     }
 
     async fn begin_receiving_snapshot(&mut self) -> Stored<C, Box<C::SnapshotData>> {
-        Err(write_error(ErrorSubject::Snapshot(None))(Der::NOSYS.err("snapshots are sent whole, not in chunks")))
+        Err(write_error(ErrorSubject::Snapshot(None))(Der::NOSYS.err("the transport assembles snapshots")))
     }
 
     async fn install_snapshot(
@@ -125,7 +173,7 @@ impl<C: Types, S: StateMachine<C>> RaftStateMachine<C> for Machine<C, S> {
         snapshot: Box<C::SnapshotData>,
     ) -> Stored<C, ()> {
         let snapshot = Snapshot { meta: meta.clone(), snapshot };
-        self.state.install(&snapshot).map_err(write_error(ErrorSubject::StateMachine))?;
+        self.state.install(&snapshot).await.map_err(write_error(ErrorSubject::StateMachine))?;
         self.snapshot.replace(Some(snapshot));
         Ok(())
     }

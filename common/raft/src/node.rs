@@ -1,19 +1,20 @@
 //! One replica: start, pre-vote, messages of its peers, proposals and membership changes.
 
+use crate::flushes::Flushes;
 use crate::log::{Log, LogContent, LogStore};
-use crate::machine::{Machine, StateMachine};
+use crate::machine::{AsyncStateMachine, Machine};
 use crate::network::{Message, Network, Reply, Transport};
-use crate::runtime::{Driver, Executor};
+use crate::runtime::{Driver, Executor, within};
 use crate::types::Types;
 use daos_common::{Der, Error, Result};
 use futures_util::FutureExt;
-use futures_util::future::{Either, join_all, select};
+use futures_util::future::join_all;
+use openraft::entry::RaftPayload;
 use openraft::error::{ClientWriteError, Fatal, RaftError};
 use openraft::raft::AppendEntriesResponse;
 use openraft::{ChangeMembers, Config, Raft, ServerState, Snapshot, SnapshotPolicy, StoredMembership};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -41,6 +42,7 @@ pub struct Node<C: Types> {
     raft: Raft<C>,
     driver: Rc<Driver>,
     settings: Settings,
+    flushes: Rc<Flushes>,
     /// When a leader was last heard.
     heard: Cell<Instant>,
 }
@@ -54,12 +56,14 @@ impl<C: Types> Node<C> {
         (id, settings): (C::NodeId, Settings),
         (executor, seed): (Rc<dyn Executor>, u64),
         (store, mut content): (impl LogStore<C>, LogContent<C>),
-        state: impl StateMachine<C>,
+        state: impl AsyncStateMachine<C>,
         transport: T,
     ) -> Result<Rc<Node<C>>> {
+        let logged = content.entries.values().rev().find_map(|entry| entry.get_membership());
+        let voters = logged.unwrap_or(state.applied().membership.membership()).voter_ids().count();
         // A leader has to be elected again: if its log went back in time, it would give new entries the IDs of committed ones.
         if let Some(vote) = content.vote.as_mut().filter(|vote| vote.leader_id.node_id == id)
-            && state.applied().membership.voter_ids().count() > 1
+            && voters > 1
         {
             vote.committed = false;
         }
@@ -73,19 +77,27 @@ impl<C: Types> Node<C> {
             enable_elect: false,
             ..Config::default()
         });
-        let (driver, log) =
-            (Driver::new(executor.clone(), seed), Log { store, content: Rc::new(RefCell::new(content)) });
-        let machine = Machine { snapshot: Rc::new(RefCell::new(state.loaded_snapshot())), state };
-        let raft = driver.within(Raft::new(id, config, Network(transport.clone()), log, machine)).await;
-        let node =
-            Rc::new(Node { raft: raft.map_err(out_of_service)?, driver, settings, heard: Cell::new(executor.now()) });
+        let driver = Driver::new(executor.clone(), seed);
+        let flushes = store.write_behind().unwrap_or_else(|| Flushes::new(executor.clone()));
+        let log = Log { store, flushes: flushes.clone(), content: Rc::new(RefCell::new(content)) };
+        let machine =
+            Machine { snapshot: Rc::new(RefCell::new(state.loaded_snapshot())), flushes: flushes.clone(), state };
+        let heartbeat = Duration::from_millis(settings.heartbeat_ms);
+        let network =
+            Network { transport: transport.clone(), executor: executor.clone(), flushes: flushes.clone(), heartbeat };
+        let raft = driver.within(Raft::new(id, config, network, log, machine)).await.map_err(out_of_service)?;
+        let node = Rc::new(Node { raft, driver, settings, flushes, heard: Cell::new(executor.now()) });
         executor.spawn(Box::pin(Node::pre_vote(Rc::downgrade(&node), transport)));
         Ok(node)
     }
 
     /// Pre-vote: allows elections only while a quorum misses its leader. Cost: no message while a leader is heard.
     async fn pre_vote(node: Weak<Node<C>>, transport: impl Transport<C>) {
-        while let Some(node) = node.upgrade() {
+        while let Some(node) = node.upgrade().filter(|node| node.flushes.check_running().is_ok()) {
+            // An election that waits for this disk must not be overtaken by the next one.
+            if !node.flushes.is_idle() {
+                node.heard.set(node.driver.executor.now());
+            }
             let period = Duration::from_millis(node.settings.heartbeat_ms / 2);
             let may_elect = node.misses_leader() && {
                 let (own, members) = (node.raft.server_metrics().borrow().id.clone(), node.members());
@@ -111,6 +123,7 @@ impl<C: Types> Node<C> {
         let silence = self.driver.executor.now().saturating_duration_since(self.heard.get());
         silence >= Duration::from_millis(self.settings.missed_heartbeats * self.settings.heartbeat_ms)
             && !self.is_leader()
+            && self.flushes.is_idle()
     }
 
     /// Whether Raft has it as the leader. It may have been deposed without knowing: see [`Node::confirm`].
@@ -138,28 +151,62 @@ impl<C: Types> Node<C> {
     /// Answers a message of another replica.
     ///
     /// # Errors
-    /// `IO`: this one is out of service.
+    /// `IO`: this one is out of service; `UNREACH`: its store hangs or has failed.
     pub async fn receive(&self, message: Message<C>) -> Result<Reply<C::NodeId>> {
         let (raft, hear) = (&self.raft, || self.heard.set(self.driver.executor.now()));
+        let durable = |index| self.flushes.wait_unless_hung(self.flushes.ticket_of(index));
         let reply = async {
             Ok(match message {
                 Message::Append(request) => {
-                    let reply = raft.append_entries(request).await.map_err(out_of_service)?;
+                    let last = request.entries.last().map(|entry| &entry.log_id).or(request.prev_log_id.as_ref());
+                    let last_index = last.map(|last| last.index);
+                    let reply = self.in_time(raft.append_entries(request)).await?;
                     if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
                         hear();
                     }
+                    durable(last_index).await?;
                     Reply::Append(reply)
                 }
-                Message::Vote(request) => Reply::Vote(raft.vote(request).await.map_err(out_of_service)?),
+                Message::Vote(request) => {
+                    let reply = self.in_time(raft.vote(request)).await?;
+                    durable(None).await?;
+                    Reply::Vote(reply)
+                }
                 Message::Snapshot { vote, meta, state } => {
                     hear();
-                    let installed = raft.install_full_snapshot(vote, Snapshot { meta, snapshot: state }).await;
-                    Reply::Snapshot(installed.map_err(out_of_service)?)
+                    let reply =
+                        self.in_time(raft.install_full_snapshot(vote, Snapshot { meta, snapshot: state })).await?;
+                    durable(None).await?;
+                    Reply::Snapshot(reply)
                 }
                 Message::Hello => Reply::MissesLeader(self.misses_leader()),
             })
         };
         self.driver.within(reply).await
+    }
+
+    /// Awaits a reply of openraft, which holds all replies back while a snapshot is being stored.
+    async fn in_time<T, E: std::fmt::Display>(&self, reply: impl Future<Output = Result<T, E>>) -> Result<T> {
+        let reply = self.within(Duration::from_millis(SNAPSHOT_TIMEOUT_MS), reply).await;
+        reply.ok_or_else(|| Der::UNREACH.err("the replica is still storing a snapshot"))?.map_err(out_of_service)
+    }
+
+    /// Waits until role and membership reflect what the stores hold.
+    ///
+    /// # Errors
+    /// `IO`: it has ended.
+    pub async fn started(&self) -> Result<()> {
+        self.driver.within(self.raft.is_initialized()).await.map(drop).map_err(out_of_service)
+    }
+
+    /// Drops the entries up to the last snapshot and takes a new one, for a log that is large in bytes but not in entries.
+    ///
+    /// # Errors
+    /// `IO`: it has ended.
+    pub async fn compact(&self) -> Result<()> {
+        let trigger = self.raft.trigger();
+        self.driver.within(trigger.purge_log(u64::MAX)).await.map_err(out_of_service)?;
+        self.driver.within(trigger.snapshot()).await.map_err(out_of_service)
     }
 
     /// Founds the service with these voters; nothing if it is founded.
@@ -225,10 +272,7 @@ impl<C: Types> Node<C> {
 
     /// The outcome of `work`; `None` after `timeout`.
     pub async fn within<T>(&self, timeout: Duration, work: impl Future<Output = T>) -> Option<T> {
-        match select(pin!(work), self.driver.executor.sleep(timeout)).await {
-            Either::Left((outcome, _)) => Some(outcome),
-            Either::Right(_) => None,
-        }
+        within(&*self.driver.executor, timeout, work).await
     }
 
     /// Whether it has ended.
@@ -248,6 +292,7 @@ impl<C: Types> Node<C> {
     pub async fn stop(&self) {
         // A task that panicked has ended, too.
         let _ = self.driver.within(self.raft.shutdown()).await;
+        self.flushes.fail(Der::SHUTDOWN.err("the replica was stopped"));
     }
 }
 

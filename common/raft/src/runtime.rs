@@ -4,16 +4,17 @@
 //! thread-local to the replica's driver.
 
 use futures_channel::oneshot;
-use futures_util::future::LocalBoxFuture;
+use futures_util::FutureExt;
+use futures_util::future::{Either, LocalBoxFuture, NeverError, select};
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime};
 use openraft_rand::rngs::StdRng;
 use openraft_rand::{RngCore, SeedableRng};
 use std::cell::RefCell;
+use std::convert::Infallible;
 use std::future::{Future, poll_fn};
 use std::ops::{Add, AddAssign, Sub, SubAssign};
-use std::pin::Pin;
+use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 thread_local! {
@@ -43,6 +44,14 @@ impl Executor for daos_fabric::Runtime {
 
     fn spawn(&self, task: LocalBoxFuture<'static, ()>) {
         self.spawn(task).detach();
+    }
+}
+
+/// The outcome of `work`; `None` after `timeout`.
+pub(crate) async fn within<T>(executor: &dyn Executor, timeout: Duration, work: impl Future<Output = T>) -> Option<T> {
+    match select(pin!(work), executor.sleep(timeout)).await {
+        Either::Left((outcome, _)) => Some(outcome),
+        Either::Right(_) => None,
     }
 }
 
@@ -125,40 +134,13 @@ impl Sub for Time {
     }
 }
 
-/// A future that is given up after a while.
-pub struct Timeout<F> {
-    future: Pin<Box<F>>,
-    sleep: LocalBoxFuture<'static, ()>,
-}
-
-impl<F: Future> Future for Timeout<F> {
-    type Output = Result<F::Output, Elapsed>;
-
-    fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
-        if let Poll::Ready(output) = self.future.as_mut().poll(task) {
-            return Poll::Ready(Ok(output));
-        }
-        self.sleep.as_mut().poll(task).map(|()| Err(Elapsed))
-    }
-}
-
-/// Time is up.
-#[derive(Debug)]
-pub struct Elapsed;
-
-impl std::fmt::Display for Elapsed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("no answer in time")
-    }
-}
-
 impl AsyncRuntime for DriverRuntime {
     type JoinError = oneshot::Canceled;
     type JoinHandle<T: OptionalSend + 'static> = oneshot::Receiver<T>;
     type Sleep = LocalBoxFuture<'static, ()>;
     type Instant = Time;
-    type TimeoutError = Elapsed;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = Timeout<T>;
+    type TimeoutError = Infallible;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> = NeverError<T>;
     type ThreadLocalRng = StdRng;
     type OneshotSender<T: OptionalSend> = <TokioRuntime as AsyncRuntime>::OneshotSender<T>;
     type OneshotReceiverError = <TokioRuntime as AsyncRuntime>::OneshotReceiverError;
@@ -187,12 +169,13 @@ impl AsyncRuntime for DriverRuntime {
         Self::sleep(deadline - <Time as openraft::Instant>::now())
     }
 
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Timeout<F> {
-        Timeout { future: Box::pin(future), sleep: Self::sleep(duration) }
+    /// Never expires: openraft would drop an append that takes longer than a heartbeat. RPCs get their timeouts in `network`.
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(_duration: Duration, future: F) -> NeverError<F> {
+        future.never_error()
     }
 
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Time, future: F) -> Timeout<F> {
-        Self::timeout(deadline - <Time as openraft::Instant>::now(), future)
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(_deadline: Time, future: F) -> NeverError<F> {
+        future.never_error()
     }
 
     fn is_panic(_error: &oneshot::Canceled) -> bool {

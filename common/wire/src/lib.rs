@@ -16,6 +16,7 @@ mod failure;
 pub mod history;
 pub mod lost;
 pub mod mgmt;
+mod named_bytes;
 pub mod object;
 pub mod peers;
 pub mod pipeline;

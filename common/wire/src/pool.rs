@@ -68,6 +68,7 @@ pub struct ReplicateRequest {
     /// The pool.
     pub pool: Uuid,
     /// The message, which only engines understand.
+    #[serde(with = "serde_bytes")]
     pub message: Vec<u8>,
 }
 
@@ -308,7 +309,7 @@ pub enum AttrAction {
     /// Values of these; NONEXIST if one is missing.
     Get(Vec<String>),
     /// Set these.
-    Set(Vec<(String, Vec<u8>)>),
+    Set(#[serde(with = "crate::named_bytes")] Vec<(String, Vec<u8>)>),
     /// Remove these.
     Delete(Vec<String>),
 }

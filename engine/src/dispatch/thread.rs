@@ -6,6 +6,7 @@ use crate::membership::liveness::Membership;
 use crate::membership::swim::Timing;
 use crate::node::conditions::Conditions;
 use crate::node::server_client::ServerClient;
+use crate::node::service_disk::ServiceDisk;
 use crate::node::state::Node;
 use crate::node::{devices, self_heal};
 use crate::service::state::Service;
@@ -36,6 +37,8 @@ pub struct ServiceSetup {
     pub clock: Arc<Clock>,
     /// The engine's directory.
     pub storage: Storage,
+    /// The file system under it.
+    pub service_disk: Arc<dyn ServiceDisk>,
     /// The data tier.
     pub tier: Option<Arc<Tiers>>,
     /// What commits survive.
@@ -88,7 +91,7 @@ pub fn run(setup: ServiceSetup, fabric: &FabricConfig, ready: &SyncSender<Result
     let outcome = runtime.block_on(async {
         let outcome = stopped.await;
         drop(serving);
-        // What is being committed is synchronous; what waits for others ends with the process.
+        // What is not durable yet was not answered, and ends with the process.
         runtime.sleep(Duration::from_millis(10)).await;
         outcome.unwrap_or(Ok(()))
     });
@@ -152,6 +155,7 @@ fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
         pool_metrics: setup.pool_metrics,
         conditions: Conditions::default(),
         storage: Arc::new(setup.storage),
+        service_disk: setup.service_disk,
         tier: RefCell::new(setup.tier),
         targets: RefCell::default(),
         uris: RefCell::default(),
@@ -178,7 +182,7 @@ fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
             loopback,
         });
         let shards = Rc::new(RankPools { node: node.clone(), cluster: cluster.clone(), records, maps });
-        Service { node, cluster, shards, counters: setup.counters, up, pools, changing }
+        Service { node, cluster, shards, counters: setup.counters, up, pools, changing, outages: RefCell::default() }
     });
     Ok((service, remote, inbox, stopped))
 }

@@ -69,7 +69,12 @@ pub async fn reintegrate(
         until_known(&service, || service.cluster.check_up(rank)).await?;
         service.adopt_on(rank, &pool.db, request.tier_bytes.get(1).copied().unwrap_or(0)).await;
     }
-    let sizes = || shares(&service, &pool, &request.tier_bytes);
+    let sizes = || {
+        let mut sizes = shares(&service, &pool, &request.tier_bytes)?;
+        // A voter that has lost its store must not come back with an empty one: the leader replaces it.
+        sizes.service_ranks.retain(|other| *other != rank);
+        Ok(sizes)
+    };
     pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx, sizes).await?;
     Ok(mgmt::PoolReintResp::default())
 }

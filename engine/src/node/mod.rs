@@ -7,4 +7,5 @@ pub mod events;
 pub mod find;
 pub(crate) mod self_heal;
 pub mod server_client;
+pub mod service_disk;
 pub mod state;

@@ -3,6 +3,7 @@
 use super::conditions::Conditions;
 use super::self_heal;
 use super::server_client::ServerClient;
+use super::service_disk::ServiceDisk;
 use daos_common::{Der, Rank, Result};
 use daos_datapath::dispatch::thread::TargetReady;
 use daos_datapath::runtime::blocking::offload;
@@ -48,6 +49,7 @@ pub struct Node {
     pub conditions: Conditions,
     pub(crate) rank_gauge: Gauge,
     pub(crate) storage: Arc<Storage>,
+    pub(crate) service_disk: Arc<dyn ServiceDisk>,
     pub(crate) tier: RefCell<Option<Arc<Tiers>>>,
     pub(crate) targets: RefCell<Vec<Remote<Target>>>,
     pub(crate) uris: RefCell<Vec<String>>,

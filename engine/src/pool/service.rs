@@ -9,12 +9,11 @@ use crate::pool_db::records::{Change, FORMAT_WITHOUT_LOSSES, Meta};
 use crate::pool_db::state::State;
 use crate::pool_map::state::MapService;
 use crate::rsvc::replica::Replica;
-use crate::rsvc::store::Store;
-use daos_common::{Der, Rank, Result};
+use crate::rsvc::types::Records;
+use daos_common::{Der, Result};
 use daos_datapath::telemetry::ServiceOps;
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
-use daos_vos::Durability;
 use std::cell::RefCell;
 use std::path::Path;
 use std::rc::Rc;
@@ -35,21 +34,12 @@ pub struct PoolService {
 }
 
 impl PoolService {
-    /// Makes a replica of a new pool's service at `path`.
-    ///
-    /// # Errors
-    /// `EXIST`; `NOSPACE`; `IO`.
-    pub fn create(path: &Path, pool: Uuid, rank: Rank, durability: Durability) -> Result<()> {
-        Store::create(path, pool, durability, &Replica::first_records(rank)?).map(drop)
-    }
-
     /// Takes up the replica at `path`. One that is alone leads when this returns.
     ///
     /// # Errors
-    /// As [`Store::open`]; `DF_INVAL`, `DF_INCOMPT`: its records.
+    /// As [`Replica::open`].
     pub async fn open(cluster: &Rc<Cluster>, path: &Path, pool: Uuid) -> Result<Rc<PoolService>> {
-        let store = Store::open(path, pool, cluster.node.durability)?;
-        let replica = Replica::open(cluster, pool, store).await.map_err(|error| error.at(path.display()))?;
+        let replica = Replica::open(cluster, pool, path).await?;
         let db = Rc::new(PoolDb { pool, replica, state: RefCell::default() });
         let (reports, absent, map_waits, shards, holds, returning) = Default::default();
         let pool_map = Rc::new(MapService { db: db.clone(), reports, absent, map_waits, shards });
@@ -68,8 +58,10 @@ impl PoolService {
             containers,
             operations: ServiceOps::new(&cluster.node.pool_metrics, pool),
         });
-        if own.db.replica.is_alone() {
-            own.take_over(cluster).await.map_err(|error| error.at(path.display()))?;
+        if own.db.replica.is_alone()
+            && let Err(error) = own.take_over(cluster).await
+        {
+            tracing::warn!("pool {pool}: this replica cannot lead yet: {error}");
         }
         cluster.node.runtime.spawn(own.clone().lead(cluster.clone())).detach();
         Ok(own)
@@ -136,19 +128,16 @@ impl PoolService {
     }
 
     async fn take_over(self: &Rc<Self>, cluster: &Rc<Cluster>) -> Result<()> {
-        let (version, mut records) = self.db.replica.newest().await?;
-        if planted::is(Bug::HandlesForgotten) {
-            records.retain(|key, _| !key.starts_with(b"o/"));
-        }
-        let (vote, runtime) = (self.db.replica.vote(), cluster.node.runtime.clone());
-        let pause = async move || runtime.sleep(Duration::ZERO).await;
-        let state = if records.is_empty() { State::default() } else { State::load(records, &pause).await? };
-        if self.db.replica.vote() != vote || self.db.replica.is_stopped() {
-            return Err(Der::NOTLEADER.err("its term ended while it loaded the records"));
-        }
+        let decode = |mut records: Records| {
+            if planted::is(Bug::HandlesForgotten) {
+                records.retain(|key, _| !key.starts_with(b"o/"));
+            }
+            if records.is_empty() { Ok(State::default()) } else { State::from_records(&records) }
+        };
+        let (version, state) = self.db.replica.newest(decode).await?;
         // A snapshot taken before a restart must not be later than what is written after it.
         let newest_time = state.newest_time();
-        cluster.node.runtime.spawn(self.db.state.replace(state).free(pause)).detach();
+        cluster.node.worker()?.discard(self.db.state.replace(state));
         self.pool_map.admit_times(cluster, newest_time)?;
         self.db.replica.begin(version);
         if self.db.is_founded() {

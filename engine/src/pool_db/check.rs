@@ -4,12 +4,9 @@ use super::db::{LOOK, PoolDb};
 use super::records::{Change, Meta};
 use super::state::State;
 use crate::membership::cluster::Cluster;
-use crate::rsvc::replica::Replica;
-use crate::rsvc::store::Store;
+use crate::rsvc::replica::Seen;
 use daos_common::{Der, Rank, Result};
 use daos_proto::chk::ServiceLook;
-use daos_vos::Durability;
-use std::path::Path;
 use uuid::Uuid;
 
 impl PoolDb {
@@ -17,15 +14,18 @@ impl PoolDb {
     ///
     /// # Errors
     /// `DF_INVAL`, `IO`: its records are damaged.
-    pub fn look(&self) -> Result<ServiceLook> {
-        let seen = self.replica.look()?;
+    pub async fn look(&self) -> Result<ServiceLook> {
+        self.replica.look(PoolDb::describe).await
+    }
+
+    fn describe(seen: Seen) -> Result<ServiceLook> {
         let state = if seen.records.is_empty() { State::default() } else { State::from_records(&seen.records)? };
         let map = state.map.unwrap_or_default();
         let taking_part: Vec<Rank> = map.ranks_taking_part().collect();
         let down = map.ranks().filter(|rank| !taking_part.contains(rank));
         Ok(ServiceLook {
             status: 0,
-            leads: self.leads(),
+            leads: seen.leads,
             last_term: seen.last.0,
             last_index: seen.last.1,
             replicas: seen.replicas,
@@ -35,14 +35,6 @@ impl PoolDb {
             down_ranks: down.map(|rank| rank.0).collect(),
             containers: state.conts.keys().map(Uuid::to_string).collect(),
         })
-    }
-
-    /// Makes the replica at `path` the only one of its service; it must not be open.
-    ///
-    /// # Errors
-    /// As [`PoolDb::open`].
-    pub fn stand_alone(path: &Path, pool: Uuid, durability: Durability) -> Result<()> {
-        Replica::stand_alone(Store::open(path, pool, durability)?).map_err(|error| error.at(path.display()))
     }
 
     /// Takes note of the ranks of the service, as soon as this replica leads.

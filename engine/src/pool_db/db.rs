@@ -122,7 +122,7 @@ impl PoolDb {
         if changes.is_empty() {
             return Ok(());
         }
-        self.replica.propose(changes.iter().map(Change::record).collect::<Result<Vec<_>>>()?)?;
+        self.propose(&changes)?;
         let mut state = self.state.borrow_mut();
         changes.into_iter().for_each(|change| state.apply(change));
         Ok(())

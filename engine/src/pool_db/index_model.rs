@@ -11,9 +11,9 @@ use daos_common::pool_map::{PoolMap, RankPlace};
 use daos_common::props::{Prop, PropValue, co, number};
 use daos_common::{Epoch, ObjectId, Rank};
 use daos_wire::history::SnapshotDigest;
-use futures_util::FutureExt;
+
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use std::cell::Cell;
+
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
@@ -212,10 +212,8 @@ fn large_changes_go_in_steps() {
     }
     let snapshots = model.state.snapshots.clone();
     while model.commit(model.state.snapshot_migration_step()) {}
-    let pauses = Cell::new(0);
-    let load = State::load(model.records.clone(), async || pauses.set(pauses.get() + 1));
-    model.state = load.now_or_never().unwrap().unwrap();
-    assert!(pauses.get() > 20 && model.state.conts[&ONE].snapshots.is_empty() && model.state.snapshots == snapshots);
+    model.state = State::from_records(&model.records).unwrap();
+    assert!(model.state.conts[&ONE].snapshots.is_empty() && model.state.snapshots == snapshots);
 
     let step = model.state.eviction_step([ONE].into_iter());
     assert!(step.closed.is_empty() && model.commit(step.changes));

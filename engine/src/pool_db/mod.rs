@@ -9,6 +9,7 @@ mod index_model;
 pub(crate) mod props;
 pub(crate) mod reconfiguration;
 pub(crate) mod records;
+mod reserve;
 pub(crate) mod snapshots;
 pub(crate) mod state;
 pub(crate) mod steps;

@@ -2,12 +2,14 @@
 //! to the number that its redundancy factor asks for.
 //!
 //! The leader does it ([`PoolDb::watch_replicas`]): it tells all ranks where the replicas are, and hears which of them exist. A replica
-//! whose storage was lost is removed from the voters, because without its log it could vote against what it has acknowledged. Its rank
+//! whose store is lost or damaged is removed from the voters, because without its log it could vote against what it has acknowledged. Its rank
 //! may then get a new one.
 
 use super::records::{Change, Meta};
 use crate::membership::cluster::Cluster;
+use crate::node::conditions::{Kind, Severity};
 use crate::pool_db::db::PoolDb;
+use crate::rsvc::health::Alarm;
 use daos_common::pool_map::{ComponentState, DomainKind, PoolMap};
 use daos_common::props::{Prop, po};
 use daos_common::{Der, Rank, Result, props};
@@ -29,21 +31,31 @@ struct Heard {
     knows: BTreeSet<Rank>,
     /// Whose replica is gone.
     bare: BTreeSet<Rank>,
+    /// Who failed to make one.
+    unfit: BTreeSet<Rank>,
 }
 
 impl PoolDb {
     /// Looks after the replicas as long as this one leads in this tenure.
     pub(crate) async fn watch_replicas(self: Rc<Self>, cluster: Rc<Cluster>) {
         let (tenure, mut heard) = (self.replica.tenure(), Heard::default());
+        let alarm = Alarm::new(&cluster.node, Kind::ServiceReplica, format!("service of pool {}", self.pool));
         loop {
             cluster.node.runtime.sleep(LOOK).await;
             if !self.replica.leads() || self.replica.tenure() != tenure {
                 return;
             }
-            if cluster.has_lease()
-                && let Err(error) = self.look_at_replicas(&cluster, &mut heard).await
-            {
-                tracing::warn!("pool {}: its service gets no other replicas yet: {error}", self.pool);
+            if !cluster.has_lease() {
+                continue;
+            }
+            match self.look_at_replicas(&cluster, &mut heard).await {
+                Ok(()) => alarm.clear(),
+                Err(error) => {
+                    tracing::warn!("pool {}: its service gets no other replicas yet: {error}", self.pool);
+                    let remedy =
+                        "check that the ranks run, and that the file systems of their pools work and have space";
+                    alarm.raise(Severity::Warning, format!("a replica can't be added or replaced: {error}"), remedy);
+                }
             }
         }
     }
@@ -60,7 +72,11 @@ impl PoolDb {
         let all_are = |rank: &Rank, state| map.targets_of(*rank).iter().all(|target| target.state == state);
         // One that was away may have lost what it had.
         heard.knows.retain(|rank| is_there(rank) && !all_are(rank, ComponentState::Down));
-        let asked: Vec<Rank> = map.ranks().filter(|rank| is_there(rank) && !heard.knows.contains(rank)).collect();
+        let refusing = self.replica.take_refusing();
+        let asked: Vec<Rank> = map
+            .ranks()
+            .filter(|rank| is_there(rank) && (!heard.knows.contains(rank) || refusing.contains(rank)))
+            .collect();
         let mut request = ReplicasRequest { pool: self.pool, replicas: replicas.clone(), since, make: false };
         for (rank, answer) in cluster.broadcast::<_, bool>(&asked, Opcode::PoolReplicas, &request).await {
             let has_one = match answer {
@@ -78,15 +94,25 @@ impl PoolDb {
             }
         }
         let wanted = replicas_wanted(&self.state.borrow().props);
-        let ready = heard.knows.iter().copied().filter(|rank| all_are(rank, ComponentState::UpIn)).collect();
-        let next = replacements(&map, &replicas, &heard.bare, ready, wanted);
+        let ready: Vec<Rank> = heard.knows.iter().copied().filter(|rank| all_are(rank, ComponentState::UpIn)).collect();
+        let fit = ready.iter().copied().filter(|rank| !heard.unfit.contains(rank)).collect();
+        let mut next = replacements(&map, &replicas, &heard.bare, fit, wanted);
+        if next == replicas && !heard.unfit.is_empty() {
+            heard.unfit.clear();
+            next = replacements(&map, &replicas, &heard.bare, ready, wanted);
+        }
         if next == replicas {
             return Ok(());
         }
         let new: Vec<Rank> = next.iter().copied().filter(|rank| !replicas.contains(rank)).collect();
         // The log has at least this length when they count.
         (request.since, request.replicas, request.make) = (since + 1, next.clone(), true);
-        cluster.broadcast_all::<_, bool>(&new, Opcode::PoolReplicas, &request).await?;
+        for (rank, answer) in cluster.broadcast::<_, bool>(&new, Opcode::PoolReplicas, &request).await {
+            if let Err(error) = answer {
+                heard.unfit.insert(rank);
+                return Err(error);
+            }
+        }
         self.replica.change_members(&new, &next).await?;
         tracing::info!("pool {}: its service is on ranks {next:?}, it was on {replicas:?}", self.pool);
         Ok(())

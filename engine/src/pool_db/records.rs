@@ -317,7 +317,7 @@ mod tests {
     /// Aim: what is stored changes only with a new version and its fixtures.
     #[test]
     fn stored_format() {
-        use crate::rsvc::types::{Applied, Types};
+        use crate::rsvc::types::released::{Applied, Types};
         use daos_common::pool_map::{ComponentState, Spared, Wanted};
         daos_formats::Format::new("pool-service", FORMAT_VERSION)
             .variants::<ComponentState>()

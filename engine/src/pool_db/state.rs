@@ -17,9 +17,6 @@ use daos_common::{Der, Epoch, Result};
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-/// Records that are loaded or freed before other tasks run.
-const SLICE_RECORDS: usize = 256;
-
 /// The records.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
@@ -63,33 +60,6 @@ impl State {
             state.apply(Change::from_record(key, value)?);
         }
         state.validated()
-    }
-
-    /// As [`State::from_records`], with a pause after each slice.
-    ///
-    /// # Errors
-    /// As [`State::from_records`].
-    pub async fn load(records: Records, pause: impl AsyncFn()) -> Result<State> {
-        check_format(&records)?;
-        let mut state = State::default();
-        for (count, (key, value)) in (1usize..).zip(records) {
-            state.apply(Change::from_record(&key, &value)?);
-            if count.is_multiple_of(SLICE_RECORDS) {
-                pause().await;
-            }
-        }
-        state.validated()
-    }
-
-    /// Drops it, with a pause after each slice.
-    pub async fn free(self, pause: impl AsyncFn()) {
-        let handles = self.handles.into_iter().map(drop).chain(self.cont_handles.into_iter().map(drop));
-        let attrs = self.pool_attrs.into_iter().map(drop).chain(self.cont_attrs.into_iter().map(drop));
-        let groups = self.open.by_pool_handle.into_groups().chain(self.index.labels.into_groups()).map(drop);
-        let mut all = handles.chain(attrs).chain(groups).chain(self.conts.into_iter().map(drop));
-        while all.nth(SLICE_RECORDS).is_some() {
-            pause().await;
-        }
     }
 
     fn validated(self) -> Result<State> {

@@ -1,8 +1,12 @@
-//! Replicated service: a pool service's Raft replica (`daos_raft`) over a VOS store.
+//! Replicated service: a pool service's Raft replica (`daos_raft`) and its store.
 
-pub mod log;
-pub mod machine;
-pub mod network;
+mod admission;
+mod blob;
+pub(crate) mod health;
+mod log;
+mod machine;
+mod network;
 pub mod replica;
+mod snapshot;
 pub(crate) mod store;
 pub mod types;

@@ -6,21 +6,27 @@
 //!
 //! A *tenure* is the time from taking over until such a loss. One Raft term may have several.
 
-use super::log;
+use super::admission::{Priority, Space};
+use super::health::Health;
 use super::log::Log;
 use super::machine::Machine;
-use super::network::Network;
-use super::store::{Store, Write};
-use super::types::{Proposal, Records, Types, decode, record};
+use super::network::{Network, Request};
+use super::snapshot::{self, Assembled, Assembly, Chunk, ChunkReply};
+use super::store::{Content, KEPT_ENTRIES, Store};
+use super::types::{Image, Proposal, Records, Types, Write, Writes};
 use crate::membership::cluster::Cluster;
+use crate::node::state::Node;
 use daos_common::{Der, Error, Rank, Result};
-use daos_fabric::Runtime;
-use daos_raft::{Node, Settings};
+use daos_raft::{Message, Reply, Settings};
 use daos_wire as wire;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
-use openraft::{EmptyNode, ServerState};
+use futures_util::future::{Either, join_all, select};
+use openraft::{EmptyNode, ServerState, Snapshot, Vote};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -31,20 +37,27 @@ const SETTINGS: Settings = Settings {
     election_ms: (750, 1500),
     missed_heartbeats: 2,
     snapshot_entries: 1000,
-    kept_entries: 100,
+    kept_entries: KEPT_ENTRIES,
 };
 /// How long new replicas may take to catch up.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a leader waits for a quorum before it counts as none.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
-/// The rank of a replica.
-const RANK: &[u8] = b"r/rank";
+/// Between looks at the store.
+const LOOK: Duration = Duration::from_secs(1);
+/// Bytes of entries after which the log in memory is compacted, however few they are.
+const LOG_BYTES: u64 = 16 << 20;
 
 /// A replica.
 pub struct Replica {
     pool: Uuid,
-    raft: Rc<Node<Types>>,
-    runtime: Runtime,
+    raft: Rc<daos_raft::Node<Types>>,
+    node: Rc<Node>,
+    network: Network,
+    assembly: Assembly,
+    /// The least capacity of the other replicas whose stores can't grow.
+    peer_ceiling_bytes: Cell<Option<u64>>,
+    monitor: Cell<Option<daos_fabric::Task<()>>>,
     machine: Machine,
     store: Rc<Store>,
     work: RefCell<Work>,
@@ -59,7 +72,9 @@ pub struct Seen {
     pub last: (u64, u64),
     /// Ranks of the replicas that it knows of.
     pub replicas: Vec<u32>,
-    /// The records.
+    /// Whether it leads.
+    pub leads: bool,
+    /// The records, with all of its log applied.
     pub records: Records,
 }
 
@@ -73,57 +88,107 @@ struct Work {
     version: u64,
     /// The version that the log has.
     settled: u64,
+    /// Size of the records at the start of the tenure.
+    inherited_bytes: u64,
+    /// What proposals that aren't applied yet add to them.
+    pending_bytes: u64,
     waiting: Vec<(u64, oneshot::Sender<()>)>,
 }
 
 impl Replica {
-    /// The first records of a replica on `rank`.
+    /// Starts the replica whose store is at `path`.
     ///
     /// # Errors
-    /// `MISC`.
-    pub fn first_records(rank: Rank) -> Result<Vec<Write>> {
-        Ok(vec![record(RANK, &rank)?])
+    /// `DF_INVAL`: the store is damaged; `DF_INCOMPT`: of a newer release; `NOSPACE`: no space to convert it; `IO`.
+    pub async fn open(cluster: &Rc<Cluster>, pool: Uuid, path: &Path) -> Result<Rc<Replica>> {
+        let node = cluster.node.clone();
+        let (store, Content { rank, log, .. }) = Store::open(&node, path, pool).await?;
+        let machine = Machine { store: store.clone(), log_bytes: Rc::default() };
+        let network = Network { cluster: Rc::downgrade(cluster), pool, refusing: Rc::default() };
+        let start = async {
+            let (executor, seed) = (Rc::new(node.runtime.clone()), node.incarnation ^ u64::from(rank.0));
+            let log = (Log(store.clone()), log);
+            let raft =
+                daos_raft::Node::start((rank.0, SETTINGS), (executor, seed), log, machine.clone(), network.clone())
+                    .await?;
+            raft.started().await.map(|()| raft)
+        };
+        let raft = match start.await {
+            Ok(raft) => raft,
+            Err(error) => {
+                store.close().await;
+                return Err(error.at(path.display()));
+            }
+        };
+        let (assembly, peer_ceiling_bytes, monitor, work, over, is_stopped) = Default::default();
+        let own = Rc::new(Replica {
+            pool,
+            raft,
+            node,
+            network,
+            assembly,
+            peer_ceiling_bytes,
+            monitor,
+            machine,
+            store,
+            work,
+            over,
+            is_stopped,
+        });
+        own.monitor.set(Some(own.node.runtime.spawn(own.clone().monitor())));
+        Ok(own)
     }
 
-    /// Takes up a replica.
-    ///
-    /// # Errors
-    /// `DF_INVAL`: its records are damaged; `IO`.
-    pub async fn open(cluster: &Rc<Cluster>, pool: Uuid, store: Store) -> Result<Rc<Replica>> {
-        let store = Rc::new(store);
-        let records = store.load_by_steps().await?;
-        let rank = rank_of(&records)?;
-        let (machine, runtime) = (Machine::open(store.clone(), &records)?, cluster.node.runtime.clone());
-        let (executor, seed) = (Rc::new(runtime.clone()), cluster.node.incarnation ^ u64::from(rank.0));
-        let (log, network) =
-            ((Log(store.clone()), log::load(&records)?), Network { cluster: Rc::downgrade(cluster), pool });
-        let raft = Node::start((rank.0, SETTINGS), (executor, seed), log, machine.clone(), network).await?;
-        let (work, over, is_stopped) = Default::default();
-        Ok(Rc::new(Replica { pool, raft, runtime, machine, store, work, over, is_stopped }))
+    /// Looks after space and health, until the replica is stopped.
+    async fn monitor(self: Rc<Self>) {
+        let health = Health::new(&self.node, self.pool);
+        loop {
+            self.node.runtime.sleep(LOOK).await;
+            self.store.retry_growth();
+            self.peer_ceiling_bytes.set(self.ask_ceilings().await);
+            health.update(&self.store, self.leads().then(|| self.space()));
+            if self.machine.log_bytes.get() > LOG_BYTES && self.raft.compact().await.is_err() {
+                return;
+            }
+        }
     }
 
-    /// Makes a replica the only one of its service, when others are lost for good. It goes on from all that it has: more than had been
-    /// agreed on, perhaps, and less than others had.
-    ///
-    /// # Errors
-    /// `DF_INVAL`: its records are damaged; `NOSPACE`, `IO`.
-    pub fn stand_alone(store: Store) -> Result<()> {
-        let store = Rc::new(store);
-        let records = store.load()?;
-        let rank = rank_of(&records)?.0;
-        let log = log::load(&records)?;
-        let writes = log::close(&log, rank)?;
-        Machine::open(store, &records)?.stand_alone(rank, log.entries, writes)
+    /// Cost: no message until the stores have to grow.
+    async fn ask_ceilings(&self) -> Option<u64> {
+        if !self.leads() || self.space().used_bytes <= self.store.place.limit_bytes / 4 {
+            return None;
+        }
+        let others = self.raft.voters().into_keys().map(Rank).filter(|rank| *rank != self.node.rank());
+        let replies = join_all(others.map(|rank| self.network.send(rank, &Request::Ceiling, LOOK))).await;
+        replies.into_iter().filter_map(|reply| wire::decode::<Option<u64>>(&reply.ok()?).ok()?).min()
     }
 
-    /// What it has.
+    fn space(&self) -> Space {
+        let (work, ceilings) = (self.work.borrow(), [self.store.ceiling_bytes(), self.peer_ceiling_bytes.get()]);
+        Space {
+            used_bytes: self.store.image().live_bytes() + work.pending_bytes,
+            limit_bytes: ceilings.into_iter().flatten().fold(self.store.place.limit_bytes, u64::min),
+            inherited_bytes: work.inherited_bytes,
+        }
+    }
+
+    /// Passes what it has to `describe`, on another thread.
     ///
     /// # Errors
-    /// `DF_INVAL`, `IO`: damaged.
-    pub fn look(&self) -> Result<Seen> {
-        let (last, replicas) = (log::load(&self.store.load()?)?.last(), self.raft.members().voter_ids().collect());
-        let last = last.map_or((0, 0), |last| (last.leader_id.term, last.index));
-        Ok(Seen { last, replicas, records: self.machine.read()?.1 })
+    /// `IO`: it is out of service; those of `describe`.
+    pub async fn look<T: Send + 'static>(&self, describe: fn(Seen) -> Result<T>) -> Result<T> {
+        let content = self.store.content().await?;
+        let last = content.log.last().map_or((0, 0), |last| (last.leader_id.term, last.index));
+        let (replicas, leads) = (self.raft.members().voter_ids().collect(), self.leads());
+        self.node
+            .worker()?
+            .run(move || describe(Seen { last, replicas, leads, records: content.latest().to_records() }))
+            .await
+    }
+
+    /// The ranks that have answered since the last call that they have no working replica.
+    pub fn take_refusing(&self) -> BTreeSet<Rank> {
+        self.network.refusing.take()
     }
 
     /// Founds the service: these ranks have its replicas from now on. Nothing if it is founded.
@@ -170,7 +235,32 @@ impl Replica {
     /// # Errors
     /// `PROTO`; `IO`: this one is out of service.
     pub async fn receive(&self, message: &[u8]) -> Result<Vec<u8>> {
-        wire::encode(&self.raft.receive(wire::decode(message)?).await?)
+        let message = match wire::decode(message)? {
+            Request::Append(request) => Message::Append(request),
+            Request::Vote(request) => Message::Vote(request),
+            Request::Hello => Message::Hello,
+            Request::Snapshot { vote, meta, state } => {
+                snapshot_message(vote, self.node.worker()?.run(move || snapshot::decode_whole(meta, &state)).await?)
+            }
+            Request::Chunk(chunk) => return wire::encode(&self.receive_chunk(chunk).await?),
+            Request::Ceiling => return wire::encode(&self.store.ceiling_bytes()),
+        };
+        wire::encode(&self.raft.receive(message).await?)
+    }
+
+    async fn receive_chunk(&self, chunk: Chunk) -> Result<ChunkReply> {
+        let (vote, own) = (chunk.vote, self.raft.raft().server_metrics().borrow().vote);
+        // A deposed leader must not disturb its successor's transfer.
+        if own > vote {
+            return Ok(ChunkReply::Done(own));
+        }
+        match self.assembly.add(chunk).await? {
+            Assembled::UpTo(key) => Ok(ChunkReply::Continue(key)),
+            Assembled::Whole(image) => match self.raft.receive(snapshot_message(vote, image)).await? {
+                Reply::Snapshot(reply) => Ok(ChunkReply::Done(reply.vote)),
+                _ => unreachable!("a reply is of its message's kind"),
+            },
+        }
     }
 
     /// Whether the service has no other replica: this one leads as soon as it is asked to.
@@ -216,27 +306,34 @@ impl Replica {
 
     /// Why it has ended, unless it was stopped.
     pub fn failure(&self) -> Option<String> {
-        self.raft.failure()
+        let of_store = self.store.flushes.check_running().err().filter(|error| error.code() != Der::SHUTDOWN);
+        of_store.map(|error| error.to_string()).or_else(|| self.raft.failure())
     }
 
-    /// The newest records, with all that any leader has promised.
+    /// The newest records, with all that any leader has promised: their version, and what `decode` makes of them on another thread.
     ///
     /// # Errors
-    /// `NOTLEADER`; `DF_INVAL`, `IO`: damaged.
-    pub async fn newest(&self) -> Result<(u64, Records)> {
+    /// `NOTLEADER`; those of `decode`.
+    pub async fn newest<T: Send + 'static>(&self, decode: fn(Records) -> Result<T>) -> Result<(u64, T)> {
         // One that is restarted may lead on at once, with entries of its log that aren't agreed on yet, and will be. This comes behind
         // them, and changes nothing.
-        let last = Proposal { base: u64::MAX, writes: Vec::new() };
-        async { self.raft.propose(last)?.await }.await.map_err(|_| self.not_leader())?;
-        let term = self.raft.raft().server_metrics().borrow().vote;
-        let read = self.machine.read_by_steps().await?;
+        let last = Proposal { base: u64::MAX, writes: Writes::default() };
+        let applied = self.raft.propose(last).map_err(|_| self.not_leader())?;
+        let mut metrics = self.raft.raft().server_metrics();
+        let term = metrics.borrow().vote;
+        // An entry that another leader's snapshot replaces is never answered.
+        let deposed = metrics.wait_for(|now| now.vote != term).map(drop);
+        if !matches!(select(pin!(applied), pin!(deposed)).await, Either::Left((Ok(_), _))) {
+            return Err(self.not_leader());
+        }
+        let image = self.store.image().clone();
+        let read = self.node.worker()?.run(move || Ok((image.applied.version, decode(image.to_records())?))).await?;
         // Another replica may have led meanwhile.
-        if self.raft.raft().server_metrics().borrow().vote == term { Ok(read) } else { Err(self.not_leader()) }
-    }
-
-    /// Its vote. No other replica has changed its records while that stays the same.
-    pub fn vote(&self) -> openraft::Vote<u32> {
-        self.raft.raft().server_metrics().borrow().vote
+        if self.raft.raft().server_metrics().borrow().vote == term && !self.is_stopped() {
+            Ok(read)
+        } else {
+            Err(self.not_leader())
+        }
     }
 
     /// Begins a tenure on these records.
@@ -244,6 +341,7 @@ impl Replica {
         let mut work = self.work.borrow_mut();
         work.leads = true;
         (work.version, work.settled) = (version, version);
+        (work.inherited_bytes, work.pending_bytes) = (self.store.image().live_bytes(), 0);
     }
 
     /// Number of the tenure, for [`Replica::settled`].
@@ -256,7 +354,26 @@ impl Replica {
     /// # Errors
     /// `NOTLEADER`; `NOSPACE`.
     pub fn propose(self: &Rc<Self>, writes: Vec<Write>) -> Result<()> {
-        self.store.check_room(&writes)?;
+        self.propose_as(Priority::Ordinary, writes.into())
+    }
+
+    /// As [`Replica::propose`], for opening a handle, which has a reserve of its own.
+    ///
+    /// # Errors
+    /// `NOTLEADER`; `NOSPACE`.
+    pub fn propose_handle(self: &Rc<Self>, writes: Vec<Write>) -> Result<()> {
+        self.propose_as(Priority::Handle, writes.into())
+    }
+
+    /// As [`Replica::propose`], for what must pass when the store is full.
+    ///
+    /// # Errors
+    /// `NOTLEADER`.
+    pub fn propose_critical(self: &Rc<Self>, writes: Vec<Write>) -> Result<()> {
+        self.propose_as(Priority::Critical, writes.into())
+    }
+
+    fn propose_as(self: &Rc<Self>, priority: Priority, writes: Writes) -> Result<()> {
         let (tenure, version) = {
             let work = self.work.borrow();
             if !work.leads {
@@ -264,27 +381,27 @@ impl Replica {
             }
             (work.tenure, work.version + 1)
         };
+        let admitted = self.space().admit(&self.store.image(), &writes, priority);
+        let growth_bytes = admitted.map_err(|error| error.at(format!("pool {}", self.pool)))?;
         let answer = self.raft.propose(Proposal { base: version - 1, writes }).map_err(|_| self.not_leader())?;
         self.work.borrow_mut().version = version;
+        self.work.borrow_mut().pending_bytes += growth_bytes;
         let own = self.clone();
         let task = async move {
-            let took_effect = answer.await.unwrap_or(false);
-            own.heard(tenure, version, took_effect);
+            match answer.await {
+                _ if own.tenure() != tenure => {}
+                Ok(true) => own.settle(version, growth_bytes),
+                _ => own.lose(),
+            }
         };
-        self.runtime.spawn(task).detach();
+        self.node.runtime.spawn(task).detach();
         Ok(())
     }
 
-    fn heard(&self, tenure: u64, version: u64, took_effect: bool) {
+    fn settle(&self, version: u64, growth_bytes: u64) {
         let mut work = self.work.borrow_mut();
-        if work.tenure != tenure {
-            return;
-        }
-        if !took_effect {
-            drop(work);
-            return self.lose();
-        }
-        work.settled = version;
+        work.pending_bytes -= growth_bytes;
+        work.settled = work.settled.max(version);
         let ready = work.waiting.extract_if(.., |(awaited, _)| *awaited <= version);
         ready.for_each(|(_, waiting)| {
             // Who waits no longer needs no word.
@@ -340,13 +457,12 @@ impl Replica {
         self.is_stopped.set(true);
         self.lose();
         self.raft.stop().await;
-        self.store.close();
+        self.store.close().await;
+        self.monitor.take();
     }
 }
 
-fn rank_of(records: &Records) -> Result<Rank> {
-    match records.get(RANK) {
-        Some(value) => decode(RANK, value),
-        None => Err(Der::DF_INVAL.err("the store doesn't say which rank's replica it is")),
-    }
+fn snapshot_message(vote: Vote<u32>, image: Image) -> Message<Types> {
+    let Snapshot { meta, snapshot } = image.applied.clone().snapshot::<Types>(image);
+    Message::Snapshot { vote, meta, state: snapshot }
 }

@@ -6,9 +6,8 @@
 use super::state::Service;
 use crate::pool::service::PoolService;
 use crate::pool_db::db::PoolDb;
-use crate::service::replicas;
+use crate::rsvc::store::Store;
 use daos_common::{Der, Error, Rank, Result};
-use daos_datapath::storage::directory::Storage;
 use daos_proto::Message;
 use daos_proto::chk::mend_req::Deed;
 use daos_proto::chk::{Adopt, LookReq, LookResp, MendReq, PoolLook, RankLook, ServiceLook};
@@ -77,10 +76,12 @@ impl Service {
                 Err(_) => damaged_targets.push(index),
             }
         }
-        let service = self.pools.borrow().get(&pool).map(|replica| match replica {
-            Ok(replica) => replica.db.look().unwrap_or_else(|error| unreadable(&error)),
-            Err(error) => unreadable(error),
-        });
+        let replica = self.pools.borrow().get(&pool).cloned();
+        let service = match replica {
+            Some(Ok(replica)) => Some(replica.db.look().await.unwrap_or_else(|error| unreadable(&error))),
+            Some(Err(error)) => Some(unreadable(&error)),
+            None => None,
+        };
         let containers = containers.iter().map(Uuid::to_string).collect();
         PoolLook {
             uuid: pool.to_string(),
@@ -145,22 +146,19 @@ impl Service {
     /// if it is alone.
     async fn set_service(self: &Rc<Self>, pool: Uuid, replicas: Vec<Rank>) -> Result<()> {
         let _changing = self.changing.lock().await;
-        let path = Storage::service_path(&self.node.storage.directory(pool));
-        let is_alone = replicas == [self.node.rank()];
-        if path.exists() && (is_alone || !replicas.contains(&self.node.rank())) {
+        let (path, has_one) = (self.replica_path(pool), self.pools.borrow().contains_key(&pool));
+        if has_one && replicas == [self.node.rank()] {
             self.close_replica(pool).await;
-            if is_alone {
-                PoolDb::stand_alone(&path, pool, self.node.durability)?;
-                let opened = PoolService::open(&self.cluster, &path, pool).await;
-                self.add_pool(pool, opened.clone());
-                opened?.db.set_service_ranks(&self.cluster, &replicas).await?;
-            } else {
-                replicas::remove(&path)?;
-            }
+            let opened = match Store::stand_alone(&self.node, &path, pool).await {
+                Ok(()) => PoolService::open(&self.cluster, &path, pool).await,
+                Err(error) => Err(error),
+            };
+            self.add_pool(pool, opened.clone());
+            opened?.db.set_service_ranks(&self.cluster, &replicas).await?;
+        } else if has_one && !replicas.contains(&self.node.rank()) {
+            self.remove_replica(pool).await?;
         }
-        let record = self.node.on_storage(move |storage| storage.set_service_ranks(pool, replicas, 0)).await?;
-        self.shards.records.borrow_mut().insert(pool, record);
-        Ok(())
+        self.record_replicas(pool, replicas, 0).await
     }
 }
 

@@ -3,5 +3,6 @@
 mod check;
 mod orphan_pools;
 pub mod pools;
+mod recovery;
 mod replicas;
 pub mod state;

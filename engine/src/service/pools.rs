@@ -2,6 +2,7 @@
 
 use super::state::Service;
 use crate::pool::service::PoolService;
+use crate::rsvc::store::Store;
 use daos_common::{Der, Error, Result};
 use daos_datapath::dispatch::shards;
 use daos_datapath::runtime::variables;
@@ -62,7 +63,7 @@ impl Service {
         if failed > 0 {
             self.node.report_pool_failure(pool, format!("{failed} targets cannot open their pool shards"));
         }
-        let path = Storage::service_path(&self.node.storage.directory(pool));
+        let path = self.replica_path(pool);
         if path.exists() {
             let service = PoolService::open(&self.cluster, &path, pool).await;
             if let Err(error) = &service {
@@ -79,8 +80,9 @@ impl Service {
     /// # Errors
     /// `NO_HDL`; `NOTREPLICA`, `NONEXIST`; what opening the store says, and the service is out of service then.
     pub async fn stop_pool_service(self: &Rc<Self>, pool: Uuid, handle: Uuid) -> Result<()> {
+        let _changing = self.changing.lock().await;
         self.pool(pool)?.step_down(handle).await?;
-        let path = Storage::service_path(&self.node.storage.directory(pool));
+        let path = self.replica_path(pool);
         let reopened = PoolService::open(&self.cluster, &path, pool).await;
         let outcome = reopened.as_ref().map(|_| ()).map_err(Error::clone);
         self.add_pool(pool, reopened);
@@ -112,23 +114,21 @@ impl Service {
         }
         let newborn = self.node.on_storage(move |storage| storage.begin(pool)).await?;
         let record = PoolRecord::new(targets, config.blob_bytes, request.service_ranks);
-        let made = self.shards.make_stores(&newborn, &config, request.meta_in_part).await;
-        let (rank, durability, stored) = (self.node.rank(), self.node.durability, record.clone());
-        let finish = move |storage: &Storage| {
-            made?;
-            if stored.service_ranks.contains(&rank) {
-                PoolService::create(&Storage::service_path(&newborn), pool, rank, durability)?;
+        let make = async {
+            self.shards.make_stores(&newborn, &config, request.meta_in_part).await?;
+            if record.service_ranks.contains(&self.node.rank()) {
+                Store::create(&self.node, &Storage::service_path(&newborn), pool).await?;
             }
-            storage.finish(pool, &stored)
+            let record = record.clone();
+            self.node.on_storage(move |storage| storage.finish(pool, &record)).await
         };
-        if let Err(error) = self.node.on_storage(finish).await {
+        if let Err(error) = make.await {
             self.node.delete_blobs(pool).await?;
-            self.node
-                .on_storage(move |storage| {
-                    storage.abandon(pool);
-                    Ok(())
-                })
-                .await?;
+            let abandon = move |storage: &Storage| {
+                storage.abandon(pool);
+                Ok(())
+            };
+            self.node.on_storage(abandon).await?;
             return Err(error.at(format!("creating pool {pool}")));
         }
         self.open_pool(pool, record).await;

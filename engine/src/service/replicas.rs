@@ -2,15 +2,17 @@
 
 use super::state::Service;
 use crate::pool::service::PoolService;
-use daos_common::{Error, Result};
+use crate::rsvc::store::Store;
+use daos_common::{Der, Rank, Result};
 use daos_datapath::storage::directory::Storage;
 use daos_wire::pool::ReplicasRequest;
-use std::path::Path;
+use std::path::PathBuf;
 use std::rc::Rc;
 use uuid::Uuid;
 
 impl Service {
-    /// Takes note of which ranks have the replicas, and makes or deletes this one's accordingly. Gives whether there is one.
+    /// Takes note of which ranks have the replicas, and makes or deletes this one's accordingly. Gives whether there is one
+    /// that isn't lost.
     ///
     /// # Errors
     /// `NONEXIST`: the pool is not on this rank; `NOSPACE`, `IO`.
@@ -18,28 +20,48 @@ impl Service {
         let _changing = self.changing.lock().await;
         let ReplicasRequest { pool, replicas, since, make } = request;
         self.shards.service_ranks(pool)?;
-        let (known, path) =
-            (self.node.storage.record(pool)?, Storage::service_path(&self.node.storage.directory(pool)));
+        let path = self.replica_path(pool);
+        let known = self.node.on_storage(move |storage| storage.record(pool)).await?;
+        let has_one = || self.pools.borrow().contains_key(&pool);
         if since >= known.service_since {
-            match (path.exists(), replicas.contains(&self.node.rank())) {
-                (true, false) => {
-                    self.close_replica(pool).await;
-                    remove(&path)?;
-                    tracing::info!("pool {pool}: its service is on ranks {replicas:?}, and not here any more");
+            let is_member = replicas.contains(&self.node.rank());
+            // Only a rank that doesn't vote is told to make one.
+            if has_one() && (!is_member || make && self.is_replica_lost(pool)) {
+                self.remove_replica(pool).await?;
+                tracing::info!("pool {pool}: this rank's replica is deleted; the service is on ranks {replicas:?}");
+            }
+            if is_member && make && !has_one() {
+                match Store::create(&self.node, &path, pool).await {
+                    // From an attempt that failed at its last flush.
+                    Err(error) if error.code() == Der::EXIST => {}
+                    created => created?,
                 }
-                (false, true) if make => {
-                    PoolService::create(&path, pool, self.node.rank(), self.node.durability)?;
-                    self.add_pool(pool, PoolService::open(&self.cluster, &path, pool).await);
-                }
-                _ => {}
+                self.add_pool(pool, PoolService::open(&self.cluster, &path, pool).await);
             }
             if since > known.service_since {
-                let record =
-                    self.node.on_storage(move |storage| storage.set_service_ranks(pool, replicas, since)).await?;
-                self.shards.records.borrow_mut().insert(pool, record);
+                self.record_replicas(pool, replicas, since).await?;
             }
         }
-        Ok(path.exists())
+        Ok(has_one() && !self.is_replica_lost(pool))
+    }
+
+    /// Notes durably which ranks have the replicas.
+    pub(super) async fn record_replicas(&self, pool: Uuid, replicas: Vec<Rank>, since: u64) -> Result<()> {
+        let record = self.node.on_storage(move |storage| storage.set_service_ranks(pool, replicas, since)).await?;
+        self.shards.records.borrow_mut().insert(pool, record);
+        Ok(())
+    }
+
+    pub(super) fn replica_path(&self, pool: Uuid) -> PathBuf {
+        Storage::service_path(&self.node.storage.directory(pool))
+    }
+
+    /// Ends this rank's replica and deletes its store.
+    pub(super) async fn remove_replica(&self, pool: Uuid) -> Result<()> {
+        self.close_replica(pool).await;
+        Store::remove(&self.node, &self.replica_path(pool), pool)
+            .await
+            .inspect_err(|error| self.add_pool(pool, Err(error.clone())))
     }
 
     /// Ends this rank's replica, if it has one.
@@ -49,9 +71,4 @@ impl Service {
             replica.stop().await;
         }
     }
-}
-
-/// Removes the store of a replica that isn't open.
-pub(super) fn remove(path: &Path) -> Result<()> {
-    std::fs::remove_file(path).map_err(|error| Error::from(error).at(path.display()))
 }

@@ -4,14 +4,21 @@ use crate::membership::cluster::Cluster;
 use crate::node::state::Node;
 use crate::pool::service::PoolService;
 use crate::shards::state::RankPools;
-use daos_common::{Der, Result};
+use daos_common::{Der, Error, Result};
 use daos_datapath::dispatch::supervision;
 use daos_datapath::telemetry::Counters;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 use uuid::Uuid;
+
+/// A time in which a replica doesn't work.
+pub(crate) struct Outage {
+    pub(super) since: Instant,
+    pub(super) last_attempt: Instant,
+}
 
 /// State of the service thread.
 pub struct Service {
@@ -25,6 +32,8 @@ pub struct Service {
     pub(crate) up: Cell<bool>,
     /// The replicas of pool services that are here.
     pub(crate) pools: RefCell<HashMap<Uuid, Result<Rc<PoolService>>>>,
+    /// Those that are out of service, or just back.
+    pub(crate) outages: RefCell<HashMap<Uuid, Outage>>,
     /// Held while pools are made or deleted on this rank: one at a time.
     pub(crate) changing: futures_util::lock::Mutex<()>,
 }
@@ -44,6 +53,7 @@ impl Service {
     pub fn set_up(self: &Rc<Self>) {
         if !self.up.replace(true) {
             self.start_shards();
+            self.node.runtime.spawn(self.clone().recover_replicas()).detach();
         }
         self.cluster.watch_engines();
     }
@@ -80,10 +90,14 @@ impl Service {
     /// The replica of a pool's service that is here.
     ///
     /// # Errors
-    /// `NONEXIST`: no such pool on this rank; `NOTREPLICA`: its service is elsewhere; why it is out of service.
+    /// `NONEXIST`: no such pool on this rank; `NOTREPLICA`: its service is elsewhere, or this replica of several is out of service;
+    /// why the only one is.
     pub fn replica(&self, pool: Uuid) -> Result<Rc<PoolService>> {
         match self.pools.borrow().get(&pool) {
             Some(Ok(service)) => Ok(service.clone()),
+            Some(Err(error)) if self.has_other_replicas(pool) => {
+                Err(Der::NOTREPLICA.err(format!("the replica on rank {} is out of service: {error}", self.node.rank())))
+            }
             Some(Err(error)) => Err(error.clone()),
             None => match self.shards.records.borrow().get(&pool) {
                 Some(record) => {
@@ -93,6 +107,18 @@ impl Service {
                 None => Err(Der::NONEXIST.err(format!("pool {pool} is not on rank {}", self.node.rank.get()))),
             },
         }
+    }
+
+    /// Why this rank's replica is out of service, if it is.
+    pub(super) fn replica_failure(&self, pool: Uuid) -> Option<Error> {
+        match self.pools.borrow().get(&pool)? {
+            Ok(service) => service.db.replica.failure().map(|cause| Der::IO.err(cause)),
+            Err(error) => Some(error.clone()),
+        }
+    }
+
+    pub(super) fn has_other_replicas(&self, pool: Uuid) -> bool {
+        self.shards.service_ranks(pool).is_ok_and(|ranks| ranks.iter().any(|rank| *rank != self.node.rank()))
     }
 
     /// Puts a pool service in place.

@@ -12,6 +12,7 @@ mod reading;
 mod rebuild;
 mod repair;
 mod scale;
+mod service_store;
 mod writing;
 
 use daos_sim::client::Client;
