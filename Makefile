@@ -129,7 +129,7 @@ sim: setup
 	$(call SIM_SEEDS)
 	$(call SIM_SEEDS,--lasting)
 
-# Small stores for the pool service: each power loss compares them whole.
+# Small stores for the pool service: an old image of a host copies them whole.
 sim-disks: export DAOS_MD_CAP = 16
 sim-disks: setup
 	$(call SIM_SEEDS,--disks)
@@ -152,6 +152,7 @@ mixed: setup
 sim-crossings: setup
 	$(SIM) crossings --every $(or $(EVERY),1)
 
+sim-planted: export DAOS_MD_CAP = 16
 sim-planted: setup
 	$(SIM) --planted --seeds $(or $(SEEDS),2000)
 

@@ -37,7 +37,7 @@ struct Options {
     /// Runs in which disks fail, hang, rot, change their names and go back in time
     #[arg(long, conflicts_with_all = ["lost", "lasting"])]
     disks: bool,
-    /// Runs in which clocks step, links break and half of the ranks are lost
+    /// Runs in which clocks step, links break, half of the ranks are lost and the services' stores fail
     #[arg(long, conflicts_with_all = ["lost", "lasting", "disks"])]
     services: bool,
     /// Plant one bug after another, or this one, and tell runs until it is found; at most `seeds` for each
@@ -198,7 +198,18 @@ const OF_DISKS: [Bug; 7] = [
 ];
 
 /// Bugs that only the faults of services show.
-const OF_SERVICES: &[Bug] = &[Bug::ClockStepTrusted, Bug::BrokenLinkIgnored, Bug::LeaseNeedsMajority];
+const OF_SERVICES: &[Bug] = &[
+    Bug::FlushBlocksService,
+    Bug::LargeEntryNotApplied,
+    Bug::ClockStepTrusted,
+    Bug::NoReserveForRemovals,
+    Bug::ServiceStoreUnchecked,
+    Bug::UnboundedAppend,
+    Bug::BrokenLinkIgnored,
+    Bug::LeaseNeedsMajority,
+    Bug::BackupIsStale,
+    Bug::FailedReplicaStaysDown,
+];
 
 /// The first seed or crossing that finds a bug, and what it has found.
 fn find(bug: Bug, options: &Options) -> Option<(String, String)> {

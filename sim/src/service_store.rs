@@ -166,16 +166,24 @@ impl ServiceDisk for ServiceStore {
     }
 }
 
-/// Flips a bit wherever `text` stands in the first MiBs of a pool service's store in a rank's `storage`, and returns how often. The engine
-/// notices at its next start. The pool's label is in every store.
+/// A pool service's store in a rank's `storage`, and the offsets at which it has `text`.
+fn find(storage: &Path, pool: Uuid, text: &[u8]) -> Result<(File, Vec<usize>)> {
+    let path = Storage::service_path(&storage.join(pool.to_string()));
+    let found = memchr::memmem::find_iter(&std::fs::read(&path)?, text).collect();
+    Ok((File::options().write(true).open(path)?, found))
+}
+
+/// Whether a pool service's store in a rank's `storage` has `text`.
+pub(crate) fn holds(storage: &Path, pool: Uuid, text: &[u8]) -> bool {
+    find(storage, pool, text).is_ok_and(|(_, found)| !found.is_empty())
+}
+
+/// Flips a bit wherever `text` stands in such a store, and returns how often. The engine notices at its next start.
 ///
 /// # Errors
 /// `NONEXIST`: the rank has no such store.
 pub fn damage(storage: &Path, pool: Uuid, text: &[u8]) -> Result<usize> {
-    let path = Storage::service_path(&storage.join(pool.to_string()));
-    let (file, mut bytes) = (File::options().read(true).write(true).open(path)?, vec![0; 2 << 20]);
-    file.read_exact_at(&mut bytes, 0)?;
-    let found = Vec::from_iter((0..bytes.len()).filter(|at| bytes[*at] == text[0] && bytes[*at..].starts_with(text)));
+    let (file, found) = find(storage, pool, text)?;
     found.iter().try_for_each(|at| file.write_all_at(&[text[0] ^ 1], *at as u64))?;
     Ok(found.len())
 }

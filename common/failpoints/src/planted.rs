@@ -107,7 +107,7 @@ pub enum Bug {
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 37] = [
+    pub const ALL: [Bug; 47] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -145,6 +145,16 @@ impl Bug {
         Bug::DamageNotRepaired,
         Bug::RollbackUnnoticed,
         Bug::LossReadsAsHole,
+        Bug::FlushBlocksService,
+        Bug::LargeEntryNotApplied,
+        Bug::ClockStepTrusted,
+        Bug::NoReserveForRemovals,
+        Bug::ServiceStoreUnchecked,
+        Bug::UnboundedAppend,
+        Bug::BrokenLinkIgnored,
+        Bug::LeaseNeedsMajority,
+        Bug::BackupIsStale,
+        Bug::FailedReplicaStaysDown,
     ];
 
     /// Moments around which a fault shows it, where chance hardly finds it; none: any run may.

@@ -28,10 +28,6 @@ impl<K: Ord + Clone> Groups<K> {
         self.0.values()
     }
 
-    pub(super) fn into_groups(self) -> impl Iterator<Item = BTreeSet<Uuid>> {
-        self.0.into_values()
-    }
-
     fn insert(&mut self, key: &K, uuid: Uuid) {
         self.0.entry(key.clone()).or_default().insert(uuid);
     }

@@ -1,6 +1,9 @@
 //! The faults of clocks, links and ranks, and what each may cost.
 
 use super::POOL;
+use super::stores::{Incident, StoreFault};
+use crate::client::Client;
+use crate::service_store::Behaviour;
 use crate::world::World;
 use daos_engine::node::conditions::Kind;
 use rand::Rng;
@@ -29,6 +32,8 @@ pub enum Fault {
     TwoBrokenLinks,
     /// Half of the ranks die, and a quorum of the pool service is left.
     HalfLost,
+    /// The store of a service has a fault.
+    Store(StoreFault),
 }
 
 /// What a fault has to lead to.
@@ -53,6 +58,13 @@ impl Fault {
         Fault::IsolatedButForOne,
         Fault::TwoBrokenLinks,
         Fault::HalfLost,
+        Fault::Store(StoreFault::Slow),
+        Fault::Store(StoreFault::Hung),
+        Fault::Store(StoreFault::Failing),
+        Fault::Store(StoreFault::Damaged),
+        Fault::Store(StoreFault::Full),
+        Fault::Store(StoreFault::Backlog),
+        Fault::Store(StoreFault::ControlDamaged),
     ];
 
     /// Whether a system of so many ranks, with this redundancy factor, has to survive it.
@@ -65,7 +77,7 @@ impl Fault {
     }
 
     /// Makes it happen. Half of the time it strikes the leader of the pool service.
-    pub(super) async fn strike(self, world: &World, random: &mut StdRng) -> Expected {
+    pub(super) async fn strike(self, world: &World, client: &Client, random: &mut StdRng) -> Result<Expected, String> {
         let mut ranks: Vec<u32> = (0..world.engines()).collect();
         ranks.shuffle(random);
         if random.random() {
@@ -74,6 +86,10 @@ impl Fault {
         let (rank, step_s) =
             (ranks[0], 2f64.powf(random.random_range(2.0..30.6)) as i64 * if random.random() { 1 } else { -1 });
         match self {
+            Fault::Store(fault) => {
+                let condition = Incident { world, client, random }.strike(fault).await?;
+                return Ok(Expected { condition, ..self.expected(&ranks) });
+            }
             Fault::ClockStep => world.step_clock(rank, step_s),
             Fault::AllClocksStep => ranks.iter().for_each(|rank| world.step_clock(*rank, step_s)),
             Fault::WrongClockAtBoot => {
@@ -98,7 +114,7 @@ impl Fault {
             }
         }
         tracing::info!("{self:?} of ranks {ranks:?}; a step is {step_s} s");
-        self.expected(&ranks)
+        Ok(self.expected(&ranks))
     }
 
     /// `ranks` begins with those that were struck.
@@ -110,6 +126,7 @@ impl Fault {
             Fault::BrokenLink | Fault::OneWayLink | Fault::IsolatedButForOne => (1, 2, Some(Kind::Link)),
             Fault::TwoBrokenLinks => (2, 4, Some(Kind::Link)),
             Fault::HalfLost => (2, 2, None),
+            Fault::Store(_) => (0, 0, None),
         };
         Expected { exclusions, candidates: ranks[..candidates].to_vec(), condition }
     }
@@ -120,6 +137,7 @@ pub(super) fn mend(world: &World) {
     world.heal();
     for rank in 0..world.engines() {
         world.step_clock(rank, 0);
+        world.service_store(rank).behave(Behaviour::Sound);
         world.keep_down(rank, false);
     }
 }

@@ -5,8 +5,10 @@
 //! Afterwards the pool is whole by itself, and no condition is left.
 
 mod fault;
+mod stores;
 
 pub use fault::Fault;
+pub use stores::StoreFault;
 
 use crate::client::{Client, Deeds, KEYS};
 use crate::verdict::{Outcome, judge, look_at_data, look_at_replicas};
@@ -96,19 +98,20 @@ impl Run<'_> {
         world.announce_fault(pause);
         let strike = async {
             world.sleep(pause).await;
-            fault.strike(world, random).await
+            fault.strike(world, &self.clients[0], random).await
         };
-        let expected = join(self.work(2 * number), strike).await.1;
+        let expected = join(self.work(2 * number), strike).await.1?;
         let is_reported = || expected.condition.is_none_or(|kind| world.conditions().iter().any(|it| it.kind == kind));
-        self.until("the fault is not reported", is_reported).await?;
-        self.until("too few ranks are excluded", || self.exclusions.borrow().len() >= expected.exclusions).await?;
+        until(world, "the fault is not reported", is_reported).await?;
+        until(world, "too few ranks are excluded", || self.exclusions.borrow().len() >= expected.exclusions).await?;
         // At times long enough for a rebuild.
         world.sleep(Duration::from_secs(if random.random_ratio(1, 8) { 40 } else { 2 })).await;
         self.check_operations().await?;
         fault::mend(world);
         self.work(2 * number + 1).await;
         look_at_replicas(world, &self.clients[0]).await?;
-        self.until("conditions outlast the fault", || world.conditions().is_empty()).await?;
+        stores::await_recovery(world).await?;
+        until(world, "conditions outlast the fault", || world.conditions().is_empty()).await?;
         self.check_operations().await?;
         let excluded = self.exclusions.take();
         match excluded.len() == expected.exclusions && excluded.iter().all(|rank| expected.candidates.contains(rank)) {
@@ -127,17 +130,6 @@ impl Run<'_> {
         self.deeds.borrow().errors.iter().chain(&violations).next().cloned().map_or(Ok(()), Err)
     }
 
-    async fn until(&self, otherwise: &str, holds: impl Fn() -> bool) -> Result<(), String> {
-        let deadline = self.world.network.elapsed() + WITHIN;
-        while !holds() {
-            if self.world.network.elapsed() > deadline {
-                return Err(format!("{otherwise}; conditions: {:?}", self.world.conditions()));
-            }
-            self.world.sleep(LOOK).await;
-        }
-        Ok(())
-    }
-
     /// Records exclusions, until an epoch is wrong.
     async fn watch(&self) -> Result<(), String> {
         let mut before = BTreeSet::new();
@@ -150,4 +142,15 @@ impl Run<'_> {
         }
         Err(format!("an epoch is {} s ahead of the true time", self.world.epochs_ahead_s()))
     }
+}
+
+async fn until(world: &World, otherwise: &str, holds: impl Fn() -> bool) -> Result<(), String> {
+    let deadline = world.network.elapsed() + WITHIN;
+    while !holds() {
+        if world.network.elapsed() > deadline {
+            return Err(format!("{otherwise}; conditions: {:?}", world.conditions()));
+        }
+        world.sleep(LOOK).await;
+    }
+    Ok(())
 }
