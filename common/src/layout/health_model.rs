@@ -231,6 +231,9 @@ impl Model {
             self.losses.freeze(&before, CONT, SPREAD, scope);
         }
         self.losses.lose_stores(&mut self.map, ids, loss);
+        // The rank gets this map before the store serves.
+        let known = &mut self.known[self.map.targets[ids[0] as usize].rank.0 as usize];
+        *known = self.map.version.max(*known);
         let kept = if loss == StoreLoss::Replaced { 0 } else { (2 << (self.writes / 2)) - 1 };
         self.content.iter_mut().filter(|((id, _), _)| ids.contains(id)).for_each(|(_, content)| *content &= kept);
     }

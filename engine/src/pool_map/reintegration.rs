@@ -49,6 +49,8 @@ impl MapService {
                 let lost_ids = chosen(&self.db.map(), rank, &lost)?;
                 let request = TargetRenewRequest { sizes: sizes()?, targets: lost };
                 self.accept_store_loss(cluster, &lost_ids, StoreLoss::Replaced).await?;
+                // An empty store must not answer reads by an older map, in which the target is whole.
+                self.reach(cluster, rank).await?;
                 cluster.call_rank::<_, ()>(rank, Opcode::TargetRenew, &request).await?;
                 self.shards().problems.retain(|id, _| !lost_ids.contains(id));
             }
