@@ -34,6 +34,9 @@ WORKSPACE = $(if $(filter dev,$(PROFILE)),$(WITH_TESTS),--workspace $(TEST_CRATE
 NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CARGO_PROFILE)
 SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
+# Properties get the same cases in each run. `make soak` draws new ones.
+export PROPTEST_RNG_SEED ?= 1
+
 # What `make test-long` runs.
 LONG = consumers-long counts drills sim sim-disks sim-services sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc trees guest

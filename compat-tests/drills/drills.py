@@ -468,7 +468,7 @@ def play(name, top):
         assert not row.unused, f"the manual also has {row.unused}"
         pause = site.finish(DRILLS[name].outage)
     except AssertionError:
-        for log in sorted(top.glob("host*/engine.log")):
+        for log in sorted([*top.glob("host*/engine.log"), *top.glob("host*/server.log")]):
             print(log, *(line[:250] for line in log.read_text().splitlines()[-8:]), sep="\n  ")
         print(f"{name} has failed; the pool:", {key: ask("pool query tank").get(key) for key in ["rebuild", "problems"]})
         print(attempt("dmg system health").stdout)
