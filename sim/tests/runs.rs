@@ -89,8 +89,8 @@ fn failing_disks() {
 fn failing_services() {
     // SAFETY: each test has a process of its own, and no thread of it reads the environment yet.
     unsafe { std::env::set_var("DAOS_MD_CAP", "16") };
-    // They begin with a clock step, a paused host, a nearly isolated rank and half of the ranks lost. The scenes have others.
-    for seed in [0, 3, 6, 8] {
+    // They begin with a clock step, a paused host, a nearly isolated rank, half of the ranks lost and a leader's slow disk.
+    for seed in [0, 3, 6, 8, 41] {
         let outcome = daos_sim::service_faults::tell_alone(seed, None).expect("a world");
         assert!(outcome.violations.is_empty() && outcome.answered > 50, "seed {seed}: {outcome:?}");
     }

@@ -1,20 +1,25 @@
 //! Client of the pool services: finds the leader among a pool's replicas, and asks it for this rank's targets.
 
 use crate::shards::state::RankPools;
-use daos_common::{Der, Error, Result};
+use daos_common::{Der, Error, Rank, Result};
 use daos_wire::Opcode;
 use daos_wire::history::{ContHistory, ContHistoryRequest};
 use daos_wire::pool::{HandleCheckReply, HandleCheckRequest, ScrubReply, ScrubRequest, TargetDamagedRequest};
 use daos_wire::quota::{ClaimReply, ClaimRequest};
 use daos_wire::rebuild::TargetFullRequest;
+use futures_util::future::{pending, select};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
 
-/// How long a rank of a pool service may take to answer before the next one is asked.
+/// How long a rank of a pool service may be silent before the next one is asked.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a leader with a slow disk may take. Asking it again would not help: each request waits for the changes before it.
+const SLOW_LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Whether an error says that another replica should be asked.
 pub fn is_elsewhere(error: &Error) -> bool {
@@ -80,10 +85,14 @@ impl RankPools {
         request: &Q,
     ) -> Result<R> {
         let ranks = self.service_ranks(pool)?;
-        let limit = if ranks.len() > 1 { self.node.timeout.min(TIMEOUT) } else { self.node.timeout };
+        let has_others = ranks.len() > 1;
+        let limit = if has_others { self.node.timeout.min(SLOW_LEADER_TIMEOUT) } else { self.node.timeout };
         let mut answered = false;
         for rank in ranks {
-            match self.cluster.call_rank_within(rank, opcode, request, limit).await {
+            let call = pin!(self.cluster.call_rank_within(rank, opcode, request, limit));
+            let gives_way = has_others && rank != self.node.rank();
+            let silence = pin!(async { if gives_way { Err(self.silence_of(rank).await) } else { pending().await } });
+            match select(call, silence).await.factor_first().0 {
                 Err(error) if is_elsewhere(&error) => {
                     answered |= error.code() == Der::NOTLEADER;
                     tracing::debug!("pool {pool}: {error}");
@@ -97,6 +106,16 @@ impl RankPools {
         match answered {
             true => Err(Der::INPROGRESS.err(format!("the service of pool {pool} is choosing a leader"))),
             false => Err(Der::UNREACH.err(format!("no rank of the service of pool {pool} can be reached"))),
+        }
+    }
+
+    /// Ends when a rank that owes an answer doesn't answer a ping either.
+    async fn silence_of(&self, rank: Rank) -> Error {
+        loop {
+            self.node.runtime.sleep(TIMEOUT - PING_TIMEOUT).await;
+            if let Err(error) = self.cluster.call_rank_within::<_, ()>(rank, Opcode::Ping, &(), PING_TIMEOUT).await {
+                return error;
+            }
         }
     }
 }
