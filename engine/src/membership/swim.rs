@@ -14,7 +14,7 @@ mod tests;
 
 use super::lifeguard::{LocalHealth, Suspicions};
 use daos_common::{Der, Rank, Result};
-use daos_datapath::runtime::lease::{Answers, ReadLease};
+use daos_datapath::runtime::lease::{Answers, LEASE, ReadLease, may_be_split};
 use daos_fabric::{Request, Runtime};
 use daos_wire as wire;
 use daos_wire::Opcode;
@@ -263,6 +263,7 @@ impl Swim {
         }
         let timers: Vec<_> = std::iter::from_fn(|| effects.to_schedule()).collect();
         self.note_probe(&timers);
+        self.suspend_lease_if_split();
         timers.into_iter().for_each(|(after, timer)| self.schedule(after, timer));
         while let Some(notification) = effects.to_notify() {
             self.judge(notification);
@@ -299,6 +300,14 @@ impl Swim {
             _ => return,
         }
         self.was_answered.set(false);
+    }
+
+    /// Leaves it to the pool services to allow reads while the system may be split.
+    fn suspend_lease_if_split(&self) {
+        let others = self.others.borrow().len();
+        if may_be_split(others, others.saturating_sub(self.unsuspected())) {
+            self.lease.suspend(self.runtime.now(), LEASE + self.health.stretch(self.timing.period));
+        }
     }
 
     /// Sends a message; the protocol lives with what gets lost.

@@ -2,7 +2,8 @@
 //! one returns no stale data.
 //!
 //! Enough is a majority, itself included, but at most [`ENOUGH`] others. The lease lasts [`LEASE`], which is shorter than the silence
-//! after which others declare a rank dead (`swim::Timing`).
+//! after which others declare a rank dead (`swim::Timing`). In a large system, both sides of a partition can have that many answers. So the
+//! lease is suspended while several engines are missing ([`may_be_split`]), which SWIM shows before it declares any of them dead.
 //!
 //! A lease that has expired and is acquired again has a new generation ([`ReadLease::generation`]). The engine must then have its pool maps
 //! confirmed before it serves reads (`Target::catch_up`).
@@ -53,7 +54,7 @@ impl ReadLease {
 
     /// Allows no reads for some time, whoever answers.
     pub fn suspend(&self, now: Instant, time: Duration) {
-        self.suspended_until.store(self.since_origin(now) + time.as_millis() as u64, Ordering::Release);
+        self.suspended_until.fetch_max(self.since_origin(now) + time.as_millis() as u64, Ordering::Release);
         self.generation.fetch_add(1, Ordering::Release);
     }
 
@@ -117,6 +118,12 @@ impl Answers {
         }
         lease.until.store(until, Ordering::Release);
     }
+}
+
+/// Whether the missing ones among an engine's others may be alive, hold leases of their own, and go on without it. That takes one
+/// more than [`ENOUGH`] of them, but the last may not have been probed yet.
+pub fn may_be_split(others: usize, missing: usize) -> bool {
+    others > 2 * ENOUGH && missing >= ENOUGH
 }
 
 /// How many of so many others have to answer.

@@ -22,10 +22,14 @@ struct World {
 
 impl World {
     fn new(seed: u64, lost_per_million: u32) -> World {
+        World::of(ENGINES, seed, lost_per_million)
+    }
+
+    fn of(engines: u32, seed: u64, lost_per_million: u32) -> World {
         let delay_max = Duration::from_millis(20);
         let network = MemoryNetwork::new(MemoryConfig { seed, delay_max, lost_per_million, ..Default::default() });
         let member = |rank| GroupMember { rank: Rank(rank), uri: format!("memory://{rank}"), incarnation: 7 };
-        let members: Vec<_> = (0..ENGINES).map(member).collect();
+        let members: Vec<_> = (0..engines).map(member).collect();
         let engines = members.iter().map(|member| start(&network, member, seed)).collect();
         let world = World { seed, network, engines, members };
         world.learn(&world.members);
@@ -203,4 +207,28 @@ fn local_health() {
     world.network.heal();
     world.pass(2 * DETECTION, &[]);
     assert_eq!(world.engines[4].swim.health.stretch(period), period);
+}
+
+/// Aim: when a system splits into two sides that each have enough answers for a lease, no engine reads by that lease once the first
+/// is declared dead. All do again when the sides have rejoined.
+#[test]
+fn a_split_suspends_read_leases_before_any_verdict() {
+    for (seed, (engines, side)) in (0..18).zip([(8, 4), (12, 4), (24, 12)].into_iter().cycle()) {
+        let world = World::of(engines, seed, 0);
+        let readers = || world.engines.iter().filter(|it| it.swim.lease.generation(it.runtime.now()).is_some()).count();
+        world.pass(Duration::from_secs(5), &[]);
+        assert_eq!(readers(), engines as usize, "seed {seed}");
+        for (one, other) in (0..side).flat_map(|one| (side..engines).map(move |other| (one, other))) {
+            world.network.cut(&one.to_string(), &other.to_string()).unwrap();
+        }
+        world.pass(Timing::default().suspicion, &[]);
+        assert!(!world.verdicts().concat().iter().any(|(_, verdict)| is_death(verdict)), "seed {seed}");
+        for second in 0..20 {
+            assert_eq!(readers(), 0, "seed {seed}, second {second}");
+            world.pass(Duration::from_secs(1), &[]);
+        }
+        world.network.heal();
+        world.pass(2 * DETECTION, &[]);
+        assert_eq!(readers(), engines as usize, "seed {seed}");
+    }
 }
