@@ -155,6 +155,8 @@ def old_image(site, row):
     site.await_problem("went back in time")
     row.run("reintegrate", rank=host.rank)
     site.await_rebuild(0)
+    site.await_fault("data_lost", "scratch")
+    run("daos container destroy tank scratch")
     assert site.files("check", "later") == {}
 
 

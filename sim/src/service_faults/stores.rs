@@ -103,7 +103,8 @@ impl Incident<'_> {
         if damage().map_err(failed("damaging a store"))? == 0 {
             return Err("a replica has not stored a change".into());
         }
-        let is_whole = || service_store::holds(world.storage(rank), self.client.container.pool().uuid(), value);
+        let has_value = |rank| service_store::holds(world.storage(rank), self.client.container.pool().uuid(), value);
+        let is_whole = || world.replicas(POOL).into_iter().filter(|rank| has_value(*rank)).count() >= 3;
         until(world, "a damaged replica is not replaced", is_whole).await
     }
 
