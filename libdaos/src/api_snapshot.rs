@@ -187,7 +187,8 @@ daos_export::export! { Der;
                 return Err(Der::INVAL.err("an epoch range that ends before it begins"));
             }
             Ok(move |context| async move {
-                let tables = container.destroy_snapshots(&context, epr.epr_lo, epr.epr_hi).await?;
+                container.check_no_receive_needs(&context, epr.epr_lo..=epr.epr_hi).await?;
+let tables = container.destroy_snapshots(&context, epr.epr_lo, epr.epr_hi).await?;
                 container.punch_oits(&context, &tables).await
             })
         })

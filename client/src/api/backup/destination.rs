@@ -11,11 +11,13 @@
 use super::changes::Changes;
 use super::ledger::{Checkpoint, Ledger, Unfinished};
 use super::listing::Between;
+use super::merge::{Existing, Merged};
 use super::metadata::{self, Attributes};
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object};
 use crate::pool::handle::Pool;
 use crate::runtime::context::Context;
+use daos_common::data_format::DataFormat;
 use daos_common::hash::murmur64;
 use daos_common::label::{ContName, check_label, parse_name};
 use daos_common::props::{self, Prop, PropValue, co};
@@ -82,14 +84,21 @@ impl<'a> Destination<'a> {
     ) -> Result<Option<Destination<'a>>> {
         let Some(container) = open_destination(context, pool, parse_name(name)?, mode).await? else { return Ok(None) };
         let mut destination = Destination { context, container, ledger: Ledger::default() };
-        match Ledger::load(context, &destination.container).await {
-            Ok(ledger) => destination.ledger = ledger,
-            Err(error) => {
-                destination.close().await;
-                return Err(error);
-            }
+        if let Err(error) = destination.load_ledger().await {
+            destination.close().await;
+            return Err(error);
         }
         Ok(Some(destination))
+    }
+
+    /// A checkpoint whose snapshot was destroyed is none: the receive then resumes at its beginning.
+    async fn load_ledger(&mut self) -> Result<()> {
+        self.ledger = Ledger::load(self.context, &self.container).await?;
+        if let Some(Unfinished { checkpoint: checkpoint @ Some(_), .. }) = &mut self.ledger.unfinished {
+            let listed = self.container.list_snapshots(self.context).await?;
+            checkpoint.take_if(|it| listed.iter().all(|snapshot| snapshot.epoch != it.epoch));
+        }
+        Ok(())
     }
 
     /// Creates the container for a whole stream, which is to have `label` in the end.
@@ -207,10 +216,48 @@ impl<'a> Destination<'a> {
         }
     }
 
-    /// After the last checkpoint, whose epoch this is: takes the rest of the stream's container, and ends the receive.
+    /// After the last checkpoint: takes the stream's properties, but for those that were changed here. `chosen` are taken in any case.
     ///
     /// # Errors
-    /// As [`metadata::update_props`] and [`metadata::replace_attributes`]; `EXIST`: the label was taken meanwhile.
+    /// As [`metadata::update_props`].
+    pub(super) async fn take_props(&mut self, begin: &Begin, chosen: &[Prop]) -> Result<()> {
+        let (context, container) = (self.context, &self.container);
+        let copied = metadata::copied_props(&begin.props, &self.ledger.overrides)?;
+        let has_key = |format: &Prop| {
+            let format = DataFormat::parse(props::text(std::slice::from_ref(format), co::DATA_FORMAT));
+            format
+                .ok()
+                .and_then(|format| format.key)
+                .is_some_and(|key| context.system().agent().unwrap_key(&key).is_ok())
+        };
+        let Merged { taken, received } = if begin.base.is_some() {
+            let props = &container.query(context).await?.props;
+            Existing { props, ledger: &self.ledger, chosen, has_key: &has_key }.merge(copied)
+        } else {
+            Merged::whole(copied)
+        };
+        metadata::update_props(context, container, taken, props::number(&begin.props, co::ALLOCED_OID)).await?;
+        self.ledger.received_props = received;
+        Ok(())
+    }
+
+    /// After the last checkpoint: takes the stream's attributes. Others are removed if they are known to have come with a stream, or
+    /// by `rollback`.
+    ///
+    /// # Errors
+    /// As [`metadata::replace_attributes`].
+    pub(super) async fn take_attributes(&self, new: &Attributes, rollback: bool) -> Result<()> {
+        let mut old = metadata::attributes(self.context, &self.container).await?;
+        if !rollback && self.ledger.attributes.is_none_or(|(_, hash)| hash != metadata::hash(&old)) {
+            old.retain(|name, _| new.contains_key(name));
+        }
+        metadata::replace_attributes(self.context, &self.container, old, new).await
+    }
+
+    /// Ends the receive, whose last checkpoint has this epoch.
+    ///
+    /// # Errors
+    /// As [`Ledger::save`]; `EXIST`: the label was taken meanwhile.
     pub(super) async fn finish(
         &mut self,
         name: &str,
@@ -219,14 +266,12 @@ impl<'a> Destination<'a> {
         epoch: Epoch,
     ) -> Result<()> {
         let (context, container) = (self.context, &self.container);
-        let copied = metadata::copied_props(&begin.props, &self.ledger.overrides)?;
-        metadata::update_props(context, container, copied, props::number(&begin.props, co::ALLOCED_OID)).await?;
-        metadata::replace_attributes(context, container, attributes).await?;
         let listed = container.list_snapshots(context).await?;
         let mut ledger = Ledger { unfinished: None, ..self.ledger.clone() };
         ledger.copies.retain(|copy| listed.binary_search_by_key(&copy.0, |snapshot| snapshot.epoch).is_ok());
         ledger.copies.push((epoch, begin.snapshot.id));
-        ledger.attributes = Some((epoch, metadata::hash(attributes)));
+        let has_own = metadata::attributes(context, container).await? != *attributes;
+        ledger.attributes = (!has_own).then(|| (epoch, metadata::hash(attributes)));
         ledger.save(context, container).await?;
         self.ledger = ledger;
         if begin.base.is_some() {
@@ -242,14 +287,32 @@ impl<'a> Destination<'a> {
     /// Takes back the unfinished receive of an incremental stream.
     ///
     /// # Errors
-    /// As [`Container::rollback`].
+    /// As [`Container::rollback`]; `NONEXIST`: the base is gone, so the receive is ended with what it has written.
     pub(super) async fn undo(&mut self, base: Epoch) -> Result<()> {
+        if self.snapshots().await?.iter().all(|snapshot| snapshot.0 != base) {
+            return self.end_without_base().await;
+        }
         // Rollback takes the checkpoint along.
         if let Some(unfinished) = self.ledger.unfinished.clone().filter(|it| it.checkpoint.is_some()) {
             self.note(Some(Unfinished { checkpoint: None, ..unfinished })).await?;
         }
         self.container.rollback(self.context, base).await?;
         self.note(None).await
+    }
+
+    /// Ends a receive whose base an older client has destroyed, or a rollback to an earlier snapshot.
+    async fn end_without_base(&mut self) -> Result<()> {
+        if let Some(Checkpoint { epoch, .. }) = self.checkpoint().filter(|it| it.position != Position::End) {
+            self.container.destroy_snapshots(self.context, *epoch, *epoch).await?;
+        }
+        self.note(None).await?;
+        match self.snapshots().await?.last() {
+        Some((newest, _)) if self.change_since(*newest, &[]).await?.is_none() => Ok(()),
+        _ => Err(Der::NONEXIST.err(
+            "the receive is ended, but its base was destroyed, so the container keeps part of the stream. Its snapshots are \
+             whole: roll it back to one of them, or receive a whole stream",
+        )),
+    }
     }
 
     /// Destroys the container of a whole stream.

@@ -15,6 +15,9 @@ use uuid::Uuid;
 /// Name of the attribute; it begins with [`crate::container::class::HIDDEN_PREFIX`].
 pub(super) const ATTRIBUTE: &str = "\u{1}daos.received";
 
+/// Its version, which has parted from that of other records.
+const VERSION: u8 = 16;
+
 /// The attribute's value.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Ledger {
@@ -25,6 +28,15 @@ pub(super) struct Ledger {
     /// Properties that the receiver has chosen; streams don't change them.
     pub(super) overrides: Vec<Prop>,
     pub(super) unfinished: Option<Unfinished>,
+    /// What the last stream had for the properties that can change. Since version 16; older readers pass over at most 64 bytes.
+    pub(super) received_props: Vec<PropDigest>,
+}
+
+/// Stands for the value of a property.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct PropDigest {
+    pub(super) number: u32,
+    pub(super) hash: [u8; 8],
 }
 
 /// A receive that has begun.
@@ -48,13 +60,23 @@ pub(super) struct Checkpoint {
 }
 
 impl Ledger {
+    fn decode(bytes: &[u8]) -> Result<Ledger> {
+        stored::decode_as::<_, ()>(VERSION.into(), bytes)
+    }
+
+    fn encode(&self) -> Result<Vec<u8>> {
+        let mut bytes = stored::encode(self)?;
+        bytes[0] = VERSION;
+        Ok(bytes)
+    }
+
     /// That of a container; empty if it has received nothing.
     ///
     /// # Errors
     /// `DF_INVAL`; as [`Container::attributes`].
     pub(super) async fn load(context: &Rc<Context>, container: &Container) -> Result<Ledger> {
         match container.raw_attributes(context, AttrAction::Get(vec![ATTRIBUTE.to_owned()])).await {
-            Ok(reply) => stored::decode(reply.values.first().map_or(&[], Vec::as_slice)),
+            Ok(reply) => Ledger::decode(reply.values.first().map_or(&[], Vec::as_slice)),
             Err(error) if error.code() == Der::NONEXIST => Ok(Ledger::default()),
             Err(error) => Err(error),
         }
@@ -65,7 +87,7 @@ impl Ledger {
     /// # Errors
     /// As [`Container::attributes`].
     pub(super) async fn save(&self, context: &Rc<Context>, container: &Container) -> Result<()> {
-        let action = AttrAction::Set(vec![(ATTRIBUTE.to_owned(), stored::encode(self)?)]);
+        let action = AttrAction::Set(vec![(ATTRIBUTE.to_owned(), self.encode()?)]);
         container.raw_attributes(context, action).await.map(drop)
     }
 
@@ -106,8 +128,22 @@ mod tests {
             attributes: Some((5, 77)),
             overrides: Vec::new(),
             unfinished: Some(Unfinished { subject, base: 5, is_resumable: true, checkpoint }),
+            received_props: Vec::new(),
         };
-        assert_eq!(stored::decode::<Ledger>(&bytes).unwrap(), expected);
+        assert_eq!(Ledger::decode(&bytes).unwrap(), expected);
         assert!(ATTRIBUTE.starts_with(HIDDEN_PREFIX));
+    }
+
+    /// Aim: version 16 is stored like this, and a client of release 0547249 reads it with a digest for every property.
+    #[test]
+    fn second_stored_form() {
+        let with = |numbers: &[u32]| Ledger {
+            received_props: numbers.iter().map(|&number| PropDigest { number, hash: [7; 8] }).collect(),
+            ..Ledger::default()
+        };
+        assert_eq!(Ledger::decode(&[16, 0, 0, 0, 0, 1, 5, 7, 7, 7, 7, 7, 7, 7, 7]).unwrap(), with(&[5]));
+        type Released = (Vec<(Epoch, SnapshotId)>, Option<(Epoch, u64)>, Vec<Prop>, Option<Unfinished>);
+        let bytes = with(&super::super::merge::DECIDED).encode().unwrap();
+        assert_eq!(stored::decode_as::<Released, ()>(15, &bytes).unwrap(), Released::default());
     }
 }

@@ -119,12 +119,16 @@ pub(super) async fn attributes(context: &Rc<Context>, container: &Container) -> 
     read().await
 }
 
-/// Leaves a container with exactly these attributes.
+/// Gives a container the `new` attributes in the place of the `old` ones.
 ///
 /// # Errors
 /// As [`Container::attributes`].
-pub(super) async fn replace_attributes(context: &Rc<Context>, container: &Container, new: &Attributes) -> Result<()> {
-    let old = attributes(context, container).await?;
+pub(super) async fn replace_attributes(
+    context: &Rc<Context>,
+    container: &Container,
+    old: Attributes,
+    new: &Attributes,
+) -> Result<()> {
     let changed: Vec<_> = new.iter().filter(|(name, value)| old.get(*name) != Some(value)).collect();
     for some in changed.chunks(ATTRIBUTES_AT_ONCE) {
         let pairs = some.iter().map(|&(name, value)| (name.clone(), value.clone()));

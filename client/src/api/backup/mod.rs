@@ -10,6 +10,7 @@ mod changes;
 mod destination;
 mod ledger;
 mod listing;
+mod merge;
 mod metadata;
 mod receive;
 mod records;

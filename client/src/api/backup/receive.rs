@@ -3,10 +3,11 @@
 //! Nothing of a frame is written before its checksums are verified.
 
 use super::destination::{Destination, provisional};
-use super::ledger::{self, Unfinished};
+use super::ledger::{self, Ledger, Unfinished};
 use super::metadata::{self, Attributes};
 use super::{Progress, Summary, records};
 use crate::api::times::TimesWriter;
+use crate::container::handle::Container;
 use crate::pool::handle::Pool;
 use crate::runtime::context::Context;
 use daos_common::props::{self, Prop, co};
@@ -15,6 +16,7 @@ use daos_wire::diff::Entry;
 use daos_wire::stream::{Begin, Frame, Position, Reader, Snapshot, Times, Token};
 use std::fs::File;
 use std::io::{Seek, SeekFrom};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -96,6 +98,27 @@ impl Pool {
         };
         destination.close().await;
         outcome
+    }
+}
+
+impl Container {
+    /// That the snapshots of these epochs may be destroyed.
+    ///
+    /// # Errors
+    /// `BUSY`: one is the base of an unfinished receive; as [`Container::attributes`].
+    pub async fn check_no_receive_needs(&self, context: &Rc<Context>, epochs: RangeInclusive<Epoch>) -> Result<()> {
+        let ledger = match Ledger::load(context, self).await {
+            // Destroying snapshots takes no right to read.
+            Err(error) if error.code() == Der::NO_PERM => return Ok(()),
+            ledger => ledger?,
+        };
+        match ledger.unfinished.map(|it| it.base).filter(|base| *base != 0 && epochs.contains(base)) {
+            None => Ok(()),
+            Some(base) => Err(Der::BUSY.err(format!(
+                "snapshot {base:#x} is the base of an unfinished receive: complete that first, or discard it (daos container \
+                 receive --abort)"
+            ))),
+        }
     }
 }
 
@@ -219,6 +242,8 @@ impl Receiver<'_> {
         }
         self.stage = Stage::Finishing;
         let epoch = self.destination.checkpoint().map_or(0, |checkpoint| checkpoint.epoch);
+        self.destination.take_props(&self.begin, &self.options.overrides).await?;
+        self.destination.take_attributes(&attributes, self.options.rollback).await?;
         self.destination.finish(name, &self.begin, &attributes, epoch).await?;
         let (cont, name) = (self.destination.container.uuid, self.begin.snapshot.name.clone());
         Ok(Summary { cont, epoch, name, progress: self.progress(self.begin.objects) })
