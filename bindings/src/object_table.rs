@@ -3,7 +3,12 @@
 use crate::{Anchor, ContRef, check};
 use daos_common::{Der, ObjectId, Result};
 use daos_sys as sys;
+use std::ffi::CString;
 use std::ptr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use uuid::Uuid;
+
+static IS_CANCELLED: AtomicBool = AtomicBool::new(false);
 
 /// A snapshot with the table of its objects, each of which can be marked; both are gone when this drops, unless they were there.
 pub struct ObjectTable {
@@ -14,16 +19,43 @@ pub struct ObjectTable {
 }
 
 impl ObjectTable {
-    /// Makes the snapshot.
+    /// Makes the snapshot, under a name that tells what it is if the process is killed.
     ///
     /// # Errors
     /// `NO_PERM`, `NO_HDL`; what the fabric gives.
     pub fn new(cont: ContRef) -> Result<ObjectTable> {
-        let mut epoch = 0;
+        ObjectTable::for_job(cont, Uuid::new_v4())
+    }
+
+    /// The name of the snapshot that [`ObjectTable::for_job`] makes.
+    pub fn snapshot_name(job: Uuid) -> String {
+        format!("temporary-{job}")
+    }
+
+    /// From now on all tables of this process answer `CANCELED`, so that their users unwind and drop them.
+    pub fn cancel_all() {
+        IS_CANCELLED.store(true, Ordering::Relaxed);
+    }
+
+    /// For long work between calls of a table.
+    ///
+    /// # Errors
+    /// `CANCELED`: after [`ObjectTable::cancel_all`].
+    pub fn check_not_cancelled() -> Result<()> {
+        if IS_CANCELLED.load(Ordering::Relaxed) { Err(Der::CANCELED.err("interrupted")) } else { Ok(()) }
+    }
+
+    /// As [`ObjectTable::new`], with a name that can be found again.
+    ///
+    /// # Errors
+    /// As [`ObjectTable::new`]; `EXIST`: the job has one.
+    pub fn for_job(cont: ContRef, job: Uuid) -> Result<ObjectTable> {
+        ObjectTable::check_not_cancelled()?;
+        let (mut epoch, name) = (0, CString::new(ObjectTable::snapshot_name(job)).expect("a UUID has no NUL"));
         let options = sys::DAOS_SNAP_OPT_CR | sys::DAOS_SNAP_OPT_OIT;
-        // SAFETY: `epoch` is live; the snapshot has no name.
+        // SAFETY: `epoch` and the name, which is only read, live through the call.
         let rc = unsafe {
-            sys::daos_cont_create_snap_opt(cont.raw(), &mut epoch, ptr::null_mut(), options, ptr::null_mut())
+            sys::daos_cont_create_snap_opt(cont.raw(), &mut epoch, name.as_ptr().cast_mut(), options, ptr::null_mut())
         };
         check(rc, "daos_cont_create_snap_opt")?;
         let mut table = ObjectTable { cont, epoch, is_own: true, handle: sys::daos_handle_t { cookie: 0 } };
@@ -71,6 +103,7 @@ impl ObjectTable {
     /// # Errors
     /// What the fabric gives.
     pub fn verify(&self, oid: ObjectId) -> Result<bool> {
+        ObjectTable::check_not_cancelled()?;
         self.cont.verify(oid, self.epoch)
     }
 
@@ -84,6 +117,7 @@ impl ObjectTable {
     /// # Errors
     /// What the fabric gives.
     pub fn mark(&self, oid: ObjectId) -> Result<bool> {
+        ObjectTable::check_not_cancelled()?;
         let mut mark = 1u8;
         let mut iov = sys::d_iov_t { iov_buf: (&raw mut mark).cast(), iov_buf_len: 1, iov_len: 1 };
         let oid = sys::daos_obj_id_t { lo: oid.lo, hi: oid.hi };
@@ -112,6 +146,7 @@ impl ObjectTable {
         what: &str,
         fill: impl FnOnce(*mut sys::daos_obj_id_t, &mut u32) -> i32,
     ) -> Result<Vec<ObjectId>> {
+        ObjectTable::check_not_cancelled()?;
         let (mut oids, mut count) = (vec![sys::daos_obj_id_t { lo: 0, hi: 0 }; limit as usize], limit);
         check(fill(oids.as_mut_ptr(), &mut count), what)?;
         Ok(oids.iter().take(count as usize).map(|oid| ObjectId { lo: oid.lo, hi: oid.hi }).collect())

@@ -1,5 +1,7 @@
 //! `daos container send` and `receive`, against a model of the objects that `contents.c` writes and reads by the public API.
 
+mod decisions;
+mod interruptions;
 mod model;
 mod site;
 mod times;

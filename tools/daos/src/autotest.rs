@@ -6,7 +6,7 @@
 
 use crate::{Open, Tool, open_cont};
 use daos_api::NO_TX;
-use daos_api::{Container, FetchValue, Object, ObjectMode, Pool, PropList, UpdateValue, generate_oid};
+use daos_api::{Container, FetchValue, Object, ObjectMode, ObjectTable, Pool, PropList, UpdateValue, generate_oid};
 use daos_cli::{Outcome, Spinner, Table};
 use daos_common::props::co;
 use daos_common::{Der, ObjectId, Result};
@@ -85,6 +85,7 @@ fn try_object(cont: &Container, bytes: usize, count: u64, limit: Duration) -> Re
 fn timed(count: u64, limit: Duration, mut work: impl FnMut(u64) -> Result<()>) -> Result<(u64, Duration)> {
     let (began, mut done) = (Instant::now(), 0);
     while done < count && (done == 0 || began.elapsed() < limit) {
+        ObjectTable::check_not_cancelled()?;
         work(done)?;
         done += 1;
     }

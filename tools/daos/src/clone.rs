@@ -2,15 +2,22 @@
 //!
 //! Objects keep their ids, so that whatever refers to them still does. They are read at one moment, and written value by value:
 //! what is in them makes no difference.
+//!
+//! The copy gets its label and its ACL last. Until then it is its owner's alone, under a provisional label, by which the next clone finds
+//! and removes what a killed one has left.
 
 use crate::preserve::Character;
 use crate::transfer::{Address, address, check_whole, plain};
 use crate::{Open, Tool, cont, files, open_cont};
 use daos_api::NO_TX;
+use daos_api::PoolRef;
 use daos_api::{
     Anchor, AtSnapshot, ContRef, Container, FetchValue, Keys, Object, ObjectMode, ObjectTable, PropList, UpdateValue,
 };
 use daos_cli::{Meter, Outcome};
+use daos_common::acl::{Acl, Entry, Principal, perm};
+use daos_common::hash::murmur64;
+use daos_common::label::check_label;
 use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, ObjectId, Result};
@@ -28,6 +35,8 @@ const PIECE_BYTES: u64 = 4 << 20;
 /// Room for listed keys; a single key may be as large as this.
 const KEY_ROOM_BYTES: usize = 1 << 20;
 const KEY_BYTES: usize = 1 << 10;
+/// Bytes of a label that its provisional one begins with.
+const LABEL_KEPT_BYTES: usize = 100;
 
 impl Tool {
     pub fn cont_clone(&self, source: &str, target: &str) -> Result<Outcome> {
@@ -48,11 +57,18 @@ impl Tool {
         check_whole(&from, &src_cont)?;
         crate::lost::incomplete(from.as_ref())?.map_or(Ok(()), Err)?;
         let (Character { props: mut values, attributes, .. }, roots) = (Character::of(&from)?, roots(&from)?);
-        values.extend(label.map(|label| Prop { number: co::LABEL, value: PropValue::Text(label) }));
         let to_pool = self.connect(&dst_pool, true)?;
-        let uuid = Container::create(to_pool.as_ref(), &mut PropList::from_values(&values)?)
-            .map_err(|error| error.at(format!("creating {target}")))?
-            .to_string();
+        let creating = |error: Error| error.at(format!("creating {target}"));
+        let mut last: Vec<Prop> = values.extract_if(.., |prop| prop.number == co::ACL).collect();
+        let private = Acl::new(vec![Entry::allow(Principal::Owner, perm::CONT_ALL)])?;
+        values.push(Prop { number: co::ACL, value: PropValue::Bytes(private.to_bytes()) });
+        if let Some(label) = label {
+            let provisional = provisional_label(from.as_ref(), to_pool.as_ref(), &label).map_err(creating)?;
+            values.push(Prop { number: co::LABEL, value: PropValue::Text(provisional) });
+            last.push(Prop { number: co::LABEL, value: PropValue::Text(label) });
+        }
+        let job = Container::create(to_pool.as_ref(), &mut PropList::from_values(&values)?).map_err(creating)?;
+        let uuid = job.to_string();
         let made = || {
             let to = open_cont(&to_pool, &dst_pool, &uuid, Open::Write)?;
             if !roots.is_empty() {
@@ -62,7 +78,10 @@ impl Tool {
                 to.as_ref().set_attrs(&attributes)?;
             }
             let meter = Meter::of_objects(format!("{source} to {target}"), self.json);
-            let copied = copy_objects(from.as_ref(), to.as_ref(), &meter)?;
+            let copied = copy_objects(&ObjectTable::for_job(from.as_ref(), job)?, from.as_ref(), to.as_ref(), &meter)?;
+            if !last.is_empty() {
+                to.as_ref().set_props(&mut PropList::from_values(&last)?)?;
+            }
             if let Some(path) = &link {
                 uns::link(to_pool.as_ref(), &uuid, path).map_err(|error| files::error(error).at(path.display()))?;
             }
@@ -92,9 +111,30 @@ fn roots(cont: &Container) -> Result<Vec<Prop>> {
     Ok(roots.map(|value| Prop { number: co::ROOTS, value }).into_iter().collect())
 }
 
-/// Copies all objects as they are now; how many.
-fn copy_objects(from: ContRef, to: ContRef, meter: &Meter) -> Result<u64> {
-    let table = ObjectTable::new(from)?;
+/// The label that a copy has until it is complete. Removes the container and the snapshot that a killed clone has left under it.
+fn provisional_label(source: ContRef, pool: PoolRef, label: &str) -> Result<String> {
+    check_label(label)?;
+    let (kept, hash) = (&label[..label.len().min(LABEL_KEPT_BYTES)], murmur64(label.as_bytes(), 0) as u32);
+    let (provisional, containers) = (format!("{kept}.cloning-{hash:08x}"), pool.list_containers()?);
+    if containers.iter().any(|(_, other)| other == label) {
+        return Err(Der::EXIST.err("it exists, and a clone is a new container: choose another label"));
+    }
+    if let Some((left, _)) = containers.iter().find(|(_, other)| *other == provisional) {
+        Container::destroy(pool, &left.to_string(), false).map_err(|error| match error.code() {
+            Der::BUSY => {
+                Der::BUSY.err("another clone is making it; if that one was killed, try again in a few seconds")
+            }
+            _ => error.at(format!("container {provisional} of an earlier clone")),
+        })?;
+        if let Some(snapshot) = source.snapshots()?.iter().find(|it| it.name == ObjectTable::snapshot_name(*left)) {
+            source.destroy_snapshots(snapshot.epoch, snapshot.epoch)?;
+        }
+    }
+    Ok(provisional)
+}
+
+/// Copies all objects of a table; how many.
+fn copy_objects(table: &ObjectTable, from: ContRef, to: ContRef, meter: &Meter) -> Result<u64> {
     let moment = AtSnapshot::open(from, table.epoch())?;
     let (mut anchor, done) = (Anchor::default(), AtomicU64::new(0));
     while !anchor.is_eof() {
@@ -153,6 +193,7 @@ fn each_key(
 }
 
 fn copy_value(from: &Object, to: &Object, tx: daos_handle_t, dkey: &[u8], akey: &[u8]) -> Result<()> {
+    ObjectTable::check_not_cancelled()?;
     let fetch = |room: &mut [u8]| {
         let mut single = [(akey, FetchValue::Single { room, size: 0 })];
         from.fetch(tx, 0, dkey, &mut single)?;
@@ -168,6 +209,7 @@ fn copy_value(from: &Object, to: &Object, tx: daos_handle_t, dkey: &[u8], akey: 
     while !anchor.is_eof() {
         for run in from.list_runs(tx, dkey, akey, &mut anchor, LISTED)? {
             for piece in run.pieces(PIECE_BYTES) {
+                ObjectTable::check_not_cancelled()?;
                 room.resize((piece.count * piece.record_bytes) as usize, 0);
                 from.fetch_run(tx, dkey, akey, piece, &mut room)?;
                 to.update_run(dkey, akey, piece, &room)?;

@@ -12,6 +12,7 @@ mod faults;
 mod files;
 mod filesystem;
 mod health;
+mod interrupt;
 mod lost;
 mod objects;
 mod pool;
@@ -70,12 +71,27 @@ fn execute(cli: Cli) -> Result<Outcome> {
         Command::Filesystem(Filesystem::Evict { path }) => return dfuse::evict(path),
         _ => {}
     }
+    if cleans_up(&cli.command) {
+        interrupt::defer()?;
+    }
     daos_api::init()?;
     let tool = Tool { system: cli.global.sys_name, json: cli.global.json };
     let result = tool.run(cli.command);
     // The process ends: a failure to clean up has no effect on the result.
     let _ = daos_api::fini();
+    interrupt::deliver();
     result
+}
+
+/// Whether a command would leave a snapshot, or part of a container, if it were ended at once.
+fn cleans_up(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Container(Cont::Create(_) | Cont::Clone { .. } | Cont::Check { .. } | Cont::Stat(_))
+            | Command::Container(Cont::ListObjects { .. } | Cont::ListLost(_) | Cont::ForgetLost { .. })
+            | Command::Filesystem(Filesystem::Check { .. })
+            | Command::Pool(PoolCommand::Autotest { .. })
+    )
 }
 
 /// What every command works with.
