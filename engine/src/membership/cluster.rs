@@ -125,7 +125,7 @@ impl Cluster {
         Ok(info.context_uris)
     }
 
-    pub(super) async fn call_raw(
+    pub(crate) async fn call_raw(
         self: &Rc<Self>,
         rank: Rank,
         opcode: Opcode,

@@ -113,7 +113,7 @@ impl RankPools {
     async fn silence_of(&self, rank: Rank) -> Error {
         loop {
             self.node.runtime.sleep(TIMEOUT - PING_TIMEOUT).await;
-            if let Err(error) = self.cluster.call_rank_within::<_, ()>(rank, Opcode::Ping, &(), PING_TIMEOUT).await {
+            if let Err(error) = self.cluster.call_raw(rank, Opcode::Ping, Vec::new(), PING_TIMEOUT).await {
                 return error;
             }
         }

@@ -4,6 +4,8 @@
 
 extern const char *daos_failure_reason(int rc);
 extern void        daos_failure_note(int rc, const char *reason);
+extern int         daos_failure_cause(int rc);
+extern void        daos_failure_note_cause(int cause);
 
 static int
 transfer(bool writes, daos_handle_t oh, daos_handle_t th, daos_key_t *dkey, daos_iod_t *iod, void *bytes, size_t size)
@@ -93,6 +95,8 @@ properties(daos_handle_t poh, daos_handle_t coh)
 	CHECK(reason != NULL && strstr(reason, "encryption") != NULL);
 	CHECK(daos_failure_reason(-DER_NOTSUPPORTED) == NULL);
 	daos_failure_note(EINVAL, "why");
+	daos_failure_note_cause(-DER_NO_HDL);
+	CHECK(daos_failure_cause(EINVAL) == -DER_NO_HDL);
 	reason = daos_failure_reason(EINVAL);
 	CHECK(reason != NULL && strcmp(reason, "why") == 0);
 	daos_prop_free(prop);
