@@ -12,6 +12,7 @@ import operator
 
 import numpy
 
+from . import dispatch
 from .client import close_with
 from .dictionary import OPEN_READ_WRITE, DaosObject
 from .errors import Der, PyDError, check
@@ -35,6 +36,7 @@ class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
     """An array in a container.
 
     Indexing with integers, slices and ... reads and writes that part alone; numpy's functions and operators read all.
+    What indexing gives is a copy, not a view.
     """
 
     @classmethod
@@ -43,8 +45,10 @@ class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
         if values is None:
             if shape is None:
                 raise ValueError("an array needs values or a shape")
-            dtype = numpy.dtype(dtype or float)
-            shape = (shape,) if isinstance(shape, int) else tuple(int(size) for size in shape)
+            # numpy checks the shape, and moves the dimensions of a type such as "3f4" into it.
+            item = numpy.zeros((), dtype)
+            shape = tuple(int(size) for size in shape) if numpy.iterable(shape) else (operator.index(shape),)
+            dtype, shape = item.dtype, numpy.broadcast_to(item, shape + item.shape).shape
         else:
             values = numpy.asarray(values, dtype=dtype)
             if shape is not None:
@@ -74,14 +78,12 @@ class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
         packed = _header(hdl, self.oid, bytearray(_HEADER_BYTES_MAX), write=False)
         if packed:
             header = ast.literal_eval(packed.decode())
-            self.dtype = numpy.lib.format.descr_to_dtype(header["descr"])
-            self.shape = header["shape"]
+            vars(self).update(dtype=numpy.lib.format.descr_to_dtype(header["descr"]), shape=header["shape"])
         else:
             size = ctypes.c_uint64()
             code = daos.daos_array_get_size(self.oh, 0, ctypes.byref(size), None)
             check(code, f"failed to get the size of array {self.name}")
-            self.dtype = numpy.dtype("u1" if cell.value == 1 else f"V{cell.value}")
-            self.shape = (size.value,)
+            vars(self).update(dtype=numpy.dtype("u1" if cell.value == 1 else f"V{cell.value}"), shape=(size.value,))
         if self.dtype.itemsize != cell.value:
             raise PyDError(f"the type of array {self.name} does not fit its cells", -Der.INVAL)
 
@@ -125,12 +127,47 @@ class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
     def __getitem__(self, index):
         shape, _, _ = self._select(index)
         out = self.read_into(numpy.empty(shape, self.dtype), index)
-        return out if shape else out[()]
+        return out if shape or _has_ellipsis(index) else out[()]
 
     def __setitem__(self, index, values):
         shape, ranges, run = self._select(index)
-        values = numpy.ascontiguousarray(numpy.broadcast_to(numpy.asarray(values, self.dtype), shape))
+        if type(values) is not numpy.ndarray or (values.shape, values.dtype) != (shape, self.dtype):
+            # Assignment has its own rules for casting and broadcasting, and others for a single item.
+            converted = numpy.zeros(shape, self.dtype)
+            converted[... if _has_ellipsis(index) else ()] = values
+            values = converted
+        values = numpy.ascontiguousarray(values)
         self._transfer(daos.daos_array_write, Memory(values), ranges, run, "write")
+
+    def _store_changes(self, before: numpy.ndarray, after: numpy.ndarray) -> None:
+        """Writes the items that differ between two copies of the array. What others have written elsewhere stays."""
+        old, new = (copy.reshape(-1).view("u1").reshape(-1, self.dtype.itemsize) for copy in (before, after))
+        changed = (old != new).any(axis=1)
+        edges = numpy.flatnonzero(numpy.diff(changed, prepend=False, append=False))
+        self._transfer(daos.daos_array_write, Memory(new[changed]), edges[::2], edges[1::2] - edges[::2], "write")
+
+    def __bool__(self) -> bool:
+        if self.size > 1:
+            raise ValueError("the truth value of an array with more than one item is ambiguous; use any() or all()")
+        return bool(numpy.asarray(self))
+
+    def __contains__(self, value: object) -> bool:
+        return value in numpy.asarray(self)
+
+    def __bytes__(self) -> bytes:
+        return bytes(numpy.asarray(self))
+
+    def __setattr__(self, name: str, value: object) -> None:
+        # As in numpy, shape and dtype say how this object sees the items; they are not stored.
+        if name == "shape":
+            value = numpy.broadcast_to(False, self.shape).reshape(value).shape
+        elif name == "dtype":
+            value = numpy.dtype(value)
+            if value.itemsize != self.dtype.itemsize or value.hasobject or value.shape:
+                raise ValueError(f"the items of {self.name} are {self.dtype} and cannot be seen as {value}")
+        elif name in ("flat", "real", "imag", "strides", "data", "T"):
+            raise AttributeError(f"{name} of a stored array cannot be set; assign by index: array[...] = values")
+        super().__setattr__(name, value)
 
     def __iter__(self):
         return (self[row] for row in range(len(self)))
@@ -146,12 +183,10 @@ class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
         return getattr(numpy.asarray(self), name)
 
     def __array_ufunc__(self, ufunc, method, *inputs, **kwargs):
-        if any(isinstance(out, DArray) for out in kwargs.get("out", ())):
-            return NotImplemented
-        return getattr(ufunc, method)(*_loaded(inputs), **kwargs)
+        return dispatch.call_ufunc(DArray, ufunc, method, inputs, kwargs)
 
     def __array_function__(self, func, types, args, kwargs):
-        return func(*_loaded(args), **_loaded(kwargs))
+        return dispatch.call_function(DArray, func, args, kwargs)
 
     def _select(self, index):
         """(shape, first cells of the ranges, cells of each) that an index selects."""
@@ -170,7 +205,7 @@ class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
                 count = len(range(start, stop, step))
                 shape.append(count)
             else:
-                place = operator.index(part)
+                place = _integer_index(part)
                 start, step, count = place + size if place < 0 else place, 1, 1
                 if not 0 <= start < size:
                     raise IndexError(f"{place} is out of bounds for a dimension of {size}")
@@ -178,12 +213,14 @@ class DArray(DaosObject, numpy.lib.mixins.NDArrayOperatorsMixin):
         return tuple(shape), *_ranges(axes)
 
     def _transfer(self, function, memory, starts, run, verb):
-        step = run * self.dtype.itemsize
-        for first in range(0, len(starts) if run else 0, _RANGES_MAX):
-            part = starts[first : first + _RANGES_MAX]
-            ranges = numpy.column_stack([part, numpy.full(len(part), run)]).astype("u8")
-            iod = ArrayIod(len(part), ranges.ctypes.data)
-            pieces = Pieces(memory.address + first * step, len(part) * step)
+        lengths, address = numpy.broadcast_to(run, len(starts)), memory.address
+        for first in range(0, len(starts) if memory.size else 0, _RANGES_MAX):
+            part = slice(first, first + _RANGES_MAX)
+            ranges = numpy.column_stack([starts[part], lengths[part]]).astype("u8")
+            iod = ArrayIod(len(ranges), ranges.ctypes.data)
+            size = int(lengths[part].sum()) * self.dtype.itemsize
+            pieces = Pieces(address, size)
+            address += size
             code = function(self.oh, 0, ctypes.byref(iod), ctypes.byref(pieces.sgl), None)
             check(code, f"failed to {verb} array {self.name}")
 
@@ -204,15 +241,19 @@ def _ranges(axes):
     return starts, run
 
 
-def _loaded(value):
-    """A value with the arrays in it read."""
-    if isinstance(value, DArray):
-        return numpy.asarray(value)
-    if isinstance(value, (tuple, list)):
-        return type(value)(_loaded(part) for part in value)
-    if isinstance(value, dict):
-        return {key: _loaded(part) for key, part in value.items()}
-    return value
+def _has_ellipsis(index: object) -> bool:
+    """With one, an index means an array even where it selects a single item."""
+    return any(part is Ellipsis for part in (index if isinstance(index, tuple) else [index]))
+
+
+def _integer_index(part: object) -> int:
+    # To numpy a bool is a mask, not 0 or 1.
+    if isinstance(part, (bool, numpy.bool_)) or not hasattr(part, "__index__") or numpy.ndim(part):
+        raise TypeError(
+            f"a stored array takes integers, slices and ... as indices, not {type(part).__name__}; "
+            "read by numpy.asarray(array)[index], write by numpy.put() or numpy.putmask()"
+        )
+    return operator.index(part)
 
 
 def _header(coh, oid, content, write):

@@ -24,6 +24,13 @@ class DaosClient:
             cls._instance = instance
         return cls._instance
 
+    def __reduce__(self) -> tuple:
+        return DaosClient, ()
+
+    def __setstate__(self, state: dict) -> None:
+        # Earlier versions pickled this state with each container, dictionary and array, beside their raw handles.
+        raise TypeError("this pickle of an earlier pydaos holds another process's handles; open the object by name")
+
     @classmethod
     def cleanup(cls):
         """Ends the library now. Handles that are open are closed with it."""

@@ -3,22 +3,25 @@
 The layout is upstream's: the root is the container's first root object, its values are `Entry`.
 """
 
+import contextlib
 import ctypes
 import itertools
+import os
 
 from . import library
 from .array import DArray
 from .classes import class_number
 from .client import DaosClient, close_with
-from .dictionary import DDict
+from .dictionary import KEY_INSERT, KEY_REMOVE, OPEN_READ_WRITE, DDict, _key_bytes
 from .errors import Der, DObjNotFound, InvalidModeError, PyDError, check
 from .library import daos, duns
+from .pickling import refuse
+from .pool import container_uuid
 from .structs import IOV, Anchor, ContRoots, DaosHandle, DaosObjId, DaosPropertyEntry, DunsAttr, EpochRange
 
 _CONNECT_READ_ONLY = 1  # DAOS_PC_RO: the container's rights alone decide what may be written
 _OPEN_RO, _OPEN_RW, _OPEN_EXCLUSIVE = 1, 2, 4  # DAOS_COO_
 _PROP_LAYOUT_TYPE, _PROP_ROOTS, _LAYOUT_PYTHON = 0x1002, 0x1011, 3
-_KEY_INSERT, _KEY_REMOVE = 2, 1  # DAOS_COND_KEY_
 _TYPE_SHIFT, _TYPE_DICTIONARY, _TYPE_ARRAY = 56, 8, 11  # DAOS_OT_KV_HASHED, DAOS_OT_ARRAY
 _DICTIONARY, _ARRAY = 0, 1
 #: Object numbers that one allocation is good for, and those of the first one that are the layout's own.
@@ -52,6 +55,10 @@ class _Opened:
         self.coh = handle.cookie
         close_with(self, daos.daos_cont_close, self.coh, None)
         self.root = self._find_root()
+        self.uuid = container_uuid(self.coh)
+
+    def __reduce__(self):
+        refuse(self, "send the DCont")
 
     def _find_root(self):
         props = daos.daos_prop_alloc(0)
@@ -72,7 +79,7 @@ class _Opened:
 
 def _resolve(path):
     attributes = DunsAttr()
-    code = duns.duns_resolve_path(path.encode(), ctypes.byref(attributes))
+    code = duns.duns_resolve_path(os.fsencode(path), ctypes.byref(attributes))
     if code != 0:
         raise OSError(code, "no container behind this path", path)
     try:
@@ -89,10 +96,15 @@ class DCont:
             raise InvalidModeError(f'open_mode is neither "RO" nor "RW": {open_mode!r}')
         self._opened = _Opened(pool, cont, path, _OPEN_RO if open_mode == "RO" else _OPEN_RW)
         self.pool, self.cont = self._opened.pool, self._opened.cont
+        self.uuid, self._open_mode = self._opened.uuid, open_mode
         root = self._opened.root
         self._root = DDict("root", self._opened.coh, root.hi, root.lo, self._opened)
         #: Object numbers at hand, and the forks before they were: a child leaves them to its parent.
         self._numbers = (library.forks, iter(()))
+
+    def __reduce__(self) -> tuple:
+        # By UUID: the label may pass to another container.
+        return DCont, (self.pool, self.uuid, None, self._open_mode), {"cont": self.cont}
 
     def get(self, name):
         """The dictionary or array of that name. Raises DObjNotFound."""
@@ -112,33 +124,48 @@ class DCont:
 
     def dict(self, name, v=None, cid="0"):
         """Creates a dictionary with the content of `v`, of the object class named `cid`."""
-        oid = self._new_oid(_TYPE_DICTIONARY, cid)
-        self._link(name, oid, _DICTIONARY)
-        made = DDict(name, self._opened.coh, oid.hi, oid.lo, self)
-        made.bput(v)
+        with self._creating(name, _DICTIONARY, cid) as oid:
+            made = DDict(name, self._opened.coh, oid.hi, oid.lo, self)
+            made.update(v or ())
         return made
 
     def array(self, name, v=None, cid="0", shape=None, dtype=None):
         """Creates an array with the content of `v` (what numpy.asarray takes), or of a shape and type, all zeros."""
-        oid = self._new_oid(_TYPE_ARRAY, cid)
-        made = DArray.create(name, self._opened.coh, oid, self, v, shape, dtype)
+        with self._creating(name, _ARRAY, cid) as oid:
+            return DArray.create(name, self._opened.coh, oid, self, v, shape, dtype)
+
+    @contextlib.contextmanager
+    def _creating(self, name: str, kind: int, cid: str):
+        """The identifier of an object that the block fills. The name comes last: nobody finds one that is half made."""
+        if name in self:
+            check(-Der.EXIST, f"failed to create {name}")
+        oid = self._new_oid(_TYPE_ARRAY if kind == _ARRAY else _TYPE_DICTIONARY, cid)
         try:
-            # The name comes last: nobody finds an array that is half made.
-            self._link(name, oid, _ARRAY)
-        except PyDError:
-            made.destroy()
+            yield oid
+            self._link(name, oid, kind)
+        except BaseException:
+            # A link that has timed out or was interrupted may have been made. In doubt the object stays, for check().
+            with contextlib.suppress(PyDError):
+                if self._root.get(name, None) != bytes(Entry(oid, kind)):
+                    self._punch(oid)
             raise
-        return made
+
+    def _punch(self, oid: DaosObjId) -> None:
+        handle = DaosHandle()
+        if daos.daos_obj_open(self._opened.coh, oid, OPEN_READ_WRITE, ctypes.byref(handle), None) == 0:
+            daos.daos_obj_punch(handle.cookie, 0, 0, None)
+            daos.daos_obj_close(handle.cookie, None)
 
     def destroy(self, name):
-        """Destroys an object. Those that have it open must not use it any more."""
+        """Destroys an object. Other processes that have it open must not use it any more."""
         doomed = self.get(name)
-        code = daos.daos_kv_remove(self._root.oh, 0, _KEY_REMOVE, name.encode(), None)
+        code = daos.daos_kv_remove(self._root.oh, 0, KEY_REMOVE, _key_bytes(name), None)
         check(code, f"failed to remove {name}")
         if isinstance(doomed, DArray):
             doomed.destroy()
         else:
             check(daos.daos_kv_destroy(doomed.oh, 0, None), f"failed to destroy {name}")
+        doomed._liveness.destroyed = True
 
     def _entry(self, name):
         packed = self._root.bget({name: None})[name]
@@ -150,7 +177,7 @@ class DCont:
 
     def _link(self, name, oid, kind):
         entry = bytes(Entry(oid, kind))
-        code = daos.daos_kv_put(self._root.oh, 0, _KEY_INSERT, name.encode(), len(entry), entry, None)
+        code = daos.daos_kv_put(self._root.oh, 0, KEY_INSERT, _key_bytes(name), len(entry), entry, None)
         check(code, f"failed to create {name}")
 
     def _new_oid(self, kind, cid):

@@ -2,15 +2,30 @@
 
 import ctypes
 import mmap
+import weakref
+from collections.abc import KeysView
 
 from . import flight
 from .client import DaosClient, close_with
-from .errors import Der, check
+from .errors import Der, DObjNotFound, check
 from .library import daos
 from .memory import Memory, Pieces
+from .pickling import refuse
 from .structs import Anchor, DaosHandle, DaosKeyDescriptor, DaosObjId
 
 OPEN_READ_WRITE = 4  # DAOS_OO_RW
+KEY_INSERT, KEY_REMOVE = 2, 1  # DAOS_COND_KEY_
+_NO_DEFAULT = object()
+
+
+class _Liveness:
+    """Shared by all that this process has open of one object."""
+
+    destroyed = False
+
+
+#: By container UUID and object identifier.
+_liveness = weakref.WeakValueDictionary()
 
 
 class DaosObject:
@@ -23,7 +38,32 @@ class DaosObject:
         self.lo = lo
         self.cont = cont
         self.oh = None
+        self._liveness = _liveness.setdefault((getattr(cont, "uuid", hdl), hi, lo), _Liveness())
         self._open(hdl)
+
+    @property
+    def oh(self) -> int:
+        """The open handle. Raises DObjNotFound once this process has destroyed the object."""
+        if self._liveness.destroyed:
+            raise DObjNotFound(self.name)
+        return self._oh
+
+    @oh.setter
+    def oh(self, handle: int) -> None:
+        self._oh = handle
+
+    def __reduce__(self) -> tuple:
+        if not hasattr(self.cont, "get"):
+            refuse(self, "open it through a DCont")
+        settings = {key: value for key, value in vars(self).items() if key in ("value_size", "shape", "dtype")}
+        return _reopen, (self.cont, self.name, self.hi, self.lo), settings
+
+    def __copy__(self):
+        # The copy of a dict or an ndarray is independent, and a second handle would only seem so.
+        raise TypeError(f"cannot copy {self.name}: a copy would share its stored data; .copy() gives one in memory")
+
+    def __deepcopy__(self, memo: dict):
+        self.__copy__()
 
     @property
     def oid(self):
@@ -35,6 +75,13 @@ class DaosObject:
 
     def __repr__(self):
         return f"[{self.hi:#x}:{self.lo:#x}]"
+
+
+def _reopen(cont, name: str, hi: int, lo: int) -> DaosObject:
+    found = cont.get(name)
+    if (found.hi, found.lo) != (hi, lo):
+        raise DObjNotFound(name) from LookupError(f"{name} was destroyed and made again after it was pickled")
+    return found
 
 
 def _key_bytes(key):
@@ -73,6 +120,9 @@ class DDictIter:
 
     next = __next__
 
+    def __reduce__(self):
+        refuse(self, "send the dictionary, or a list of its keys")
+
     def _fetch(self):
         buffer = ctypes.create_string_buffer(self._room)
         pieces = Pieces(ctypes.addressof(buffer), self._room)
@@ -94,8 +144,8 @@ class DDictIter:
 class DDict(DaosObject):
     """A dictionary in a container. Values are written as strings, bytes or other buffers, and read as bytes.
 
-    A value of None or of no bytes deletes its key. `bput` and `bget` have many operations under way at once. Failures
-    raise PyDError.
+    A value of None deletes its key. One of no bytes cannot be stored: it deletes its key in `put` and `bput`, and is a
+    ValueError elsewhere. `bput` and `bget` have many operations under way at once. Failures raise PyDError.
     """
 
     #: Bytes of a value up to which reading takes one round trip; longer ones take two.
@@ -108,22 +158,47 @@ class DDict(DaosObject):
         self.oh = handle.cookie
         close_with(self, daos.daos_kv_close, self.oh, None)
 
-    def get(self, key):
-        """The value of a key. Raises KeyError."""
+    def get(self, key, default=_NO_DEFAULT):
+        """The value of a key. Raises KeyError, unless a default is given."""
         found = self.bget({key: None})[key]
-        if found is None:
+        if found is None and default is _NO_DEFAULT:
             raise KeyError(key)
-        return found
+        return default if found is None else found
 
     def put(self, key, val):
         """Sets the value of a key."""
         self.bput({key: val})
 
-    def pop(self, key):
-        """Removes a key, which need not be there; its value, or None."""
-        found = self.bget({key: None})[key]
-        self.put(key, None)
+    def pop(self, key, default=None):
+        """Removes a key, which need not be there; its value, or the default. Of several callers, one gets the value."""
+        found = self.get(key, None)
+        code = -Der.NONEXIST if found is None else daos.daos_kv_remove(self.oh, 0, KEY_REMOVE, _key_bytes(key), None)
+        if code == -Der.NONEXIST:
+            return default
+        check(code, f"failed to remove {key!r} from {self}")
         return found
+
+    def setdefault(self, key, default) -> bytes:
+        """The value of a key, which is set first if there is none. Of several callers, one sets it."""
+        while (found := self.get(key, None)) is None:
+            _check_not_empty(key, b"" if default is None else default)
+            value = _plain(default)
+            code = daos.daos_kv_put(self.oh, 0, KEY_INSERT, _key_bytes(key), len(value), value, None)
+            if code != -Der.EXIST:
+                check(code, f"failed to store {key!r} in {self}")
+                return value
+        return found
+
+    def update(self, other=(), /, **more) -> None:
+        """As dict.update()."""
+        pairs = dict(other.items() if hasattr(other, "items") else other, **more)
+        for key, value in pairs.items():
+            _check_not_empty(key, value)
+        self.bput(pairs)
+
+    def clear(self) -> None:
+        """Removes all keys."""
+        self.bput(dict.fromkeys(self))
 
     def bget(self, d, value_size=None):
         """Fills in the values of the keys of a Python dictionary, None for those that there are not; returns it."""
@@ -178,16 +253,27 @@ class DDict(DaosObject):
             if code != 0:
                 check(code, f"failed to store {job[0]!r} in {self}")
 
-        flight.run([(key, _key_bytes(key), _value(value)) for key, value in d.items()], start, finish)
+        # "a" and b"a" are one key, and operations under way at once have no order.
+        jobs = {}
+        for key, value in d.items():
+            name = _key_bytes(key)
+            if not name:
+                check(-Der.INVAL, f"an empty key cannot be stored in {self}")
+            jobs[name] = (key, name, _value(value))
+        flight.run(jobs.values(), start, finish)
 
     def dump(self):
         """All keys and values as a Python dictionary."""
-        return self.bget(dict.fromkeys(self))
+        # Others may remove a key after it was listed.
+        return {key: value for key, value in self.bget(dict.fromkeys(self)).items() if value is not None}
+
+    copy = dump
 
     def __getitem__(self, key):
         return self.get(key)
 
     def __setitem__(self, key, val):
+        _check_not_empty(key, val)
         self.put(key, val)
 
     def __delitem__(self, key):
@@ -208,14 +294,31 @@ class DDict(DaosObject):
     def __eq__(self, other):
         if not hasattr(other, "items"):
             return NotImplemented
-        wanted = {_key_bytes(key): _plain(value) for key, value in other.items()}
+        try:
+            wanted = {_key_bytes(key): _plain(value) for key, value in other.items()}
+        except (TypeError, ValueError):
+            return False  # it holds what cannot be stored
         return wanted == {_key_bytes(key): value for key, value in self.dump().items()}
 
     __hash__ = None
+    __reversed__ = None
 
     def items(self):
         """All keys with their values."""
         return self.dump().items()
+
+    def keys(self) -> KeysView:
+        """A view of the keys."""
+        return KeysView(self)
+
+    def values(self):
+        """All values."""
+        return self.dump().values()
+
+
+def _check_not_empty(key, value) -> None:
+    if value is not None and not _value(value):
+        raise ValueError(f"the value of {key!r} is empty, which DAOS cannot store; use del to remove a key")
 
 
 def _value(value):
@@ -223,9 +326,12 @@ def _value(value):
         return value
     if isinstance(value, str):
         return value.encode()
+    if getattr(getattr(value, "dtype", None), "hasobject", False):
+        raise TypeError("an array of Python objects holds only their addresses; serialize it first")
     memory = Memory(value)
     return memory if memory.size else None
 
 
 def _plain(value):
-    return value.encode() if isinstance(value, str) else bytes(value)
+    memory = Memory(value.encode() if isinstance(value, str) else value)
+    return ctypes.string_at(memory.address, memory.size)

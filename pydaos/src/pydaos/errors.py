@@ -1,6 +1,7 @@
 """Errors of the C library as exceptions that carry their DER_ code."""
 
 import enum
+import os
 
 from .library import daos
 
@@ -8,13 +9,16 @@ from .library import daos
 class Der(enum.IntEnum):
     """The error numbers that this package handles itself; functions return them negated."""
 
+    NO_PERM = 1001
     NO_HDL = 1002
     INVAL = 1003
     EXIST = 1004
     NONEXIST = 1005
+    NOSPACE = 1007
     UNINIT = 1015
     KEY2BIG = 2012
     REC2BIG = 2013
+    TX_RESTART = 2025
 
 
 class DaosErrorCode:
@@ -60,3 +64,9 @@ def check(code, what):
     """Raises PyDError unless the code is 0; `what` says what failed."""
     if code != 0:
         raise PyDError(what, code)
+
+
+def check_errno(code: int, path: str) -> None:
+    """Raises the OSError of an errno value, unless that is 0."""
+    if code != 0:
+        raise OSError(code, os.strerror(code), path)

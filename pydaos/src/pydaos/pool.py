@@ -7,7 +7,7 @@ import uuid
 from .client import DaosClient
 from .errors import Der, check
 from .library import daos
-from .structs import DaosHandle, PoolContInfo
+from .structs import ContInfo, DaosHandle, PoolContInfo
 
 _CONNECT_READ_ONLY = 1  # DAOS_PC_RO
 
@@ -20,7 +20,8 @@ def list_containers(pool):
     DaosClient()
     handle, count = DaosHandle(), ctypes.c_uint64(0)
     code = daos.daos_pool_connect2(pool.encode(), None, _CONNECT_READ_ONLY, ctypes.byref(handle), None, None)
-    if code == -Der.NONEXIST:
+    # DER_INVAL: no pool can have that name.
+    if code in (-Der.NONEXIST, -Der.INVAL):
         raise FileNotFoundError(errno.ENOENT, "no such pool", pool)
     check(code, f"failed to connect to pool {pool}")
     try:
@@ -33,3 +34,10 @@ def list_containers(pool):
         daos.daos_pool_disconnect(handle.cookie, None)
     entries = found[: count.value]
     return [entry.pci_label.decode() or str(uuid.UUID(bytes=bytes(entry.pci_uuid))) for entry in entries]
+
+
+def container_uuid(coh: int) -> str:
+    """The UUID of an open container."""
+    info = ContInfo()
+    check(daos.daos_cont_query(coh, ctypes.byref(info), None, None), "failed to query a container")
+    return str(uuid.UUID(bytes=bytes(info.ci_uuid)))

@@ -22,6 +22,8 @@ from ctypes import (
     c_void_p,
 )
 
+from .pickling import refuse
+
 
 class RankList(ctypes.Structure):
     """d_rank_list_t"""
@@ -76,6 +78,14 @@ class DaosHandle(ctypes.Structure):
     """daos_handle_t"""
 
     _fields_ = [("cookie", c_uint64)]
+
+    def __reduce__(self):
+        if self.cookie:
+            refuse(self, "send what local2global() gives")
+        return DaosHandle, ()
+
+    def __copy__(self) -> "DaosHandle":
+        return DaosHandle(self.cookie)
 
 
 class DaosSpace(ctypes.Structure):
@@ -153,6 +163,9 @@ class DaosEvent(ctypes.Structure):
     """struct daos_event"""
 
     _fields_ = [("ev_error", c_int), ("ev_private", c_uint64 * 20), ("ev_debug", c_uint64)]
+
+    def __reduce__(self):
+        refuse(self, "send its ev_error")
 
 
 class DaosObjClassAttr(ctypes.Structure):

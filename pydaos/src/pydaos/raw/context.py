@@ -6,6 +6,7 @@ import threading
 
 from .. import library
 from ..client import DaosClient
+from ..pickling import refuse
 from .daos_cref import IOV, DaosEvent, async_worker
 
 #: Names that scripts use, to functions.
@@ -72,6 +73,10 @@ class DaosContext:
         folder = path if path and os.path.exists(os.path.join(path, "libdaos.so.2")) else None
         # A second handle of the same library: its functions take whatever ctypes can pass.
         self.libdaos = ctypes.CDLL(library.daos.open(folder)._name)
+
+    def __reduce__(self):
+        # Pools, containers, snapshots and requests hold a context, so this speaks for them too.
+        refuse(self, "make a new DaosContext there, and send handles by local2global()")
 
     def get_function(self, function):
         """The function of a name such as "open-cont". The library is initialised then."""

@@ -6,6 +6,7 @@ import itertools
 import os
 
 from ..classes import ObjClassID
+from ..pickling import refuse
 from .context import DaosApiError, call
 from .daos_cref import (
     DAOS_TX_NONE,
@@ -104,6 +105,10 @@ class DaosObj:
         if self.obj_handle is not None:
             # One that went with its container needs no closing.
             self.context.get_function("close-obj")(self.obj_handle, None)
+
+    def __reduce__(self):
+        # A copy would close the original's handle when it goes.
+        refuse(self, "make a new DaosObj of its c_oid")
 
     def __str__(self):
         return f"{self.c_oid.hi}.{self.c_oid.lo}" if self.c_oid else repr(self)
