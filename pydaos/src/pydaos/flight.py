@@ -3,8 +3,8 @@
 import ctypes
 
 from . import library
-from .client import close_with
-from .errors import check
+from .client import DaosClient, close_with
+from .errors import Der, check
 from .library import daos
 from .structs import DaosEvent, DaosHandle
 
@@ -13,11 +13,13 @@ DEPTH = 64
 _EVENT_BYTES = ctypes.sizeof(DaosEvent)
 
 #: Queues that nobody uses. Each serves one call at a time: threads, and calls made while another runs, get their own.
-_idle = []
+#: They are kept by library: an event that libdfs has used tells errno values from then on, not DER_ codes.
+_idle = {daos: [], library.dfs: []}
 
 
 class _Queue:
     def __init__(self):
+        self.client = DaosClient()
         handle = DaosHandle()
         check(daos.daos_eq_create(ctypes.byref(handle)), "no event queue")
         self.forks = library.forks
@@ -29,7 +31,13 @@ class _Queue:
         self.ended = (ctypes.c_void_p * DEPTH)()
         # The events must outlive the queue, so the call holds them.
         events = self.events
-        self.close = close_with(self, lambda handle: daos.daos_eq_destroy(handle, 1) if events else 0, self.handle)
+
+        def destroy_queue(handle: int) -> int:
+            code = daos.daos_eq_destroy(handle, 1) if events else 0
+            # DER_NONEXIST: it went with DaosClient.cleanup().
+            return 0 if code == -Der.NONEXIST else code
+
+        self.close = close_with(self, destroy_queue, self.handle)
 
     def wait(self):
         """Waits for at least one event, unless none is under way; the numbers of those that ended."""
@@ -39,8 +47,8 @@ class _Queue:
         return [(self.ended[index] - self.first) // _EVENT_BYTES for index in range(count)]
 
 
-def run(jobs, start, finish):
-    """Runs an operation for each job, DEPTH of them at once.
+def run(jobs, start, finish, api=daos):
+    """Runs an operation of the library `api` for each job, DEPTH of them at once.
 
     start(job, slot, event) begins one and returns its code; `event` is an address, `slot` a number that no other job
     under way has, below DEPTH and below the number of jobs. finish(job, slot, code) is told how it ended; when it
@@ -48,10 +56,12 @@ def run(jobs, start, finish):
     nothing is started any more, and what is under way ends first.
     """
     queue = None
-    while _idle and queue is None:
-        queue = _idle.pop()
+    while _idle[api] and queue is None:
+        queue = _idle[api].pop()
         if queue.forks != library.forks:
             queue.close.detach()  # it is the parent's
+            queue = None
+        elif not queue.client.connected:
             queue = None
     queue = queue or _Queue()
     running, free, jobs = {}, list(reversed(range(DEPTH))), iter(jobs)
@@ -82,4 +92,4 @@ def run(jobs, start, finish):
     finally:
         while queue.wait():
             pass
-        _idle.append(queue)
+        _idle[api].append(queue)

@@ -1,12 +1,16 @@
 """Data sets and checkpoints for PyTorch, in POSIX containers. They also work where PyTorch is not installed."""
 
+import errno
 import io
+import operator
 import os
 import stat
 from concurrent.futures import ThreadPoolExecutor
 
 from ..classes import class_number
 from ..dfs import Dfs, DfsFile
+from ..staging import is_staged
+from ..streams import Writer
 
 try:
     from torch.utils.data import Dataset as TorchDataset
@@ -33,7 +37,7 @@ def transform_fn_default(data):
 
 
 class _Samples:
-    """The files under a directory: `objects` has (path, size) of each.
+    """The files under a directory: `objects` has (path, size) of each. Symbolic links are followed.
 
     readdir_batch_size and dir_cache_size are taken for compatibility, without effect. Forked workers go on with the
     connection, others make their own.
@@ -63,19 +67,37 @@ class _Samples:
         path, index, count = part
         directories, files = [], []
         for name, found in self._dfs.scan(path, (index, count)):
+            if is_staged(name):
+                continue
             inner = os.path.join(path, name)
+            if stat.S_ISLNK(found.st_mode):
+                # A dangling link is a sample that raises when it is read.
+                found = self._dfs.probe(inner) or found
+                if stat.S_ISDIR(found.st_mode):
+                    self._check_no_cycle(inner)
             if stat.S_ISDIR(found.st_mode):
                 directories.append(inner)
             else:
                 files.append((inner, found.st_size))
         return directories, files
 
+    def _check_no_cycle(self, link: str) -> None:
+        target, above = self._dfs.oid(link), link
+        while above.strip("/"):
+            above = os.path.dirname(above)
+            if self._dfs.oid(above) == target:
+                raise OSError(errno.ELOOP, "the link leads to a directory above it, so the data set is endless", link)
+
     def _read(self, items):
-        buffers = [bytearray(size) for _, size in items]
+        # The extra byte tells whether a file has grown since it was listed.
+        buffers = [bytearray(size + 1) for _, size in items]
         sizes = self._dfs.read_many([(path, 0, buffer) for (path, _), buffer in zip(items, buffers)])
-        for (path, size), got in zip(items, sizes):
-            if size != got:
-                raise OSError(f"{path} has shrunk from {size} to {got} bytes")
+        for index, ((path, size), got) in enumerate(zip(items, sizes)):
+            if got > size:
+                with self._dfs.open(path) as file:
+                    buffers[index] = bytearray(file.read())
+            else:
+                del buffers[index][got:]
         return [self._transform_fn(buffer) for buffer in buffers]
 
     def worker_init(self, worker_id):
@@ -112,7 +134,7 @@ class Dataset(_Samples, TorchDataset):
         return len(self.objects)
 
     def __getitem__(self, idx):
-        return self._read([self.objects[idx]])[0]
+        return self._read([self.objects[operator.index(idx)]])[0]
 
     def __getitems__(self, indices):
         """Several samples, read at once."""
@@ -134,6 +156,8 @@ class IterableDataset(_Samples, TorchIterableDataset):
         readdir_workers=PARALLEL_SCAN_WORKERS,
     ):
         super().__init__()
+        if batch_size < 1:
+            raise ValueError(f"batch_size must be at least 1, not {batch_size}")
         self._batch_size = batch_size
         self._scan(pool, cont, path, transform_fn, readdir_workers)
 
@@ -144,7 +168,7 @@ class IterableDataset(_Samples, TorchIterableDataset):
             yield from self._read(share[start : start + self._batch_size])
 
 
-class WriteBuffer(io.BufferedWriter):
+class WriteBuffer(Writer):
     """The stream that Checkpoint.writer() gives. The whole content is stored when close() returns."""
 
 
@@ -153,6 +177,7 @@ class Checkpoint:
 
     Data moves in pieces of transfer_chunk_size bytes, whose parts travel at once: chunks_limit and workers are taken
     for compatibility, without effect. class_name and file_chunk_size are for new files; the container's own without.
+    They get `mode` as it is given, and follow the umask without one.
     """
 
     def __init__(
@@ -160,7 +185,7 @@ class Checkpoint:
         pool,
         cont,
         prefix=os.sep,
-        mode=0o644,
+        mode=None,
         open_flags=os.O_CREAT | os.O_RDWR | os.O_TRUNC,
         class_name="OC_UNKNOWN",
         file_chunk_size=0,
@@ -168,18 +193,23 @@ class Checkpoint:
         chunks_limit=DEFAULT_CHUNKS_LIMIT,
         workers=4,
     ):
+        if transfer_chunk_size and operator.index(transfer_chunk_size) < 0:
+            raise ValueError(f"transfer_chunk_size cannot be negative: {transfer_chunk_size}")
         self._dfs = Dfs(pool, cont)
         self._prefix = prefix
-        self._file = (open_flags, stat.S_IMODE(mode), class_number(class_name), file_chunk_size)
+        self._file = (open_flags, mode and stat.S_IMODE(mode), class_number(class_name), file_chunk_size)
         self._piece = transfer_chunk_size or DEFAULT_CHUNK_SIZE
 
     def reader(self, file, stream=None):
         """The content as a BytesIO, or written to a stream of the caller's, which is at its start then."""
         stream = io.BytesIO() if stream is None else stream
-        with self._dfs.open(self._path(file)) as source:
+        path = self._path(file)
+        with self._dfs.open(path) as source:
             piece = memoryview(bytearray(min(self._piece, max(1, source.size()))))
             while count := source.readinto(piece):
                 stream.write(piece[:count])
+        if isinstance(stream, (io.BytesIO, io.BufferedRandom)):
+            stream.truncate()  # the rest of a longer checkpoint that it held
         stream.seek(0)
         return stream
 
@@ -191,6 +221,8 @@ class Checkpoint:
         return WriteBuffer(DfsFile(self._dfs, path, *self._file), self._piece)
 
     def _path(self, file):
+        if self._dfs is None:
+            raise ValueError("this Checkpoint is closed; make a new one")
         if not file:
             raise ValueError("a checkpoint needs a name")
         return os.path.join(self._prefix, file)
