@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# s3.sh STAGE [PYTEST-ARGUMENT...]: boto3 and rclone against daos_s3 on a throw-away system, on loopback: the tests in s3/.
+# s3.sh STAGE [PYTEST-ARGUMENT...]: the tests in s3/: boto3, rclone, s3cmd and s3fs-fuse against daos_s3 on a throw-away system.
 # SPEED=1 measures instead (s3/speed.py), on a system that `daos_server dev` makes with the arguments.
 set -euo pipefail
 stage=$(realpath "$1")
 shift
 here=$(realpath "$(dirname "$0")")
-"$here/../../scripts/install.sh" rclone openssl fuse3 python3-venv
+"$here/../../scripts/install.sh" rclone s3cmd s3fs openssl fuse3 python3-venv
 venv=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/s3-python
 packages=(boto3==1.43.11 pytest)
 if [ "$(cat "$venv/.packages" 2>/dev/null)" != "${packages[*]}" ]; then
@@ -15,7 +15,7 @@ if [ "$(cat "$venv/.packages" 2>/dev/null)" != "${packages[*]}" ]; then
 fi
 if [ ! -e /dev/fuse ] && [ "${SPEED:-0}" != 1 ]; then
     "$here/../../scripts/cannot-run.sh" "S3 beside a mount" "this machine has no /dev/fuse"
-    set -- --ignore test_mount.py "$@"
+    set -- --ignore test_mount.py --ignore test_s3fs.py "$@"
 fi
 
 # The clients get their endpoint and keys from `daos_server dev`, and nothing of the caller's.

@@ -7,3 +7,6 @@ pool: tank
 # listen: 0.0.0.0:9000
 # cert: /etc/daos/certs/s3.crt
 # key: /etc/daos/certs/s3.key
+
+# Metrics for Prometheus:
+# telemetry_port: 9193

@@ -1,10 +1,12 @@
 //! daos_s3: an S3 gateway whose buckets are the POSIX containers of a pool, and whose objects are their files.
 //!
-//! [`server`] takes connections, [`api`] carries out S3's operations, and [`store`] does that with `daos_dfs`; each uses only those
-//! after it, and [`base`]. Nothing is stored outside the containers. `docs/s3.md` has the guarantees and the limits.
+//! [`server`] takes connections, [`api`] carries out S3's operations, [`auth`] verifies signatures, and [`store`] has buckets and
+//! objects; each uses only those after it, and [`base`]. Nothing is stored outside the containers. `docs/s3.md` has the guarantees and
+//! the limits.
 #![deny(unsafe_code)]
 
 mod api;
+mod auth;
 mod base;
 mod server;
 mod store;

@@ -1,5 +1,6 @@
 //! Operations on buckets. The gateway has one location, which goes by whatever region a request is signed for.
 
+use super::call::Call;
 use super::gateway::Gateway;
 use crate::store::bucket::Right;
 use s3s::dto::*;
@@ -16,7 +17,9 @@ pub fn owner(name: &str) -> Owner {
 }
 
 fn region<T>(request: &S3Request<T>) -> &str {
-    request.region.as_ref().map_or(FIRST_REGION, |region| region.as_str())
+    let signed = Call::of(&request.extensions).ok().map(|call| call.signer.region.as_str());
+    // `US` is its former name.
+    signed.filter(|region| !matches!(*region, "" | "US")).unwrap_or(FIRST_REGION)
 }
 
 /// ListBuckets.
@@ -41,7 +44,7 @@ pub async fn list(gateway: &Arc<Gateway>, request: S3Request<ListBucketsInput>) 
         let buckets = Some(found.into_iter().map(bucket).collect());
         Ok(ListBucketsOutput { buckets, continuation_token, owner: Some(owner(&user.name)), prefix })
     };
-    gateway.for_user(&request.credentials, list).await
+    gateway.for_user(&request.extensions, list).await
 }
 
 /// CreateBucket.
@@ -55,7 +58,7 @@ pub async fn create(gateway: &Arc<Gateway>, request: S3Request<CreateBucketInput
         return Err(s3_error!(InvalidLocationConstraint, "The only location is the region of the request."));
     }
     let output = CreateBucketOutput { location: Some(format!("/{name}")) };
-    match gateway.for_user(&request.credentials, move |gateway, user| gateway.buckets.create(&name, &user)).await {
+    match gateway.for_user(&request.extensions, move |gateway, user| gateway.buckets.create(&name, &user)).await {
         Err(error) if *error.code() == S3ErrorCode::BucketAlreadyOwnedByYou && region(&request) == FIRST_REGION => {}
         made => made?,
     }
@@ -65,13 +68,13 @@ pub async fn create(gateway: &Arc<Gateway>, request: S3Request<CreateBucketInput
 /// DeleteBucket.
 pub async fn delete(gateway: &Arc<Gateway>, request: S3Request<DeleteBucketInput>) -> S3Result<DeleteBucketOutput> {
     let name = request.input.bucket;
-    gateway.for_user(&request.credentials, move |gateway, user| gateway.buckets.destroy(&name, &user)).await?;
+    gateway.for_user(&request.extensions, move |gateway, user| gateway.buckets.destroy(&name, &user)).await?;
     Ok(DeleteBucketOutput {})
 }
 
 /// HeadBucket.
 pub async fn head(gateway: &Arc<Gateway>, request: S3Request<HeadBucketInput>) -> S3Result<HeadBucketOutput> {
-    gateway.in_bucket(&request.credentials, (&request.input.bucket, Right::Either), |_| Ok(())).await?;
+    gateway.in_bucket(&request.extensions, (&request.input.bucket, Right::Either), |_| Ok(())).await?;
     Ok(HeadBucketOutput { bucket_region: Some(region(&request).to_owned()), ..Default::default() })
 }
 
@@ -80,15 +83,7 @@ pub async fn location(
     gateway: &Arc<Gateway>,
     request: S3Request<GetBucketLocationInput>,
 ) -> S3Result<GetBucketLocationOutput> {
-    gateway.in_bucket(&request.credentials, (&request.input.bucket, Right::Either), |_| Ok(())).await?;
+    gateway.in_bucket(&request.extensions, (&request.input.bucket, Right::Either), |_| Ok(())).await?;
     let region = Some(region(&request)).filter(|region| *region != FIRST_REGION);
     Ok(GetBucketLocationOutput { location_constraint: region.map(|region| region.to_owned().into()) })
-}
-
-/// GetBucketVersioning: it was never turned on.
-pub async fn versioning(
-    gateway: &Arc<Gateway>,
-    request: S3Request<GetBucketVersioningInput>,
-) -> S3Result<GetBucketVersioningOutput> {
-    gateway.in_bucket(&request.credentials, (&request.input.bucket, Right::Either), |_| Ok(Default::default())).await
 }

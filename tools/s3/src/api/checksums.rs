@@ -1,15 +1,16 @@
 //! The sums of a payload: those that the client claims, and those that are computed.
 
-use super::guard::text;
+use crate::auth::payload::Trailer;
+use crate::base::request::{parameter, text};
 use crate::base::{hex, unhex};
 use crate::store::record::{Algorithm, Checksum, Content};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use http::{HeaderMap, HeaderValue};
+use http::{HeaderMap, HeaderValue, Uri};
 use s3s::checksum::ChecksumHasher;
 use s3s::crypto::{Checksum as _, Md5};
 use s3s::dto::ChecksumType;
-use s3s::{S3Result, TrailingHeaders, s3_error};
+use s3s::{S3Result, s3_error};
 
 /// Each algorithm with its name, its header and the bytes of its sums.
 const ALGORITHMS: [(Algorithm, &str, &str, usize); 5] = [
@@ -67,6 +68,17 @@ pub fn tell(checksum: &Checksum, headers: &mut HeaderMap) {
         headers.insert(ALGORITHMS[checksum.algorithm as usize].2, value);
         let kind = if checksum.value.contains('-') { ChecksumType::COMPOSITE } else { ChecksumType::FULL_OBJECT };
         headers.insert("x-amz-checksum-type", HeaderValue::from_static(kind));
+    }
+}
+
+/// Removes the checksum of no bytes if it came in the query: the SDK for JavaScript puts it into URLs that it presigns for any data.
+pub fn remove_placeholder(uri: &Uri, headers: &mut HeaderMap) {
+    for (algorithm, _, header, _) in ALGORITHMS {
+        let Some(claimed) = parameter(uri, header) else { continue };
+        if Hasher::of(Some(algorithm)).finish().checksum.is_some_and(|empty| empty.value == claimed) {
+            headers.remove(header);
+            headers.remove("x-amz-sdk-checksum-algorithm");
+        }
     }
 }
 
@@ -128,13 +140,13 @@ impl Claims {
     ///
     /// # Errors
     /// BadDigest; InvalidRequest: the trailer that was announced is missing.
-    pub fn verify(&self, content: &Content, trailer: Option<&TrailingHeaders>) -> S3Result<()> {
+    pub fn verify(&self, content: &Content, trailer: Option<&Trailer>) -> S3Result<()> {
         if self.md5.is_some() && self.md5 != content.etag {
             return Err(s3_error!(BadDigest, "The data doesn't have the MD5 of Content-MD5."));
         }
         let Some(computed) = &content.checksum else { return Ok(()) };
         let (_, name, header, _) = ALGORITHMS[computed.algorithm as usize];
-        let trailing = trailer.and_then(|it| it.read(|it| it.get(header).map(|it| text(it).into_owned())).flatten());
+        let trailing = trailer.and_then(|it| it.get(header).cloned());
         if self.in_trailer && trailing.is_none() {
             return Err(s3_error!(InvalidRequest, "The trailer {header} was announced, and is missing."));
         }

@@ -58,7 +58,7 @@ pub async fn complete(
         };
         Ok((begun, session.clone()))
     };
-    let (begun, session) = gateway.in_bucket(&request.credentials, (&bucket, Right::Write), begin).await?;
+    let (begun, session) = gateway.in_bucket(&request.extensions, (&bucket, Right::Write), begin).await?;
     let mut task = tokio::spawn(async move {
         let done = match begun {
             Begun::Planned(plan) => assemble(plan, claims).await,

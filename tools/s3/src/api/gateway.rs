@@ -1,16 +1,18 @@
 //! What all requests share.
 
+use super::call::Call;
 use crate::base::config::Config;
 use crate::base::error::{Result, blocking, refuse};
 use crate::base::keys::Keys;
+use crate::base::metrics::Metrics;
 use crate::base::users::{User, Users};
 use crate::base::watched::Watched;
 use crate::store::bucket::{Right, Session};
 use crate::store::pool::Buckets;
 use crate::store::sorted::Windows;
 use daos_common::Der;
-use s3s::auth::Credentials;
-use s3s::{S3Result, s3_error};
+use http::Extensions;
+use s3s::S3Result;
 use std::sync::Arc;
 use std::time::Instant;
 use uuid::Uuid;
@@ -27,6 +29,8 @@ pub struct Gateway {
     pub windows: Windows,
     /// Tells this process, and its start, in continuation tokens.
     pub instance: (Uuid, Instant),
+    /// Of requests.
+    pub metrics: Arc<Metrics>,
     users: Users,
 }
 
@@ -38,7 +42,15 @@ impl Gateway {
     pub fn new(config: Arc<Config>, keys: Watched<Keys>) -> daos_common::Result<Gateway> {
         let buckets = Buckets::connect(config.clone()).map_err(|error| error.at(format!("pool {}", config.pool)))?;
         let instance = (Uuid::new_v4(), Instant::now());
-        Ok(Gateway { config, keys, buckets, windows: Windows::default(), instance, users: Users::default() })
+        Ok(Gateway {
+            config,
+            keys,
+            buckets,
+            windows: Windows::default(),
+            instance,
+            metrics: Arc::default(),
+            users: Users::default(),
+        })
     }
 
     /// Does work for the user who has signed a request, on a thread that may wait.
@@ -47,10 +59,10 @@ impl Gateway {
     /// AccessDenied: the key's user doesn't exist; what `work` says.
     pub async fn for_user<T: Send + 'static>(
         self: &Arc<Self>,
-        credentials: &Option<Credentials>,
+        extensions: &Extensions,
         work: impl FnOnce(&Gateway, Arc<User>) -> Result<T> + Send + 'static,
     ) -> S3Result<T> {
-        let (gateway, name) = (self.clone(), self.user_name(credentials.as_ref())?);
+        let (gateway, name) = (self.clone(), Call::of(extensions)?.signer.user.clone());
         blocking(move || match gateway.users.get(&name) {
             Ok(user) => work(&gateway, user),
             Err(error) if error.code() == Der::NONEXIST => refuse!(AccessDenied, "{}", error.message()),
@@ -65,21 +77,11 @@ impl Gateway {
     /// NoSuchBucket, AccessDenied; what `work` says.
     pub async fn in_bucket<T: Send + 'static>(
         self: &Arc<Self>,
-        credentials: &Option<Credentials>,
+        extensions: &Extensions,
         (bucket, right): (&str, Right),
         work: impl FnOnce(&Session) -> Result<T> + Send + 'static,
     ) -> S3Result<T> {
         let bucket = bucket.to_owned();
-        self.for_user(credentials, move |gateway, user| work(&gateway.buckets.session(&bucket, user, right)?)).await
-    }
-
-    /// Who has signed a request.
-    ///
-    /// # Errors
-    /// AccessDenied: nobody; InvalidAccessKeyId: the key was just removed.
-    pub fn user_name(&self, credentials: Option<&Credentials>) -> S3Result<String> {
-        let credentials = credentials.ok_or_else(|| s3_error!(AccessDenied, "The request has no signature."))?;
-        let user = self.keys.get().get(&credentials.access_key).map(|grant| grant.user.clone());
-        user.ok_or_else(|| s3_error!(InvalidAccessKeyId))
+        self.for_user(extensions, move |gateway, user| work(&gateway.buckets.session(&bucket, user, right)?)).await
     }
 }

@@ -1,6 +1,6 @@
 //! Headers that several operations read alike.
 
-use super::guard::text;
+use crate::base::request::joined;
 use crate::store::conditions::Conditions;
 use crate::store::record::Attributes;
 use http::HeaderMap;
@@ -17,15 +17,10 @@ const STORED_BYTES_MAX: usize = 8192;
 /// Largest PUT, part or copy, as in S3.
 const PUT_BYTES_MAX: u64 = 5 << 30;
 
-/// All values of a header, as one list.
-fn joined(headers: &HeaderMap, name: &str) -> Option<String> {
-    headers.contains_key(name).then(|| headers.get_all(name).iter().map(text).collect::<Vec<_>>().join(","))
-}
-
 /// The conditions in the headers whose names have this before `if-`.
 pub fn conditions(headers: &HeaderMap, prefix: &str) -> Conditions {
     let get = |name: &str| joined(headers, &format!("{prefix}if-{name}"));
-    // s3s has refused dates that don't parse.
+    // An `If-Modified-Since` that doesn't parse counts as none; s3s has refused the other dates.
     let date = |name: &str| Timestamp::parse(TimestampFormat::HttpDate, &get(name)?).ok();
     Conditions {
         matches: get("match"),
@@ -64,10 +59,8 @@ pub fn attributes(headers: &HeaderMap, metadata: Option<Metadata>) -> S3Result<A
 /// # Errors
 /// MissingContentLength, EntityTooLarge.
 pub fn payload_bytes(headers: &HeaderMap) -> S3Result<u64> {
-    let is_chunked = headers.get("x-amz-content-sha256").is_some_and(|kind| kind.as_bytes().starts_with(b"STREAMING-"));
-    let name = if is_chunked { "x-amz-decoded-content-length" } else { "content-length" };
-    let bytes = headers.get(name).and_then(|value| text(value).parse().ok());
-    check_size(bytes.ok_or_else(|| s3_error!(MissingContentLength, "The header {name} is missing."))?)
+    let bytes = joined(headers, "content-length").and_then(|value| value.parse().ok());
+    check_size(bytes.ok_or_else(|| s3_error!(MissingContentLength, "The header Content-Length is missing."))?)
 }
 
 /// Checks the size of what one request stores.

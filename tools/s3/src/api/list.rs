@@ -8,7 +8,7 @@ use crate::store::listing::{self, Query};
 use crate::store::uploads;
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use s3s::auth::Credentials;
+use http::Extensions;
 use s3s::dto::*;
 use s3s::{S3Request, S3Result, s3_error};
 use std::collections::HashMap;
@@ -76,7 +76,7 @@ fn query(prefix: &Option<String>, delimiter: &Option<String>, after: &Option<Str
 
 async fn page(
     gateway: &Arc<Gateway>,
-    credentials: &Option<Credentials>,
+    extensions: &Extensions,
     bucket: &str,
     query: Query,
     encoding: Encoding,
@@ -105,7 +105,7 @@ async fn page(
         }
         Ok(page)
     };
-    gateway.in_bucket(credentials, (bucket, Right::Read), list).await
+    gateway.in_bucket(extensions, (bucket, Right::Read), list).await
 }
 
 /// ListObjects.
@@ -113,7 +113,7 @@ pub async fn objects(gateway: &Arc<Gateway>, request: S3Request<ListObjectsInput
     let ListObjectsInput { bucket, prefix, delimiter, marker, max_keys, encoding_type, .. } = request.input;
     let (limit, encoding) = (page_limit(max_keys)?, Encoding::of(&encoding_type)?);
     let page =
-        page(gateway, &request.credentials, &bucket, query(&prefix, &delimiter, &marker, limit), encoding).await?;
+        page(gateway, &request.extensions, &bucket, query(&prefix, &delimiter, &marker, limit), encoding).await?;
     Ok(ListObjectsOutput {
         name: Some(bucket),
         prefix: encoding.or_empty(&prefix),
@@ -149,7 +149,7 @@ pub async fn objects_v2(
         }
     }
     let nanos = (query.begun - started).as_nanos();
-    let mut page = page(gateway, &request.credentials, &input.bucket, query, encoding).await?;
+    let mut page = page(gateway, &request.extensions, &input.bucket, query, encoding).await?;
     if input.fetch_owner != Some(true) {
         page.objects.iter_mut().for_each(|object| object.owner = None);
     }
@@ -181,7 +181,7 @@ pub async fn versions(
     headers::check_version(input.version_id_marker.as_deref().filter(|marker| !marker.is_empty()))?;
     let (limit, encoding) = (page_limit(input.max_keys)?, Encoding::of(&input.encoding_type)?);
     let query = query(&input.prefix, &input.delimiter, &input.key_marker, limit);
-    let page = page(gateway, &request.credentials, &input.bucket, query, encoding).await?;
+    let page = page(gateway, &request.extensions, &input.bucket, query, encoding).await?;
     let version = |Object { key, size, last_modified, e_tag, owner, .. }| ObjectVersion {
         key,
         size,
@@ -218,7 +218,7 @@ pub async fn uploads(
     let input = request.input;
     let (limit, encoding) = (page_limit(input.max_uploads)?, Encoding::of(&input.encoding_type)?);
     let query = query(&input.prefix, &input.delimiter, &input.key_marker, limit);
-    let all = gateway.in_bucket(&request.credentials, (&input.bucket, Right::Write), uploads::list).await?;
+    let all = gateway.in_bucket(&request.extensions, (&input.bucket, Right::Write), uploads::list).await?;
     let after_id = input.upload_id_marker.as_ref().filter(|id| !id.is_empty());
     let mut items: Vec<(&str, Option<&uploads::Listed>)> = Vec::new();
     for upload in all.iter().filter(|upload| upload.intent.key.starts_with(&query.prefix)) {

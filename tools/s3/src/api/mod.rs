@@ -1,6 +1,7 @@
-//! The S3 operations, behind s3s, which parses requests, checks signatures and writes answers.
+//! The S3 operations, behind s3s, which parses requests and writes answers.
 
 mod buckets;
+pub mod call;
 pub mod checksums;
 mod completion;
 pub mod gateway;
@@ -10,5 +11,6 @@ mod list;
 mod multipart;
 mod read;
 pub mod service;
+mod settings;
 mod transfer;
 mod write;

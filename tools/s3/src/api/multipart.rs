@@ -1,6 +1,7 @@
 //! Multipart uploads, up to their completion ([`super::completion`]).
 
 use super::buckets::owner;
+use super::call::Call;
 use super::checksums::{self, Claims, with_checksum};
 use super::gateway::Gateway;
 use super::{headers, list, read, transfer};
@@ -60,7 +61,7 @@ pub async fn create(
         Upload::begin(session, intent, attributes)
     };
     Ok(CreateMultipartUploadOutput {
-        upload_id: Some(gateway.in_bucket(&request.credentials, (&bucket, Right::Write), begin).await?),
+        upload_id: Some(gateway.in_bucket(&request.extensions, (&bucket, Right::Write), begin).await?),
         bucket: Some(bucket),
         key: Some(key),
         checksum_algorithm: algorithm.map(|algorithm| ChecksumAlgorithm::from_static(checksums::name(algorithm))),
@@ -113,10 +114,10 @@ async fn store_part<T>(
         let upload = Upload::open(session, &key, &id)?;
         Ok((Arc::new(upload.draft(&Conditions::default())?), upload))
     };
-    let (draft, upload) = gateway.in_bucket(&request.credentials, (bucket, Right::Write), begin).await?;
+    let (draft, upload) = gateway.in_bucket(&request.extensions, (bucket, Right::Write), begin).await?;
     upload.intent.algorithm.map(|algorithm| claims.want(algorithm)).transpose()?;
     let content = transfer::upload(&draft, size, data, claims.hasher(gateway.config.md5_etags)).await?;
-    claims.verify(&content, request.trailing_headers.as_ref())?;
+    claims.verify(&content, Call::of(&request.extensions)?.trailer.get())?;
     blocking(move || {
         let info = draft.finish(size, Attributes::default(), content)?;
         upload.add_part(number, &draft).map(|()| info)
@@ -131,7 +132,7 @@ pub async fn abort(
 ) -> S3Result<AbortMultipartUploadOutput> {
     let AbortMultipartUploadInput { bucket, key, upload_id, .. } = request.input;
     let abort = move |session: &_| Upload::open(session, &key, &upload_id)?.abort();
-    gateway.in_bucket(&request.credentials, (&bucket, Right::Write), abort).await.map(|()| Default::default())
+    gateway.in_bucket(&request.extensions, (&bucket, Right::Write), abort).await.map(|()| Default::default())
 }
 
 /// ListParts.
@@ -171,5 +172,5 @@ pub async fn list_parts(gateway: &Arc<Gateway>, request: S3Request<ListPartsInpu
             ..Default::default()
         })
     };
-    gateway.in_bucket(&request.credentials, (&bucket, Right::Write), list).await
+    gateway.in_bucket(&request.extensions, (&bucket, Right::Write), list).await
 }

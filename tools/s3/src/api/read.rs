@@ -1,8 +1,8 @@
 //! GetObject, HeadObject and GetObjectTagging.
 
 use super::gateway::Gateway;
-use super::guard::{parameter, text};
 use super::{checksums, headers, transfer};
+use crate::base::request::{parameter, text};
 use crate::store::bucket::Right;
 use crate::store::conditions::last_modified;
 use crate::store::object::{Info, Object};
@@ -67,7 +67,11 @@ pub async fn source<T>(gateway: &Arc<Gateway>, request: &S3Request<T>, source: &
     Ok(Arc::new(object))
 }
 
-async fn open<T>(
+/// Opens an object for the user of a request.
+///
+/// # Errors
+/// NoSuchBucket, NoSuchKey, AccessDenied; InvalidArgument: a version.
+pub async fn open<T>(
     gateway: &Arc<Gateway>,
     request: &S3Request<T>,
     (bucket, key): (&str, &str),
@@ -75,7 +79,7 @@ async fn open<T>(
 ) -> S3Result<Object> {
     headers::check_version(version)?;
     let key = key.to_owned();
-    gateway.in_bucket(&request.credentials, (bucket, Right::Read), move |session| Object::open(session, &key)).await
+    gateway.in_bucket(&request.extensions, (bucket, Right::Read), move |session| Object::open(session, &key)).await
 }
 
 fn metadata(info: &Info) -> Option<Metadata> {
@@ -123,8 +127,7 @@ fn select<T>(
             told.insert(HeaderName::from_static(name), value(text)?);
         }
     }
-    let mode = "x-amz-checksum-mode";
-    if (request.headers.contains_key(mode) || parameter(&request.uri, mode).is_some()) && bytes == (0..info.size) {
+    if request.headers.contains_key("x-amz-checksum-mode") && bytes == (0..info.size) {
         info.content.checksum.iter().for_each(|checksum| checksums::tell(checksum, &mut told));
     }
     Ok((bytes, told))

@@ -1,23 +1,21 @@
 //! The gateway as the traits of s3s.
 
+use super::call::Call;
 use super::gateway::Gateway;
-use super::{buckets, completion, guard, list, multipart, read, write};
+use super::{buckets, completion, guard, list, multipart, read, settings, write};
+use crate::base::request::bucket_of_host;
 use async_trait::async_trait;
 use s3s::access::{S3Access, S3AccessContext};
-use s3s::auth::{S3Auth, SecretKey};
+use s3s::auth::SimpleAuth;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::dto::*;
 use s3s::host::{S3Host, VirtualHost};
 use s3s::service::{S3Service, S3ServiceBuilder};
-use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
-use std::sync::{Arc, OnceLock};
+use s3s::{S3, S3Request, S3Response, S3Result};
+use std::sync::Arc;
 
 /// Of a request's XML: enough for 10,000 parts with their checksums, or 1,000 keys.
 const XML_BYTES_MAX: usize = 4 << 20;
-
-/// An extension of a request, in which its user's name is left for the log.
-#[derive(Clone, Default)]
-pub struct Signer(pub Arc<OnceLock<String>>);
 
 /// What answers requests.
 pub fn new(gateway: &Arc<Gateway>) -> S3Service {
@@ -25,22 +23,22 @@ pub fn new(gateway: &Arc<Gateway>) -> S3Service {
     config.xml_max_body_size = XML_BYTES_MAX;
     let mut builder = S3ServiceBuilder::new(handler.clone());
     builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
-    builder.set_auth(handler.clone());
+    // It sees no signature, but calls `S3Access` only if it has this.
+    builder.set_auth(SimpleAuth::new());
     builder.set_access(handler);
     if let Some(domain) = &gateway.config.domain {
-        builder.set_host(Domain(format!(".{domain}")));
+        builder.set_host(Domain(domain.clone()));
     }
     builder.build()
 }
 
-/// The domain below which host names are buckets, with a dot before it. Under any other name the bucket is in the path.
+/// The domain below which host names are buckets. Under any other name the bucket is in the path.
 struct Domain(String);
 
 impl S3Host for Domain {
     fn parse_host_header<'a>(&'a self, host: &'a str) -> S3Result<VirtualHost<'a>> {
-        let name = host.rsplit_once(':').map_or(host, |(name, _)| name).to_ascii_lowercase();
-        Ok(match name.strip_suffix(&self.0) {
-            Some(bucket) => VirtualHost::new(host).with_bucket(bucket.to_owned()),
+        Ok(match bucket_of_host(host, &self.0) {
+            Some(bucket) => VirtualHost::new(host).with_bucket(bucket),
             None => VirtualHost::new(host),
         })
     }
@@ -50,20 +48,11 @@ impl S3Host for Domain {
 struct Handler(Arc<Gateway>);
 
 #[async_trait]
-impl S3Auth for Handler {
-    async fn get_secret_key(&self, access_key: &str) -> S3Result<SecretKey> {
-        let secret = self.0.keys.get().get(access_key).map(|grant| grant.secret.clone());
-        secret.ok_or_else(|| s3_error!(InvalidAccessKeyId, "The gateway has no such access key."))
-    }
-}
-
-#[async_trait]
 impl S3Access for Handler {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
-        let user = self.0.user_name(request.credentials())?;
-        request.extensions_mut().get::<Signer>().map(|signer| signer.0.set(user));
-        guard::check_coverage(request.uri(), request.headers())?;
-        guard::check_features(request.s3_op().name(), request.uri(), request.headers())
+        let call = Call::of(request.extensions_mut())?.clone();
+        let operation = call.operation.get_or_init(|| request.s3_op().name().to_owned());
+        guard::check_features(operation, request.method(), &call.uri, &call.headers)
     }
 }
 
@@ -73,7 +62,7 @@ macro_rules! operations {
         #[async_trait]
         impl S3 for Handler {
             $(async fn $method(&self, request: S3Request<$input>) -> S3Result<S3Response<$output>> {
-                $function(&self.0, request).await$(.map($respond))?
+                $function(&self.0, Call::restore(request)?).await$(.map($respond))?
             })*
         }
     };
@@ -85,7 +74,17 @@ operations! {
     head_bucket(HeadBucketInput) -> HeadBucketOutput = buckets::head, S3Response::new;
     delete_bucket(DeleteBucketInput) -> DeleteBucketOutput = buckets::delete, S3Response::new;
     get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput = buckets::location, S3Response::new;
-    get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput = buckets::versioning, S3Response::new;
+    get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput = settings::bucket_acl, S3Response::new;
+    get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput = settings::cors, S3Response::new;
+    get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput = settings::encryption, S3Response::new;
+    get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput = settings::lifecycle, S3Response::new;
+    get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput = settings::policy, S3Response::new;
+    get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput = settings::replication, S3Response::new;
+    get_bucket_request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput = settings::payment, S3Response::new;
+    get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput = settings::tags, S3Response::new;
+    get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput = settings::versioning, S3Response::new;
+    get_object_acl(GetObjectAclInput) -> GetObjectAclOutput = settings::object_acl, S3Response::new;
+    get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput = settings::object_lock, S3Response::new;
     list_objects(ListObjectsInput) -> ListObjectsOutput = list::objects, S3Response::new;
     list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = list::objects_v2, S3Response::new;
     list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput = list::versions, S3Response::new;

@@ -4,14 +4,13 @@
 //! waits for a client. The bytes of an upload go to the engines from where hyper has read them, while another thread sums them.
 
 use super::checksums::Hasher;
-use crate::base::error::{blocking, custom};
+use crate::base::error::blocking;
 use crate::base::locked;
 use crate::store::draft::Draft;
 use crate::store::object::Object;
 use crate::store::record::Content;
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
-use http::StatusCode;
 use s3s::dto::StreamingBlob;
 use s3s::{S3Result, s3_error};
 use std::collections::VecDeque;
@@ -64,17 +63,9 @@ pub fn download(object: Arc<Object>, range: Range<u64>) -> impl Stream<Item = S3
     stream::iter(offsets.take_while(move |offset| *offset < range.end)).map(read).buffered(DEPTH)
 }
 
-/// The body of a request, whose signatures s3s checks as it goes by.
+/// The body of a request. It is authentic only once it has ended without an error.
 pub fn payload(body: Option<StreamingBlob>) -> impl Stream<Item = S3Result<Bytes>> + Send {
-    // The types of these errors are private to s3s.
-    let explain = |error: s3s::StdError| match error.to_string() {
-        text if text.contains("Sha256Mismatch") => {
-            custom(StatusCode::BAD_REQUEST, "XAmzContentSHA256Mismatch", "The data doesn't have the signed SHA-256.")
-        }
-        text if text.contains("SignatureMismatch") => s3_error!(SignatureDoesNotMatch, "A chunk's signature is wrong."),
-        text => s3_error!(IncompleteBody, "{text}"),
-    };
-    stream::iter(body).flatten().map_err(explain)
+    stream::iter(body).flatten().map_err(|error| s3_error!(IncompleteBody, "{error}"))
 }
 
 /// Writes a stream that has to have `size` bytes to a draft; their sums.

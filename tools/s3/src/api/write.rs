@@ -1,5 +1,6 @@
 //! PutObject, CopyObject, DeleteObject and DeleteObjects.
 
+use super::call::Call;
 use super::checksums::{self, Claims, with_checksum};
 use super::gateway::Gateway;
 use super::{headers, read, transfer};
@@ -80,7 +81,7 @@ async fn store<T>(
     NewObject { bucket, key, size, attributes, claims }: NewObject,
     data: impl Stream<Item = S3Result<Bytes>>,
 ) -> S3Result<Info> {
-    let (conditions, trailer) = (headers::conditions(&request.headers, ""), request.trailing_headers.as_ref());
+    let (conditions, trailer) = (headers::conditions(&request.headers, ""), &Call::of(&request.extensions)?.trailer);
     let (hasher, place) = (claims.hasher(gateway.config.md5_etags), (bucket.as_str(), Right::Write));
     if key.is_directory() {
         if size > 0
@@ -88,18 +89,18 @@ async fn store<T>(
         {
             return Err(s3_error!(InvalidArgument, "A key that ends in a slash is a directory, which holds no data."));
         }
-        claims.verify(&hasher.finish(), trailer)?;
+        claims.verify(&hasher.finish(), trailer.get())?;
         let put = move |session: &_| {
             draft::put_marker(session, &key, &attributes, &conditions)?;
             let (etag, uid, content) = (EMPTY_ETAG.to_owned(), session.user.ids.uid, Content::default());
             Ok(Info { size, modified: SystemTime::now(), etag, uid, attributes, content })
         };
-        return gateway.in_bucket(&request.credentials, place, put).await;
+        return gateway.in_bucket(&request.extensions, place, put).await;
     }
     let begin = move |session: &_| Ok((Arc::new(Draft::new(session, &key, &conditions)?), key, conditions));
-    let (draft, key, conditions) = gateway.in_bucket(&request.credentials, place, begin).await?;
+    let (draft, key, conditions) = gateway.in_bucket(&request.extensions, place, begin).await?;
     let content = transfer::upload(&draft, size, data, hasher).await?;
-    claims.verify(&content, trailer)?;
+    claims.verify(&content, trailer.get())?;
     blocking(move || {
         let info = draft.finish(size, attributes, content)?;
         draft.publish(&key, &conditions, |_| Ok(())).map(|()| info)
@@ -113,7 +114,7 @@ pub async fn delete(gateway: &Arc<Gateway>, request: S3Request<DeleteObjectInput
     headers::check_version(version_id.as_deref())?;
     let conditions = headers::conditions(&request.headers, "");
     let remove = move |session: &_| removal::remove(session, &key, &conditions);
-    gateway.in_bucket(&request.credentials, (&bucket, Right::Write), remove).await.map(|()| Default::default())
+    gateway.in_bucket(&request.extensions, (&bucket, Right::Write), remove).await.map(|()| Default::default())
 }
 
 /// DeleteObjects.
@@ -148,5 +149,5 @@ pub async fn delete_many(
         }
         Ok(DeleteObjectsOutput { deleted: Some(deleted), errors: Some(errors), ..Default::default() })
     };
-    gateway.in_bucket(&request.credentials, (&bucket, Right::Write), remove_all).await
+    gateway.in_bucket(&request.extensions, (&bucket, Right::Write), remove_all).await
 }

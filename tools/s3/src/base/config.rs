@@ -34,6 +34,8 @@ pub struct Config {
     pub upload_lifetime: Duration,
     /// Each request is logged.
     pub log_requests: bool,
+    /// Port of the metrics, at the address of `listen`; 0 for none.
+    pub telemetry_port: u16,
 }
 
 #[derive(Deserialize, Default)]
@@ -50,6 +52,7 @@ struct File {
     container_properties: Key<String>,
     abort_uploads_after_days: Key<u32>,
     log_requests: Key<bool>,
+    telemetry_port: Key<u16>,
 }
 
 impl Config {
@@ -102,6 +105,7 @@ impl Config {
             md5_etags: file.md5_etags.is_none_or(|wanted| wanted.value),
             container_properties: properties.unwrap_or_default(),
             upload_lifetime: Duration::from_secs(u64::from(days.unwrap_or(DEFAULT_UPLOAD_DAYS)) * 24 * 3600),
+            telemetry_port: file.telemetry_port.map_or(0, |port| port.value),
             log_requests: file.log_requests.is_some_and(|wanted| wanted.value),
         })
     }

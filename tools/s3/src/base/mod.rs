@@ -1,8 +1,10 @@
-//! Configuration, access keys, users and errors.
+//! Configuration, access keys, users, errors, metrics, and the text of requests.
 
 pub mod config;
 pub mod error;
 pub mod keys;
+pub mod metrics;
+pub mod request;
 pub mod users;
 pub mod watched;
 

@@ -1,13 +1,15 @@
-//! The body of a request on its way to s3s: it may not stall, its chunks are bounded, and the sums of a list of keys are checked.
+//! The body of a request on its way to s3s: it may not stall, it is decoded and verified, and the sums of a list of keys are checked.
 
-use super::chunks::Chunks;
+use crate::api::call::Call;
 use crate::api::checksums::{Claims, Hasher};
-use crate::api::guard::parameter;
+use crate::auth::payload::Payload;
 use crate::base::locked;
+use crate::base::metrics::Metrics;
+use crate::base::request::parameter;
 use bytes::Bytes;
 use daos_proto::connections::IDLE_LIMIT;
 use http::Request;
-use hyper::body::{Body, Frame, Incoming, SizeHint};
+use hyper::body::{Body, Frame, Incoming};
 use s3s::{S3Error, S3Result, s3_error};
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -28,7 +30,10 @@ pub struct Outcome {
 /// See the module.
 pub struct Guarded {
     incoming: Incoming,
-    chunks: Option<Chunks>,
+    /// `None` once the body has ended.
+    payload: Option<Payload>,
+    call: Arc<Call>,
+    metrics: Arc<Metrics>,
     sums: Option<(Claims, Hasher)>,
     ready: VecDeque<Bytes>,
     /// Runs while the client is waited for.
@@ -41,14 +46,18 @@ impl Guarded {
     ///
     /// # Errors
     /// As [`Claims::of`].
-    pub fn wrap(request: Request<Incoming>, outcome: Arc<Outcome>) -> S3Result<Request<s3s::Body>> {
-        outcome.has_ended.store(request.body().is_end_stream(), Ordering::Relaxed);
-        let kind = request.headers().get("x-amz-content-sha256");
-        let chunks = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"STREAMING-")).then(Chunks::default);
+    pub fn wrap(
+        request: Request<Incoming>,
+        payload: Payload,
+        outcome: Arc<Outcome>,
+        metrics: Arc<Metrics>,
+    ) -> S3Result<Request<s3s::Body>> {
+        let (payload, call) = (Some(payload), Call::of(request.extensions())?.clone());
         let is_key_list = request.method() == http::Method::POST && parameter(request.uri(), "delete").is_some();
         let claims = is_key_list.then(|| Claims::of(request.headers())).transpose()?;
         let sums = claims.map(|claims| (claims.hasher(false), claims)).map(|(hasher, claims)| (claims, hasher));
-        let guard = |incoming| Guarded { incoming, chunks, sums, ready: VecDeque::new(), stall: None, outcome };
+        let guard =
+            |incoming| Guarded { incoming, payload, call, metrics, sums, ready: VecDeque::new(), stall: None, outcome };
         Ok(request.map(|incoming| s3s::Body::http_body(guard(incoming))))
     }
 
@@ -63,14 +72,18 @@ impl Guarded {
             self.stall = None;
             let Some(frame) = frame.transpose().map_err(|error| s3_error!(IncompleteBody, "{error}"))? else {
                 self.outcome.has_ended.store(true, Ordering::Relaxed);
-                self.sums.take().map(|(claims, hasher)| claims.verify(&hasher.finish(), None)).transpose()?;
+                let trailer = self.payload.take().map(Payload::finish).transpose()?;
+                let trailer = self.call.trailer.get_or_init(|| trailer.unwrap_or_default());
+                self.sums.take().map(|(claims, hasher)| claims.verify(&hasher.finish(), Some(trailer))).transpose()?;
                 return Poll::Ready(Ok(None));
             };
             let Ok(bytes) = frame.into_data() else { continue };
-            self.sums.iter_mut().for_each(|(_, hasher)| hasher.update(&bytes));
-            match &mut self.chunks {
-                Some(chunks) => chunks.push(bytes, &mut self.ready)?,
-                None => self.ready.push_back(bytes),
+            self.metrics.received_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            if let Some(payload) = &mut self.payload {
+                payload.push(bytes, &mut self.ready)?;
+            }
+            if let Some((_, hasher)) = &mut self.sums {
+                self.ready.iter().for_each(|data| hasher.update(data));
             }
         }
         Poll::Ready(Ok(self.ready.pop_front()))
@@ -87,9 +100,5 @@ impl Body for Guarded {
             std::io::Error::other("the request's body has failed")
         });
         Poll::Ready(bytes.transpose().map(|bytes| bytes.map(Frame::data)))
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        if self.chunks.is_some() { SizeHint::default() } else { self.incoming.size_hint() }
     }
 }

@@ -3,9 +3,12 @@
 //! It ends after a minute in which no request is worked on and no part of an answer is taken.
 
 use super::body::{Guarded, Outcome};
+use crate::api::call::Call;
+use crate::api::gateway::Gateway;
 use crate::api::guard;
-use crate::api::service::Signer;
+use crate::auth;
 use crate::base::locked;
+use crate::base::metrics::Metrics;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
@@ -18,8 +21,8 @@ use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -39,8 +42,8 @@ pub struct Connection {
     pub entry: Entry,
     /// The client.
     pub peer: IpAddr,
-    /// Each request is logged.
-    pub logs_requests: bool,
+    /// Keys, configuration and metrics.
+    pub gateway: Arc<Gateway>,
     /// Becomes true when the gateway stops.
     pub stopping: watch::Receiver<bool>,
 }
@@ -82,13 +85,17 @@ impl Connection {
         let _ = connection.await;
     }
 
-    async fn answer(&self, mut request: Request<Incoming>) -> Result<Response<Answer>, Infallible> {
-        let (_call, begun) = (self.entry.call(), Instant::now());
-        let (signer, outcome) = (Signer::default(), Arc::new(Outcome::default()));
-        request.extensions_mut().insert(signer.clone());
+    async fn answer(&self, request: Request<Incoming>) -> Result<Response<Answer>, Infallible> {
+        let metrics = &self.gateway.metrics;
+        let (_busy, _active, begun) = (self.entry.call(), metrics.begin(), Instant::now());
+        let outcome = Arc::new(Outcome { has_ended: request.body().is_end_stream().into(), ..Outcome::default() });
         // The query isn't logged: that of a presigned URL is a credential.
         let (method, path) = (request.method().clone(), request.uri().path().to_owned());
-        let mut response = self.call(request, &outcome).await.or_else(S3Error::to_http_response).unwrap_or_else(|_| {
+        let (call, response) = match self.admit(request, &outcome) {
+            Ok((call, request)) => (Some(call), self.call(request, &outcome).await),
+            Err(error) => (None, Err(error)),
+        };
+        let mut response = response.or_else(S3Error::to_http_response).unwrap_or_else(|_| {
             let mut response = Response::new(s3s::Body::empty());
             *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
             response
@@ -99,16 +106,26 @@ impl Connection {
         if !outcome.has_ended.load(Ordering::Relaxed) {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
-        if self.logs_requests {
-            let (user, status) = (signer.0.get().map_or("-", String::as_str), response.status().as_u16());
+        let (operation, status) = (call.as_ref().and_then(|call| call.operation.get()), response.status().as_u16());
+        metrics.record(operation.map_or("unknown", String::as_str), status, begun.elapsed());
+        if self.gateway.config.log_requests {
+            let user = call.as_ref().map_or("-", |call| &call.signer.user);
             tracing::info!("{} {user} {method} {} {status} {:.1?}", self.peer, path.escape_debug(), begun.elapsed());
         }
-        Ok(response.map(|body| Answer { body, entry: self.entry.clone() }))
+        Ok(response.map(|body| Answer { body, entry: self.entry.clone(), metrics: metrics.clone() }))
     }
 
-    async fn call(&self, request: Request<Incoming>, outcome: &Arc<Outcome>) -> S3Result<s3s::HttpResponse> {
-        let request = Guarded::wrap(request, outcome.clone())?;
-        guard::check_scheme(request.method(), request.uri(), request.headers())?;
+    /// Authenticates a request, and prepares it for s3s.
+    fn admit(&self, request: Request<Incoming>, outcome: &Arc<Outcome>) -> S3Result<(Arc<Call>, s3s::HttpRequest)> {
+        let ((mut head, body), Gateway { keys, config, metrics, .. }) = (request.into_parts(), &*self.gateway);
+        guard::check_no_form(&head.method, &head.uri, &head.headers)?;
+        let (signer, payload) =
+            auth::authenticate(&mut head, &keys.get(), config.domain.as_deref(), SystemTime::now())?;
+        let call = Call::begin(&mut head, signer)?;
+        Ok((call, Guarded::wrap(Request::from_parts(head, body), payload, outcome.clone(), metrics.clone())?))
+    }
+
+    async fn call(&self, request: s3s::HttpRequest, outcome: &Outcome) -> S3Result<s3s::HttpResponse> {
         let response = self.service.call(request).await;
         match locked(&outcome.fault).take() {
             Some(fault) => Err(fault),
@@ -125,6 +142,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Duplex for T {}
 /// The body of a response, which keeps its connection for as long as the client takes it.
 struct Answer {
     body: s3s::Body,
+    metrics: Arc<Metrics>,
     entry: Entry,
 }
 
@@ -137,7 +155,13 @@ impl Body for Answer {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let _call = self.entry.call();
-        Pin::new(&mut self.body).poll_frame(context)
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        match frame.as_ref().map(|frame| frame.as_ref().map(Frame::data_ref)) {
+            Some(Ok(Some(data))) => _ = self.metrics.sent_bytes.fetch_add(data.len() as u64, Ordering::Relaxed),
+            Some(Err(_)) => _ = self.metrics.truncated_responses.fetch_add(1, Ordering::Relaxed),
+            _ => {}
+        }
+        Poll::Ready(frame)
     }
 
     fn is_end_stream(&self) -> bool {

@@ -71,6 +71,12 @@ async fn serve(gateway: Arc<Gateway>, certificate: Certificate) -> Result<()> {
     let address = gateway.config.listen;
     let listener =
         TcpListener::bind(address).await.map_err(|error| Error::from(error).at(format!("listen: {address}")))?;
+    if let Some(exporter) =
+        daos_metrics::http::bind("telemetry_port", address.ip(), gateway.config.telemetry_port).await?
+    {
+        let metrics = gateway.metrics.clone();
+        tokio::spawn(daos_metrics::http::serve_metrics(exporter, move || metrics.to_string()));
+    }
     let scheme = if certificate.is_some() { "https" } else { "http" };
     // Whoever has started it may not read that.
     let _ = writeln!(std::io::stdout(), "listening on {scheme}://{}", listener.local_addr()?);
@@ -109,9 +115,8 @@ async fn accept(listener: TcpListener, gateway: &Arc<Gateway>, tls: &Certificate
                 continue;
             }
         };
-        let (entry, logs_requests) = (connections.admit(peer).await, gateway.config.log_requests);
-        let connection =
-            Connection { service: service.clone(), entry, peer, logs_requests, stopping: stopping.clone() };
+        let (entry, gateway) = (connections.admit(peer).await, gateway.clone());
+        let connection = Connection { service: service.clone(), entry, peer, gateway, stopping: stopping.clone() };
         tokio::spawn(connection.serve(socket, tls.as_ref().map(|certificate| certificate.get().into())));
     }
 }

@@ -1,7 +1,6 @@
 //! HTTP/1.1 with or without TLS, and the life of the process.
 
 mod body;
-mod chunks;
 mod connection;
 pub mod daemon;
 mod tls;

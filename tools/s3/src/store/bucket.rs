@@ -144,6 +144,11 @@ impl Session {
         &self.bucket.dfs
     }
 
+    /// Login name of the container's owner.
+    pub fn owner_name(&self) -> &str {
+        self.bucket.security.owner.user.trim_end_matches('@')
+    }
+
     /// Whether the container is the user's.
     pub fn is_owner(&self) -> bool {
         self.user.principal.is_owner(&self.bucket.security.owner)

@@ -24,8 +24,8 @@ pub const XATTR: &[u8] = b"user.s3";
 /// Its akey in an entry.
 pub const AKEY: &[u8] = b"x:user.s3";
 const VERSION: u32 = 1;
-/// User metadata in which rclone and s3cmd keep a file's time and MD5: they would skip a file that a mount has changed.
-const ABOUT_CONTENT: [&str; 3] = ["mtime", "md5chksum", "s3cmd-attrs"];
+/// User metadata in which rclone, s3fs-fuse, s3cmd and mc keep a file's time and MD5: they would skip a file that a mount has changed.
+const ABOUT_CONTENT: [&str; 4] = ["mtime", "md5chksum", "s3cmd-attrs", "mc-attrs"];
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
