@@ -357,7 +357,8 @@ int ds3_obj_write(void *buf, daos_off_t off, daos_size_t *size, ds3_bucket_t *ds
  *
  * \param[in] key  Key of the object.
  * \param[in] ds3b  Open bucket.
- * \return 0; -ENOENT: no such object; -ENOTEMPTY: the key is a directory with entries.
+ * \return 0; -ENOENT: no such object; -ENOTEMPTY: the key is a directory with entries, or with a mode, owner
+ *         or attribute that was set through a mount.
  */
 int ds3_obj_destroy(const char *key, ds3_bucket_t *ds3b);
 

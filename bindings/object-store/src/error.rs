@@ -24,7 +24,7 @@ pub fn of(path: &str, error: Error) -> StoreError {
 pub fn of_errno(path: &str, Errno(number): Errno) -> StoreError {
     let error = match number {
         libc::ENOTDIR => Der::NOTDIR.err("what stands above it is an object"),
-        libc::EISDIR => Der::EXIST.err("a folder with objects in it has this name"),
+        libc::EISDIR => Der::EXIST.err("a folder with objects in it, or with settings of its own, has this name"),
         libc::ECANCELED => Der::CANCELED.err("it isn't the version that was expected"),
         _ => Error::from(std::io::Error::from_raw_os_error(number)),
     };

@@ -16,7 +16,9 @@
 //! - An `e_tag` changes with every change of the contents, also with one in place by another program.
 //! - What was written when a writer died is in the folder `.object-store-uploads` of the container, which is no part of the store;
 //!   [`DaosStore::remove_abandoned`] removes it.
-//! - Folders go with their last object, and those without any aren't listed.
+//! - Folders go with their last object, and those without any aren't listed. Another user's stays, and so does one that a mode, an owner,
+//!   an extended attribute, an object class or a chunk size was set on; no object can take the name of the latter.
+//! - A put or copy over a file keeps its permissions, owners and extended attributes, except set-ID bits and capabilities.
 //!
 //! # What doesn't
 //!
@@ -281,15 +283,10 @@ impl ObjectStore for DaosStore {
         let rename = move |session: &Arc<Session>| {
             let source = |errno| error::of_errno(from.as_ref(), errno);
             let old = session.path_to_find(&from).map_err(source)?;
-            let (folder, name) = session.fs.parent(&old).map_err(source)?;
-            let name = name.ok_or_else(|| source(Errno(libc::ENOENT)))?;
-            let placed = session.path(&to).and_then(|new| change::place(session, (&folder, &name), &new, &condition));
-            match placed {
+            match session.path(&to).and_then(|new| change::rename(session, &old, &new, &condition)) {
                 Err(Errno(libc::ESTALE)) => Err(source(Errno(libc::ENOENT))),
                 placed => placed.map_err(|errno| upload::failed(&to, errno)),
-            }?;
-            change::leave(session, &folder, &old);
-            Ok(())
+            }
         };
         self.session.call(rename).await
     }

@@ -5,10 +5,11 @@ use daos_api::{Container, Pool};
 use daos_common::ids::EPOCH_MAX;
 use daos_common::{Der, Error, flags};
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::layout::entry::{NAME_MAX, PATH_MAX};
+use daos_dfs::layout::entry::{Inode, NAME_MAX, PATH_MAX};
 use daos_dfs::layout::superblock::MODE_BALANCED;
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::ops::paths::PathFs;
+use daos_dfs_objects::{Layout, Store};
 use object_store::path::Path;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -48,6 +49,25 @@ pub struct Session {
     calls: Arc<Semaphore>,
 }
 
+impl Store for Session {
+    fn dfs(&self) -> &Dfs {
+        self.fs.dfs()
+    }
+
+    fn layout(&self) -> &Layout {
+        &Layout { record_akey: None, directory_mode: 0o755, follows_links: true, lists_empty_directories: false }
+    }
+
+    /// Nothing records who has made a directory, so another user's stays.
+    fn is_implicit(&self, inode: &Inode, _: Option<&[u8]>) -> bool {
+        inode.uid == self.owner().uid
+    }
+
+    fn top_depth(&self) -> usize {
+        self.prefix.parts().count()
+    }
+}
+
 impl Session {
     /// Opens a container, only for reading if that is all that is allowed.
     ///
@@ -64,11 +84,6 @@ impl Session {
         let fs = fs.map_err(|Errno(number)| Error::from(std::io::Error::from_raw_os_error(number)).at("mounting"))?;
         let calls = Arc::new(Semaphore::new(CALLS_MAX));
         Ok(Session { fs, _cont: cont, _pool: pool, _library: library, prefix, calls })
-    }
-
-    /// The mount.
-    pub fn dfs(&self) -> &Dfs {
-        self.fs.dfs()
     }
 
     /// The path in the container of an object or folder.

@@ -7,43 +7,34 @@
 
 use crate::change::{self, Condition};
 use crate::error;
-use crate::object::{tag, time};
+use crate::object::tag;
 use crate::session::{Session, UPLOADS};
 use async_trait::async_trait;
-use daos_api::Anchor;
 use daos_api::NO_TX;
 use daos_common::Der;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::mount::dfs::Ids;
-use daos_dfs::mount::node::Node;
-use daos_dfs::ops::open;
-use daos_dfs::ops::open::OpenRequest;
-use daos_dfs::ops::tree::BATCH;
-use daos_dfs::ops::{dir, io, names};
+use daos_dfs::ops::io;
+use daos_dfs_objects::{self as objects, Store, Trail, in_directory};
 use futures_util::FutureExt;
 use object_store::path::Path;
 use object_store::{MultipartUpload, PutPayload, PutResult, UploadPart};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::runtime::Handle;
 use uuid::Uuid;
 
 /// Bytes that are written or read by one call: many chunks, which go to their targets at the same time.
 pub const PIECE_BYTES: usize = 16 << 20;
-/// Permissions of new objects.
-const FILE_MODE: u32 = libc::S_IFREG | 0o644;
 
 /// An object that has no location yet. Dropped without one, it is removed.
 pub struct Draft {
-    file: Node,
-    uploads: Arc<Node>,
+    staged: objects::Draft,
     path: Vec<u8>,
     location: Path,
     /// Bytes that parts have written.
     written: AtomicU64,
-    placed: AtomicBool,
     session: Arc<Session>,
 }
 
@@ -53,18 +44,12 @@ impl Draft {
     /// # Errors
     /// EPERM: the store is for reading only; ENOTDIR: there is an object above.
     pub fn new(session: &Arc<Session>, location: &Path) -> Result<Draft> {
-        let path = session.path(location)?;
-        let kin = nearest_folder(session, &path)?;
-        let (class, chunk_bytes) = (kin.directory()?.class(), kin.directory()?.chunk_bytes());
-        let flags = libc::O_CREAT | libc::O_EXCL | libc::O_RDWR;
-        let request =
-            OpenRequest { mode: FILE_MODE, flags, class, chunk_bytes, target: None, owner: Ids::of_process() };
-        let name = Uuid::new_v4().to_string().into_bytes();
-        let (file, uploads) = change::in_folder(session, format!("/{UPLOADS}/new").as_bytes(), |uploads, _| {
-            Ok((open::open(session.dfs(), uploads, &name, request)?.0, uploads.clone()))
+        let (store, path, name) = (&**session, session.path(location)?, Uuid::new_v4().to_string());
+        let nearest = Trail::follow(store, change::split(&path).ok_or(Errno(libc::EISDIR))?.0)?.last;
+        let staged = in_directory(store, UPLOADS.as_bytes(), |uploads| {
+            objects::Draft::new(store, uploads, name.as_bytes(), &nearest)
         })?;
-        let (location, written, placed) = (location.clone(), AtomicU64::new(0), AtomicBool::new(false));
-        Ok(Draft { file, uploads, path, location, written, placed, session: session.clone() })
+        Ok(Draft { staged, path, location: location.clone(), written: AtomicU64::new(0), session: session.clone() })
     }
 
     /// Writes a part of it.
@@ -80,14 +65,14 @@ impl Draft {
                 piece.push(now);
                 (bytes, rest) = (bytes + now.len(), later);
                 if bytes == PIECE_BYTES {
-                    io::write_parts_at(self.session.dfs(), &self.file, offset, &piece)?;
+                    io::write_parts_at(self.session.dfs(), &self.staged.file, offset, &piece)?;
                     offset += bytes as u64;
                     (piece, bytes) = (Vec::new(), 0);
                 }
             }
         }
         if bytes > 0 {
-            io::write_parts_at(self.session.dfs(), &self.file, offset, &piece)?;
+            io::write_parts_at(self.session.dfs(), &self.staged.file, offset, &piece)?;
         }
         self.written.fetch_add(data.content_length() as u64, Ordering::Relaxed);
         Ok(())
@@ -98,10 +83,12 @@ impl Draft {
     /// # Errors
     /// As [`change::place`].
     pub fn place(&self, condition: &Condition) -> Result<PutResult> {
-        let epoch = self.file.file()?.max_epoch(NO_TX)?;
-        change::place(&self.session, (&self.uploads, &self.file.location().name), &self.path, condition)?;
-        self.placed.store(true, Ordering::Relaxed);
-        let e_tag = Some(tag(self.file.oid, epoch));
+        let epoch = self.staged.file.file()?.max_epoch(NO_TX)?;
+        let dfs = self.session.dfs();
+        change::place(&self.session, &self.path, |parent, name| {
+            self.staged.publish(dfs, parent, name, |tx, replaced| condition.check(dfs, tx, replaced))
+        })?;
+        let e_tag = Some(tag(self.staged.file.oid, epoch));
         Ok(PutResult { e_tag, version: None, extensions: Default::default() })
     }
 
@@ -113,10 +100,7 @@ impl Draft {
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        if !*self.placed.get_mut() {
-            // What stays is found by `remove_abandoned`.
-            let _ = names::remove(self.session.dfs(), &self.uploads, &self.file.location().name, false);
-        }
+        self.staged.discard(self.session.dfs());
     }
 }
 
@@ -133,38 +117,12 @@ pub fn failed(location: &Path, errno: Errno) -> object_store::Error {
     }
 }
 
-/// The last folder that is there on the way to a path.
-fn nearest_folder(session: &Session, path: &[u8]) -> Result<Arc<Node>> {
-    let mut path = path;
-    loop {
-        match session.fs.parent(path) {
-            Err(Errno(libc::ENOENT)) if path.len() > 1 => path = change::above(path),
-            found => return found.map(|(folder, _)| folder),
-        }
-    }
-}
-
 /// Removes uploads that were last written to longer ago than `age`; how many.
 ///
 /// # Errors
 /// What listing and removing give.
 pub fn remove_abandoned(session: &Session, age: Duration) -> Result<usize> {
-    let (dfs, mut anchor, mut removed) = (session.dfs(), Anchor::default(), 0);
-    let uploads = match session.fs.lookup(format!("/{UPLOADS}").as_bytes(), libc::O_RDWR) {
-        Err(Errno(libc::ENOENT)) => return Ok(0),
-        found => found?.node,
-    };
-    while !anchor.is_eof() {
-        for (name, stat) in dir::read_with_stats(dfs, &uploads, &mut anchor, BATCH)? {
-            if SystemTime::now().duration_since(time(stat.mtime)).is_ok_and(|unchanged| unchanged >= age) {
-                match names::remove(dfs, &uploads, &name, false) {
-                    Err(Errno(libc::ENOENT)) => {}
-                    done => removed += done.map(|_| 1)?,
-                }
-            }
-        }
-    }
-    Ok(removed)
+    objects::remove_abandoned(session, UPLOADS.as_bytes(), |_, inode| (inode.kind() == libc::S_IFREG).then_some(age))
 }
 
 /// An object that is written in parts, several at a time.

@@ -356,6 +356,14 @@ static void objects_and_versions(void)
 	IS(ds3_obj_destroy("a/b/c", bucket), -ENOENT);
 	SAYS(get("a/b/c"), "ENOENT");
 
+	/* An empty directory can be destroyed, unless a mount has set something on it. */
+	OK(put("closed/open/key", ""));
+	OK(dfs_chmod(dfs, NULL, "closed", 0700));
+	OK(ds3_obj_destroy("closed/open/key", bucket));
+	OK(ds3_obj_destroy("closed/open", bucket));
+	IS(ds3_obj_destroy("closed", bucket), -ENOTEMPTY);
+	OK(dfs_remove(dfs, NULL, "closed", false, NULL));
+
 	/* Until it has a record, an object isn't listed. */
 	OK(ds3_obj_create("new", &object, bucket));
 	IS(ds3_obj_get_info(&info, bucket, object), -ENODATA);

@@ -151,3 +151,62 @@ def test_a_put_is_whole_or_nothing(s3, bucket, mount, tmp_path):
     with gateway(tmp_path, "abort_uploads_after_days: 2") as (endpoint, _):
         client(endpoint=endpoint).head_bucket(Bucket=bucket)
         eventually(lambda: os.listdir(staging) == [f"upload-{young}"])
+
+
+SETTINGS = {
+    "mode": lambda path: path.chmod(0o700),
+    "sticky": lambda path: path.chmod(0o1755),
+    "owner": lambda path: os.chown(path, 1234, -1),
+    "group": lambda path: os.chown(path, -1, 1234),
+    "xattr": lambda path: os.setxattr(path, "user.project", b"x"),
+    "empty-xattr": lambda path: os.setxattr(path, "user.flag", b""),
+}
+if os.getuid() != 0:
+    del SETTINGS["owner"], SETTINGS["group"]
+
+
+def settings(path):
+    stat = path.stat()
+    return stat.st_mode, stat.st_uid, stat.st_gid, {it: os.getxattr(path, it) for it in os.listxattr(path) if it != "user.s3"}
+
+
+def test_a_directory_keeps_its_settings(s3, bucket, mount):
+    """Aim: a directory that something was set on outlasts its last object, its marker and a failed PUT."""
+
+    def chunk_size(path):
+        run("daos", "filesystem", "set-attr", "--path", path, "--chunk-size", "8192")
+
+    for name, change in {**SETTINGS, "setgid": lambda path: path.chmod(0o2755), "chunks": chunk_size}.items():
+        s3.put_object(Bucket=bucket, Key=f"{name}/d/k")
+        change(mount / name)
+        before = settings(mount / name)
+        s3.delete_object(Bucket=bucket, Key=f"{name}/d/k")
+        assert code_of(lambda name=name: s3.put_object(Bucket=bucket, Key=f"{name}/k", IfMatch='"x"')) == "NoSuchKey"
+        s3.put_object(Bucket=bucket, Key=f"{name}/")
+        s3.delete_object(Bucket=bucket, Key=f"{name}/")
+        assert (settings(mount / name), os.listdir(mount / name)) == (before, []), name
+    assert keys(s3, bucket) == []
+
+
+def test_a_file_keeps_its_settings(s3, bucket, mount):
+    """Aim: however an object is replaced, its mode, owners and xattrs stay, but no set-ID bit passes to new contents."""
+
+    def upload(**key):
+        key["UploadId"] = s3.create_multipart_upload(**key)["UploadId"]
+        part = {"PartNumber": 1, "ETag": s3.upload_part(**key, PartNumber=1, Body=b"part")["ETag"]}
+        s3.complete_multipart_upload(**key, MultipartUpload={"Parts": [part]})
+
+    def copy(**key):
+        s3.copy_object(**key, CopySource=key, MetadataDirective="REPLACE")
+
+    for name, change in SETTINGS.items():
+        s3.put_object(Bucket=bucket, Key=name, Metadata={"old": "1"})
+        os.link(mount / name, mount / f"{name}-link")
+        change(mount / name)
+        before = settings(mount / name)
+        for replace in [s3.put_object, upload, copy]:
+            replace(Bucket=bucket, Key=name)
+            assert (settings(mount / name), s3.head_object(Bucket=bucket, Key=name)["Metadata"]) == (before, {}), name
+    (mount / "mode").chmod(0o6750)
+    s3.put_object(Bucket=bucket, Key="mode")
+    assert (mount / "mode").stat().st_mode & 0o7777 == 0o750

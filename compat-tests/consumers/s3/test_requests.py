@@ -126,7 +126,7 @@ def test_a_signature_covers_its_request(bucket):
         assert fetch(method, target, b"", headers | more)[0] == 403
     assert (send("GET", path)[0], fetch("PUT", url, b"", headers)[0]) == (404, 200)
     for minutes, statuses in [(-70, [403, 403]), (-20, [403, 200]), (-10, [200, 200]), (10, [200, 200]), (20, [403, 403])]:
-        then = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(minutes=minutes)
+        then = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=minutes)
         with mock.patch("botocore.auth.get_current_datetime", return_value=then):
             assert [send("GET", path)[0], fetch("GET", presigned("GET", path))[0]] == statuses, minutes
 

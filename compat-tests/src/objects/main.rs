@@ -1,11 +1,12 @@
 //! `object-checks`: objects in a container through the crate `object_store` (`daos_object_store`): `object-checks
-//! suite|example|names|races|killed|old`.
+//! suite|example|names|races|killed|old|model SEEDS`.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`, `DAOS_CONT`; see `daos_server dev`). Each check begins with an empty
 //! container and leaves it so.
 
 #[path = "../../../bindings/object-store/examples/objects.rs"]
 mod example;
+mod model;
 mod names;
 mod old;
 mod races;
@@ -76,6 +77,7 @@ async fn main() {
             tokio::task::spawn_blocking(|| example::main().expect("the example runs")).await.expect("it ends")
         }
         ["names"] => names::run(&store).await,
+        ["model", seeds] => model::run(seeds.parse().expect("a number")),
         ["races"] => races::run(&store).await,
         ["killed"] => races::killed(&store).await,
         ["old"] => old::run(&store).await,
@@ -86,7 +88,7 @@ async fn main() {
         ["replace", rounds] => return races::replace(&store, rounds.parse().expect("a number")).await,
         ["begin"] => return races::begin(&store).await,
         _ => {
-            eprintln!("usage: object-checks suite|example|names|races|killed|old");
+            eprintln!("usage: object-checks suite|example|names|races|killed|old|model SEEDS");
             std::process::exit(2);
         }
     }

@@ -6,7 +6,8 @@ use daos_common::acl::{Acl, Entry};
 use daos_dfs::errno::Errno;
 use daos_dfs::mount::dfs::{Dfs, Ids};
 use daos_dfs::ops::lookup::lookup;
-use daos_dfs::ops::{io, names};
+use daos_dfs::ops::open::OpenRequest;
+use daos_dfs::ops::{io, names, setattr, xattr};
 use daos_object_store::DaosStore;
 use object_store::path::Path;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutResult};
@@ -81,6 +82,38 @@ async fn reading_alone(store: &DaosStore, mount: &Mount) {
     store.delete(&location).await.expect("removed");
 }
 
+/// Aim: what a mount has set on a file or directory outlasts puts, renames and removals, and so does a symlink on the way.
+async fn settings_stay(store: &DaosStore, mount: &Mount) {
+    let (dfs, owner, location) = (&mount.dfs, Ids::of_process(), Path::from("kept/file"));
+    let find = |path: &str| lookup(dfs, path.as_bytes(), libc::O_RDWR).expect("it stays").node;
+    for (mode, uid) in [(0o755, owner.uid + 1), (0o700, owner.uid)] {
+        names::mkdir(dfs, &dfs.root, b"kept", mode, 0, Ids { uid, ..owner }).expect("a directory");
+        store.put(&location, "old".into()).await.expect("put");
+        setattr::chmod(dfs, &find("/kept"), Some(b"file"), 0o640).expect("chmod");
+        xattr::set(dfs, &find("/kept/file"), b"user.a", b"1", 0).expect("an xattr");
+        store.put(&location, "new".into()).await.expect("put");
+        store.rename(&location, &Path::from("moved")).await.expect("moved");
+        assert_eq!((find("/moved").mode & 0o777, xattr::get(dfs, &find("/moved"), b"user.a", &mut [])), (0o640, Ok(1)));
+        store.rename(&Path::from("moved"), &location).await.expect("moved");
+        store.delete(&location).await.expect("removed");
+        assert_eq!(find("/kept").mode & 0o777, mode);
+        let over = store.put(&Path::from("kept"), "".into()).await;
+        assert_eq!(matches!(over, Err(Error::AlreadyExists { .. })), mode == 0o700, "{over:?}");
+        names::remove(dfs, &dfs.root, b"kept", false).expect("removed");
+    }
+    mount.make_folder("/target");
+    let (mode, flags) = (libc::S_IFLNK, libc::O_CREAT | libc::O_RDWR);
+    let request = OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target: Some(b"target"), owner };
+    daos_dfs::ops::open::open(dfs, &dfs.root, b"link", request).expect("a symlink");
+    store.put(&Path::from("link/d/file"), "".into()).await.expect("put");
+    assert_eq!(locations(store).await, ["target/d/file"]);
+    store.delete(&Path::from("link/d/file")).await.expect("removed");
+    assert!(mount.has("/link") && !mount.has("/target/d"));
+    for name in ["link", "target"] {
+        names::remove(dfs, &dfs.root, name.as_bytes(), false).expect("removed");
+    }
+}
+
 /// Aim: folders come and go with objects; those without any aren't seen and are in nobody's way; an object can't be a folder too; a
 /// store of a folder sees what is in it alone.
 pub async fn run(store: &DaosStore) {
@@ -88,6 +121,7 @@ pub async fn run(store: &DaosStore) {
     let at = |location: &str| Path::from(location);
     changes_in_place(store, &mount).await;
     reading_alone(store, &mount).await;
+    settings_stay(store, &mount).await;
 
     store.put(&at("a/b/c"), "1".into()).await.expect("put");
     store.put(&at("a/d"), "2".into()).await.expect("put");

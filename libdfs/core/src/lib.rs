@@ -17,4 +17,4 @@ pub mod ops;
 pub mod uns;
 
 pub use errno::answer;
-pub use mount::transact::View;
+pub use mount::transact::{View, in_transaction};

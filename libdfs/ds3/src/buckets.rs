@@ -4,11 +4,12 @@ use crate::keys::{LATEST, is_name};
 use crate::mount::{Mount, if_present};
 use crate::page::{Page, Query};
 use crate::store::{METADATA, Store};
-use crate::{listing, objects};
 use daos_api::{ContRef, Container};
 use daos_common::flags;
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs::layout::entry::Inode;
 use daos_dfs::ops::names;
+use daos_dfs_objects::{Visit, search};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -65,8 +66,11 @@ pub fn destroy(store: &Store, name: &[u8], force: bool) -> Result<()> {
         // Its creation may have been interrupted.
         store.meta.child(&store.multipart, name)?;
     }
-    let top = objects::directory(&mount, b"")?;
-    if !force && listing::holds(&mount, top, |name, inode| inode.kind() != libc::S_IFLNK || !name.ends_with(LATEST))? {
+    let counts = |name: &[u8], inode: &Inode| match inode.kind() {
+        libc::S_IFLNK => !name.ends_with(LATEST),
+        kind => kind != libc::S_IFDIR,
+    };
+    if !force && search(&mount, mount.tx, &mount.root, |_, name, inode| Ok(Visit::found_if(counts(name, inode))))? {
         return Errno::err(libc::ENOTEMPTY);
     }
     drop(mount);

@@ -1,6 +1,6 @@
 //! A mounted container, the files that are open in it, and their records.
 
-use crate::keys::is_name;
+use crate::keys::{self, KEY_MAX_BYTES, is_name};
 use daos_api::Container;
 use daos_common::flags;
 use daos_common::ids::EPOCH_MAX;
@@ -12,7 +12,8 @@ use daos_dfs::layout::superblock::{Attributes, MODE_BALANCED};
 use daos_dfs::mount::dfs::{Dfs, Ids, Moment};
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::open::{self, OpenRequest};
-use daos_dfs::ops::{dir, lookup, names, xattr};
+use daos_dfs::ops::{lookup, names, xattr};
+use daos_dfs_objects::{Layout, RGW_AKEY, Store};
 use std::ops::Deref;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -25,8 +26,6 @@ const MOUNT_FLAGS: i32 = libc::O_RDWR | MODE_BALANCED as i32;
 const FILE_MODE: u32 = 0o666;
 /// Upstream's, and the owner may enter it on a mount.
 const DIRECTORY_MODE: u32 = 0o766;
-/// Entries that are read at a time.
-const BATCH: usize = 128;
 
 /// A container that is mounted for reading and writing.
 pub struct Mount {
@@ -54,6 +53,25 @@ impl Deref for Mount {
 impl Drop for Mount {
     fn drop(&mut self) {
         self.dfs.take().into_iter().for_each(cont::disconnect);
+    }
+}
+
+impl Store for Mount {
+    fn dfs(&self) -> &Dfs {
+        self
+    }
+
+    fn layout(&self) -> &Layout {
+        &Layout {
+            record_akey: Some(RGW_AKEY),
+            directory_mode: DIRECTORY_MODE,
+            follows_links: true,
+            lists_empty_directories: false,
+        }
+    }
+
+    fn is_listed(&self, key: &[u8]) -> bool {
+        key.len() <= KEY_MAX_BYTES && keys::names(key).all(is_name)
     }
 }
 
@@ -109,20 +127,6 @@ impl Mount {
         Node::from_inode(self, parent.oid, name, &inode, Vec::new(), libc::O_RDWR)
     }
 
-    /// The entries of a directory, in no order, read as they are asked for.
-    pub fn entries<'a>(&'a self, directory: &'a Node) -> impl Iterator<Item = Result<(Vec<u8>, Inode)>> + 'a {
-        let (mut anchor, mut batch) = (daos_api::Anchor::default(), Vec::new());
-        std::iter::from_fn(move || {
-            if batch.is_empty() {
-                match dir::read_entries(self, directory, &mut anchor, BATCH) {
-                    Ok(entries) => batch = entries,
-                    Err(error) => return Some(Err(error)),
-                }
-            }
-            batch.pop().map(Ok)
-        })
-    }
-
     /// Makes a directory.
     ///
     /// # Errors
@@ -147,7 +151,17 @@ impl Mount {
     /// # Errors
     /// EINVAL: something else has the name; ENOSPC.
     pub fn make_file(&self, parent: &Node, name: &[u8]) -> Result<Node> {
-        self.make(parent, name, libc::S_IFREG | FILE_MODE, libc::O_TRUNC, None)
+        self.make_file_for(Ids::of_process(), parent, name)
+    }
+
+    /// As [`Mount::make_file`], with the owners of a new one.
+    ///
+    /// # Errors
+    /// As [`Mount::make_file`].
+    pub fn make_file_for(&self, owner: Ids, parent: &Node, name: &[u8]) -> Result<Node> {
+        let (mode, flags) = (libc::S_IFREG | FILE_MODE, libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC);
+        Ok(open::open(self, parent, name, OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target: None, owner })?
+            .0)
     }
 
     /// Makes a symlink.
@@ -169,7 +183,7 @@ impl Mount {
     /// # Errors
     /// What `make` and renaming give.
     pub fn replace(&self, parent: &Node, name: &[u8], make: impl FnOnce(&Node, &[u8]) -> Result<()>) -> Result<()> {
-        let temporary = [format!(".{}", Uuid::new_v4()).as_bytes(), crate::keys::LATEST].concat();
+        let temporary = [format!(".{}", Uuid::new_v4()).as_bytes(), keys::LATEST].concat();
         let made =
             make(&self.root, &temporary).and_then(|()| names::rename(self, &self.root, &temporary, parent, name));
         // The first error is the one to tell.

@@ -6,8 +6,10 @@
 use crate::keys::{self, LATEST, is_key, is_name};
 use crate::mount::{File, Mount};
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs::layout::entry::Inode;
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::{lookup, names};
+use daos_dfs_objects::{Directory, Trail, in_directory, remove_directory};
 use std::sync::Arc;
 
 /// Makes an object, or truncates it.
@@ -18,11 +20,8 @@ pub fn create(bucket: &Arc<Mount>, key: &[u8]) -> Result<File> {
     if !is_key(key) || key.ends_with(LATEST) {
         return Errno::err(libc::EINVAL);
     }
-    let ((path, name), mut parent) = (keys::split(key), None);
-    for name in keys::names(path) {
-        parent = Some(bucket.ensure_directory(parent.as_ref().unwrap_or(&bucket.root), name)?);
-    }
-    bucket.file(bucket.make_file(parent.as_ref().unwrap_or(&bucket.root), name)?)
+    let ((path, name), store) = (keys::split(key), &**bucket);
+    bucket.file(in_directory(store, path, |parent| store.make_file_for(parent.ids_for(store), &parent.node, name))?)
 }
 
 /// Opens an object. Without a latest version, `KEY[latest]` is the object from before the bucket had versions.
@@ -40,13 +39,21 @@ pub fn open(bucket: &Arc<Mount>, key: &[u8]) -> Result<File> {
 /// Removes an object, a link, or an empty directory.
 ///
 /// # Errors
-/// ENOENT, ENOTEMPTY.
+/// ENOENT; ENOTEMPTY: the directory has entries, or settings.
 pub fn destroy(bucket: &Mount, key: &[u8]) -> Result<()> {
     if !is_key(key) {
         return Errno::err(libc::ENOENT);
     }
     let (path, name) = keys::split(key);
-    names::remove(bucket, &directory(bucket, path)?, name, false).map(drop)
+    let parent = directory(bucket, path)?;
+    let no_directory = |inode: &Inode| if inode.kind() == libc::S_IFDIR { Errno::err(libc::EISDIR) } else { Ok(()) };
+    match names::remove_if(bucket, &parent.node, name, false, no_directory) {
+        Err(Errno(libc::EISDIR)) if remove_directory(bucket, &parent, name, &parent.child(bucket, name)?.entry)? => {
+            Ok(())
+        }
+        Err(Errno(libc::EISDIR)) => Errno::err(libc::ENOTEMPTY),
+        removed => removed.map(drop),
+    }
 }
 
 /// Points the link `KEY[latest]` at a version. It is never missing meanwhile: readers would get the object without an instance.
@@ -60,18 +67,11 @@ pub fn mark_latest(bucket: &Arc<Mount>, key: &[u8]) -> Result<()> {
         return Errno::err(libc::EINVAL);
     }
     open(bucket, key)?;
-    bucket.replace(&directory(bucket, path)?, &link, |parent, temporary| bucket.make_link(parent, temporary, name))
+    bucket.replace(&directory(bucket, path)?.node, &link, |parent, temporary| bucket.make_link(parent, temporary, name))
 }
 
-/// Opens the directory with a path.
-///
-/// # Errors
-/// ENOENT, also if that is no directory.
-pub fn directory(bucket: &Mount, path: &[u8]) -> Result<Node> {
-    if !keys::names(path).all(is_name) {
-        return Errno::err(libc::ENOENT);
-    }
-    Some(find(bucket, path)?).filter(|node| node.directory().is_ok()).ok_or(Errno(libc::ENOENT))
+fn directory(bucket: &Mount, path: &[u8]) -> Result<Directory> {
+    Ok(Trail::whole(bucket, path)?.ok_or(Errno(libc::ENOENT))?.last)
 }
 
 /// Follows a path. Symlinks can't lead out of the container.

@@ -1,6 +1,7 @@
 //! One page of a listing, with S3's grouping of keys into common prefixes.
 
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs_objects::Selection;
 
 /// What is to be listed.
 #[derive(Clone, Copy)]
@@ -18,13 +19,9 @@ pub struct Query<'a> {
 }
 
 impl Query<'_> {
-    /// The common prefix of a key that begins with the prefix, if it is in a group.
-    pub fn group<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
-        if self.delimiter.is_empty() {
-            return None;
-        }
-        let at = key.get(self.prefix.len()..)?.windows(self.delimiter.len()).position(|it| it == self.delimiter)?;
-        Some(&key[..self.prefix.len() + at + self.delimiter.len()])
+    /// The keys, without the limits.
+    pub fn selection(&self) -> Selection<'_> {
+        Selection { prefix: self.prefix, delimiter: self.delimiter, after: self.marker }
     }
 }
 

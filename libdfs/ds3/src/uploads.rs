@@ -11,6 +11,7 @@ use crate::store::Store;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::{names, xattr};
+use daos_dfs_objects::entries;
 
 /// The extended attribute with a part's record.
 pub const PART_XATTR: &[u8] = b"rgw_part";
@@ -81,7 +82,7 @@ pub fn get(store: &Store, bucket: &[u8], id: &[u8]) -> Result<Upload> {
 /// ENOENT: no such bucket; as [`Page::add_prefix`].
 pub fn list(store: &Store, bucket: &[u8], query: &Query<'_>) -> Result<Page<Upload>> {
     let (meta, uploads, mut found) = (&store.meta, store.meta.child(&store.multipart, bucket)?, Vec::new());
-    for entry in meta.entries(&uploads) {
+    for entry in entries(meta, meta.tx, &uploads) {
         let (id, inode) = entry?;
         let Some(node) = if_present(meta.listed(&uploads, &id, inode))? else { continue };
         let Some(key) = if_present(meta.xattr(&node, KEY_XATTR))? else { continue };
@@ -98,7 +99,7 @@ pub fn list(store: &Store, bucket: &[u8], query: &Query<'_>) -> Result<Page<Uplo
         let is_to_come = &key[..] > last_key || (key == last_key && !last_id.is_empty() && &id[..] > last_id);
         if page.is_truncated {
             break;
-        } else if let Some(group) = query.group(key) {
+        } else if let Some(group) = query.selection().common_prefix(key) {
             if group > last_key && !page.ends_with(group) {
                 page.add_prefix(group, marker_of(group, b""))?;
             }
@@ -141,7 +142,7 @@ pub fn open_part(store: &Store, bucket: &[u8], id: &[u8], number: u64) -> Result
 /// ENOENT.
 pub fn list_parts(store: &Store, bucket: &[u8], id: &[u8], behind: u32, limit: usize) -> Result<Page<(u32, Vec<u8>)>> {
     let (meta, directory, mut parts) = (&store.meta, directory(store, bucket, id)?, Vec::new());
-    for entry in meta.entries(&directory) {
+    for entry in entries(meta, meta.tx, &directory) {
         let (name, inode) = entry?;
         let number = str::from_utf8(&name).ok().and_then(|digits| digits.parse::<u32>().ok());
         parts.extend(number.filter(|number| *number > behind).map(|number| (number, name, inode)));

@@ -161,9 +161,22 @@ pub fn rename_new(dfs: &Dfs, parent: &Node, name: &[u8], new_parent: &Node, new_
 /// As [`rename`], and what `check` says.
 pub fn rename_if(
     dfs: &Dfs,
+    from: (&Node, &[u8]),
+    to: (&Node, &[u8]),
+    check: impl Fn(TxRef, &Inode, Option<&Inode>) -> Result<()>,
+) -> Result<Renamed> {
+    rename_changing(dfs, from, to, |tx, moved, _, replaced| check(tx, moved, replaced))
+}
+
+/// As [`rename_if`], and `check` may change the permissions, owners and extended attributes of a file with one name as it moves.
+///
+/// # Errors
+/// As [`rename_if`].
+pub fn rename_changing(
+    dfs: &Dfs,
     (parent, name): (&Node, &[u8]),
     (new_parent, new_name): (&Node, &[u8]),
-    check: impl Fn(TxRef, &Inode, Option<&Inode>) -> Result<()>,
+    check: impl Fn(TxRef, &mut Inode, &mut Vec<Xattr>, Option<&Inode>) -> Result<()>,
 ) -> Result<Renamed> {
     dfs.check_writable()?;
     let (from, to) = (parent.directory()?, new_parent.directory()?);
@@ -227,7 +240,7 @@ impl Way<'_> {
         &self,
         inode: Inode,
         replaced: Option<Inode>,
-        check: impl Fn(TxRef, &Inode, Option<&Inode>) -> Result<()>,
+        check: impl Fn(TxRef, &mut Inode, &mut Vec<Xattr>, Option<&Inode>) -> Result<()>,
     ) -> Result<Option<(Entries, Released)>> {
         let found = |(directory, name), tx| entry::found_instead(directory, tx, name);
         presuming(
@@ -244,11 +257,11 @@ impl Way<'_> {
     fn take(
         &self,
         tx: TxRef,
-        Entries { mut inode, xattrs, replaced }: Entries,
-        check: impl Fn(TxRef, &Inode, Option<&Inode>) -> Result<()>,
+        Entries { mut inode, mut xattrs, replaced }: Entries,
+        check: impl Fn(TxRef, &mut Inode, &mut Vec<Xattr>, Option<&Inode>) -> Result<()>,
     ) -> Result<(Entries, Released)> {
         let Way { dfs, from: (from, name), to: (to, new_name), new_parent, new_above } = *self;
-        check(tx, &inode, replaced.as_ref())?;
+        check(tx, &mut inode, &mut xattrs, replaced.as_ref())?;
         if let Some(new_above) = new_above
             && inode.kind() == libc::S_IFDIR
         {

@@ -12,7 +12,7 @@ use crate::mount::node::Node;
 use daos_api::{Anchor, FetchValue, NO_TX, ObjectMode, TxRef, UpdateValue};
 
 /// What stands for an empty value: random bytes, which are refused as a value of their own.
-const EMPTY: [u8; 16] = *b"\x9d\x1e\x6b\xf2\x07\xc4\x58\xa3\xe1\x3a\x8f\x76\xd0\x2b\xb5\x49";
+pub const EMPTY: [u8; 16] = *b"\x9d\x1e\x6b\xf2\x07\xc4\x58\xa3\xe1\x3a\x8f\x76\xd0\x2b\xb5\x49";
 /// Akeys that are listed at once, and how long one may be.
 const LISTED: (usize, usize) = (32, NAME_MAX + XATTR_PREFIX.len());
 

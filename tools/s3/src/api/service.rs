@@ -77,14 +77,16 @@ operations! {
     get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput = settings::bucket_acl, S3Response::new;
     get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput = settings::cors, S3Response::new;
     get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput = settings::encryption, S3Response::new;
-    get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput = settings::lifecycle, S3Response::new;
+    get_bucket_lifecycle_configuration(GetBucketLifecycleConfigurationInput) -> GetBucketLifecycleConfigurationOutput =
+        settings::lifecycle, S3Response::new;
     get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput = settings::policy, S3Response::new;
     get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput = settings::replication, S3Response::new;
     get_bucket_request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput = settings::payment, S3Response::new;
     get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput = settings::tags, S3Response::new;
     get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput = settings::versioning, S3Response::new;
     get_object_acl(GetObjectAclInput) -> GetObjectAclOutput = settings::object_acl, S3Response::new;
-    get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput = settings::object_lock, S3Response::new;
+    get_object_lock_configuration(GetObjectLockConfigurationInput) -> GetObjectLockConfigurationOutput =
+        settings::object_lock, S3Response::new;
     list_objects(ListObjectsInput) -> ListObjectsOutput = list::objects, S3Response::new;
     list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = list::objects_v2, S3Response::new;
     list_object_versions(ListObjectVersionsInput) -> ListObjectVersionsOutput = list::versions, S3Response::new;

@@ -30,6 +30,12 @@ impl From<Errno> for Error {
     }
 }
 
+impl daos_dfs_objects::Failure for Error {
+    fn errno(&self) -> Option<Errno> {
+        if let Error::Storage(errno) = self { Some(*errno) } else { None }
+    }
+}
+
 impl From<daos_common::Error> for Error {
     fn from(error: daos_common::Error) -> Error {
         Error::Storage(error.into())

@@ -3,6 +3,8 @@
 //! The gateway opens containers as its own user, and evaluates their ACLs for the user of each request with the function that the
 //! engines use. So a request gets what both may do, and the gateway needs no privilege on its host.
 
+use super::key::Key;
+use super::record::Record;
 use crate::base::error::{Error, Result, refuse};
 use crate::base::users::User;
 use daos_api::{ContRef, Container, Pool, PropList};
@@ -11,9 +13,15 @@ use daos_common::ids::EPOCH_MAX;
 use daos_common::props::co;
 use daos_common::{Der, flags};
 use daos_dfs::errno::Errno;
+use daos_dfs::layout::entry::Inode;
 use daos_dfs::layout::superblock::MODE_BALANCED;
-use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs_objects::{Layout, S3_AKEY, Store};
 use std::sync::Arc;
+
+/// No key leaves its bucket, by a symlink or a container link.
+pub const LAYOUT: Layout =
+    Layout { record_akey: Some(S3_AKEY), directory_mode: 0o755, follows_links: false, lists_empty_directories: true };
 
 /// Owners and ACL of a pool or container.
 #[derive(PartialEq, Eq, Debug)]
@@ -139,11 +147,6 @@ impl Session {
         Ok(Session { bucket, _writer, user })
     }
 
-    /// The file system.
-    pub fn dfs(&self) -> &Dfs {
-        &self.bucket.dfs
-    }
-
     /// Login name of the container's owner.
     pub fn owner_name(&self) -> &str {
         self.bucket.security.owner.user.trim_end_matches('@')
@@ -152,5 +155,47 @@ impl Session {
     /// Whether the container is the user's.
     pub fn is_owner(&self) -> bool {
         self.user.principal.is_owner(&self.bucket.security.owner)
+    }
+}
+
+/// The modes' read and search bits count as on a mount; whether a user may write is the ACL's business alone.
+impl Store for Session {
+    fn dfs(&self) -> &Dfs {
+        &self.bucket.dfs
+    }
+
+    fn layout(&self) -> &Layout {
+        &LAYOUT
+    }
+
+    fn is_listed(&self, key: &[u8]) -> bool {
+        str::from_utf8(key).is_ok_and(|key| Key::parse(key).is_ok())
+    }
+
+    fn is_implicit(&self, _: &Inode, record: Option<&[u8]>) -> bool {
+        record.map(Record::unpack).is_some_and(|record| record.implicit && !record.marker)
+    }
+
+    fn implicit_record(&self) -> Option<Vec<u8>> {
+        Record { implicit: true, ..Record::default() }.pack().ok()
+    }
+
+    fn owner(&self) -> Ids {
+        self.user.ids
+    }
+
+    fn may(&self, access: i32, inode: &Inode) -> bool {
+        self.user.may(access, inode)
+    }
+}
+
+/// For the gateway's own work.
+impl Store for Bucket {
+    fn dfs(&self) -> &Dfs {
+        &self.dfs
+    }
+
+    fn layout(&self) -> &Layout {
+        &LAYOUT
     }
 }

@@ -1,25 +1,20 @@
-//! New objects: written as drafts in the staging directory, and renamed to their keys when they are whole.
+//! New objects and directory markers, with their records and conditions.
 //!
-//! The rename is one transaction, which also reads what the conditions are about: of several writers with the same condition, on any
-//! gateways, one wins. A draft of a gateway that dies is removed by [`super::uploads::remove_abandoned`].
+//! A draft of a gateway that dies is removed by [`super::uploads::remove_abandoned`].
 
-use super::bucket::Session;
+use super::bucket::{LAYOUT, Session};
 use super::conditions::Conditions;
-use super::directory::{ATTEMPTS_MAX, Directory, Entry, Trail};
-use super::key::Key;
+use super::key::{Key, STAGING};
 use super::object::Info;
-use super::record::{self, AKEY, Attributes, Content, Record, XATTR};
-use super::transact::{in_transaction, rename_if};
-use crate::base::error::{Error, Result, custom};
-use daos_api::{NO_TX, TxRef, UpdateValue};
+use super::record::{self, Attributes, Content, Record, XATTR};
+use crate::base::error::{Error, Result, custom, refuse};
+use daos_api::{NO_TX, TxRef};
 use daos_dfs::errno::Errno;
-use daos_dfs::layout::entry::{self, Time, offset};
-use daos_dfs::mount::node::Node;
-use daos_dfs::ops::open::{self, OpenRequest};
-use daos_dfs::ops::{attr, io, names, xattr};
+use daos_dfs::mount::dfs::Ids;
+use daos_dfs::ops::{attr, io, xattr};
+use daos_dfs_objects::{self as objects, Directory, Entry, Store, Trail, in_directory, in_transaction};
 use http::StatusCode;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use uuid::Uuid;
 
 /// What the names of drafts begin with.
@@ -27,10 +22,7 @@ pub const PREFIX: &str = "draft-";
 
 /// A file that has no key yet. Dropped without one, it is removed.
 pub struct Draft {
-    file: Node,
-    name: String,
-    staging: Arc<Directory>,
-    placed: AtomicBool,
+    staged: Arc<objects::Draft>,
     session: Session,
 }
 
@@ -41,7 +33,7 @@ impl Draft {
     /// # Errors
     /// As [`Draft::publish`].
     pub fn new(session: &Session, key: &Key, conditions: &Conditions) -> Result<Draft> {
-        let (dfs, trail) = (session.dfs(), Trail::follow(session, key.parents()).map_err(in_the_way)?);
+        let trail = Trail::follow(session, key.parent()).map_err(in_the_way)?;
         match trail.missing() {
             Some(_) => conditions.check(None)?,
             // Reads without a transaction can mix two versions, so only the rename may refuse an ETag.
@@ -50,13 +42,8 @@ impl Draft {
             }
             None => check_replaced(session, NO_TX, &trail.last, key.name(), conditions)?,
         }
-        let (nearest, owner) = (trail.last.node.directory()?, trail.last.ids_for(session));
-        let (mode, flags) = (libc::S_IFREG | 0o644, libc::O_CREAT | libc::O_EXCL | libc::O_RDWR);
-        let (class, chunk_bytes) = (nearest.class(), nearest.chunk_bytes());
-        let request = OpenRequest { mode, flags, class, chunk_bytes, target: None, owner };
-        let (staging, name) = (Arc::new(Directory::staging(dfs)?), new_name());
-        let (file, _) = open::open(dfs, &staging.node, name.as_bytes(), request)?;
-        Ok(Draft { file, name, staging, placed: AtomicBool::new(false), session: session.clone() })
+        let staged = objects::Draft::new(session, &staging(session)?, new_name().as_bytes(), &trail.last)?;
+        Ok(Draft { staged: Arc::new(staged), session: session.clone() })
     }
 
     /// Writes bytes that follow each other from an offset on.
@@ -64,7 +51,7 @@ impl Draft {
     /// # Errors
     /// Those of a full pool or bucket.
     pub fn write(&self, offset: u64, parts: &[&[u8]]) -> Result<()> {
-        Ok(io::write_parts_at(self.session.dfs(), &self.file, offset, parts)?)
+        Ok(io::write_parts_at(self.session.dfs(), &self.staged.file, offset, parts)?)
     }
 
     /// Gives it its record, after the last write.
@@ -72,13 +59,13 @@ impl Draft {
     /// # Errors
     /// OperationAborted: somebody else has changed it.
     pub fn finish(&self, size: u64, attributes: Attributes, content: Content) -> Result<Info> {
-        let stat = attr::stat_node(self.session.dfs(), &self.file)?;
+        let stat = attr::stat_node(self.session.dfs(), &self.staged.file)?;
         if stat.size != size {
             return Err(Errno(libc::ESTALE).into());
         }
-        let stamp = record::stamp(self.file.oid, stat.object_epoch, size);
+        let stamp = record::stamp(self.staged.file.oid, stat.object_epoch, size);
         let record = Record { attributes, stamp: stamp.clone(), content, ..Record::default() };
-        xattr::set(self.session.dfs(), &self.file, XATTR, &record.pack()?, 0)?;
+        xattr::set(self.session.dfs(), &self.staged.file, XATTR, &record.pack()?, 0)?;
         Ok(Info::new(&stat, &stamp, record))
     }
 
@@ -99,21 +86,34 @@ impl Draft {
     ///
     /// # Errors
     /// ENOENT: the directory was removed; what `check` says.
-    pub fn rename(&self, directory: &Directory, name: &str, check: impl Fn(TxRef) -> Result<()>) -> Result<()> {
-        rename_if(self.session.dfs(), (&self.staging.node, &self.name), (&directory.node, name), check)?;
-        self.placed.store(true, Ordering::Relaxed);
-        Ok(())
+    pub fn rename(&self, directory: &Directory, name: &[u8], check: impl Fn(TxRef) -> Result<()>) -> Result<()> {
+        self.staged.publish(self.session.dfs(), directory, name, |tx, _| check(tx))
     }
 }
 
 impl Drop for Draft {
     fn drop(&mut self) {
-        if *self.placed.get_mut() {
-            return;
+        if !self.staged.is_published() {
+            let (staged, session) = (self.staged.clone(), self.session.clone());
+            // Not every thread may wait for the engines.
+            tokio::task::spawn_blocking(move || staged.discard(session.dfs()));
         }
-        let (staging, name, session) = (self.staging.clone(), std::mem::take(&mut self.name), self.session.clone());
-        // Not every thread may wait for the engines. What stays is found as abandoned.
-        tokio::task::spawn_blocking(move || _ = names::remove(session.dfs(), &staging.node, name.as_bytes(), false));
+    }
+}
+
+/// The directory of drafts and uploads, which is made if it isn't there. On a mount only the root's owner sees into it.
+///
+/// # Errors
+/// InvalidBucketState: something else has its name.
+pub fn staging(session: &Session) -> Result<Directory> {
+    let root = Directory::root(session.dfs())?;
+    match root.child(session, STAGING.as_bytes()) {
+        Err(Errno(libc::ENOENT)) => {
+            let owner = Ids { uid: root.entry.inode.uid, gid: root.entry.inode.gid };
+            Ok(root.make(session, STAGING.as_bytes(), (0o700, owner), Some(Record::default().pack()?))?)
+        }
+        Err(Errno(libc::ENOTDIR)) => refuse!(InvalidBucketState, "{STAGING} is no directory: remove it on a mount."),
+        found => Ok(found?),
     }
 }
 
@@ -127,71 +127,48 @@ pub fn new_name() -> String {
 /// # Errors
 /// As [`Draft::publish`].
 pub fn put_marker(session: &Session, key: &Key, attributes: &Attributes, conditions: &Conditions) -> Result<()> {
-    let dfs = session.dfs();
     let put = |tx, parent: &Directory| {
-        let found = Entry::fetch(dfs, tx, &parent.node, key.name())?;
+        let found = Entry::fetch(session, tx, &parent.node, key.name())?;
         if found.as_ref().is_some_and(|entry| !entry.is_directory()) {
             return Err(in_the_way(Errno(libc::ENOTDIR)));
         }
         conditions.check(found.as_ref().and_then(Info::of_marker).as_ref())?;
-        let implicit = found.as_ref().is_none_or(|entry| entry.record.implicit);
+        let implicit = found.as_ref().is_none_or(|entry| Record::of(entry).implicit);
         let record = Record { attributes: attributes.clone(), marker: true, implicit, ..Record::default() };
+        let (record, access) = (record.pack()?, (LAYOUT.directory_mode, parent.ids_for(session)));
         match found {
-            Some(_) => set_record(tx, parent, key.name(), &record)?,
-            None => _ = parent.insert(dfs, tx, key.name(), (0o755, parent.ids_for(session)), &record)?,
+            Some(found) => parent.set_record(session, tx, key.name(), &found, &record)?,
+            None => _ = parent.insert(session, tx, key.name(), access, Some(record))?,
         }
         Ok(())
     };
-    in_parent(session, key, |parent| in_transaction(dfs, |tx| put(tx, parent)))
+    in_parent(session, key, |parent| in_transaction(session.dfs(), |tx| put(tx, parent)))
 }
 
-/// Replaces the record of a directory. Its ctime changes too, by which [`Trail::prune`] notices.
-///
-/// # Errors
-/// What the updates give.
-pub fn set_record(tx: TxRef, parent: &Directory, name: &str, record: &Record) -> Result<()> {
-    let (object, now) = (&parent.node.directory()?.object, Time::now());
-    object.update(tx, 0, name.as_bytes(), &[(AKEY, UpdateValue::Single(&record.pack()?))])?;
-    let ctime = [(offset::CTIME, &now.seconds.to_ne_bytes()[..]), (offset::CTIME_NS, &now.nanos.to_ne_bytes()[..])];
-    Ok(entry::update_fields(object, tx, name.as_bytes(), &ctime)?)
-}
-
-/// Does something in the directory of a key, which is made if it isn't there, and again if it is pruned before `act` is done.
 fn in_parent(session: &Session, key: &Key, act: impl Fn(&Directory) -> Result<()>) -> Result<()> {
-    for _ in 0..ATTEMPTS_MAX {
-        let mut trail = Trail::follow(session, key.parents()).map_err(in_the_way)?;
-        match trail.complete().map_err(in_the_way).and_then(|()| act(&trail.last)) {
-            Ok(()) => return Ok(()),
-            Err(Error::Storage(Errno(libc::ENOENT))) => {}
-            Err(error) => {
-                trail.prune();
-                return Err(error);
-            }
-        }
-    }
-    Err(Errno(libc::ESTALE).into())
+    in_directory(session, key.parent(), act).map_err(in_the_way)
 }
 
-fn check_replaced(session: &Session, tx: TxRef, parent: &Directory, name: &str, wanted: &Conditions) -> Result<()> {
+fn check_replaced(session: &Session, tx: TxRef, parent: &Directory, name: &[u8], wanted: &Conditions) -> Result<()> {
     let found = replaceable(session, tx, parent, name)?.filter(|_| !wanted.is_empty());
     Ok(wanted.check(found.map(|entry| Info::read(session, tx, &entry)).transpose()?.as_ref())?)
 }
 
 /// The file that has a name, if anything has.
-fn replaceable(session: &Session, tx: TxRef, parent: &Directory, name: &str) -> Result<Option<Entry>> {
-    match Entry::fetch(session.dfs(), tx, &parent.node, name)? {
+fn replaceable(session: &Session, tx: TxRef, parent: &Directory, name: &[u8]) -> Result<Option<Entry>> {
+    match Entry::fetch(session, tx, &parent.node, name)? {
         Some(entry) if entry.is_directory() => Err(conflict("A directory has this name; its key ends in a slash.")),
         Some(entry) if !entry.is_file() => Err(conflict("A link or a special file has this name.")),
         found => Ok(found),
     }
 }
 
-fn in_the_way(errno: Errno) -> Error {
-    match errno.0 {
-        libc::ENOTDIR => {
+fn in_the_way(error: impl Into<Error>) -> Error {
+    match error.into() {
+        Error::Storage(Errno(libc::ENOTDIR)) => {
             conflict("The key up to one of its slashes names a file or a link, which can't be a directory.")
         }
-        _ => errno.into(),
+        error => error,
     }
 }
 

@@ -4,7 +4,7 @@ use crate::base::error::{Result, refuse};
 use daos_dfs::layout::entry::NAME_MAX;
 
 /// Longest key, as in S3.
-pub const KEY_BYTES_MAX: usize = 1024;
+const KEY_BYTES_MAX: usize = 1024;
 /// Directory in a bucket's root that has the drafts and the multipart uploads.
 pub const STAGING: &str = ".s3-uploads";
 /// Names in the root that are no objects: ours, that of the `object_store` crate, and the snapshots of mounts.
@@ -27,7 +27,7 @@ impl Key {
         if key.names().any(|name| matches!(name, "" | "." | "..") || name.contains('\0')) {
             refuse!(InvalidArgument, "A key is a path: no part between slashes may be empty, . or .., or hold a NUL.");
         }
-        if let Some(name) = key.names().next().filter(|name| is_reserved(name)) {
+        if let Some(name) = key.names().next().filter(|name| RESERVED.contains(name)) {
             refuse!(InvalidArgument, "The name {name} is reserved at the top of a bucket.");
         }
         Ok(key)
@@ -44,26 +44,19 @@ impl Key {
     }
 
     /// Its names, from the root down.
-    pub fn names(&self) -> impl DoubleEndedIterator<Item = &str> {
+    fn names(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.0.strip_suffix('/').unwrap_or(&self.0).split('/')
     }
 
-    /// The names of the directories above it.
-    pub fn parents(&self) -> impl Iterator<Item = &str> {
-        let mut names = self.names();
-        names.next_back();
-        names
+    /// The path of the directory above it.
+    pub fn parent(&self) -> &[u8] {
+        &self.0.as_bytes()[..self.0.len() - self.name().len() - usize::from(self.is_directory())]
     }
 
     /// Its last name.
-    pub fn name(&self) -> &str {
-        self.names().next_back().unwrap_or_default()
+    pub fn name(&self) -> &[u8] {
+        self.names().next_back().unwrap_or_default().as_bytes()
     }
-}
-
-/// Whether a name in the root is no object.
-pub fn is_reserved(name: &str) -> bool {
-    RESERVED.contains(&name)
 }
 
 #[cfg(test)]
@@ -81,6 +74,6 @@ mod tests {
             assert_eq!(Key::parse(text).unwrap().as_str(), text);
         }
         let key = Key::parse("a/b/c/").unwrap();
-        assert_eq!((key.parents().collect::<Vec<_>>(), key.name(), key.is_directory()), (vec!["a", "b"], "c", true));
+        assert_eq!((key.parent(), key.name(), key.is_directory()), (&b"a/b/"[..], &b"c"[..], true));
     }
 }

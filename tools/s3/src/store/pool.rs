@@ -3,7 +3,7 @@
 //! Cost: a query of the pool service per second for the pool and for each bucket in use, which is how late a changed ACL counts.
 
 use super::bucket::{Bucket, Right, Security, Session};
-use super::{directory, removal, uploads};
+use super::{removal, uploads};
 use crate::base::config::Config;
 use crate::base::error::{Error, Result, refuse};
 use crate::base::locked;
@@ -15,6 +15,7 @@ use daos_common::{Der, flags, label};
 use daos_dfs::admin::cont;
 use daos_dfs::errno::Errno;
 use daos_dfs::layout::superblock::Attributes;
+use daos_dfs_objects::{Store, system_time};
 use s3s::S3ErrorCode;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -118,7 +119,7 @@ impl Buckets {
         let describe = |name: String| {
             let session = self.session(&name, user.clone(), Right::Either);
             match session.and_then(|session| Ok(daos_dfs::ops::attr::root_inode(session.dfs())?)) {
-                Ok(root) => Some((name, directory::system_time(root.mtime))),
+                Ok(root) => Some((name, system_time(root.mtime))),
                 Err(Error::Refused(_)) => None,
                 // One container that is busy or damaged doesn't keep users from the others.
                 Err(error) => {
@@ -178,7 +179,7 @@ impl Buckets {
         if !acl::may_delete_cont(access, flags::OPEN_RW, acl, owner, &user.principal) {
             refuse!(AccessDenied, "No ACL lets {} delete the container.", user.principal.name);
         }
-        removal::check_empty(&bucket.dfs)?;
+        removal::check_empty(&bucket)?;
         // The slot's lock keeps new requests out; what the last ones and other clients have put is seen by a second look.
         let begun = Instant::now();
         while bucket.has_writers() && begun.elapsed() < DRAIN_LIMIT {
@@ -191,7 +192,7 @@ impl Buckets {
         if bucket.has_writers() || info.handles > 1 {
             refuse!(OperationAborted, "The container is in use by an upload, a mount or another gateway.");
         }
-        removal::check_empty(&bucket.dfs)?;
+        removal::check_empty(&bucket)?;
         *slot = None;
         // A client that still reads a removed object keeps our handle open.
         let force = Arc::into_inner(bucket).is_none();
@@ -218,7 +219,7 @@ impl Buckets {
             let Some((_, bucket)) = slot.try_lock().ok().and_then(|open| open.clone()) else { continue };
             if bucket.dfs.writable && !locked(&self.swept).contains_key(&bucket.dfs.cont_uuid) {
                 locked(&self.swept).insert(bucket.dfs.cont_uuid, Instant::now());
-                match uploads::remove_abandoned(&bucket.dfs, self.config.upload_lifetime) {
+                match uploads::remove_abandoned(&bucket, self.config.upload_lifetime) {
                     Ok(0) => {}
                     Ok(count) => tracing::info!("bucket {name}: {count} abandoned uploads are removed"),
                     Err(errno) => tracing::warn!("bucket {name}: {}", s3s::S3Error::from(Error::from(errno))),

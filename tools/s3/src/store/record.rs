@@ -5,7 +5,7 @@
 //! | `version` | all | 1. A record of another version, or one that doesn't parse, counts as none. |
 //! | `attributes` | objects, uploads | headers and user metadata |
 //! | `stamp`, `content` | files | ETag, checksum and parts, and the [`stamp`] of the bytes that they describe |
-//! | `implicit` | directories | made for a key below it, and removed with the last one |
+//! | `implicit` | directories | made for a key below it, and removed with the last one unless a mount has changed it |
 //! | `marker` | directories | it is an object, too: its key with a slash was put |
 //! | `upload` | directories of uploads | key, user and checksum algorithm |
 //!
@@ -15,14 +15,13 @@
 use crate::base::hex;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs_objects::Entry;
 use s3s::crypto::{Checksum as _, Md5};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Name of the attribute.
 pub const XATTR: &[u8] = b"user.s3";
-/// Its akey in an entry.
-pub const AKEY: &[u8] = b"x:user.s3";
 const VERSION: u32 = 1;
 /// User metadata in which rclone, s3fs-fuse, s3cmd and mc keep a file's time and MD5: they would skip a file that a mount has changed.
 const ABOUT_CONTENT: [&str; 4] = ["mtime", "md5chksum", "s3cmd-attrs", "mc-attrs"];
@@ -117,6 +116,11 @@ impl Record {
     /// From the stored form; the empty record for anything else, since users of a mount can set the attribute.
     pub fn unpack(bytes: &[u8]) -> Record {
         serde_json::from_slice(bytes).ok().filter(|record: &Record| record.version == VERSION).unwrap_or_default()
+    }
+
+    /// That of an entry.
+    pub fn of(entry: &Entry) -> Record {
+        Record::unpack(entry.record.as_deref().unwrap_or_default())
     }
 
     /// Without what isn't true of the bytes that have this stamp.

@@ -3,19 +3,17 @@
 //! All of an upload is in the container, so any gateway can go on with it. It belongs to the user who has begun it; the container's
 //! owner may list and abort it, too.
 
-use super::bucket::Session;
+use super::bucket::{Bucket, Session};
 use super::conditions::Conditions;
-use super::directory::{Directory, Entry, system_time};
 use super::draft::{self, Draft};
 use super::key::{Key, STAGING};
-use super::object::{Info, Object, stat_files};
+use super::object::{Info, Object};
 use super::record::{Attributes, Intent, Record};
-use super::sorted::for_each_entry;
-use crate::base::error::{Error, Result, refuse};
-use daos_api::TxRef;
+use crate::base::error::{Result, refuse};
+use daos_api::{NO_TX, TxRef};
 use daos_dfs::errno::Errno;
-use daos_dfs::mount::dfs::Dfs;
-use daos_dfs::ops::{attr, names};
+use daos_dfs::ops::names;
+use daos_dfs_objects::{self as objects, Directory, Entry, Store, entries, existing, system_time};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::Uuid;
 
@@ -24,8 +22,6 @@ const PREFIX: &str = "upload-";
 const ID_DIGITS: usize = 16 + 32;
 /// A draft that wasn't changed for this long has no writer: requests end after a minute without data.
 const DRAFT_LIFETIME: Duration = Duration::from_secs(3600);
-/// Parts that are read at one epoch.
-const BATCH: usize = 64;
 
 /// An upload under way.
 pub struct Upload {
@@ -46,8 +42,9 @@ impl Upload {
     pub fn begin(session: &Session, intent: Intent, attributes: Attributes) -> Result<String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let id = format!("{:016x}{}", now.as_nanos() as u64, Uuid::new_v4().simple());
-        let (dfs, record) = (session.dfs(), Record { attributes, upload: Some(intent), ..Record::default() });
-        Directory::staging(dfs)?.make(dfs, &format!("{PREFIX}{id}"), (0o755, session.user.ids), &record)?;
+        let record = Record { attributes, upload: Some(intent), ..Record::default() }.pack()?;
+        let (name, access) = (format!("{PREFIX}{id}"), (0o755, session.user.ids));
+        draft::staging(session)?.make(session, name.as_bytes(), access, Some(record))?;
         Ok(id)
     }
 
@@ -59,9 +56,9 @@ impl Upload {
         let dfs = session.dfs();
         if id.len() == ID_DIGITS
             && id.bytes().all(|byte| byte.is_ascii_hexdigit())
-            && let Some(staging) = existing(Directory::root(dfs)?.child(dfs, STAGING))?
-            && let Some(directory) = existing(staging.child(dfs, &format!("{PREFIX}{id}")))?
-            && let Some(intent) = directory.entry.record.upload.clone().filter(|intent| intent.key == key)
+            && let Some(staging) = existing(Directory::root(dfs)?.child(session, STAGING.as_bytes()))?
+            && let Some(directory) = existing(staging.child(session, format!("{PREFIX}{id}").as_bytes()))?
+            && let Some(intent) = Record::of(&directory.entry).upload.filter(|intent| intent.key == key)
         {
             if !may_see(session, &intent) {
                 refuse!(AccessDenied, "The upload is another user's.");
@@ -84,7 +81,7 @@ impl Upload {
 
     /// What the object is to have.
     pub fn attributes(&self) -> Attributes {
-        self.directory.entry.record.attributes.clone()
+        Record::of(&self.directory.entry).attributes
     }
 
     /// Makes a draft the part with a number, in place of an earlier one.
@@ -92,7 +89,7 @@ impl Upload {
     /// # Errors
     /// NoSuchUpload: it has ended meanwhile.
     pub fn add_part(&self, number: u32, draft: &Draft) -> Result<()> {
-        draft.rename(&self.directory, &number.to_string(), |tx| self.check_exists(tx))
+        draft.rename(&self.directory, number.to_string().as_bytes(), |tx| self.check_exists(tx))
     }
 
     /// The numbers of its parts, in order.
@@ -101,10 +98,9 @@ impl Upload {
     /// What listing gives.
     pub fn numbers(&self) -> Result<Vec<u32>> {
         let mut numbers = Vec::new();
-        for_each_entry(self.session.dfs(), &self.directory.node, |name, _| {
-            numbers.extend(str::from_utf8(name).ok().and_then(|name| name.parse::<u32>().ok()));
-            Ok::<_, Errno>(())
-        })?;
+        for listed in entries(self.session.dfs(), NO_TX, &self.directory.node) {
+            numbers.extend(str::from_utf8(&listed?.0).ok().and_then(|name| name.parse::<u32>().ok()));
+        }
         numbers.sort_unstable();
         Ok(numbers)
     }
@@ -114,14 +110,8 @@ impl Upload {
     /// # Errors
     /// What reading gives.
     pub fn parts(&self, numbers: &[u32]) -> Result<Vec<Option<Info>>> {
-        let (names, mut parts) = (numbers.iter().map(u32::to_string).collect::<Vec<_>>(), Vec::new());
-        for batch in names.iter().map(String::as_str).collect::<Vec<_>>().chunks(BATCH) {
-            let (files, _) = stat_files(&self.session, &self.directory.node, batch)?;
-            parts.extend(
-                files.iter().map(|file| file.as_ref().map(|(it, stat)| Info::of_file(&self.session, it, stat))),
-            );
-        }
-        Ok(parts)
+        let names: Vec<_> = numbers.iter().map(u32::to_string).collect();
+        Ok(Info::read_each(&self.session, &self.directory.node, &names)?)
     }
 
     /// Opens a part that has to have this ETag.
@@ -129,7 +119,7 @@ impl Upload {
     /// # Errors
     /// InvalidPart.
     pub fn open_part(&self, number: u32, etag: &str) -> Result<Object> {
-        match Object::open_file(&self.session, &self.directory.node, &number.to_string())? {
+        match Object::open_file(&self.session, &self.directory.node, number.to_string().as_bytes())? {
             Some(part) if part.info.etag == etag => Ok(part),
             _ => refuse!(InvalidPart, "Part {number} was replaced or removed meanwhile."),
         }
@@ -160,7 +150,7 @@ impl Upload {
     }
 
     fn check_exists(&self, tx: TxRef) -> Result<()> {
-        match Entry::fetch(self.session.dfs(), tx, &self.staging.node, &self.name())? {
+        match Entry::fetch(&self.session, tx, &self.staging.node, self.name().as_bytes())? {
             Some(_) => Ok(()),
             None => refuse!(NoSuchUpload),
         }
@@ -187,17 +177,17 @@ pub struct Listed {
 /// What listing gives.
 pub fn list(session: &Session) -> Result<Vec<Listed>> {
     let (dfs, mut uploads) = (session.dfs(), Vec::new());
-    let Some(staging) = existing(Directory::root(dfs)?.child(dfs, STAGING))? else { return Ok(uploads) };
-    for_each_entry(dfs, &staging.node, |name, inode| {
-        if let Ok(name) = str::from_utf8(name)
+    let Some(staging) = existing(Directory::root(dfs)?.child(session, STAGING.as_bytes()))? else { return Ok(uploads) };
+    for listed in entries(dfs, NO_TX, &staging.node) {
+        let (name, inode) = listed?;
+        if let Ok(name) = str::from_utf8(&name)
             && let Some(id) = name.strip_prefix(PREFIX)
-            && let Some(directory) = existing(staging.child(dfs, name))?
-            && let Some(intent) = directory.entry.record.upload.filter(|intent| may_see(session, intent))
+            && let Some(directory) = existing(staging.child(session, name.as_bytes()))?
+            && let Some(intent) = Record::of(&directory.entry).upload.filter(|intent| may_see(session, intent))
         {
             uploads.push(Listed { id: id.to_owned(), intent, begun: system_time(inode.mtime) });
         }
-        Ok::<_, Error>(())
-    })?;
+    }
     uploads.sort_unstable_by(|one, other| (&one.intent.key, &one.id).cmp(&(&other.intent.key, &other.id)));
     Ok(uploads)
 }
@@ -206,30 +196,13 @@ pub fn list(session: &Session) -> Result<Vec<Listed>> {
 ///
 /// # Errors
 /// What listing and removing give.
-pub fn remove_abandoned(dfs: &Dfs, lifetime: Duration) -> Result<usize, Errno> {
-    let Some(staging) = existing(Directory::root(dfs)?.child(dfs, STAGING))? else { return Ok(0) };
-    let mut removed = 0;
-    for_each_entry(dfs, &staging.node, |name, inode| {
-        let lifetime = match name {
-            _ if name.starts_with(PREFIX.as_bytes()) => lifetime,
-            _ if name.starts_with(draft::PREFIX.as_bytes()) => DRAFT_LIFETIME,
-            _ => return Ok(()),
-        };
-        if system_time(attr::of_inode(dfs, inode, None)?.mtime).elapsed().is_ok_and(|age| age > lifetime) {
-            removed += existing(names::remove(dfs, &staging.node, name, true))?.iter().count();
-        }
-        Ok::<_, Errno>(())
-    })?;
-    Ok(removed)
+pub fn remove_abandoned(bucket: &Bucket, lifetime: Duration) -> Result<usize, Errno> {
+    objects::remove_abandoned(bucket, STAGING.as_bytes(), |name, _| match name {
+        _ if name.starts_with(PREFIX.as_bytes()) => Some(lifetime),
+        _ => name.starts_with(draft::PREFIX.as_bytes()).then_some(DRAFT_LIFETIME),
+    })
 }
 
 fn may_see(session: &Session, intent: &Intent) -> bool {
     intent.user == session.user.name || session.is_owner()
-}
-
-fn existing<T>(found: Result<T, Errno>) -> Result<Option<T>, Errno> {
-    match found {
-        Err(Errno(libc::ENOENT | libc::ENOTDIR)) => Ok(None),
-        found => found.map(Some),
-    }
 }

@@ -1,18 +1,16 @@
-//! The names of a directory in S3's order.
+//! The names of a directory in the order of their keys.
 //!
 //! Directories are hashed, so any page needs all of their names. A *window* keeps the first [`WINDOW_NAMES`] from where a listing is,
 //! sorted, for its next pages: N names cost N / `WINDOW_NAMES` scans, in bounded memory. A directory's name has a slash behind it, which
 //! puts it where the keys below it belong.
 
-use crate::base::locked;
-use daos_api::{Anchor, NO_TX};
+use crate::scan::entries;
+use crate::store::locked;
+use daos_api::NO_TX;
 use daos_common::ObjectId;
-use daos_dfs::errno::{Errno, Result};
-use daos_dfs::layout::entry::Inode;
-use daos_dfs::layout::filter::{self, EVERYTHING};
+use daos_dfs::errno::Result;
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
-use daos_dfs::ops::tree::BATCH;
 use std::collections::{BinaryHeap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -27,23 +25,26 @@ const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// The names of a directory from a bound on.
 pub struct Window {
-    names: Vec<Box<str>>,
+    names: Vec<Box<[u8]>>,
     /// No name follows them.
-    pub is_last: bool,
-    bound: String,
+    is_last: bool,
+    /// The directory has some, which are not among the names.
+    pub has_symlinks: bool,
+    bound: Vec<u8>,
     directory: (Uuid, ObjectId),
     /// When the scan began, and the directory's newest epoch before that.
     scanned: (Instant, u64),
 }
 
 impl Window {
-    /// Its names that aren't less than `bound`.
-    pub fn from(&self, bound: &str) -> &[Box<str>] {
-        &self.names[self.names.partition_point(|name| **name < *bound)..]
+    /// The first of its names that isn't less than `bound`.
+    pub fn first_from(&self, bound: &[u8]) -> Option<&[u8]> {
+        self.names.get(self.names.partition_point(|name| **name < *bound)).map(|name| &**name)
     }
 
-    fn covers(&self, bound: &str) -> bool {
-        *self.bound <= *bound && (self.is_last || !self.from(bound).is_empty())
+    /// Whether it knows which name is the first from `bound` on.
+    pub fn covers(&self, bound: &[u8]) -> bool {
+        *self.bound <= *bound && (self.is_last || self.first_from(bound).is_some())
     }
 }
 
@@ -56,7 +57,7 @@ impl Windows {
     ///
     /// # Errors
     /// What listing gives.
-    pub fn get(&self, dfs: &Dfs, node: &Node, bound: &str, begun: Instant) -> Result<Arc<Window>> {
+    pub(crate) fn get(&self, dfs: &Dfs, node: &Node, bound: &[u8], begun: Instant) -> Result<Arc<Window>> {
         let directory = (dfs.cont_uuid, node.oid);
         let kept = locked(&self.0).iter().rev().find(|it| it.directory == directory && it.covers(bound)).cloned();
         if let Some(kept) = kept.as_ref().filter(|kept| kept.scanned.0 >= begun) {
@@ -66,17 +67,17 @@ impl Windows {
         if let Some(kept) = kept.filter(|kept| kept.scanned.1 == scanned.1) {
             return Ok(kept);
         }
-        let mut least = Least::new(bound, WINDOW_NAMES);
-        for_each_entry(dfs, node, |name, inode| {
-            match (str::from_utf8(name), inode.kind()) {
-                (Ok(name), libc::S_IFREG) => least.offer(name),
-                (Ok(name), libc::S_IFDIR) => least.offer(&format!("{name}/")),
-                _ => {}
+        let (mut least, mut has_symlinks) = (Least::new(bound, WINDOW_NAMES), false);
+        for listed in entries(dfs, NO_TX, node) {
+            let (name, inode) = listed?;
+            match inode.kind() {
+                libc::S_IFREG => least.offer(&name),
+                libc::S_IFDIR => least.offer(&[&name[..], b"/"].concat()),
+                kind => has_symlinks |= kind == libc::S_IFLNK,
             }
-            Ok::<_, Errno>(())
-        })?;
+        }
         let (is_last, names) = (!least.has_dropped, least.heap.into_sorted_vec());
-        let window = Arc::new(Window { names, is_last, bound: bound.to_owned(), directory, scanned });
+        let window = Arc::new(Window { names, is_last, has_symlinks, bound: bound.to_owned(), directory, scanned });
         if window.names.len() >= KEPT_NAMES_MIN {
             let mut kept = locked(&self.0);
             kept.push_back(window.clone());
@@ -95,18 +96,18 @@ impl Windows {
 
 /// The least names from a bound on, of all that are offered.
 struct Least<'a> {
-    bound: &'a str,
+    bound: &'a [u8],
     limit: usize,
-    heap: BinaryHeap<Box<str>>,
+    heap: BinaryHeap<Box<[u8]>>,
     has_dropped: bool,
 }
 
 impl Least<'_> {
-    fn new(bound: &str, limit: usize) -> Least<'_> {
+    fn new(bound: &[u8], limit: usize) -> Least<'_> {
         Least { bound, limit, heap: BinaryHeap::new(), has_dropped: false }
     }
 
-    fn offer(&mut self, name: &str) {
+    fn offer(&mut self, name: &[u8]) {
         if name >= self.bound {
             self.heap.push(name.into());
         }
@@ -115,24 +116,6 @@ impl Least<'_> {
             self.has_dropped = true;
         }
     }
-}
-
-/// Visits the entries of a directory in no order, until `visit` fails.
-///
-/// # Errors
-/// What listing gives; what `visit` says.
-pub fn for_each_entry<E: From<Errno>>(
-    dfs: &Dfs,
-    node: &Node,
-    mut visit: impl FnMut(&[u8], &Inode) -> Result<(), E>,
-) -> Result<(), E> {
-    let (object, mut anchor) = (&node.directory()?.object, Anchor::default());
-    while !anchor.is_eof() {
-        for (name, inode) in filter::list(dfs.cont, NO_TX, object, &EVERYTHING, &mut anchor, BATCH, &mut 0)? {
-            visit(&name, &inode)?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -149,10 +132,12 @@ mod tests {
             let mut listed: Vec<String> = Vec::new();
             loop {
                 let bound = listed.last().map_or(String::new(), |last| format!("{last}\0"));
-                let mut least = Least::new(&bound, limit);
-                names.iter().for_each(|name| least.offer(name));
+                let mut least = Least::new(bound.as_bytes(), limit);
+                names.iter().for_each(|name| least.offer(name.as_bytes()));
                 assert!(least.heap.len() <= limit);
-                listed.extend(least.heap.into_sorted_vec().into_iter().map(String::from));
+                listed.extend(
+                    least.heap.into_sorted_vec().into_iter().map(|name| String::from_utf8(name.into()).unwrap()),
+                );
                 if !least.has_dropped {
                     break;
                 }

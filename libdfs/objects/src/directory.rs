@@ -1,0 +1,111 @@
+//! Open directories, and making them with their records.
+
+use crate::entry::Entry;
+use crate::store::Store;
+use daos_api::{NO_TX, TxRef, UpdateValue};
+use daos_common::flags;
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::layout::entry::{self, Time, offset};
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::{attr, open};
+
+/// An open directory.
+pub struct Directory {
+    /// For libdfs.
+    pub node: Node,
+    /// As it was at the opening.
+    pub entry: Entry,
+}
+
+impl Directory {
+    /// The root.
+    ///
+    /// # Errors
+    /// What the fetch gives.
+    pub fn root(dfs: &Dfs) -> Result<Directory> {
+        let (inode, node) = (attr::root_inode(dfs)?, dfs.root.duplicate(dfs, dfs.root.flags)?);
+        node.directory()?.inherit(Some(inode.class), Some(inode.chunk_bytes));
+        Ok(Directory { node, entry: Entry::new(inode, None) })
+    }
+
+    /// A directory in this one; no link is followed.
+    ///
+    /// # Errors
+    /// ENOENT; ENOTDIR: something else has the name.
+    pub fn child(&self, store: &dyn Store, name: &[u8]) -> Result<Directory> {
+        self.open(store.dfs(), name, Entry::fetch(store, NO_TX, &self.node, name)?.ok_or(Errno(libc::ENOENT))?)
+    }
+
+    /// Makes a directory with its record in one step, or opens the one that another was quicker to make.
+    ///
+    /// # Errors
+    /// ENOENT: this one was removed; ENOTDIR: something else has the name.
+    pub fn make(
+        &self,
+        store: &dyn Store,
+        name: &[u8],
+        access: (u32, Ids),
+        record: Option<Vec<u8>>,
+    ) -> Result<Directory> {
+        match self.insert(store, NO_TX, name, access, record) {
+            Err(Errno(libc::EEXIST)) => self.child(store, name),
+            made => self.open(store.dfs(), name, made.inspect(|entry| store.dfs().note_made(entry.inode.oid))?),
+        }
+    }
+
+    /// Writes the entry of a new directory, with these permissions and owners.
+    ///
+    /// # Errors
+    /// EEXIST, ENOENT; EPERM: the mount is read-only.
+    pub fn insert(
+        &self,
+        store: &dyn Store,
+        tx: TxRef,
+        name: &[u8],
+        access: (u32, Ids),
+        record: Option<Vec<u8>>,
+    ) -> Result<Entry> {
+        store.dfs().check_writable()?;
+        let (directory, mode) = (self.node.directory()?, access.0 | self.entry.inode.mode & libc::S_ISGID);
+        let inode = open::new_directory_inode(store.dfs(), directory, libc::S_IFDIR | mode, 0, access.1)?;
+        let xattr = store.layout().record_akey.map(<[u8]>::to_vec).zip(record.clone());
+        entry::insert(&directory.object, tx, name, flags::COND_DKEY_INSERT, &inode, b"", xattr.as_slice())?;
+        Ok(Entry::new(inode, record))
+    }
+
+    /// Replaces the record of a directory in this one, which `tx` has read as `found`. Its ctime changes, so a removal that is under
+    /// way fails, but it doesn't count as a setting.
+    ///
+    /// # Errors
+    /// ENOTSUP: the store has no records; what the updates give.
+    pub fn set_record(&self, store: &dyn Store, tx: TxRef, name: &[u8], found: &Entry, record: &[u8]) -> Result<()> {
+        let (object, akey) = (&self.node.directory()?.object, store.layout().record_akey.ok_or(Errno(libc::ENOTSUP))?);
+        object.update(tx, 0, name, &[(akey, UpdateValue::Single(record))])?;
+        let ctime = Time::now();
+        let mtime = if found.is_untouched() { ctime } else { found.inode.mtime };
+        let [seconds, nanos] =
+            [[mtime.seconds, ctime.seconds], [mtime.nanos, ctime.nanos]].map(|it| it.map(u64::to_ne_bytes));
+        let fields = [
+            (offset::MTIME, &seconds[0][..]),
+            (offset::CTIME, &seconds[1]),
+            (offset::MTIME_NS, &nanos[0]),
+            (offset::CTIME_NS, &nanos[1]),
+        ];
+        entry::update_fields(object, tx, name, &fields)
+    }
+
+    /// Who owns what a store makes here: a set-group-ID directory hands its group down.
+    pub fn ids_for(&self, store: &dyn Store) -> Ids {
+        let (inode, owner) = (&self.entry.inode, store.owner());
+        if inode.mode & libc::S_ISGID != 0 { Ids { gid: inode.gid, ..owner } } else { owner }
+    }
+
+    fn open(&self, dfs: &Dfs, name: &[u8], entry: Entry) -> Result<Directory> {
+        if !entry.is_directory() {
+            return Errno::err(libc::ENOTDIR);
+        }
+        let node = Node::from_inode(dfs, self.node.oid, name, &entry.inode, Vec::new(), dfs.root.flags)?;
+        Ok(Directory { node, entry })
+    }
+}
