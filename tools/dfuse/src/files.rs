@@ -104,13 +104,13 @@ pub fn without_privileges(mode: u32) -> u32 {
 /// # Errors
 /// ESTALE.
 pub fn revalidate(tree: &Tree, thread: u32, inode: &Inode) -> Result<bool> {
-    let (before, caching) = (inode.known().clone(), &inode.volume.caching);
+    let (before, caching) = (inode.known().clone(), inode.volume.caching());
     if caching.names.is_zero() && caching.attributes.is_zero() && before.standing == Standing::Named {
         // The kernel has just looked it up.
         return Ok(false);
     }
     let read = || attr::stat_node(&inode.volume.dfs, &inode.node);
-    let parent = tree.inodes.find(&inode.volume, before.told.0.parent).filter(|_| inode.node.shared().is_none());
+    let parent = tree.inodes.find(inode, before.told.0.parent).filter(|_| inode.node.shared().is_none());
     match parent.map_or_else(read, |parent| tree.checking_directory(thread, &parent, read)) {
         Err(Errno(libc::ENOENT)) => {
             tree.retries.send_back(thread, inode)?;
@@ -129,7 +129,7 @@ pub fn revalidate(tree: &Tree, thread: u32, inode: &Inode) -> Result<bool> {
 
 /// How the kernel may cache the contents of a file that is being opened with `flags`, and whose attributes were just read.
 pub fn cache_flags(inode: &Inode, flags: i32) -> FopenFlags {
-    let caching = &inode.volume.caching;
+    let caching = inode.volume.caching();
     // An append goes where the file ends when it arrives, which the page cache can't know.
     if !caching.any_data() || flags & libc::O_APPEND != 0 {
         return FopenFlags::FOPEN_DIRECT_IO | FopenFlags::FOPEN_PARALLEL_DIRECT_WRITES;

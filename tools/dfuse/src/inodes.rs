@@ -2,9 +2,10 @@
 //!
 //! The number comes from the object's id, so that it is the same in all mounts; if two ids ever give one number, the later
 //! takes the next free one. An inode is kept as long as the kernel refers to it: it counts, we count down. A container stays open
-//! as long as one of its inodes is kept.
+//! as long as one of its inodes is kept. A directory has an inode for each of its [`crate::routes`].
 
 use crate::lease::Leases;
+use crate::routes::Route;
 use crate::volume::Volume;
 use daos_common::ObjectId;
 use daos_dfs::layout::location::Location;
@@ -21,8 +22,10 @@ pub const FIRST_OF_CONTAINERS: u64 = 1 << 24;
 
 /// A file, directory or symlink that the kernel knows.
 pub struct Inode {
-    /// Its number.
+    /// Its number in requests.
     pub number: u64,
+    /// Its `st_ino`: another number only for a directory that is not on the first route.
+    pub shown_number: u64,
     /// It is closed before its container.
     pub node: Node,
     /// Its container.
@@ -41,6 +44,10 @@ pub struct Known {
     pub cached: Option<(u64, Instant)>,
     /// The name under which the kernel has it, and whether it was known to have others.
     pub told: (Location, bool),
+    /// The route on which the kernel was last told of it. A directory's never changes.
+    pub route: Route,
+    /// Of a container's root: the number of the directory in which the kernel has it, and the name there.
+    pub entered_at: Option<(u64, Vec<u8>)>,
     /// When that name times out.
     pub name_until: Instant,
     /// Until when the kernel may still have a file under an earlier name, too.
@@ -77,6 +84,11 @@ impl Inode {
     /// What was last seen; not to be asked for twice in one statement.
     pub fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// As [`Known::route`].
+    pub fn route(&self) -> Route {
+        self.known().route
     }
 
     /// Whether it is the root directory of its container.
@@ -117,12 +129,22 @@ impl Inode {
 
     /// How long the kernel may rely on its attributes.
     pub fn attribute_timeout(&self) -> Duration {
-        if self.leases.has_writers() { Duration::ZERO } else { self.volume.caching.attributes }
+        let volume = &self.volume;
+        let may_change_elsewhere = self.is_directory() && volume.is_live() && !volume.routes.is_only_used(self.route());
+        if self.leases.has_writers() || may_change_elsewhere {
+            return Duration::ZERO;
+        }
+        volume.caching().attributes
+    }
+
+    /// As [`Inode::attribute_timeout`], for attributes that come with a name. Those can't have another `st_ino` than its number.
+    pub fn entry_attribute_timeout(&self) -> Duration {
+        if self.number == self.shown_number { self.attribute_timeout() } else { Duration::ZERO }
     }
 
     /// How long the kernel may rely on its name. Of a file with several, nothing would tell which of them has gone.
     pub fn name_timeout(&self) -> Duration {
-        let caching = &self.volume.caching;
+        let caching = self.volume.caching();
         match self.known().standing {
             Standing::BrokenLink => Duration::ZERO,
             _ if self.node.shared().is_some() || self.is_snapshot_root() => Duration::ZERO,
@@ -142,7 +164,7 @@ pub struct Inodes(Mutex<Table>);
 impl Inodes {
     /// Makes a container's root the mount's.
     pub fn set_root(&self, volume: &Arc<Volume>, root: Node, stat: Stat) {
-        self.table().insert(ROOT, (new_inode(ROOT, volume, root, stat), 1));
+        self.table().insert(ROOT, (new_inode(ROOT, ROOT, volume, Route::FIRST, root, stat), 1));
     }
 
     /// The inode of a number that the kernel has.
@@ -151,11 +173,13 @@ impl Inodes {
     }
 
     /// Notes that the kernel is told of a node once more.
-    pub fn remember(&self, volume: &Arc<Volume>, node: Node, stat: Stat) -> Arc<Inode> {
+    pub fn remember(&self, volume: &Arc<Volume>, route: Route, node: Node, stat: Stat) -> Arc<Inode> {
         let mut table = self.table();
-        let number = number_in(&table, volume, node.oid);
+        let shown_number = number_in(&table, volume, Route::FIRST, node.oid);
+        let is_directory = matches!(node.kind, NodeKind::Directory(_));
+        let number = if is_directory { number_in(&table, volume, route, node.oid) } else { shown_number };
         let Some((inode, references)) = table.get_mut(&number) else {
-            let inode = new_inode(number, volume, node, stat);
+            let inode = new_inode(number, shown_number, volume, route, node, stat);
             table.insert(number, (inode.clone(), 1));
             return inode;
         };
@@ -172,7 +196,7 @@ impl Inodes {
             known.old_name_until = Some(known.name_until);
         }
         known.name_until = name_end(volume);
-        (known.stat, known.standing) = (stat, Standing::Named);
+        (known.stat, known.standing, known.route) = (stat, Standing::Named, route);
         drop(known);
         inode
     }
@@ -193,19 +217,29 @@ impl Inodes {
         }
     }
 
-    /// Drops the inodes of a volume and its views without waiting for the kernel to forget them, unless one of them is open.
+    /// Drops the inodes of a volume and its views without waiting for the kernel to forget them, unless one of them is open or
+    /// the mount's root.
     pub fn drop_volume(&self, volume: &Arc<Volume>) {
         let mut table = self.table();
         let is_in_it = |inode: &Inode| Arc::ptr_eq(&inode.volume, volume) || Arc::ptr_eq(inode.volume.live(), volume);
-        if !table.values().any(|(inode, _)| is_in_it(inode) && inode.known().opens > 0) {
+        if !table.values().any(|(inode, _)| is_in_it(inode) && (inode.number == ROOT || inode.known().opens > 0)) {
             table.retain(|_, (inode, _)| !is_in_it(inode));
         }
     }
 
-    /// The inode of an object, if the kernel knows it.
-    pub fn find(&self, volume: &Arc<Volume>, oid: ObjectId) -> Option<Arc<Inode>> {
-        let table = self.table();
-        table.get(&number_in(&table, volume, oid)).map(|(inode, _)| inode.clone())
+    /// On how many routes the kernel has a volume. Looks at all inodes.
+    pub fn count_routes(&self, volume: &Arc<Volume>) -> usize {
+        self.table()
+            .values()
+            .filter(|(inode, _)| Arc::ptr_eq(&inode.volume, volume) && inode.is_container_root())
+            .count()
+    }
+
+    /// The inode of an object in the container and on the route of `near`, if the kernel knows it.
+    pub fn find(&self, near: &Inode, oid: ObjectId) -> Option<Arc<Inode>> {
+        let (route, table) = (near.route(), self.table());
+        let on = |route| table.get(&number_in(&table, &near.volume, route, oid)).map(|(inode, _)| inode);
+        on(route).or_else(|| on(Route::FIRST).filter(|inode| !inode.is_directory())).cloned()
     }
 
     /// Notes that a name no longer leads to what the kernel may have under it; whether it may have had anything. Looks at all inodes.
@@ -225,8 +259,8 @@ impl Inodes {
     }
 
     /// The number that an object has, or would get now.
-    pub fn number(&self, volume: &Arc<Volume>, oid: ObjectId) -> u64 {
-        number_in(&self.table(), volume, oid)
+    pub fn number(&self, volume: &Arc<Volume>, route: Route, oid: ObjectId) -> u64 {
+        number_in(&self.table(), volume, route, oid)
     }
 
     /// As [`Inodes::number`], for the root of a snapshot that need not be open.
@@ -240,12 +274,14 @@ impl Inodes {
     }
 }
 
-fn new_inode(number: u64, volume: &Arc<Volume>, node: Node, stat: Stat) -> Arc<Inode> {
+fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route, node: Node, stat: Stat) -> Arc<Inode> {
     let told = (node.location(), node.shared().is_some());
     let known = Known {
         stat,
         cached: None,
         told,
+        route,
+        entered_at: None,
         name_until: name_end(volume),
         old_name_until: None,
         is_name_lost: false,
@@ -253,21 +289,30 @@ fn new_inode(number: u64, volume: &Arc<Volume>, node: Node, stat: Stat) -> Arc<I
         standing: Standing::Named,
         opens: 0,
     };
-    Arc::new(Inode { number, node, volume: volume.clone(), leases: Leases::default(), known: Mutex::new(known) })
+    Arc::new(Inode {
+        number,
+        shown_number,
+        node,
+        volume: volume.clone(),
+        leases: Leases::default(),
+        known: Mutex::new(known),
+    })
 }
 
 /// When a file's name that the kernel is told now has surely timed out there.
 fn name_end(volume: &Volume) -> Instant {
     const DELAY: Duration = Duration::from_millis(50);
-    Instant::now() + if volume.caching.names.is_zero() { Duration::ZERO } else { volume.caching.names + DELAY }
+    Instant::now() + if volume.caching().names.is_zero() { Duration::ZERO } else { volume.caching().names + DELAY }
 }
 
-fn number_in(table: &Table, volume: &Arc<Volume>, oid: ObjectId) -> u64 {
-    let is_it = |inode: &Inode| inode.node.oid == oid && Arc::ptr_eq(&inode.volume, volume);
+fn number_in(table: &Table, volume: &Arc<Volume>, route: Route, oid: ObjectId) -> u64 {
+    let is_it = |inode: &Inode| {
+        inode.node.oid == oid && Arc::ptr_eq(&inode.volume, volume) && (!inode.is_directory() || inode.route() == route)
+    };
     if table.get(&ROOT).is_some_and(|(root, _)| is_it(root)) {
         return ROOT;
     }
-    first_free(table, oid, volume.salt, is_it)
+    first_free(table, oid, volume.salt ^ route.0, is_it)
 }
 
 /// The first of an object's numbers that no other inode has.

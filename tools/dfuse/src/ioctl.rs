@@ -117,16 +117,17 @@ impl Ioctls {
             pools: volumes.iter().map(|(pool, _)| pool).collect::<HashSet<_>>().len() as u64,
             containers: volumes.len() as u64,
             inode,
-            is_resident: inode != 0 && self.tree.inodes.get(inode).is_some(),
+            is_resident: all.iter().any(|known| known.shown_number == inode),
         };
         usage.to_bytes().to_vec()
     }
 
     /// Has the kernel forget an inode with its pages and all below it; of the root, which it can't forget, all that is in it.
     fn evict(&self, number: u64) -> Result<(i32, Vec<u8>)> {
+        let shown_number = self.tree.inodes.get(number).map_or(number, |inode| inode.shown_number);
         for inode in self.tree.inodes.all() {
             let (parent, name) = self.tree.name_of(&inode);
-            if inode.number != ROOT && (inode.number == number || (number == ROOT && parent == ROOT)) {
+            if inode.number != ROOT && (inode.shown_number == shown_number || (number == ROOT && parent == ROOT)) {
                 self.tree.kernel.drop_pages(&inode);
                 self.tree.kernel.drop_name(parent, &name);
             }

@@ -46,6 +46,19 @@ impl Kernel {
         }
     }
 
+    /// Has it look a name up again before the next use. That waits as [`Kernel::drop_name`] does, which older kernels need for it.
+    pub fn expire_name(&self, parent: u64, name: &[u8]) {
+        let expired = self.0.get().map(|kernel| kernel.expire_entry(INodeNo(parent), OsStr::from_bytes(name)));
+        if matches!(expired, Some(Err(_))) {
+            self.drop_name(parent, name);
+        }
+    }
+
+    /// Has it forget all names, also missing ones, if it can (Linux 6.16). That never waits.
+    pub fn drop_all_names(&self) {
+        let _ = self.0.get().map(Notifier::inc_epoch);
+    }
+
     /// Has it forget a name. That waits for calls that change the directory.
     pub fn drop_name(&self, parent: u64, name: &[u8]) {
         let _ = self.0.get().map(|kernel| kernel.inval_entry(INodeNo(parent), OsStr::from_bytes(name)));

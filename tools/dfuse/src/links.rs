@@ -1,7 +1,7 @@
 //! Container links: directories with the attribute `user.daos`, in whose place the mount shows the root of another container.
 //!
-//! A link is followed only while its directory is empty, so that it never hides a file. Each link has a connection of its own, which
-//! lasts until the kernel has forgotten everything below it.
+//! A link is followed only while its directory is empty, so that it never hides a file. A container has one connection for all
+//! ways to it ([`crate::routes`]), which lasts until the kernel has forgotten everything in it.
 //!
 //! Cost: one more round trip to look up a directory whose inode was changed since it was made.
 
@@ -25,10 +25,10 @@ pub const XATTR: &[u8] = b"user.daos";
 /// More than the longest value of it.
 const VALUE_MAX_BYTES: usize = 256;
 
-/// What a container is reached by: a link's directory in the container with this salt, or the catalog's zeros.
+/// What a container is reached by: a link's directory in the container with this salt, or zeros for the catalog and the mount's root.
 pub type Way = (u64, ObjectId);
 
-/// The containers that a mount has opened beside its own.
+/// The containers that a mount has open.
 pub struct Links {
     access: Access,
     open: Mutex<HashMap<Way, Vec<Weak<Volume>>>>,
@@ -45,27 +45,33 @@ impl Links {
         self.access.system.as_deref().unwrap_or_default()
     }
 
-    /// The container with these UUIDs, opened unless it is open by this way.
+    /// The container with these UUIDs, opened unless it is open.
     ///
     /// # Errors
     /// As [`Volume::open`].
     pub fn open(&self, way: Way, pool: &str, container: &str) -> Result<Arc<Volume>> {
-        let is_it = |volume: &Arc<Volume>| volume.dfs.cont_uuid.to_string().eq_ignore_ascii_case(container);
+        let wanted = (pool.to_ascii_lowercase(), container.to_ascii_lowercase());
+        let is_it = |volume: &Arc<Volume>| (volume.pool.to_string(), volume.dfs.cont_uuid.to_string()) == wanted;
         if let Some(volume) = self.reached_by(way).into_iter().find(is_it) {
             return Ok(volume);
         }
+        let known = locked(&self.open).values().flatten().filter_map(Weak::upgrade).find(is_it);
         let mut salt = DefaultHasher::new();
-        (way.0, way.1.lo, way.1.hi, container).hash(&mut salt);
-        let opened = Arc::new(Volume::open(&self.access, (pool, container), Moment::Newest, salt.finish())?);
+        wanted.hash(&mut salt);
+        let connect = || Volume::open(&self.access, (pool, container), Moment::Newest, salt.finish()).map(Arc::new);
+        Ok(self.register(way, &known.map_or_else(connect, Ok)?))
+    }
+
+    /// Notes that a way leads to a container. The volume to use for it: another thread may have been quicker to open one.
+    pub fn register(&self, way: Way, opened: &Arc<Volume>) -> Arc<Volume> {
         let mut open = locked(&self.open);
         open.retain(|_, volumes| volumes.iter().any(|volume| volume.strong_count() > 0));
-        let volumes = open.entry(way).or_default();
-        volumes.retain(|volume| volume.strong_count() > 0);
-        // Another thread may have been quicker.
-        Ok(volumes.iter().filter_map(Weak::upgrade).find(is_it).unwrap_or_else(|| {
-            volumes.push(Arc::downgrade(&opened));
-            opened
-        }))
+        let is_it = |known: &Arc<Volume>| (known.pool, known.dfs.cont_uuid) == (opened.pool, opened.dfs.cont_uuid);
+        let volume = open.values().flatten().filter_map(Weak::upgrade).find(is_it).unwrap_or_else(|| opened.clone());
+        let (volumes, added) = (open.entry(way).or_default(), Arc::downgrade(&volume));
+        volumes.retain(|known| known.strong_count() > 0 && !known.ptr_eq(&added));
+        volumes.push(added);
+        volume
     }
 
     /// The containers that are open by a way.

@@ -21,6 +21,7 @@ mod options;
 mod readdir;
 mod revalidate;
 mod rights;
+mod routes;
 mod service;
 mod snapshot_list;
 mod snapshots;

@@ -3,6 +3,7 @@
 use crate::catalog::{Catalog, Found};
 use crate::handles::{Handle, locked};
 use crate::inodes::{FIRST_OF_CONTAINERS, Inode, ROOT};
+use crate::routes::Route;
 use crate::snapshots;
 use crate::tree::Tree;
 use daos_api::Snapshot;
@@ -51,7 +52,7 @@ pub fn names(tree: &Tree, handle: &Handle, position: u64, add: &mut Add<'_>) -> 
     for (behind, (name, entry)) in
         listing.from(&directory.volume.dfs, &directory.node, position.saturating_sub(FIRST))?
     {
-        let number = tree.inodes.number(&directory.volume, entry.oid);
+        let number = tree.inodes.number(&directory.volume, Route::FIRST, entry.oid);
         if !add(Name { name, behind: behind + FIRST, number, mode: entry.mode, inode: None }) {
             break;
         }
@@ -102,8 +103,18 @@ fn add_looked_up(
     inode: Option<Arc<Inode>>,
     add: &mut Add<'_>,
 ) -> bool {
+    // `fuser` lists an inode's own number, so a directory that shows another is only named. The kernel gives a reference to the listed
+    // number back then, and has to be given one.
+    let (inode, is_only_named) = match inode {
+        Some(alias) if alias.number != alias.shown_number => {
+            tree.inodes.forget(alias.number, 1);
+            let node = alias.node.duplicate(&alias.volume.dfs, alias.node.flags).ok();
+            (node.map(|node| tree.inodes.remember(&alias.volume, Route::FIRST, node, alias.stat())), true)
+        }
+        inode => (inode, false),
+    };
     let number = inode.as_ref().map_or(UNKNOWN, |inode| inode.number);
-    let is_added = add(Name { name, behind, number, mode, inode: inode.as_deref() });
+    let is_added = add(Name { name, behind, number, mode, inode: inode.as_deref().filter(|_| !is_only_named) });
     if !is_added {
         inode.iter().for_each(|inode| tree.inodes.forget(inode.number, 1));
     }
@@ -149,7 +160,9 @@ fn begin<'a>(
     if position == 0 {
         *listing = Listing::default();
     }
-    let dots = [(1, &b"."[..], handle.inode.number), (2, b"..", tree.name_of(&handle.inode).0)];
+    let parent = tree.name_of(&handle.inode).0;
+    let parent = tree.inodes.get(parent).map_or(parent, |parent| parent.shown_number);
+    let dots = [(1, &b"."[..], handle.inode.shown_number), (2, b"..", parent)];
     let mut wanted = dots.into_iter().filter(|(behind, ..)| *behind > position);
     wanted
         .all(|(behind, name, number)| add(Name { name, behind, number, mode: libc::S_IFDIR, inode: None }))

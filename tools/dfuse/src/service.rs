@@ -112,7 +112,12 @@ impl Service {
 
     fn reply_entry(&self, found: errno::Result<Arc<Inode>>, reply: ReplyEntry) {
         let inode = answered!(reply, found);
-        reply.entry_with_ttls(&inode.attribute_timeout(), &inode.name_timeout(), &self.attributes(&inode), GENERATION);
+        reply.entry_with_ttls(
+            &inode.entry_attribute_timeout(),
+            &self.tree.name_timeout(&inode),
+            &self.attributes(&inode),
+            GENERATION,
+        );
     }
 
     fn reply_created(&self, handle: Handle, flags: i32, reply: ReplyCreate) {
@@ -139,6 +144,11 @@ impl Service {
             told.perm = 0o777;
         }
         told
+    }
+
+    /// As [`Service::attributes`], for an answer without a name.
+    fn shown_attributes(&self, inode: &Inode) -> FileAttr {
+        FileAttr { ino: INodeNo(inode.shown_number), ..self.attributes(inode) }
     }
 
     fn make(
@@ -194,7 +204,7 @@ impl Filesystem for Service {
             return self.reply_entry(snapshots::lookup(&self.tree, &parent, name.as_bytes()), reply);
         }
         let (found, missing) =
-            (self.tree.lookup(request.pid(), &parent, name.as_bytes()), parent.volume.caching.missing_names);
+            (self.tree.lookup(request.pid(), &parent, name.as_bytes()), parent.volume.caching().missing_names);
         if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
             return self.reply_entry(found, reply);
         } else if snapshots::is_reserved(&parent, name.as_bytes()) {
@@ -223,7 +233,7 @@ impl Filesystem for Service {
         // Before the attributes are read: a writer that closes in between may have changed them.
         let timeout = inode.attribute_timeout();
         answered!(reply, files::stat(&inode));
-        reply.attr(&timeout.min(inode.attribute_timeout()), &self.attributes(&inode));
+        reply.attr(&timeout.min(inode.attribute_timeout()), &self.shown_attributes(&inode));
     }
 
     fn setattr(
@@ -261,7 +271,7 @@ impl Filesystem for Service {
             TimeOrNow::Now => Time::now(),
         });
         answered!(reply, files::change(&inode, Change { mode, mtime, size, uid, gid, touch: size.is_none() }));
-        reply.attr(&inode.attribute_timeout(), &self.attributes(&inode));
+        reply.attr(&inode.attribute_timeout(), &self.shown_attributes(&inode));
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
@@ -553,8 +563,9 @@ impl Filesystem for Service {
             // The kernel lists a name with an impossible size, but doesn't link it. (Number 0 would hide it from programs.)
             let impossible = Stat { mode: it.mode, size: u64::MAX, ..Stat::default() };
             let only_named = || (Duration::ZERO, convert::attributes(it.number, &impossible));
-            let looked_up =
-                |inode: &Inode| (inode.attribute_timeout().min(inode.name_timeout()), self.attributes(inode));
+            let looked_up = |inode: &Inode| {
+                (inode.entry_attribute_timeout().min(self.tree.name_timeout(inode)), self.attributes(inode))
+            };
             let (timeout, attributes) = it.inode.map_or_else(only_named, looked_up);
             !reply.add(INodeNo(it.number), it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, GENERATION)
         };

@@ -66,7 +66,7 @@ pub fn check_not_directory(parent: &Inode, name: &[u8]) -> Result<()> {
 /// # Errors
 /// What looking at the root gives.
 pub fn enter_directory(tree: &Tree, root: &Inode) -> Result<Arc<Inode>> {
-    tree.enter_volume((root.number, DIRECTORY), &tree.views.open(&root.volume, EPOCH_MAX)?)
+    tree.enter_volume((root.number, DIRECTORY), &tree.views.open(&root.volume, EPOCH_MAX)?, root.route())
 }
 
 /// Gives the kernel a reference to the root of the snapshot with a name.
@@ -82,7 +82,7 @@ pub fn lookup(tree: &Tree, directory: &Inode, name: &[u8]) -> Result<Arc<Inode>>
 /// # Errors
 /// What mounting it gives.
 pub fn enter(tree: &Tree, directory: &Inode, name: &[u8], epoch: u64) -> Result<Arc<Inode>> {
-    tree.enter_volume((directory.number, name), &tree.views.open(directory.volume.live(), epoch)?)
+    tree.enter_volume((directory.number, name), &tree.views.open(directory.volume.live(), epoch)?, directory.route())
 }
 
 /// Makes a snapshot, with all that was written through this mount. The kernel gets a reference to its root. This waits for requests

@@ -2,11 +2,11 @@
 //! and answers travel is [`crate::service`]'s.
 
 use crate::catalog::Catalog;
-use crate::handles::locked;
 use crate::inodes::{Inode, Inodes, Standing};
 use crate::kernel::{Kernel, in_thread};
 use crate::links::{self, Links, Way};
 use crate::revalidate::{Retries, has_moved, retries_lookups};
+use crate::routes::Route;
 use crate::snapshots::{self, Views};
 use crate::volume::{Access, Volume};
 use daos_api::NO_TX;
@@ -25,7 +25,11 @@ use daos_dfs::ops::open::OpenRequest;
 use daos_dfs::ops::removed::stale;
 use daos_dfs::ops::{lookup, names};
 use fuser::RenameFlags;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+/// How long a request waits for cached names to expire. The kernel may in turn be waiting for that request.
+const EXPIRY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a new entry holds from the start.
 #[derive(Clone, Copy)]
@@ -44,7 +48,7 @@ pub struct Tree {
     pub inodes: Inodes,
     /// The top of a mount without a container.
     pub catalog: Option<Catalog>,
-    /// The containers beside the mounted one.
+    /// The open containers.
     pub links: Links,
     /// What is open of their snapshots.
     pub views: Views,
@@ -69,7 +73,12 @@ impl Tree {
             kernel: Kernel::default(),
         };
         let (root, stat) = root_of(&volume)?;
-        tree.inodes.set_root(&Arc::new(volume), root, stat);
+        let volume = Arc::new(volume);
+        volume.routes.note_use(volume.routes.at("the mount point"));
+        if volume.is_live() {
+            tree.links.register(Way::default(), &volume);
+        }
+        tree.inodes.set_root(&volume, root, stat);
         Ok(tree)
     }
 
@@ -105,6 +114,7 @@ impl Tree {
     /// EROFS: it is below `.snap`; as [`Tree::inode`].
     pub fn inode_to_change(&self, number: u64) -> Result<Arc<Inode>> {
         let inode = self.inode(number)?;
+        self.note_use(&inode);
         inode.volume.check_changeable().map(|()| inode)
     }
 
@@ -119,18 +129,51 @@ impl Tree {
     /// ENOLINK: a link to a container that can't be opened; as [`Tree::inode`].
     pub fn directory(&self, number: u64) -> Result<Arc<Inode>> {
         let inode = self.inode(number)?;
+        self.note_use(&inode);
         let is_broken = inode.known().standing == Standing::BrokenLink;
         if is_broken { Errno::err(libc::ENOLINK) } else { Ok(inode) }
+    }
+
+    /// Notes that a directory is read or changed. If that is on a second route, what the kernel has cached on the first one expires.
+    fn note_use(&self, directory: &Inode) {
+        let (volume, caching) = (&directory.volume, directory.volume.caching());
+        if !directory.is_directory() || !volume.is_live() || !volume.routes.note_use(directory.route()) {
+            return;
+        }
+        let (all, is_in_it) = (self.inodes.all(), |inode: &Inode| Arc::ptr_eq(&inode.volume, volume));
+        all.iter().filter(|it| is_in_it(it) && it.is_directory()).for_each(|it| self.kernel.drop_attributes(it));
+        if !caching.missing_names.is_zero() {
+            self.kernel.drop_all_names();
+        }
+        let mut names: Vec<_> = all.iter().map(|inode| self.name_of(inode)).collect();
+        names.retain(|(parent, name)| !name.is_empty() && self.inodes.get(*parent).is_some_and(|it| is_in_it(&it)));
+        let (kernel, (done, wait)) = (self.kernel.clone(), mpsc::channel());
+        in_thread(move || {
+            names.iter().for_each(|(parent, name)| kernel.expire_name(*parent, name));
+            let _ = done.send(());
+        });
+        let _ = wait.recv_timeout(EXPIRY_TIMEOUT);
+    }
+
+    /// The directory that holds the link by which the kernel has a container's root.
+    pub fn link_parent(&self, root: &Inode) -> Option<Arc<Inode>> {
+        let parent = root.known().entered_at.as_ref()?.0;
+        self.inodes.get(parent)
+    }
+
+    /// As [`Inode::name_timeout`]; the name of a link belongs to the container above it, too.
+    pub fn name_timeout(&self, inode: &Inode) -> Duration {
+        let is_uncached = self.link_parent(inode).is_some_and(|parent| parent.volume.routes.are_several_used());
+        if is_uncached { Duration::ZERO } else { inode.name_timeout() }
     }
 
     /// The number of the directory in which the kernel has an inode, and its name there.
     pub fn name_of(&self, inode: &Inode) -> (u64, Vec<u8>) {
         if inode.is_container_root() {
-            let (parent, name) = locked(&inode.volume.entered_at).clone();
-            return (if parent == 0 { inode.number } else { parent }, name);
+            return inode.known().entered_at.clone().unwrap_or((inode.number, Vec::new()));
         }
         let Location { parent, name } = inode.known().told.0.clone();
-        (self.inodes.number(&inode.volume, parent), name)
+        (self.inodes.number(&inode.volume, inode.route(), parent), name)
     }
 
     /// Does `work` in a directory, and meanwhile reads its entry: a thread that may have come by a stale name is sent back.
@@ -171,7 +214,7 @@ impl Tree {
         let (found, is_stale) = beside_directory_check(parent, look)?;
         let (location, known) = (
             Location::new(parent.node.oid, name),
-            found.as_ref().ok().and_then(|(found, _)| self.inodes.find(volume, found.node.oid)),
+            found.as_ref().ok().and_then(|(found, _)| self.inodes.find(parent, found.node.oid)),
         );
         // The kernel swallows ESTALE when it only checks a name that it has, and then looks that up anew.
         let may_be_check = || self.inodes.lose_name(volume, &location);
@@ -207,7 +250,7 @@ impl Tree {
     pub fn remember(&self, parent: &Inode, found: lookup::Found, stat: Stat) -> Result<Arc<Inode>> {
         let (volume, node) = (&parent.volume, found.node);
         let location = node.location();
-        if let Some(moved) = self.inodes.find(volume, node.oid).filter(|known| known.has_other_name(&location))
+        if let Some(moved) = self.inodes.find(parent, node.oid).filter(|known| known.has_other_name(&location))
             && moved.known().told.0 != location
         {
             let (kernel, (old_parent, old_name)) = (self.kernel.clone(), self.name_of(&moved));
@@ -216,7 +259,7 @@ impl Tree {
         // A snapshot has a link's own empty directory, and nothing of the other container.
         let target =
             if links::may_be_link(&found.inode) && !volume.is_view() { links::target_of(volume, &node)? } else { None };
-        let Some(target) = target else { return Ok(self.inodes.remember(volume, node, stat)) };
+        let Some(target) = target else { return Ok(self.inodes.remember(volume, parent.route(), node, stat)) };
         let name = location.name;
         self.enter((parent.number, &name), (volume.salt, node.oid), (&target.pool, &target.cont)).or_else(
             |Errno(errno)| {
@@ -226,7 +269,7 @@ impl Tree {
                     target.cont,
                     name.escape_ascii()
                 );
-                let inode = self.inodes.remember(volume, node, stat);
+                let inode = self.inodes.remember(volume, parent.route(), node, stat);
                 inode.known().standing = Standing::BrokenLink;
                 Ok(inode)
             },
@@ -238,18 +281,20 @@ impl Tree {
     /// # Errors
     /// What opening it gives.
     pub fn enter(&self, at: (u64, &[u8]), way: Way, (pool, container): (&str, &str)) -> Result<Arc<Inode>> {
-        self.enter_volume(at, &self.links.open(way, pool, container)?)
+        let (volume, above) = (self.links.open(way, pool, container)?, self.inodes.get(at.0).map(|it| it.route()));
+        self.enter_volume(at, &volume, volume.routes.at((above, way)))
     }
 
     /// Gives the kernel a reference to the root of an open volume, under a name in a directory.
     ///
     /// # Errors
     /// What looking at the root gives.
-    pub fn enter_volume(&self, at: (u64, &[u8]), volume: &Arc<Volume>) -> Result<Arc<Inode>> {
-        *locked(&volume.entered_at) = (at.0, at.1.to_vec());
+    pub fn enter_volume(&self, at: (u64, &[u8]), volume: &Arc<Volume>, route: Route) -> Result<Arc<Inode>> {
         // It may have been destroyed, or its handle evicted: then the next try connects anew.
         let (root, stat) = root_of(volume).inspect_err(|_| self.inodes.drop_volume(volume))?;
-        Ok(self.inodes.remember(volume, root, stat))
+        let inode = self.inodes.remember(volume, route, root, stat);
+        inode.known().entered_at = Some((at.0, at.1.to_vec()));
+        Ok(inode)
     }
 
     /// Makes a file, directory, symlink, FIFO, socket or device; `mode` says which. The kernel gets a reference to it.
@@ -270,7 +315,7 @@ impl Tree {
                 open::open(&volume.dfs, &parent.node, name, request)?
             }
         };
-        Ok(self.inodes.remember(volume, node, attr::of_new(&volume.dfs, &inode)))
+        Ok(self.inodes.remember(volume, parent.route(), node, attr::of_new(&volume.dfs, &inode)))
     }
 
     /// Makes a file without a name. The kernel gets a reference to it.
@@ -281,7 +326,7 @@ impl Tree {
         parent.volume.check_changeable()?;
         let (volume, (mode, owner)) = (&parent.volume, inherited(parent, mode, owner));
         let (node, inode) = open::make_unnamed(&volume.dfs, &parent.node, mode, owner)?;
-        Ok(self.inodes.remember(volume, node, attr::of_new(&volume.dfs, &inode)))
+        Ok(self.inodes.remember(volume, parent.route(), node, attr::of_new(&volume.dfs, &inode)))
     }
 
     /// Removes a name: of a directory, or of anything else.
@@ -292,7 +337,7 @@ impl Tree {
         check_changeable(parent, name)?;
         let volume = &parent.volume;
         let oid = names::remove_if(&volume.dfs, &parent.node, name, false, |inode| {
-            self.may_lose_name(volume, inode.oid);
+            self.may_lose_name(parent, inode.oid);
             match inode.kind() == libc::S_IFDIR {
                 is_directory if is_directory == directory => Ok(()),
                 true => Errno::err(libc::EISDIR),
@@ -300,12 +345,13 @@ impl Tree {
             }
         })?;
         // A container whose link is removed is about to be destroyed, which an open handle would prevent.
-        self.links.reached_by((volume.salt, oid)).iter().for_each(|linked| self.inodes.drop_volume(linked));
+        let linked = self.links.reached_by((volume.salt, oid));
+        linked.iter().filter(|it| self.inodes.count_routes(it) <= 1).for_each(|it| self.inodes.drop_volume(it));
         Ok(())
     }
 
-    fn may_lose_name(&self, volume: &Arc<Volume>, oid: ObjectId) {
-        if let Some(inode) = self.inodes.find(volume, oid) {
+    fn may_lose_name(&self, parent: &Inode, oid: ObjectId) {
+        if let Some(inode) = self.inodes.find(parent, oid) {
             inode.known().standing = Standing::MaybeRemoved;
         }
     }
@@ -313,17 +359,21 @@ impl Tree {
     /// Renames, as renameat2(2).
     ///
     /// # Errors
-    /// EEXIST, ENOENT, ENOTEMPTY, EISDIR, EROFS; EXDEV: to another container; EINVAL: flags that DAOS can't do.
+    /// EEXIST, ENOENT, ENOTEMPTY, EISDIR, EROFS; EXDEV: to another container, or a directory to another route;
+    /// EINVAL: flags that DAOS can't do.
     pub fn rename(&self, thread: u32, from: (&Inode, &[u8]), to: (&Inode, &[u8]), flags: RenameFlags) -> Result<()> {
         check_changeable(from.0, from.1)?;
         check_changeable(to.0, to.1)?;
         let volume = same_volume(from.0, to.0)?;
         let (old, new) = ((&from.0.node, from.1), (&to.0.node, to.1));
+        if from.0.route() != to.0.route() && (is_directory(from.0, from.1)? || is_directory(to.0, to.1)?) {
+            return Errno::err(libc::EXDEV);
+        }
         if flags == RenameFlags::RENAME_EXCHANGE {
             names::exchange(&volume.dfs, old.0, old.1, new.0, new.1)?;
-            for (parent, name) in [old, new] {
-                if let Some(inode) = entry::fetch(&parent.directory()?.object, NO_TX, name)? {
-                    self.moved(volume, inode.oid, parent, name);
+            for (parent, name) in [from, to] {
+                if let Some(inode) = entry::fetch(&parent.node.directory()?.object, NO_TX, name)? {
+                    self.moved(inode.oid, parent, name);
                 }
             }
             return Ok(());
@@ -335,7 +385,7 @@ impl Tree {
         let is_known_there = |oid| {
             let there = Location::new(old.0.oid, old.1);
             self.inodes
-                .find(volume, oid)
+                .find(from.0, oid)
                 .is_some_and(|inode| inode.node.shared().is_some() || inode.known().told.0 == there)
         };
         let renamed = names::rename_if(&volume.dfs, old, new, |_, moved, replaced| match replaced {
@@ -346,17 +396,17 @@ impl Tree {
             // The link's directory is empty, whatever its container holds.
             Some(there) if !self.links.reached_by((volume.salt, there.oid)).is_empty() => Errno::err(libc::EBUSY),
             _ => {
-                replaced.into_iter().for_each(|there| self.may_lose_name(volume, there.oid));
+                replaced.into_iter().for_each(|there| self.may_lose_name(to.0, there.oid));
                 Ok(())
             }
         })?;
-        self.moved(volume, renamed.moved, new.0, new.1);
+        self.moved(renamed.moved, to.0, to.1);
         Ok(())
     }
 
-    fn moved(&self, volume: &Arc<Volume>, oid: ObjectId, parent: &Node, name: &[u8]) {
-        if let Some(inode) = self.inodes.find(volume, oid) {
-            inode.moved_to(Location::new(parent.oid, name));
+    fn moved(&self, oid: ObjectId, parent: &Inode, name: &[u8]) {
+        if let Some(inode) = self.inodes.find(parent, oid) {
+            inode.moved_to(Location::new(parent.node.oid, name));
         }
     }
 
@@ -371,14 +421,14 @@ impl Tree {
         let (stat, linked) =
             (attr::stat_node(&volume.dfs, node).map_err(stale)?, node.duplicate(&volume.dfs, node.flags)?);
         linked.set_location(Location::new(parent.node.oid, name));
-        Ok(self.inodes.remember(volume, linked, stat))
+        Ok(self.inodes.remember(volume, parent.route(), linked, stat))
     }
 }
 
 /// Does `work`, and meanwhile finds out whether a directory has left the name under which the kernel may have cached it.
 fn beside_directory_check<T>(directory: &Inode, work: impl FnOnce() -> T) -> Result<(T, bool)> {
     let (dfs, node) = (&directory.volume.dfs, &directory.node);
-    if directory.is_container_root() || directory.volume.caching.directory_names.is_zero() {
+    if directory.is_container_root() || directory.volume.caching().directory_names.is_zero() {
         return Ok((work(), false));
     }
     let home = Home::known(dfs, node, daos_api::ObjectMode::ReadOnly)?;
@@ -389,6 +439,10 @@ fn beside_directory_check<T>(directory: &Inode, work: impl FnOnce() -> T) -> Res
         directory.known().stat.links = 0;
     }
     Ok((done, is_gone || has_moved(directory)))
+}
+
+fn is_directory(parent: &Inode, name: &[u8]) -> Result<bool> {
+    Ok(entry::fetch(&parent.node.directory()?.object, NO_TX, name)?.is_some_and(|entry| entry.kind() == libc::S_IFDIR))
 }
 
 fn root_of(volume: &Volume) -> Result<(Node, Stat)> {

@@ -2,6 +2,7 @@
 //! below its `.snap` ([`crate::snapshots`]).
 
 use crate::caching::Caching;
+use crate::routes::Routes;
 use crate::snapshot_list::{Shown, SnapshotList};
 use daos_common::ids::EPOCH_MAX;
 use daos_dfs::admin::cont;
@@ -35,8 +36,6 @@ pub struct Access {
 pub struct Volume {
     /// The file system.
     pub dfs: Connection,
-    /// What the kernel may rely on, and for how long.
-    pub caching: Caching,
     /// The locks that are held through this mount.
     pub locks: Locks,
     /// UUID of the pool.
@@ -45,8 +44,9 @@ pub struct Volume {
     pub id: u64,
     /// Keeps its inode numbers apart from those of the mount's other containers; 0 for the mounted one.
     pub salt: u64,
-    /// The number of the directory in which the kernel has its root, and the name there.
-    pub entered_at: Mutex<(u64, Vec<u8>)>,
+    /// Where it appears in the mount.
+    pub routes: Routes,
+    caching: Caching,
     space: Mutex<Option<(PoolSpace, Instant)>>,
     handles: OnceLock<Vec<u8>>,
     snapshots: SnapshotList,
@@ -117,11 +117,24 @@ impl Volume {
             pool,
             id: Uuid::new_v4().as_u64_pair().0,
             salt,
-            entered_at: Mutex::default(),
+            routes: Routes::default(),
             space: Mutex::default(),
             handles: OnceLock::new(),
             snapshots: SnapshotList::default(),
             origin,
+        }
+    }
+
+    /// What the kernel may rely on, and for how long.
+    pub fn caching(&self) -> Caching {
+        if !self.routes.are_several_used() {
+            return self.caching;
+        }
+        Caching {
+            names: Duration::ZERO,
+            directory_names: Duration::ZERO,
+            missing_names: Duration::ZERO,
+            ..self.caching
         }
     }
 
