@@ -7,11 +7,11 @@
 //! | `flock` | the open file description | its last close (RELEASE) | the byte 2⁶⁴-1, so it never meets the others |
 //!
 //! One thread asks again for every waiting program: soon at first, then every [`PAUSE_MAX`], and at once when a lock of the
-//! same file is given back here. It also keeps the lease of the locks that are held. The kernel tells a file system through
-//! `fuser` nothing of signals, so the thread looks itself whether one is pending for a waiting program, which else could not
-//! even be killed. Without locks the thread sleeps.
+//! same file is given back here. It also keeps the lease of the locks that are held. It ends the waits of programs that
+//! have got a signal ([`crate::signals`]), which else could not even be killed. Without locks the thread sleeps.
 
 use crate::inodes::Inode;
+use crate::signals;
 use crate::volume::Volume;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::ops::locks::Lock;
@@ -261,7 +261,7 @@ fn renew(volume: &Volume) {
 
 /// Asks for a lock again; the wait, if it goes on.
 fn ask_again(mut wait: Wait) -> Option<Wait> {
-    if has_signal(wait.thread) {
+    if signals::is_interrupted(wait.thread) {
         wait.reply.error(fuser::Errno::EINTR);
         return None;
     }
@@ -310,43 +310,10 @@ fn behind(blocker: &Blocker) -> Option<u64> {
     blocker.ours.then_some(blocker.lock.owner)
 }
 
-/// Whether a signal waits to be handled by a thread: pending for it or its process, neither blocked nor ignored. `false`
-/// where the thread can't be seen, as from another PID namespace.
-fn has_signal(thread: u32) -> bool {
-    std::fs::read_to_string(format!("/proc/{thread}/status")).is_ok_and(|status| signal_pending(&status))
-}
-
-fn signal_pending(status: &str) -> bool {
-    let mask = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        line.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok()).unwrap_or(0)
-    };
-    (mask("SigPnd") | mask("ShdPnd")) & !(mask("SigBlk") | mask("SigIgn")) != 0
-}
-
 /// Starts the thread.
 ///
 /// # Errors
 /// What starting gives.
 pub fn start(desk: Arc<LockDesk>) -> std::io::Result<std::thread::JoinHandle<()>> {
     std::thread::Builder::new().name("dfuse-locks".into()).spawn(move || desk.serve())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Aim: a pending signal counts unless the thread blocks or ignores it.
-    #[test]
-    fn signals() {
-        let status = |pending: &str, shared: &str, blocked: &str, ignored: &str| {
-            format!("Name:\tx\nSigPnd:\t{pending}\nShdPnd:\t{shared}\nSigBlk:\t{blocked}\nSigIgn:\t{ignored}\n")
-        };
-        assert!(signal_pending(&status("0000000000000100", "0", "0", "0")));
-        assert!(signal_pending(&status("0", "0000000000004000", "0000000000010000", "0")));
-        assert!(!signal_pending(&status("0", "4000", "4000", "0")));
-        assert!(!signal_pending(&status("4000", "0", "0", "4000")));
-        assert!(!signal_pending(""));
-        assert!(!has_signal(std::process::id()));
-    }
 }

@@ -23,6 +23,7 @@ mod revalidate;
 mod rights;
 mod routes;
 mod service;
+mod signals;
 mod snapshot_list;
 mod snapshots;
 mod tree;
