@@ -26,8 +26,10 @@ pub const VERSION: u64 = 1;
 
 /// Bytes of a [`Description`].
 pub const DESCRIPTION_BYTES: usize = 144;
-/// Asks for the [`Description`] of a regular file.
+/// Asks for the [`Description`] of a regular file. EIO: the descriptor has lost a lock.
 pub const DESCRIBE: u32 = number(READ, 0xe0, DESCRIPTION_BYTES);
+/// How long a descriptor may be read before [`DESCRIBE`] is asked again, to learn of a lost lock.
+pub const DESCRIPTION_TIME: Duration = Duration::from_secs(1);
 
 /// Bytes of a question and an answer of [`HANDLES`].
 pub const HANDLES_BYTES: usize = 8192;

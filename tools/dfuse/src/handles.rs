@@ -22,6 +22,8 @@ pub struct Handle {
     pub inode: Arc<Inode>,
     /// It was opened for writing.
     pub is_writable: bool,
+    /// It was opened after the lease of a lock on the file had run out.
+    pub is_reopened: bool,
     role: Mutex<Role>,
 }
 
@@ -33,7 +35,8 @@ impl Handle {
         inode.leases.opened();
         let is_writable = flags & libc::O_ACCMODE != libc::O_RDONLY;
         let (listing, snapshots) = Default::default();
-        Handle { hold, listing, snapshots, inode, is_writable, role: Mutex::new(Role::Watcher) }
+        let is_reopened = inode.may_have_lost_locks();
+        Handle { hold, listing, snapshots, inode, is_writable, is_reopened, role: Mutex::new(Role::Watcher) }
     }
 
     /// What it has to do with leases.

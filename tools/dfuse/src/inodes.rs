@@ -19,6 +19,9 @@ use std::time::{Duration, Instant};
 pub const ROOT: u64 = 1;
 /// Numbers below this are those of the root and of [`crate::catalog`].
 pub const FIRST_OF_CONTAINERS: u64 = 1 << 24;
+/// How long at most the attributes of a locked file are cached. The kernel asks for them before it serves a read from its pages, which
+/// is the only chance to refuse that read.
+pub const LOCKED_ATTRIBUTE_TIME: Duration = Duration::from_secs(1);
 
 /// A file, directory or symlink that the kernel knows.
 pub struct Inode {
@@ -58,6 +61,8 @@ pub struct Known {
     pub sent_back: Vec<u32>,
     /// What this mount has done to its name.
     pub standing: Standing,
+    /// Somebody has asked for a lock on it, and has it open still.
+    pub has_lockers: bool,
     /// Open handles.
     pub opens: usize,
 }
@@ -131,10 +136,16 @@ impl Inode {
     pub fn attribute_timeout(&self) -> Duration {
         let volume = &self.volume;
         let may_change_elsewhere = self.is_directory() && volume.is_live() && !volume.routes.is_only_used(self.route());
-        if self.leases.has_writers() || may_change_elsewhere {
+        if self.leases.has_writers() || may_change_elsewhere || self.may_have_lost_locks() {
             return Duration::ZERO;
         }
-        volume.caching().attributes
+        volume.caching().attributes.min(if self.known().has_lockers { LOCKED_ATTRIBUTE_TIME } else { Duration::MAX })
+    }
+
+    /// Whether a lock on it is lost or in doubt.
+    pub fn may_have_lost_locks(&self) -> bool {
+        let has_lockers = self.known().has_lockers;
+        has_lockers && !self.volume.locks.are_certain(self.node.oid)
     }
 
     /// As [`Inode::attribute_timeout`], for attributes that come with a name. Those can't have another `st_ino` than its number.
@@ -287,6 +298,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         is_name_lost: false,
         sent_back: Vec::new(),
         standing: Standing::Named,
+        has_lockers: false,
         opens: 0,
     };
     Arc::new(Inode {

@@ -5,6 +5,7 @@ use crate::handles::{Handle, Handles};
 use crate::inodes::{Inode, ROOT};
 use crate::kernel::in_thread;
 use crate::lease::Role;
+use crate::locks::LockDesk;
 use crate::tree::Tree;
 use daos_api::dfuse::{EVICT, NO_STATISTICS, QUERY, USER, Usage};
 use daos_dfs::direct::{self, Description, Lease};
@@ -22,6 +23,8 @@ pub struct Ioctls {
     pub tree: Arc<Tree>,
     /// Its open files.
     pub handles: Arc<Handles>,
+    /// Its locks.
+    pub desk: Arc<LockDesk>,
     /// The kernel collects writes, and takes no size from anybody else.
     pub write_back: bool,
 }
@@ -34,6 +37,8 @@ pub struct Question<'a> {
     pub handle: u64,
     /// Who asks.
     pub uid: Option<u32>,
+    /// The thread that asks.
+    pub thread: u32,
     /// Its number.
     pub command: u32,
     /// What came with it.
@@ -44,7 +49,10 @@ impl Ioctls {
     /// Answers one.
     pub fn answer(&self, question: &Question<'_>, reply: ReplyIoctl) {
         let own = self.clone();
+        let has_lost_lock = |handle: &Handle| self.desk.check(question.handle, handle, question.thread).is_err();
         match (question.command, self.handles.get(question.handle)) {
+            // The library then leaves the transfer to the kernel.
+            (direct::DESCRIBE | direct::LEASE, Ok(handle)) if has_lost_lock(&handle) => reply.error(fuser::Errno::EIO),
             (EVICT, _) => {
                 let number = question.number;
                 in_thread(move || send(own.evict(number), reply));
@@ -105,7 +113,7 @@ impl Ioctls {
             self.tree.kernel.drop_attributes(inode);
         }
         let lease = inode.leases.grant(after_write, || self.tree.kernel.drop_pages(inode));
-        if role == Role::Mapper { Lease::Refused } else { lease }
+        if role == Role::Mapper || (after_write && inode.may_have_lost_locks()) { Lease::Refused } else { lease }
     }
 
     fn usage(&self, inode: u64) -> Vec<u8> {

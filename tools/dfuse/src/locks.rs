@@ -10,6 +10,7 @@
 //! same file is given back here. It also keeps the lease of the locks that are held. It ends the waits of programs that
 //! have got a signal ([`crate::signals`]), which else could not even be killed. Without locks the thread sleeps.
 
+use crate::handles::Handle;
 use crate::inodes::Inode;
 use crate::signals;
 use crate::volume::Volume;
@@ -18,6 +19,7 @@ use daos_dfs::ops::locks::Lock;
 use daos_dfs::ops::locks::{Blocker, Lease, RENEW_EVERY};
 use fuser::ReplyEmpty;
 use std::collections::HashMap;
+use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -51,6 +53,10 @@ struct Queue {
 struct Holder {
     handle: u64,
     owner: u64,
+    /// The process that has asked, unless by flock(2).
+    process: Option<u32>,
+    /// The log says that its I/O is refused.
+    is_reported: bool,
     /// When a descriptor of the handle was last closed.
     flushed: Option<Instant>,
     /// Its locks are being given back.
@@ -96,6 +102,36 @@ impl LockDesk {
         let due = Instant::now() + PAUSE_MIN;
         queue.waits.push(Wait { inode, lock, reply, thread, behind, pause: PAUSE_MIN, due });
         self.changed.notify_all();
+    }
+
+    /// Refuses a thread's I/O through the handle with this number if it relies on a lost lock: one that was taken through the handle,
+    /// or a record lock of the thread's process.
+    ///
+    /// # Errors
+    /// EIO.
+    pub fn check(&self, number: u64, handle: &Handle, thread: u32) -> Result<()> {
+        let (inode, volume) = (&handle.inode, &handle.inode.volume);
+        if !inode.may_have_lost_locks() {
+            return Ok(());
+        }
+        let is_caller = |process| !handle.is_reopened && Path::new(&format!("/proc/{process}/task/{thread}")).exists();
+        let relied_on = |it: &Holder| (it.handle == number || it.process.is_some_and(is_caller)).then_some(it.owner);
+        let owners: Vec<_> =
+            self.queue().holders.get(&inode.number).into_iter().flatten().filter_map(relied_on).collect();
+        owners.into_iter().try_for_each(|owner| {
+            volume.locks.check(&volume.dfs, inode.node.oid, owner).inspect_err(|_| self.report_loss(inode, owner))
+        })
+    }
+
+    fn report_loss(&self, inode: &Inode, owner: u64) {
+        let mut queue = self.queue();
+        let holder = queue.holders.get_mut(&inode.number).into_iter().flatten().find(|it| it.owner == owner);
+        if holder.is_some_and(|holder| !std::mem::replace(&mut holder.is_reported, true)) {
+            eprintln!(
+                "dfuse: the lease of a lock on \"{}\" ran out: its holder gets EIO until it unlocks or reopens the file",
+                inode.node.location().name.escape_ascii()
+            );
+        }
     }
 
     /// The lock that is in the way of another.
@@ -208,7 +244,16 @@ impl LockDesk {
         }
         let holders = queue.holders.entry(inode.number).or_default();
         if !holders.iter().any(|holder| (holder.handle, holder.owner) == (handle, lock.owner)) {
-            holders.push(Holder { handle, owner: lock.owner, flushed: None, is_released: false });
+            let process = (lock.first != FLOCK_BYTE).then_some(lock.pid);
+            inode.known().has_lockers = true;
+            holders.push(Holder {
+                handle,
+                owner: lock.owner,
+                process,
+                is_reported: false,
+                flushed: None,
+                is_released: false,
+            });
         }
         if !queue.holding.iter().any(|known| std::ptr::eq(known.as_ptr(), Arc::as_ptr(volume))) {
             queue.holding.push(Arc::downgrade(volume));
@@ -290,6 +335,7 @@ impl Queue {
         holders.retain(|holder| !is_gone(holder));
         if holders.is_empty() {
             self.holders.remove(&inode.number);
+            inode.known().has_lockers = false;
         }
     }
 

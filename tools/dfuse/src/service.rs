@@ -7,7 +7,7 @@ use crate::catalog::{Catalog, Found, Item};
 use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
 use crate::files::{self, without_privileges};
 use crate::handles::{Handle, Handles};
-use crate::inodes::Inode;
+use crate::inodes::{Inode, LOCKED_ATTRIBUTE_TIME};
 use crate::ioctl::{Ioctls, Question};
 use crate::kernel::in_thread;
 use crate::lock_flags::is_flock;
@@ -89,8 +89,15 @@ impl Service {
     /// A service of a tree.
     pub fn new(tree: Tree, desk: Arc<LockDesk>, manner: Manner) -> Service {
         let (tree, handles) = (Arc::new(tree), Arc::<Handles>::default());
-        let ioctls = Ioctls { tree: tree.clone(), handles: handles.clone(), write_back: manner.write_back };
+        let ioctls =
+            Ioctls { tree: tree.clone(), handles: handles.clone(), desk: desk.clone(), write_back: manner.write_back };
         Service { tree, handles, desk, ioctls, manner }
+    }
+
+    /// The handle of a request for a file's contents; EIO as [`LockDesk::check`].
+    fn handle_for_io(&self, request: &Request, number: FileHandle) -> errno::Result<Arc<Handle>> {
+        let handle = self.handles.get(number.0)?;
+        self.desk.check(number.0, &handle, request.pid()).map(|()| handle)
     }
 
     fn in_catalog(&self, number: INodeNo) -> Option<(&Catalog, Item)> {
@@ -225,11 +232,13 @@ impl Filesystem for Service {
         self.tree.inodes.forget(number.0, references);
     }
 
-    fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+    fn getattr(&self, request: &Request, number: INodeNo, handle: Option<FileHandle>, reply: ReplyAttr) {
         if let Some((catalog, item)) = self.in_catalog(number) {
             return reply.attr(&CATALOG_TIME, &convert::attributes(number.0, &catalog.stat(&item)));
         }
         let inode = answered!(reply, self.tree.inode(number.0));
+        // A handle comes along before reads and writes of cached pages, and not for fstat(2).
+        answered!(reply, handle.map(|handle| self.handle_for_io(request, handle)).transpose());
         // Before the attributes are read: a writer that closes in between may have changed them.
         let timeout = inode.attribute_timeout();
         answered!(reply, files::stat(&inode));
@@ -256,6 +265,7 @@ impl Filesystem for Service {
         reply: ReplyAttr,
     ) {
         let inode = answered!(reply, self.tree.inode_to_change(number.0));
+        answered!(reply, size.and(handle).map(|handle| self.handle_for_io(request, handle)).transpose());
         if size.is_some() && handle.is_none() {
             // truncate(2), by a name.
             answered!(reply, files::revalidate(&self.tree, request.pid(), &inode));
@@ -446,16 +456,16 @@ impl Filesystem for Service {
 
     fn read(
         &self,
-        _: &Request,
+        request: &Request,
         _: INodeNo,
-        handle: FileHandle,
+        opened: FileHandle,
         offset: u64,
         size: u32,
         _: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let handle = answered!(reply, self.handles.get(handle.0));
+        let handle = answered!(reply, self.handle_for_io(request, opened));
         let (inode, size) = (&handle.inode, size as usize);
         let _io = inode.leases.begin_kernel_io(handle.role());
         BUFFER.with_borrow_mut(|buffer| {
@@ -463,6 +473,7 @@ impl Filesystem for Service {
                 buffer.resize(size, 0);
             }
             let got = answered!(reply, io::read_at(&inode.volume.dfs, &inode.node, offset, &mut buffer[..size]));
+            answered!(reply, self.desk.check(opened.0, &handle, request.pid()));
             reply.data(&buffer[..got]);
         });
     }
@@ -471,7 +482,7 @@ impl Filesystem for Service {
         &self,
         request: &Request,
         _: INodeNo,
-        handle: FileHandle,
+        opened: FileHandle,
         offset: u64,
         data: &[u8],
         how: WriteFlags,
@@ -479,7 +490,7 @@ impl Filesystem for Service {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let handle = answered!(reply, self.handles.get(handle.0));
+        let handle = answered!(reply, self.handle_for_io(request, opened));
         let (inode, dfs) = (&handle.inode, &handle.inode.volume.dfs);
         let _io = inode.leases.begin_kernel_io(handle.role());
         if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID)
@@ -492,6 +503,8 @@ impl Filesystem for Service {
         } else {
             answered!(reply, io::write_at(dfs, &inode.node, offset, data));
         }
+        // It may have been under way for longer than the lease.
+        answered!(reply, self.desk.check(opened.0, &handle, request.pid()));
         reply.written(data.len() as u32);
     }
 
@@ -593,7 +606,10 @@ impl Filesystem for Service {
         _: u32,
         reply: ReplyIoctl,
     ) {
-        self.ioctls.answer(&Question { number: number.0, handle: handle.0, uid: request.uid(), command, data }, reply);
+        self.ioctls.answer(
+            &Question { number: number.0, handle: handle.0, uid: request.uid(), thread: request.pid(), command, data },
+            reply,
+        );
     }
 
     fn statfs(&self, _: &Request, number: INodeNo, reply: ReplyStatfs) {
@@ -694,7 +710,18 @@ impl Filesystem for Service {
         }
         let range = if is_flock(request, handle.0, owner.0) { (FLOCK_BYTE, FLOCK_BYTE) } else { (start, end) };
         let wanted = lock(owner, range, kind, pid);
-        if kind == libc::F_UNLCK {
+        if inode.attribute_timeout() > LOCKED_ATTRIBUTE_TIME {
+            self.tree.kernel.drop_attributes(&inode);
+        }
+        if kind == libc::F_UNLCK && inode.may_have_lost_locks() {
+            let own = self.clone();
+            return in_thread(move || {
+                // What was stored in pages under a lost lock is refused now, rather than written later.
+                own.tree.kernel.drop_pages(&inode);
+                answered!(reply, own.desk.unlock(&inode, owner.0, wanted.first, wanted.last));
+                reply.ok();
+            });
+        } else if kind == libc::F_UNLCK {
             answered!(reply, self.desk.unlock(&inode, owner.0, wanted.first, wanted.last));
         } else if wait {
             return self.desk.lock(inode, handle.0, wanted, request.pid(), reply);
@@ -707,14 +734,14 @@ impl Filesystem for Service {
     fn fallocate(
         &self,
         request: &Request,
-        number: INodeNo,
-        _: FileHandle,
+        _: INodeNo,
+        handle: FileHandle,
         offset: u64,
         length: u64,
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let inode = answered!(reply, self.tree.inode(number.0));
+        let inode = answered!(reply, self.handle_for_io(request, handle)).inode.clone();
         // The kernel leaves this to us, and doesn't say who may keep the bits.
         if request.uid() != Some(0) && answered!(reply, files::drop_privileges(request.pid(), &inode)) {
             self.tree.kernel.drop_attributes(&inode);

@@ -31,14 +31,22 @@ type Known = ((u64, u32), Option<&'static Connection>);
 
 static CONNECTIONS: Mutex<Vec<Known>> = Mutex::new(Vec::new());
 
+/// Asks dfuse about a descriptor.
+///
+/// # Errors
+/// ENOTTY: a dfuse of another version; EIO: the descriptor has lost a lock.
+pub fn describe(fd: i32) -> Result<Description> {
+    let mut bytes = [0; direct::DESCRIPTION_BYTES];
+    ioctl(fd, direct::DESCRIBE, &mut bytes)?;
+    Description::from_bytes(&bytes).ok_or(Errno(libc::ENOTTY))
+}
+
 /// Opens the array behind a descriptor.
 ///
 /// # Errors
 /// ENOTTY: a dfuse of another version; ENOTCONN: its container can't be opened.
 pub fn open(fd: i32) -> Result<(&'static Connection, Array)> {
-    let mut bytes = [0; direct::DESCRIPTION_BYTES];
-    ioctl(fd, direct::DESCRIBE, &mut bytes)?;
-    let description = Description::from_bytes(&bytes).ok_or(Errno(libc::ENOTTY))?;
+    let description = describe(fd)?;
     let (key, mut connections) = ((description.connection, process::generation()), locked(&CONNECTIONS));
     let connection = connections.iter().find(|(known, _)| *known == key).map(|(_, connection)| *connection);
     let connection = connection.unwrap_or_else(|| {

@@ -6,7 +6,7 @@
 //! A read first has the kernel write back what programs stored through mappings. A write needs a lease from dfuse, which keeps the
 //! page cache empty meanwhile.
 //!
-//! Cost: six system calls that stay in the kernel for each call, and a round trip to dfuse for each lease.
+//! Cost: six system calls that stay in the kernel for each call, and a round trip to dfuse for each lease and each second of reading.
 
 mod connection;
 
@@ -46,6 +46,8 @@ struct File {
     array: Option<(&'static Connection, Array)>,
     /// The last answer about a lease, and until when it holds.
     lease: Mutex<Option<(Lease, Instant)>>,
+    /// When dfuse was last asked whether it may be read.
+    described: Mutex<Instant>,
 }
 
 /// What the kernel remembers of a descriptor, if it is a regular file of a mount.
@@ -142,6 +144,7 @@ fn direct(fd: i32, stat: &libc::statx, transfer: &Transfer) -> Result<usize> {
     let (connection, array) = file.array.as_ref().ok_or(Errno(libc::ENOTSUP))?;
     let lease = if transfer.is_write { Some(file.lease(fd)?) } else { None };
     if !transfer.is_write {
+        file.check_locks(fd)?;
         raw::checked(raw::numbers(libc::SYS_fdatasync, fd as u64, 0, 0))?;
     }
     // Others that share the offset get the bytes behind ours.
@@ -177,8 +180,9 @@ fn file(fd: i32, stat: &libc::statx) -> Result<Arc<File>> {
     if let Some(file) = known.filter(|_| KNOWN.contains(fd)) {
         return Ok(file);
     }
+    let described = Mutex::new(Instant::now());
     let array = connection::open(fd).inspect(|_| report::count_file()).ok();
-    let file = Arc::new(File { identity, generation, array, lease: Mutex::default() });
+    let file = Arc::new(File { identity, generation, array, lease: Mutex::default(), described });
     if let Some(parents) = locked(&FILES).insert(fd, file.clone()).filter(|old| old.generation != generation) {
         std::mem::forget(parents);
     }
@@ -187,6 +191,16 @@ fn file(fd: i32, stat: &libc::statx) -> Result<Arc<File>> {
 }
 
 impl File {
+    /// Fails if the descriptor has lost a lock.
+    fn check_locks(&self, fd: i32) -> Result<()> {
+        let now = Instant::now();
+        if now >= *locked(&self.described) + direct::DESCRIPTION_TIME {
+            connection::describe(fd)?;
+            *locked(&self.described) = now;
+        }
+        Ok(())
+    }
+
     /// A lease that holds now, and its end.
     fn lease(&self, fd: i32) -> Result<(Lease, Instant)> {
         let known = locked(&self.lease).filter(|(_, until)| Instant::now() < *until);

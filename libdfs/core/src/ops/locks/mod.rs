@@ -4,11 +4,12 @@
 //! *session*: an object that is written every [`RENEW_EVERY`] while there are any. A lock stands in nobody's way once its
 //! session was not renewed for [`LEASE`], so what a killed client held comes free. Both times are epochs that engines gave:
 //! the clients' clocks don't matter. A client that was cut off for longer than the lease may find that others got its
-//! locks ([`Lease::Lapsed`]); nothing keeps it from writing, since the locks are advisory.
+//! locks ([`Lease::Lapsed`]). Engines know nothing of locks, so the holder has to ask [`Locks::check`] around its I/O.
 //!
 //! Cost: nothing for files that nobody locks here. Taking or giving back a lock is a transaction: three round trips, and
 //! one more when another session's lock is in the way. [`Locks::acquire`] never waits: who wants to wait asks again.
 
+mod holdings;
 pub(crate) mod table;
 
 use crate::errno::{Errno, Result};
@@ -16,9 +17,10 @@ use crate::mount::dfs::Dfs;
 use crate::mount::transact::in_transaction;
 use daos_api::{FetchValue, NO_TX, Object, ObjectMode, TxRef, UpdateValue};
 use daos_common::{ObjectId, hlc};
+use holdings::{Holdings, Stamp};
 use std::collections::{HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use table::Table;
 
 pub use table::Lock;
@@ -27,6 +29,10 @@ pub use table::Lock;
 pub const LEASE: Duration = Duration::from_secs(15);
 /// How often a holder gives a heartbeat.
 pub const RENEW_EVERY: Duration = Duration::from_secs(4);
+/// How long a holder relies on a heartbeat. The rest of the lease is for I/O that is under way.
+const TRUSTED_FOR: Duration = LEASE.saturating_sub(RENEW_EVERY);
+/// Mutexes that the files share.
+const STRIPES: usize = 31;
 
 const TABLE_DKEY: &[u8] = b"locks";
 const TABLE_AKEY: &[u8] = b"table";
@@ -35,7 +41,13 @@ const SESSION_AKEY: &[u8] = b"renewals";
 
 /// The locks that are held through one mount.
 #[derive(Default)]
-pub struct Locks(Mutex<State>);
+pub struct Locks {
+    state: Mutex<State>,
+    /// Never locked during a request.
+    holdings: Mutex<Holdings>,
+    /// A file's table and its holdings change together, under one of these.
+    stripes: [Mutex<()>; STRIPES],
+}
 
 #[derive(Default)]
 struct State {
@@ -47,7 +59,7 @@ struct State {
 struct Session {
     oid: ObjectId,
     renewals: u64,
-    renewed: Instant,
+    renewed: Stamp,
 }
 
 /// A lock that is in the way.
@@ -72,19 +84,75 @@ impl Locks {
     /// Takes a lock, in place of what its owner has in the range. `Some`: not taken, this is in the way.
     ///
     /// # Errors
-    /// EPERM: read-only mount; ENOLCK: too many locks on the file; what the object calls give.
+    /// EPERM: read-only mount; ENOLCK: too many locks on the file; EIO: the owner has lost a lock on it; what the object calls give.
     pub fn acquire(&self, dfs: &Dfs, file: ObjectId, lock: Lock) -> Result<Option<Blocker>> {
         dfs.check_writable()?;
         let session = self.session(dfs)?;
         // Noted first: if the answer is lost, the lock may be there.
         self.state().owners.entry(file).or_default().insert(lock.owner);
-        change(dfs, file, |tx, table| {
+        let _stripe = self.stripe(file);
+        let gaps = self.holdings().gaps();
+        let blocker = change(dfs, file, |tx, table| {
+            self.holdings().compare(file, session, table);
+            self.check_not_lost(file, lock.owner)?;
             let blocker = first_blocker(dfs, tx, table, session, &lock)?;
             if blocker.is_none() {
                 table.put(session, lock);
             }
             Ok(blocker)
-        })
+        })?;
+        if blocker.is_none() {
+            self.holdings().granted(file, session, lock, gaps);
+        }
+        Ok(blocker)
+    }
+
+    /// Whether all locks that were granted on a file are known to hold, for [`RENEW_EVERY`] at least. Sends nothing.
+    pub fn are_certain(&self, file: ObjectId) -> bool {
+        let holdings = self.holdings();
+        !holdings.is_in_doubt(file, |_| true) && !holdings.has_lost(file, |_| true)
+    }
+
+    /// Checks that an owner still has its locks on a file. Sends nothing while heartbeats are on time; after a gap it reclaims the
+    /// locks, unless another client has removed them.
+    ///
+    /// # Errors
+    /// EIO: it has lost one and not given it back yet, or the lease can't be renewed.
+    pub fn check(&self, dfs: &Dfs, file: ObjectId, owner: u64) -> Result<()> {
+        // The first attempt may itself have waited for longer than a lease.
+        const ATTEMPTS: usize = 3;
+        let is_in_doubt = || self.holdings().is_in_doubt(file, |it| it == owner);
+        for _ in 0..ATTEMPTS {
+            if is_in_doubt() && self.reclaim(dfs, file).is_err() {
+                break;
+            }
+            if !is_in_doubt() {
+                return self.check_not_lost(file, owner);
+            }
+        }
+        Errno::err(libc::EIO)
+    }
+
+    fn check_not_lost(&self, file: ObjectId, owner: u64) -> Result<()> {
+        if self.holdings().has_lost(file, |it| it == owner) { Errno::err(libc::EIO) } else { Ok(()) }
+    }
+
+    /// Renews the lease, and finds out whether the locks on a file are still there.
+    fn reclaim(&self, dfs: &Dfs, file: ObjectId) -> Result<()> {
+        let (session, _stripe) = (self.session(dfs)?, self.stripe(file));
+        let gaps = self.holdings().gaps();
+        // Written even though it is the same, so that a client that has just taken the session for dead must start again.
+        change_if(
+            dfs,
+            file,
+            |_, after| !after.is_empty(),
+            |_, table| {
+                self.holdings().compare(file, session, table);
+                Ok(())
+            },
+        )?;
+        self.holdings().reclaimed(file, gaps);
+        Ok(())
     }
 
     /// The lock that is in the way of another, if there is one.
@@ -112,6 +180,8 @@ impl Locks {
             state.forget(file, owner);
         }
         drop(state);
+        let _stripe = self.stripe(file);
+        self.holdings().released(file, session, owner, first, last);
         let released = change(dfs, file, |_, table| {
             table.clear(session, owner, first, last);
             Ok(())
@@ -140,7 +210,7 @@ impl Locks {
         match session {
             Some(session) if !owners.is_empty() && session.renewed.elapsed() >= RENEW_EVERY / 2 => {
                 let lapsed = session.renewed.elapsed() >= LEASE;
-                session.renew(dfs)?;
+                self.heartbeat(dfs, session)?;
                 Ok(if lapsed { Lease::Lapsed } else { Lease::Kept })
             }
             _ => Ok(Lease::Kept),
@@ -168,19 +238,31 @@ impl Locks {
         let mut state = self.state();
         if let Some(session) = &mut state.session {
             if session.renewed.elapsed() >= RENEW_EVERY {
-                session.renew(dfs)?;
+                self.heartbeat(dfs, session)?;
             }
             return Ok(session.oid);
         }
         let oid = dfs.new_lock_session_oid()?;
-        let mut session = Session { oid, renewals: 0, renewed: Instant::now() };
-        session.renew(dfs)?;
+        let mut session = Session { oid, renewals: 0, renewed: Stamp::now() };
+        self.heartbeat(dfs, &mut session)?;
         state.session = Some(session);
         Ok(oid)
     }
 
+    fn heartbeat(&self, dfs: &Dfs, session: &mut Session) -> Result<()> {
+        session.renew(dfs).map(|()| self.holdings().renewed(session.renewed, TRUSTED_FOR))
+    }
+
+    fn holdings(&self) -> MutexGuard<'_, Holdings> {
+        self.holdings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn stripe(&self, file: ObjectId) -> MutexGuard<'_, ()> {
+        self.stripes[(file.lo ^ file.hi) as usize % STRIPES].lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -198,7 +280,7 @@ impl State {
 impl Session {
     fn renew(&mut self, dfs: &Dfs) -> Result<()> {
         // The lease is counted from before the message, so that it is never thought longer than it is.
-        let now = Instant::now();
+        let now = Stamp::now();
         self.renewals += 1;
         let count = self.renewals.to_le_bytes();
         let object = Object::open(dfs.cont, self.oid, ObjectMode::ReadWrite)?;
@@ -209,13 +291,23 @@ impl Session {
 }
 
 /// Changes the table of a file in a transaction.
-fn change<T>(dfs: &Dfs, file: ObjectId, mut work: impl FnMut(TxRef, &mut Table) -> Result<T>) -> Result<T> {
+fn change<T>(dfs: &Dfs, file: ObjectId, work: impl FnMut(TxRef, &mut Table) -> Result<T>) -> Result<T> {
+    change_if(dfs, file, Table::ne, work)
+}
+
+/// As [`change`]; `is_stored` says by the table before and after whether to write it.
+fn change_if<T>(
+    dfs: &Dfs,
+    file: ObjectId,
+    is_stored: fn(&Table, &Table) -> bool,
+    mut work: impl FnMut(TxRef, &mut Table) -> Result<T>,
+) -> Result<T> {
     let object = Object::open(dfs.cont, dfs.lock_table_oid(file), ObjectMode::ReadWrite)?;
     in_transaction(dfs, |tx| {
         let before = read(&object, tx)?;
         let mut table = before.clone();
         let result = work(tx, &mut table)?;
-        if table == before {
+        if !is_stored(&before, &table) {
             return Ok(result);
         }
         if table.is_empty() {

@@ -51,6 +51,11 @@ impl Table {
         self.0.is_empty()
     }
 
+    /// Each lock with its session.
+    pub fn iter(&self) -> impl Iterator<Item = (ObjectId, Lock)> {
+        self.0.iter().copied()
+    }
+
     /// A lock of somebody else that does not go together with `wanted`.
     pub fn blocker(&self, session: ObjectId, wanted: &Lock) -> Option<(ObjectId, Lock)> {
         let blocks = |(holder, lock): &&(ObjectId, Lock)| {
