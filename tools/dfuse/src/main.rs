@@ -9,6 +9,7 @@ mod caching;
 mod catalog;
 mod convert;
 mod files;
+mod handle_file;
 mod handles;
 mod inodes;
 mod ioctl;
@@ -122,9 +123,23 @@ fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
     let catalog = match wanted {
         Wanted::Container(pool, container) => {
             let failed = |errno| of_errno(errno).at(format!("container {container} of {pool}"));
-            let volume = Volume::open(&access, (pool, container), moment, 0).map_err(failed)?;
+            let volume = match &options.read_handles {
+                Some(path) => {
+                    let handles = handle_file::read(path).and_then(|it| it.check(pool, container).map(|()| it));
+                    let handles = handles.map_err(|error| error.at(format!("--read-handles {}", path.display())))?;
+                    Volume::borrow(&access, handles, moment).map_err(failed)?
+                }
+                None => Volume::open(&access, (pool, container), moment, 0).map_err(failed)?,
+            };
+            if let Some(path) = &options.dump_handles {
+                handle_file::write(path, &volume.dfs)
+                    .map_err(|error| error.at(format!("--dump-handles {}", path.display())))?;
+            }
             let is_writable = volume.dfs.writable;
             return Ok((Tree::of_container(access, volume).map_err(failed)?, is_writable));
+        }
+        _ if options.dump_handles.is_some() || options.read_handles.is_some() => {
+            return Err(Der::INVAL.err("a file of handles belongs to one container: name the pool and the container"));
         }
         _ if !matches!(moment, Moment::Newest) => {
             return Err(Der::INVAL.err("a snapshot belongs to one container: name the pool and the container"));

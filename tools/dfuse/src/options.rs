@@ -73,8 +73,15 @@ pub struct Options {
     #[arg(short = 'M', long)]
     multi_user: bool,
     /// Allow no changes
-    #[arg(short = 'r', long)]
+    // The abbreviations that it shares with --read-handles are its own.
+    #[arg(short = 'r', long, aliases = ["r", "re", "rea", "read", "read-"])]
     read_only: bool,
+    /// Write the handles of pool and container to a file, for --read-handles; this mount must outlast those that use them
+    #[arg(long, value_name = "FILE", conflicts_with = "read_handles")]
+    pub dump_handles: Option<PathBuf>,
+    /// Use the handles that another mount of the container has dumped, instead of connecting
+    #[arg(long, value_name = "FILE")]
+    pub read_handles: Option<PathBuf>,
     /// Mount a snapshot by its name, read-only
     #[arg(short = 's', long, value_name = "NAME", conflicts_with = "snap_epoch")]
     pub snap: Option<String>,

@@ -2,6 +2,7 @@
 //! below its `.snap` ([`crate::snapshots`]).
 
 use crate::caching::Caching;
+use crate::handle_file::Borrowed;
 use crate::routes::Routes;
 use crate::snapshot_list::{Shown, SnapshotList};
 use daos_common::ids::EPOCH_MAX;
@@ -54,13 +55,13 @@ pub struct Volume {
     origin: Option<Arc<Volume>>,
 }
 
-/// A mounted file system that disconnects when it is dropped.
-pub struct Connection(Option<Box<Dfs>>);
+/// A mounted file system that disconnects when it is dropped, and the handles that it has from another mount.
+pub struct Connection(Option<Box<Dfs>>, Option<Borrowed>);
 
 impl Connection {
-    fn new(mut dfs: Dfs) -> Connection {
+    fn new(mut dfs: Dfs, borrowed: Option<Borrowed>) -> Connection {
         dfs.stats_damaged_files = true;
-        Connection(Some(Box::new(dfs)))
+        Connection(Some(Box::new(dfs)), borrowed)
     }
 }
 
@@ -75,6 +76,7 @@ impl Deref for Connection {
 impl Drop for Connection {
     fn drop(&mut self) {
         self.0.take().into_iter().for_each(cont::disconnect);
+        drop(self.1.take());
     }
 }
 
@@ -93,7 +95,21 @@ impl Volume {
             Err(Errno(libc::EPERM | libc::EACCES)) if !access.read_only => connect(libc::O_RDONLY)?,
             connected => connected?,
         };
-        let dfs = Connection::new(dfs);
+        Volume::of_connection(access, Connection::new(dfs, None), salt)
+    }
+
+    /// Mounts with another mount's handles; read-only if those are.
+    ///
+    /// # Errors
+    /// As [`Moment::epoch`] and [`Dfs::mount`].
+    pub fn borrow(access: &Access, handles: Borrowed, moment: Moment<'_>) -> Result<Volume> {
+        let flags = if access.read_only || !handles.is_writable { libc::O_RDONLY } else { libc::O_RDWR };
+        let (pool, container) = (handles.pool.as_ref(), handles.container.as_ref());
+        let dfs = Dfs::mount(pool, container, flags | MODE_BALANCED as i32, moment.epoch(container)?)?;
+        Volume::of_connection(access, Connection::new(dfs, Some(handles)), 0)
+    }
+
+    fn of_connection(access: &Access, dfs: Connection, salt: u64) -> Result<Volume> {
         let caching = if access.disable_caching { Caching::NONE } else { Caching::of_container(dfs.cont)? };
         let pool = dfs.pool.query(0)?.uuid;
         Ok(Volume::new(dfs, caching, pool, salt, None))
@@ -105,7 +121,7 @@ impl Volume {
     /// As [`Dfs::mount`].
     pub fn view(live: &Arc<Volume>, epoch: u64) -> Result<Volume> {
         let dfs = Dfs::mount(live.dfs.pool, live.dfs.cont, libc::O_RDONLY | MODE_BALANCED as i32, epoch)?;
-        let dfs = Connection::new(dfs);
+        let dfs = Connection::new(dfs, None);
         Ok(Volume::new(dfs, live.caching, live.pool, live.salt_of_view(epoch), Some(live.clone())))
     }
 

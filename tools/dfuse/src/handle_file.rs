@@ -1,0 +1,84 @@
+//! The file of `--dump-handles` and `--read-handles`, by which many mounts share one connection to a container.
+//!
+//! | offset | type | field |
+//! |---|---|---|
+//! | 0 | 16 B | [`MAGIC`], with the version |
+//! | 16 | u8 | 1 if the handles allow writing |
+//! | 17 | u64, little endian | length of the pool's global handle |
+//! | 25 | | that handle, then the container's |
+
+use daos_api::{Container, Pool, PropList};
+use daos_common::props::{co, po};
+use daos_common::{Der, Result};
+use daos_dfs::mount::dfs::Dfs;
+use std::fs::File;
+use std::io::{Read, Write};
+use std::path::Path;
+use uuid::Uuid;
+
+const MAGIC: &[u8] = b"dfuse handles 1\n";
+/// More than the handles of the largest pool take.
+const BYTES_MAX: u64 = 64 << 20;
+
+/// Another mount's handles. Dropping them leaves them open there.
+pub struct Borrowed {
+    /// The container; dropped before its pool.
+    pub container: Container,
+    /// The pool.
+    pub pool: Pool,
+    /// They allow writing.
+    pub is_writable: bool,
+}
+
+/// Replaces a file by one with a mount's handles. Only its owner can read it: whoever has them has the mount's rights.
+///
+/// # Errors
+/// `INVAL`: something else than a regular file has the name; what writing gives.
+pub fn write(path: &Path, dfs: &Dfs) -> Result<()> {
+    if path.symlink_metadata().is_ok_and(|there| !there.is_file()) {
+        return Err(Der::INVAL.err("it is not a regular file: name one, or a new path"));
+    }
+    let (pool, container) = (dfs.pool.to_global()?, dfs.cont.to_global()?);
+    let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    file.write_all(&[MAGIC, &[dfs.writable.into()], &(pool.len() as u64).to_le_bytes(), &pool, &container].concat())?;
+    Ok(file.persist(path).map(drop).map_err(std::io::Error::from)?)
+}
+
+/// Takes over the handles in a file.
+///
+/// # Errors
+/// `INVAL`: it is no such file; what reading gives.
+pub fn read(path: &Path) -> Result<Borrowed> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(BYTES_MAX).read_to_end(&mut bytes)?;
+    let parts = bytes.strip_prefix(MAGIC).and_then(|rest| {
+        let (writable, rest) = rest.split_first()?;
+        let (length, both) = rest.split_first_chunk()?;
+        Some((*writable == 1, both.split_at_checked(u64::from_le_bytes(*length).try_into().ok()?)?))
+    });
+    let (is_writable, (pool, container)) =
+        parts.ok_or_else(|| Der::INVAL.err("it holds no handles: dfuse --dump-handles writes them"))?;
+    let pool = Pool::from_global(pool)?;
+    Ok(Borrowed { container: Container::from_global(pool.as_ref(), container)?, pool, is_writable })
+}
+
+impl Borrowed {
+    /// Checks that they are open, and those of the pool and container with these labels or UUIDs.
+    ///
+    /// # Errors
+    /// `INVAL`: they are another's; `NO_HDL`: they were closed.
+    pub fn check(&self, pool: &str, container: &str) -> Result<()> {
+        let (mut of_pool, mut of_container) = (PropList::query(&[po::LABEL]), PropList::query(&[co::LABEL]));
+        let hint = "using the handles, which last only as long as the mount that dumped them";
+        let pool_uuid = self.pool.as_ref().query(0).map_err(|error| error.at(hint))?.uuid;
+        self.pool.as_ref().query_props(&mut of_pool)?;
+        let uuid = self.container.as_ref().query(&mut of_container).map_err(|error| error.at(hint))?.uuid;
+        let is = |name: &str, uuid, label: Option<String>| {
+            Uuid::parse_str(name) == Ok(uuid) || label.as_deref() == Some(name)
+        };
+        if is(pool, pool_uuid, of_pool.text(po::LABEL)) && is(container, uuid, of_container.text(co::LABEL)) {
+            return Ok(());
+        }
+        Err(Der::INVAL.err(format!("it is for container {uuid} of pool {pool_uuid}, not for {container} of {pool}")))
+    }
+}
