@@ -23,6 +23,8 @@ use std::time::Instant;
 
 /// Prefix of attributes that the kernel would make access control lists of.
 const ACL_PREFIX: &[u8] = b"system.posix_acl_";
+/// Prefix of attributes that upstream's dfuse keeps for itself.
+const RESERVED_PREFIX: &[u8] = b"user.dfuse";
 /// The attribute that holds an SELinux label. A FUSE mount has one label for all its files, so a file without the attribute answers that
 /// labels aren't supported; `ls -l` then stops asking for each.
 const SELINUX: &[u8] = b"security.selinux";
@@ -218,18 +220,40 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     Ok(value)
 }
 
-/// The names of the extended attributes.
+/// The names of the extended attributes. A container's root has `user.daos` among them, but not behind a link: a copy of a tree would
+/// become a link to the original there.
 ///
 /// # Errors
 /// ESTALE.
-pub fn xattr_names(inode: &Inode) -> Result<Vec<u8>> {
+pub fn xattr_names(tree: &Tree, thread: u32, inode: &Inode) -> Result<Vec<u8>> {
     if inode.volume.is_snapshot_directory() {
         return Ok(Vec::new());
     }
-    match xattr::list(&inode.volume.dfs, &inode.node).map_err(|error| no_xattr(inode, error)) {
-        Err(Errno(libc::ENODATA)) => Ok(Vec::new()),
-        names => names,
+    inode.known().listed_by = Some(thread).filter(|thread| *thread != 0);
+    let mut names = match xattr::list(&inode.volume.dfs, &inode.node).map_err(|error| no_xattr(inode, error)) {
+        Err(Errno(libc::ENODATA)) => Vec::new(),
+        names => names?,
+    };
+    let is_stored = names.split(|byte| *byte == 0).any(|name| name == links::XATTR);
+    if inode.is_container_root() && !inode.volume.is_view() && tree.link_parent(inode).is_none() && !is_stored {
+        names.extend([links::XATTR, b"\0"].concat());
     }
+    Ok(names)
+}
+
+/// Removes an extended attribute.
+///
+/// # Errors
+/// ENODATA, ESTALE; EPERM: a reserved name.
+pub fn remove_xattr(inode: &Inode, name: &[u8]) -> Result<()> {
+    if is_reserved(inode, name) {
+        return Errno::err(libc::EPERM);
+    }
+    xattr::remove(&inode.volume.dfs, &inode.node, name).map_err(stale)
+}
+
+fn is_reserved(inode: &Inode, name: &[u8]) -> bool {
+    name.starts_with(RESERVED_PREFIX) || (name == links::XATTR && inode.is_container_root())
 }
 
 fn no_xattr(inode: &Inode, error: Errno) -> Errno {
@@ -239,12 +263,18 @@ fn no_xattr(inode: &Inode, error: Errno) -> Errno {
 /// Sets an extended attribute; `user.daos` makes a directory a link to a container.
 ///
 /// # Errors
-/// As setxattr(2) and [`links::check_new`]; EPERM: `user.daos` of a container's root.
-pub fn set_xattr(inode: &Inode, name: &[u8], value: &[u8], how: i32) -> Result<()> {
+/// As setxattr(2) and [`links::check_new`]; EPERM: a reserved name, or `user.daos` that is being copied from a root.
+pub fn set_xattr(thread: u32, inode: &Inode, name: &[u8], value: &[u8], how: i32) -> Result<()> {
     let is_link = name == links::XATTR && inode.is_directory();
     if name.starts_with(ACL_PREFIX) {
         return Errno::err(libc::EOPNOTSUPP);
-    } else if is_link && inode.is_container_root() {
+    } else if is_reserved(inode, name) {
+        return Errno::err(libc::EPERM);
+    } else if is_link && !value.ends_with(b"\0") && inode.known().listed_by == Some(thread) {
+        // `rsync -X` lists a new directory's attributes and sets them before it fills it. A root's value has no NUL, unlike a link's.
+        eprintln!(
+            "dfuse: user.daos is not copied: the copy would be a link to the original (daos container link makes one)"
+        );
         return Errno::err(libc::EPERM);
     } else if is_link {
         links::check_new(&inode.volume, &inode.node, value)?;

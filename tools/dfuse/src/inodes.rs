@@ -63,6 +63,8 @@ pub struct Known {
     pub standing: Standing,
     /// Somebody has asked for a lock on it, and has it open still.
     pub has_lockers: bool,
+    /// The thread that last listed its extended attributes.
+    pub listed_by: Option<u32>,
     /// Open handles.
     pub opens: usize,
 }
@@ -299,6 +301,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         sent_back: Vec::new(),
         standing: Standing::Named,
         has_lockers: false,
+        listed_by: None,
         opens: 0,
     };
     Arc::new(Inode {

@@ -23,10 +23,9 @@ use daos_dfs::mount::dfs::Ids;
 use daos_dfs::mount::node::NodeKind;
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::locks::Lock;
-use daos_dfs::ops::removed::stale;
 use daos_dfs::ops::setattr::Change;
 use daos_dfs::ops::space::PoolSpace;
-use daos_dfs::ops::{io, size, xattr};
+use daos_dfs::ops::{io, size};
 use fuser::{
     Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig,
     LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus,
@@ -632,9 +631,18 @@ impl Filesystem for Service {
         );
     }
 
-    fn setxattr(&self, _: &Request, number: INodeNo, name: &OsStr, value: &[u8], how: i32, _: u32, reply: ReplyEmpty) {
+    fn setxattr(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        how: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
         let inode = answered!(reply, self.tree.inode_to_change(number.0));
-        answered!(reply, files::set_xattr(&inode, name.as_bytes(), value, how));
+        answered!(reply, files::set_xattr(request.pid(), &inode, name.as_bytes(), value, how));
         reply.ok();
     }
 
@@ -649,17 +657,20 @@ impl Filesystem for Service {
         reply_bytes(&value, size, reply);
     }
 
-    fn listxattr(&self, _: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
+    fn listxattr(&self, request: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
         let names = match self.in_catalog(number) {
             Some(_) => Vec::new(),
-            None => answered!(reply, self.tree.inode(number.0).and_then(|inode| files::xattr_names(&inode))),
+            None => answered!(
+                reply,
+                self.tree.inode(number.0).and_then(|inode| files::xattr_names(&self.tree, request.pid(), &inode))
+            ),
         };
         reply_bytes(&names, size, reply);
     }
 
     fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let inode = answered!(reply, self.tree.inode_to_change(number.0));
-        answered!(reply, xattr::remove(&inode.volume.dfs, &inode.node, name.as_bytes()).map_err(stale));
+        answered!(reply, files::remove_xattr(&inode, name.as_bytes()));
         reply.ok();
     }
 

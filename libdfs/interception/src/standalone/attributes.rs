@@ -316,6 +316,7 @@ fn check_xattr(file: &OpenFile, name: &[u8], is_read: bool) -> Result<()> {
         }
         // ACLs and labels, which every `ls -l` asks for, are not there; nor are they to be made by a copy.
         _ if !name.starts_with(b"user.") => Errno::err(libc::EOPNOTSUPP),
+        _ if !is_read && name.starts_with(b"user.dfuse") => Errno::err(libc::EPERM),
         libc::S_IFDIR if !is_read && name == b"user.daos" => {
             crate::report::refuse(libc::EOPNOTSUPP, "linking a container")
         }
