@@ -84,6 +84,9 @@ fn intercept(library: Library, program: &[u8], first_argument: Option<&[u8]>) ->
     }
     patches.apply()?;
     process::watch_forks();
+    if settings.report.is_some() {
+        programs::summarise_at_exit();
+    }
     looks.into_iter().for_each(|(number, how)| hook::gate::look(number, how));
     Ok(())
 }

@@ -61,19 +61,46 @@ struct FirstThread;
 
 impl Drop for FirstThread {
     fn drop(&mut self) {
-        if raw::numbers(libc::SYS_gettid, 0, 0, 0) != raw::process() || process::is_busy() {
+        if !is_first_thread_at_rest() {
             return;
         }
-        // SAFETY: NULL is for all streams.
-        unsafe { libc::fflush(std::ptr::null_mut()) };
-        // Many programs close stderr before they end.
-        process::busy(report::summarise);
-        report::flush();
+        flush_and_summarise();
         process::busy(|| {
             standalone::write_back_mappings();
             disconnect();
         });
     }
+}
+
+/// Says the summary of a program whose first thread never connects.
+struct Summary;
+
+impl Drop for Summary {
+    fn drop(&mut self) {
+        // Without a mount every call that is served is counted, so a wrapper such as timeout(1) has nothing to tell.
+        if is_first_thread_at_rest() && (settings::get().standalone.is_none() || report::has_counts()) {
+            flush_and_summarise();
+        }
+    }
+}
+
+fn is_first_thread_at_rest() -> bool {
+    raw::numbers(libc::SYS_gettid, 0, 0, 0) == raw::process() && !process::is_busy()
+}
+
+fn flush_and_summarise() {
+    // SAFETY: NULL is for all streams.
+    unsafe { libc::fflush(std::ptr::null_mut()) };
+    process::busy(report::summarise);
+    report::flush();
+}
+
+/// Has the summary said before the program's exit handlers run, in which many close stderr. To be called by the first thread.
+pub fn summarise_at_exit() {
+    thread_local! {
+        static SUMMARY: Summary = const { Summary };
+    }
+    SUMMARY.with(|_| ());
 }
 
 /// To be called when a thread has connected: what is registered last is dropped first.

@@ -88,6 +88,11 @@ pub fn count_file() {
     }
 }
 
+/// Whether any call was counted.
+pub fn has_counts() -> bool {
+    COUNTS.iter().any(|count| count.load(Ordering::Relaxed) > 0)
+}
+
 /// Says the summary, once, if it is wanted.
 pub fn summarise() {
     static IS_SAID: AtomicBool = AtomicBool::new(false);
