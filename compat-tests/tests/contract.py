@@ -274,7 +274,7 @@ def each_kind_of_lock_has_its_owner(here, there):
     for kind, lock in kinds.items():
         file = os.open(here + "/file", os.O_RDWR)
         if "locks" not in sys.argv:
-            same(attempt(lock, file), "ENOTSUP")
+            same(attempt(lock, file), "ENOSYS" if kind == "flock" else "ENOTSUP")
             continue
         lock(file)
         held = ["flock" if kind == "flock" else "posix"]

@@ -113,7 +113,8 @@ fn without_container(frame: &Frame, fd: i32, name: Name) -> Result<Option<Outcom
         (libc::SYS_fcntl, command) if LOCK_COMMANDS.contains(&command) => {
             return report::refuse(libc::ENOTSUP, "locking files");
         }
-        (libc::SYS_flock, _) => return report::refuse(libc::ENOTSUP, "locking files"),
+        // As on Lustre without locks: HDF5 and netCDF go on after this error, and after no other.
+        (libc::SYS_flock, _) => return report::refuse(libc::ENOSYS, "locking files"),
         (libc::SYS_fcntl, libc::F_GETOWN | libc::F_SETOWN) => Outcome::Pass,
         (libc::SYS_fcntl, _) => return Errno::err(libc::EINVAL),
         (libc::SYS_ioctl, _) => match u64::from(second as u32) {
