@@ -65,6 +65,7 @@ struct Holder {
 
 struct Wait {
     inode: Arc<Inode>,
+    handle: u64,
     lock: Lock,
     reply: ReplyEmpty,
     /// The thread that waits.
@@ -100,7 +101,7 @@ impl LockDesk {
             return reply.error(fuser::Errno::EDEADLK);
         }
         let due = Instant::now() + PAUSE_MIN;
-        queue.waits.push(Wait { inode, lock, reply, thread, behind, pause: PAUSE_MIN, due });
+        queue.waits.push(Wait { inode, handle, lock, reply, thread, behind, pause: PAUSE_MIN, due });
         self.changed.notify_all();
     }
 
@@ -167,10 +168,15 @@ impl LockDesk {
         let mut queue = self.queue();
         let Some(holders) = queue.holders.get_mut(&inode.number) else { return Ok(()) };
         holders.iter_mut().filter(|it| it.handle == handle).for_each(|it| it.flushed = Some(Instant::now()));
+        // Forgotten first: another of its threads may get a lock as soon as these are gone.
+        let own: Vec<_> = holders.extract_if(.., |holder| holder.owner == process).collect();
         drop(queue);
-        self.unlock(inode, process, 0, u64::MAX)?;
-        self.queue().forget_holders(inode, |holder| holder.owner == process);
-        Ok(())
+        let (unlocked, mut queue) = (self.unlock(inode, process, 0, u64::MAX), self.queue());
+        if unlocked.is_err() {
+            queue.holders.entry(inode.number).or_default().extend(own);
+        }
+        queue.forget_holders(inode, |_| false);
+        unlocked
     }
 
     /// A handle was closed for good: the locks of its open file description end.
@@ -211,7 +217,7 @@ impl LockDesk {
             if let Some(at) = queue.waits.iter().position(|wait| wait.due <= now) {
                 let wait = queue.waits.swap_remove(at);
                 drop(queue);
-                let again = ask_again(wait);
+                let again = ask_again(self, wait);
                 queue = self.queue();
                 queue.waits.extend(again);
                 continue;
@@ -237,11 +243,9 @@ impl LockDesk {
         self.changed.notify_all();
     }
 
-    fn acquire(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<Option<Blocker>> {
+    /// Notes who holds a lock, so that it is renewed, and given back at a close.
+    fn note_holder(&self, inode: &Inode, handle: u64, lock: Lock) {
         let (volume, mut queue) = (&inode.volume, self.queue());
-        if !volume.dfs.writable {
-            return Errno::err(libc::ENOLCK);
-        }
         let holders = queue.holders.entry(inode.number).or_default();
         if !holders.iter().any(|holder| (holder.handle, holder.owner) == (handle, lock.owner)) {
             let process = (lock.first != FLOCK_BYTE).then_some(lock.pid);
@@ -259,8 +263,21 @@ impl LockDesk {
             queue.holding.push(Arc::downgrade(volume));
             self.changed.notify_all();
         }
-        drop(queue);
-        let blocker = volume.locks.acquire(&volume.dfs, inode.node.oid, lock)?;
+    }
+
+    fn ask(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<Option<Blocker>> {
+        let answer = inode.volume.locks.acquire(&inode.volume.dfs, inode.node.oid, lock);
+        // Another thread of the process may have closed the file since it first asked.
+        self.note_holder(inode, handle, lock);
+        answer
+    }
+
+    fn acquire(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<Option<Blocker>> {
+        if !inode.volume.dfs.writable {
+            return Errno::err(libc::ENOLCK);
+        }
+        self.note_holder(inode, handle, lock);
+        let blocker = self.ask(inode, handle, lock)?;
         if blocker.is_some() && lock.first == FLOCK_BYTE {
             // As on Linux, a conversion that fails has given up the old lock: else two of them would wait for each other.
             self.unlock(inode, lock.owner, FLOCK_BYTE, FLOCK_BYTE)?;
@@ -305,13 +322,12 @@ fn renew(volume: &Volume) {
 }
 
 /// Asks for a lock again; the wait, if it goes on.
-fn ask_again(mut wait: Wait) -> Option<Wait> {
+fn ask_again(desk: &LockDesk, mut wait: Wait) -> Option<Wait> {
     if signals::is_interrupted(wait.thread) {
         wait.reply.error(fuser::Errno::EINTR);
         return None;
     }
-    let volume = &wait.inode.volume;
-    match volume.locks.acquire(&volume.dfs, wait.inode.node.oid, wait.lock) {
+    match desk.ask(&wait.inode, wait.handle, wait.lock) {
         Ok(None) => wait.reply.ok(),
         Ok(Some(blocker)) => {
             wait.behind = behind(&blocker);

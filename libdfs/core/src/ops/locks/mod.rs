@@ -88,9 +88,9 @@ impl Locks {
     pub fn acquire(&self, dfs: &Dfs, file: ObjectId, lock: Lock) -> Result<Option<Blocker>> {
         dfs.check_writable()?;
         let session = self.session(dfs)?;
+        let _stripe = self.stripe(file);
         // Noted first: if the answer is lost, the lock may be there.
         self.state().owners.entry(file).or_default().insert(lock.owner);
-        let _stripe = self.stripe(file);
         let gaps = self.holdings().gaps();
         let blocker = change(dfs, file, |tx, table| {
             self.holdings().compare(file, session, table);
@@ -170,6 +170,7 @@ impl Locks {
     /// # Errors
     /// ENOLCK: too many locks on the file, since one fell apart; what the object calls give.
     pub fn release(&self, dfs: &Dfs, file: ObjectId, owner: u64, first: u64, last: u64) -> Result<()> {
+        let _stripe = self.stripe(file);
         let mut state = self.state();
         let Some(session) = state.session.as_ref().map(|session| session.oid) else { return Ok(()) };
         let known = state.owners.get(&file).is_some_and(|owners| owners.contains(&owner));
@@ -180,7 +181,6 @@ impl Locks {
             state.forget(file, owner);
         }
         drop(state);
-        let _stripe = self.stripe(file);
         self.holdings().released(file, session, owner, first, last);
         let released = change(dfs, file, |_, table| {
             table.clear(session, owner, first, last);
