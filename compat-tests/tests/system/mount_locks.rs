@@ -1,0 +1,80 @@
+//! Locks on dfuse mounts when things go wrong: signals during a wait, and leases that run out.
+
+use crate::dfuse::{Mount, there_is_fuse};
+use crate::harness::{System, compile, stage, text, tree};
+use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::process::Stdio;
+
+/// A process that is stopped until this drops.
+struct Stopped(Pid);
+
+impl Stopped {
+    fn new(process: i32) -> Stopped {
+        let process = Pid::from_raw(process).expect("a process");
+        kill_process(process, Signal::STOP).expect("stopped");
+        Stopped(process)
+    }
+}
+
+impl Drop for Stopped {
+    fn drop(&mut self) {
+        let _ = kill_process(self.0, Signal::CONT);
+    }
+}
+
+/// Aim: a signal ends the wait of the thread that handles it, and of no other (`c/locks/lock_signals.c`).
+#[test]
+fn signals_end_only_their_own_waits() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let (one, two) = (Mount::new(&system, "one", &[]), Mount::new(&system, "two", &[]));
+    let program = compile(&tree().join("compat-tests/c/locks/lock_signals.c"), &["pthread"], system.dir());
+    let output = system.command(program).args([one.path("file"), two.path("file")]).output().expect("it runs");
+    assert!(output.status.success(), "{}: {}", output.status, text(&output.stderr));
+}
+
+/// Aim: holders whose locks were taken while their mount was stopped get errors (`tests/lost_locks.py`), with each kind of caching
+/// and past the kernel.
+#[test]
+fn lost_locks_give_errors() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let rival = Mount::new(&system, "rival", &[]);
+    let setups = [
+        ("default", "--enable-caching", None),
+        ("uncached", "--disable-caching", None),
+        ("direct", "--enable-caching", Some("libioil.so")),
+    ];
+    let mounts = setups.map(|(name, option, _)| Mount::new(&system, name, &[option]));
+    let mut holders = Vec::new();
+    for ((name, _, library), mount) in setups.iter().zip(&mounts) {
+        fs::create_dir(mount.path(name)).expect("a directory");
+        let mut command = system.command("python3");
+        command.arg(tree().join("compat-tests/tests/lost_locks.py")).arg(mount.path(name));
+        command.envs(library.map(|library| ("LD_PRELOAD", stage().join("lib").join(library))));
+        holders.push(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs"));
+    }
+    for holder in &mut holders {
+        holder.stdout.as_mut().expect("a pipe").read_exact(&mut [0; 7]).expect("it has its locks");
+    }
+    let stopped = mounts.each_ref().map(|mount| Stopped::new(mount.process()));
+    let entries = setups.iter().flat_map(|(name, ..)| fs::read_dir(rival.path(name)).expect("a directory").flatten());
+    for entry in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("lost-")) {
+        let mut file = File::options().write(true).open(entry.path()).expect("open");
+        file.lock().expect("locked");
+        fcntl_lock(&file, FlockOperation::LockExclusive).expect("locked");
+        file.write_all(b"theirs").expect("written");
+    }
+    drop(stopped);
+    for (mut holder, (name, ..)) in holders.into_iter().zip(setups) {
+        holder.stdin.take().expect("a pipe").write_all(b"\n").expect("it listens");
+        assert!(holder.wait().expect("it ends").success(), "{name}");
+    }
+}
