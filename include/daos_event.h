@@ -135,7 +135,8 @@ int daos_event_parent_barrier(struct daos_event *ev);
 
 /**
  * Has a function called once, at the next completion of an event: in the thread that drives the queue, before the
- * event can be polled. Several are called in the order of their registration.
+ * event can be polled. Several are called in the order of their registration. All outputs of the operation are set
+ * before the first.
  *
  * \param[in] ev  The event; not in flight.
  * \param[in] cb  Gets arg, the event and the operation's result. If the operation succeeded, the first answer of a

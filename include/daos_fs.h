@@ -260,9 +260,9 @@ int dfs_cont_set_owner(daos_handle_t coh, d_string_t user, uid_t uid, d_string_t
  * \param[in] sys  Name of the system, a text; NULL: the agent's.
  * \param[in] cont  Label or UUID of the container, a text.
  * \param[in] force  Not 0: although it is open.
- * \param[in] ev  NULL.
+ * \param[in] ev  Event that is completed if the call succeeds; may be NULL. The call blocks in either case.
  * \return 0; EINVAL: NULLs; EACCES: without dfs_init(); ENOENT: no such pool or container; EBUSY: it is open;
- *     EPERM; ENOTSUP: with an event.
+ *     EPERM.
  */
 int dfs_destroy(const char *pool, const char *sys, const char *cont, int force, daos_event_t *ev);
 

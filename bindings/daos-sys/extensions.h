@@ -21,6 +21,17 @@
 void
 daos_event_errno_rc(daos_event_t *ev);
 
+/**
+ * Sets the last step of the event's next operation, or clears it with NULL. It runs before all completion callbacks, and
+ * returns 0 or an errno value. Fails if the event cannot be launched.
+ */
+int
+daos_event_set_finisher(daos_event_t *ev, daos_event_comp_cb_t cb, void *arg);
+
+/** Launches and completes an event for work that is done already. */
+int
+daos_event_succeed(daos_event_t *ev);
+
 /** Makes an event for one call on the calling thread's own context. */
 int
 daos_beside_begin(daos_event_t *ev);

@@ -84,6 +84,22 @@ impl<'a> Event<'a> {
     pub unsafe fn from_raw(event: *mut sys::daos_event_t) -> Option<Event<'a>> {
         (!event.is_null()).then_some(Event(event, PhantomData))
     }
+
+    /// Runs a blocking call, which sets all its outputs, and completes the event if it succeeds.
+    ///
+    /// # Errors
+    /// The event can't be launched, and the call was not run; or the call's error, which leaves the event as it was.
+    pub fn complete_after<E: From<daos_common::Error>>(
+        event: Option<Self>,
+        call: impl FnOnce() -> std::result::Result<(), E>,
+    ) -> std::result::Result<(), E> {
+        let Some(event) = event else { return call() };
+        // SAFETY: the promise of `from_raw`.
+        check(unsafe { sys::daos_event_set_finisher(event.0, None, null_mut()) }, "launching the event")?;
+        call()?;
+        // SAFETY: the promise of `from_raw`.
+        Ok(check(unsafe { sys::daos_event_succeed(event.0) }, "completing the event")?)
+    }
 }
 
 /// Ranges of an array of bytes, and the buffers for them.
@@ -156,7 +172,7 @@ impl<'a> Transfer<'a> {
         check(unsafe { self.launch(sys::daos_array_write, array, tx, null_mut()) }, "file transfer")
     }
 
-    /// Starts a read. If it succeeds, `then` gets the bytes that were read before the event completes, and gives its errno.
+    /// Starts a read. If it succeeds, `then` gets the bytes that were read before any callback of the event runs, and gives its errno.
     ///
     /// # Errors
     /// The event can't be used. All other errors complete it.
@@ -192,14 +208,20 @@ impl<'a> Transfer<'a> {
     ) -> Result<()> {
         let boxed = Box::into_raw(Box::new((self, then)));
         // SAFETY: the event is initialised; `complete` takes the box back once.
-        let rc = unsafe {
-            sys::daos_event_errno_rc(event.0);
-            sys::daos_event_register_comp_cb(event.0, Some(Self::complete::<F>), boxed.cast())
-        };
-        // SAFETY: without the callback the box is still ours. With it, it lives until the event completes, which a failed launch
-        // does too.
-        unsafe { if rc == 0 { _ = (*boxed).0.launch(call, array, tx, event.0) } else { drop(Box::from_raw(boxed)) } };
-        check(rc, "daos_event_register_comp_cb")
+        let mut rc = unsafe { sys::daos_event_set_finisher(event.0, Some(Self::complete::<F>), boxed.cast()) };
+        // SAFETY: after a launch the box lives until the event completes. Without one it is still ours.
+        unsafe {
+            if rc == 0 {
+                sys::daos_event_errno_rc(event.0);
+                rc = (*boxed).0.launch(call, array, tx, event.0);
+                if rc == 0 {
+                    return Ok(());
+                }
+                sys::daos_event_set_finisher(event.0, None, null_mut());
+            }
+            drop(Box::from_raw(boxed));
+        }
+        check(rc, "launching the event")
     }
 
     unsafe extern "C" fn complete<F: FnOnce(&mut Self, u64) -> i32>(

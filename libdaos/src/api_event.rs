@@ -1,7 +1,7 @@
 //! Events and event queues.
 
 use crate::c::{Out, OutArray};
-use crate::call::answer;
+use crate::call::{Call, answer};
 use crate::event;
 use crate::handles::QUEUES;
 use crate::queue::Queue;
@@ -173,5 +173,21 @@ daos_export::export! { Der;
         if let Ok(event) = unsafe { event::check(ev) } {
             event::use_errno(event);
         }
+    }
+
+    /// Not upstream's: sets or clears the last step of the event's next operation, which runs before all callbacks.
+    fn daos_event_set_finisher(ev: *mut daos_event_t, cb: daos_event_comp_cb_t, arg: *mut c_void) -> c_int {
+        // SAFETY: the contract of `c`.
+        let event = unsafe {
+            event::revive(ev);
+            event::check(ev)
+        };
+        answer(event.and_then(|event| event::queue_of(event)?.enter(|_| event::set_finisher(event, cb, arg))?))
+    }
+
+    /// Not upstream's: launches and completes an event for work that is done already.
+    fn daos_event_succeed(ev: *mut daos_event_t) -> c_int {
+        // SAFETY: the contract of `c`.
+        unsafe { Call::on(ev) }.finish(|| Ok(()))
     }
 }

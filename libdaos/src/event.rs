@@ -9,6 +9,10 @@
 //! | 56 | 12 | children: all, running, completed |
 //! | 68 | 4 | flags: barrier, errno |
 //! | 72 | 8 | completion callbacks |
+//! | 80 | 16 | finisher |
+//!
+//! All outputs of a call are set before the first callback runs. libdaos sets them in the operation's future. A library above it sets
+//! its own in the finisher, which is the last step of the operation.
 //!
 //! Everything but the status is touched only under the lock of the event's queue. An event is in one list at a time:
 //! a child in its parent's, another in the running or completed list of its queue.
@@ -46,6 +50,7 @@ struct Private {
     children_completed: u32,
     flags: u32,
     callbacks: *mut Vec<Callback>,
+    finisher: Option<Callback>,
 }
 
 const FLAG_BARRIER: u32 = 1;
@@ -156,7 +161,7 @@ pub(crate) unsafe fn init(event: Event, queue: u64) {
     // SAFETY: the caller's memory for an event, whatever is in it.
     unsafe { event.write_bytes(0, 1) };
     let inside = private(event);
-    (inside.queue, inside.magic) = (queue, MAGIC);
+    (inside.queue, inside.magic, inside.finisher) = (queue, MAGIC, None);
 }
 
 /// Makes the caller's memory a child of `parent`, on that one's queue.
@@ -259,6 +264,16 @@ pub(crate) fn register(event: Event, function: daos_event_comp_cb_t, argument: *
     Ok(())
 }
 
+/// Sets or clears the finisher of the event's next operation; under the queue's lock.
+///
+/// # Errors
+/// As [`launch`].
+pub(crate) fn set_finisher(event: Event, function: daos_event_comp_cb_t, argument: *mut c_void) -> Result<()> {
+    check_ready(event)?;
+    private(event).finisher = function.map(|function| Callback { function, argument });
+    Ok(())
+}
+
 /// Takes the functions to be called at completion; under the queue's lock.
 fn take_callbacks(event: Event) -> Vec<Callback> {
     let callbacks = std::mem::replace(&mut private(event).callbacks, std::ptr::null_mut());
@@ -270,24 +285,35 @@ fn take_callbacks(event: Event) -> Vec<Callback> {
 pub(crate) struct Completion {
     event: Event,
     rc: i32,
+    finisher: Option<Callback>,
     callbacks: Vec<Callback>,
 }
 
 impl Completion {
     /// What is to be done for an event that ends with this result; under the queue's lock.
     pub(crate) fn new(event: Event, rc: i32) -> Completion {
-        Completion { event, rc, callbacks: take_callbacks(event) }
+        Completion { event, rc, finisher: private(event).finisher.take(), callbacks: take_callbacks(event) }
     }
 
     /// Whether there is anything to call.
     pub(crate) fn has_callbacks(&self) -> bool {
-        !self.callbacks.is_empty()
+        self.finisher.is_some() || !self.callbacks.is_empty()
     }
 
     /// Calls the functions, without any lock: they may use every queue, also that of the event, which still runs. The first
     /// failure of one is the result of an operation that had none.
     pub(crate) fn call(&mut self) {
-        let rc = self.rc;
+        if let Some(finisher) = self.finisher.take() {
+            // SAFETY: the caller set it for this operation.
+            let answer = unsafe { (finisher.function)(finisher.argument, self.event, self.rc) };
+            self.rc = if self.rc == 0 { answer } else { self.rc };
+        }
+        // A finisher fails with an errno value, but callbacks expect a DER_ code.
+        let rc = match self.rc {
+            libc::ESTALE => Der::STALE.rc(),
+            1.. => Der::IO.rc(),
+            rc => rc,
+        };
         for callback in std::mem::take(&mut self.callbacks) {
             // SAFETY: the caller registered it for this event.
             let answer = unsafe { (callback.function)(callback.argument, self.event, rc) };
@@ -331,11 +357,7 @@ impl Completion {
     }
 }
 
-/// Makes an event running; under the queue's lock.
-///
-/// # Errors
-/// `NO_PERM`: it is not ready, or it is a parent with children that were not launched.
-pub(crate) fn launch(event: Event, running: &mut EventList) -> Result<()> {
+fn check_ready(event: Event) -> Result<()> {
     if status(event) != DAOS_EVS_READY {
         return Err(Der::NO_PERM.err("the event is in use: wait for it first"));
     }
@@ -343,6 +365,15 @@ pub(crate) fn launch(event: Event, running: &mut EventList) -> Result<()> {
     if inside.children > inside.children_running + inside.children_completed {
         return Err(Der::NO_PERM.err("launch all children of an event before the event itself"));
     }
+    Ok(())
+}
+
+/// Makes an event running; under the queue's lock.
+///
+/// # Errors
+/// `NO_PERM`: it is not ready, or it is a parent with children that were not launched.
+pub(crate) fn launch(event: Event, running: &mut EventList) -> Result<()> {
+    check_ready(event)?;
     set_status(event, DAOS_EVS_RUNNING);
     match private(event).parent {
         parent if parent.is_null() => running.push(event),

@@ -12,6 +12,7 @@ mod bindings;
 mod certificates;
 mod checker;
 mod commands;
+mod completion;
 mod contract;
 mod copy;
 mod devices;

@@ -196,14 +196,13 @@ export! { Errno;
     ) -> c_int {
         guard(|| {
             check_initialised()?;
-            if !ev.is_null() {
-                // The pool connection of this call would have to outlive it.
-                return Errno::err(libc::ENOTSUP);
-            }
             // SAFETY: the caller's promise.
             let (pool, cont, system) = unsafe { (text(pool)?, text(cont)?, optional_text(sys_name)) };
-            let pool = daos_api::Pool::connect(utf8(pool)?, system.map(utf8).transpose()?, true)?;
-            Ok(daos_api::Container::destroy(pool.as_ref(), utf8(cont)?, force != 0)?)
+            // SAFETY: the caller's promise.
+            daos_api::Event::complete_after(unsafe { daos_api::Event::from_raw(ev) }, || {
+                let pool = daos_api::Pool::connect(utf8(pool)?, system.map(utf8).transpose()?, true)?;
+                Ok(daos_api::Container::destroy(pool.as_ref(), utf8(cont)?, force != 0)?)
+            })
         })
     }
 }

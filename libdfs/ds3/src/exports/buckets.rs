@@ -3,7 +3,7 @@
 use super::arguments::{
     give, handle, input, out, put_end, put_record, put_text, slice, slots, take, text, text_within,
 };
-use super::{complete, guard, on_store};
+use super::{on_store, with_event};
 use crate::buckets::{self, Bucket};
 use crate::store::Store;
 use daos_dfs::errno::{Errno, Result};
@@ -68,18 +68,19 @@ export! { NegativeErrno;
         ev: *mut sys::daos_event_t,
     ) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe {
-            let (result, store): (_, &Store) = (out(ds3b)?, handle(ds3)?);
-            let bucket = buckets::open(store, text(name)?)?;
-            complete(&bucket.mount, ev)?;
-            *result = give(bucket);
-            Ok(())
-        })
+        unsafe {
+            with_event(ev, || {
+                let (result, store): (_, &Store) = (out(ds3b)?, handle(ds3)?);
+                let bucket = buckets::open(store, text(name)?)?;
+                *result = give(bucket);
+                Ok(())
+            })
+        }
     }
 
     fn ds3_bucket_close(ds3b: *mut sys::ds3_bucket_t, ev: *mut sys::daos_event_t) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe { complete(&take::<Bucket, _>(ds3b)?.mount, ev) })
+        unsafe { with_event(ev, || take::<Bucket, _>(ds3b).map(drop)) }
     }
 
     fn ds3_bucket_get_info(
@@ -88,11 +89,12 @@ export! { NegativeErrno;
         ev: *mut sys::daos_event_t,
     ) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe {
-            let Bucket { name, mount } = handle(ds3b)?;
-            put(out(info)?, name, &buckets::record(mount.cont)?)?;
-            complete(mount, ev)
-        })
+        unsafe {
+            with_event(ev, || {
+                let Bucket { name, mount } = handle(ds3b)?;
+                put(out(info)?, name, &buckets::record(mount.cont)?)
+            })
+        }
     }
 
     fn ds3_bucket_set_info(
@@ -101,11 +103,12 @@ export! { NegativeErrno;
         ev: *mut sys::daos_event_t,
     ) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe {
-            let (Bucket { mount, .. }, info) = (handle(ds3b)?, input(info)?);
-            buckets::set_record(mount.cont, slice(info.encoded.cast(), info.encoded_length)?)?;
-            complete(mount, ev)
-        })
+        unsafe {
+            with_event(ev, || {
+                let (Bucket { mount, .. }, info) = (handle(ds3b)?, input(info)?);
+                buckets::set_record(mount.cont, slice(info.encoded.cast(), info.encoded_length)?)
+            })
+        }
     }
 }
 

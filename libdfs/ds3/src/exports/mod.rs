@@ -9,53 +9,39 @@ mod objects;
 mod uploads;
 mod users;
 
-use crate::mount::Mount;
 use crate::store::Store;
 use arguments::{give, handle, optional_text, out, take, text};
+use daos_api::Event;
 use daos_dfs::errno::{Errno, Result};
 use daos_export::export;
 use daos_sys as sys;
 use libc::{c_char, c_int};
-use std::ptr::null_mut;
 
 /// Runs a call's body: the negative errno that it ends with.
 fn guard(body: impl FnOnce() -> Result<()>) -> c_int {
     -daos_dfs::answer(body())
 }
 
-/// Completes the event of a call that has done its work, if there is one.
+/// As [`guard`], and then completes the call's event, if there is one.
 ///
 /// # Safety
 /// NULL, or an initialised event.
-unsafe fn complete(mount: &Mount, event: *mut sys::daos_event_t) -> Result<()> {
-    if event.is_null() {
-        return Ok(());
-    }
-    // Only a call of libdaos can launch an event. Closing an object is one that sends nothing.
-    let (oid, mut object) = (sys::daos_obj_id_t { lo: mount.root.oid.lo, hi: mount.root.oid.hi }, Default::default());
-    // SAFETY: the caller's promise; the object's handle is ours.
-    unsafe {
-        daos_api::check(sys::daos_obj_open(mount.cont.raw(), oid, sys::DAOS_OO_RO, &mut object, null_mut()), "open")?;
-        let launched = daos_api::check(sys::daos_obj_close(object, event), "launching the event");
-        Ok(launched.inspect_err(|_| _ = sys::daos_obj_close(object, null_mut()))?)
-    }
+unsafe fn with_event(event: *mut sys::daos_event_t, body: impl FnOnce() -> Result<()>) -> c_int {
+    // SAFETY: the caller's promise.
+    guard(|| Event::complete_after(unsafe { Event::from_raw(event) }, body))
 }
 
 /// Runs a call on a connection, and then completes its event.
 ///
 /// # Safety
-/// As [`handle`] and [`complete`].
+/// As [`handle`] and [`with_event`].
 unsafe fn on_store(
     ds3: *mut sys::ds3_t,
     event: *mut sys::daos_event_t,
     body: impl FnOnce(&Store) -> Result<()>,
 ) -> c_int {
     // SAFETY: the caller's promise.
-    guard(|| unsafe {
-        let store: &Store = handle(ds3)?;
-        body(store)?;
-        complete(&store.meta, event)
-    })
+    unsafe { with_event(event, || body(handle(ds3)?)) }
 }
 
 export! { NegativeErrno;
@@ -77,17 +63,23 @@ export! { NegativeErrno;
     ) -> c_int {
         let utf8 = |bytes| str::from_utf8(bytes).map_err(|_| Errno(libc::EINVAL));
         // SAFETY: the caller's promise.
-        guard(|| unsafe {
-            let result = out(ds3)?;
-            let store = Store::connect(utf8(text(pool)?)?, optional_text(system).map(utf8).transpose()?)?;
-            complete(&store.meta, ev)?;
-            *result = give(store);
-            Ok(())
-        })
+        unsafe {
+            with_event(ev, || {
+                let result = out(ds3)?;
+                let store = Store::connect(utf8(text(pool)?)?, optional_text(system).map(utf8).transpose()?)?;
+                *result = give(store);
+                Ok(())
+            })
+        }
     }
 
     fn ds3_disconnect(ds3: *mut sys::ds3_t, ev: *mut sys::daos_event_t) -> c_int {
         // SAFETY: the caller's promise.
-        guard(|| unsafe { take::<Store, _>(ds3).map_or(Ok(()), |store| complete(&store.meta, ev)) })
+        unsafe {
+            with_event(ev, || {
+                drop(take::<Store, _>(ds3));
+                Ok(())
+            })
+        }
     }
 }
