@@ -108,7 +108,7 @@ int daos_tx_close(daos_handle_t th, daos_event_t *ev);
  * changed, or another transaction is at work on what it reads or changes; -DER_ALREADY: it is committed;
  * -DER_INPROGRESS: its commit is under way, or a target that takes part does not answer; -DER_NO_PERM: it was aborted, or
  * failed and was not restarted, or the container handle is for reading only; -DER_NOSPACE: no space for its changes;
- * -DER_REC2BIG: its changes are more than 64 MiB together; -DER_REC_SIZE: records of another size than the akey's;
+ * -DER_REC2BIG: its changes are more than 64 MiB together; -DER_INVAL: records of another size than the akey's;
  * -DER_DATA_LOSS: no target for an object is in service; -DER_TX_UNCERTAIN, -DER_TIMEDOUT, -DER_UNREACH: no answer
  * came, and whether it took effect is not known.
  */

@@ -210,7 +210,7 @@ int daos_cont_get_acl(daos_handle_t coh, daos_prop_t **acl_prop, daos_event_t *e
  * \param[in,out] sizes  Bytes of each buffer, then bytes of each value.
  * \param[in] ev  Event that the result goes to; NULL: wait for it.
  * \return 0; -DER_NO_HDL: no such container handle; -DER_INVAL: no names, a bad one, or sizes is NULL;
- *     -DER_NONEXIST: one of them does not exist; -DER_NO_PERM: the handle does not allow it.
+ *     -DER_NONEXIST: none of them exists (each missing one gets size 0); -DER_NO_PERM: the handle does not allow it.
  */
 int daos_cont_get_attr(daos_handle_t coh, int n, const char *const names[], void *const buffers[],
                        size_t sizes[], daos_event_t *ev);

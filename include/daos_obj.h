@@ -183,7 +183,7 @@ int daos_obj_anchor_set(daos_handle_t oh, uint32_t index, daos_anchor_t *anchor)
 int daos_obj_anchor_split(daos_handle_t oh, uint32_t *nr, daos_anchor_t *anchors);
 
 /**
- * Releases an object handle. Operations under way go on.
+ * Releases an object handle, or that of an array or key-value store. Operations under way go on.
  *
  * \param[in] oh  Object handle; no handle afterwards.
  * \param[in] ev  Event that the result goes to; NULL: wait for it.
@@ -205,7 +205,8 @@ int daos_obj_close(daos_handle_t oh, daos_event_t *ev);
  * \param[in,out] iods  Array of nr descriptors. In: iod_name, iod_type, iod_nr and iod_recxs (extents must not
  *     be empty, overlap or reach 2^63); iod_size: bytes of the single value's memory that may be used or of an
  *     array's record, DAOS_REC_ANY (0) if it is not known. Out: iod_size, the value's or the record's size in
- *     bytes; 0: nothing is there. DAOS_IOD_NONE without extents asks only whether the akey is there.
+ *     bytes; 0: nothing is there. DAOS_IOD_NONE without extents asks only whether the akey is there. An
+ *     iod_size below the size of an erasure-coded single value is -DER_REC2BIG, whatever the memory.
  * \param[in,out] sgls  Array of nr lists, their buffers the caller's. The extents of a descriptor fill its list
  *     one behind the other, without regard to the borders of buffers. Out: iov_len and sg_nr_out, up to the end
  *     of the last data. NULL, or a list without buffers: only sizes are wanted.
@@ -315,7 +316,8 @@ int daos_obj_list_dkey(daos_handle_t oh, daos_handle_t th, uint32_t *nr, daos_ke
  * \param[in] th  Transaction or snapshot to read in, DAOS_TX_NONE for the newest state.
  * \param[in] dkey  The dkey, not empty.
  * \param[in] akey  The akey, not empty. One that has a single value, or isn't there, has no extents.
- * \param[out] size  Size of a record in bytes, set when an extent is given; NULL if not wanted.
+ * \param[out] size  Size of a record in bytes, set when an extent is given; 0 if the akey has none.
+ *     NULL if not wanted.
  * \param[in,out] nr  In: elements of recxs, not 0; out: extents that were given.
  * \param[out] recxs  Array of *nr extents, the caller's.
  * \param[out] eprs  Array of *nr epoch ranges, the caller's, or NULL: the epoch at which the extent was
@@ -477,7 +479,7 @@ int daos_obj_query_max_epoch(daos_handle_t oh, daos_handle_t th, daos_epoch_t *e
  * \return 0; -DER_NO_HDL: no such object or transaction handle; -DER_INVAL: NULLs, an empty or wrongly sized
  *     key, wrong extents, data without memory, conditions that do not go with an update; -DER_REC2BIG: less
  *     memory than data; -DER_NO_PERM: open for reading only, th is a snapshot or not open, or an akey has
- *     values of the other type; -DER_REC_SIZE: an array of records of another size; -DER_EXIST, -DER_NONEXIST:
+ *     values of the other type; -DER_INVAL: an array of records of another size; -DER_EXIST, -DER_NONEXIST:
  *     a condition; -DER_NOSPACE: the pool is full; -DER_TX_RESTART: the transaction met another one and is to
  *     be restarted; -DER_DATA_LOSS: no target of the group is in service.
  */

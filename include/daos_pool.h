@@ -272,7 +272,7 @@ int daos_pool_filter_cont(daos_handle_t poh, daos_pool_cont_filter_t *filter, da
  * \param[in,out] sizes  Bytes of each buffer, then bytes of each value.
  * \param[in] ev  Event that the result goes to; NULL: wait for it.
  * \return 0; -DER_NO_HDL: no such pool handle; -DER_INVAL: no names, a bad one, or sizes is NULL; -DER_NONEXIST:
- *     one of them does not exist.
+ *     none of them exists. Each missing one gets size 0.
  */
 int daos_pool_get_attr(daos_handle_t poh, int n, const char *const names[], void *const buffers[],
                        size_t sizes[], daos_event_t *ev);

@@ -47,6 +47,21 @@ request_build(struct request *request, uint32_t nr, const flat_record_t *records
 	return 0;
 }
 
+extern int daos_failure_cause(int rc);
+
+/* The C API reports another record size as -DER_INVAL. Only the thread that made the call can ask for the cause. */
+static int
+precise(int rc)
+{
+	return rc == -DER_INVAL && daos_failure_cause(rc) == -DER_REC_SIZE ? -DER_REC_SIZE : rc;
+}
+
+int
+flat_commit(daos_handle_t th)
+{
+	return precise(daos_tx_commit(th, NULL));
+}
+
 int
 flat_update(daos_handle_t oh, daos_handle_t th, uint64_t flags, void *dkey, size_t dkey_bytes, uint32_t nr,
 	    flat_record_t *records, char *akeys, daos_recx_t *extents, char *data)
@@ -59,7 +74,7 @@ flat_update(daos_handle_t oh, daos_handle_t th, uint64_t flags, void *dkey, size
 	if (rc != 0)
 		return rc;
 	d_iov_set(&key, dkey, dkey_bytes);
-	rc = daos_obj_update(oh, th, flags, &key, nr, request.iods, request.sgls, NULL);
+	rc = precise(daos_obj_update(oh, th, flags, &key, nr, request.iods, request.sgls, NULL));
 	free(request.iods);
 	return rc;
 }

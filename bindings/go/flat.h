@@ -21,6 +21,7 @@ typedef struct {
 	uint64_t data_bytes;	/**< room for data; 0 in a fetch: only record_bytes is wanted */
 } flat_record_t;
 
+int flat_commit(daos_handle_t th);
 int flat_update(daos_handle_t oh, daos_handle_t th, uint64_t flags, void *dkey, size_t dkey_bytes, uint32_t nr,
 		flat_record_t *records, char *akeys, daos_recx_t *extents, char *data);
 int flat_fetch(daos_handle_t oh, daos_handle_t th, uint64_t flags, void *dkey, size_t dkey_bytes, uint32_t nr,

@@ -29,7 +29,7 @@ func (coh *ContHandle) Transaction(work func(tx *Tx) error) error {
 	for {
 		err := work(tx)
 		if err == nil {
-			err = call("commit transaction", "", func() C.int { return C.daos_tx_commit(tx.handle, nil) })
+			err = call("commit transaction", "", func() C.int { return C.flat_commit(tx.handle) })
 		}
 		if !errors.Is(err, RestartTransaction) {
 			return err

@@ -88,7 +88,7 @@ fn list(handle: sys::daos_handle_t, call: ListCall, what: &str) -> Result<Vec<St
 
 fn get(handle: sys::daos_handle_t, names: &[String], call: GetCall, what: &str) -> Result<Vec<Vec<u8>>> {
     let (_texts, pointers) = c_names(names)?;
-    let mut values: Vec<Vec<u8>> = vec![Vec::new(); names.len()];
+    let mut values: Vec<Vec<u8>> = vec![vec![0]; names.len()];
     for attempt in 0..ATTEMPTS_MAX {
         let mut sizes: Vec<usize> = values.iter().map(Vec::len).collect();
         let places: Vec<*mut c_void> = values.iter_mut().map(|value| value.as_mut_ptr().cast()).collect();
@@ -97,6 +97,10 @@ fn get(handle: sys::daos_handle_t, names: &[String], call: GetCall, what: &str) 
         let count = count_of(names.len())?;
         // SAFETY: the arrays have `count` elements, each place has its size in bytes, and all live through the call.
         let rc = unsafe { call(handle, count, pointers.as_ptr(), places, sizes.as_mut_ptr(), ptr::null_mut()) };
+        // None of them exists. No other failure clears the sizes.
+        if rc == Der::NONEXIST.rc() && sizes.iter().all(|size| *size == 0) {
+            return Ok(vec![Vec::new(); names.len()]);
+        }
         check(rc, what)?;
         let fits = sizes.iter().zip(&values).all(|(size, value)| *size <= value.len());
         for (size, value) in sizes.iter().zip(&mut values) {

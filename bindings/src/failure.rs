@@ -10,7 +10,11 @@ pub(crate) fn last(rc: i32, code: Der) -> Option<Error> {
     let (cause, text) = unsafe { (sys::daos_failure_cause(rc), sys::daos_failure_reason(rc)) };
     // SAFETY: a C string that lasts until the next such call of this thread.
     let reason = (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) })?;
-    Some(code.err(reason.to_string_lossy()).with_cause(Cause::from_number(cause)))
+    Some(match Cause::from_number(cause) {
+        // Only the C API has to call this INVAL.
+        Some(Cause::Underlying(Der::REC_SIZE)) => Der::REC_SIZE.err(reason.to_string_lossy()),
+        cause => code.err(reason.to_string_lossy()).with_cause(cause),
+    })
 }
 
 /// Logs why a C function of a library above libdaos answers an errno value, and keeps it for [`crate::check_errno`].

@@ -3,7 +3,7 @@
 use crate::api_object::view;
 use crate::c::{Length, Out, SgList, elements, give_global, take_global};
 use crate::call::{Call, answer};
-use crate::handles::{ARRAYS, CONTAINERS};
+use crate::handles::{ARRAYS, CONTAINERS, close_object};
 use daos_client::api::array::{Range, TYPE_ARRAY};
 use daos_client::object::handle;
 use daos_client::{Array, Object};
@@ -112,7 +112,7 @@ daos_export::export! { Der;
 
     fn daos_array_close(oh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.finish(|| ARRAYS.remove(oh.cookie).map(drop))
+        unsafe { Call::on(ev) }.finish(|| close_object(oh.cookie))
     }
 
     fn daos_array_destroy(oh: daos_handle_t, th: daos_handle_t, ev: *mut daos_event_t) -> c_int {

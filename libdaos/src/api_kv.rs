@@ -3,7 +3,7 @@
 use crate::api_object::{KeyPlaces, list_dkeys, view};
 use crate::c::Out;
 use crate::call::Call;
-use crate::handles::{CONTAINERS, KEY_VALUES};
+use crate::handles::{CONTAINERS, KEY_VALUES, close_object};
 use daos_client::{Context, Object, UserMemory, View};
 use daos_common::{Der, Iod, IodKind, Key, ObjectId, Result, oclass};
 use daos_sys::{d_sg_list_t, daos_anchor_t, daos_event_t, daos_handle_t, daos_key_desc_t, daos_obj_id_t, daos_size_t};
@@ -62,7 +62,7 @@ daos_export::export! { Der;
 
     fn daos_kv_close(oh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.finish(|| KEY_VALUES.remove(oh.cookie).map(drop))
+        unsafe { Call::on(ev) }.finish(|| close_object(oh.cookie))
     }
 
     fn daos_kv_destroy(oh: daos_handle_t, th: daos_handle_t, ev: *mut daos_event_t) -> c_int {

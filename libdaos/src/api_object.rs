@@ -4,13 +4,13 @@ use crate::akeys::{Akeys, Direction};
 use crate::anchor;
 use crate::c::{Length, Out, OutArray, SgList, elements, key};
 use crate::call::{Call, answer};
-use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS};
+use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS, close_object};
 use daos_client::object::anchor::Anchor;
 use daos_client::object::handle::OPEN_KEYS_EPOCH;
 use daos_client::read::list::KeyList;
 use daos_client::read::query::{GET_AKEY, GET_DKEY, GET_RECX};
 use daos_client::{Context, Object, UserMemory, View};
-use daos_common::{Der, IodKind, Key, ObjectId, Result};
+use daos_common::{Der, Iod, IodKind, Key, ObjectId, Result};
 use daos_sys::{d_iov_t, d_sg_list_t, daos_anchor_t, daos_epoch_range_t, daos_epoch_t, daos_event_t, daos_handle_t};
 use daos_sys::{daos_iod_t, daos_iom_t, daos_key_desc_t, daos_key_t, daos_obj_id_t, daos_recx_t, daos_size_t};
 use std::ffi::{c_int, c_uint};
@@ -154,10 +154,23 @@ async fn fetch_by_true_sizes(
             iod.recxs[at].nr = last.idx + last.nr - iod.recxs[at].idx;
         }
     }
-    if iods == akeys.iods {
+    // As upstream: `iod_size` limits an erasure-coded single value, and only the buffer limits any other.
+    let exceeds = |(asked, found): (&Iod, &Iod)| asked.kind == IodKind::Single && (1..found.size).contains(&asked.size);
+    if object.is_erasure_coded() && akeys.iods.iter().zip(&iods).any(exceeds) {
         return None;
     }
-    Some(object.fetch(context, view, flags, dkey, iods, &akeys.memory).await.and_then(|it| akeys.give_results(&it)))
+    // Holes count by the akey's last record size, even after a punch, so an akey without data is asked for its size only.
+    let empty: Vec<usize> = (0..iods.len()).filter(|&at| iods[at].size == 0 && !akeys.memory[at].is_empty()).collect();
+    if iods == akeys.iods && empty.is_empty() {
+        return None;
+    }
+    let mut memory = akeys.memory.clone();
+    empty.iter().for_each(|&at| memory[at] = UserMemory::default());
+    match object.fetch(context, view, flags, dkey, iods, &memory).await {
+        // Written in between, and not read.
+        Ok(found) if empty.iter().any(|&at| found[at].size != 0) => None,
+        fetched => Some(fetched.and_then(|found| akeys.give_results(&found))),
+    }
 }
 
 daos_export::export! { Der;
@@ -180,7 +193,7 @@ daos_export::export! { Der;
 
     fn daos_obj_close(oh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
-        unsafe { Call::on(ev) }.finish(|| OBJECTS.remove(oh.cookie).map(drop))
+        unsafe { Call::on(ev) }.finish(|| close_object(oh.cookie))
     }
 
     fn daos_obj_update(
@@ -361,8 +374,10 @@ daos_export::export! { Der;
                     recxs.set(index, daos_recx_t { rx_idx: listed.recx.idx, rx_nr: listed.recx.nr });
                     eprs.set(index, daos_epoch_range_t { epr_lo: listed.epoch, epr_hi: listed.epoch });
                 }
-                if let (Some(size), Some(first)) = (size, found.recxs.first()) {
-                    size.set(first.size);
+                // A listing may end with an empty page, which keeps the size of those before it.
+                let is_first_page = u32::from(place.get().da_type) == daos_sys::DAOS_ANCHOR_TYPE_ZERO;
+                if let Some(size) = size.filter(|_| is_first_page || !found.recxs.is_empty()) {
+                    size.set(found.recxs.first().map_or(0, |first| first.size));
                 }
                 count.set(found.recxs.len() as u32);
                 place.set(anchor::give(&anchor, place.get()));

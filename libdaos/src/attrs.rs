@@ -87,8 +87,9 @@ pub(crate) unsafe fn get<T: HasAttributes>(
         // SAFETY: the contract of this function.
         let places = unsafe { ValuePlaces::new(names.len(), buffers, sizes) }?;
         Ok(move |context| async move {
-            places.give(&values_of(owner, context, names).await?);
-            Ok(())
+            let values = values_of(owner, context, names).await?;
+            places.give(&values);
+            if values.iter().all(Vec::is_empty) { Err(Der::NONEXIST.err("no such attribute")) } else { Ok(()) }
         })
     })
 }

@@ -7,7 +7,7 @@
 use crate::beside;
 use crate::event::{self, Event};
 use daos_client::{Context, block_on};
-use daos_common::{Der, Error, Result};
+use daos_common::{Cause, Der, Error, Result};
 use daos_sys::daos_event_t;
 use std::ffi::c_int;
 use std::future::Future;
@@ -80,13 +80,13 @@ impl Call {
 
 /// The C answer for a result.
 pub(crate) fn answer(result: Result<()>) -> c_int {
-    match result {
-        Ok(()) => 0,
-        Err(error) => {
-            tell(&error);
-            error.rc()
-        }
+    let Err(mut error) = result else { return 0 };
+    // Upstream defines this code but never returns it. The cause lets the bindings tell it from other invalid arguments.
+    if error.code() == Der::REC_SIZE {
+        error = Der::INVAL.err(error.message()).with_cause(Cause::Underlying(Der::REC_SIZE));
     }
+    tell(&error);
+    error.rc()
 }
 
 /// Logs a failure: loudly when it says something about the system rather than about the data.

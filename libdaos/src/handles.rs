@@ -3,6 +3,7 @@
 use crate::queue::Queue;
 use daos_client::runtime::handle::HandleTable;
 use daos_client::{Array, Container, Object, Pool, Transaction};
+use daos_common::Result;
 
 pub(crate) static POOLS: HandleTable<Pool> = HandleTable::new(1, "pool");
 pub(crate) static CONTAINERS: HandleTable<Container> = HandleTable::new(2, "container");
@@ -11,6 +12,20 @@ pub(crate) static ARRAYS: HandleTable<Array> = HandleTable::new(4, "array");
 pub(crate) static KEY_VALUES: HandleTable<Object> = HandleTable::new(5, "key-value");
 pub(crate) static QUEUES: HandleTable<Queue> = HandleTable::new(6, "event queue");
 pub(crate) static TRANSACTIONS: HandleTable<Transaction> = HandleTable::new(7, "transaction");
+
+/// Closes a handle of an object, array or key-value store. Upstream doesn't check the kind, and programs rely on that.
+///
+/// # Errors
+/// `NO_HDL`: it is none of these.
+pub(crate) fn close_object(cookie: u64) -> Result<()> {
+    if ARRAYS.is_kind_of(cookie) {
+        ARRAYS.remove(cookie).map(drop)
+    } else if KEY_VALUES.is_kind_of(cookie) {
+        KEY_VALUES.remove(cookie).map(drop)
+    } else {
+        OBJECTS.remove(cookie).map(drop)
+    }
+}
 
 /// Drops every handle, after the last `daos_fini`.
 pub(crate) fn clear() {

@@ -334,10 +334,7 @@ impl Lists {
 
     /// An operation has ended: its event completes, at once or, if there are callbacks, after them.
     fn complete(&self, event: Event, result: Result<()>) {
-        if let Err(error) = &result {
-            crate::call::tell(error);
-        }
-        self.end(Completion::new(event, result.map_or_else(|error| error.rc(), |()| 0)));
+        self.end(Completion::new(event, crate::call::answer(result)));
     }
 
     fn end(&self, completion: Completion) {

@@ -43,8 +43,6 @@ pub const TYPE_ARRAY: u8 = 11;
 pub const TYPE_ARRAY_BYTE: u8 = 13;
 /// Extents of more cells than this are not counted as tiny (`DAOS_ARRAY_RG_LEN_THD`).
 const TINY_RANGE_CELLS: u64 = 16;
-/// Tiny ranges that one call may have (`DAOS_ARRAY_LIST_IO_LIMIT`).
-const TINY_RANGES_MAX: usize = 16 * 1024;
 
 /// Reads in a row of an array that shrinks during each.
 const READ_TRIES: u32 = 4;
@@ -191,7 +189,7 @@ impl Array {
         memory: &UserMemory,
     ) -> Result<()> {
         self.check_lengths(ranges, memory)?;
-        self.update(context, &view.into(), self.split(ranges, Some(memory))?, self.cell_bytes).await
+        self.update(context, &view.into(), self.split(context, ranges, Some(memory))?, self.cell_bytes).await
     }
 
     /// Punches the ranges: they read as holes. Chunks that are punched whole are gone, but for the first, whose epoch stays.
@@ -201,7 +199,7 @@ impl Array {
     pub async fn punch(&self, context: &Rc<Context>, view: impl Into<View>, ranges: &[Range]) -> Result<()> {
         let (view, chunk) = (&view.into(), self.chunk_cells());
         let is_whole = |part: &ChunkPart| part.dkey != 1 && part.recxs == [Recx { idx: 0, nr: chunk }];
-        let (whole, parts): (Vec<_>, Vec<_>) = self.split(ranges, None)?.into_iter().partition(is_whole);
+        let (whole, parts): (Vec<_>, Vec<_>) = self.split(context, ranges, None)?.into_iter().partition(is_whole);
         let punches = whole.iter().map(|part| self.object.punch_dkey(context, view, 0, dkey_of(part.dkey).into()));
         finish_all(punches).await?;
         self.update(context, view, parts, 0).await
@@ -254,7 +252,7 @@ impl Array {
         ranges: &[Range],
         memory: &UserMemory,
     ) -> Result<(ReadCount, Size)> {
-        let parts = self.split(ranges, Some(memory))?;
+        let parts = self.split(context, ranges, Some(memory))?;
         let wanted = ranges.iter().map(|range| range.cells).sum();
         if self.object.oid().type_byte() != TYPE_ARRAY_BYTE {
             self.fetch(context, view, &parts).await?;
@@ -553,10 +551,15 @@ impl Array {
     }
 
     /// Cuts ranges at chunk borders; ranges that fall in one chunk become one part, unless they overlap.
-    fn split(&self, ranges: &[Range], memory: Option<&UserMemory>) -> Result<Vec<ChunkPart>> {
-        let tiny = || ranges.iter().filter(|range| range.cells <= TINY_RANGE_CELLS).count();
-        if ranges.len() > TINY_RANGES_MAX && tiny() > TINY_RANGES_MAX {
-            return Err(Der::NOTSUPPORTED.err(format!("more than {TINY_RANGES_MAX} ranges of a few cells in one call")));
+    fn split(&self, context: &Context, ranges: &[Range], memory: Option<&UserMemory>) -> Result<Vec<ChunkPart>> {
+        let (limit, is_tiny) = (context.system().list_io_limit, |range: &Range| range.cells <= TINY_RANGE_CELLS);
+        // Upstream accepts any list with a longer range at index 0, 2, 4, 8, ...
+        let mut samples =
+            std::iter::successors(Some(0), |at| Some((at * 2).max(2))).map_while(|at: usize| ranges.get(at));
+        if ranges.len() > limit && samples.all(is_tiny) && ranges.iter().filter(|range| is_tiny(range)).count() > limit
+        {
+            let remedy = "split the call, or set DAOS_ARRAY_LIST_IO_LIMIT=0";
+            return Err(Der::NOTSUPPORTED.err(format!("more than {limit} ranges of a few cells in one call: {remedy}")));
         }
         let chunk = self.chunk_cells();
         let mut parts: Vec<ChunkPart> = Vec::new();

@@ -130,6 +130,11 @@ impl Object {
         self.codec.as_ref()
     }
 
+    /// Whether its class is an erasure code.
+    pub fn is_erasure_coded(&self) -> bool {
+        self.codec().is_some()
+    }
+
     /// Number of redundancy groups.
     pub fn groups(&self) -> u32 {
         self.current_layout().groups

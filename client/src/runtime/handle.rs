@@ -78,6 +78,11 @@ impl<T: ?Sized> HandleTable<T> {
         Ok(cookie_of(self.kind, index, slot.generation))
     }
 
+    /// Whether a cookie, open or not, has this table's kind.
+    pub fn is_kind_of(&self, cookie: u64) -> bool {
+        cookie & 0xf == u64::from(self.kind)
+    }
+
     /// The value of a cookie.
     ///
     /// # Errors

@@ -14,6 +14,21 @@ use std::time::Duration;
 
 /// How long an operation is tried at most, unless `CRT_TIMEOUT` or the system says otherwise.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// Tiny ranges that one array call may have, unless `DAOS_ARRAY_LIST_IO_LIMIT` says otherwise.
+const LIST_IO_LIMIT: usize = 16 * 1024;
+
+/// The limit on tiny ranges that the environment asks for; 0 there lifts it.
+fn list_io_limit() -> usize {
+    let Ok(text) = std::env::var("DAOS_ARRAY_LIST_IO_LIMIT") else { return LIST_IO_LIMIT };
+    match text.trim().parse() {
+        Ok(0) => usize::MAX,
+        Ok(limit) => limit,
+        Err(_) => {
+            tracing::warn!("DAOS_ARRAY_LIST_IO_LIMIT={text} is not a decimal number; the limit stays {LIST_IO_LIMIT}");
+            LIST_IO_LIMIT
+        }
+    }
+}
 
 /// An attached system. Shared by every context of the process; what it caches is plain data.
 pub struct System {
@@ -24,6 +39,7 @@ pub struct System {
     fabric: FabricConfig,
     management_ranks: Vec<Rank>,
     operation_timeout: Duration,
+    pub(crate) list_io_limit: usize,
     server_version: Option<ServerVersion>,
     metrics: Option<ClientMetrics>,
     uris: Shared<HashMap<Rank, String>>,
@@ -66,6 +82,7 @@ impl System {
             agent,
             management_ranks: info.management_ranks,
             operation_timeout: timeout.map_or(OPERATION_TIMEOUT, |seconds| Duration::from_secs(seconds.into())),
+            list_io_limit: list_io_limit(),
             server_version: info.server_version,
             metrics: None,
             uris: Shared::new(info.uris),

@@ -55,3 +55,12 @@ fn the_readme_program_runs() {
     let runs = || system.command(&program).status().expect("it runs").success();
     assert!(runs() && !runs(), "the directory is made once");
 }
+
+/// Aim: empty results, sizes that don't match, handles of another kind and the list I/O limit behave as upstream's do.
+#[test]
+fn corner_cases_match_upstream() {
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "1", "--size", "128M"]);
+    let program = compile(&tree().join("compat-tests/c/corners/corners.c"), &["daos"], system.dir());
+    let output = system.test_program(&program).output().expect("it runs");
+    assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
+}
