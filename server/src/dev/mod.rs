@@ -48,8 +48,15 @@ const INTERFACE: &str = "lo";
 /// Size of the data tier when none is given.
 const DATA_DEFAULT: u64 = 4 << 30;
 /// Variables of the caller's that engines get.
-const PASSED_ON: [&str; 6] =
-    ["DAOS_DEVICE_TIMEOUT", "RUST_BACKTRACE", "FI_LOG_LEVEL", "DAOS_LIBFABRIC", "DAOS_REBUILD_DELAY", "TMPDIR"];
+const PASSED_ON: [&str; 7] = [
+    "DAOS_FAULT_INJECTION",
+    "DAOS_DEVICE_TIMEOUT",
+    "RUST_BACKTRACE",
+    "FI_LOG_LEVEL",
+    "DAOS_LIBFABRIC",
+    "DAOS_REBUILD_DELAY",
+    "TMPDIR",
+];
 /// Where ports of engines are chosen: below those that Linux gives to outgoing connections, which would take one at any time.
 const PORTS: std::ops::Range<u16> = 20_000..31_000;
 /// Starts that are tried while other programs take the ports that were chosen.

@@ -1,5 +1,6 @@
 //! Refusal of engine-only requests from senders that have not proved the engines' secret.
 
+use super::faults;
 use daos_common::{Der, Result};
 use daos_fabric::Incoming;
 use daos_wire::{Opcode, Right};
@@ -11,9 +12,10 @@ static REFUSED: AtomicU64 = AtomicU64::new(0);
 /// Checks that a request that only engines may send comes from one.
 ///
 /// # Errors
-/// `NO_PERM`.
+/// `NO_PERM`; an injected refusal.
 #[inline]
 pub fn check_sender(incoming: &Incoming) -> Result<()> {
+    faults::check_request(incoming.opcode)?;
     if incoming.is_trusted() { Ok(()) } else { check_client(incoming) }
 }
 
