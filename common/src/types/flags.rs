@@ -28,8 +28,8 @@ pub const COND_ON_KEYS: u64 = COND_MASK & !COND_NEVER_PUNCHED;
 pub const IN_TRANSACTION: u64 = 1 << 32;
 /// A fetch is about records whose data the shard has; others are holes. Between our clients and engines only.
 pub const HERE: u64 = 1 << 33;
-/// On the wire only: a small update in a transaction that punches something. Like the punch, it may use the space that a full
-/// target keeps for removals.
+/// An update that is cleanup: part of a removal, rename, truncate or repair. It may use the bounded reserves of a quota and of a full
+/// target. Not in the C API: libdfs sets it, and so does the client for small updates that go with a punch.
 pub const WITH_PUNCH: u64 = 1 << 34;
 
 /// On the wire only: a read of a transaction that is refused if what it reads has a version in the uncertainty window after its epoch.

@@ -36,6 +36,7 @@ pub use maintenance::scrub::{Scrub, Scrubbed, Summed};
 pub use maintenance::trim::Trim;
 pub use maintenance::versions::{Change, Changes, Versions};
 pub use media::arena::map::Allocation;
+pub use media::priority::Priority;
 pub use media::tally::KEY_OVERHEAD_BYTES;
 pub use media::wal::{Memory, PAGE_BYTES, Wal};
 pub use ops::count::Count;

@@ -86,6 +86,14 @@ pub async fn relieve(target: &Rc<Target>, shard: &Rc<PoolShard>, bytes: u64, dea
     free(shard) > before && Instant::now() < deadline
 }
 
+/// On a full target, frees what earlier removals left, before one that takes `bytes` runs out of the space that is kept for them.
+pub(crate) async fn refill_reserve(target: &Rc<Target>, shard: &Rc<PoolShard>, bytes: u64) {
+    /// Well within the time that a leader waits for a participant.
+    const TIMEOUT: Duration = Duration::from_secs(2);
+    const SPARE_BYTES: u64 = 64 << 10;
+    Box::pin(relieve(target, shard, bytes + SPARE_BYTES, Instant::now() + TIMEOUT)).await;
+}
+
 /// Aggregates a container up to now, as far as its history lets it, for at most `timeout`.
 ///
 /// # Errors

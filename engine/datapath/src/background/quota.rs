@@ -9,7 +9,7 @@ use crate::shard::quota::{Admitted, Allowance, Claiming};
 use crate::xstream::state::Target;
 use daos_common::size::print_size;
 use daos_common::{Der, Iod, Result, UnitOid};
-use daos_vos::{Usage, VosCont};
+use daos_vos::{Priority, Usage, VosCont};
 use daos_wire::quota::{Amount, BYTES, ClaimReply, ClaimRequest, OBJECTS, Quota, TargetUsage, TargetUsageRequest, sum};
 use daos_wire::tx::{TxWrite, with_data};
 use std::rc::Rc;
@@ -20,8 +20,8 @@ use uuid::Uuid;
 const COUNTED_AT_ONCE: usize = 256;
 /// How long counting or aggregating may delay an answer: well within the time that a leader waits for a participant.
 const WORK_TIMEOUT: Duration = Duration::from_millis(500);
-/// What a removal may write besides its punches.
-const REMOVAL_BYTES_MAX: u64 = 64 << 10;
+/// Cleanup and bookkeeping of this size don't wait while the usage is counted.
+const UNCOUNTED_BYTES_MAX: u64 = 64 << 10;
 
 /// A container with a quota, on a target.
 pub(crate) struct Limited<'a> {
@@ -41,8 +41,8 @@ impl Limited<'_> {
     ///
     /// # Errors
     /// `NOSPACE`: it exceeds the quota; `INPROGRESS`: the usage is still being counted, or the pool service can't be reached.
-    pub(crate) async fn admit_update(&self, oid: UnitOid, dkey: &[u8], iods: &[Iod]) -> Result<Admitted> {
-        self.admit(self.growth((oid, dkey), iods, false)?).await
+    pub(crate) async fn admit_update(&self, oid: UnitOid, dkey: &[u8], flags: u64, iods: &[Iod]) -> Result<Admitted> {
+        self.admit_as(Priority::of_update(oid.oid, dkey, flags, iods), self.growth((oid, dkey), iods, false)?).await
     }
 
     /// Admits the writes of a transaction.
@@ -60,8 +60,43 @@ impl Limited<'_> {
                 _ => {}
             }
         }
-        let is_removal = daos_vos::is_removal(writes) && wanted[BYTES] <= REMOVAL_BYTES_MAX;
-        self.admit(if is_removal { Amount::default() } else { wanted }).await
+        self.admit_as(Priority::of_writes(writes), wanted).await
+    }
+
+    /// Admits a write within the quota, or else within the overdraft of its priority.
+    async fn admit_as(&self, priority: Priority, wanted: Amount) -> Result<Admitted> {
+        if let Some(admitted) = self.overdraw(priority, wanted)? {
+            return Ok(admitted);
+        }
+        match self.admit(wanted).await {
+            Ok(admitted) => {
+                self.allowance.overdraft.update(|overdraft| overdraft.settle(wanted));
+                Ok(admitted)
+            }
+            // The refused claim had the targets aggregate, which may have paid off some of the debt.
+            Err(error) if error.code() == Der::NOSPACE => self.overdraw(priority, wanted)?.ok_or_else(|| {
+                self.shard.traffic.quota_refused();
+                error
+            }),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Admits a write within the overdraft. A heartbeat must wait neither for the pool service nor for the count of the usage, which
+    /// each call takes a step further.
+    fn overdraw(&self, priority: Priority, wanted: Amount) -> Result<Option<Admitted>> {
+        if priority == Priority::Data || wanted == Amount::default() {
+            return Ok(None);
+        }
+        let (before, version) = (self.allowance.overdraft.get(), self.shard.map.version());
+        let after = match self.count()? {
+            Some(used) => before.draw(priority, used, wanted, version),
+            None => (wanted[BYTES] <= UNCOUNTED_BYTES_MAX).then_some(before),
+        };
+        Ok(after.map(|overdraft| {
+            self.allowance.overdraft.set(overdraft);
+            self.allowance.admit(wanted)
+        }))
     }
 
     /// What an update adds of the kinds that are limited. Punching extents is a removal.
@@ -90,7 +125,6 @@ impl Limited<'_> {
                 Ok(claiming) => break claiming,
                 Err(other) => match other.await {
                     Ok((refused, error)) if refused.iter().zip(wanted).all(|(theirs, own)| *theirs <= own) => {
-                        self.shard.traffic.quota_refused();
                         return Err(error);
                     }
                     _ => {}
@@ -112,16 +146,21 @@ impl Limited<'_> {
         let error = format!("container {} {usage}; remove data or snapshots, or raise the quota", self.cont);
         let refusal = (wanted, daos_common::Error::quota_exceeded(error));
         claiming.refuse(&refusal);
-        self.shard.traffic.quota_refused();
         Err(refusal.1)
     }
 
-    /// The usage, with the writes that are admitted.
+    /// The usage, with the writes that are admitted; `None` while it is being counted.
+    fn count(&self) -> Result<Option<Amount>> {
+        let (quota, admitted) = (self.allowance.quota.get(), self.allowance.admitted.get());
+        Ok(self.vos.usage(COUNTED_AT_ONCE)?.map(|usage| sum(amount_of(usage, quota), admitted)))
+    }
+
+    /// Waits for [`Limited::count`].
     async fn used(&self) -> Result<Amount> {
         let mut deadline = None;
         loop {
-            if let Some(usage) = self.vos.usage(COUNTED_AT_ONCE)? {
-                return Ok(sum(amount_of(usage, self.allowance.quota.get()), self.allowance.admitted.get()));
+            if let Some(used) = self.count()? {
+                return Ok(used);
             }
             let now = self.target.runtime.now();
             if now > *deadline.get_or_insert(now + WORK_TIMEOUT) {

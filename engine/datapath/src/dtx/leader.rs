@@ -101,7 +101,7 @@ async fn lead(
             }
             session.check_sums(target, &own)?;
             let _admitted = session.admit(target, &own).await?;
-            session.make_space_for_removal(target, &own).await;
+            session.make_space_for_removal(target, header, &own).await;
             let mut far = session.move_out_of_line(target, header, &mut own).await?;
             let _room =
                 session.shard.store()?.admit((payload.len() + encoded.len()) as u64 + far.arena_bytes()).await?;

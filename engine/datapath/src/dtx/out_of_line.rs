@@ -4,7 +4,7 @@ use super::session::Session;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::xstream::state::Target;
 use daos_common::{Der, OperationId, Result};
-use daos_vos::{OutOfLine, Place};
+use daos_vos::{OutOfLine, Place, Priority};
 use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
 use futures_util::future::join_all;
 use std::ops::Range;
@@ -44,6 +44,7 @@ pub async fn move_out_of_line(
     writes: &mut Vec<TxWrite>,
 ) -> Result<OutOfLine> {
     let (mut elsewhere, mut sums, mut staged, mut moved) = (false, None, None, Vec::new());
+    let may_stay_inline = Priority::of_writes(writes) >= Priority::Cleanup;
     for (at, write) in writes.iter_mut().enumerate() {
         match write {
             TxWrite::Elsewhere => elsewhere = true,
@@ -56,7 +57,7 @@ pub async fn move_out_of_line(
                     space.add(opened.dtx.staging.take(operation, id, &iods, sums)?);
                     continue;
                 }
-                let moves = space.take(&iods)?;
+                let moves = if may_stay_inline { space.take_if_free(&iods) } else { space.take(&iods)? };
                 if !moves.is_empty() {
                     write_out_of_line(target, shard, data, &moves).await?;
                     *data = without(data, moves.into_iter().map(|(_, range)| range));

@@ -78,7 +78,7 @@ pub async fn prepare(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>
         if is_delta {
             Box::pin(delta::add_stored_parity(target, &session, header, &mut part)).await?;
         }
-        session.make_space_for_removal(target, &part).await;
+        session.make_space_for_removal(target, header, &part).await;
         far = session.move_out_of_line(target, header, &mut part).await?;
         _room = session.shard.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
         session.until_free(target, (header, &part), |locks| locks.blocks(&part)).await?;

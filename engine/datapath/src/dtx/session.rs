@@ -11,6 +11,7 @@ use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Result};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
+use daos_vos::Priority;
 use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
 use std::cell::LazyCell;
 use std::rc::Rc;
@@ -26,13 +27,20 @@ pub(crate) struct Session {
 
 impl Session {
     /// On a full target, frees what earlier removals left before their reserved space runs out.
-    pub(crate) async fn make_space_for_removal(&self, target: &Rc<Target>, part: &TxPart) {
-        /// Well within the time that a leader waits for a participant.
-        const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
-        const WANTED_BYTES: u64 = 64 << 10;
-        if self.opened.vos.is_short_of_removal_space() && daos_vos::is_removal(&part.writes) {
-            let deadline = std::time::Instant::now() + TIMEOUT;
-            Box::pin(aggregation::relieve(target, &self.shard, WANTED_BYTES, deadline)).await;
+    pub(crate) async fn make_space_for_removal(&self, target: &Rc<Target>, header: &TxHeader, part: &TxPart) {
+        if Priority::of_writes(&part.writes) == Priority::Data {
+            return;
+        }
+        let data =
+            part.writes.iter().map(|write| if let TxWrite::Update { data, .. } = write { data.len() } else { 0 });
+        // The prepared entry holds a second copy.
+        let bytes = 2 * data.sum::<usize>() as u64;
+        if self.opened.vos.is_short_after(bytes) {
+            // Aggregating beyond what the transaction has read would restart it, and every later attempt too.
+            let history = self.shard.history(self.cont);
+            let has_read = (1..target.clock.now()).contains(&header.read_epoch);
+            let _limit = has_read.then(|| history.begin_write(header.read_epoch + 1));
+            aggregation::refill_reserve(target, &self.shard, bytes).await;
         }
     }
 

@@ -68,7 +68,7 @@ async fn write(
         Some(allowance) => {
             let limited =
                 Limited { target, shard: &session.shard, cont: session.grant.cont, vos: &session.cont, allowance };
-            Some(Box::pin(limited.admit_update(session.oid, &request.dkey, &request.iods)).await?)
+            Some(Box::pin(limited.admit_update(session.oid, &request.dkey, request.header.flags, &request.iods)).await?)
         }
         None => None,
     };
@@ -173,6 +173,9 @@ pub async fn punch(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> 
     let epoch = match target.operations.begin(&session.cont, request.operation).await? {
         Verdict::Done(epoch) => done_before(target, epoch),
         Verdict::New(_running) => {
+            if session.cont.is_short_of_removal_space() {
+                aggregation::refill_reserve(target, &session.shard, 0).await;
+            }
             let _room = session.shard.store()?.admit(0).await?;
             session.until_free(target, (!request.dkeys.is_empty()).then_some(request.dkeys.as_slice())).await?;
             if let Some(lost) = session.lost(request.header.epoch)? {

@@ -8,6 +8,7 @@ pub mod locks;
 pub(crate) mod lost;
 pub mod offers;
 pub(crate) mod outbox;
+pub(crate) mod overdraft;
 pub mod pool_map;
 pub mod pool_shard;
 pub mod pull_cursors;

@@ -1,5 +1,6 @@
 //! What a target may add to containers that have a quota (`daos_wire::quota`).
 
+use super::overdraft::Overdraft;
 use daos_common::Error;
 use daos_wire::quota::{Amount, BYTES, OBJECTS, Quota, sum};
 use futures_channel::oneshot;
@@ -20,6 +21,7 @@ pub(crate) struct Allowance {
     pub(crate) ceiling: Cell<Amount>,
     /// Of writes that are admitted and not yet committed.
     pub(crate) admitted: Cell<Amount>,
+    pub(crate) overdraft: Cell<Overdraft>,
     /// Who waits for the claim that is under way, if one is.
     waiters: RefCell<Option<Vec<oneshot::Sender<Refusal>>>>,
 }
@@ -53,6 +55,8 @@ impl Allowances {
             allowance.quota.set(quota);
             if quota.limit != known.limit {
                 allowance.ceiling.take();
+                let lifted = quota.limit.map(|limit| u64::from(limit == 0));
+                allowance.overdraft.update(|overdraft| overdraft.settle(lifted));
             }
         }
     }

@@ -368,7 +368,12 @@ impl VosCont {
 impl VosCont {
     /// Whether removals have used up half of the space that is kept for them: aggregation has to free what they removed.
     pub fn is_short_of_removal_space(&self) -> bool {
-        self.inner.state.borrow().space.is_short_of_removal_space()
+        self.is_short_after(0)
+    }
+
+    /// Whether that is so once `bytes` more of the arena are taken.
+    pub fn is_short_after(&self, bytes: u64) -> bool {
+        self.inner.state.borrow().space.is_short_of_removal_space(bytes)
     }
 
     /// Carries out all writes at `epoch`, in order, or none of them; durable when this returns.

@@ -8,6 +8,7 @@
 
 use super::out_of_line::{OutOfLine, lengths};
 use crate::index::container::ContState;
+use crate::media::priority::Priority;
 use crate::media::record::Version;
 use crate::media::run::{Room, Run, Tier};
 use crate::media::tx::Tx;
@@ -55,9 +56,9 @@ pub fn is_removal(writes: &[TxWrite]) -> bool {
     writes.iter().all(|write| !matches!(write, TxWrite::Update { flags, .. } if flags & WITH_PUNCH == 0))
 }
 
-/// The space that a transaction of these writes may take. One that only reads here may be a part of a removal, too.
+/// The space that a transaction of these writes may take.
 pub(crate) fn room_for(writes: &[TxWrite]) -> Room {
-    if is_removal(writes) { Room::Punch } else { Room::Ordinary }
+    Priority::of_writes(writes).into()
 }
 
 /// Puts all writes into a transaction, which takes over the runs of `far` that they have data in.

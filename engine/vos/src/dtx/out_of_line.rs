@@ -73,7 +73,7 @@ pub(crate) fn stage(inner: &Rc<Store>, cont: &Rc<ContState>, iods: &[Iod]) -> Re
     let mut state = inner.state.borrow_mut();
     let (mut places, mut lease) = (Vec::new(), state.arena.write_lease(Ranges::default()));
     for (len, header) in lengths(iods) {
-        let (run, place) = take_place(&mut state, &mut lease, len, header)?;
+        let (run, place) = take_place(&mut state, &mut lease, len, header, Room::Ordinary)?;
         space.runs.push_back(run);
         places.push(place);
     }
@@ -122,6 +122,16 @@ impl OutOfLine {
             at = end;
         }
         Ok(moves)
+    }
+
+    /// As [`OutOfLine::take`], but takes nothing if the data tier is full: the update's data goes to the arena then.
+    pub fn take_if_free(&mut self, iods: &[Iod]) -> Vec<(Place, Range<usize>)> {
+        let before = self.runs.len();
+        self.take(iods).unwrap_or_else(|_| {
+            let mut state = self.inner.state.borrow_mut();
+            self.runs.drain(before..).for_each(|run| state.space.give(run));
+            Vec::new()
+        })
     }
 }
 

@@ -83,6 +83,9 @@ impl Allocator {
         match room {
             Room::Ordinary => self.kept_units + self.rebuild_units.0,
             Room::Rebuild => self.kept_units,
+            Room::ObjectTable => self.kept_units * 7 / 8,
+            Room::Cleanup => self.kept_units * 18 / 32,
+            Room::Lock => self.kept_units * 17 / 32,
             Room::Punch => self.kept_units / 2,
             Room::Kept => 0,
         }
@@ -90,7 +93,7 @@ impl Allocator {
 
     /// Units of the data tier that a change leaves free.
     pub(crate) fn kept_on_blob(&self, room: Room) -> u64 {
-        if room == Room::Ordinary { self.rebuild_units.1 } else { 0 }
+        if matches!(room, Room::Rebuild | Room::Kept) { 0 } else { self.rebuild_units.1 }
     }
 
     /// Has clients leave so many percent of each tier to rebuilds.
@@ -99,9 +102,9 @@ impl Allocator {
         self.rebuild_units = (part(&self.space), part(&self.blob));
     }
 
-    /// Whether half of what is kept for punches is used.
-    pub(crate) fn is_short_of_removal_space(&self) -> bool {
-        self.space.free_units() < self.kept(Room::Rebuild).midpoint(self.kept(Room::Punch))
+    /// Whether half of what is kept for punches is used, once `bytes` more are taken.
+    pub(crate) fn is_short_of_removal_space(&self, bytes: u64) -> bool {
+        self.space.free_units().saturating_sub(bytes / UNIT) < self.kept(Room::Rebuild).midpoint(self.kept(Room::Punch))
     }
 
     /// Holds runs that are reserved for a prepared transaction of a container.

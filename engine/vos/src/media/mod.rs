@@ -7,6 +7,7 @@ pub(crate) mod bytes;
 pub(crate) mod checksum;
 pub(crate) mod dkey_hints;
 pub(crate) mod free_list;
+pub(crate) mod priority;
 pub(crate) mod record;
 pub(crate) mod run;
 pub(crate) mod tally;

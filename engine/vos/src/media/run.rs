@@ -1,6 +1,7 @@
 //! A run of allocation units on one of the two tiers, and the reserve that an allocation may draw on.
 
 use super::arena::format::{BLOB_UNIT, UNIT};
+use super::priority::Priority;
 
 /// Where space is taken.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,8 +35,26 @@ pub(crate) enum Room {
     Ordinary,
     /// The reserve for rebuilds, too: for them, and for what the store does by itself.
     Rebuild,
+    /// An eighth of what is kept, too.
+    ObjectTable,
+    /// 14/32 of it.
+    Cleanup,
+    /// 15/32 of it.
+    Lock,
     /// Half of what is kept, too: for punches, so that data can be removed from a full store.
     Punch,
     /// All: for what frees space, and for what was promised to succeed.
     Kept,
+}
+
+impl From<Priority> for Room {
+    fn from(priority: Priority) -> Room {
+        match priority {
+            Priority::Data => Room::Ordinary,
+            Priority::ObjectTable => Room::ObjectTable,
+            Priority::Cleanup => Room::Cleanup,
+            Priority::Lock => Room::Lock,
+            Priority::Punch => Room::Punch,
+        }
+    }
 }

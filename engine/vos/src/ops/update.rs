@@ -11,6 +11,7 @@ use crate::index::{checksums, container, keys, visibility};
 use crate::media::arena::format::UNIT;
 use crate::media::arena::lease::WriteLease;
 use crate::media::bytes::Mem;
+use crate::media::priority::Priority;
 use crate::media::record::{Record, Version};
 use crate::media::run::{Room, Run, Tier};
 use crate::media::tx::{State, Tx};
@@ -143,6 +144,11 @@ impl Reserved<'_> {
         &self.lists.places
     }
 
+    fn room(&self) -> Room {
+        let Asked { oid, dkey, flags, iods, .. } = self.asked;
+        Priority::of_update(oid.oid, dkey, flags, iods).into()
+    }
+
     fn take_all(&mut self, state: &mut State) -> Result<()> {
         for iod in self.asked.iods.iter().filter(|iod| iod.size != 0) {
             match iod.kind {
@@ -170,7 +176,8 @@ impl Reserved<'_> {
     }
 
     fn take(&mut self, state: &mut State, len: u64, header: u64) -> Result<()> {
-        let (run, place) = take_place(state, &mut self.lease, len, header)?;
+        let room = self.room();
+        let (run, place) = take_place(state, &mut self.lease, len, header, room)?;
         self.lists.runs.push(run);
         self.lists.places.push(place);
         Ok(())
@@ -189,7 +196,7 @@ impl Reserved<'_> {
         let seq = state.seq;
         let mut way = inner.way.borrow_mut().take_if(|way| way.number == self.number);
         let way = way.as_mut().filter(|way| way.seq == seq);
-        let mut tx = Tx::begin(&mut state, Room::Ordinary)?;
+        let mut tx = Tx::begin(&mut state, self.room())?;
         for run in self.lists.runs.drain(..) {
             tx.adopt(run);
         }
@@ -217,13 +224,16 @@ impl Reserved<'_> {
 /// # Errors
 /// `NOSPACE`.
 #[inline]
-pub(crate) fn take_place(state: &mut State, lease: &mut WriteLease, len: u64, header: u64) -> Result<(Run, Place)> {
+pub(crate) fn take_place(
+    state: &mut State,
+    lease: &mut WriteLease,
+    len: u64,
+    header: u64,
+    room: Room,
+) -> Result<(Run, Place)> {
     let tier = state.tier_of(len);
-    let (kept, header) = if tier == Tier::Arena {
-        (state.space.kept(Room::Ordinary), header)
-    } else {
-        (state.space.kept_on_blob(Room::Ordinary), 0)
-    };
+    let (kept, header) =
+        if tier == Tier::Arena { (state.space.kept(room), header) } else { (state.space.kept_on_blob(room), 0) };
     let too_long = || Der::NOSPACE.err(format!("a value of {len} bytes"));
     let run = state.space.reserve(tier, len.checked_add(header).ok_or_else(too_long)?, kept)?;
     let offset = run.unit * tier.unit() + header;
