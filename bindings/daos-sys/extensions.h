@@ -60,6 +60,10 @@ daos_tx_found(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, uint8_
 int
 daos_cont_usage(daos_handle_t coh, uint64_t *used, uint64_t *limit, daos_event_t *ev);
 
+/** Calls visit for each object of a snapshot, at least once. Unlike an object ID table, this stores nothing. */
+int
+daos_cont_scan_objects(daos_handle_t coh, daos_epoch_t epoch, void (*visit)(daos_obj_id_t oid, void *arg), void *arg);
+
 /** Wraps the data key of an encrypted container with the agent's newest master key. */
 int
 daos_cont_rekey(daos_handle_t coh, daos_event_t *ev);

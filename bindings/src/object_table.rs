@@ -1,11 +1,15 @@
 //! The table of a container's objects at one moment.
+//!
+//! Where a quota or a full pool refuses the stored table or a mark, that is kept in this process instead.
 
 use crate::{Anchor, ContRef, check};
 use daos_common::{Der, ObjectId, Result};
 use daos_sys as sys;
-use std::ffi::CString;
+use std::collections::HashSet;
+use std::ffi::{CString, c_void};
 use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use uuid::Uuid;
 
 static IS_CANCELLED: AtomicBool = AtomicBool::new(false);
@@ -15,7 +19,12 @@ pub struct ObjectTable {
     cont: ContRef,
     epoch: u64,
     is_own: bool,
+    /// Of the stored table; 0 if there was no space for one.
     handle: sys::daos_handle_t,
+    /// All objects in order, once something was refused.
+    scanned: OnceLock<Vec<ObjectId>>,
+    /// The marks since then.
+    marks: Mutex<HashSet<ObjectId>>,
 }
 
 impl ObjectTable {
@@ -57,9 +66,14 @@ impl ObjectTable {
         let rc = unsafe {
             sys::daos_cont_create_snap_opt(cont.raw(), &mut epoch, name.as_ptr().cast_mut(), options, ptr::null_mut())
         };
-        check(rc, "daos_cont_create_snap_opt")?;
-        let mut table = ObjectTable { cont, epoch, is_own: true, handle: sys::daos_handle_t { cookie: 0 } };
-        table.open()?;
+        let is_stored = match check(rc, "daos_cont_create_snap_opt") {
+            Err(error) if error.code() == Der::NOSPACE => false,
+            created => created.map(|()| true)?,
+        };
+        let mut table =
+            ObjectTable::closed(cont, if is_stored { epoch } else { cont.create_snapshot(name.to_str().ok())? });
+        table.is_own = true;
+        if is_stored { table.open() } else { table.scan().map(drop) }?;
         Ok(table)
     }
 
@@ -68,17 +82,27 @@ impl ObjectTable {
     /// # Errors
     /// `NONEXIST`: there is no such snapshot; `NO_PERM`, `NO_HDL`; what the fabric gives.
     pub fn of_snapshot(cont: ContRef, epoch: u64) -> Result<ObjectTable> {
-        let mut table = ObjectTable { cont, epoch, is_own: false, handle: sys::daos_handle_t { cookie: 0 } };
+        let mut table = ObjectTable::closed(cont, epoch);
         match table.open() {
-            Err(error) if error.code() == Der::NONEXIST => {
-                // SAFETY: plain values.
-                let rc = unsafe { sys::daos_cont_snap_oit_create(cont.raw(), epoch, ptr::null_mut(), ptr::null_mut()) };
-                check(rc, "daos_cont_snap_oit_create")?;
-                table.open()?;
-            }
+            Err(error) if error.code() == Der::NONEXIST => table.create()?,
             opened => opened?,
         }
         Ok(table)
+    }
+
+    fn closed(cont: ContRef, epoch: u64) -> ObjectTable {
+        let (scanned, marks) = Default::default();
+        ObjectTable { cont, epoch, is_own: false, handle: sys::daos_handle_t { cookie: 0 }, scanned, marks }
+    }
+
+    fn create(&mut self) -> Result<()> {
+        // SAFETY: plain values.
+        let rc =
+            unsafe { sys::daos_cont_snap_oit_create(self.cont.raw(), self.epoch, ptr::null_mut(), ptr::null_mut()) };
+        match check(rc, "daos_cont_snap_oit_create") {
+            Err(error) if error.code() == Der::NOSPACE => self.scan().map(drop),
+            created => created.and_then(|()| self.open()),
+        }
     }
 
     fn open(&mut self) -> Result<()> {
@@ -92,6 +116,9 @@ impl ObjectTable {
     /// # Errors
     /// What the fabric gives.
     pub fn list(&self, anchor: &mut Anchor, limit: u32) -> Result<Vec<ObjectId>> {
+        if self.handle.cookie == 0 {
+            return self.list_scanned(anchor, limit);
+        }
         self.take(limit, "daos_oit_list", |oids, count| {
             // SAFETY: the array has room for `count` ids; all live through the call.
             unsafe { sys::daos_oit_list(self.handle, oids, count, &mut anchor.0, ptr::null_mut()) }
@@ -118,6 +145,18 @@ impl ObjectTable {
     /// What the fabric gives.
     pub fn mark(&self, oid: ObjectId) -> Result<bool> {
         ObjectTable::check_not_cancelled()?;
+        if self.scanned.get().is_none() {
+            match self.store_mark(oid) {
+                Err(error) if error.code() == Der::NOSPACE => {}
+                stored => return stored,
+            }
+        }
+        let exists = self.scan()?.binary_search(&oid).is_ok();
+        self.marks().extend(exists.then_some(oid));
+        Ok(exists)
+    }
+
+    fn store_mark(&self, oid: ObjectId) -> Result<bool> {
         let mut mark = 1u8;
         let mut iov = sys::d_iov_t { iov_buf: (&raw mut mark).cast(), iov_buf_len: 1, iov_len: 1 };
         let oid = sys::daos_obj_id_t { lo: oid.lo, hi: oid.hi };
@@ -133,6 +172,50 @@ impl ObjectTable {
     /// # Errors
     /// What the fabric gives.
     pub fn unmarked(&self, anchor: &mut Anchor, limit: u32) -> Result<Vec<ObjectId>> {
+        let mut oids = match self.handle.cookie {
+            0 => self.list_scanned(anchor, limit)?,
+            _ => self.without_stored_mark(anchor, limit)?,
+        };
+        let marks = self.marks();
+        oids.retain(|oid| !marks.contains(oid));
+        Ok(oids)
+    }
+
+    fn marks(&self) -> MutexGuard<'_, HashSet<ObjectId>> {
+        self.marks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// All objects in order; the targets are asked once.
+    fn scan(&self) -> Result<&[ObjectId]> {
+        unsafe extern "C" fn add(oid: sys::daos_obj_id_t, found: *mut c_void) {
+            // SAFETY: it is the set below, which nothing else uses during the call.
+            unsafe { &mut *found.cast::<HashSet<ObjectId>>() }.insert(ObjectId { lo: oid.lo, hi: oid.hi });
+        }
+        if let Some(oids) = self.scanned.get() {
+            return Ok(oids);
+        }
+        let mut found = HashSet::<ObjectId>::new();
+        // SAFETY: the set lives through the call.
+        let rc =
+            unsafe { sys::daos_cont_scan_objects(self.cont.raw(), self.epoch, Some(add), (&raw mut found).cast()) };
+        check(rc, "daos_cont_scan_objects")?;
+        let mut oids = Vec::from_iter(found);
+        oids.sort_unstable();
+        Ok(self.scanned.get_or_init(|| oids))
+    }
+
+    /// As [`ObjectTable::list`]; the anchor holds an index.
+    fn list_scanned(&self, Anchor(anchor): &mut Anchor, limit: u32) -> Result<Vec<ObjectId>> {
+        let first = u64::from_ne_bytes(std::array::from_fn(|at| anchor.da_buf[at]));
+        let rest = self.scan()?.get(first as usize..).unwrap_or_default();
+        let page = &rest[..rest.len().min(limit as usize)];
+        anchor.da_buf[..8].copy_from_slice(&(first + page.len() as u64).to_ne_bytes());
+        anchor.da_type =
+            if page.len() == rest.len() { sys::DAOS_ANCHOR_TYPE_EOF } else { sys::DAOS_ANCHOR_TYPE_KEY } as u16;
+        Ok(page.to_vec())
+    }
+
+    fn without_stored_mark(&self, anchor: &mut Anchor, limit: u32) -> Result<Vec<ObjectId>> {
         self.take(limit, "daos_oit_list_unmarked", |oids, count| {
             // SAFETY: the array has room for `count` ids; all live through the call.
             unsafe { sys::daos_oit_list_unmarked(self.handle, oids, count, &mut anchor.0, ptr::null_mut()) }

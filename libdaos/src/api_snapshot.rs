@@ -1,9 +1,10 @@
 //! Snapshots and history of containers (`daos_cont.h`), tables of their objects (`daos_obj.h`).
 
 use crate::c::{Out, OutArray, null, text};
-use crate::call::Call;
+use crate::call::{Call, answer};
 use crate::handles::{CONTAINERS, OBJECTS};
 use daos_client::api::oit::{MARK_MAX_BYTES, OitAnchor, OitEntry};
+use daos_client::block_on;
 use daos_client::object::handle::{OPEN_RO, OPEN_RW, Object};
 use daos_common::{Der, Error, ObjectId, Result, flags};
 use daos_sys::{
@@ -11,7 +12,7 @@ use daos_sys::{
 };
 use daos_sys::{DAOS_SNAPSHOT_MAX_LEN, d_iov_t, daos_anchor_t, daos_epoch_range_t, daos_epoch_t, daos_event_t};
 use daos_sys::{daos_handle_t, daos_obj_id_t, daos_oit_filter_cb, daos_snapshot_opts};
-use std::ffi::{c_char, c_int};
+use std::ffi::{c_char, c_int, c_void};
 
 /// Longest name of a snapshot; with its NUL it fits in `DAOS_SNAPSHOT_MAX_LEN`.
 const NAME_BYTES_MAX: usize = DAOS_SNAPSHOT_MAX_LEN as usize - 1;
@@ -55,8 +56,8 @@ unsafe fn create_snap(
             if opts & DAOS_SNAP_OPT_OIT != 0
                 && let Err(error) = container.create_oit(&context, epoch).await
             {
-                // Both or none; the table's first keys go with the next attempt's, or with the container.
-                let _ = container.destroy_snapshots(&context, epoch, epoch).await;
+                // Both or none; the first error is the one to tell.
+                let _ = container.abandon_snapshot(&context, epoch).await;
                 return Err(error.at("object id table of a new snapshot"));
             }
             place.set(epoch);
@@ -257,6 +258,23 @@ let tables = container.destroy_snapshots(&context, epr.epr_lo, epr.epr_hi).await
                 Ok(())
             })
         })
+    }
+
+    fn daos_cont_scan_objects(
+        coh: daos_handle_t,
+        epoch: daos_epoch_t,
+        visit: Option<unsafe extern "C" fn(daos_obj_id_t, *mut c_void)>,
+        arg: *mut c_void,
+    ) -> c_int {
+        answer((|| {
+            let (visit, container) = (visit.ok_or_else(|| null("visit"))?, CONTAINERS.get(coh.cookie)?);
+            let tell = async move |oids: Vec<ObjectId>| {
+                // SAFETY: the caller's function, with the caller's argument.
+                oids.iter().for_each(|oid| unsafe { visit(daos_obj_id_t { lo: oid.lo, hi: oid.hi }, arg) });
+                Ok(())
+            };
+            block_on(|context| async move { container.scan_objects(&context, epoch, tell).await })
+        })())
     }
 
     fn daos_cont_snap_oit_create(

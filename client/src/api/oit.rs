@@ -28,6 +28,7 @@ use daos_wire::object::{ListKind, Listed, ObjHeader, ObjListReply, ObjListReques
 use daos_wire::tx::TxTarget;
 use daos_wire::{Opcode, decode, encode};
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -97,36 +98,51 @@ impl Container {
         self.oit_note(context, epoch, OitAction::Get).await?;
         let oid = self.oit_id(epoch)?;
         let table = Object::open(self, oid, OPEN_RW)?;
-        let map = self.pool.map();
-        let placed = map.targets.iter().filter(|target| target.is_placed() && target.state.in_service());
-        let mut buckets: Vec<Vec<ObjectId>> = vec![Vec::new(); BUCKETS as usize];
-        for target in placed {
-            let mut anchor = Vec::new();
-            let mut before = None;
-            loop {
-                let Some(reply) = self.list_target(context, target.rank, target.index, epoch, &anchor).await? else {
-                    // Its shards may be on targets that were listed already.
-                    return Box::pin(self.create_oit(context, epoch)).await;
-                };
-                let Listed::Objects(units) = reply.entries else {
-                    return Err(Der::PROTO.err("a list of objects was answered with something else"));
-                };
-                for oid in units.into_iter().map(|unit| unit.oid).filter(|oid| !oid.is_oit()) {
-                    // Shards of one object stand together.
-                    if before.replace(oid) != Some(oid) {
-                        buckets[bucket_of(oid) as usize].push(oid);
-                    }
-                }
-                self.flush(context, &table, epoch, &mut buckets, BATCH).await?;
-                if reply.eof {
-                    break;
-                }
-                anchor = reply.anchor;
-            }
-        }
-        self.flush(context, &table, epoch, &mut buckets, 1).await?;
+        self.fill_oit(context, &table, epoch).await?;
         self.oit_note(context, epoch, OitAction::Set(oid)).await?;
         Ok(oid)
+    }
+
+    async fn fill_oit(&self, context: &Rc<Context>, table: &Object, epoch: Epoch) -> Result<()> {
+        let mut buckets: Vec<Vec<ObjectId>> = vec![Vec::new(); BUCKETS as usize];
+        let add = async |oids: Vec<ObjectId>| {
+            oids.into_iter().for_each(|oid| buckets[bucket_of(oid) as usize].push(oid));
+            self.flush(context, table, epoch, &mut buckets, BATCH).await
+        };
+        self.scan_objects(context, epoch, add).await?;
+        self.flush(context, table, epoch, &mut buckets, 1).await
+    }
+
+    /// Gives `visit` the objects of a snapshot, page by page, and stores nothing. An object may come several times.
+    ///
+    /// # Errors
+    /// `NO_PERM`; `DATA_LOSS`; what `visit` says.
+    pub async fn scan_objects(
+        &self,
+        context: &Rc<Context>,
+        epoch: Epoch,
+        mut visit: impl AsyncFnMut(Vec<ObjectId>) -> Result<()>,
+    ) -> Result<()> {
+        'scan: loop {
+            let map = self.pool.map();
+            for target in map.targets.iter().filter(|target| target.is_placed() && target.state.in_service()) {
+                let (mut anchor, mut before) = (Some(Vec::new()), None);
+                while let Some(from) = anchor {
+                    let Some(reply) = self.list_target(context, target.rank, target.index, epoch, &from).await? else {
+                        // Its shards may be on targets that were listed already.
+                        continue 'scan;
+                    };
+                    let Listed::Objects(units) = reply.entries else {
+                        return Err(Der::PROTO.err("a list of objects was answered with something else"));
+                    };
+                    // Shards of one object stand together.
+                    let is_new = |oid: &ObjectId| !oid.is_oit() && before.replace(*oid) != Some(*oid);
+                    visit(units.into_iter().map(|unit| unit.oid).filter(is_new).collect()).await?;
+                    anchor = (!reply.eof).then_some(reply.anchor);
+                }
+            }
+            return Ok(());
+        }
     }
 
     /// Id of the table of a snapshot.
@@ -195,9 +211,10 @@ impl Container {
             drop(values);
             outcome
         });
-        let mut writes = futures_util::stream::iter(writes).buffer_unordered(CONCURRENT_SHARDS);
-        while let Some(outcome) = writes.next().await {
-            outcome?;
+        // All end before an error is told: none may come after the punch of a table that is given up.
+        let mut writes = writes.peekable();
+        while writes.peek().is_some() {
+            join_all(writes.by_ref().take(CONCURRENT_SHARDS)).await.into_iter().collect::<Result<()>>()?;
         }
         Ok(())
     }
@@ -225,6 +242,15 @@ impl Container {
         let oid = self.oit(context, epoch).await?;
         self.oit_note(context, epoch, OitAction::Remove).await?;
         self.punch_oits(context, &[oid]).await
+    }
+
+    /// Destroys a new snapshot whose table couldn't be completed, and what there is of the table.
+    ///
+    /// # Errors
+    /// As [`Container::destroy_snapshots`] and [`Object::punch`].
+    pub async fn abandon_snapshot(self: &Arc<Self>, context: &Rc<Context>, epoch: Epoch) -> Result<()> {
+        self.destroy_snapshots(context, epoch, epoch).await?;
+        self.punch_oits(context, &[self.oit_id(epoch)?]).await
     }
 
     /// Punches tables that nothing names any more.
