@@ -19,6 +19,7 @@ use crate::read::list::KeyList;
 use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
+use crate::tx::transaction::Transaction;
 use crate::tx::view::View;
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
 use daos_wire::object::ObjQueryKeyReply;
@@ -43,6 +44,9 @@ pub const TYPE_ARRAY: u8 = 11;
 pub const TYPE_ARRAY_BYTE: u8 = 13;
 /// Extents of more cells than this are not counted as tiny (`DAOS_ARRAY_RG_LEN_THD`).
 const TINY_RANGE_CELLS: u64 = 16;
+
+/// Chunks that one transaction cuts: it has to fit into what a full target keeps for removals.
+const CUTS_AT_ONCE: usize = 256;
 
 /// Reads in a row of an array that shrinks during each.
 const READ_TRIES: u32 = 4;
@@ -400,6 +404,8 @@ impl Array {
     /// exists. The array's time of change always moves, as ftruncate(2) has it; the first chunk is never punched whole,
     /// so that this time stays. An array that has lost data can only be cut to 0 cells, and is sound then.
     ///
+    /// Up to 256 chunks are cut atomically. More are cut from the end, so a failure leaves the beginning of the array.
+    ///
     /// # Errors
     /// As [`Object::update`], [`Object::list_dkeys`].
     pub async fn set_size(&self, context: &Rc<Context>, view: impl Into<View>, size: u64) -> Result<()> {
@@ -428,32 +434,82 @@ impl Array {
             Some(last) => (last / chunk + 1, last % chunk),
             None => (0, 0),
         };
-        let mut anchor = Anchor::default();
-        let (mut last_exists, mut marked, mut room) = (false, false, 32 * 1024);
+        let mut dkeys = self.chunks_from(context, view, last_dkey.max(1)).await?;
+        // An array that was never written has nothing to cut, but its time moves too.
+        if size == 0 && dkeys.first() != Some(&1) {
+            dkeys.insert(0, 1);
+        }
+        let cut = async |view: &View, dkeys: &[u64]| {
+            let cuts = dkeys.iter().map(|dkey| self.cut_chunk(context, view, *dkey, last_dkey, last_cell));
+            finish_all(cuts).await.map(drop)
+        };
+        // A single change needs no transaction, and so waits for other writers instead of restarting.
+        if size == 0 && dkeys == [1]
+            || dkeys == [last_dkey] && self.cell_exists(context, view, last_dkey, last_cell).await?
+        {
+            return cut(view, &dkeys).await;
+        }
+        let (first, behind) = dkeys.split_at(dkeys.len().min(CUTS_AT_ONCE));
+        for batch in behind.rchunks(CUTS_AT_ONCE) {
+            self.atomically(context, view, async |view| cut(view, batch).await).await?;
+        }
+        self.atomically(context, view, async |view| {
+            cut(view, first).await?;
+            if size == 0 { Ok(()) } else { self.store_cell(context, view, last_dkey, last_cell).await }
+        })
+        .await
+    }
+
+    /// The dkeys of the chunks that exist, in order, from `first` on.
+    async fn chunks_from(&self, context: &Rc<Context>, view: &View, first: u64) -> Result<Vec<u64>> {
+        let (mut anchor, mut room, mut found) = (Anchor::default(), 32 * 1024, Vec::new());
         while !anchor.eof {
             match self.object.list_dkeys(context, view, &mut anchor, 4096, room).await? {
                 KeyList::TooBig(bytes) => room = bytes,
                 KeyList::Keys(dkeys) => {
                     let dkeys = dkeys.iter().filter_map(|dkey| dkey.try_into().ok()).map(u64::from_le_bytes);
-                    let cuts = dkeys.filter(|dkey| *dkey != 0 && *dkey >= last_dkey).collect::<Vec<_>>();
-                    last_exists |= cuts.contains(&last_dkey);
-                    marked |= cuts.contains(&1);
-                    let cuts = cuts.into_iter().map(|dkey| self.cut_chunk(context, view, dkey, last_dkey, last_cell));
-                    finish_all(cuts).await?;
+                    found.extend(dkeys.filter(|dkey| *dkey >= first));
                 }
             }
         }
-        if size == 0 {
-            // An array that was never written has nothing to cut, but its time moves too.
-            return if marked { Ok(()) } else { self.cut_chunk(context, view, 1, last_dkey, last_cell).await };
+        found.sort_unstable();
+        Ok(found)
+    }
+
+    /// Runs `work` in the caller's transaction, or else in one of its own, which restarts as long as it meets others.
+    async fn atomically(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        work: impl AsyncFn(&View) -> Result<()>,
+    ) -> Result<()> {
+        if view.of_change()?.is_some() {
+            return Box::pin(work(view)).await;
         }
-        if last_exists && self.cell_exists(context, view, last_dkey, last_cell).await? {
+        let transaction = Transaction::open(&self.object.container, 0)?;
+        let view = View::In(transaction.clone());
+        loop {
+            let attempt = async {
+                work(&view).await?;
+                transaction.commit(context).await
+            };
+            match Box::pin(attempt).await {
+                Err(error) if error.code() == Der::TX_RESTART => transaction.restart(context).await?,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Writes zeros to a cell that holds nothing. The transaction reads just that cell, so what others write at the same time stays.
+    async fn store_cell(&self, context: &Rc<Context>, view: &View, dkey: u64, cell: u64) -> Result<()> {
+        let mut zeros = vec![0u8; self.cell_bytes as usize];
+        let part =
+            ChunkPart { dkey, recxs: vec![Recx { idx: cell, nr: 1 }], memory: UserMemory::of_buffer(&mut zeros) };
+        if !self.fetch_part(context, view, &part).await?.present.is_empty() {
             return Ok(());
         }
-        let mut cell = vec![0u8; self.cell_bytes as usize];
-        let memory = [UserMemory::of_buffer(&mut cell)];
-        let iod = self.iod(vec![Recx { idx: last_cell, nr: 1 }], self.cell_bytes);
-        self.object.update(context, view, self.conditions(), dkey_of(last_dkey), smallvec![iod], &memory).await
+        let (flags, iod) = (self.conditions() | flags::WITH_PUNCH, self.iod(part.recxs, self.cell_bytes));
+        self.object.update(context, view, flags, dkey_of(dkey), smallvec![iod], &[part.memory]).await
     }
 
     /// Removes from a chunk what lies behind the array's new end. Where that is nothing, the cell behind the chunk is

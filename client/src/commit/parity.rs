@@ -357,7 +357,9 @@ impl ShardPart {
         self.put(&Update { elsewhere: true, data: &singles, ..*update }, draft)?;
         match own.is_empty() {
             true => Ok(()),
-            false => self.put(&Update { flags: 0, iods: &own, data: &data, ..*update }, draft),
+            false => {
+                self.put(&Update { flags: update.flags & flags::WITH_PUNCH, iods: &own, data: &data, ..*update }, draft)
+            }
         }
     }
 
@@ -365,11 +367,11 @@ impl ShardPart {
     ///
     /// # Errors
     /// Never in practice.
-    pub(crate) fn of_parity(&self, parity: &Parity, draft: &mut Draft) -> Result<()> {
+    pub(crate) fn of_parity(&self, parity: &Parity, flags: u64, draft: &mut Draft) -> Result<()> {
         let rows = self.index.checked_sub(self.stripes.columns()).and_then(|index| parity.rows.get(index as usize));
         let Some(rows) = rows else { return Ok(()) };
         let (oid, iods, data) = (self.oid.parity(), std::slice::from_ref(&parity.iod), &UserMemory::of_bytes(rows));
-        self.put(&Update { oid, dkey: &parity.dkey, flags: 0, iods, elsewhere: false, data }, draft)
+        self.put(&Update { oid, dkey: &parity.dkey, flags, iods, elsewhere: false, data }, draft)
     }
 
     /// What the shard gets of a punch.

@@ -267,7 +267,6 @@ impl Parts {
 fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft>)> {
     let version = renew(container, &mut work.layouts)?;
     let mut parts = Parts::default();
-    let with_punch = if is_removal(work) { flags::WITH_PUNCH } else { 0 };
     for write in &work.writes {
         let (stripes, data) = (container.stripes(write.oid), &write.change.memory());
         let sums = match (&write.change, container.scheme, stripes) {
@@ -284,7 +283,7 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft
             let share = stripes.map(|stripes| ShardPart { oid, index, stripes, scheme: container.scheme });
             match &write.change {
                 Change::Update { dkey, flags, iods, .. } => {
-                    let flags = checked(*flags, place.rebuilding) | with_punch;
+                    let flags = checked(*flags, place.rebuilding);
                     let update = Update { oid, dkey, flags, iods, elsewhere: false, data };
                     match share {
                         Some(share) => share.of_update(&update, draft)?,
@@ -302,6 +301,7 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft
             }
         }
     }
+    let parity_flags = if work.writes.iter().all(|write| write.change.is_cleanup()) { flags::WITH_PUNCH } else { 0 };
     for parity in &work.parity {
         let Some(stripes) = container.stripes(parity.oid) else { continue };
         let layout = &work.layouts[&parity.oid];
@@ -309,7 +309,7 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft
         for place in route::replicas(layout, parity.oid, parity.route)? {
             let (target, oid) = address(parity.oid, &place);
             let share = ShardPart { oid, index: place.shard % layout.group_size, stripes, scheme: container.scheme };
-            share.of_parity(parity, parts.of(target, group, &place))?;
+            share.of_parity(parity, parity_flags, parts.of(target, group, &place))?;
         }
     }
     for read in &work.reads {
@@ -321,13 +321,6 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft
         }
     }
     Ok((version, parts.parts))
-}
-
-/// Whether a transaction punches something and writes little else, as the removal of a file with its bookkeeping does.
-fn is_removal(work: &Committing) -> bool {
-    const WRITTEN_MAX_BYTES: u64 = 4096;
-    work.writes.iter().any(|write| matches!(write.change, Change::Punch { .. }))
-        && work.writes.iter().map(|write| write.change.memory().len()).sum::<u64>() <= WRITTEN_MAX_BYTES
 }
 
 /// The flags of a write for a shard; one that is `incomplete` can't check conditions.

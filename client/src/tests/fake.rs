@@ -15,7 +15,9 @@ use daos_wire::object::{
     ObjPunchRequest, ObjQueryKeyReply, ObjQueryKeyRequest, ObjUpdateReply, ObjUpdateRequest,
 };
 use daos_wire::pool::PoolMapReply;
-use daos_wire::tx::{TxCommitReply, TxCommitRequest, TxEpochReply, TxEpochRequest, TxHeader, TxPart, split_parts};
+use daos_wire::tx::{
+    TxCommitReply, TxCommitRequest, TxEpochReply, TxEpochRequest, TxHeader, TxPart, TxWrite, split_parts,
+};
 use daos_wire::{Opcode, decode, encode};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
@@ -181,7 +183,7 @@ impl Fake {
                 self.change_on_the_way(&mut data, 0);
                 update.sums.iter().try_for_each(|sums| sums.verify(&update.iods, &data))?;
                 self.updates.set(self.updates.get() + 1);
-                self.update(&update, &data);
+                self.update(update.header.oid.shard, &update.dkey, &update.iods, &data);
                 plain(encode(&ObjUpdateReply { epoch: 1 })?)
             }
             Opcode::ObjFetch => {
@@ -207,12 +209,7 @@ impl Fake {
                 let punch: ObjPunchRequest = decode(body)?;
                 self.operations.borrow_mut().push(punch.operation);
                 self.check(&punch.header)?;
-                self.store.borrow_mut().retain(|(shard, dkey, akey), _| {
-                    let inside = *shard == punch.header.oid.shard
-                        && (punch.dkeys.is_empty() || punch.dkeys.contains(dkey))
-                        && (punch.akeys.is_empty() || punch.akeys.contains(akey));
-                    !inside
-                });
+                self.punch(punch.header.oid.shard, &punch.dkeys, &punch.akeys);
                 plain(encode(&ObjUpdateReply { epoch: 1 })?)
             }
             Opcode::ObjList => {
@@ -235,6 +232,7 @@ impl Fake {
                 let parts = split_parts(&parts, request.message.payload())?.into_iter().map(|(_, part)| decode(part));
                 self.commits.borrow_mut().push((header, parts.collect::<Result<_>>()?));
                 self.check_version(version)?;
+                self.apply_commit();
                 plain(encode(&TxCommitReply { epoch: self.tick(), instead: Vec::new() })?)
             }
             _ => Err(Der::NOSYS.into()),
@@ -269,10 +267,35 @@ impl Fake {
         }
     }
 
-    fn update(&self, update: &ObjUpdateRequest, data: &[u8]) {
+    /// Carries out the writes of the last commit, but for those whose data is elsewhere.
+    fn apply_commit(&self) {
+        let commits = self.commits.borrow();
+        for write in commits.last().into_iter().flat_map(|(_, parts)| parts).flat_map(|part| &part.writes) {
+            match write {
+                TxWrite::Update { oid, dkey, iods, data, .. }
+                    if iods.iter().flat_map(Iod::data_bytes).sum::<u64>() == data.len() as u64 =>
+                {
+                    self.update(oid.shard, dkey, iods, data);
+                }
+                TxWrite::Punch { oid, dkeys, akeys, .. } => self.punch(oid.shard, dkeys, akeys),
+                _ => {}
+            }
+        }
+    }
+
+    fn punch(&self, of_shard: u32, dkeys: &[Vec<u8>], akeys: &[Vec<u8>]) {
+        self.store.borrow_mut().retain(|(shard, dkey, akey), _| {
+            let inside = *shard == of_shard
+                && (dkeys.is_empty() || dkeys.contains(dkey))
+                && (akeys.is_empty() || akeys.contains(akey));
+            !inside
+        });
+    }
+
+    fn update(&self, shard: u32, dkey: &[u8], iods: &[Iod], data: &[u8]) {
         let mut at = 0;
-        for iod in &update.iods {
-            let key = (update.header.oid.shard, update.dkey.to_vec(), iod.akey.to_vec());
+        for iod in iods {
+            let key = (shard, dkey.to_vec(), iod.akey.to_vec());
             let mut store = self.store.borrow_mut();
             let akey = store.entry(key).or_default();
             for index in indices(iod) {

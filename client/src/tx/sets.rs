@@ -4,7 +4,7 @@ use crate::object::handle::Object;
 use crate::object::route::Route;
 use crate::runtime::memory::UserMemory;
 use daos_common::placement::Layout;
-use daos_common::{Epoch, Iod, Iods, Key, ObjectId};
+use daos_common::{Epoch, Iod, Iods, Key, ObjectId, flags};
 use daos_erasure::{Rows, Stripes};
 use daos_wire::tx::{Peeked, ReadScope};
 use rustc_hash::FxHashMap;
@@ -33,7 +33,33 @@ pub(crate) enum Change {
     Punch { dkeys: Vec<Vec<u8>>, akeys: Vec<Vec<u8>>, flags: u64 },
 }
 
+/// Sets `WITH_PUNCH` on the updates if the writes punch something and add little else, as a removal or a truncate does. It comes before
+/// frames and parity are made, which can turn a punch into a large write.
+pub(crate) fn mark_removal(mut writes: Vec<Write>) -> Vec<Write> {
+    const UNMARKED_MAX_BYTES: u64 = 4096;
+    let changes = || writes.iter().map(|write| &write.change);
+    let unmarked = || changes().filter(|change| !change.is_cleanup()).map(|change| change.memory().len());
+    if changes().any(Change::is_punch) && unmarked().sum::<u64>() <= UNMARKED_MAX_BYTES {
+        for write in &mut writes {
+            if let Change::Update { flags, .. } = &mut write.change {
+                *flags |= flags::WITH_PUNCH;
+            }
+        }
+    }
+    writes
+}
+
 impl Change {
+    /// Whether it only removes keys, values or extents.
+    fn is_punch(&self) -> bool {
+        !matches!(self, Change::Update { iods, .. } if iods.iter().any(|iod| iod.size != 0))
+    }
+
+    /// Whether it may use what a target keeps for removals.
+    pub(crate) fn is_cleanup(&self) -> bool {
+        !matches!(self, Change::Update { flags, .. } if flags & flags::WITH_PUNCH == 0)
+    }
+
     /// Its data, which is valid as long as it lives.
     pub(crate) fn memory(&self) -> UserMemory {
         match self {
@@ -80,7 +106,7 @@ impl Committing {
             read_epoch: 0,
             read_version: 0,
             reads: Vec::new(),
-            writes,
+            writes: mark_removal(writes),
             layouts: Layouts::from_iter([(object.oid(), object.current_layout().into_owned())]),
             parity: Vec::new(),
             delta: None,

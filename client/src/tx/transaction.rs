@@ -22,7 +22,7 @@
 //! first read is a fetch whose data comes in the message, which brings it. A commit of nothing but reads sends a message for each
 //! redundancy group that was read ([`crate::commit::read_only`]); none for a single read, or in a pool on one rank.
 
-use super::sets::{Change, Committing, Data, Layouts, Read, Write};
+use super::sets::{Change, Committing, Data, Layouts, Read, Write, mark_removal};
 use crate::container::handle::Container;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
@@ -341,7 +341,11 @@ impl Transaction {
             0 => Data::Copied(memory.as_slices(memory.len()).concat()),
             _ => Data::Borrowed(memory),
         };
-        self.add(object, route, Change::Update { dkey, flags: flags & flags::COND_NEVER_PUNCHED, iods, data })
+        self.add(
+            object,
+            route,
+            Change::Update { dkey, flags: flags & (flags::COND_NEVER_PUNCHED | flags::WITH_PUNCH), iods, data },
+        )
     }
 
     /// Adds a punch of the group (no dkey), of dkeys (no akeys), or of akeys of one dkey.
@@ -527,7 +531,7 @@ impl State {
             return Ok(None);
         }
         self.status = Status::Committing;
-        let (reads, writes) = (std::mem::take(&mut self.reads), std::mem::take(&mut self.writes));
+        let (reads, writes) = (std::mem::take(&mut self.reads), mark_removal(std::mem::take(&mut self.writes)));
         let reads = reads.into_iter().collect::<Vec<_>>();
         let (read_epoch, read_version) = if reads.is_empty() { (0, 0) } else { (self.read_epoch, self.read_version) };
         let (layouts, parity) = (std::mem::take(&mut self.layouts), Vec::new());
