@@ -16,7 +16,6 @@ use crate::layout::ids::TYPE_LOCKS;
 use crate::layout::superblock::MODE_BALANCED;
 use crate::mount::dfs::{Dfs, Ids, new_inode};
 use crate::mount::node::Node;
-use crate::ops::open::OpenRequest;
 use crate::ops::tree::{BATCH, walk};
 use crate::ops::{lookup, open};
 use daos_api::{Anchor, Array, Container, NO_TX, Object, ObjectMode, ObjectTable, PoolRef};
@@ -26,6 +25,8 @@ use std::fmt;
 
 /// Open exclusively and revoke all other handles (`DAOS_COO_EVICT_ALL`).
 const EVICT_ALL: u32 = 64;
+/// Flags of the entries that the checker makes: it has to work above a quota and in a full pool.
+const NEW_NAME: u64 = flags::COND_DKEY_INSERT | flags::WITH_PUNCH;
 
 /// What [`check`] does beside counting.
 #[derive(Clone, Debug, Default)]
@@ -264,20 +265,28 @@ impl Check<'_> {
                 none => none.insert(check.make_directory()?),
             };
             let (object, name) = (&directory.directory()?.object, oid.to_string());
-            entry::insert(object, NO_TX, name.as_bytes(), flags::COND_DKEY_INSERT, &inode, b"", &[])
+            entry::insert(object, NO_TX, name.as_bytes(), NEW_NAME, &inode, b"", &[])
         })
     }
 
     /// The new directory below `/lost+found`.
     fn make_directory(&mut self) -> Result<Node> {
-        let make = |parent: &Node, name: &[u8], open_flags| {
-            let (mode, owner) = (libc::S_IFDIR | 0o755, Ids::of_process());
-            let flags = libc::O_RDWR | libc::O_CREAT | open_flags;
-            let request = OpenRequest { mode, flags, class: 0, chunk_bytes: 0, target: None, owner };
-            open::open(self.dfs, parent, name, request).map(|(node, _)| node)
+        let dfs = self.dfs;
+        let make = |parent: &Node, name: &[u8]| {
+            let above = parent.directory()?;
+            entry::check_name(name)?;
+            let inode = open::new_directory_inode(dfs, above, libc::S_IFDIR | 0o755, 0, Ids::of_process())?;
+            entry::insert(&above.object, NO_TX, name, NEW_NAME, &inode, b"", &[])?;
+            Node::from_inode(dfs, parent.oid, name, &inode, Vec::new(), libc::O_RDWR)
+        };
+        let top = match make(&dfs.root, b"lost+found") {
+            Err(Errno(libc::EEXIST)) => {
+                lookup::lookup_in(dfs, &dfs.root, b"lost+found", libc::O_RDWR | libc::O_NOFOLLOW)?.node
+            }
+            made => made?,
         };
         let name = self.wanted.directory.clone().unwrap_or_else(|| time_name().into_bytes());
-        let directory = make(&make(&self.dfs.root, b"lost+found", 0)?, &name, libc::O_EXCL)?;
+        let directory = make(&top, &name)?;
         (self.say)(format!("DFS checker: Leaked OIDs are inserted in /lost+found/{}", String::from_utf8_lossy(&name)));
         Ok(directory)
     }

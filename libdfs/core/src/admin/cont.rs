@@ -135,15 +135,25 @@ pub fn connect(
 /// EINVAL: no POSIX container, or not a principal; EPERM; EIO: no roots.
 pub fn set_owner(cont: ContRef, user: Option<(&str, u32)>, group: Option<(&str, u32)>) -> Result<()> {
     let (_, super_oid, _) = dfs::roots(cont, &mut PropList::query(&[prop::LAYOUT_TYPE, prop::ROOTS]))?;
+    let object = Object::open(cont, super_oid, ObjectMode::ReadWrite)?;
+    let before = entry::fetch(&object, NO_TX, b"/")?.ok_or(Errno(libc::ENOENT))?;
+    let write = |uid: u32, gid: u32, ctime: entry::Time| {
+        let (uid, gid) = (uid.to_ne_bytes(), gid.to_ne_bytes());
+        let (seconds, nanos) = (ctime.seconds.to_ne_bytes(), ctime.nanos.to_ne_bytes());
+        let mut fields = vec![(entry::offset::CTIME, &seconds[..]), (entry::offset::CTIME_NS, &nanos[..])];
+        fields.extend(user.map(|_| (entry::offset::UID, &uid[..])));
+        fields.extend(group.map(|_| (entry::offset::GID, &gid[..])));
+        entry::update_fields(&object, NO_TX, b"/", &fields)
+    };
+    // The directory comes first, since giving the container away may be impossible to undo.
+    write(user.map_or(before.uid, |(_, id)| id), group.map_or(before.gid, |(_, id)| id), entry::Time::now())?;
     // They have their numbers: this machine need not know the names.
-    cont.set_foreign_owner(user.map(|(name, _)| name), group.map(|(name, _)| name))?;
-    let now = entry::Time::now();
-    let (seconds, nanos) = (now.seconds.to_ne_bytes(), now.nanos.to_ne_bytes());
-    let (uid, gid) = (user.map(|(_, id)| id.to_ne_bytes()), group.map(|(_, id)| id.to_ne_bytes()));
-    let mut fields = vec![(entry::offset::CTIME, &seconds[..]), (entry::offset::CTIME_NS, &nanos[..])];
-    fields.extend(uid.iter().map(|uid| (entry::offset::UID, &uid[..])));
-    fields.extend(gid.iter().map(|gid| (entry::offset::GID, &gid[..])));
-    entry::update_fields(&Object::open(cont, super_oid, ObjectMode::ReadWrite)?, NO_TX, b"/", &fields)
+    let changed = cont.set_foreign_owner(user.map(|(name, _)| name), group.map(|(name, _)| name));
+    if changed.is_err() {
+        // The first error is the one to tell.
+        let _ = write(before.uid, before.gid, before.ctime);
+    }
+    Ok(changed?)
 }
 
 /// Undoes [`connect`]: closes the handles that it opened.

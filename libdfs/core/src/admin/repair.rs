@@ -12,7 +12,8 @@ use crate::layout::{entry, superblock};
 use crate::mount::dfs;
 use crate::mount::dfs::{Dfs, Ids, new_inode};
 use crate::mount::node::Node;
-use daos_api::{ContRef, FetchValue, NO_TX, Object, ObjectMode, PropList};
+use crate::mount::transact::{in_container, in_transaction};
+use daos_api::{ContRef, FetchValue, NO_TX, Object, ObjectMode, PropList, TxMode, TxRef};
 use daos_common::{ObjectId, flags};
 
 /// Writes the superblock anew, with attributes as for a new container, and the root directory's entry if that is lost.
@@ -22,9 +23,10 @@ use daos_common::{ObjectId, flags};
 pub fn write_superblock(cont: ContRef, wanted: &Attributes) -> Result<()> {
     let (object, root) = super_object(cont)?;
     let attributes = cont::complete(wanted)?;
-    superblock::remove(&object)?;
-    superblock::create(&object, &attributes)?;
-    link_root(&object, root).map(drop)
+    in_container(cont, TxMode::ReadWrite, |tx| {
+        superblock::replace(&object, tx, &attributes)?;
+        link_root(&object, tx, root).map(drop)
+    })
 }
 
 /// Makes the root directory's entry anew; false: it was there.
@@ -34,7 +36,7 @@ pub fn write_superblock(cont: ContRef, wanted: &Attributes) -> Result<()> {
 pub fn relink_root(cont: ContRef) -> Result<bool> {
     let (object, root) = super_object(cont)?;
     superblock::open(&object, NO_TX)?;
-    link_root(&object, root)
+    link_root(&object, NO_TX, root)
 }
 
 fn super_object(cont: ContRef) -> Result<(Object, ObjectId)> {
@@ -42,12 +44,12 @@ fn super_object(cont: ContRef) -> Result<(Object, ObjectId)> {
     Ok((Object::open(cont, super_oid, ObjectMode::ReadWrite)?, root))
 }
 
-fn link_root(object: &Object, root: ObjectId) -> Result<bool> {
-    if entry::fetch(object, NO_TX, b"/")?.is_some() {
+fn link_root(object: &Object, tx: TxRef, root: ObjectId) -> Result<bool> {
+    if entry::fetch(object, tx, b"/")?.is_some() {
         return Ok(false);
     }
     let inode = new_inode(libc::S_IFDIR | 0o755, root, Ids::of_process());
-    entry::insert(object, NO_TX, b"/", flags::COND_DKEY_INSERT, &inode, b"", &[])?;
+    entry::insert(object, tx, b"/", flags::COND_DKEY_INSERT | flags::WITH_PUNCH, &inode, b"", &[])?;
     Ok(true)
 }
 
@@ -96,9 +98,11 @@ pub fn fix_chunk_size(dfs: &Dfs, parent: &Node, name: &[u8], chunk_bytes: u64) -
 /// Writes a field of an entry, and of the inode that it shares with the file's other names.
 fn write(dfs: &Dfs, directory: &Object, name: &[u8], inode: &Inode, field: (u64, &[u8])) -> Result<()> {
     dfs.check_writable()?;
-    entry::update_fields(directory, NO_TX, name, &[field])?;
-    if let Some(home) = Home::shared_by(dfs, inode)? {
-        entry::update_fields(home.object(), NO_TX, home.dkey(), &[field])?;
-    }
-    Ok(())
+    in_transaction(dfs, |tx| {
+        entry::update_fields(directory, tx, name, &[field])?;
+        if let Some(home) = Home::shared_by(dfs, inode)? {
+            entry::update_fields(home.object(), tx, home.dkey(), &[field])?;
+        }
+        Ok(())
+    })
 }

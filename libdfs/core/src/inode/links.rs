@@ -211,7 +211,7 @@ fn add_name(dfs: &Dfs, node: &Node, (new_parent, new_name): (&Node, &[u8]), link
 /// Moves what belongs to the file out of its only entry.
 fn share(dfs: &Dfs, tx: TxRef, home: &Home, inode: &mut Inode, target: &[u8]) -> Result<()> {
     let xattrs = entry::fetch_xattrs(home.object(), tx, home.dkey())?;
-    let index = store_shared(dfs, tx, inode, target, &xattrs)?;
+    let index = store_shared(dfs, tx, 0, inode, target, &xattrs)?;
     for (akey, _) in &xattrs {
         home.object().punch_akey(tx, 0, home.dkey(), akey)?;
     }
@@ -222,10 +222,25 @@ fn share(dfs: &Dfs, tx: TxRef, home: &Home, inode: &mut Inode, target: &[u8]) ->
 }
 
 /// Writes a new shared inode, whose `class` is its number of names. Gives the offset of the field by which an entry names it.
-pub(crate) fn store_shared(dfs: &Dfs, tx: TxRef, inode: &mut Inode, target: &[u8], xattrs: &[Xattr]) -> Result<u64> {
+pub(crate) fn store_shared(
+    dfs: &Dfs,
+    tx: TxRef,
+    flags: u64,
+    inode: &mut Inode,
+    target: &[u8],
+    xattrs: &[Xattr],
+) -> Result<u64> {
     let oid = dfs.shared_inode_oid(inode.oid);
     let field = inode.share(oid);
-    entry::insert(&Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?, tx, SHARED_INODE, 0, inode, target, xattrs)?;
+    entry::insert(
+        &Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?,
+        tx,
+        SHARED_INODE,
+        flags,
+        inode,
+        target,
+        xattrs,
+    )?;
     Ok(field)
 }
 
@@ -261,7 +276,7 @@ pub(crate) fn release(dfs: &Dfs, tx: TxRef, (directory, name): (&Object, &[u8]),
         (Some(home), _) => home.object.punch(tx, 0)?,
         (None, _) if stays => {
             let mut orphan = Inode { class: 0, ctime: Time::now(), ..entry.clone() };
-            store_shared(dfs, tx, &mut orphan, b"", &entry::fetch_xattrs(directory, tx, name)?)?;
+            store_shared(dfs, tx, flags::WITH_PUNCH, &mut orphan, b"", &entry::fetch_xattrs(directory, tx, name)?)?;
         }
         (None, _) => {}
     }
@@ -293,7 +308,7 @@ pub fn set_count(dfs: &Dfs, entry: &Inode, count: u32) -> Result<()> {
         let bytes = inode.pack();
         let whole = [Extent { index: 0, bytes: &bytes[..] }];
         let akeys = [(entry::INODE, UpdateValue::Bytes(&whole)), entry::SHARED_MARK];
-        Ok(object.update(tx, flags::COND_NEVER_PUNCHED, SHARED_INODE, &akeys)?)
+        Ok(object.update(tx, flags::COND_NEVER_PUNCHED | flags::WITH_PUNCH, SHARED_INODE, &akeys)?)
     })
 }
 

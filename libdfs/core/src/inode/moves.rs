@@ -5,7 +5,7 @@ use crate::layout::entry::Inode;
 use crate::layout::location::{AKEY, CHAIN_MAX_BYTES, DKEY, Location, pack, unpack};
 use crate::mount::dfs::Dfs;
 use daos_api::{FetchValue, Object, ObjectMode, TxRef, UpdateValue};
-use daos_common::ObjectId;
+use daos_common::{ObjectId, flags};
 
 /// Records in `tx` that an entry moves to `location`, and marks its inode, which the caller writes.
 pub(crate) fn record(dfs: &Dfs, tx: TxRef, inode: &mut Inode, location: Location) -> Result<()> {
@@ -17,7 +17,7 @@ pub(crate) fn record(dfs: &Dfs, tx: TxRef, inode: &mut Inode, location: Location
     inode.note_location_record();
     Ok(side_object(dfs, inode.oid, ObjectMode::ReadWrite)?.update(
         tx,
-        0,
+        flags::WITH_PUNCH,
         DKEY,
         &[(AKEY, UpdateValue::Single(&chain))],
     )?)

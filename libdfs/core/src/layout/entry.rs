@@ -366,14 +366,19 @@ pub fn insert(
     Ok(directory.update(tx, flags | flags::COND_NEVER_PUNCHED, name, &akeys)?)
 }
 
-/// Changes fields of an existing inode: pairs of offset and bytes.
+/// Changes fields of an existing inode: pairs of offset and bytes. That adds nothing for good, so it counts as cleanup.
 ///
 /// # Errors
 /// ENOENT: the entry is gone.
 pub fn update_fields(directory: &Object, tx: TxRef, name: &[u8], fields: &[(u64, &[u8])]) -> Result<()> {
     let extents: Vec<Extent<&[u8]>> =
         fields.iter().map(|(index, bytes)| Extent { index: *index, bytes: *bytes }).collect();
-    Ok(directory.update(tx, flags::COND_DKEY_UPDATE, name, &[(INODE, UpdateValue::Bytes(&extents))])?)
+    Ok(directory.update(
+        tx,
+        flags::COND_DKEY_UPDATE | flags::WITH_PUNCH,
+        name,
+        &[(INODE, UpdateValue::Bytes(&extents))],
+    )?)
 }
 
 /// An extended attribute: akey (with its prefix) and value.

@@ -55,6 +55,16 @@ pub struct Attributes {
 /// # Errors
 /// EEXIST: there is one.
 pub fn create(object: &Object, attributes: &Attributes) -> Result<()> {
+    write(object, NO_TX, flags::COND_DKEY_INSERT, attributes)
+}
+
+/// Writes a superblock in the place of whatever is there.
+pub(crate) fn replace(object: &Object, tx: TxRef, attributes: &Attributes) -> Result<()> {
+    object.punch_dkey(tx, 0, DKEY)?;
+    write(object, tx, flags::WITH_PUNCH, attributes)
+}
+
+fn write(object: &Object, tx: TxRef, flags: u64, attributes: &Attributes) -> Result<()> {
     let magic = MAGIC.to_ne_bytes();
     let sb_version = SB_VERSION.to_ne_bytes();
     let layout_version = LAYOUT_VERSION.to_ne_bytes();
@@ -78,7 +88,7 @@ pub fn create(object: &Object, attributes: &Attributes) -> Result<()> {
         hints.push(0);
         akeys.push((b"DFS_HINTS", UpdateValue::Single(&hints)));
     }
-    Ok(object.update(NO_TX, flags::COND_DKEY_INSERT, DKEY, &akeys)?)
+    Ok(object.update(tx, flags, DKEY, &akeys)?)
 }
 
 /// Removes the superblock, also one that is damaged or not there.

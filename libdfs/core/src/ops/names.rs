@@ -38,7 +38,13 @@ pub fn mkdir(dfs: &Dfs, parent: &Node, name: &[u8], mode: u32, class: u32, owner
     check_name(name)?;
     let mode = libc::S_IFDIR | (mode & !libc::S_IFMT);
     let inode = new_directory_inode(dfs, directory, mode, class, owner)?;
-    entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[])?;
+    match entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[]) {
+        // Space is checked before the name, and who only makes sure that a directory exists needs none.
+        Err(Errno(libc::ENOSPC | libc::EDQUOT)) if entry::fetch(&directory.object, NO_TX, name)?.is_some() => {
+            return Errno::err(libc::EEXIST);
+        }
+        inserted => inserted?,
+    }
     dfs.note_made(inode.oid);
     dfs.dentries.note(parent.oid, name, &inode);
     Ok(())
@@ -283,7 +289,7 @@ impl Way<'_> {
         }
         from.punch_dkey(tx, 0, name)?;
         moves::record(dfs, tx, &mut inode, Location::new(new_parent, new_name))?;
-        entry::insert(to, tx, new_name, 0, &inode, &target, &xattrs)?;
+        entry::insert(to, tx, new_name, flags::WITH_PUNCH, &inode, &target, &xattrs)?;
         let released = match &replaced {
             Some(replaced) => links::release(dfs, tx, (to, new_name), replaced)?,
             None => Released::default(),
@@ -323,9 +329,9 @@ pub fn exchange(dfs: &Dfs, parent: &Node, name: &[u8], other_parent: &Node, othe
         moves::record(dfs, tx, &mut first, Location::new(other_parent.oid, other_name))?;
         moves::record(dfs, tx, &mut second, Location::new(parent.oid, name))?;
         [&first, &second].into_iter().try_for_each(|inode| links::touch_shared(dfs, tx, inode))?;
-        entry::insert(&one.object, tx, name, 0, &second, &second_target, &second_xattrs)?;
+        entry::insert(&one.object, tx, name, flags::WITH_PUNCH, &second, &second_target, &second_xattrs)?;
         other.object.punch_dkey(tx, 0, other_name)?;
-        entry::insert(&other.object, tx, other_name, 0, &first, &first_target, &first_xattrs)?;
+        entry::insert(&other.object, tx, other_name, flags::WITH_PUNCH, &first, &first_target, &first_xattrs)?;
         Ok((first.oid, second.oid))
     })?;
     dfs.dentries.forget(parent.oid, name);

@@ -73,6 +73,11 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
         Err(Errno(libc::EEXIST)) if request.flags & libc::O_EXCL == 0 => {
             open_existing(dfs, parent, name, kind, request.flags)
         }
+        // Space is checked before the name, and opening or truncating what exists needs none.
+        Err(full @ Errno(libc::ENOSPC | libc::EDQUOT)) if request.flags & libc::O_EXCL == 0 => {
+            let opened = open_existing(dfs, parent, name, kind, request.flags);
+            opened.map_err(|error| if error == Errno(libc::ENOENT) { full } else { error })
+        }
         Err(error) => Err(error),
     }
 }
@@ -101,7 +106,7 @@ fn open_existing(dfs: &Dfs, parent: &Node, name: &[u8], kind: u32, open_flags: i
 pub fn make_unnamed(dfs: &Dfs, parent: &Node, mode: u32, owner: Ids) -> Result<(Node, Inode)> {
     dfs.check_writable()?;
     let mut inode = new_file_inode(dfs, parent.directory()?, libc::S_IFREG | mode & !libc::S_IFMT, (0, 0), owner)?;
-    links::store_shared(dfs, NO_TX, &mut inode, b"", &[])?;
+    links::store_shared(dfs, NO_TX, 0, &mut inode, b"", &[])?;
     dfs.note_made(inode.oid);
     let name = format!("#{}", inode.oid);
     Ok((Node::from_inode(dfs, parent.oid, name.as_bytes(), &inode, Vec::new(), libc::O_RDWR)?, inode))

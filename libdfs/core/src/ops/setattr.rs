@@ -12,6 +12,8 @@ use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, NodeKind};
 use daos_api::{ArrayStat, Extent, NO_TX, ObjectMode, TxRef, UpdateValue};
 use daos_common::oclass::ObjectClass;
+use daos_common::{flags, hlc};
+use std::time::UNIX_EPOCH;
 
 /// What `dfs_osetattr` changes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -122,7 +124,7 @@ pub fn set(dfs: &Dfs, node: &Node, wanted: Change) -> Result<Stat> {
     }
 }
 
-/// Changes attributes of an open node; what they are afterwards.
+/// Changes attributes of an open node; what they are afterwards. A size is set first, and stays if the others fail.
 ///
 /// # Errors
 /// EPERM: read-only mount or node; EINVAL: another type; EIO: size of what is no file; ENOENT.
@@ -154,7 +156,16 @@ fn apply(dfs: &Dfs, node: &Node, change: Change, asks_object: bool) -> Result<St
             let found = find()?;
             let NodeKind::File(_) = &node.kind else { return Errno::err(libc::EIO) };
             size::truncate(dfs, node, size)?;
-            (found, node.file()?.stat(dfs.tx)?)
+            let told = match node.file()?.stat(dfs.tx) {
+                // The size is set, so the call must not fail for its answer. A new mtime needs the true epoch.
+                Err(_) if change.mtime.is_none() => ArrayStat {
+                    size,
+                    max_epoch: hlc::from_unix(UNIX_EPOCH.elapsed().unwrap_or_default()),
+                    stored: size,
+                },
+                told => told?,
+            };
+            (found, told)
         }
     };
     let Change { mode, mtime, uid, gid, touch, .. } = change;
@@ -246,8 +257,8 @@ fn write_with_ctime(tx: TxRef, home: &Home, fields: &Fields) -> Result<()> {
     write_fields(tx, home, &fields.iter().map(|(at, bytes)| (*at, &bytes[..])).chain(ctime).collect::<Vec<_>>())
 }
 
-/// Writes fields of an inode that the transaction has read or presumed.
+/// Writes fields of an inode that the transaction has read or presumed. That adds nothing for good, so it counts as cleanup.
 pub(crate) fn write_fields(tx: TxRef, home: &Home, fields: &[(u64, &[u8])]) -> Result<()> {
     let extents: Vec<_> = fields.iter().map(|(index, bytes)| Extent { index: *index, bytes: *bytes }).collect();
-    Ok(home.object().update(tx, 0, home.dkey(), &[(entry::INODE, UpdateValue::Bytes(&extents))])?)
+    Ok(home.object().update(tx, flags::WITH_PUNCH, home.dkey(), &[(entry::INODE, UpdateValue::Bytes(&extents))])?)
 }

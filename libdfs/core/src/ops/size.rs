@@ -2,6 +2,8 @@
 //!
 //! A file ends behind its last stored byte, so extending it means storing a zero. That is done in a transaction which reads just that
 //! byte: whatever others write at the same time stays. Only [`truncate`] ever removes data outside the range that it was given.
+//!
+//! A call that fails has changed nothing, unless it clears more than [`CHUNKS_AT_ONCE`] chunks: those go in several steps, from the end.
 
 use super::removed;
 use super::removed::stale;
@@ -11,13 +13,17 @@ use crate::mount::dfs::Dfs;
 use crate::mount::node::Node;
 use crate::mount::transact::in_transaction;
 use crate::ops::io;
-use daos_api::{Anchor, Array, Extent, FetchValue, NO_TX, Object, ObjectMode};
+use daos_api::{Anchor, Array, Extent, FetchValue, NO_TX, Object, ObjectMode, TxRef};
 use daos_common::Der;
+use std::cmp::Ordering;
+use std::ops::Range;
 
 /// The akey of an array's cells.
 const CELLS: &[u8] = b"0";
 /// A hole over more chunks than this is punched only in those that exist.
 const CHUNKS_BLIND_MAX: u64 = 64;
+/// Chunks that one transaction punches: it has to fit into what a full target keeps for removals.
+const CHUNKS_AT_ONCE: usize = 256;
 
 /// The size of an open file.
 ///
@@ -40,11 +46,7 @@ pub fn of(dfs: &Dfs, node: &Node) -> Result<u64> {
 /// # Errors
 /// EINVAL: not a file; EPERM: not open for writing; ESTALE.
 pub fn truncate(dfs: &Dfs, node: &Node, size: u64) -> Result<()> {
-    let array = writable(dfs, node)?;
-    if size > 0 {
-        store_last_byte(dfs, node, size)?;
-    }
-    array.set_size(NO_TX, size).map_err(|error| stale(error.into()))
+    writable(dfs, node)?.set_size(NO_TX, size).map_err(|error| stale(error.into()))
 }
 
 /// Makes a file at least `size` bytes long, as fallocate(2) does. No space is reserved.
@@ -52,7 +54,10 @@ pub fn truncate(dfs: &Dfs, node: &Node, size: u64) -> Result<()> {
 /// # Errors
 /// As [`truncate`].
 pub fn extend(dfs: &Dfs, node: &Node, size: u64) -> Result<()> {
-    if writable(dfs, node)?.size(NO_TX)? < size { store_last_byte(dfs, node, size) } else { Ok(()) }
+    if writable(dfs, node)?.size(NO_TX)? >= size {
+        return Ok(());
+    }
+    in_transaction(dfs, |tx| store_last_byte(dfs, tx, node, size)).map_err(stale)
 }
 
 /// Makes a range read as zeros; the file keeps its size.
@@ -66,10 +71,20 @@ pub fn punch_hole(dfs: &Dfs, node: &Node, offset: u64, length: u64) -> Result<()
     if offset >= end {
         return Ok(());
     }
-    if end == size {
-        io::write_at(dfs, node, end - 1, &[0])?;
-    }
-    punch_range(dfs, node, array, offset, end - u64::from(end == size))
+    punch_range(dfs, node, offset..end, |tx| match end == size {
+        true => Ok(array.write_bytes(tx, &[(end - 1, &[0])])?),
+        false => Ok(()),
+    })
+}
+
+/// Makes a range read as zeros, and the file at least as long as its end.
+fn zero_range(dfs: &Dfs, node: &Node, range: Range<u64>) -> Result<()> {
+    let (array, size) = (writable(dfs, node)?, of(dfs, node)?);
+    punch_range(dfs, node, range.start..range.end.min(size), |tx| match range.end.cmp(&size) {
+        Ordering::Greater => store_last_byte(dfs, tx, node, range.end),
+        Ordering::Equal if !range.is_empty() => Ok(array.write_bytes(tx, &[(size - 1, &[0])])?),
+        _ => Ok(()),
+    })
 }
 
 /// As `dfs_punch`: a range that reaches the end cuts the file, and one behind the end does nothing. A length of 2^64-1 sets the size
@@ -81,16 +96,16 @@ pub fn punch(dfs: &Dfs, node: &Node, offset: u64, length: u64) -> Result<()> {
     if length == u64::MAX {
         return truncate(dfs, node, offset);
     }
-    let array = writable(dfs, node)?;
+    writable(dfs, node)?;
     let size = of(dfs, node)?;
     let end = offset.saturating_add(length).min(size);
     if offset >= end {
         return Ok(());
     }
-    if end == size && offset > 0 {
-        store_last_byte(dfs, node, offset)?;
-    }
-    punch_range(dfs, node, array, offset, end)
+    punch_range(dfs, node, offset..end, |tx| match end == size && offset > 0 {
+        true => store_last_byte(dfs, tx, node, offset),
+        false => Ok(()),
+    })
 }
 
 /// Does what fallocate(2) does with these `FALLOC_FL_*` bits.
@@ -100,13 +115,13 @@ pub fn punch(dfs: &Dfs, node: &Node, offset: u64, length: u64) -> Result<()> {
 pub fn allocate(dfs: &Dfs, node: &Node, mode: i32, offset: u64, length: u64) -> Result<()> {
     let end = offset.checked_add(length).filter(|end| i64::try_from(*end).is_ok()).ok_or(Errno(libc::EFBIG))?;
     let keeps_size = mode & libc::FALLOC_FL_KEEP_SIZE != 0;
-    match mode & !libc::FALLOC_FL_KEEP_SIZE {
-        0 => {}
-        libc::FALLOC_FL_PUNCH_HOLE if keeps_size => punch_hole(dfs, node, offset, length)?,
-        libc::FALLOC_FL_ZERO_RANGE => punch_hole(dfs, node, offset, length)?,
-        _ => return Errno::err(libc::EOPNOTSUPP),
+    match (mode & !libc::FALLOC_FL_KEEP_SIZE, keeps_size) {
+        (0, true) => Ok(()),
+        (0, false) => extend(dfs, node, end),
+        (libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE, true) => punch_hole(dfs, node, offset, length),
+        (libc::FALLOC_FL_ZERO_RANGE, false) => zero_range(dfs, node, offset..end),
+        _ => Errno::err(libc::EOPNOTSUPP),
     }
-    if keeps_size { Ok(()) } else { extend(dfs, node, end) }
 }
 
 /// Where data (`SEEK_DATA`) or a hole (`SEEK_HOLE`) begins at or behind an offset, as lseek(2): behind the last byte is a
@@ -152,39 +167,50 @@ fn writable<'a>(dfs: &Dfs, node: &'a Node) -> Result<&'a Array> {
 }
 
 /// Stores a zero as the last of `size` bytes, unless a byte is stored there.
-fn store_last_byte(dfs: &Dfs, node: &Node, size: u64) -> Result<()> {
+fn store_last_byte(dfs: &Dfs, tx: TxRef, node: &Node, size: u64) -> Result<()> {
     let (array, object) = (node.file()?, Object::open(dfs.cont, node.oid, ObjectMode::ReadOnly)?);
     let (last, chunk_bytes) = (size - 1, array.chunk_cells()?);
     let dkey = (last / chunk_bytes + 1).to_le_bytes();
-    let stored = in_transaction(dfs, |tx| {
-        let extent = Extent { index: last % chunk_bytes, bytes: &mut [0u8][..] };
-        let mut akeys = [(CELLS, FetchValue::Bytes { extent, found: false })];
-        object.fetch(tx, 0, &dkey, &mut akeys)?;
-        if !matches!(akeys[0].1, FetchValue::Bytes { found: true, .. }) {
-            array.write_bytes(tx, &[(last, &[0])])?;
-        }
-        Ok(())
-    });
-    stored.map_err(stale)
+    let extent = Extent { index: last % chunk_bytes, bytes: &mut [0u8][..] };
+    let mut akeys = [(CELLS, FetchValue::Bytes { extent, found: false })];
+    object.fetch(tx, 0, &dkey, &mut akeys)?;
+    if !matches!(akeys[0].1, FetchValue::Bytes { found: true, .. }) {
+        array.write_bytes(tx, &[(last, &[0])])?;
+    }
+    Ok(())
 }
 
-fn punch_range(dfs: &Dfs, node: &Node, array: &Array, start: u64, end: u64) -> Result<()> {
-    let chunk_bytes = array.chunk_cells()?;
-    let punch = |start: u64, end: u64| match start < end {
-        true => array.punch(NO_TX, start, end - start).map_err(|error| stale(error.into())),
-        false => Ok(()),
+/// Punches a range, its end first. `set_end` runs after the punches of the first transaction, so the size is never too small.
+fn punch_range(dfs: &Dfs, node: &Node, range: Range<u64>, set_end: impl Fn(TxRef) -> Result<()>) -> Result<()> {
+    let (array, pieces) = (node.file()?, pieces_of(dfs, node, range)?);
+    let punch = |tx, batch: &[Range<u64>]| -> Result<()> {
+        Ok(batch.iter().try_for_each(|piece| array.punch(tx, piece.start, piece.end - piece.start))?)
     };
-    if (end - start) / chunk_bytes <= CHUNKS_BLIND_MAX {
-        return punch(start, end);
+    let mut batches = pieces.rchunks(CHUNKS_AT_ONCE);
+    let last = batches.next().unwrap_or_default();
+    in_transaction(dfs, |tx| punch(tx, last).and_then(|()| set_end(tx))).map_err(stale)?;
+    batches.try_for_each(|batch| in_transaction(dfs, |tx| punch(tx, batch))).map_err(stale)
+}
+
+/// What has to be punched of a range, in order.
+fn pieces_of(dfs: &Dfs, node: &Node, range: Range<u64>) -> Result<Vec<Range<u64>>> {
+    let chunk_bytes = node.file()?.chunk_cells()?;
+    if range.is_empty() {
+        return Ok(Vec::new());
+    }
+    if (range.end - range.start) / chunk_bytes <= CHUNKS_BLIND_MAX {
+        return Ok(vec![range]);
     }
     let (object, mut anchor) = (Object::open(dfs.cont, node.oid, ObjectMode::ReadOnly)?, Anchor::default());
+    let mut pieces = Vec::new();
     while !anchor.is_eof() {
         for dkey in object.list_dkeys(NO_TX, &mut anchor, BATCH, size_of::<u64>())?.iter() {
             let chunk = dkey.try_into().ok().and_then(|dkey| u64::from_le_bytes(dkey).checked_sub(1));
-            if let Some(first) = chunk.map(|chunk| chunk.saturating_mul(chunk_bytes)) {
-                punch(start.max(first), end.min(first.saturating_add(chunk_bytes)))?;
-            }
+            let first = chunk.map(|chunk| chunk.saturating_mul(chunk_bytes));
+            let piece = first.map(|first| range.start.max(first)..range.end.min(first.saturating_add(chunk_bytes)));
+            pieces.extend(piece.filter(|piece| !piece.is_empty()));
         }
     }
-    Ok(())
+    pieces.sort_unstable_by_key(|piece| piece.start);
+    Ok(pieces)
 }
