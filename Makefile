@@ -39,7 +39,7 @@ export PROPTEST_RNG_SEED ?= 1
 
 # What `make test-long` runs.
 LONG = consumers-long counts drills sim sim-disks sim-services sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx glibc trees guest
+	crates parquet vol adios2 fsx glibc trees guest refusals
 
 .PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
 	packages bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
@@ -94,6 +94,9 @@ system: harness
 	$(NEXTEST) --profile system
 	DAOS_LIBFABRIC=libfabric.so.1 $(NEXTEST) -E 'package(daos-fabric)'
 	@[ ! -e target/not-run.txt ] || cat target/not-run.txt
+
+refusals: harness
+	$(NEXTEST) --run-ignored only -E 'test(refusals::)'
 
 disk-drill: setup stage
 	compat-tests/drills/run.sh $(STAGE) dead_disk

@@ -1,16 +1,20 @@
 //! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|thin|space`, and
-//! `damage WHAT` for tools to mend.
+//! `damage WHAT` for tools to mend. `refusals|above-quota|full-pool CONTAINER...` run in the empty containers that they are given.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`; see `daos_server dev`), in a container of its own. Says what
 //! doesn't hold and exits with 1.
 
 mod append;
+mod calls;
 mod damage;
+mod exhausted;
+mod fixture;
 mod follow;
 mod links;
 mod listing;
 mod paths;
 mod races;
+mod refusals;
 mod space;
 mod stale;
 
@@ -89,6 +93,9 @@ fn main() {
         Some("listing") => listing::run(),
         Some("thin") => listing::thin(),
         Some("space") => space::run(),
+        Some("refusals") => refusals::run(&arguments[2..]),
+        Some("above-quota") => exhausted::run(exhausted::Limit::Quota, &arguments[2..]),
+        Some("full-pool") => exhausted::run(exhausted::Limit::Pool, &arguments[2..]),
         Some("append-writer") => append::writer(&arguments[2..]),
         Some("damage") => damage::run(arguments.get(2).map_or("", String::as_str)),
         _ => {

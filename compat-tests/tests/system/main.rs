@@ -50,6 +50,7 @@ mod preload;
 mod programs;
 mod quotas;
 mod reboot;
+mod refusals;
 mod repair;
 mod replicas;
 mod rights;
