@@ -210,3 +210,14 @@ def test_a_file_keeps_its_settings(s3, bucket, mount):
     (mount / "mode").chmod(0o6750)
     s3.put_object(Bucket=bucket, Key="mode")
     assert (mount / "mode").stat().st_mode & 0o7777 == 0o750
+
+
+def test_deleting_above_a_quota(s3, bucket, mount):
+    """Aim: no kind of DELETE is refused by a quota, also where the gateway has to write for it."""
+    (mount / "data").write_bytes(os.urandom(4 << 20))
+    (mount / "small").write_bytes(b"x")
+    s3.put_object(Bucket=bucket, Key="directory/")
+    run("daos", "container", "set-prop", POOL, bucket, "quota_bytes:2MiB")
+    s3.delete_object(Bucket=bucket, Key="directory/")
+    s3.delete_object(Bucket=bucket, Key="small", IfMatch=s3.head_object(Bucket=bucket, Key="small")["ETag"])
+    assert [it["Key"] for it in s3.list_objects_v2(Bucket=bucket)["Contents"]] == ["data"]

@@ -48,7 +48,25 @@ impl Directory {
         access: (u32, Ids),
         record: Option<Vec<u8>>,
     ) -> Result<Directory> {
-        match self.insert(store, NO_TX, name, access, record) {
+        self.open_made(store, name, self.insert(store, NO_TX, name, access, record))
+    }
+
+    /// As [`Directory::make`], for a store's staging directory. Removals need it, so neither a quota nor a full pool refuses it.
+    ///
+    /// # Errors
+    /// As [`Directory::make`].
+    pub fn make_staging(
+        &self,
+        store: &dyn Store,
+        name: &[u8],
+        access: (u32, Ids),
+        record: Option<Vec<u8>>,
+    ) -> Result<Directory> {
+        self.open_made(store, name, self.insert_with(store, NO_TX, flags::WITH_PUNCH, name, access, record))
+    }
+
+    fn open_made(&self, store: &dyn Store, name: &[u8], inserted: Result<Entry>) -> Result<Directory> {
+        match inserted {
             Err(Errno(libc::EEXIST)) => self.child(store, name),
             made => self.open(store.dfs(), name, made.inspect(|entry| store.dfs().note_made(entry.inode.oid))?),
         }
@@ -66,11 +84,31 @@ impl Directory {
         access: (u32, Ids),
         record: Option<Vec<u8>>,
     ) -> Result<Entry> {
+        self.insert_with(store, tx, 0, name, access, record)
+    }
+
+    fn insert_with(
+        &self,
+        store: &dyn Store,
+        tx: TxRef,
+        more_flags: u64,
+        name: &[u8],
+        access: (u32, Ids),
+        record: Option<Vec<u8>>,
+    ) -> Result<Entry> {
         store.dfs().check_writable()?;
         let (directory, mode) = (self.node.directory()?, access.0 | self.entry.inode.mode & libc::S_ISGID);
         let inode = open::new_directory_inode(store.dfs(), directory, libc::S_IFDIR | mode, 0, access.1)?;
         let xattr = store.layout().record_akey.map(<[u8]>::to_vec).zip(record.clone());
-        entry::insert(&directory.object, tx, name, flags::COND_DKEY_INSERT, &inode, b"", xattr.as_slice())?;
+        entry::insert(
+            &directory.object,
+            tx,
+            name,
+            flags::COND_DKEY_INSERT | more_flags,
+            &inode,
+            b"",
+            xattr.as_slice(),
+        )?;
         Ok(Entry::new(inode, record))
     }
 
@@ -81,7 +119,14 @@ impl Directory {
     /// ENOTSUP: the store has no records; what the updates give.
     pub fn set_record(&self, store: &dyn Store, tx: TxRef, name: &[u8], found: &Entry, record: &[u8]) -> Result<()> {
         let (object, akey) = (&self.node.directory()?.object, store.layout().record_akey.ok_or(Errno(libc::ENOTSUP))?);
-        object.update(tx, 0, name, &[(akey, UpdateValue::Single(record))])?;
+        // One that doesn't grow is part of a removal, which no quota refuses.
+        let is_cleanup = found.record.as_ref().is_some_and(|old| record.len() <= old.len());
+        object.update(
+            tx,
+            if is_cleanup { flags::WITH_PUNCH } else { 0 },
+            name,
+            &[(akey, UpdateValue::Single(record))],
+        )?;
         let ctime = Time::now();
         let mtime = if found.is_untouched() { ctime } else { found.inode.mtime };
         let [seconds, nanos] =

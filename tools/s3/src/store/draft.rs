@@ -110,7 +110,7 @@ pub fn staging(session: &Session) -> Result<Directory> {
     match root.child(session, STAGING.as_bytes()) {
         Err(Errno(libc::ENOENT)) => {
             let owner = Ids { uid: root.entry.inode.uid, gid: root.entry.inode.gid };
-            Ok(root.make(session, STAGING.as_bytes(), (0o700, owner), Some(Record::default().pack()?))?)
+            Ok(root.make_staging(session, STAGING.as_bytes(), (0o700, owner), Some(Record::default().pack()?))?)
         }
         Err(Errno(libc::ENOTDIR)) => refuse!(InvalidBucketState, "{STAGING} is no directory: remove it on a mount."),
         found => Ok(found?),
