@@ -206,6 +206,7 @@ impl ObjectTable {
 
     /// As [`ObjectTable::list`]; the anchor holds an index.
     fn list_scanned(&self, Anchor(anchor): &mut Anchor, limit: u32) -> Result<Vec<ObjectId>> {
+        ObjectTable::check_not_cancelled()?;
         let first = u64::from_ne_bytes(std::array::from_fn(|at| anchor.da_buf[at]));
         let rest = self.scan()?.get(first as usize..).unwrap_or_default();
         let page = &rest[..rest.len().min(limit as usize)];
