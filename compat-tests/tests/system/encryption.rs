@@ -129,8 +129,14 @@ fn markers_stay_hidden() {
             .output();
         text(&found.expect("grep runs").stdout).split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>()
     };
-    assert_eq!(search(&[packets.as_ref()]), expected, "on the network");
-    assert_eq!(search(&["--exclude=packets".as_ref(), site.system.dir().as_ref()]), expected, "in the engines' files");
+    let in_files = search(&["--exclude=packets".as_ref(), site.system.dir().as_ref()]);
+    // A buffer that was overwritten in part has clipped markers too.
+    for (found, place) in [(search(&[packets.as_ref()]), "on the network"), (in_files, "in the engines' files")] {
+        assert!(
+            found.is_superset(&expected) && found.iter().all(|it| it.starts_with("Markeropen")),
+            "{place}: {found:?}"
+        );
+    }
 }
 
 /// Aim: a changed frame, a wrong key and a missing key give errors that say so; keys rotate; unsafe ciphers are refused.

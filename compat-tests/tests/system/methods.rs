@@ -90,6 +90,8 @@ const REFUSED: &[(&str, &str, &str)] = &[
 const TAKEN: &[(&str, &str)] = &[
     ("", "sys svc_ranks force"),
     ("chk.LookReq", "pool"),
+    // Adopting a pool that is no orphan does nothing.
+    ("chk.MendReq", "adopt"),
     ("ctl.NetworkScanReq", "provider excludeinterfaces"),
     ("ctl.RanksReq", "ranks check_mode"),
     ("ctl.SetLogMasksReq", "masks streams subsystems reset_masks reset_streams reset_subsystems"),
