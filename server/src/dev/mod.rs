@@ -48,7 +48,8 @@ const INTERFACE: &str = "lo";
 /// Size of the data tier when none is given.
 const DATA_DEFAULT: u64 = 4 << 30;
 /// Variables of the caller's that engines get.
-const PASSED_ON: [&str; 7] = [
+const PASSED_ON: [&str; 8] = [
+    "DAOS_VOS_AGG_GAP",
     "DAOS_FAULT_INJECTION",
     "DAOS_DEVICE_TIMEOUT",
     "RUST_BACKTRACE",

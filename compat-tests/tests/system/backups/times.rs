@@ -41,7 +41,8 @@ fn times_are_those_of_the_original() {
     if !there_is_fuse() {
         return;
     }
-    let system = System::start_in_memory(&["--engines", "3"]);
+    // Aggregation would shift the times of directories in snapshots (docs/snapshots.md).
+    let system = System::start_in_environment(&["--engines", "3"], &[("DAOS_VOS_AGG_GAP", Path::new("180"))]);
     let first: u64 = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number"));
     println!("SEED={first}");
     let properties = "rd_fac:1,rd_lvl:rank,encryption:aes-gcm256";
