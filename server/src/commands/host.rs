@@ -32,7 +32,7 @@ pub fn run(command: Command) -> Result<Outcome> {
             Ok(Outcome::new(json!({ "name": NAME, "version": version }), format!("{NAME} v{version}")))
         }
         Command::Network(NetworkCommand::Scan { file, provider }) => {
-            let provider = provider.or_else(|| provider_of(&file)).unwrap_or_default();
+            let provider = provider.or(provider_of(&file)?).unwrap_or_default();
             network::scan(&provider, &[]).map(|found| network::view(&found))
         }
         Command::Scm(command) => scm(&machine, command),
@@ -70,10 +70,23 @@ fn generate_certificates(dir: &Path) -> Result<Outcome> {
     Ok(Outcome::new(json!({ "directory": certs }), text))
 }
 
-/// The provider of the configuration, if one is to be read and can be.
-fn provider_of(file: &ConfigFile) -> Option<String> {
-    let path = config::find(file.config.as_deref()).ok().filter(|_| !file.ignore_config)?;
-    config::load(&path).ok()?.provider
+/// The provider of the configuration. The default file needn't be valid yet: a scan helps to write it.
+fn provider_of(file: &ConfigFile) -> Result<Option<String>> {
+    if file.ignore_config {
+        return Ok(None);
+    }
+    match config::find(file.config.as_deref()).and_then(|path| config::load(&path)) {
+        Ok(config) => Ok(config.provider),
+        Err(error) if file.config.is_some() => {
+            Err(error.with_message(format!("{}; --ignore-config scans without the file", error.message())))
+        }
+        Err(error) => {
+            if error.code() != Der::NONEXIST {
+                eprintln!("scanning without the configuration: {}", daos_cli::printable(error.message()));
+            }
+            Ok(None)
+        }
+    }
 }
 
 fn hardware(machine: &Machine) -> Result<Hardware> {
@@ -277,5 +290,15 @@ mod tests {
             assert_eq!(config.durability_warning(0).is_some(), is_volatile, "{text}");
             assert_eq!(text.contains("memory only"), is_volatile, "{text}");
         }
+    }
+
+    /// Aim: a scan refuses a broken configuration that it was given, unless it is to ignore it.
+    #[test]
+    fn a_scan_reads_its_configuration() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "provder: ofi+tcp\n").unwrap();
+        let read = |ignore_config| provider_of(&ConfigFile { config: Some(file.path().into()), ignore_config });
+        assert!(read(false).unwrap_err().message().contains("provder"));
+        assert_eq!(read(true), Ok(None));
     }
 }
