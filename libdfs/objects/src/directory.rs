@@ -118,15 +118,28 @@ impl Directory {
     /// # Errors
     /// ENOTSUP: the store has no records; what the updates give.
     pub fn set_record(&self, store: &dyn Store, tx: TxRef, name: &[u8], found: &Entry, record: &[u8]) -> Result<()> {
+        self.write_record(store, tx, 0, name, found, record)
+    }
+
+    /// As [`Directory::set_record`], as part of a removal: neither a quota nor a full pool refuses it.
+    ///
+    /// # Errors
+    /// As [`Directory::set_record`].
+    pub fn reset_record(&self, store: &dyn Store, tx: TxRef, name: &[u8], found: &Entry, record: &[u8]) -> Result<()> {
+        self.write_record(store, tx, flags::WITH_PUNCH, name, found, record)
+    }
+
+    fn write_record(
+        &self,
+        store: &dyn Store,
+        tx: TxRef,
+        flags: u64,
+        name: &[u8],
+        found: &Entry,
+        record: &[u8],
+    ) -> Result<()> {
         let (object, akey) = (&self.node.directory()?.object, store.layout().record_akey.ok_or(Errno(libc::ENOTSUP))?);
-        // One that doesn't grow is part of a removal, which no quota refuses.
-        let is_cleanup = found.record.as_ref().is_some_and(|old| record.len() <= old.len());
-        object.update(
-            tx,
-            if is_cleanup { flags::WITH_PUNCH } else { 0 },
-            name,
-            &[(akey, UpdateValue::Single(record))],
-        )?;
+        object.update(tx, flags, name, &[(akey, UpdateValue::Single(record))])?;
         let ctime = Time::now();
         let mtime = if found.is_untouched() { ctime } else { found.inode.mtime };
         let [seconds, nanos] =

@@ -55,7 +55,7 @@ fn remove_marker(session: &Session, parent: &Directory, name: &[u8], conditions:
         let Some(info) = Info::of_marker(&entry) else { return Ok(()) };
         conditions.check(Some(&info))?;
         let record = Record { implicit: Record::of(&entry).implicit, ..Record::default() };
-        Ok(parent.set_record(session, tx, name, &entry, &record.pack()?)?)
+        Ok(parent.reset_record(session, tx, name, &entry, &record.pack()?)?)
     };
     in_transaction::<Error>(session.dfs(), unmark)?;
     let entry = fetch(NO_TX)?;
