@@ -11,8 +11,8 @@
 use super::changes::Changes;
 use super::ledger::{Checkpoint, Ledger, Unfinished};
 use super::listing::Between;
-use super::merge::{Existing, Merged};
 use super::metadata::{self, Attributes};
+use super::three_way::{Existing, Merged};
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object};
 use crate::pool::handle::Pool;

@@ -143,7 +143,7 @@ mod tests {
         };
         assert_eq!(Ledger::decode(&[16, 0, 0, 0, 0, 1, 5, 7, 7, 7, 7, 7, 7, 7, 7]).unwrap(), with(&[5]));
         type Released = (Vec<(Epoch, SnapshotId)>, Option<(Epoch, u64)>, Vec<Prop>, Option<Unfinished>);
-        let bytes = with(&super::super::merge::DECIDED).encode().unwrap();
+        let bytes = with(&super::super::three_way::DECIDED).encode().unwrap();
         assert_eq!(stored::decode_as::<Released, ()>(15, &bytes).unwrap(), Released::default());
     }
 }

@@ -10,11 +10,11 @@ mod changes;
 mod destination;
 mod ledger;
 mod listing;
-mod merge;
 mod metadata;
 mod receive;
 mod records;
 mod send;
+mod three_way;
 
 pub use receive::ReceiveOptions;
 pub use send::{Selection, SnapshotName};
