@@ -234,13 +234,13 @@ mod tests {
     #[tokio::test]
     async fn idle_connections_end() {
         let limit = Duration::from_millis(40);
-        let all = Connections::with(4, limit);
+        let (all, begun) = (Connections::with(4, limit), Instant::now());
         let (silent, busy) = (all.admit(1).await, all.admit(1).await);
-        let (begun, call) = (Instant::now(), busy.call());
+        let call = busy.call();
         silent.over().await;
         assert!(begun.elapsed() >= limit && !is_over(&busy).await);
-        drop(call);
         let begun = Instant::now();
+        drop(call);
         busy.over().await;
         assert!(begun.elapsed() >= limit);
     }

@@ -182,7 +182,6 @@ impl Fake {
                 };
                 self.change_on_the_way(&mut data, 0);
                 update.sums.iter().try_for_each(|sums| sums.verify(&update.iods, &data))?;
-                self.updates.set(self.updates.get() + 1);
                 self.update(update.header.oid.shard, &update.dkey, &update.iods, &data);
                 plain(encode(&ObjUpdateReply { epoch: 1 })?)
             }
@@ -293,6 +292,7 @@ impl Fake {
     }
 
     fn update(&self, shard: u32, dkey: &[u8], iods: &[Iod], data: &[u8]) {
+        self.updates.set(self.updates.get() + 1);
         let mut at = 0;
         for iod in iods {
             let key = (shard, dkey.to_vec(), iod.akey.to_vec());
