@@ -325,3 +325,22 @@ async fn a_member_founds_no_second_database() {
     system.led().await;
     assert!(system.standing().failure.unwrap().message().contains("is missing"));
 }
+
+/// Aim: the only replica leads as soon as it starts, but refuses nothing by a state that lacks entries of its log.
+#[tokio::test]
+async fn a_restarted_replica_decides_by_its_whole_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = hosts(dir.path(), 1).await;
+    let snapshot = hosts[0].place.dir.join(SNAPSHOT);
+    hosts[0].start();
+    set(&hosts, "key", 0).await;
+    for value in 1..6 {
+        let lagging = std::fs::read(&snapshot).unwrap();
+        set(&hosts, "key", value).await;
+        hosts[0].kill();
+        std::fs::write(&snapshot, lagging).unwrap();
+        hosts[0].start();
+        let state = hosts[0].system().unwrap().commit(|_| Ok(None)).await.unwrap();
+        assert_eq!(state.attributes["key"], value.to_string());
+    }
+}
