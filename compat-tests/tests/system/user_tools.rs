@@ -147,15 +147,16 @@ fn faults_on_request() {
     system.said("daos", &["container", "create", "tank", "posix", "--type", "POSIX"]);
     let file = system.path("file").display().to_string();
     fs::write(&file, "text").expect("a file");
-    let copies =
-        || system.tool("daos", &["filesystem", "copy", "-s", &file, "-d", "daos://tank/posix/file"]).status.success();
+    // To new names: opening a file that exists gets over a refused update.
+    let mut names = (0..).map(|number| format!("daos://tank/posix/{number}"));
+    let mut copies = || {
+        system.tool("daos", &["filesystem", "copy", "-s", &file, "-d", &names.next().expect("a name")]).status.success()
+    };
     assert!(copies());
     let fault = ["faults", "container", "tank", "posix", "-l", "DAOS_OBJ_UPDATE_NOSPACE", "-r", "0", "-f"];
     system.said("daos", &[&fault[..], &["once"]].concat());
-    fs::write(&file, "other text").expect("a file");
     assert!(!copies() && copies());
     system.said("daos", &[&fault[..], &["always"]].concat());
-    fs::write(&file, "yet another text").expect("a file");
     assert!(!copies() && !copies());
     system.said("daos", &["faults", "set-param", "--reset"]);
     assert!(copies());
