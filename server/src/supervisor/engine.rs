@@ -176,17 +176,18 @@ async fn run_engine(
                     return Err(error);
                 }
             }
-            _ = wanted.changed() => {
-                let now = *wanted.borrow_and_update();
-                if now != Wanted::Run {
-                    instance.set_state(MemberState::Stopping, "");
-                    let at_once = matches!(now, Wanted::Kill | Wanted::ExitNow);
-                    stop_process(instance, &mut child, at_once).await;
-                    return Ok(());
-                }
+            now = until_unwanted(wanted) => {
+                instance.set_state(MemberState::Stopping, "");
+                stop_process(instance, &mut child, matches!(now, Wanted::Kill | Wanted::ExitNow)).await;
+                return Ok(());
             }
         }
     }
+}
+
+/// Resolves when the engine is to end. Another request to run must not resolve it: that would cancel a join in progress.
+async fn until_unwanted(wanted: &mut watch::Receiver<Wanted>) -> Wanted {
+    wanted.wait_for(|now| *now != Wanted::Run).await.map_or(Wanted::Exit, |now| *now)
 }
 
 async fn stop_process(instance: &Instance, child: &mut Child, at_once: bool) {
