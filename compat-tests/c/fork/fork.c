@@ -4,6 +4,7 @@
  * all, handles opened and closed, event queues made and destroyed. fork FORKS
  */
 #include <daos.h>
+#include <execinfo.h>
 #include <pthread.h>
 #include <signal.h>
 #include <sys/wait.h>
@@ -78,6 +79,15 @@ works(void *argument)
 	return NULL;
 }
 
+static void
+report_hang(int signal_number)
+{
+	void *frames[64];
+
+	backtrace_symbols_fd(frames, backtrace(frames, 64), STDERR_FILENO);
+	_exit(signal_number);
+}
+
 /* Every tenth child attaches anew and works; the others see that they must. */
 static void
 child(int number)
@@ -87,6 +97,7 @@ child(int number)
 	daos_event_t  event;
 	bool          done;
 
+	signal(SIGALRM, report_hang);
 	alarm(60);
 	CHECK(put(oh, 5) == -DER_UNINIT);
 	if (number % 10 != 0)

@@ -12,7 +12,6 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// `TCP_RTO_MAX_MS` of `linux/tcp.h`.
 const TCP_RTO_MAX_MS: libc::c_int = 44;
@@ -25,27 +24,26 @@ const ASK: [(libc::c_int, libc::c_int); 3] =
 /// Descriptors that one step of [`Hurried`] looks at: about 50 us.
 const STEP: RawFd = 128;
 
-/// Addresses of this process's endpoints, and of their peers, with how many know each: other connections are not ours to touch.
-static OURS: Mutex<BTreeMap<SocketAddr, u32>> = Mutex::new(BTreeMap::new());
+/// The addresses of one endpoint and of its peers, with their reference counts: other connections are not ours to touch.
+///
+/// Endpoints share nothing here, since a forked child would inherit a lock that another thread holds.
+#[derive(Default)]
+pub(crate) struct Addresses(BTreeMap<SocketAddr, u32>);
 
-fn ours() -> MutexGuard<'static, BTreeMap<SocketAddr, u32>> {
-    OURS.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Takes note of an endpoint's or a peer's address.
-pub(crate) fn note(address: &[u8]) {
-    if let Some(address) = socket_address(address) {
-        *ours().entry(address).or_default() += 1;
+impl Addresses {
+    pub(crate) fn note(&mut self, address: &[u8]) {
+        if let Some(address) = socket_address(address) {
+            *self.0.entry(address).or_default() += 1;
+        }
     }
-}
 
-/// Undoes one [`note`].
-pub(crate) fn forget(address: &[u8]) {
-    let mut ours = ours();
-    if let Some(Entry::Occupied(mut count)) = socket_address(address).map(|address| ours.entry(address)) {
-        *count.get_mut() -= 1;
-        if *count.get() == 0 {
-            count.remove();
+    /// Undoes one [`Addresses::note`].
+    pub(crate) fn forget(&mut self, address: &[u8]) {
+        if let Some(Entry::Occupied(mut count)) = socket_address(address).map(|address| self.0.entry(address)) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
         }
     }
 }
@@ -83,9 +81,9 @@ impl Hurried {
     }
 
     /// Looks at the next descriptors.
-    pub(crate) fn step(&mut self) {
+    pub(crate) fn step(&mut self, ours: &Addresses) {
         for _ in 0..self.left.min(STEP) {
-            let fits = |fd| ends(fd, |host| self.hosts.contains(&host)).is_some();
+            let fits = |fd| ends(ours, fd, |host| self.hosts.contains(&host)).is_some();
             if let Some(connection) = claim(self.next, fits) {
                 set(&connection, libc::IPPROTO_TCP, TCP_RTO_MAX_MS, REPEAT_MS);
             }
@@ -98,20 +96,20 @@ impl Hurried {
 }
 
 /// Ends the connections between the endpoint at `own` and `peer`. What has arrived already is still read.
-pub(crate) fn hang_up(own: &[u8], peer: &[u8]) {
+pub(crate) fn hang_up(ours: &Addresses, own: &[u8], peer: &[u8]) {
     let (Some(own), Some(peer)) = (socket_address(own), socket_address(peer)) else { return };
     // One that the peer began comes from any of its host's ports.
     let is_between = |(here, there): (SocketAddr, SocketAddr)| there == peer || here == own;
-    for connection in sockets(|fd| ends(fd, |host| host == peer.ip()).is_some_and(is_between)) {
+    for connection in sockets(|fd| ends(ours, fd, |host| host == peer.ip()).is_some_and(is_between)) {
         // SAFETY: an open descriptor.
         unsafe { libc::shutdown(connection.as_raw_fd(), libc::SHUT_RDWR) };
     }
 }
 
 /// The address here and the one there, if a descriptor is a connection of an endpoint to a host that fits.
-fn ends(fd: RawFd, fits: impl Fn(IpAddr) -> bool) -> Option<(SocketAddr, SocketAddr)> {
+fn ends(Addresses(ours): &Addresses, fd: RawFd, fits: impl Fn(IpAddr) -> bool) -> Option<(SocketAddr, SocketAddr)> {
     let there = address_by(libc::getpeername, fd).filter(|there| fits(there.ip()))?;
-    let (here, ours) = (address_by(libc::getsockname, fd)?, ours());
+    let here = address_by(libc::getsockname, fd)?;
     (ours.contains_key(&here) || ours.contains_key(&there)).then_some((here, there))
 }
 
@@ -192,22 +190,23 @@ mod tests {
         let _from_here = TcpStream::connect(own_at).unwrap();
         let (mut accepted, from) = own.accept().unwrap();
         assert_eq!(idle_limit(&accepted), ASK[0].1);
+        let mut ours = Addresses::default();
 
-        hang_up(&sockaddr_bytes(own_at), &sockaddr_bytes(peer_at));
+        hang_up(&ours, &sockaddr_bytes(own_at), &sockaddr_bytes(peer_at));
         assert!(is_open(&mut to_peer), "nobody has noted these addresses");
-        note(&sockaddr_bytes(own_at));
-        note(&sockaddr_bytes(peer_at));
+        ours.note(&sockaddr_bytes(own_at));
+        ours.note(&sockaddr_bytes(peer_at));
         let mut hurried = Hurried::default();
         hurried.add(&sockaddr_bytes(peer_at));
         let steps = (1..).find(|_| {
-            hurried.step();
+            hurried.step(&ours);
             hurried.hosts.is_empty()
         });
         assert_eq!(steps, Some((hurried.size + STEP - 1) / STEP));
-        hang_up(&sockaddr_bytes(own_at), &sockaddr_bytes(peer_at));
+        hang_up(&ours, &sockaddr_bytes(own_at), &sockaddr_bytes(peer_at));
         assert!(!is_open(&mut to_peer) && is_open(&mut to_other) && is_open(&mut accepted));
-        hang_up(&sockaddr_bytes(own_at), &sockaddr_bytes(SocketAddr::new(from.ip(), 1)));
+        hang_up(&ours, &sockaddr_bytes(own_at), &sockaddr_bytes(SocketAddr::new(from.ip(), 1)));
         assert!(!is_open(&mut accepted));
-        hang_up(b"shm", b"shm");
+        hang_up(&ours, b"shm", b"shm");
     }
 }

@@ -58,6 +58,7 @@ pub(crate) struct OfiTransport {
     is_tcp: bool,
     reach: RefCell<ReachChecks>,
     hurried: RefCell<connections::Hurried>,
+    addresses: RefCell<connections::Addresses>,
     /// Receives to post again, after a refusal for lack of room.
     missing_receives: Cell<usize>,
     /// Receives kept posted: twice as many after each time that half of them were used at once.
@@ -161,6 +162,7 @@ impl OfiTransport {
             bounces: registers_locally.then(|| BouncePool::new(&domain, lf::LF_READ | lf::LF_WRITE)),
             reach: RefCell::default(),
             hurried: RefCell::default(),
+            addresses: RefCell::default(),
             missing_receives: Cell::new(0),
             receives: Cell::new(0),
             receives_max: RECEIVES_MAX.min(info.receive().size.max(1)),
@@ -174,7 +176,7 @@ impl OfiTransport {
         transport.pool.take().desc().map_err(|error| error.at(place()))?;
         transport.post_receives();
         if transport.is_tcp {
-            connections::note(&transport.address);
+            transport.addresses.borrow_mut().note(&transport.address);
             connections::accept_well(&transport.address);
         }
         let (mr_mode, fence) = (info.domain().mr_mode, transport.write_fence);
@@ -332,7 +334,7 @@ impl Transport for OfiTransport {
         match unsafe { lf::lf_av_insert(self.av.as_ptr(), native.as_ptr().cast(), &mut route) } {
             1 => {
                 if self.is_tcp {
-                    connections::note(address);
+                    self.addresses.borrow_mut().note(address);
                 }
                 Ok(route)
             }
@@ -347,7 +349,7 @@ impl Transport for OfiTransport {
             tracing::debug!(error = handles::rc_text(rc.into()), "a peer's address stays in the address vector");
         }
         if self.is_tcp {
-            connections::forget(address);
+            self.addresses.borrow_mut().forget(address);
             self.reach.borrow_mut().forget(address);
         }
     }
@@ -508,12 +510,12 @@ impl Transport for OfiTransport {
     }
 
     fn check_liveness(&self) {
-        self.hurried.borrow_mut().step();
+        self.hurried.borrow_mut().step(&self.addresses.borrow());
     }
 
     fn hang_up(&self, address: &[u8]) {
         if self.is_tcp {
-            connections::hang_up(&self.address, address);
+            connections::hang_up(&self.addresses.borrow(), &self.address, address);
         }
     }
 
