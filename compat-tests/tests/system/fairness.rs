@@ -67,6 +67,8 @@ fn a_strided_fetch_reads_each_block_once() {
 /// Aim: connections that are closed without a word, and clients that end, leave no descriptor in the engine.
 #[test]
 fn connections_leave_nothing_behind() {
+    /// The engine's two lasting dRPC connections to its server are opened when they are first needed.
+    const OPENED_LATER: usize = 2;
     let system = System::start_in_memory(&["--targets", "1", "--size", "256M"]);
     let descriptors = || std::fs::read_dir(format!("/proc/{}/fd", system.engines()[0])).expect("a process").count();
     let (before, port) = (descriptors(), fabric_port(system.dir()).expect("a port"));
@@ -77,7 +79,7 @@ fn connections_leave_nothing_behind() {
         assert!(system.tool("daos", &["container", "list-objects", "dev", "dev"]).status.success());
     }
     let began = Instant::now();
-    while descriptors() > before {
+    while descriptors() > before + OPENED_LATER {
         assert!(began.elapsed() < Duration::from_secs(60), "{} descriptors, {before} before", descriptors());
         std::thread::sleep(Duration::from_millis(100));
     }
