@@ -38,7 +38,7 @@ SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 export PROPTEST_RNG_SEED ?= 1
 
 # What `make test-long` runs.
-LONG = consumers-long counts drills sim sim-disks sim-services sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+LONG = consumers-long costs counts drills ageing sim sim-disks sim-services sim-background sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc trees guest refusals
 
 .PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
@@ -104,6 +104,10 @@ disk-drill: setup stage
 drills: setup stage
 	compat-tests/drills/run.sh $(STAGE) $(DRILLS)
 
+ageing: setup
+	@$(MAKE) --no-print-directory stage PROFILE=release
+	compat-tests/ageing/run.sh $(CURDIR)/target/stage-release $(PARTS)
+
 abi: harness
 	@target/$(BUILT:dist=optimised)/abi-check --stage $(STAGE)
 
@@ -143,6 +147,10 @@ sim-disks: setup
 sim-services: export DAOS_MD_CAP = 16
 sim-services: setup
 	$(call SIM_SEEDS,--services)
+
+sim-background: export DAOS_MD_CAP = 16
+sim-background: setup
+	$(call SIM_SEEDS,--background)
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
 faults: harness
@@ -264,6 +272,10 @@ bench-rooms: setup
 	mkdir -p target/bench
 	TMPDIR=$(CURDIR)/target/bench cargo bench -q -p daos-blob --bench device
 	TMPDIR=$(CURDIR)/target/bench cargo bench -q -p daos-wal --bench wal
+
+costs: setup
+	@$(MAKE) --no-print-directory stage PROFILE=release
+	compat-tests/costs/run.sh $(CURDIR)/target/stage-release $(PARTS)
 
 counts: setup
 	@cargo run -q --profile optimised -p daos-counts -- tools/counts/counts.tsv $(if $(RENEW),--renew)

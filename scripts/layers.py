@@ -21,9 +21,9 @@ from pathlib import Path
 
 # Lowest first.
 LAYERS = {
-    "common/src": "types security data_format props checksum layout pipeline telemetry uns wire",
+    "common/src": "types security data_format props crc32c checksum layout pipeline telemetry uns wire",
     "engine/vos/src": "types media index store ops dtx maintenance api",
-    "engine/datapath/src": "runtime telemetry storage shard xstream io repair background dtx object rebuild dispatch",
+    "engine/datapath/src": "runtime telemetry storage shard xstream io repair files background dtx object rebuild dispatch",
     "engine/src": "node membership process shards rsvc pool_db pool_map container pool service mgmt dispatch engine",
     "client/src": "runtime rpc frame pool container object tx read commit write api",
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",

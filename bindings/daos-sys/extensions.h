@@ -56,6 +56,27 @@ daos_tx_presume(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, cons
 int
 daos_tx_found(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, uint8_t *bytes, size_t len);
 
+/** Whether the files of a container can have heads. */
+int
+daos_cont_has_heads(daos_handle_t coh, bool *has_heads);
+
+/** Reads the inode of a directory entry, and the stat of its file if the same RPC tells that. */
+int
+daos_obj_fetch_entry(daos_handle_t oh, const daos_key_t *dkey, const daos_key_t *akey, d_sg_list_t *inode, bool *has_stat,
+		     daos_array_stbuf_t *stbuf, daos_size_t *stored);
+
+/** daos_array_stat_stored() of several arrays, in few RPCs. */
+int
+daos_array_stat_each(daos_handle_t th, uint32_t nr, const daos_handle_t *ohs, daos_array_stbuf_t *stbufs, daos_size_t *stored);
+
+/** Appends to a file by one update, or fails with -DER_NEED_TX. */
+int
+daos_array_try_append(daos_handle_t oh, d_sg_list_t *sgl, daos_size_t *offset);
+
+/** Has a transaction that presumes and punches a directory entry also punch the head of its file. */
+int
+daos_tx_unlink(daos_handle_t th, const d_iov_t *mask, uint32_t nr, const daos_obj_id_t *except);
+
 /** A container's quota (0: none) and, if it has one, its usage. Each is two numbers: bytes and objects. */
 int
 daos_cont_usage(daos_handle_t coh, uint64_t *used, uint64_t *limit, daos_event_t *ev);

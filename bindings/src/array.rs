@@ -1,7 +1,7 @@
 //! Arrays of fixed-size cells over an object.
 
 use crate::descriptors::{iov, iov_mut, sgl};
-use crate::together::{beside, together};
+use crate::together::beside;
 use crate::{ContRef, ObjectMode, check};
 use daos_common::{ObjectId, Result};
 use daos_sys as sys;
@@ -248,19 +248,25 @@ impl Array {
     /// # Errors
     /// As [`Array::stat`].
     pub fn stat_each(arrays: &[Array], tx: sys::daos_handle_t) -> Result<Vec<ArrayStat>> {
-        let mut stats = vec![(sys::daos_array_stbuf_t { st_size: 0, st_max_epoch: 0 }, 0); arrays.len()];
-        let asked = together(arrays.len(), "daos_array_stat_stored", |at, event| {
-            let (stat, stored) = &mut stats[at];
-            // SAFETY: the places live until the calls have ended.
-            unsafe { sys::daos_array_stat_stored(arrays[at].handle, tx, &raw mut *stat, &raw mut *stored, event) }
-        });
-        asked.into_iter().collect::<Result<()>>()?;
-        let told = |(stat, stored): &(sys::daos_array_stbuf_t, u64)| ArrayStat {
-            size: stat.st_size,
-            max_epoch: stat.st_max_epoch,
-            stored: *stored,
+        let handles: Vec<_> = arrays.iter().map(|array| array.handle).collect();
+        let (mut stats, mut stored) =
+            (vec![sys::daos_array_stbuf_t { st_size: 0, st_max_epoch: 0 }; arrays.len()], vec![0; arrays.len()]);
+        // SAFETY: each has an element for each array, and the call blocks.
+        let rc = unsafe {
+            sys::daos_array_stat_each(
+                tx,
+                handles.len() as u32,
+                handles.as_ptr(),
+                stats.as_mut_ptr(),
+                stored.as_mut_ptr(),
+            )
         };
-        Ok(stats.iter().map(told).collect())
+        check(rc, "daos_array_stat_each")?;
+        Ok(stats
+            .iter()
+            .zip(stored)
+            .map(|(stat, stored)| ArrayStat { size: stat.st_size, max_epoch: stat.st_max_epoch, stored })
+            .collect())
     }
 
     /// Chunk size in cells.

@@ -13,6 +13,7 @@ mod dfs;
 #[doc(hidden)]
 pub mod dfuse;
 mod failure;
+mod files;
 mod filter;
 #[doc(hidden)]
 pub mod host;
@@ -41,6 +42,7 @@ pub use daos_common::{Cause, Der, Error, ObjectId, Result};
 pub use daos_sys as sys;
 pub use dfs::{DfsAttributes, check_errno, create_posix, query_posix, set_posix_owner};
 pub use failure::{note_error, note_failure};
+pub use files::InodePattern;
 pub use filter::{Filter, FilterPart};
 pub use info::{PoolEntry, PoolInfo, Rebuild, SystemInfo, TargetInfo, TierSpace, list_pools, system_info};
 pub use kv::KeyValue;

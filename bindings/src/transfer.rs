@@ -143,10 +143,14 @@ impl<'a> Transfer<'a> {
     /// With an event, `self` stays where it is until that completes.
     unsafe fn launch(&mut self, call: Call, array: &Array, tx: TxRef, event: *mut sys::daos_event_t) -> i32 {
         self.iod = crate::array::array_iod(&mut self.ranges);
-        self.list = sgl(&mut self.buffers.iovs);
-        let list = if self.buffers.callers.is_null() { &raw mut self.list } else { self.buffers.callers };
+        let list = self.list();
         // SAFETY: the descriptors are ours, and the buffers valid for `'a`.
         unsafe { call(array.raw(), tx, &mut self.iod, list, event) }
+    }
+
+    fn list(&mut self) -> *mut sys::d_sg_list_t {
+        self.list = sgl(&mut self.buffers.iovs);
+        if self.buffers.callers.is_null() { &raw mut self.list } else { self.buffers.callers }
     }
 
     /// Reads; how many bytes.
@@ -240,7 +244,8 @@ impl Array {
     /// Writes behind the end of an array of bytes, and gives the offset. Whatever others append or write at the same time, the bytes
     /// are contiguous and overwrite nothing.
     ///
-    /// It is a transaction over the size and the data: three round trips, and again after each conflict. More than 16 MiB reserve their
+    /// Within the first chunk of a file it is one update, if the pool has the newest format.
+    /// Otherwise it is a transaction over the size and the data: three round trips, and again after each conflict. More than 16 MiB reserve their
     /// range by such a transaction over its last byte, and follow by an ordinary write: until that has ended, or for good if it fails,
     /// the range reads as zeros.
     ///
@@ -249,6 +254,12 @@ impl Array {
     pub fn append(&self, cont: ContRef, buffers: Buffers<'_>) -> Result<u64> {
         let mut data = Transfer::at(0, buffers)?;
         let Some(bytes) = data.ranges.first().map(|range| range.rg_len) else { return self.size(NO_TX) };
+        let mut offset = 0;
+        // SAFETY: the call blocks, and only reads the buffers.
+        match unsafe { sys::daos_array_try_append(self.raw(), data.list(), &mut offset) } {
+            rc if rc == Der::NEED_TX.rc() => {}
+            rc => return check(rc, "file transfer").map(|()| offset),
+        }
         let (is_whole, mut last_byte) = (bytes <= APPEND_MAX_BYTES, Transfer::at(0, Buffers::of_parts(&[&[0]]))?);
         // The buffers are read at the commit, and outlive it.
         let transaction = Transaction::with_flags(cont, sys::DAOS_TF_ZERO_COPY.into())?;

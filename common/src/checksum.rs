@@ -12,10 +12,10 @@
 //!
 //! Cost: a CRC runs at tens of GB/s, so that a chunk of 32 KiB that is in the cache takes about a microsecond.
 
-use crate::props;
 use crate::props::{Prop, PropValue, get};
 use crate::types::error::{Der, Result};
 use crate::types::iod::{Iod, IodKind, Recx};
+use crate::{crc32c, props};
 use crc_fast::{CrcAlgorithm, Digest};
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
@@ -68,7 +68,7 @@ impl Kind {
     /// Appends the checksum of `data` to `sums`.
     pub fn sum(self, data: &[u8], sums: &mut impl Extend<u8>) {
         let number = match self.crc() {
-            _ if self == Kind::Crc32 && sums_words() => return sums.extend(crc32c::crc32c(data).to_le_bytes()),
+            _ if self == Kind::Crc32 && sums_words() => return sums.extend(crc32c::append(0, data).to_le_bytes()),
             Some(algorithm) => crc_fast::checksum(algorithm, data),
             None => {
                 let mut summer = Summer::new(self);
@@ -96,8 +96,8 @@ impl Kind {
     }
 }
 
-/// Whether CRC-32 is made by the processor's instruction for it: on x86-64 without AVX-512 that is 1.3 times as fast as
-/// `crc_fast` for chunks of 32 KiB, and nearly twice as fast for 4 KiB.
+/// Whether CRC-32 is made by the processor's instruction for it: on x86-64 without AVX-512 that is 1.4 times as fast as
+/// `crc_fast` for chunks of 32 KiB, and 1.7 times for 4 KiB.
 fn sums_words() -> bool {
     #[cfg(target_arch = "x86_64")]
     return is_x86_feature_detected!("sse4.2") && !is_x86_feature_detected!("avx512vl");
@@ -137,7 +137,7 @@ impl Summer {
     /// Adds a piece.
     pub fn add(&mut self, data: &[u8]) {
         match &mut self.state {
-            State::Crc32(sum) => *sum = crc32c::crc32c_append(*sum, data),
+            State::Crc32(sum) => *sum = crc32c::append(*sum, data),
             State::Crc(digest) => digest.update(data),
             State::Adler32(adler) => adler.write(data),
             State::Sha1(sha) => sha.update(data),

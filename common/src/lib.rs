@@ -7,9 +7,11 @@
 //! | `data_format`, `props`, `checksum`, `pipeline` | properties of pools and containers; checksums; filters and aggregations |
 //! | `layout` | pool map, object classes, placement, health |
 //! | `uns`, `telemetry`, `wire` | `daos://` paths; the layout of metrics in shared memory; paths of the first release |
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)] // one fence: `crc32c`
 
 pub mod checksum;
+#[allow(unsafe_code)]
+mod crc32c;
 pub mod data_format;
 mod layout;
 pub mod pipeline;
@@ -20,7 +22,7 @@ mod types;
 pub mod uns;
 pub mod wire;
 
-pub use layout::{health, lost, oclass, oclass_registered, placement, pool_map};
+pub use layout::{head, health, lost, oclass, oclass_registered, placement, pool_map, reach};
 pub use security::acl;
 pub use types::{error, flags, hash, hlc, ids, iod, key, label, size, stored};
 

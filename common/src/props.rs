@@ -103,6 +103,8 @@ pub mod co {
     pub const QUOTA_OBJECTS: u32 = 0x1f02;
     /// Object class of the table in which a restored container keeps the times of its original; 0: it has none.
     pub const TIMES_CLASS: u32 = 0x1f03;
+    /// See [`crate::placement::ObjectLayout`].
+    pub const OBJECT_LAYOUT: u32 = 0x1f04;
 }
 
 /// Value of `compression` that upstream lacks.
@@ -243,6 +245,22 @@ const SELF_HEAL: &[(&str, u64)] = &[
     ("exclude;delay_rebuild", 5),
     ("delay_rebuild;exclude", 5),
 ];
+/// The `global_version` of pools whose stores have the newest format. With 4 they have VOS format 8.
+pub const POOL_VERSION: u64 = 5;
+
+/// Values of the pool property `upgrade_status`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum UpgradeStatus {
+    /// No upgrade was ever ordered.
+    NotStarted = 0,
+    /// Targets are migrating their stores.
+    InProgress = 1,
+    /// All targets in service are done.
+    Completed = 2,
+    /// A target had no space for it.
+    Failed = 3,
+}
+
 const UPGRADE: &[(&str, u64)] = &[("not started", 0), ("in progress", 1), ("completed", 2), ("failed", 3)];
 const CHECKSUMS: &[(&str, u64)] =
     &[("off", 0), ("crc16", 1), ("crc32", 2), ("crc64", 3), ("sha1", 4), ("sha256", 5), ("sha512", 6), ("adler32", 7)];
@@ -284,7 +302,7 @@ pub const POOL: &[Info] = &[
     info(po::REDUN_FAC, "rd_fac", "Pool redundancy factor", Kind::Number(0, 4), Num(3), AtCreate).json().alias("rf"),
     info(po::EC_PDA, "ec_pda", "Performance domain affinity level of EC", Kind::Number(1, U32), Num(1), Always).json(),
     info(po::RP_PDA, "rp_pda", "Performance domain affinity level of RP", Kind::Number(1, U32), Num(U32), Always).json(),
-    info(po::GLOBAL_VERSION, "global_version", "Global Version", Kind::Number(0, U32), Num(4), Never).json(),
+    info(po::GLOBAL_VERSION, "global_version", "Global Version", Kind::Number(4, POOL_VERSION), Num(4), AtCreate).json(),
     info(po::UPGRADE_STATUS, "upgrade_status", "Upgrade Status", Kind::Choice(UPGRADE), Num(0), Never),
     info(po::SCRUB_MODE, "scrub", "Checksum scrubbing mode",
          Kind::Choice(&[("off", 0), ("lazy", 1), ("timed", 2)]), Num(0), Always),
@@ -344,6 +362,7 @@ pub const CONTAINER: &[Info] = &[
     info(co::QUOTA_BYTES, "quota_bytes", "Quota of Bytes (0: none)", Kind::Size(1, u64::MAX, 1), Num(0), Always).json(),
     info(co::QUOTA_OBJECTS, "quota_objects", "Quota of Objects (0: none)", Kind::Number(0, u64::MAX), Num(0), Always).json(),
     info(co::TIMES_CLASS, "times_class", "Class of Original Times", Kind::Number(0, U32), Num(0), ByApi),
+    info(co::OBJECT_LAYOUT, "object_layout", "Object Layout", Kind::Choice(&[("classic", 0), ("compact", 1)]), Num(0), AtCreate),
 ];
 
 /// The table a number belongs to, and its entry there.

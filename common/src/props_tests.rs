@@ -16,7 +16,7 @@ fn tables_are_consistent() {
         }
         validate_all(&defaults(table)).unwrap();
     }
-    assert_eq!((POOL.len(), CONTAINER.len()), (27, 30));
+    assert_eq!((POOL.len(), CONTAINER.len()), (27, 31));
 }
 
 /// Aim: command-line lists parse to the right numbers; each rule refuses what breaks it.

@@ -33,6 +33,7 @@ POSIX_CONTAINERS = {
     "plain": ["--properties", "rd_lvl:rank"],
     "replicated": ["--properties", "rd_lvl:rank,rd_fac:1,cksum:crc64", "--file-oclass", "RP_2GX"],
     "coded": ["--properties", "rd_lvl:rank,rd_fac:1", "--file-oclass", "EC_2P1G1", "--dir-oclass", "RP_2G1"],
+    "default-classes": ["--properties", "rd_lvl:rank,rd_fac:1"],
 }
 #: Empty, in the arena, on the data tier, over several chunks and stripes.
 FILE_SIZES = [0, 1, 3901, 4096, 70_000, (2 << 20) + 17]

@@ -7,6 +7,7 @@
 """
 
 import contextlib
+import json
 import os
 import shlex
 import shutil
@@ -14,7 +15,9 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -25,6 +28,8 @@ SYSTEMS = {"one-in-memory": [], "three-on-ssd": ON_SSD, "three-killed": ON_SSD, 
 RECOVERY = ["replayed the metadata log", "is prepared"]
 #: What a start writes anew, and what only tells about the host that it ran on.
 NOT_KEPT = ["log", "run", "lock", "daos_agent.yml", "daos_control.yml", "daos_nvme.conf"]
+#: The fixtures of acb0200 and 0547249. Their pools have an older format.
+RELEASES = ["acb0200", "pool-service-9"]
 #: Limit of each step, on a loaded machine.
 TIMEOUT_S = 300
 
@@ -56,6 +61,23 @@ class System:
         command = [sys.executable, str(HERE / "contents.py"), action, str(self.directory / "manifest.json"), *processes]
         result = subprocess.run(command, env=self.environment, timeout=TIMEOUT_S, check=False)
         assert result.returncode == 0, f"contents.py {action} failed; the engines' logs end with:\n{self.logs()[-3000:]}"
+
+    def dmg(self, *words: str) -> dict:
+        done = subprocess.run(["dmg", "-j", *words], env=self.environment, capture_output=True, timeout=TIMEOUT_S, check=False)
+        assert done.returncode == 0, done
+        return json.loads(done.stdout)["response"]
+
+    def old_pools(self) -> list[str]:
+        pools = [self.dmg("pool", "query", pool["uuid"]) for pool in self.dmg("pool", "list")["pools"]]
+        return [pool["uuid"] for pool in pools if pool["pool_layout_ver"] < pool["upgrade_layout_ver"]]
+
+    def upgrade(self) -> None:
+        for pool in self.old_pools():
+            self.dmg("pool", "upgrade", pool)
+        deadline = time.monotonic() + TIMEOUT_S
+        while self.old_pools():
+            assert time.monotonic() < deadline, f"the upgrade doesn't end:\n{self.logs()[-3000:]}"
+            time.sleep(0.2)
 
     def logs(self) -> str:
         return "".join(log.read_text(errors="replace") for log in sorted(self.directory.glob("log/engine*.log")))
@@ -103,10 +125,12 @@ def check(stage: Path, archive: Path) -> None:
             system.contents("check")
             missing = [words for words in RECOVERY if "killed" in archive.name and words not in system.logs()]
             assert not missing, f"no engine has logged {missing}"
+            assert archive.parent.name not in RELEASES or system.old_pools(), "a pool was upgraded without the command"
+            system.upgrade()
         # A migration must leave what opens again.
         with running(stage, directory, []) as system:
             system.contents("check")
-    print(f"released: {archive.parent.name}/{archive.name} is whole", flush=True)
+    print(f"released: {archive.parent.name}/{archive.name} is whole, also after its upgrade", flush=True)
 
 
 def add_release(stage: Path, release: Path) -> None:
@@ -128,8 +152,9 @@ def main() -> None:
         return
     archives = sorted(HERE.glob("systems/*/*.tar.xz"))
     assert len(archives) >= len(SYSTEMS), "stored systems are missing"
-    for archive in archives:
-        check(stage, archive)
+    # One alone leaves a core idle.
+    with ThreadPoolExecutor(2) as workers:
+        list(workers.map(lambda archive: check(stage, archive), archives))
 
 
 if __name__ == "__main__":

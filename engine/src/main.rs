@@ -2,6 +2,7 @@
 
 use clap::Parser;
 use clap::error::ErrorKind;
+use daos_alloc as _;
 use daos_engine::engine;
 use daos_engine::process::cli::Options;
 use daos_engine::process::{logging, watch};

@@ -12,6 +12,7 @@ mod api_backup;
 mod api_class;
 mod api_container;
 mod api_event;
+mod api_files;
 mod api_kv;
 mod api_library;
 mod api_lost;

@@ -19,25 +19,27 @@ impl World {
     /// # Errors
     /// What the engine says.
     pub async fn create_pool(&self, label: &str, ranks: u32, replicas: u32) -> Result<()> {
-        self.create_pool_over(label, ranks, replicas, Vec::new()).await
+        self.create_pool_with(label, ranks, replicas, Vec::new(), Vec::new()).await
     }
 
-    /// As [`World::create_pool`], with the fault domains that daos_server would send.
-    pub(crate) async fn create_pool_over(
+    /// As [`World::create_pool`], with the fault domains that daos_server would send, and more properties.
+    pub(crate) async fn create_pool_with(
         &self,
         label: &str,
         ranks: u32,
         replicas: u32,
         fault_domains: Vec<u32>,
+        mut properties: Vec<mgmt::PoolProperty>,
     ) -> Result<()> {
         use mgmt::pool_property::Value;
         let uuid = Uuid::new_v4();
         let label_prop = mgmt::PoolProperty { number: 1, value: Some(Value::Strval(label.into())) };
+        properties.extend([label_prop, mgmt::PoolProperty { number: 11, value: Some(Value::Numval(0)) }]);
         let request = mgmt::PoolCreateReq {
             uuid: uuid.to_string(),
             user: "user@".into(),
             user_group: "group@".into(),
-            properties: vec![label_prop, mgmt::PoolProperty { number: 11, value: Some(Value::Numval(0)) }],
+            properties,
             num_ranks: ranks,
             num_svc_reps: replicas,
             ranks: (0..ranks).collect(),
@@ -135,6 +137,36 @@ impl World {
             all.extend(ctl::EngineHealthResp::decode(answer.as_slice()).expect("a report").conditions);
         }
         all
+    }
+
+    /// `dmg pool upgrade`; whether it is accepted.
+    pub async fn upgrade(&self, label: &str) -> bool {
+        let Some(pool) = self.pool(label) else { return false };
+        let request = mgmt::PoolUpgradeReq {
+            id: pool.to_string(),
+            svc_ranks: (0..self.engines()).collect(),
+            ..Default::default()
+        };
+        let answer = self.ask(Method::PoolUpgrade, &request.encode_to_vec()).await;
+        answer.and_then(|answer| mgmt::DaosResp::decode(answer.as_slice()).ok()).is_some_and(|it| it.status == 0)
+    }
+
+    /// `dmg pool rebuild stop` or `start`; whether it is done.
+    pub async fn pause_rebuild(&self, label: &str, paused: bool) -> bool {
+        let Some(pool) = self.pool(label) else { return false };
+        let (id, svc_ranks) = (pool.to_string(), (0..self.engines()).collect());
+        let (method, request) = match paused {
+            true => (
+                Method::PoolRebuildStop,
+                mgmt::PoolRebuildStopReq { id, svc_ranks, ..Default::default() }.encode_to_vec(),
+            ),
+            false => (
+                Method::PoolRebuildStart,
+                mgmt::PoolRebuildStartReq { id, svc_ranks, ..Default::default() }.encode_to_vec(),
+            ),
+        };
+        let answer = self.ask(method, &request).await;
+        answer.and_then(|answer| mgmt::DaosResp::decode(answer.as_slice()).ok()).is_some_and(|it| it.status == 0)
     }
 
     /// `dmg pool evict`; whether it is done.

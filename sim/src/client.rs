@@ -1,5 +1,7 @@
 //! A client of the system: what it does, and how it remembers it.
 
+use crate::files::Files;
+use crate::files::volume::Volume;
 use crate::ledger::Deal;
 use crate::register::{Operation, What};
 use crate::world::{World, client_name};
@@ -43,6 +45,19 @@ pub struct Deeds {
     pub containers: Vec<Uuid>,
     /// The errors of reads, writes and transactions.
     pub errors: Vec<String>,
+    /// The files.
+    pub files: Rc<Files>,
+    /// The wrong results of operations on them.
+    pub wrong: Vec<String>,
+}
+
+impl Deeds {
+    /// Records the outcome of an operation on files.
+    pub(crate) fn note(&mut self, outcome: Result<()>) {
+        let Err(error) = outcome else { return };
+        tracing::info!("files: {error}");
+        if error.code() == Der::MISMATCH { &mut self.wrong } else { &mut self.errors }.push(error.to_string());
+    }
 }
 
 /// A client.
@@ -98,9 +113,11 @@ impl Client {
         let context = Context::over(system, world.network.open(&client_name(number))?)?;
         world.add_client(context.runtime().clone());
         let pool = Pool::connect(&context, pool, "", flags::OPEN_RW).await?;
-        let factor = Prop { number: co::REDUN_FAC, value: PropValue::Number(factor.into()) };
-        let cell = Prop { number: co::EC_CELL_SZ, value: PropValue::Number(CELL) };
-        pool.create_container(&context, cont, vec![cell, factor]).await?;
+        let mut props =
+            vec![(co::EC_CELL_SZ, CELL), (co::REDUN_FAC, factor.into()), (co::LAYOUT_TYPE, props::CONT_LAYOUT_POSIX)];
+        props.extend(world.makes_classic_containers.get().then_some((co::OBJECT_LAYOUT, 0)));
+        let props = props.into_iter().map(|(number, value)| Prop { number, value: PropValue::Number(value) });
+        pool.create_container(&context, cont, props.collect()).await?;
         let container = Container::open(&context, &pool, ContName::Uuid(cont), flags::OPEN_RW).await?.container;
         let open = |lo: u64, class: &str| {
             let oid = container.generate_oid(ObjectId { lo, hi: 0 }, 0, ObjectClass::from_name(class)?.id(), 0)?;
@@ -108,6 +125,23 @@ impl Client {
         };
         let (object, ledger) = (open(1, classes[0])?, open(2, classes[1])?);
         Ok(Client { number, context, container, object, ledger, records: 1 })
+    }
+
+    /// Its view of the files, which have the redundancy of [`Client::object`].
+    pub(crate) fn volume(&self) -> Result<Volume<'_>> {
+        Volume::new(&self.context, &self.container, ObjectClass::from_id(self.object.oid().class())?.redundancy())
+    }
+
+    /// Does something with the files.
+    pub(crate) async fn use_files(
+        &self,
+        deeds: &RefCell<Deeds>,
+        work: impl AsyncFnOnce(&Files, &Volume<'_>) -> Result<()>,
+    ) -> Result<(), String> {
+        let files = deeds.borrow().files.clone();
+        let outcome = Box::pin(async { work(&files, &self.volume()?).await }).await;
+        deeds.borrow_mut().note(outcome.clone());
+        outcome.map_err(|error| format!("files: {error}"))
     }
 
     /// Writes a number to a key.
@@ -171,22 +205,29 @@ impl Client {
             };
             world.sleep(pause).await;
             let number = u64::from(self.number + 1) << 32 | u64::from(step + 1);
-            match random.random_range(0..10) {
-                0 => {
-                    let cont = Uuid::from_u64_pair(self.number.into(), step.into());
-                    if self.container.pool().create_container(&self.context, cont, Vec::new()).await.is_ok() {
-                        deeds.borrow_mut().containers.push(cont);
-                    }
+            let mut of_files = StdRng::seed_from_u64(seed << 40 ^ number);
+            let file_step = self.use_files(deeds, async |files, volume| files.step(volume, &mut of_files).await);
+            let _ = futures_util::join!(self.step(world, number, &mut random, deeds), file_step);
+        }
+    }
+
+    /// One operation on keys or containers.
+    async fn step(&self, world: &World, number: u64, random: &mut StdRng, deeds: &RefCell<Deeds>) {
+        match random.random_range(0..10) {
+            0 => {
+                let cont = Uuid::from_u64_pair(1, number);
+                if self.container.pool().create_container(&self.context, cont, Vec::new()).await.is_ok() {
+                    deeds.borrow_mut().containers.push(cont);
                 }
-                1..4 => {
-                    let keys: Vec<u64> = (0..ACCOUNTS).filter(|_| random.random_bool(0.4)).collect();
-                    let writes = keys.iter().copied().filter(|_| random.random_bool(0.6)).collect();
-                    self.deal(world, number, &keys, writes, deeds).await;
-                }
-                _ => {
-                    let what = if random.random_bool(0.5) { What::Write(number) } else { What::Read(0) };
-                    self.operate(world, random.random_range(0..KEYS), what, deeds).await;
-                }
+            }
+            1..4 => {
+                let keys: Vec<u64> = (0..ACCOUNTS).filter(|_| random.random_bool(0.4)).collect();
+                let writes = keys.iter().copied().filter(|_| random.random_bool(0.6)).collect();
+                self.deal(world, number, &keys, writes, deeds).await;
+            }
+            _ => {
+                let what = if random.random_bool(0.5) { What::Write(number) } else { What::Read(0) };
+                self.operate(world, random.random_range(0..KEYS), what, deeds).await;
             }
         }
     }

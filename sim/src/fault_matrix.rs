@@ -26,6 +26,8 @@ use std::time::Duration;
 const POOL: &str = "tank";
 /// How often each key is written before.
 const BEFORE: u64 = 5;
+/// After so many steps a client seldom works on files.
+const FILE_STEPS: u64 = 80;
 /// Most operations on a key.
 const OPERATIONS: usize = 100;
 /// Within this somebody comes to the fail point. What takes two replicas may have to wait for half a minute until a lost one is replaced.
@@ -69,6 +71,10 @@ pub enum Work {
     Merging,
     /// No client does anything, and versions were aggregated before. A restarted engine then learns nothing by checking a handle.
     Idle,
+    /// All clients work on files, too.
+    Files,
+    /// As [`Work::Updates`], in a classic container.
+    Classic,
 }
 
 /// Where shards are going.
@@ -90,7 +96,7 @@ pub struct Case {
     work: Work,
     class: &'static str,
     way: Way,
-    /// Its place in the list.
+    /// Its seed: at first its place in the list.
     number: u32,
 }
 
@@ -102,6 +108,12 @@ impl fmt::Display for Case {
 }
 
 impl Case {
+    /// The same case with other random choices; round 0 is the case itself.
+    #[must_use]
+    pub fn in_round(self, round: u32) -> Case {
+        Case { number: self.number + (round << 16), ..self }
+    }
+
     /// The list.
     pub fn all() -> Vec<Case> {
         let mut all = Vec::new();
@@ -118,7 +130,12 @@ impl Case {
                     continue;
                 }
                 for deed in [Deed::Killed, Deed::PowerLost, Deed::OtherKilled, Deed::StandsStill, Deed::OutAndIn] {
-                    for work in [Work::Updates, Work::Reads, Work::Merging] {
+                    let works = match fail_point {
+                        FailPoint::Registered | FailPoint::HeadRead => &[Work::Files][..],
+                        _ if is_of_parity => &[Work::Updates, Work::Reads, Work::Merging, Work::Files, Work::Classic],
+                        _ => &[Work::Updates, Work::Reads, Work::Merging, Work::Files],
+                    };
+                    for &work in works {
                         let way = match fail_point {
                             FailPoint::ShardLeaves | FailPoint::ShardLeft | FailPoint::OffersMade => Way::Home,
                             // Deltas take a group with all shards in service.
@@ -162,6 +179,8 @@ impl Case {
                 | PartPrepared
                 | AllPrepared
                 | Decided
+                | Registered
+                | HeadRead
         )
     }
 
@@ -182,6 +201,7 @@ impl Case {
     fn tell(self) -> Result<Outcome> {
         let engines = if self.class.starts_with("EC_2P2") { 5 } else { 4 };
         let world = World::new(self.number.into(), engines)?;
+        world.makes_classic_containers.set(self.work == Work::Classic);
         let deeds = RefCell::new(Deeds { histories: vec![Vec::new(); KEYS as usize], ..Deeds::default() });
         let mut outcome = Outcome { faults: 1, ..Outcome::default() };
         let story = async {
@@ -282,12 +302,16 @@ impl Scene<'_> {
                 // Often while somebody waits at the fail point, else seldom.
                 let longest = if failpoints::come().is_some() { 10 } else { 600 };
                 self.world.sleep(Duration::from_millis(random.random_range(0..longest))).await;
+                if self.crossing.work == Work::Files && (step < FILE_STEPS || random.random_ratio(1, 20)) {
+                    let _ =
+                        client.use_files(self.deeds, async |files, volume| files.step(volume, &mut random).await).await;
+                }
                 let key = step % KEYS;
                 if self.deeds.borrow().histories[key as usize].len() >= OPERATIONS {
                     continue;
                 }
                 match (client.number, self.crossing.work) {
-                    (0, _) | (1, Work::Updates) => {
+                    (0, _) | (1, Work::Updates | Work::Classic) => {
                         client.operate(self.world, key, What::Write(number), self.deeds).await;
                     }
                     (1, work) => {

@@ -13,6 +13,7 @@
 mod tests;
 
 use crate::client::Client;
+use crate::files::volume::{HeadPlace, Volume};
 use crate::world::World;
 use daos_client::object::handle::OPEN_RW;
 use daos_client::runtime::agent::Agent;
@@ -50,6 +51,8 @@ const POOL: &str = "tank";
 
 /// Classes of the objects that are written and read.
 const CLASSES: [&str; 2] = ["S1", "RP_3G1"];
+/// What is done to each small file, in order.
+pub const FILE_STEPS: [&str; 5] = ["create and write", "stat", "open and read", "append", "unlink"];
 /// Writes and reads of each step.
 const OPERATIONS: u64 = 16;
 /// Replicated objects for each engine, so that the same amount moves when one is excluded.
@@ -93,7 +96,7 @@ pub fn pool_map_bytes(engines: u32) -> Result<[usize; 2]> {
 /// The costs of systems of growing size as a table, step by step: behind each figure how it grows when the engines double.
 pub fn table(costs: &[Vec<Cost>]) -> String {
     let mut lines = vec![format!(
-        "{:<18}{:>8}{:>18}{:>20}{:>22}{:>20}",
+        "{:<26}{:>8}{:>18}{:>20}{:>22}{:>20}",
         "step", "engines", "rounds", "messages per rank", "bytes per rank", "most by one rank"
     )];
     for step in 0..costs.first().map_or(0, Vec::len) {
@@ -108,7 +111,7 @@ pub fn table(costs: &[Vec<Cost>]) -> String {
                 format!("{:.places$} {:>6}", of(cost), growth.map_or(String::new(), |growth| format!("x{growth:.2}")))
             };
             lines.push(format!(
-                "{:<18}{:>8}{:>18}{:>20}{:>22}{:>20}",
+                "{:<26}{:>8}{:>18}{:>20}{:>22}{:>20}",
                 cost.step,
                 cost.engines,
                 figure(|cost| cost.rounds, 0),
@@ -177,15 +180,21 @@ impl Growth<'_> {
         drop(service);
 
         self.step("rest", rest(world)).await?;
-        self.step("pool create", world.create_pool_over(POOL, world.engines(), 1, fault_domains(world.engines())))
-            .await?;
+        self.step(
+            "pool create",
+            world.create_pool_with(POOL, world.engines(), 1, fault_domains(world.engines()), Vec::new()),
+        )
+        .await?;
         self.step("connect", connect(world)).await?;
+        // Before the pool is filled: the clean-up of those transactions would count for these operations.
+        self.operations().await?;
+        Box::pin(self.file_operations()).await?;
         let client = Client::connect_to(world, POOL, 2, (Uuid::from_u128(8), 2), [CLASSES[1]; 2]).await?;
         for lo in 0..u64::from(OBJECTS_PER_ENGINE * world.engines()) {
             let oid = ObjectId { lo: lo + 3, ..client.object.oid() };
             transfer(&client, &*Object::open(&client.container, oid, OPEN_RW)?, 0, true).await?;
         }
-        self.operations().await?;
+
         let before = world.oldest_map(POOL);
         let leave = async {
             let all_work_by = until(world, "some lack the pool's map", || world.oldest_map(POOL) > before);
@@ -208,26 +217,56 @@ impl Growth<'_> {
         for (object, class) in [&client.object, &client.ledger].into_iter().zip(CLASSES) {
             // With the first time go questions for addresses and handles.
             for step in ["", "write", "read"] {
-                let (network, before) = (&self.world.network, self.sent_for_data());
-                let began = network.elapsed();
-                for key in 0..OPERATIONS {
-                    transfer(&client, object, key, step != "read").await?;
-                }
-                let sent = self.sent_for_data() - before;
-                let each = |figure: f64| figure / OPERATIONS as f64;
-                if !step.is_empty() {
-                    self.costs.push(Cost {
-                        step: format!("{step} 4 KiB, {class}"),
-                        engines: self.world.engines(),
-                        rounds: each((network.elapsed() - began).as_secs_f64() / DELAY.as_secs_f64()),
-                        messages: each(sent.messages as f64),
-                        bytes: each(sent.bytes as f64),
-                        most: 0,
-                    });
-                }
+                let cost = self
+                    .of_each(format!("{step} 4 KiB, {class}"), async |key| {
+                        transfer(&client, object, key, step != "read").await
+                    })
+                    .await?;
+                self.costs.extend((!step.is_empty()).then_some(cost));
             }
         }
         Ok(())
+    }
+
+    /// Small files whose class is as wide as the pool, in a compact container and in a classic one.
+    async fn file_operations(&mut self) -> Result<()> {
+        for (number, suffix) in [(3, ""), (4, ", classic")] {
+            self.world.makes_classic_containers.set(!suffix.is_empty());
+            let client =
+                Client::connect_to(self.world, POOL, number, (Uuid::from_u128(number.into()), 1), ["EC_2P1G1"; 2])
+                    .await?;
+            let volume = client.volume()?;
+            // The targets of these files get to know the handle and each other.
+            for number in 0..OPERATIONS {
+                volume.write(volume.new_id(number, HeadPlace::BesideEntry)?, &View::Newest, 0, &mut [1]).await?;
+            }
+            for step in FILE_STEPS {
+                let cost = self
+                    .of_each(format!("{step}{suffix}"), async |number| use_file(&volume, step, number).await)
+                    .await?;
+                self.costs.push(cost);
+            }
+        }
+        Ok(())
+    }
+
+    /// The mean cost of some operations, one after another.
+    async fn of_each(&self, step: String, operation: impl AsyncFn(u64) -> Result<()>) -> Result<Cost> {
+        let (began, before) = (self.world.network.elapsed(), self.sent_for_data());
+        for number in 0..OPERATIONS {
+            operation(number).await?;
+        }
+        let (sent, each) = (self.sent_for_data() - before, |figure: f64| figure / OPERATIONS as f64);
+        let rounds = each((self.world.network.elapsed() - began).as_secs_f64() / DELAY.as_secs_f64());
+        self.world.sleep(AFTERMATH).await;
+        Ok(Cost {
+            step,
+            engines: self.world.engines(),
+            rounds,
+            messages: each(sent.messages as f64),
+            bytes: each(sent.bytes as f64),
+            most: 0,
+        })
     }
 
     async fn step(&mut self, step: &str, deed: impl Future<Output = Result<()>>) -> Result<()> {
@@ -337,6 +376,23 @@ async fn transfer(client: &Client, object: &Object, key: u64, write: bool) -> Re
         false => {
             object.fetch(&client.context, View::Newest, 0, dkey.into(), vec![iod].into(), &[memory]).await.map(drop)
         }
+    }
+}
+
+async fn use_file(volume: &Volume<'_>, step: &str, number: u64) -> Result<()> {
+    let (file, bytes) = (volume.new_id(number, HeadPlace::BesideEntry)?, &mut vec![1; 3901]);
+    match step {
+        "create and write" => {
+            volume.create(file).await?;
+            volume.write(file, &View::Newest, 0, bytes).await
+        }
+        "stat" => volume.stat(file).await.map(drop),
+        "open and read" => {
+            volume.look_up(file).await?;
+            volume.read(file, &View::Newest, bytes).await.map(drop)
+        }
+        "append" => volume.append(file, bytes).await.map(drop),
+        _ => volume.unlink(file).await,
     }
 }
 

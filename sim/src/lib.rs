@@ -15,6 +15,7 @@
 //! | [`management`] | the management service, on three replicas |
 //! | `host` | stands in for the daos_server and daos_agent beside engines and clients |
 //! | [`client`] | what clients do |
+//! | [`files`] | what they do to files, and whether those stay right |
 //! | [`growth`] | what starts, joins and pools cost as a system grows |
 //! | [`register`] | whether what clients saw of a key could have come from one place |
 //! | [`ledger`] | whether their transactions could have happened one after another |
@@ -23,16 +24,19 @@
 //! | [`returns`] | a group that loses too many shards, and gets them back |
 //! | [`disk_faults`] | disks that fail, hang, rot, change their names and go back in time |
 //! | [`service_faults`] | clocks that step, links that break, half of the ranks lost |
+//! | [`background`] | whether aggregation, rebuild, restarts and upgrades change anything that a client sees |
 //! | [`fault_matrix`] | each fault at each fail point |
 //! | [`verdict`] | whether all is in order afterwards |
 
 mod admin;
+pub mod background;
 pub mod client;
 pub mod device;
 pub mod disk;
 pub mod disk_faults;
 pub mod enclosure;
 pub mod fault_matrix;
+pub mod files;
 pub mod growth;
 mod host;
 pub mod ledger;

@@ -8,7 +8,7 @@ use daos_failpoints::planted::Bug;
 use daos_sim::disk_faults;
 use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
-use daos_sim::{growth, losses, returns, run, service_faults};
+use daos_sim::{background, growth, losses, returns, run, service_faults};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -40,6 +40,9 @@ struct Options {
     /// Runs in which clocks step, links break, half of the ranks are lost and the services' stores fail
     #[arg(long, conflicts_with_all = ["lost", "lasting", "disks"])]
     services: bool,
+    /// Runs that compare all that a client sees before and after aggregation, rebuild, restarts and upgrades
+    #[arg(long, conflicts_with_all = ["lost", "lasting", "disks", "services"])]
+    background: bool,
     /// Plant one bug after another, or this one, and tell runs until it is found; at most `seeds` for each
     #[arg(long, value_name = "BUG", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     planted: Option<String>,
@@ -183,8 +186,11 @@ fn find_planted(options: &Options, bugs: &[Bug]) -> ExitCode {
     if missed.into_inner() == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
+/// How often the crossings of a bug are run, with other seeds: whether one shows it depends on timing.
+const CROSSING_ROUNDS: u32 = 8;
+
 /// Bugs that few seeds find, and one that did: it is tried first.
-const RARELY_FOUND: [(Bug, u64); 1] = [(Bug::SkippedResync, 28)];
+const RARELY_FOUND: [(Bug, u64); 2] = [(Bug::SkippedResync, 28), (Bug::NoUncertaintyWindow, 118)];
 
 /// Bugs that only failing disks show.
 const OF_DISKS: [Bug; 7] = [
@@ -211,6 +217,19 @@ const OF_SERVICES: &[Bug] = &[
     Bug::FailedReplicaStaysDown,
 ];
 
+/// Bugs that make background work visible.
+const OF_BACKGROUND: &[Bug] = &[
+    Bug::EmptiedObjectDropped,
+    Bug::SnapshotTimesNotKept,
+    Bug::SnapshotTimesNotRebuilt,
+    Bug::WitnessDropped,
+    Bug::ReachNotRebuilt,
+    Bug::RegisteredAtOneShard,
+    Bug::ReachDroppedEarly,
+    Bug::ExistingNotRegistered,
+    Bug::OneColumnRebuilt,
+];
+
 /// The first seed or crossing that finds a bug, and what it has found.
 fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
     let found = |told: Result<Outcome>| match told {
@@ -219,34 +238,23 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
         Err(error) => matches!(error.code(), Der::MISC | Der::TIMEDOUT).then(|| error.to_string()),
     };
     if !bug.fail_points().is_empty() {
-        let mut crossings = Case::all().into_iter().filter(|it| bug.fail_points().contains(&it.fail_point()));
-        return crossings.find_map(|it| Some((it.to_string(), found(it.tell_alone(Some(bug)))?)));
-    }
-    if matches!(bug, Bug::OneFailureAtATime | Bug::DoubleFaultCountedOnce) {
-        let mut seeds = options.first..options.first + options.seeds;
-        return seeds
-            .find_map(|seed| Some((format!("--lasting, seed {seed}"), found(losses::tell_alone(seed, Some(bug)))?)));
-    }
-    if OF_DISKS.contains(&bug) {
-        let mut seeds = options.first..options.first + options.seeds;
-        return seeds.find_map(|seed| {
-            Some((format!("--disks, seed {seed}"), found(disk_faults::tell_alone(seed, Some(bug)))?))
+        let crossings = || Case::all().into_iter().filter(|it| bug.fail_points().contains(&it.fail_point()));
+        return (0..CROSSING_ROUNDS).find_map(|round| {
+            crossings()
+                .find_map(|it| Some((format!("{it}, round {round}"), found(it.in_round(round).tell_alone(Some(bug)))?)))
         });
     }
-    if OF_SERVICES.contains(&bug) {
-        let mut seeds = options.first..options.first + options.seeds;
-        return seeds.find_map(|seed| {
-            Some((format!("--services, seed {seed}"), found(service_faults::tell_alone(seed, Some(bug)))?))
-        });
-    }
-    if bug == Bug::LastOneIsEnough {
-        let mut seeds = options.first..options.first + options.seeds;
-        return seeds
-            .find_map(|seed| Some((format!("returns, seed {seed}"), found(returns::tell_alone(seed, Some(bug)))?)));
-    }
+    let (kind, run): (_, &dyn Fn(_, _) -> _) = match bug {
+        Bug::OneFailureAtATime | Bug::DoubleFaultCountedOnce => ("--lasting, ", &losses::tell_alone),
+        Bug::LastOneIsEnough => ("returns, ", &returns::tell_alone),
+        _ if OF_DISKS.contains(&bug) => ("--disks, ", &disk_faults::tell_alone),
+        _ if OF_SERVICES.contains(&bug) => ("--services, ", &service_faults::tell_alone),
+        _ if OF_BACKGROUND.contains(&bug) => ("--background, ", &background::tell_alone),
+        _ => ("", &|seed, bug| run::tell_alone(seed, options.lost, bug)),
+    };
     let known = RARELY_FOUND.iter().filter(|(rare, _)| *rare == bug).map(|(_, seed)| *seed);
     let mut seeds = known.chain(options.first..options.first + options.seeds);
-    seeds.find_map(|seed| Some((format!("seed {seed}"), found(run::tell_alone(seed, options.lost, Some(bug)))?)))
+    seeds.find_map(|seed| Some((format!("{kind}seed {seed}"), found(run(seed, Some(bug)))?)))
 }
 
 /// Whether all was in order.
@@ -255,6 +263,8 @@ fn tell(seed: u64, options: &Options) -> bool {
         disk_faults::tell_alone(seed, None)
     } else if options.services {
         service_faults::tell_alone(seed, None)
+    } else if options.background {
+        background::tell_alone(seed, None)
     } else if options.lasting {
         losses::tell_alone(seed, None)
     } else {

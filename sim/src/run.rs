@@ -245,6 +245,7 @@ pub fn tell(seed: u64, lost_per_million: Option<u32>) -> Result<Outcome> {
     // More than a reliable fabric loses.
     let lost = if random.random_ratio(1, 3) { 2000 } else { 0 };
     let world = World::new(seed, engines)?;
+    world.makes_classic_containers.set(seed % 3 == 1);
     let deeds = RefCell::new(Deeds { histories: vec![Vec::new(); KEYS as usize], ..Deeds::default() });
     let mut outcome = Outcome::default();
     let story = async {

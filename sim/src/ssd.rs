@@ -3,6 +3,7 @@
 //! A write is durable when it completes, and lost if its engine ends before. Torn writes are left to the WAL's own tests.
 
 use daos_common::{Der, Result};
+use daos_datapath::storage::media::FIRST_FORMAT;
 use daos_datapath::storage::media::WalStores;
 use daos_datapath::storage::store::Kept;
 use daos_fabric::Runtime;
@@ -53,8 +54,10 @@ impl WalStores for Ssd {
     fn create(&self, config: PoolConfig, memory: Memory, runtime: Runtime) -> LocalBoxFuture<'_, Result<()>> {
         let blank = |bytes| Arc::new(Blocks { bytes, written: Mutex::default() });
         lock(&self.stores).insert(config.pool, [LOG_BYTES, checkpoint_bytes(config.arena_bytes)].map(blank));
-        async move { Keeper::create(&config, &memory, self.devices(config.pool, &runtime)?).await.map(drop) }
-            .boxed_local()
+        async move {
+            Keeper::create_as(&config, FIRST_FORMAT, &memory, self.devices(config.pool, &runtime)?).await.map(drop)
+        }
+        .boxed_local()
     }
 
     fn open(&self, pool: Uuid, memory: Memory, runtime: Runtime) -> LocalBoxFuture<'_, Result<Kept>> {

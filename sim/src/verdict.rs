@@ -1,6 +1,7 @@
 //! Whether all is in order after a run: what clients have seen, and all replicas.
 
 use crate::client::{ACCOUNTS, Client, Deeds, KEYS};
+use crate::files::Files;
 use crate::ledger;
 use crate::register::{OPERATIONS_MAX, What, is_linearizable};
 use crate::world::World;
@@ -64,6 +65,8 @@ pub(crate) async fn look_after(world: &World, clients: &[Client], deeds: &RefCel
     let mut violations = Vec::from_iter(clear_status(world, &clients[0], BACK_WITHIN).await.err());
     violations.extend(look_at_data(world, clients, deeds).await);
     violations.extend(look_at_replicas(world, &clients[0]).await.err());
+    violations.extend(clients[0].use_files(deeds, Files::check).await.err());
+    violations.extend(clients[0].use_files(deeds, Files::verify).await.err());
     violations
 }
 
@@ -97,6 +100,7 @@ pub(crate) async fn look_at_data(world: &World, clients: &[Client], deeds: &RefC
     if pause > BACK_WITHIN {
         violations.push(format!("the system was back only after {pause:?}"));
     }
+    violations.extend(clients[1].use_files(deeds, Files::check).await.err());
     violations
 }
 
@@ -129,6 +133,7 @@ pub(crate) async fn verify(client: &Client) -> Result<(), String> {
 
 /// Adds up what clients did, and whether it could have happened.
 pub(crate) fn judge(deeds: &Deeds, classes: [&str; 2], outcome: &mut Outcome) {
+    outcome.violations.extend_from_slice(&deeds.wrong);
     if let Err(why) = ledger::check(&deeds.deals) {
         outcome.violations.push(format!("transactions on class {}: {why}", classes[1]));
     }

@@ -121,6 +121,8 @@ pub struct World {
     seats: Vec<Seat>,
     clients: RefCell<Vec<Runtime>>,
     next_fault: Cell<Duration>,
+    /// Containers that clients make from now on are classic, whatever the pool allows.
+    pub makes_classic_containers: Cell<bool>,
     /// Senders and receivers between which nothing passes, also after their restarts.
     broken_links: RefCell<Vec<(u32, u32)>>,
     _servers: Vec<Server>,
@@ -252,6 +254,7 @@ impl World {
             host,
             clients: RefCell::default(),
             next_fault: Cell::default(),
+            makes_classic_containers: Cell::default(),
             broken_links: RefCell::default(),
             _servers: servers,
             directory,

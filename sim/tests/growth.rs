@@ -1,6 +1,6 @@
 //! What steps cost as a system grows.
 
-use daos_sim::growth::{Cost, measure};
+use daos_sim::growth::{Cost, FILE_STEPS, measure};
 
 fn cost<'a>(costs: &'a [Cost], step: &str) -> &'a Cost {
     costs.iter().find(|cost| cost.step == step).unwrap()
@@ -32,4 +32,14 @@ fn messages_grow_logarithmically() {
 fn rebuild_grows_with_the_data() {
     let [small, large] = [36, 72].map(|engines| cost(&measure(engines).unwrap(), "rebuild").messages);
     assert!(large < small * 1.2 && large < 72.0, "{small} and {large} messages for each rank");
+}
+
+/// Aim: an operation on a small file takes no more messages in a larger pool, in either kind of container.
+#[test]
+fn file_operations_are_flat() {
+    let [small, large] = [16, 64].map(|engines| measure(engines).unwrap());
+    for step in FILE_STEPS.into_iter().flat_map(|step| [step.into(), format!("{step}, classic")]) {
+        let [small, large] = [&small, &large].map(|costs| cost(costs, &step).messages);
+        assert!(small >= 2.0 && large <= small * 1.25, "{step}: {small} and {large} messages");
+    }
 }

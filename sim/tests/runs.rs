@@ -95,3 +95,12 @@ fn failing_services() {
         assert!(outcome.violations.is_empty() && outcome.answered > 50, "seed {seed}: {outcome:?}");
     }
 }
+
+/// Aim: aggregation, rebuild, restarts and an upgrade change nothing that a client sees, live or in a snapshot.
+#[test]
+fn background_work_is_invisible() {
+    for seed in 1..=3 {
+        let outcome = daos_sim::background::tell_alone(seed, None).expect("a world");
+        assert!(outcome.violations.is_empty() && outcome.faults >= 4, "seed {seed}: {outcome:?}");
+    }
+}

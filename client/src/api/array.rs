@@ -13,23 +13,26 @@
 //! may stand for what was there in between.
 
 use crate::object::anchor::Anchor;
-use crate::object::handle::{OPEN_NEVER_PUNCHED, OPEN_SALVAGE, Object};
+use crate::object::handle::{OPEN_SALVAGE, Object};
 use crate::object::split::Fetched;
 use crate::read::list::KeyList;
 use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
 use crate::runtime::context::Context;
+use crate::runtime::fork::{Shared, Writing};
 use crate::runtime::memory::UserMemory;
 use crate::tx::transaction::Transaction;
 use crate::tx::view::View;
+use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
 use daos_wire::object::ObjQueryKeyReply;
+use daos_wire::object::Summary;
 use futures_util::StreamExt;
 use futures_util::future::join;
 use smallvec::smallvec;
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Chunks of one operation under way at once.
 pub const CONCURRENT_CHUNKS: usize = 64;
@@ -37,7 +40,7 @@ const METADATA_MAGIC: u64 = 0xdaca_55a9_daca_55a9;
 const METADATA_BYTES: usize = 24;
 const AKEY: &[u8] = b"0";
 /// Asks for the last extent of the last chunk.
-const END: u64 = GET_MAX | GET_DKEY | GET_RECX;
+pub(super) const END: u64 = GET_MAX | GET_DKEY | GET_RECX;
 /// Object type with metadata (`DAOS_OT_ARRAY`).
 pub const TYPE_ARRAY: u8 = 11;
 /// Object type of bytes without metadata (`DAOS_OT_ARRAY_BYTE`).
@@ -57,7 +60,7 @@ pub struct Array {
     cell_bytes: u64,
     chunk_cells: AtomicU64,
     /// Size and newest change as they were told last, unless that is known to be out of date.
-    last_end: Mutex<Option<(u64, Epoch)>>,
+    last_end: Shared<Option<(u64, Epoch)>>,
 }
 
 /// A range of cells.
@@ -76,6 +79,14 @@ pub struct ReadCount {
     pub read: u64,
     /// Cells behind its end.
     pub short: u64,
+}
+
+impl ReadCount {
+    /// Of a read from an array of so many cells.
+    fn of(ranges: &[Range], size: u64) -> ReadCount {
+        let short = ranges.iter().map(|range| (range.index + range.cells).saturating_sub(size).min(range.cells)).sum();
+        ReadCount { read: ranges.iter().map(|range| range.cells).sum::<u64>() - short, short }
+    }
 }
 
 /// Size and newest change of an array.
@@ -158,7 +169,12 @@ impl Array {
                 oid.type_byte()
             )));
         }
-        Ok(Arc::new(Array { object, cell_bytes, chunk_cells: AtomicU64::new(chunk_cells), last_end: Mutex::default() }))
+        Ok(Arc::new(Array {
+            object,
+            cell_bytes,
+            chunk_cells: AtomicU64::new(chunk_cells),
+            last_end: Shared::new(None),
+        }))
     }
 
     /// The object.
@@ -214,7 +230,14 @@ impl Array {
         let mut updates = parts.into_iter().map(|part| async move {
             let iod = self.iod(part.recxs, record_bytes);
             self.object
-                .update(context, view, self.conditions(), dkey_of(part.dkey), smallvec![iod], &[part.memory])
+                .update(
+                    context,
+                    view,
+                    self.object.update_conditions(),
+                    dkey_of(part.dkey),
+                    smallvec![iod],
+                    &[part.memory],
+                )
                 .await
         });
         if updates.len() == 1
@@ -265,6 +288,19 @@ impl Array {
         let end = ranges.iter().filter(|range| range.cells > 0).map(|range| range.index + range.cells).max();
         let before = self.last_end().filter(|_| matches!(view, View::Newest));
         let (mut found, beside) = match before {
+            _ if self.may_fit_first_chunk(view, &parts, before) => {
+                let mut first = self.fetch_flagged(context, view, &parts[0], flags::WITH_END).await?;
+                if let Summary::Found(end) = std::mem::take(&mut first.summary)
+                    && let size = self.told(*end).size
+                    && size <= self.chunk_cells()
+                {
+                    self.zero_holes(&parts[0], &first, size);
+                    return Ok((ReadCount::of(ranges, size), Size::Steady));
+                }
+                let rest =
+                    if parts.len() > 1 { Box::pin(self.fetch(context, view, &parts[1..])).await? } else { Vec::new() };
+                ([first].into_iter().chain(rest).collect(), None)
+            }
             Some((size, _)) if end > Some(size) => {
                 let (found, size) = Box::pin(join(self.fetch(context, view, &parts), self.size(context, view))).await;
                 (found?, size.ok())
@@ -296,8 +332,22 @@ impl Array {
         for (part, found) in parts.iter().zip(&found) {
             self.zero_holes(part, found, size);
         }
-        let short = ranges.iter().map(|range| (range.index + range.cells).saturating_sub(size).min(range.cells)).sum();
-        Ok((ReadCount { read: wanted - short, short }, change))
+        Ok((ReadCount::of(ranges, size), change))
+    }
+
+    /// Whether the fetch of a read's first part may also tell that the array ends in it.
+    fn may_fit_first_chunk(&self, view: &View, parts: &[ChunkPart], before: Option<(u64, Epoch)>) -> bool {
+        let (object, [ChunkPart { dkey: 1, .. }, rest @ ..]) = (&self.object, parts) else { return false };
+        let is_in_head = || object.headed().is_some_and(|file| !file.is_known_moved());
+        matches!(view, View::Newest)
+            && object.knows_reach()
+            && !object.container.is_framed
+            && before.is_none_or(|(size, _)| size <= self.chunk_cells())
+            && if is_in_head() {
+                rest.iter().all(|part| part.dkey != 1)
+            } else {
+                rest.is_empty() && !object.has_column_updates()
+            }
     }
 
     async fn fetch(&self, context: &Rc<Context>, view: &View, parts: &[ChunkPart]) -> Result<Vec<Fetched>> {
@@ -308,8 +358,12 @@ impl Array {
     }
 
     async fn fetch_part(&self, context: &Rc<Context>, view: &View, part: &ChunkPart) -> Result<Fetched> {
+        self.fetch_flagged(context, view, part, 0).await
+    }
+
+    async fn fetch_flagged(&self, context: &Rc<Context>, view: &View, part: &ChunkPart, flags: u64) -> Result<Fetched> {
         let (iod, memory) = (self.iod(part.recxs.clone(), self.cell_bytes), std::slice::from_ref(&part.memory));
-        let mut found = self.object.fetch(context, view, 0, dkey_of(part.dkey), smallvec![iod], memory).await?;
+        let mut found = self.object.fetch(context, view, flags, dkey_of(part.dkey), smallvec![iod], memory).await?;
         Ok(found.pop().unwrap_or_default())
     }
 
@@ -319,8 +373,8 @@ impl Array {
         part.recxs.iter().any(|recx| data_end.max(first + recx.idx) < size.min(first + recx.idx + recx.nr))
     }
 
-    fn last_end(&self) -> MutexGuard<'_, Option<(u64, Epoch)>> {
-        self.last_end.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn last_end(&self) -> Writing<'_, Option<(u64, Epoch)>> {
+        self.last_end.write()
     }
 
     /// Index behind the last cell that a fetch of `part` found.
@@ -388,7 +442,7 @@ impl Array {
         Ok(ArrayStat { max_epoch: times.written, ..self.told(found) })
     }
 
-    fn told(&self, found: ObjQueryKeyReply) -> ArrayStat {
+    pub(super) fn told(&self, found: ObjQueryKeyReply) -> ArrayStat {
         let dkey = found.dkey.as_deref().and_then(|dkey| dkey.try_into().ok()).map_or(0, u64::from_le_bytes);
         let size = match (dkey, found.recx) {
             (0, _) | (_, None) => 0,
@@ -397,6 +451,9 @@ impl Array {
             }
         };
         *self.last_end() = Some((size, found.max_epoch));
+        if self.object.knows_reach() {
+            self.object.container.file_hints.note(self.object.oid, |hint| hint.size = size);
+        }
         ArrayStat { size, max_epoch: found.max_epoch, stored: found.records }
     }
 
@@ -420,9 +477,9 @@ impl Array {
 
     /// Removes what is left of an array that has lost data. Only then is it declared whole, so no outdated cell is ever read.
     async fn empty_damaged(&self, context: &Rc<Context>, view: &View) -> Result<()> {
-        // Cutting it cell by cell would read the frames of an encrypted or compressed one.
-        self.object.punch_dkey(context, view, 0, dkey_of(1).into()).await?;
         let object = Object::open(&self.object.container, self.object.oid(), self.object.mode() | OPEN_SALVAGE)?;
+        // Cutting it cell by cell would read the frames of an encrypted or compressed one.
+        object.punch_dkey(context, view, 0, dkey_of(1).into()).await?;
         Array::with_attributes(object, self.cell_bytes, self.chunk_cells())?.resize(context, view, 0).await?;
         self.object.forget_losses(context, view).await
     }
@@ -462,16 +519,23 @@ impl Array {
 
     /// The dkeys of the chunks that exist, in order, from `first` on.
     async fn chunks_from(&self, context: &Rc<Context>, view: &View, first: u64) -> Result<Vec<u64>> {
-        let (mut anchor, mut room, mut found) = (Anchor::default(), 32 * 1024, Vec::new());
-        while !anchor.eof {
-            match self.object.list_dkeys(context, view, &mut anchor, 4096, room).await? {
-                KeyList::TooBig(bytes) => room = bytes,
-                KeyList::Keys(dkeys) => {
-                    let dkeys = dkeys.iter().filter_map(|dkey| dkey.try_into().ok()).map(u64::from_le_bytes);
-                    found.extend(dkeys.filter(|dkey| *dkey >= first));
-                }
+        let list = async |part: &Object| {
+            let reach = part.ask_reach(context, view).await?;
+            if reach == Reach::All {
+                return list_chunks(context, view, part, Anchor::default()).await;
             }
-        }
+            let anchors = reach.groups(part.groups()).into_iter().map(|group| Anchor {
+                group,
+                one_group: true,
+                ..Anchor::default()
+            });
+            Ok(finish_all(anchors.map(|anchor| list_chunks(context, view, part, anchor))).await?.concat())
+        };
+        let mut found = match self.object.headed() {
+            Some(file) => Box::pin(file.read(context, view, list)).await?,
+            None => Box::pin(list(&self.object)).await?,
+        };
+        found.retain(|dkey| *dkey >= first);
         found.sort_unstable();
         Ok(found)
     }
@@ -508,7 +572,7 @@ impl Array {
         if !self.fetch_part(context, view, &part).await?.present.is_empty() {
             return Ok(());
         }
-        let (flags, iod) = (self.conditions() | flags::WITH_PUNCH, self.iod(part.recxs, self.cell_bytes));
+        let (flags, iod) = (self.object.update_conditions() | flags::WITH_PUNCH, self.iod(part.recxs, self.cell_bytes));
         self.object.update(context, view, flags, dkey_of(dkey), smallvec![iod], &[part.memory]).await
     }
 
@@ -528,7 +592,7 @@ impl Array {
             return self.object.punch_dkey(context, view, 0, dkey_of(dkey).into()).await;
         }
         let iod = self.iod(vec![Recx { idx: from, nr: (chunk - from).max(1) }], 0);
-        self.object.update(context, view, self.conditions(), dkey_of(dkey), smallvec![iod], &[]).await
+        self.object.update(context, view, self.object.update_conditions(), dkey_of(dkey), smallvec![iod], &[]).await
     }
 
     /// The first cell at or behind `index` that holds data, if there is one. Two messages in a row at most.
@@ -582,11 +646,6 @@ impl Array {
         let found = self.object.fetch(context, view, 0, dkey_of(dkey), smallvec![iod], &[]).await?;
         // A fetch of sizes names the akey's record size, also for a hole: only present data counts.
         Ok(found.first().is_some_and(|found| found.size > 0 && !found.present.is_empty()))
-    }
-
-    /// The conditions of every update.
-    fn conditions(&self) -> u64 {
-        if self.object.mode() & OPEN_NEVER_PUNCHED != 0 { flags::COND_NEVER_PUNCHED } else { 0 }
     }
 
     fn iod(&self, recxs: Vec<Recx>, size: u64) -> Iod {
@@ -649,6 +708,20 @@ impl Array {
         }
         Ok(parts)
     }
+}
+
+/// The dkeys from an anchor on.
+async fn list_chunks(context: &Rc<Context>, view: &View, object: &Object, mut anchor: Anchor) -> Result<Vec<u64>> {
+    let (mut room, mut found) = (32 * 1024, Vec::new());
+    while !anchor.eof {
+        match object.list_dkeys(context, view, &mut anchor, 4096, room).await? {
+            KeyList::TooBig(bytes) => room = bytes,
+            KeyList::Keys(dkeys) => {
+                found.extend(dkeys.iter().filter_map(|dkey| dkey.try_into().ok()).map(u64::from_le_bytes))
+            }
+        }
+    }
+    Ok(found)
 }
 
 fn dkey_of(number: u64) -> Key {

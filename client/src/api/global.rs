@@ -25,6 +25,8 @@ use uuid::Uuid;
 const POOL_MAGIC: [u8; 4] = *b"DPH1";
 const CONT_MAGIC: [u8; 4] = *b"DCH1";
 const FRAMED_MAGIC: [u8; 4] = *b"DCF1";
+/// A library that doesn't know the compact layout refuses it.
+const COMPACT_MAGIC: [u8; 4] = *b"DCC1";
 const VERSION: u32 = 2;
 const HEAD_BYTES: usize = 16;
 
@@ -50,6 +52,7 @@ struct ContBlob {
     props: Vec<Prop>,
     scheme: Option<Scheme>,
     founders: u32,
+    is_upgraded: bool,
 }
 
 impl Pool {
@@ -103,8 +106,10 @@ impl Container {
             props: self.props.clone(),
             scheme: self.scheme,
             founders: self.founders,
+            is_upgraded: self.is_upgraded,
         };
-        seal(if self.is_framed { FRAMED_MAGIC } else { CONT_MAGIC }, &body)
+        let classic = if self.is_framed { FRAMED_MAGIC } else { CONT_MAGIC };
+        seal(if self.is_compact() { COMPACT_MAGIC } else { classic }, &body)
     }
 
     /// Takes over a handle of another process, of a container of `pool`.
@@ -112,14 +117,15 @@ impl Container {
     /// # Errors
     /// As [`Pool::from_global`]; `INVAL`: of another pool.
     pub fn from_global(pool: &Arc<Pool>, bytes: &[u8]) -> Result<Arc<Container>> {
-        let blob: ContBlob = unseal(if bytes.starts_with(&FRAMED_MAGIC) { FRAMED_MAGIC } else { CONT_MAGIC }, bytes)?;
+        let magic = [COMPACT_MAGIC, FRAMED_MAGIC].into_iter().find(|magic| bytes.starts_with(magic));
+        let blob: ContBlob = unseal(magic.unwrap_or(CONT_MAGIC), bytes)?;
         if blob.pool != pool.uuid || blob.pool_handle != pool.handle {
             return Err(
                 Der::INVAL.err(format!("global handle of a container of pool {}, not {}", blob.pool, pool.uuid))
             );
         }
-        let ContBlob { uuid, handle, flags, label, props, scheme, founders, .. } = blob;
-        let parts = ContParts { uuid, handle, flags, label, props, scheme, founders };
+        let ContBlob { uuid, handle, flags, label, props, scheme, founders, is_upgraded, .. } = blob;
+        let parts = ContParts { uuid, handle, flags, label, props, scheme, founders, is_upgraded };
         Ok(Arc::new(Container::assemble(pool.clone(), parts, None)))
     }
 }

@@ -3,6 +3,7 @@
 pub mod array;
 pub mod backup;
 pub mod enumerate;
+pub(crate) mod files;
 pub mod global;
 pub mod oit;
 pub mod pipeline;

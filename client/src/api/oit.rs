@@ -137,7 +137,7 @@ impl Container {
                     };
                     // Shards of one object stand together.
                     let is_new = |oid: &ObjectId| !oid.is_oit() && before.replace(*oid) != Some(*oid);
-                    visit(units.into_iter().map(|unit| unit.oid).filter(is_new).collect()).await?;
+                    visit(units.into_iter().map(|unit| unit.oid.file()).filter(is_new).collect()).await?;
                     anchor = (!reply.eof).then_some(reply.anchor);
                 }
             }

@@ -7,6 +7,7 @@ use crate::object::anchor::Anchor;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::FanOut;
+use crate::read::head::Whereabouts;
 use crate::read::pipeline::LocalPipeline;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
@@ -134,6 +135,14 @@ impl Object {
             return Err(
                 Der::NOTSUPPORTED.err(format!("object {}: a pipeline over an erasure-coded object", self.oid()))
             );
+        }
+        if let Some(file) = self.headed()
+            && file.locate(context, &run.view).await? != Whereabouts::Body
+        {
+            anchor.eof |= anchor.group != 0;
+            if !anchor.eof {
+                return Box::pin(file.head().run_pipeline(context, run, anchor, keys, values)).await;
+            }
         }
         let groups = self.groups();
         if anchor.group >= groups {

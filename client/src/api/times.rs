@@ -62,9 +62,9 @@ impl Row {
         Row { received_until: word(0), original: Times { written: word(1), keys_changed: word(2) } }
     }
 
-    /// The times to tell of an object that has these here. 0 stays: it says that nothing was ever written.
+    /// The times to tell of an object that has these here. They are 0 if it was empty, so that nothing was received.
     fn translate(self, here: Times) -> Times {
-        let choose = |here, original| if (1..=self.received_until).contains(&here) { original } else { here };
+        let choose = |here, original| if here <= self.received_until { original } else { here };
         Times {
             written: choose(here.written, self.original.written),
             keys_changed: choose(here.keys_changed, self.original.keys_changed),
@@ -210,6 +210,6 @@ mod tests {
         assert_eq!(told(0x0150, 0x0140), ROW.original);
         assert_eq!(told(0x0151, 0x0140), Times { written: 0x0151, keys_changed: 5 });
         assert_eq!(told(0x0152, 0x0151), Times { written: 0x0152, keys_changed: 0x0151 });
-        assert_eq!(told(0, 0), Times { written: 0, keys_changed: 0 });
+        assert_eq!(told(0, 0), ROW.original);
     }
 }

@@ -6,10 +6,11 @@
 //! It goes on after damage, so that the targets meet and repair all of it, and returns the first that it found.
 
 use crate::object::anchor::Anchor;
+use crate::object::handle::Whom;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::{Route, is_damage};
 use crate::object::split::Akeys;
-use crate::read::fetch::Whom;
+use crate::read::head::Whereabouts;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use crate::tx::view::View;
@@ -66,6 +67,13 @@ impl Object {
     /// `MISMATCH`: replicas differ; `IO`, `CSUM`, `DF_INVAL`: damage that reading has found; `DATA_LOSS`: no shard of a
     /// group is in service; `TX_RESTART`: versions of that epoch are merged; `UNREACH`; `TIMEDOUT`.
     pub async fn verify(&self, context: &Rc<Context>, epoch: Epoch) -> Result<Verified> {
+        if let Some(file) = self.headed() {
+            let (head, body) = (
+                Box::pin(file.head().verify(context, epoch)).await?,
+                Box::pin(file.body().verify(context, epoch)).await?,
+            );
+            return Ok(if file.locate(context, &epoch.into()).await? == Whereabouts::Body { body } else { head });
+        }
         if !matches!(epoch, 0 | Epoch::MAX) {
             return self.verify_at(context, epoch).await;
         }
@@ -289,18 +297,25 @@ impl Coded<'_> {
         let stripes = self.codec.stripes();
         let iod = |recxs| Iod { akey: akey.into(), kind: IodKind::Array, size, recxs, flags: 0 };
         let (whole, rows) = (iod(vec![window]), stripes.whole_rows(window));
-        let (mut known, mut records, mut all) = (None, 0, Vec::new());
+        let asked = Akeys { iods: vec![whole.clone()].into(), rooms: vec![0].into(), data: UserMemory::default() };
+        let (mut known, _) = self.object.fetch_known(self.context, &View::At(self.epoch), 0, dkey, &asked).await?;
+        let (known, mut all) = (known.pop().unwrap_or_default().present, Vec::new());
+        let records: u64 = known.iter().map(|recx| recx.nr).sum();
         for shard in &self.shards {
-            let (_, present, _) = self.read(*shard, false, dkey, &whole, 0).await?;
-            match &known {
-                None => {
-                    records = present.iter().map(|recx| recx.nr).sum();
-                    known = Some(present);
-                }
-                Some(other) if *other != present => return Err(self.differ(*shard, "their records")),
-                Some(_) => {}
+            let ((_, present, _), index) = (self.read(*shard, false, dkey, &whole, 0).await?, shard - self.first);
+            let knows_all = !self.object.has_column_updates() || index >= stripes.columns();
+            let compared = |recxs: &[Recx]| {
+                Vec::from_iter(
+                    recxs
+                        .iter()
+                        .flat_map(|recx| stripes.cells(*recx))
+                        .filter(|cell| knows_all || cell.column == index)
+                        .map(|cell| cell.recx),
+                )
+            };
+            if compared(&present) != compared(&known) {
+                return Err(self.differ(*shard, "their records"));
             }
-            let index = shard - self.first;
             let recxs = match index < stripes.columns() {
                 true => stripes.in_column(index, rows.clone()).map(|cell| cell.recx).collect(),
                 false => vec![Recx { idx: rows.start, nr: rows.end - rows.start }],

@@ -1,7 +1,9 @@
 //! Commit of transactions, and of updates to redundant objects. It reads to compute parity and frames.
 
+pub(crate) mod column;
 pub(crate) mod frames;
 pub(crate) mod parity;
 pub(crate) mod read_only;
+pub(crate) mod removal;
 pub(crate) mod send;
 pub(crate) mod staging;

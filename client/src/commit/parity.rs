@@ -8,12 +8,13 @@
 //! begins at record 0 is mostly the first of its dkey, and has the precondition that the dkey is absent. If the leader refuses either,
 //! the update is sent again the usual way.
 //!
-//! Every shard of a group gets every change: those of other columns without their data. So any whole shard knows which records
-//! there are, and single values.
+//! Every shard of a group gets each such change: those of other columns without their data. So any whole shard knows the keys and
+//! single values, and in a classic container all records. A compact one has [column updates](super::column) in the place of deltas.
 
 use super::staging::{Draft, Update};
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, OPEN_SALVAGE, Object};
+use crate::object::route::is_all_in_service;
 use crate::object::route::{Route, group_of};
 use crate::object::split::Akeys;
 use crate::runtime::context::Context;
@@ -22,7 +23,7 @@ use crate::tx::sets::{Change, Committing, Parity, Read, Write};
 use crate::tx::view::View;
 use daos_common::checksum::{Scheme, Sums};
 use daos_common::oclass::ObjectClass;
-use daos_common::placement::ShardPlace;
+
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, UnitOid, flags};
 use daos_erasure::{Cell, Columns, Ranges, Rows, Settled, Stripes};
 use daos_failpoints::planted::Bug;
@@ -69,6 +70,8 @@ pub(crate) struct Shortcuts {
     pub(crate) delta: bool,
     /// The precondition that the dkey is absent.
     pub(crate) absent: bool,
+    /// The same wherever the update begins: the array was just found not to exist.
+    pub(crate) is_new: bool,
 }
 
 /// Whether a commit is one that parity deltas are for: a small update of one array, whose group is all in service and doesn't move.
@@ -78,14 +81,10 @@ pub(crate) fn suits_delta(container: &Container, work: &Committing) -> bool {
     else {
         return false;
     };
-    let layout = &work.layouts[oid];
-    let places = || layout.places(group_of(layout, *route).0);
-    let is_alone = |(at, place): (usize, &ShardPlace)| places().take(at).all(|other| other.target != place.target);
-    iod.data_bytes().is_ok_and(|bytes| bytes <= TxDeltaRequest::BYTES_MAX)
+    !container.is_compact()
+        && iod.data_bytes().is_ok_and(|bytes| bytes <= TxDeltaRequest::BYTES_MAX)
         && iod.recxs.iter().flat_map(|recx| stripes.cells(*recx)).nth(TxDeltaRequest::CELLS_MAX).is_none()
-        && places().count() == layout.group_size as usize
-        && places().all(|place| !place.failed && !place.rebuilding)
-        && places().enumerate().all(is_alone)
+        && is_all_in_service(&work.layouts[oid], *route)
 }
 
 /// Adds the parity of what is to be committed, and what it took to read for that.
@@ -230,7 +229,7 @@ impl Array<'_> {
         }
         if reads.shortcuts.absent
             && !missing.is_empty()
-            && self.puts.iter().any(|put| put.recx.idx == 0 && put.data.is_some())
+            && self.puts.iter().any(|put| (put.recx.idx == 0 || reads.shortcuts.is_new) && put.data.is_some())
         {
             let scope = ReadScope::Presumed { dkey: self.dkey.into(), precondition: Precondition::Absent };
             reads.reads.push(Read { oid: self.object.oid(), route: self.route, scope });

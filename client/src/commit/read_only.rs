@@ -1,10 +1,11 @@
 //! Commit of a read-only transaction: validates its reads against the uncertainty window (`daos_wire::tx`).
 
 use crate::container::handle::Container;
-use crate::object::handle::{OPEN_RO, Object, ShardRequest};
+use crate::object::handle::{OPEN_RO, Object, Whom};
 use crate::object::route::{Route, group_of};
 use crate::runtime::context::Context;
 use crate::tx::sets::Committing;
+use crate::tx::view::View;
 use daos_common::{Der, ObjectId, Result, flags};
 use daos_wire::tx::{ReadScope, TxValidateRequest};
 use daos_wire::{Opcode, encode};
@@ -31,11 +32,13 @@ pub(crate) async fn validate(context: &Rc<Context>, container: &Arc<Container>, 
     let check = async |(&(hi, lo, group), scopes): (&(u64, u64, u32), &[ReadScope])| {
         let oid = ObjectId { lo, hi };
         let object = Object::at(container, oid, OPEN_RO, work.layouts[&oid].clone());
-        let request = ShardRequest::new(Route::Group(group), Opcode::TxValidate, flags::UNCERTAIN, work.read_epoch);
-        match object
-            .call_shard(context, request, |header| encode(&TxValidateRequest { header, scopes: scopes.to_vec() }))
-            .await
-        {
+        let ask = async |_: &View, whom: Whom| {
+            let request = whom.request(Opcode::TxValidate, flags::UNCERTAIN, work.read_epoch);
+            object
+                .call_shard(context, request, |header| encode(&TxValidateRequest { header, scopes: scopes.to_vec() }))
+                .await
+        };
+        match object.ask_group(context, &View::At(work.read_epoch), Route::Group(group), ask).await {
             // An engine of an older version has no uncertainty window.
             Err(error) if error.code() == Der::UNREG => Ok(()),
             answer => answer.map(drop),

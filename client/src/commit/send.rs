@@ -11,6 +11,7 @@
 use super::frames;
 use super::parity::{ShardPart, Shortcuts};
 use super::staging::{Draft, Staging, UNSTAGED_MAX_BYTES, Update};
+use super::{column, removal};
 use super::{parity, read_only};
 use crate::container::handle::Container;
 use crate::object::handle::Object;
@@ -26,6 +27,7 @@ use crate::tx::transaction::{RESTARTS_MAX, Transaction, pause_before};
 use daos_common::checksum::Sums;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
 use daos_common::{Der, Epoch, Error, ObjectId, Result, UnitOid, flags};
+use daos_erasure::Cell;
 use daos_erasure::Stripes;
 use daos_wire::tx::{
     PARTS_MAX_BYTES, Peek, Precondition, ReadScope, TxCommitReply, TxCommitRequest, TxDeltaRequest, TxGroup, TxHeader,
@@ -52,29 +54,7 @@ async fn commit(
     }
     let (mut retry, mut is_first) = (Retry::patient(context), true);
     loop {
-        let parts = parts(container, work);
-        if work.delta.is_some() && !parity::suits_delta(container, work) {
-            return Err(Der::NOTSUPPORTED.err("a parity delta takes a group with all shards in service"));
-        }
-        let (map_version, mut drafts) = match parts {
-            Err(error) if error.code() == Der::UNREACH => {
-                Box::pin(container.pool.look_for_map(context)).await;
-                retry.patiently(context, error).await.map_err(beyond_redundancy)?;
-                continue;
-            }
-            parts => parts?,
-        };
-        let large = drafts.iter().map(Draft::large_bytes).sum();
-        check_size(large)?;
-        if std::mem::take(&mut is_first) && large > UNSTAGED_MAX_BYTES && work.delta.is_none() {
-            let staging = Staging { context, container, operation: operation.id(), timeout: retry.remaining() / 2 };
-            Box::pin(staging.run(&mut drafts)).await;
-        }
-        let staged: u64 = drafts.iter().map(Draft::staged_bytes).sum();
-        let (parts, payload) = encode_parts(drafts.into_iter().map(Draft::finish))?;
-        // It has to fit when it is sent again, too.
-        check_size(staged + payload.len() as u64)?;
-        let leader = parts.first().map(|place| place.target).ok_or_else(|| Der::INVAL.err("nothing to commit"))?;
+        let map_version = renew(container, &mut work.layouts)?;
         let header = TxHeader {
             pool: container.pool.uuid,
             cont_handle: container.handle,
@@ -85,9 +65,19 @@ async fn commit(
             read_version: work.read_version,
             waits: work.waits,
         };
-        let (opcode, body) = match work.delta.map(Stripes::cell_records) {
-            Some(cell_records) => (Opcode::TxCommitDelta, encode(&TxDeltaRequest { header, parts, cell_records })?),
-            None => (Opcode::TxCommit, encode(&TxCommitRequest { header, parts, peek: peek(work) })?),
+        let staging = std::mem::take(&mut is_first).then(|| Staging {
+            context,
+            container,
+            operation: operation.id(),
+            timeout: retry.limit() / 2,
+        });
+        let Message { leader, opcode, body, payload } = match message(container, work, header, staging).await {
+            Err(error) if error.code() == Der::UNREACH => {
+                Box::pin(container.pool.look_for_map(context)).await;
+                retry.patiently(context, error).await.map_err(beyond_redundancy)?;
+                continue;
+            }
+            message => message?,
         };
         let (payload, timeout) = ([payload.as_slice()], retry.remaining());
         let request = TargetRequest {
@@ -123,6 +113,55 @@ async fn commit(
     }
 }
 
+/// One attempt of a commit.
+struct Message {
+    leader: TxTarget,
+    opcode: Opcode,
+    body: Vec<u8>,
+    payload: Vec<u8>,
+}
+
+/// # Errors
+/// `UNREACH`: too few shards are in service; `NOTSUPPORTED`: too few for its shortcut; `REC2BIG`.
+async fn message(
+    container: &Container,
+    work: &Committing,
+    header: TxHeader,
+    staging: Option<Staging<'_>>,
+) -> Result<Message> {
+    if work.is_column_update {
+        let (request, payload) = column::request(container, work, header)?;
+        return Ok(Message {
+            leader: request.leader,
+            opcode: Opcode::TxCommitColumn,
+            body: encode(&request)?,
+            payload,
+        });
+    }
+    if work.delta.is_some() && !parity::suits_delta(container, work) {
+        return Err(Der::NOTSUPPORTED.err("a parity delta takes a group with all shards in service"));
+    }
+    let mut drafts = parts(container, work)?;
+    let large = drafts.iter().map(Draft::large_bytes).sum();
+    check_size(large)?;
+    if let Some(staging) = staging.filter(|_| large > UNSTAGED_MAX_BYTES && work.delta.is_none()) {
+        Box::pin(staging.run(&mut drafts)).await;
+    }
+    let staged: u64 = drafts.iter().map(Draft::staged_bytes).sum();
+    let (parts, payload) = encode_parts(drafts.into_iter().map(Draft::finish));
+    // It has to fit when it is sent again, too.
+    check_size(staged + payload.len() as u64)?;
+    let leader = parts.first().map(|place| place.target).ok_or_else(|| Der::INVAL.err("nothing to commit"))?;
+    let (opcode, body) = match work.delta.map(Stripes::cell_records) {
+        Some(cell_records) => (Opcode::TxCommitDelta, encode(&TxDeltaRequest { header, parts, cell_records })?),
+        None => (
+            Opcode::TxCommit,
+            encode(&TxCommitRequest { header, parts, peek: peek(work), unlink: work.unlink.clone() })?,
+        ),
+    };
+    Ok(Message { leader, opcode, body, payload })
+}
+
 /// Commits as a new operation, with the parity of what it writes; the epoch.
 ///
 /// # Errors
@@ -132,9 +171,18 @@ pub(crate) async fn commit_with_parity(
     container: &Arc<Container>,
     work: &mut Committing,
 ) -> Result<Epoch> {
-    let operation = Operation::begin(context);
     parity::complete(context, container, work, Shortcuts::default()).await?;
-    commit(context, container, work, &operation).await
+    loop {
+        match commit(context, container, work, &Operation::begin(context)).await {
+            Err(error) if matches!(error.code(), Der::TGT_RETRY | Der::DATA_LOSS) => {
+                if !Box::pin(removal::widen(context, container, work)).await? {
+                    let restarts = error.code() == Der::TGT_RETRY || work.unlink.is_some();
+                    return Err(if restarts { Der::TX_RESTART.err(error.message()) } else { error });
+                }
+            }
+            outcome => return outcome,
+        }
+    }
 }
 
 /// What to ask for in case of a refusal: the dkeys that a transaction presumes are taken to be alike.
@@ -167,23 +215,39 @@ impl Object {
         change: Change,
     ) -> Result<()> {
         let mut writes = vec![Write { oid: self.oid(), route, change }];
-        let (mut damaged, mut restarts) = (0, 0);
-        let mut shortcuts =
-            Shortcuts { delta: !context.lacks_deltas.get(), absent: !self.is_rewritten.load(Ordering::Relaxed) };
+        let (mut damaged, mut restarts, mut tried_column) = (0, 0, None);
+        let mut shortcuts = Shortcuts {
+            delta: !context.lacks_deltas.get(),
+            absent: !self.is_rewritten.load(Ordering::Relaxed),
+            is_new: false,
+        };
         let epoch = loop {
             let mut work = Committing::of_object(self, writes);
+            let is_likely_new = |cell: &Cell| shortcuts.absent && (shortcuts.is_new || cell.recx.idx == 0);
+            let cell = column::cell_of(self.container(), &work).filter(|cell| shortcuts.delta && !is_likely_new(cell));
+            tried_column = cell.map(|cell| cell.column).or(tried_column);
+            (work.is_column_update, work.column) = (cell.is_some(), tried_column);
+            let completed = if cell.is_some() {
+                Ok(())
+            } else {
+                parity::complete(context, self.container(), &mut work, shortcuts).await
+            };
             // The operation stays the same until a leader has refused it: an attempt without an answer may have taken effect.
-            let (outcome, mut is_refused) =
-                match parity::complete(context, self.container(), &mut work, shortcuts).await {
-                    Ok(()) => (commit(context, self.container(), &mut work, &operation).await, true),
-                    Err(error) => (Err(error), false),
-                };
+            let (outcome, mut is_refused) = match completed {
+                Ok(()) => (commit(context, self.container(), &mut work, &operation).await, true),
+                Err(error) => (Err(error), false),
+            };
             match outcome.as_ref().map_err(Error::code) {
                 Err(Der::CSUM) if damaged < DAMAGED_MAX => {
                     outcome.as_ref().err().iter().for_each(|error| tracing::warn!("{error}; it is sent again"));
                     damaged += 1;
                 }
-                Err(code @ (Der::UNREG | Der::NOTSUPPORTED | Der::TX_RESTART)) if work.delta.is_some() => {
+                // The second time its dkey has other akeys.
+                Err(Der::NEED_TX) if shortcuts.is_new => shortcuts = Shortcuts::default(),
+                Err(Der::NEED_TX) => (shortcuts.absent, shortcuts.is_new) = (true, true),
+                Err(code @ (Der::UNREG | Der::NOTSUPPORTED | Der::TX_RESTART))
+                    if work.delta.is_some() || work.is_column_update =>
+                {
                     context.lacks_deltas.set(context.lacks_deltas.get() || code == Der::UNREG);
                     (shortcuts, is_refused) = (Shortcuts::default(), code == Der::TX_RESTART);
                 }
@@ -194,6 +258,8 @@ impl Object {
                 // Something in the same rows has changed in between.
                 Err(Der::TX_RESTART) if restarts < RESTARTS_MAX => {
                     restarts += 1;
+                    // A column update doesn't restart, and may be possible by now.
+                    shortcuts.delta |= tried_column.is_some() && is_refused;
                     let pause = pause_before(restarts as u32, Uuid::new_v4().as_u64_pair().0);
                     context.runtime().sleep(pause).await;
                 }
@@ -247,6 +313,25 @@ struct Parts {
 }
 
 impl Parts {
+    /// Adds to the part of each shard of an erasure-coded group.
+    fn of_coded(
+        &mut self,
+        container: &Container,
+        work: &Committing,
+        (oid, route): (ObjectId, Route),
+        add: impl Fn(ShardPart, &mut Draft) -> Result<()>,
+    ) -> Result<()> {
+        let (Some(stripes), layout) = (container.stripes(oid), &work.layouts[&oid]) else { return Ok(()) };
+        let group = Group::of(layout, oid, route);
+        shards(container, work, oid, route)?.iter().try_for_each(|place| {
+            let (target, oid) = address(oid, place);
+            add(
+                ShardPart { oid, index: place.shard % layout.group_size, stripes, scheme: container.scheme },
+                self.of(target, group, place),
+            )
+        })
+    }
+
     /// The part of a shard's target, which speaks for the shard's group unless the shard is incomplete.
     fn of(&mut self, target: TxTarget, group: Group, place: &ShardPlace) -> &mut Draft {
         let number = self.groups.len() as u32;
@@ -263,9 +348,20 @@ impl Parts {
     }
 }
 
-/// The version of the pool map, and the parts by target: that of the first write first.
-fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft>)> {
-    let version = renew(container, &mut work.layouts)?;
+/// The shards that a change of a group has to reach, the leader first. That knows of an earlier attempt as a column update.
+fn shards(container: &Container, work: &Committing, oid: ObjectId, route: Route) -> Result<Vec<ShardPlace>> {
+    let layout = &work.layouts[&oid];
+    let places = route::replicas(layout, oid, route, container.leading_shard(layout))?;
+    match work.column {
+        Some(column) if places[0].shard % layout.group_size < layout.needed => {
+            route::replicas(layout, oid, route, column as usize)
+        }
+        _ => Ok(places),
+    }
+}
+
+/// The parts by target: that of the first write first.
+fn parts(container: &Container, work: &Committing) -> Result<Vec<Draft>> {
     let mut parts = Parts::default();
     for write in &work.writes {
         let (stripes, data) = (container.stripes(write.oid), &write.change.memory());
@@ -277,13 +373,17 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft
         };
         let layout = &work.layouts[&write.oid];
         let group = Group::of(layout, write.oid, write.route);
-        for place in route::replicas(layout, write.oid, write.route)? {
+        let places = shards(container, work, write.oid, write.route)?;
+        let knows_all =
+            |place: &ShardPlace| (place.shard % layout.group_size) as usize >= container.leading_shard(layout);
+        for place in places.iter().copied() {
             let (target, oid) = address(write.oid, &place);
             let (draft, index) = (parts.of(target, group, &place), place.shard % layout.group_size);
             let share = stripes.map(|stripes| ShardPart { oid, index, stripes, scheme: container.scheme });
             match &write.change {
                 Change::Update { dkey, flags, iods, .. } => {
-                    let flags = checked(*flags, place.rebuilding);
+                    let unknown = if knows_all(&places[0]) && !knows_all(&place) { flags::AT_END } else { 0 };
+                    let flags = checked(*flags & !unknown, place.rebuilding);
                     let update = Update { oid, dkey, flags, iods, elsewhere: false, data };
                     match share {
                         Some(share) => share.of_update(&update, draft)?,
@@ -303,40 +403,29 @@ fn parts(container: &Container, work: &mut Committing) -> Result<(u32, Vec<Draft
     }
     let parity_flags = if work.writes.iter().all(|write| write.change.is_cleanup()) { flags::WITH_PUNCH } else { 0 };
     for parity in &work.parity {
-        let Some(stripes) = container.stripes(parity.oid) else { continue };
-        let layout = &work.layouts[&parity.oid];
-        let group = Group::of(layout, parity.oid, parity.route);
-        for place in route::replicas(layout, parity.oid, parity.route)? {
-            let (target, oid) = address(parity.oid, &place);
-            let share = ShardPart { oid, index: place.shard % layout.group_size, stripes, scheme: container.scheme };
-            share.of_parity(parity, parity_flags, parts.of(target, group, &place))?;
-        }
+        parts.of_coded(container, work, (parity.oid, parity.route), |shard, draft| {
+            shard.of_parity(parity, parity_flags, draft)
+        })?;
     }
     for read in &work.reads {
         let layout = &work.layouts[&read.oid];
         let group = Group::of(layout, read.oid, read.route);
-        for place in route::replicas(layout, read.oid, read.route)?.iter().filter(|place| !place.rebuilding) {
+        for place in shards(container, work, read.oid, read.route)?.iter().filter(|place| !place.rebuilding) {
             let (target, oid) = address(read.oid, place);
             parts.of(target, group, place).part.reads.push(TxRead { oid, scope: read.scope.clone() });
         }
     }
-    Ok((version, parts.parts))
+    Ok(parts.parts)
 }
 
 /// The flags of a write for a shard; one that is `incomplete` can't check conditions.
 fn checked(flags: u64, incomplete: bool) -> u64 {
-    if incomplete { flags & !flags::COND_MASK } else { flags }
+    if incomplete { flags & !(flags::COND_MASK | flags::LAYOUT_CONDITIONS) } else { flags }
 }
 
 impl Transaction {
-    /// Commits it.
-    ///
-    /// # Errors
-    /// `ALREADY`: it is committed; `INPROGRESS`: its commit is under way; `NO_PERM`: it was aborted, or failed and was
-    /// not restarted; `TX_RESTART`: something that it read has changed, restart it; `TIMEDOUT`,
-    /// `UNREACH`: whether it took effect is not known; `NOSPACE`; `NO_HDL`: the container was closed. It ends
-    /// with any of them but `ALREADY`, `INPROGRESS`, `NO_PERM` and `TX_RESTART`.
-    pub async fn commit(&self, context: &Rc<Context>) -> Result<()> {
+    /// [`Transaction::commit`], once no file has to leave its head.
+    pub(crate) async fn commit_as_it_is(&self, context: &Rc<Context>) -> Result<()> {
         let Some(mut committing) = self.state().begin_commit(self.fixed.is_some())? else { return Ok(()) };
         let outcome = match self.container.upgrade() {
             Some(container) if committing.writes.is_empty() => {

@@ -13,7 +13,7 @@ use crate::runtime::memory::UserMemory;
 use daos_common::checksum::Sums;
 use daos_common::{Der, Iod, OperationId, Result, UnitOid};
 use daos_fabric::Access;
-use daos_wire::tx::{TxGroup, TxPart, TxStageRequest, TxTarget, TxWrite, with_data};
+use daos_wire::tx::{TxGroups, TxPart, TxStageRequest, TxTarget, TxWrite, with_data};
 use daos_wire::{INLINE_MAX_BYTES, Opcode, encode};
 use futures_util::{StreamExt, stream};
 use std::rc::Rc;
@@ -28,7 +28,7 @@ const PARALLEL: usize = 64;
 pub(crate) struct Draft {
     pub(crate) part: TxPart,
     /// The redundancy groups that it speaks for.
-    pub(crate) groups: Vec<TxGroup>,
+    pub(crate) groups: TxGroups,
     large: Vec<Large>,
 }
 
@@ -58,7 +58,11 @@ struct Large {
 impl Draft {
     /// An empty one.
     pub(crate) fn new(target: TxTarget) -> Draft {
-        Draft { part: TxPart { target, reads: Vec::new(), writes: Vec::new() }, groups: Vec::new(), large: Vec::new() }
+        Draft {
+            part: TxPart { target, reads: Vec::new(), writes: Vec::new() },
+            groups: TxGroups::new(),
+            large: Vec::new(),
+        }
     }
 
     /// Adds an update with the checksums of its data.
@@ -89,7 +93,7 @@ impl Draft {
     }
 
     /// The part, with all data that isn't staged, and its groups.
-    pub(crate) fn finish(mut self) -> (TxPart, Vec<TxGroup>) {
+    pub(crate) fn finish(mut self) -> (TxPart, TxGroups) {
         for large in self.large.iter().rev() {
             if let Some(id) = large.staged {
                 self.part.writes.insert(large.at, TxWrite::Staged(id));

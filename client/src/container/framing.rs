@@ -7,6 +7,7 @@ use super::handle::Container;
 use crate::frame::codec::Codec;
 use crate::frame::format::{Cipher, Framer, OVERHEAD_BYTES, Place, fill_random};
 use crate::runtime::context::Context;
+use crate::runtime::fork::get_or_init;
 use daos_common::data_format::{DataFormat, FRAMES, KEY_BYTES};
 use daos_common::props::{self, Prop, PropValue, co};
 use daos_common::{Der, ObjectId, Result};
@@ -62,7 +63,7 @@ impl Container {
             Ok(Box::new(Framer::new(codec, cipher)))
         };
         let framer = make().map_err(|error| error.at(format_args!("container {}", self.uuid)))?;
-        Ok(self.framer.get_or_init(|| framer))
+        Ok(get_or_init(&self.framer, || framer).as_ref())
     }
 
     /// Wraps its data key with the agent's newest master key. No data is rewritten, and open handles go on.

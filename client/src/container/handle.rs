@@ -1,6 +1,7 @@
 //! Containers: creating, opening, properties, attributes, snapshots, object numbers.
 
 use super::class::HIDDEN_PREFIX;
+use super::file_hints::FileHints;
 use crate::container::{framing, oid};
 use crate::frame::format::Framer;
 use crate::pool::handle::Pool;
@@ -10,6 +11,7 @@ use crate::runtime::fork::Shared;
 use daos_common::checksum::Scheme;
 use daos_common::data_format::FRAMES;
 use daos_common::label::ContName;
+use daos_common::placement::ObjectLayout;
 use daos_common::placement::Placer;
 use daos_common::props::{self, Prop, PropValue, co};
 use daos_common::{Der, Epoch, ObjectId, Result, flags};
@@ -46,6 +48,14 @@ pub struct Container {
     pub(crate) times_class: u32,
     /// Number of the pool's targets when it was made.
     pub(crate) founders: u32,
+    /// Its pool had the newest format when it was opened.
+    pub(crate) is_upgraded: bool,
+    pub(crate) layout: ObjectLayout,
+    /// It is a file system.
+    pub(crate) is_posix: bool,
+    /// Its values are stored in frames, whether this handle decodes them or not.
+    pub(crate) has_frames: bool,
+    pub(crate) file_hints: FileHints,
     /// Whether its handle was closed; objects of it may live on.
     closed: AtomicBool,
     /// The pool map prepared for placement at this container's redundancy level, once it was needed.
@@ -77,7 +87,8 @@ impl Pool {
     /// of a master key; as [`Pool::query`].
     pub async fn create_container(&self, context: &Rc<Context>, cont: Uuid, mut props: Vec<Prop>) -> Result<()> {
         self.add_root(context, &mut props).await?;
-        let mut body = ContCreateRequest { pool: self.uuid, handle: self.handle, cont, props };
+        let mut body =
+            ContCreateRequest { pool: self.uuid, handle: self.handle, cont, props, layout: ObjectLayout::Compact };
         let may_be_plain =
             props::get(&body.props, co::DATA_FORMAT).is_none() && props::number(&body.props, co::ENCRYPT) == 0;
         framing::add_data_format(context, &mut body.props)?;
@@ -119,22 +130,27 @@ impl Container {
             flags: sent,
             frames,
             brief: true,
+            layout: ObjectLayout::Compact,
         };
         let reply: ContOpenReply = pool.call(context, Opcode::ContOpen, &body).await?;
-        let ContOpenReply { cont: uuid, label, props, scheme, founders, .. } = reply.clone();
+        let ContOpenReply { cont: uuid, label, props, scheme, founders, is_upgraded, .. } = reply.clone();
         if let Some(warning) = props::stored_as_written(&props) {
             tracing::warn!("container {uuid}: {warning}");
         }
-        let parts = ContParts { uuid, handle, flags, label, props, scheme, founders };
+        let parts = ContParts { uuid, handle, flags, label, props, scheme, founders, is_upgraded };
         let container = Container::assemble(pool.clone(), parts, Some(fork::depth()));
         Ok(Opened { container: Arc::new(container), reply })
     }
 
     pub(crate) fn assemble(pool: Arc<Pool>, parts: ContParts, owned_at: Option<u32>) -> Container {
         pool.container_opened();
-        let ContParts { uuid, handle, flags, label, props, scheme, founders } = parts;
+        let ContParts { uuid, handle, flags, label, props, scheme, founders, is_upgraded } = parts;
         Container {
             is_framed: props::has_frames(&props) && flags & flags::OPEN_STORED == 0,
+            layout: ObjectLayout::of_property(props::number(&props, co::OBJECT_LAYOUT)),
+            is_posix: props::number(&props, co::LAYOUT_TYPE) == props::CONT_LAYOUT_POSIX,
+            has_frames: props::has_frames(&props),
+            file_hints: FileHints::default(),
             framer: OnceLock::new(),
             times_class: props::number(&props, co::TIMES_CLASS) as u32,
             pool,
@@ -145,6 +161,7 @@ impl Container {
             props,
             scheme,
             founders,
+            is_upgraded,
             closed: AtomicBool::new(false),
             placer: Shared::new(None),
             seen: AtomicU64::new(0),
@@ -420,4 +437,6 @@ pub(crate) struct ContParts {
     pub(crate) props: Vec<Prop>,
     pub(crate) scheme: Option<Scheme>,
     pub(crate) founders: u32,
+    /// Its pool had the newest format when it was opened.
+    pub(crate) is_upgraded: bool,
 }

@@ -3,6 +3,7 @@
 pub mod class;
 pub mod clocks;
 pub(crate) mod epochs;
+pub(crate) mod file_hints;
 pub(crate) mod framing;
 pub mod handle;
 pub mod oid;

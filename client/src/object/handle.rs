@@ -13,17 +13,24 @@ use crate::pool::targets::TargetRequest;
 use crate::rpc::retry::Retry;
 use crate::runtime::context::Context;
 use crate::runtime::fork::Shared;
+use crate::runtime::fork::get_or_init;
+use daos_common::head;
+use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace, dkey_hash};
+use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags, hash};
 use daos_erasure::Codec;
 use daos_fabric::Reply;
 use daos_wire::Opcode;
 use daos_wire::object::ObjHeader;
+use daos_wire::object::ObjQueryKeyReply;
 use daos_wire::tx::TxTarget;
 use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64};
 
 /// Opened for reading (`DAOS_OO_RO`).
 pub const OPEN_RO: u32 = 1 << 1;
@@ -46,16 +53,56 @@ pub struct Object {
     pub(crate) oid: ObjectId,
     mode: u32,
     /// By the pool map of its opening: as long as that holds, no lock is taken.
-    first: Arc<Layout>,
-    layout: Shared<Arc<Layout>>,
+    first: OnceLock<Arc<Layout>>,
+    layout: Shared<Option<Arc<Layout>>>,
+    /// If it is a file with a head. Then it is placed only when its body is needed, which takes as long as it has shards.
+    pub(crate) headed: Option<Box<Headed>>,
+    /// The widest [`Reach`] that its home has told.
+    reach: AtomicU8,
     /// If it is erasure-coded.
-    codec: Option<Codec>,
+    codec: OnceLock<Option<Codec>>,
     /// Dkeys that a listing has yet to ask for.
     pub(crate) ahead: Shared<Option<Box<ListedKeys>>>,
     /// It is written only if it was before, and that isn't known yet ([`Container::check_class`]).
     pub(crate) must_exist: AtomicBool,
     /// An update has wrongly presumed that its dkey is new, so the next ones don't.
     pub(crate) is_rewritten: AtomicBool,
+}
+
+/// The parts of a file that has a head; neither has one itself.
+pub(crate) struct Headed {
+    pub(crate) head: Arc<Object>,
+    pub(crate) body: OnceLock<Arc<Object>>,
+    /// As [`crate::container::file_hints::FileHint::moved_by`]; 0 if it isn't known to have moved.
+    pub(crate) moved_by: AtomicU32,
+    /// An epoch at which it had moved, or 0.
+    pub(crate) moved_at: AtomicU64,
+}
+
+/// Who is asked.
+#[derive(Clone, Copy)]
+pub(crate) struct Whom {
+    pub(crate) route: Route,
+    /// What is asked for is the parity that the shard has.
+    pub(crate) of_parity: bool,
+    /// Others can make up for it: it isn't waited for long.
+    pub(crate) has_substitute: bool,
+}
+
+impl Whom {
+    pub(crate) fn anyone(route: Route) -> Whom {
+        Whom { route, of_parity: false, has_substitute: false }
+    }
+
+    /// A shard that others can make up for.
+    pub(crate) fn shard(shard: u32) -> Whom {
+        Whom { route: Route::Shard(shard), of_parity: false, has_substitute: true }
+    }
+
+    pub(crate) fn request(self, opcode: Opcode, flags: u64, epoch: Epoch) -> ShardRequest<'static> {
+        let Whom { route, of_parity, has_substitute } = self;
+        ShardRequest { of_parity, has_substitute, ..ShardRequest::new(route, opcode, flags, epoch) }
+    }
 }
 
 /// A request to one shard.
@@ -87,23 +134,49 @@ impl Object {
     /// # Errors
     /// `INVAL`: no such class, the pool is too small for it, or it is below the container's redundancy factor.
     pub fn open(container: &Arc<Container>, oid: ObjectId, mode: u32) -> Result<Arc<Object>> {
+        let oid = oid.file();
         // libdfs chooses the classes of new objects itself, and its old ones may be empty.
         let must_exist = container.check_class(oid)? && mode & (OPEN_KEYS_EPOCH | OPEN_NEVER_PUNCHED) == 0;
-        let object = Object::at(container, oid, mode, place(container, oid)?);
+        let object = match head::of(oid).filter(|_| container.has_heads()) {
+            None => Object::at(container, oid, mode, place(container, oid)?),
+            Some(head) => {
+                container.placer()?.geometry(oid)?;
+                let (head, (body, moved_by, moved_at)) =
+                    (Object::at(container, head, mode, place(container, head)?), Default::default());
+                Object::new(
+                    container,
+                    oid,
+                    mode,
+                    OnceLock::new(),
+                    Some(Box::new(Headed { head, body, moved_by, moved_at })),
+                )
+            }
+        };
         object.must_exist.store(must_exist, Ordering::Relaxed);
         Ok(object)
     }
 
-    /// Opens one that was placed before, by any pool map.
+    /// Opens one that was placed before, by any pool map. Of a file with a head it is the body.
     pub(crate) fn at(container: &Arc<Container>, oid: ObjectId, mode: u32, layout: Arc<Layout>) -> Arc<Object> {
-        let codec = container.stripes(oid).map(Codec::new);
+        Object::new(container, oid, mode, layout.into(), None)
+    }
+
+    fn new(
+        container: &Arc<Container>,
+        oid: ObjectId,
+        mode: u32,
+        first: OnceLock<Arc<Layout>>,
+        headed: Option<Box<Headed>>,
+    ) -> Arc<Object> {
         Arc::new(Object {
             container: container.clone(),
             oid,
             mode,
-            first: layout.clone(),
-            layout: Shared::new(layout),
-            codec,
+            first,
+            layout: Shared::new(None),
+            headed,
+            reach: AtomicU8::default(),
+            codec: OnceLock::new(),
             ahead: Shared::new(None),
             must_exist: AtomicBool::new(false),
             is_rewritten: AtomicBool::new(false),
@@ -127,12 +200,55 @@ impl Object {
 
     /// The code of an erasure-coded one.
     pub(crate) fn codec(&self) -> Option<&Codec> {
-        self.codec.as_ref()
+        get_or_init(&self.codec, || self.container.stripes(self.oid).map(Codec::new)).as_ref()
     }
 
     /// Whether its class is an erasure code.
     pub fn is_erasure_coded(&self) -> bool {
         self.codec().is_some()
+    }
+
+    /// Whether only its parity shards know all of its records.
+    pub(crate) fn has_column_updates(&self) -> bool {
+        self.container.is_compact() && self.is_erasure_coded()
+    }
+
+    /// Whether its home can tell which of its groups are in use (`daos_common::reach`).
+    pub(crate) fn knows_reach(&self) -> bool {
+        self.mode & (OPEN_NEVER_PUNCHED | OPEN_SALVAGE) == OPEN_NEVER_PUNCHED
+            && self.oid.type_byte() == TYPE_BYTE_ARRAY
+            && self.container.is_posix
+            && self.container.is_upgraded
+    }
+
+    /// How far it reaches at least.
+    pub(crate) fn known_reach(&self) -> Reach {
+        if self.knows_reach() { Reach::ALL[usize::from(self.reach.load(Ordering::Relaxed))] } else { Reach::All }
+    }
+
+    /// Notes what its home has told.
+    pub(crate) fn note_reach(&self, told: Option<Reach>) {
+        self.reach.fetch_max(self.reach_by(told) as u8, Ordering::Relaxed);
+    }
+
+    fn reach_by(&self, told: Option<Reach>) -> Reach {
+        // A target that is away may have missed the upgrade, and so have shards that aren't registered.
+        let may_have_missed = || {
+            !self.container.is_compact()
+                && self.current_layout().shards.iter().any(|it| it.failed)
+                && self.group_size() == 1
+        };
+        told.filter(|_| self.knows_reach() && !may_have_missed()).unwrap_or(Reach::All)
+    }
+
+    /// Whether what its home answers to a key query is the answer for all of it.
+    pub(crate) fn is_whole_answer(&self, of_home: &ObjQueryKeyReply) -> bool {
+        self.groups() == 1 || self.reach_by(of_home.reach) == Reach::Home
+    }
+
+    /// The conditions of every update of an array.
+    pub(crate) fn update_conditions(&self) -> u64 {
+        if self.mode & OPEN_NEVER_PUNCHED != 0 { flags::COND_NEVER_PUNCHED } else { 0 }
     }
 
     /// Number of redundancy groups.
@@ -161,7 +277,7 @@ impl Object {
             return Ok(layout);
         }
         let fresh = place(&self.container, self.oid)?;
-        *self.layout.write() = fresh.clone();
+        *self.layout.write() = Some(fresh.clone());
         Ok(Cow::Owned(fresh))
     }
 
@@ -199,7 +315,7 @@ impl Object {
         // The same each time: who has sent damaged data is asked to look at it.
         let from = match request.route {
             Route::Dkey(hash) if request.writes_back => hash::mix(hash, context.slots().session()) as usize,
-            _ => 0,
+            _ => self.container.leading_shard(&self.current_layout()),
         };
         loop {
             let timeout = if std::mem::take(&mut is_first) { retry.limit() } else { retry.remaining() };
@@ -240,7 +356,7 @@ impl Object {
             let sent = context.send_to_target(&self.container.pool, asked).await;
             let error = match sent {
                 Ok(reply) => return Ok(reply),
-                Err(error) => error.at(format_args!("object {}", self.oid)),
+                Err(error) => error.at(format_args!("object {}", self.oid.file())),
             };
             if Box::pin(self.container.pool.was_stale(context, layout.version, &error)).await? {
                 continue;
@@ -267,23 +383,32 @@ impl Object {
         }
     }
 
-    fn header(&self, layout: &Layout, place: &ShardPlace, request: &ShardRequest<'_>) -> ObjHeader {
+    pub(crate) fn header(&self, layout: &Layout, place: &ShardPlace, request: &ShardRequest<'_>) -> ObjHeader {
         let oid = UnitOid { oid: self.oid, shard: place.shard, layout: LAYOUT_VERSION };
+        let is_read =
+            matches!(request.opcode, Opcode::ObjFetch | Opcode::ObjList | Opcode::ObjQueryKey | Opcode::ObjPipeline);
+        // Single shards are asked to compare them.
+        let in_head = self.oid.is_head() && is_read && !matches!(request.route, Route::Shard(_));
         ObjHeader {
             pool: self.container.pool.uuid,
             cont_handle: self.container.handle,
             oid: if request.of_parity { oid.parity() } else { oid },
             map_version: layout.version,
             epoch: request.epoch,
-            flags: request.flags | if self.mode & OPEN_SALVAGE != 0 { daos_common::flags::SALVAGE } else { 0 },
+            flags: request.flags
+                | if in_head { flags::IN_HEAD } else { 0 }
+                | if self.mode & OPEN_SALVAGE != 0 { daos_common::flags::SALVAGE } else { 0 },
         }
     }
 
     /// The newest layout that it has, which may be by an old pool map.
     pub(crate) fn current_layout(&self) -> Cow<'_, Arc<Layout>> {
-        match self.first.version >= self.container.pool.map_version() {
-            true => Cow::Borrowed(&self.first),
-            false => Cow::Owned(self.layout.read().clone()),
-        }
+        // One that can't be placed has no shards, and is out of date: whoever uses it places it again, and gets the error.
+        let none = |_| {
+            Arc::new(Layout { version: 0, groups: 1, group_size: 1, needed: 1, shards: Vec::new(), moving: Vec::new() })
+        };
+        let first = get_or_init(&self.first, || place(&self.container, self.oid).unwrap_or_else(none));
+        let newer = (first.version < self.container.pool.map_version()).then(|| self.layout.read().clone());
+        newer.flatten().map_or(Cow::Borrowed(first), Cow::Owned)
     }
 }

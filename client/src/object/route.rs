@@ -49,12 +49,12 @@ pub(crate) fn changes_by_transaction(layout: &Layout, oid: ObjectId, route: Rout
         || ObjectClass::from_id(oid.class()).is_ok_and(ObjectClass::is_replicated)
 }
 
-/// The shards of a route's group that a change has to reach, the leader first.
+/// The shards of a route's group that a change has to reach, the leader first: the next whole one `from` an index.
 ///
 /// # Errors
 /// As [`pick`]; `UNREACH` also: fewer are in service than it takes to read what is changed.
-pub(crate) fn replicas(layout: &Layout, oid: ObjectId, route: Route) -> Result<Vec<ShardPlace>> {
-    let leader = pick(layout, oid, route)?;
+pub(crate) fn replicas(layout: &Layout, oid: ObjectId, route: Route, from: usize) -> Result<Vec<ShardPlace>> {
+    let leader = pick_but(layout, oid, route, from, &[])?;
     let group = group_of(layout, route).0;
     let whole = layout.group(group).iter().filter(|place| !place.failed && !place.rebuilding).count();
     if whole < layout.needed as usize {
@@ -63,6 +63,15 @@ pub(crate) fn replicas(layout: &Layout, oid: ObjectId, route: Route) -> Result<V
     }
     let others = layout.places(group_of(layout, route).0).filter(|place| !place.failed && **place != leader);
     Ok([leader].into_iter().chain(others.copied()).collect())
+}
+
+/// Whether each shard of a route's group is whole, stays where it is, and has a target of its own.
+pub(crate) fn is_all_in_service(layout: &Layout, route: Route) -> bool {
+    let places = || layout.places(group_of(layout, route).0);
+    let is_alone = |(at, place): (usize, &ShardPlace)| places().take(at).all(|other| other.target != place.target);
+    places().count() == layout.group_size as usize
+        && places().all(|place| !place.failed && !place.rebuilding)
+        && places().enumerate().all(is_alone)
 }
 
 /// Where an object's shards are by the newest pool map.

@@ -257,6 +257,8 @@ pub struct Fetched {
     pub covered_bytes: u64,
     /// Parts of the requested extents that hold data, in the order of the request. Empty for a single value.
     pub present: Vec<Recx>,
+    /// With the first akey, what the flags `WITH_END` and `WITH_HEAD` ask for.
+    pub summary: daos_wire::object::Summary,
 }
 
 #[cfg(test)]
@@ -314,7 +316,7 @@ mod tests {
             for piece in limits.cut(&akeys) {
                 prop_assert!(limits.hold(&piece.akeys));
                 all.extend(records(&piece.akeys, piece.first));
-                let found = piece.akeys.iods.iter().zip(&piece.akeys.rooms).map(|(iod, room)| Fetched {
+                let found = piece.akeys.iods.iter().zip(&piece.akeys.rooms).map(|(iod, room)| Fetched { summary: Default::default(),
                     size: iod.size, covered_bytes: *room, present: iod.recxs.clone(),
                 });
                 piece.join(found.collect(), &mut joined);

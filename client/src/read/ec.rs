@@ -1,12 +1,12 @@
 //! EC read: fetches the cells of an erasure-coded array from the shards that hold them, or reconstructs them (degraded read).
 //!
-//! Any intact shard knows which records exist and has the single values. It is asked first and gives the epoch; all cells are then read at
-//! that epoch. A read within one cell goes straight to its shard, in one RPC.
+//! The group is first asked which records exist, and for the single values. That gives the epoch at which all cells are then
+//! read. A read within one cell goes straight to its shard, in one RPC.
 //!
 //! If a shard is lost, silent or lacks its data, the same rows are read from *k* other shards of its group and decoded.
 
-use super::fetch::Whom;
 use crate::object::handle::Object;
+use crate::object::handle::Whom;
 use crate::object::route::{Route, group_of, is_damage};
 use crate::object::split::Akeys;
 use crate::object::split::Fetched;
@@ -64,6 +64,7 @@ impl Object {
     ) -> Result<(Vec<Fetched>, Epoch)> {
         if let Some(column) = only_column(codec, flags, akeys) {
             let whom = self.shard_of(dkey, column)?;
+            let flags = if self.has_column_updates() { flags & !flags::WITH_END } else { flags };
             match self.fetch_shard(context, view, (flags | flags::HERE, whom), dkey, akeys).await {
                 Err(error) if can_be_made_up_for(&error) => tracing::debug!("{error}; others are asked"),
                 outcome => return outcome,
@@ -92,7 +93,7 @@ impl Object {
     fn shard_of(&self, dkey: &[u8], column: u32) -> Result<Whom> {
         let (layout, route) = (self.layout()?, self.route(dkey)?);
         let shard = group_of(&layout, route).0 * layout.group_size + column;
-        Ok(Whom { route: Route::Shard(shard), of_parity: false, has_substitute: true })
+        Ok(Whom::shard(shard))
     }
 
     async fn fetch_each_cell(
@@ -112,8 +113,7 @@ impl Object {
             known.rooms.push(own);
             at += room;
         }
-        let anyone = Whom { route, of_parity: false, has_substitute: false };
-        let (mut found, epoch) = self.fetch_shard(context, view, (flags, anyone), dkey, &known).await?;
+        let (mut found, epoch) = self.fetch_known(context, view, flags, dkey, &known).await?;
         let mut columns = vec![Vec::new(); codec.stripes().columns() as usize];
         let mut start = 0;
         for (akey, ((iod, room), found)) in akeys.iods.iter().zip(&akeys.rooms).zip(&mut found).enumerate() {

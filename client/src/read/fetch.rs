@@ -6,7 +6,9 @@
 //! Cost: one RPC, a memory registration for RMA, and the allocations of the encoded request. An operation's future is moved a few times
 //! before it runs, so rare paths are boxed to keep it small.
 
+use super::columns;
 use crate::object::flags::check_fetch_flags;
+use crate::object::handle::Whom;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::object::split::{Akeys, Fetched, REQUEST};
@@ -19,6 +21,7 @@ use daos_common::checksum::{Covered, Kind, Verifier};
 use daos_common::{Der, Epoch, Iod, IodKind, Iods, Key, Recx, Result, flags};
 use daos_fabric::{Access, Reply};
 use daos_metrics::InProgress;
+use daos_wire::object::Summary;
 use daos_wire::object::{DataPath, FetchedIod, ObjFetchOf, ObjFetchReply, ObjHeader};
 use daos_wire::tx::ReadScope;
 use daos_wire::{INLINE_MAX_BYTES, Opcode, decode, encode};
@@ -28,16 +31,6 @@ use std::rc::Rc;
 
 /// How often data that came damaged is sent again.
 pub(crate) const DAMAGED_MAX: u32 = 3;
-
-/// Who is asked.
-#[derive(Clone, Copy)]
-pub(crate) struct Whom {
-    pub(crate) route: Route,
-    /// What is asked for is the parity that the shard has.
-    pub(crate) of_parity: bool,
-    /// Others can make up for it: it isn't waited for long.
-    pub(crate) has_substitute: bool,
-}
 
 impl Object {
     /// Counts an operation of the program, if its operations are counted.
@@ -81,6 +74,12 @@ impl Object {
     ) -> Result<Vec<Fetched>> {
         check_fetch_flags(flags)?;
         let view = view.into();
+        if let Some(file) = self.headed_for(&dkey) {
+            let fetch = async |part: &Object| {
+                Box::pin(part.fetch(context, &view, flags, dkey.clone(), iods.clone(), memory)).await
+            };
+            return Box::pin(file.read(context, &view, fetch)).await;
+        }
         let mut akeys = Akeys::new(iods, memory, room_of)?;
         let _counted = self.counted(context, metrics::Operation::Fetch, &akeys);
         if self.container.is_framed {
@@ -118,8 +117,28 @@ impl Object {
         {
             return Box::pin(self.fetch_cells(context, codec, view, flags, dkey, akeys)).await;
         }
-        let whom = Whom { route: self.route(dkey)?, of_parity: false, has_substitute: false };
-        self.fetch_shard(context, view, (flags, whom), dkey, akeys).await
+        if self.has_column_updates() {
+            return Box::pin(self.fetch_known(context, view, flags, dkey, akeys)).await;
+        }
+        self.fetch_shard(context, view, (flags, Whom::anyone(self.route(dkey)?)), dkey, akeys).await
+    }
+
+    /// As [`Object::send_fetch`], of single values and of which records of an erasure-coded object exist.
+    pub(crate) async fn fetch_known(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        flags: u64,
+        dkey: &[u8],
+        akeys: &Akeys,
+    ) -> Result<(Vec<Fetched>, Epoch)> {
+        let (route, ask) = (self.route(dkey)?, async |view: &View, whom| {
+            self.fetch_shard(context, view, (flags, whom), dkey, akeys).await
+        });
+        if akeys.iods.iter().all(|iod| iod.kind == IodKind::Single) {
+            return ask(view, Whom::anyone(route)).await;
+        }
+        Ok(self.ask_group(context, view, route, ask).await?.merge(|all| columns::merge_fetches(&akeys.iods, all)))
     }
 
     /// As [`Object::send_fetch`], from one shard.
@@ -172,6 +191,11 @@ impl Object {
                 continue;
             }
             let answer = reading.end(answer.as_mut().map_err(|error| error.clone()))?;
+            if flags & flags::WITH_END != 0
+                && matches!(&answer.summary, Summary::Found(end) if !self.is_whole_answer(end))
+            {
+                answer.summary = Summary::Untold;
+            }
             let came = if scattered { Some(&copy[..]) } else { payload };
             return Ok((hand_over(akeys, answer, came), answer.epoch));
         }
@@ -221,9 +245,7 @@ impl Object {
             Ok(DataPath::Bulk(exposed.borrow_mut().insert(open).descriptors()))
         };
         let (flags, epoch) = (question.flags | reading.flags, reading.epoch);
-        let Whom { route, of_parity, has_substitute } = question.whom;
-        let plain = ShardRequest::new(route, Opcode::ObjFetch, flags, epoch);
-        let request = ShardRequest { writes_back: !inline, of_parity, has_substitute, ..plain };
+        let request = ShardRequest { writes_back: !inline, ..question.whom.request(Opcode::ObjFetch, flags, epoch) };
         let encode = |header: ObjHeader| {
             let &Question { dkey, iods, rooms, .. } = question;
             encode(&ObjFetchOf { header: &header, dkey, iods, data: &open()?, rooms, verify })
@@ -316,7 +338,7 @@ fn hand_over(akeys: &Akeys, answer: &mut ObjFetchReply, came: Option<&[u8]>) -> 
             scatter(iod, found, *room, offset, payload, &akeys.data);
         }
         offset += room;
-        fetched.push(summarise(iod, found, *room));
+        fetched.push(Fetched { summary: std::mem::take(&mut answer.summary), ..summarise(iod, found, *room) });
     }
     fetched
 }
@@ -359,7 +381,12 @@ fn summarise(iod: &Iod, found: &mut FetchedIod, room: u64) -> Fetched {
         IodKind::Single => found.size,
         IodKind::Array => placed(iod, found).map(|(at, bytes)| at.saturating_add(bytes)).max().unwrap_or(0),
     };
-    Fetched { size: found.size, covered_bytes: covered.min(room), present: std::mem::take(&mut found.present) }
+    Fetched {
+        size: found.size,
+        covered_bytes: covered.min(room),
+        present: std::mem::take(&mut found.present),
+        summary: Summary::Untold,
+    }
 }
 
 #[cfg(test)]

@@ -146,7 +146,12 @@ async fn fetch_akey(reader: &FrameReader<'_>, iod: &Iod, memory: &UserMemory) ->
     let akey = Akey { name: &iod.akey, flags: iod.flags };
     if iod.kind == IodKind::Single {
         let size = reader.single(akey, memory).await?;
-        return Ok(Fetched { size, covered_bytes: size.min(memory.len()), present: Vec::new() });
+        return Ok(Fetched {
+            summary: Default::default(),
+            size,
+            covered_bytes: size.min(memory.len()),
+            present: Vec::new(),
+        });
     }
     // The size that the caller names is right if frames are found with it. If none is, it may have led to the wrong slots.
     let named = Geometry::of(iod.size);
@@ -224,7 +229,12 @@ async fn fetch_records(
         joins
     });
     let size = if runs.is_empty() { 0 } else { geometry.record_bytes };
-    Ok(Fetched { size, covered_bytes, present: runs.into_iter().map(|(_, extent)| extent).collect() })
+    Ok(Fetched {
+        summary: Default::default(),
+        size,
+        covered_bytes,
+        present: runs.into_iter().map(|(_, extent)| extent).collect(),
+    })
 }
 
 /// The blocks that exist, of those that extents touch, in order.

@@ -1,11 +1,15 @@
 //! Enumeration of dkeys, akeys and extents.
 
+use super::columns;
 use super::fan_out::FanOut;
+use super::head::Whereabouts;
 use crate::object::anchor::Anchor;
+use crate::object::handle::Whom;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
+use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, IodKind, Keys, Result};
 use daos_wire::object::{
     ListKind, Listed, ListedRecx, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListReply, ObjListRequest,
@@ -30,6 +34,15 @@ pub struct RecxList {
     pub recxs: Vec<ListedRecx>,
 }
 
+/// What one request of a listing asks for.
+struct Page<'a> {
+    what: ListKind,
+    dkey: Vec<u8>,
+    anchor: &'a Anchor,
+    limit: u32,
+    room_bytes: u64,
+}
+
 impl Object {
     /// Lists dkeys from `anchor` on, which it moves: at most `limit` keys of at most `room_bytes` in all.
     ///
@@ -48,6 +61,28 @@ impl Object {
         let groups = self.groups();
         if anchor.group >= groups {
             return Err(Der::INVAL.err(format!("object {}: the anchor is of another object", self.oid())));
+        }
+        if let Some(file) = self.headed().filter(|_| !anchor.eof && limit > 0)
+            && (anchor.group == Reach::home(groups) || anchor.group < Reach::home(groups) && !anchor.one_group)
+        {
+            let list = async |part: &Object| {
+                // A head has only the first chunk.
+                let position = if anchor.group == Reach::home(groups) { anchor.position.clone() } else { Vec::new() };
+                let mut next =
+                    if part.oid.is_head() { Anchor { position, ..Anchor::default() } } else { anchor.clone() };
+                let keys = Box::pin(part.list_dkeys(context, &view, &mut next, limit, room_bytes)).await?;
+                Ok((
+                    if part.oid.is_head() {
+                        Anchor { eof: matches!(keys, KeyList::Keys(_)), ..anchor.clone() }
+                    } else {
+                        next
+                    },
+                    keys,
+                ))
+            };
+            let (next, keys) = Box::pin(file.read(context, &view, list)).await?;
+            *anchor = next;
+            return Ok(keys);
         }
         let (mut keys, mut room) = (Keys::default(), room_bytes);
         let (mut fan_out, start) = (FanOut::new(groups), Anchor::default());
@@ -171,7 +206,11 @@ impl Object {
         };
         let request = ShardRequest::new(route, Opcode::ObjKeyAnchor, 0, 0);
         let encode = |header| encode(&ObjKeyAnchorRequest { header, dkey: dkey.clone(), akey: akey.clone() });
-        let reply = self.call_shard(context, request, encode).await?;
+        let part = match self.headed_for(&dkey) {
+            Some(file) if file.locate(context, &View::Newest).await? != Whereabouts::Body => file.head(),
+            _ => self,
+        };
+        let reply = part.call_shard(context, request, encode).await?;
         let reply: ObjKeyAnchorReply = decode(reply.message.body())?;
         let (position, eof) = match reply.anchor {
             Some(position) if position.len() <= Anchor::POSITION_MAX_BYTES => (position, false),
@@ -197,7 +236,39 @@ impl Object {
         limit: u32,
         room_bytes: u64,
     ) -> Result<ObjListReply> {
-        let scope = match &what {
+        let page = &Page { what, dkey, anchor, limit, room_bytes };
+        match self.headed_for(&page.dkey).filter(|_| !matches!(route, Route::Shard(_))) {
+            Some(file) => {
+                Box::pin(file.read(context, view, async |part| part.list_page(context, view, route, page).await)).await
+            }
+            None => self.list_page(context, view, route, page).await,
+        }
+    }
+
+    async fn list_page(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        route: Route,
+        page: &Page<'_>,
+    ) -> Result<ObjListReply> {
+        let ask = async |view: &View, whom| self.list_shard(context, view, (route, whom), page).await;
+        let (ListKind::Recxs { descending, .. }, Some(codec)) = (&page.what, self.codec()) else {
+            return ask(view, Whom::anyone(route)).await;
+        };
+        let answers = Box::pin(self.ask_group(context, view, route, ask)).await?;
+        Ok(answers.merge(|all| columns::merge_extents(all, codec.stripes(), *descending, page.limit as usize)))
+    }
+
+    async fn list_shard(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        (route, whom): (Route, Whom),
+        page: &Page<'_>,
+    ) -> Result<ObjListReply> {
+        let &Page { ref what, ref dkey, anchor, limit, room_bytes } = page;
+        let scope = match what {
             ListKind::Akeys => ReadScope::Dkey(dkey.clone()),
             ListKind::Recxs { akey, .. } => {
                 ReadScope::Akey { dkey: dkey.clone(), akey: akey.clone(), recxs: Vec::new() }
@@ -206,7 +277,7 @@ impl Object {
         };
         let mut reading = view.begin_first_read(self, route, [scope])?;
         let reply = loop {
-            let request = ShardRequest::new(route, Opcode::ObjList, reading.flags, reading.epoch);
+            let request = whom.request(Opcode::ObjList, reading.flags, reading.epoch);
             let encode = |header| {
                 let (what, dkey, anchor) = (what.clone(), dkey.clone(), anchor.position.clone());
                 encode(&ObjListRequest { header, what, dkey, anchor, limit, room_bytes })

@@ -1,10 +1,12 @@
 //! Fetch, enumeration and queries, inside or outside a transaction.
 
+pub(crate) mod columns;
 pub(crate) mod ec;
 pub(crate) mod fan_out;
 pub mod fetch;
 pub(crate) mod framed;
 pub(crate) mod frames;
+pub(crate) mod head;
 pub mod list;
 pub(crate) mod pipeline;
 pub mod query;

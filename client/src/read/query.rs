@@ -1,14 +1,18 @@
 //! Key queries: the largest or smallest dkey, akey or extent of an object, over all its groups.
 
+use super::columns;
 use super::fan_out::CONCURRENT_SHARDS;
 use super::list::KeyList;
 use crate::object::anchor::Anchor;
-use crate::object::handle::{OPEN_NEVER_PUNCHED, Object, ShardRequest};
+use crate::object::handle::Whom;
+use crate::object::handle::{OPEN_NEVER_PUNCHED, Object};
 use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::tx::transaction::RESTARTS_MAX;
 use crate::tx::view::View;
+use daos_common::flags;
 use daos_common::ids::KeyOrder;
+use daos_common::reach::{REACH_DKEY, Reach};
 use daos_common::{Der, Recx, Result};
 use daos_wire::object::{ObjQueryKeyReply, ObjQueryKeyRequest};
 use daos_wire::tx::ReadScope;
@@ -148,6 +152,10 @@ impl Object {
     ) -> Result<ObjQueryKeyReply> {
         self.check_query(what)?;
         let ask = Ask { what, dkey: &dkey, akey: &akey, count };
+        if let Some(file) = if what & GET_DKEY != 0 || dkey.is_empty() { self.headed() } else { self.headed_for(&dkey) }
+        {
+            return Box::pin(file.read(context, view, async |part| part.query_stored(context, view, ask).await)).await;
+        }
         match self.container.is_framed && what & GET_RECX != 0 {
             true => Box::pin(self.query_framed(context, view, ask)).await,
             false => self.query_stored(context, view, ask).await,
@@ -174,11 +182,24 @@ impl Object {
             let route = if has_dkey { self.route(dkey)? } else { Route::Group(0) };
             return self.query_group(context, view, route, ask).await;
         }
-        let queries = (0..groups).map(|group| self.query_group(context, view, Route::Group(group), ask));
-        let mut replies = futures_util::stream::iter(queries).buffer_unordered(CONCURRENT_SHARDS);
-        let mut found = SmallVec::<[_; 4]>::new();
-        while let Some(reply) = replies.next().await {
-            found.push(reply?);
+        let (mut found, mut asked) = (SmallVec::<[_; 4]>::new(), None::<Reach>);
+        while let Some(reach) = Some(self.known_reach()).filter(|reach| Some(*reach) > asked) {
+            let new = reach
+                .groups(groups)
+                .into_iter()
+                .filter(|group| asked.is_none_or(|asked| !asked.covers(*group, groups)));
+            let queries =
+                new.map(async |group| (group, self.query_group(context, view, Route::Group(group), ask).await));
+            let mut replies = futures_util::stream::iter(queries).buffer_unordered(CONCURRENT_SHARDS);
+            while let Some((group, reply)) = replies.next().await {
+                let reply = reply?;
+                if group == Reach::home(groups) {
+                    self.note_reach(reply.reach);
+                }
+                found.push(reply);
+            }
+            drop(replies);
+            asked = Some(reach);
         }
         if self.mode() & OPEN_NEVER_PUNCHED != 0 {
             drop_answers_before_punch(&mut found);
@@ -186,11 +207,37 @@ impl Object {
         Ok(merged(found, what))
     }
 
+    /// How far it reaches. It has no head.
+    ///
+    /// # Errors
+    /// As [`Object::query_key`].
+    pub(crate) async fn ask_reach(&self, context: &Rc<Context>, view: &View) -> Result<Reach> {
+        if self.known_reach() != Reach::All && self.groups() > 1 {
+            let (home, ask) =
+                (Route::Group(Reach::home(self.groups())), Ask { what: 0, dkey: &[], akey: &[], count: false });
+            self.note_reach(self.query_group(context, view, home, ask).await?.reach);
+        }
+        Ok(self.known_reach())
+    }
+
     async fn query_group(
         &self,
         context: &Rc<Context>,
         view: &View,
         route: Route,
+        ask: Ask<'_>,
+    ) -> Result<ObjQueryKeyReply> {
+        let answers = self.ask_group(context, view, route, async |view, whom| {
+            self.query_shard(context, view, (route, whom), ask).await
+        });
+        Ok(answers.await?.merge(|all| columns::merge_queries(all, ask.what & GET_MAX != 0)))
+    }
+
+    async fn query_shard(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        (route, whom): (Route, Whom),
         Ask { what, dkey, akey, count }: Ask<'_>,
     ) -> Result<ObjQueryKeyReply> {
         let scope = match what & (GET_DKEY | GET_AKEY | GET_RECX) {
@@ -198,9 +245,15 @@ impl Object {
             bits if bits != 0 && bits & GET_DKEY == 0 => ReadScope::Dkey(dkey.to_vec()),
             _ => ReadScope::Object,
         };
-        let reading = view.begin_read(context, self, route, [scope]).await?;
-        let (flags, epoch) = (reading.flags, reading.epoch);
-        let request = ShardRequest::new(route, Opcode::ObjQueryKey, flags, epoch);
+        let reads_reach = matches!((view, &scope), (View::In(_), ReadScope::Object))
+            && self.known_reach() != Reach::All
+            && self.groups() > 1;
+        let scopes = [scope].into_iter().chain(reads_reach.then(|| ReadScope::Dkey(REACH_DKEY.into())));
+        let reading = view.begin_read(context, self, route, scopes).await?;
+        let is_column =
+            matches!(whom.route, Route::Shard(shard) if shard % self.group_size() < self.current_layout().needed);
+        let request =
+            whom.request(Opcode::ObjQueryKey, reading.flags | if is_column { flags::HERE } else { 0 }, reading.epoch);
         let encode =
             |header| encode(&ObjQueryKeyRequest { header, what, dkey: dkey.to_vec(), akey: akey.to_vec(), count });
         decode(reading.end(self.call_shard(context, request, encode).await)?.message.body())

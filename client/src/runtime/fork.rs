@@ -18,7 +18,7 @@ use std::io::StderrLock;
 use std::marker::PhantomData;
 use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::sync::{Once, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Once, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 static FORKS: AtomicU32 = AtomicU32::new(0);
 
@@ -140,6 +140,15 @@ impl Drop for Section {
     }
 }
 
+/// As [`OnceLock::get_or_init`], but no fork finds the cell half initialised: the child would wait for it for ever.
+#[inline]
+pub(crate) fn get_or_init<T>(cell: &OnceLock<T>, make: impl FnOnce() -> T) -> &T {
+    cell.get().unwrap_or_else(|| {
+        let _section = section();
+        cell.get_or_init(make)
+    })
+}
+
 /// A lock that no fork finds taken.
 pub struct Shared<T: ?Sized>(RwLock<T>);
 
@@ -202,6 +211,30 @@ mod tests {
     use super::*;
     use std::sync::Arc;
     use std::sync::atomic::AtomicBool;
+
+    /// Aim: a fork waits for a thread that is initialising a cell.
+    #[test]
+    fn children_find_cells_initialised() {
+        watch();
+        let (cell, begun) = (OnceLock::new(), std::sync::Barrier::new(2));
+        let slowly = || {
+            begun.wait();
+            std::thread::sleep(std::time::Duration::from_millis(100));
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| get_or_init(&cell, slowly));
+            begun.wait();
+            let mut status = -1;
+            // SAFETY: the child reads a cell and leaves without running anything else.
+            unsafe {
+                match libc::fork() {
+                    0 => libc::_exit(cell.get().is_none().into()),
+                    child => libc::waitpid(child, &mut status, 0),
+                }
+            };
+            assert_eq!(status, 0);
+        });
+    }
 
     /// Aim: a child never inherits a lock that another thread held, whatever the threads do at the fork: it takes every
     /// lock that they fight for and exits, and each child ends.

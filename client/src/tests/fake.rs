@@ -103,7 +103,7 @@ impl World {
         let parts = PoolParts { uuid: Uuid::from_u128(1), handle: Uuid::from_u128(2), flags: 2, props: vec![] };
         let pool = Arc::new(Pool::assemble(parts, map(1), vec![RANK], None));
         let (uuid, handle, label) = (Uuid::from_u128(3), Uuid::from_u128(4), "c".to_owned());
-        let parts = ContParts { uuid, handle, flags: 2, label, props: vec![], scheme, founders: 1 };
+        let parts = ContParts { uuid, handle, flags: 2, label, props: vec![], scheme, founders: 1, is_upgraded: false };
         let container = Arc::new(Container::assemble(pool, parts, None));
         World { network, client, container, fake, engine }
     }
@@ -345,7 +345,7 @@ impl Fake {
             0 => self.tick(),
             epoch => epoch,
         };
-        (ObjFetchReply { iods: iods.into(), epoch }, data, runs)
+        (ObjFetchReply { summary: Default::default(), iods: iods.into(), epoch }, data, runs)
     }
 
     /// Lists dkeys, two at a time.

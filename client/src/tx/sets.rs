@@ -4,6 +4,7 @@ use crate::object::handle::Object;
 use crate::object::route::Route;
 use crate::runtime::memory::UserMemory;
 use daos_common::placement::Layout;
+use daos_common::reach::Reach;
 use daos_common::{Epoch, Iod, Iods, Key, ObjectId, flags};
 use daos_erasure::{Rows, Stripes};
 use daos_wire::tx::{Peeked, ReadScope};
@@ -82,6 +83,7 @@ pub(crate) enum Data {
 pub(crate) type Layouts = FxHashMap<ObjectId, Arc<Layout>>;
 
 /// What a commit sends.
+#[derive(Default)]
 pub(crate) struct Committing {
     pub(crate) read_epoch: Epoch,
     pub(crate) read_version: u32,
@@ -93,6 +95,13 @@ pub(crate) struct Committing {
     pub(crate) parity: Vec<Parity>,
     /// That parity is a delta, of an array with this layout.
     pub(crate) delta: Option<Stripes>,
+    /// It is sent as a column update.
+    pub(crate) is_column_update: bool,
+    /// The column of the update that it is, or was before a failure.
+    pub(crate) column: Option<u32>,
+    /// The files whose punches are among the writes.
+    pub(crate) removals: Vec<Removal>,
+    pub(crate) unlink: Option<daos_wire::tx::Unlink>,
     /// `TxHeader::waits`.
     pub(crate) waits: bool,
     /// What the leader has told with a refusal.
@@ -103,15 +112,10 @@ impl Committing {
     /// That of changes to an object outside any transaction, which wait for locks.
     pub(crate) fn of_object(object: &Object, writes: Vec<Write>) -> Committing {
         Committing {
-            read_epoch: 0,
-            read_version: 0,
-            reads: Vec::new(),
             writes: mark_removal(writes),
             layouts: Layouts::from_iter([(object.oid(), object.current_layout().into_owned())]),
-            parity: Vec::new(),
-            delta: None,
             waits: true,
-            instead: Vec::new(),
+            ..Committing::default()
         }
     }
 }
@@ -125,4 +129,36 @@ pub(crate) struct Parity {
     pub(crate) iod: Iod,
     /// The rows, by parity shard.
     pub(crate) rows: Vec<Rows>,
+}
+
+/// A file that a transaction punches. That is sent only to where the file is believed to be, on the condition that this is so.
+#[derive(Clone, Copy)]
+pub(crate) struct Removal {
+    pub(crate) file: ObjectId,
+    pub(crate) head: Option<ObjectId>,
+    /// The groups of its body that are punched; `None`: it is in its head.
+    pub(crate) reach: Option<Reach>,
+}
+
+impl Removal {
+    /// Its punches; `groups` tells the number of the body's.
+    pub(crate) fn writes(self, groups: impl FnOnce() -> u32) -> Vec<Write> {
+        let punch = |oid, group, flags| Write {
+            oid,
+            route: Route::Group(group),
+            change: Change::Punch { dkeys: Vec::new(), akeys: Vec::new(), flags },
+        };
+        let mut writes = Vec::from_iter(self.head.map(|head| punch(head, 0, self.reach.map_or(flags::IN_HEAD, |_| 0))));
+        if let Some(reach) = self.reach {
+            let groups = groups();
+            let condition = |group| if group == Reach::home(groups) { reach.condition() } else { 0 };
+            writes.extend(reach.groups(groups).into_iter().map(|group| punch(self.file, group, condition(group))));
+        }
+        writes
+    }
+
+    /// Whether a write is one of them.
+    pub(crate) fn has(self, write: &Write) -> bool {
+        write.oid.file() == self.file && matches!(&write.change, Change::Punch { dkeys, .. } if dkeys.is_empty())
+    }
 }

@@ -22,6 +22,7 @@
 //! first read is a fetch whose data comes in the message, which brings it. A commit of nothing but reads sends a message for each
 //! redundancy group that was read ([`crate::commit::read_only`]); none for a single read, or in a pool on one rank.
 
+use super::sets::Removal;
 use super::sets::{Change, Committing, Data, Layouts, Read, Write, mark_removal};
 use crate::container::handle::Container;
 use crate::object::handle::{Object, ShardRequest};
@@ -29,9 +30,11 @@ use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use daos_common::{Der, Epoch, Error, Iods, Key, ObjectId, Result, flags};
+use daos_wire::tx::Unlink;
 use daos_wire::tx::{Peeked, ReadScope, TxEpochReply, TxEpochRequest};
 use daos_wire::{Opcode, decode, encode};
 use rustc_hash::FxHashSet;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -97,6 +100,10 @@ pub(crate) struct State {
     commit_epoch: Epoch,
     reads: FxHashSet<Read>,
     writes: Vec<Write>,
+    removals: Vec<Removal>,
+    /// Files that it writes beyond their heads, with the modes that they are open in.
+    outgrown: BTreeMap<ObjectId, u32>,
+    unlink: Option<Unlink>,
     layouts: Layouts,
     /// [`Committing::instead`] of a commit that has failed.
     instead: Vec<Peeked>,
@@ -136,7 +143,7 @@ impl Reading {
             Ok(0) => Box::pin(transaction.choose_epoch(context, object, route, *life)).await?,
             Ok(epoch) => transaction.adopt_epoch(object, *life, epoch)?,
             // What was not found, or did not fit, is an answer too, but of which epoch?
-            Err(error) if matches!(error.code(), Der::NONEXIST | Der::REC2BIG) => {
+            Err(error) if matches!(error.code(), Der::NONEXIST | Der::REC2BIG | Der::TGT_RETRY) => {
                 Box::pin(transaction.choose_epoch(context, object, route, *life)).await?
             }
             Err(_) => return Ok(None),
@@ -189,6 +196,9 @@ impl Transaction {
             commit_epoch: 0,
             reads: FxHashSet::default(),
             writes: Vec::new(),
+            removals: Vec::new(),
+            outgrown: BTreeMap::new(),
+            unlink: None,
             layouts: Layouts::default(),
             instead: Vec::new(),
             restarts: 0,
@@ -344,7 +354,12 @@ impl Transaction {
         self.add(
             object,
             route,
-            Change::Update { dkey, flags: flags & (flags::COND_NEVER_PUNCHED | flags::WITH_PUNCH), iods, data },
+            Change::Update {
+                dkey,
+                flags: flags & (flags::COND_NEVER_PUNCHED | flags::IN_HEAD | flags::WITH_PUNCH),
+                iods,
+                data,
+            },
         )
     }
 
@@ -356,10 +371,43 @@ impl Transaction {
         &self,
         object: &Object,
         route: Route,
+        flags: u64,
         dkeys: Vec<Vec<u8>>,
         akeys: Vec<Vec<u8>>,
     ) -> Result<()> {
-        self.add(object, route, Change::Punch { dkeys, akeys, flags: 0 })
+        self.add(object, route, Change::Punch { dkeys, akeys, flags: flags & flags::IN_HEAD })
+    }
+
+    /// Adds the punch of a file.
+    ///
+    /// # Errors
+    /// As [`Transaction::add_update`].
+    pub(crate) fn add_removal(&self, object: &Object, removal: Removal) -> Result<()> {
+        for Write { oid, route, change } in removal.writes(|| object.groups()) {
+            self.add(
+                object.headed.as_ref().filter(|_| oid.is_head()).map_or(object, |parts| &parts.head),
+                route,
+                change,
+            )?;
+        }
+        self.state().removals.push(removal);
+        Ok(())
+    }
+
+    pub(crate) fn removes(&self, file: ObjectId) -> bool {
+        self.state().removals.iter().any(|removal| removal.file == file)
+    }
+
+    /// Has its leader punch the file of the directory entry that it presumes and punches, as [`Unlink`] says.
+    ///
+    /// # Errors
+    /// `NO_PERM`: it is not open; `NOTSUPPORTED`: its container has no heads.
+    pub fn unlink(&self, unlink: Unlink) -> Result<()> {
+        if !self.container.upgrade().is_some_and(|container| container.has_heads()) {
+            return Err(Der::NOTSUPPORTED.err("the files of the container have no heads"));
+        }
+        let mut state = self.state();
+        state.check_open().map(|()| state.unlink = Some(unlink))
     }
 
     /// Adds what is presumed instead of being read.
@@ -373,7 +421,7 @@ impl Transaction {
         state.add_reads(object, route, [scope])
     }
 
-    fn add(&self, object: &Object, route: Route, change: Change) -> Result<()> {
+    pub(crate) fn add(&self, object: &Object, route: Route, change: Change) -> Result<()> {
         self.check_change(object)?;
         let mut state = self.state();
         state.check_open()?;
@@ -504,9 +552,29 @@ impl State {
         Ok(())
     }
 
+    /// Has the commit move a file out of its head first.
+    pub(crate) fn note_outgrown(&mut self, file: &Object) {
+        self.outgrown.insert(file.oid(), file.mode());
+    }
+
+    /// Those files, if it can be committed.
+    pub(crate) fn take_outgrown(&mut self) -> BTreeMap<ObjectId, u32> {
+        if self.status == Status::Open { std::mem::take(&mut self.outgrown) } else { BTreeMap::new() }
+    }
+
+    pub(crate) fn has_epoch(&self) -> bool {
+        self.read_epoch != 0
+    }
+
+    pub(crate) fn take_writes(&mut self, is_wanted: impl Fn(&Write) -> bool) -> Vec<Write> {
+        self.writes.extract_if(.., |write| is_wanted(write)).collect()
+    }
+
     fn clear(&mut self) {
         self.reads = FxHashSet::default();
         self.writes = Vec::new();
+        (self.removals, self.unlink) = (Vec::new(), None);
+        self.outgrown.clear();
         self.layouts = Layouts::default();
         self.instead = Vec::new();
     }
@@ -534,17 +602,17 @@ impl State {
         let (reads, writes) = (std::mem::take(&mut self.reads), mark_removal(std::mem::take(&mut self.writes)));
         let reads = reads.into_iter().collect::<Vec<_>>();
         let (read_epoch, read_version) = if reads.is_empty() { (0, 0) } else { (self.read_epoch, self.read_version) };
-        let (layouts, parity) = (std::mem::take(&mut self.layouts), Vec::new());
+        let (layouts, removals, unlink) =
+            (std::mem::take(&mut self.layouts), std::mem::take(&mut self.removals), self.unlink.take());
         Ok(Some(Committing {
             read_epoch,
             read_version,
             reads,
             writes,
             layouts,
-            parity,
-            delta: None,
-            waits: false,
-            instead: Vec::new(),
+            removals,
+            unlink,
+            ..Committing::default()
         }))
     }
 

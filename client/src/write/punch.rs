@@ -1,5 +1,8 @@
 //! Punches of objects and keys, and preconditions of transactions.
 
+use super::head::Fit;
+use crate::tx::sets::Removal;
+
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::CONCURRENT_SHARDS;
@@ -30,8 +33,19 @@ impl Object {
             if flags & flags::COND_PUNCH != 0 && self.is_empty(context, &view).await? {
                 return Err(Der::NONEXIST.err(format!("object {} is empty", self.oid())));
             }
+            if let Some(file) = self.headed() {
+                let reach = (file.is_known_moved() || !self.knows_reach()).then(|| file.body().known_reach());
+                return transaction.add_removal(self, Removal { file: self.oid, head: Some(file.head().oid), reach });
+            }
+            if self.knows_reach() && self.groups() > 1 {
+                return transaction
+                    .add_removal(self, Removal { file: self.oid, head: None, reach: Some(self.known_reach()) });
+            }
             return (0..self.groups())
-                .try_for_each(|group| transaction.add_punch(self, Route::Group(group), Vec::new(), Vec::new()));
+                .try_for_each(|group| transaction.add_punch(self, Route::Group(group), 0, Vec::new(), Vec::new()));
+        }
+        if let Some(file) = self.headed() {
+            return Box::pin(file.punch(context, flags)).await;
         }
         let punches = (0..self.groups()).map(|group| self.punch_group(context, flags, Route::Group(group), &[], &[]));
         let mut results = futures_util::stream::iter(punches).buffer_unordered(CONCURRENT_SHARDS);
@@ -64,13 +78,18 @@ impl Object {
         self.check_writable()?;
         let view = view.into();
         let route = self.route(&dkey)?;
+        if let Some(file) = self.headed() {
+            let punch =
+                async |part: &Object, flags| Box::pin(part.punch_dkey(context, &view, flags, dkey.clone())).await;
+            return Box::pin(file.change(context, &view, Fit::of(&dkey, &[]), flags, punch)).await;
+        }
         if let Some(transaction) = view.of_change()? {
             transaction.check_change(self)?;
             if flags & flags::COND_PUNCH != 0 {
                 let found = Box::pin(self.dkey_exists(context, &view, &dkey)).await;
                 Transaction::check_condition(found, true, "dkey")?;
             }
-            return transaction.add_punch(self, route, vec![dkey], Vec::new());
+            return transaction.add_punch(self, route, flags, vec![dkey], Vec::new());
         }
         self.punch_group(context, flags, route, &[dkey], &[]).await
     }
@@ -118,6 +137,12 @@ impl Object {
             return Err(Der::INVAL.err(format!("object {}: no or an empty akey to punch", self.oid())));
         }
         let route = self.route(&dkey)?;
+        if let Some(file) = self.headed() {
+            let punch = async |part: &Object, flags| {
+                Box::pin(part.punch_akeys(context, &view, flags, dkey.clone(), akeys.clone())).await
+            };
+            return Box::pin(file.change(context, &view, Fit::of(&dkey, &[]), flags, punch)).await;
+        }
         if let Some(transaction) = view.of_change()? {
             transaction.check_change(self)?;
             if flags & flags::COND_PUNCH != 0 {
@@ -126,7 +151,7 @@ impl Object {
                     Transaction::check_condition(found, true, "akey")?;
                 }
             }
-            return transaction.add_punch(self, route, vec![dkey], akeys);
+            return transaction.add_punch(self, route, flags, vec![dkey], akeys);
         }
         self.punch_group(context, flags, route, &[dkey], &akeys).await
     }
@@ -137,6 +162,10 @@ impl Object {
     /// # Errors
     /// `INVAL`: an empty or wrongly sized key; as `Transaction::check_change`.
     pub fn presume(&self, transaction: &Transaction, dkey: Key, precondition: Precondition) -> Result<()> {
+        if self.headed_for(&dkey).is_some() {
+            return Err(Der::NOTSUPPORTED
+                .err(format!("object {}: its first chunk may be in its head, and has to be read", self.oid)));
+        }
         transaction.add_precondition(self, self.route(&dkey)?, ReadScope::Presumed { dkey, precondition })
     }
 
@@ -147,10 +176,13 @@ impl Object {
     pub async fn forget_losses(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<()> {
         self.check_writable()?;
         let (view, dkeys) = (view.into(), [FORGET_DKEY.to_vec()]);
+        if let Some(file) = self.headed() {
+            return Box::pin(file.forget_losses(context, &view)).await;
+        }
         let mut routes = (0..self.groups()).map(Route::Group);
         if let Some(transaction) = view.of_change()? {
             transaction.check_change(self)?;
-            return routes.try_for_each(|route| transaction.add_punch(self, route, dkeys.to_vec(), Vec::new()));
+            return routes.try_for_each(|route| transaction.add_punch(self, route, 0, dkeys.to_vec(), Vec::new()));
         }
         let punches = routes.map(|route| self.punch_group(context, 0, route, &dkeys, &[]));
         let results = futures_util::stream::iter(punches).buffer_unordered(CONCURRENT_SHARDS);

@@ -6,6 +6,7 @@
 //! Cost: one RPC, a memory registration for RMA, and the allocations of the encoded request. An operation's future is moved a few times
 //! before it runs, so rare paths are boxed to keep it small.
 
+use super::head::Fit;
 use crate::object::flags::check_update_flags;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
@@ -51,6 +52,13 @@ impl Object {
             Box::pin(self.check_exists(context)).await?;
         }
         let view = view.into();
+        if let Some(file) = self.headed() {
+            self.route(&dkey)?;
+            let update = async |part: &Object, flags| {
+                Box::pin(part.update(context, &view, flags, dkey.clone(), iods.clone(), memory)).await
+            };
+            return Box::pin(file.change(context, &view, Fit::of(&dkey, &iods), flags, update)).await;
+        }
         let akeys = Akeys::new(iods, memory, |iod, given| {
             let bytes = iod.data_bytes()?;
             match bytes > given {

@@ -62,6 +62,42 @@ pub(crate) fn multiply(a: u8, b: u8) -> u8 {
     unsafe { gf_mul(a, b) }
 }
 
+/// The product of a number and a row of bytes.
+pub(crate) fn scale(mut factor: u8, row: &[u8]) -> Vec<u8> {
+    let (mut table, mut made) = ([0; TABLE_BYTES], Vec::with_capacity(row.len()));
+    // SAFETY: the table is that of one factor. Each piece is only read, and fills as many bytes of the result's spare capacity.
+    unsafe {
+        ec_init_tables(1, 1, &mut factor, table.as_mut_ptr());
+        for piece in row.chunks(STEP_BYTES) {
+            let (mut source, mut result) = (piece.as_ptr().cast_mut(), made.spare_capacity_mut().as_mut_ptr().cast());
+            ec_encode_data(piece.len() as c_int, 1, 1, table.as_mut_ptr(), &mut source, &mut result);
+            made.set_len(made.len() + piece.len());
+        }
+    }
+    made
+}
+
+/// Adds one row of bytes to another, as far as both go. In this field that is XOR.
+pub fn add(sum: &mut [u8], addend: &[u8]) {
+    #[cfg(target_arch = "x86_64")]
+    if is_x86_feature_detected!("avx2") {
+        // SAFETY: the processor has the feature.
+        return unsafe { add_with_avx2(sum, addend) };
+    }
+    add_bytes(sum, addend);
+}
+
+#[cfg(target_arch = "x86_64")]
+#[target_feature(enable = "avx2")]
+fn add_with_avx2(sum: &mut [u8], addend: &[u8]) {
+    add_bytes(sum, addend);
+}
+
+#[inline(always)]
+fn add_bytes(sum: &mut [u8], addend: &[u8]) {
+    sum.iter_mut().zip(addend).for_each(|(byte, other)| *byte ^= other);
+}
+
 /// The bytes that were made for a shard.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
@@ -186,6 +222,9 @@ mod tests {
             for (row, factors) in made.iter().zip(matrix.chunks(columns)) {
                 let sum = |at: usize| factors.iter().zip(&data).fold(0, |sum, (factor, column)| sum ^ multiply(*factor, column[at]));
                 prop_assert!(row.iter().copied().eq((0..len).map(sum)));
+                let mut by_columns = vec![0; len];
+                factors.iter().zip(&data).for_each(|(factor, column)| add(&mut by_columns, &scale(*factor, column)));
+                prop_assert_eq!(&by_columns[..], &row[..]);
                 let behind = data[0].as_ptr().addr().wrapping_sub(row.as_ptr().addr()) % ALIAS_BYTES;
                 prop_assert!(row.as_ptr().addr() % ALIGN_BYTES == 0 && (len < ALIAS_BYTES || behind < ALIGN_BYTES));
             }

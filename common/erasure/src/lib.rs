@@ -21,7 +21,7 @@ mod isal;
 mod ranges;
 
 pub use columns::Columns;
-pub use isal::Rows;
+pub use isal::{Rows, add};
 pub use ranges::{Ranges, Settled};
 
 use daos_common::oclass::{ObjectClass, Redundancy};
@@ -159,6 +159,20 @@ impl Codec {
     /// `INVAL`: they aren't; `NOMEM`.
     pub fn parity(&self, columns: &[&[u8]]) -> Result<Vec<Rows>> {
         self.tables.apply(columns)
+    }
+
+    /// The parity of rows that are zeros in all columns but one.
+    ///
+    /// # Errors
+    /// `INVAL`: there is no such column.
+    pub fn parity_of_column(&self, column: u32, rows: &[u8]) -> Result<impl Iterator<Item = Vec<u8>>> {
+        let columns = self.stripes.columns as usize;
+        if column as usize >= columns {
+            return Err(Der::INVAL.err(format!("a group of {columns} columns has no column {column}")));
+        }
+        Ok(self.matrix[columns * columns..]
+            .chunks(columns)
+            .map(move |factors| isal::scale(factors[column as usize], rows)))
     }
 
     /// The rows of shard `wanted` from those of as many others as there are columns: (number in the group, rows).

@@ -58,13 +58,17 @@ pub enum FailPoint {
     OldDataRead,
     /// A parity shard has added its stored parity to a delta, and hasn't locked it.
     ParityRead,
+    /// A shard has registered at the home of its file, and isn't written yet.
+    Registered,
+    /// A client has read a head that it is about to move.
+    HeadRead,
     /// A source has made its offers to the targets that get objects from it.
     OffersMade,
 }
 
 impl FailPoint {
     /// All of them.
-    pub const ALL: [FailPoint; 21] = [
+    pub const ALL: [FailPoint; 23] = [
         FailPoint::ObjectListed,
         FailPoint::VersionsFound,
         FailPoint::OldVersionsDropped,
@@ -85,6 +89,8 @@ impl FailPoint {
         FailPoint::Decided,
         FailPoint::OldDataRead,
         FailPoint::ParityRead,
+        FailPoint::Registered,
+        FailPoint::HeadRead,
         FailPoint::OffersMade,
     ];
 }

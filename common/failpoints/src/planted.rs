@@ -67,6 +67,28 @@ pub enum Bug {
     OldDataIgnored,
     /// A parity shard stores a delta in place of its parity.
     DeltaNotAdded,
+    /// A column update creates an array that the other data shards never hear of.
+    NewArrayUnannounced,
+    /// Without a parity shard, a client asks only the first data shard which records exist.
+    OneColumnAsked,
+    /// Parity is rebuilt from the changes that the first data shard knows.
+    OneColumnRebuilt,
+    /// A head that has moved still takes writes.
+    MovedHeadWritten,
+    /// The move of a head misses what is written to it meanwhile.
+    MoveNotValidated,
+    /// An append is written where its client believes the file to end.
+    EndNotChecked,
+    /// A removal or an append passes though the file has further groups.
+    ReachNotChecked,
+    /// A group registers only at the first shard of its file's home.
+    RegisteredAtOneShard,
+    /// A rebuilt shard lacks what was registered at its source.
+    ReachNotRebuilt,
+    /// Aggregation drops the reach of a removed file that a snapshot has.
+    ReachDroppedEarly,
+    /// An upgrade doesn't register the shards that exist.
+    ExistingNotRegistered,
     /// A target that has lost offers by a restart asks only those whose offers it has.
     LostOffersIgnored,
     /// Devices are taken by their place in the configuration, whoever they belong to.
@@ -103,11 +125,19 @@ pub enum Bug {
     BackupIsStale,
     /// A service replica whose store has failed once stays down.
     FailedReplicaStaysDown,
+    /// Aggregation drops the record of an emptied object, and with it its times.
+    EmptiedObjectDropped,
+    /// A write doesn't keep the times that a snapshot shows.
+    SnapshotTimesNotKept,
+    /// Rebuild copies only the present times of an object.
+    SnapshotTimesNotRebuilt,
+    /// Aggregation drops the last hidden version of an akey, which then leaves the listings.
+    WitnessDropped,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 47] = [
+    pub const ALL: [Bug; 62] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -137,6 +167,17 @@ impl Bug {
         Bug::DeferredCommitDropped,
         Bug::OldDataIgnored,
         Bug::DeltaNotAdded,
+        Bug::NewArrayUnannounced,
+        Bug::OneColumnAsked,
+        Bug::OneColumnRebuilt,
+        Bug::MovedHeadWritten,
+        Bug::MoveNotValidated,
+        Bug::EndNotChecked,
+        Bug::ReachNotChecked,
+        Bug::RegisteredAtOneShard,
+        Bug::ReachNotRebuilt,
+        Bug::ReachDroppedEarly,
+        Bug::ExistingNotRegistered,
         Bug::LostOffersIgnored,
         Bug::DevicesTakenByName,
         Bug::FailedTargetStays,
@@ -155,6 +196,10 @@ impl Bug {
         Bug::LeaseNeedsMajority,
         Bug::BackupIsStale,
         Bug::FailedReplicaStaysDown,
+        Bug::EmptiedObjectDropped,
+        Bug::SnapshotTimesNotKept,
+        Bug::SnapshotTimesNotRebuilt,
+        Bug::WitnessDropped,
     ];
 
     /// Moments around which a fault shows it, where chance hardly finds it; none: any run may.
@@ -162,6 +207,7 @@ impl Bug {
         match self {
             Bug::InFlightMissed => &[FailPoint::AllPrepared, FailPoint::Decided],
             Bug::OneSpeaksForAll => &[FailPoint::AllPrepared],
+            Bug::MoveNotValidated => &[FailPoint::HeadRead],
             Bug::SnapshotsForgotten => &[FailPoint::ObjectListed],
             Bug::LostOffersIgnored => &[FailPoint::OffersMade, FailPoint::ObjectListed],
             _ => &[],

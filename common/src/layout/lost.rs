@@ -98,6 +98,11 @@ impl LostData {
         range.map_or(next_oid, |range| next_oid.max((range << RANGE_BITS) | (next_oid & u64::from(u32::MAX))))
     }
 
+    /// Whether an object may have existed at a loss that its container has accepted, even a forgotten one.
+    pub fn predates_loss(&self, cont: Uuid, oid: ObjectId) -> bool {
+        self.ages.get(&cont).is_some_and(|ages| ages.ranges.keys().next_back() != Some(&(oid.lo >> RANGE_BITS)))
+    }
+
     /// Records the recoveries of all containers in `recovered`, which end with `map`.
     pub fn record(&mut self, map: &PoolMap, recovered: Losses) {
         assert!(self.records.last().is_none_or(|last| last.epoch < map.made_at), "loss records are in order");
@@ -106,7 +111,6 @@ impl LostData {
 
     /// Forgets all about a container.
     pub fn forget(&mut self, cont: Uuid) {
-        self.ages.remove(&cont);
         self.records.iter_mut().for_each(|record| record.recovered.retain(|other| other != cont));
         self.records.retain(|record| !record.recovered.is_empty());
     }

@@ -1,8 +1,10 @@
 //! Where data lives: pool map, object classes, placement, and the health of redundancy groups.
 
+pub mod head;
 pub mod health;
 pub mod lost;
 pub mod oclass;
 pub mod oclass_registered;
 pub mod placement;
 pub mod pool_map;
+pub mod reach;

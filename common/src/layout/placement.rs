@@ -48,6 +48,7 @@
 //! Cost of a layout: a hash for each domain in each layer used, then steps for each shard; with spares a bit for each
 //! target. `benches/placement.rs` measures it, and the promises.
 
+use super::head::Seed;
 use super::oclass::{GROUPS_MAX, ObjectClass, Redundancy, Surroundings};
 use super::pool_map::{ComponentState, DomainKind, PoolMap, Spared, Target};
 use crate::types::error::{Der, Error, Result};
@@ -149,8 +150,41 @@ pub struct Spread {
     /// Level of the domains that shards of one group must not share.
     pub level: DomainKind,
     /// Number of targets that the pool had when the container was made ([`PoolMap::founders`]). "As many as fit" means as many as fitted on
-    /// these: else objects would be others when the pool has grown.
+    /// these: else objects would be others when the pool has grown. Messages and stored records have no other room for the
+    /// [`ObjectLayout`], so it is in the top bit.
     pub founders: u32,
+}
+
+/// How a container lays out its objects (property `object_layout`).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+pub enum ObjectLayout {
+    /// Every client knows it.
+    #[default]
+    Classic,
+    /// Small files are in [heads](super::head), which are placed by seeds, as directories are. Of an erasure-coded group only the parity
+    /// shards know all records.
+    Compact,
+}
+
+impl ObjectLayout {
+    /// That of a value of the property.
+    pub fn of_property(value: u64) -> ObjectLayout {
+        if value == 0 { ObjectLayout::Classic } else { ObjectLayout::Compact }
+    }
+}
+
+impl Spread {
+    const COMPACT: u32 = 1 << 31;
+
+    /// That of a container.
+    pub fn new(level: DomainKind, founders: u32, layout: ObjectLayout) -> Spread {
+        Spread { level, founders: founders | if layout == ObjectLayout::Compact { Spread::COMPACT } else { 0 } }
+    }
+
+    /// The container's layout.
+    pub fn object_layout(self) -> ObjectLayout {
+        ObjectLayout::of_property((self.founders & Spread::COMPACT).into())
+    }
 }
 
 /// A pool map prepared for the placement of a container's objects. Made once per map version, shared freely.
@@ -167,6 +201,7 @@ pub struct Placer {
     /// Targets that are not in service, or not to stay.
     troubled: Vec<u32>,
     is_moving: bool,
+    object_layout: ObjectLayout,
 }
 
 /// Targets that layouts are made of.
@@ -246,7 +281,7 @@ impl Placer {
         };
         let places: Vec<Place> = map.targets.iter().map(place).collect();
         let grid = |is_present: &dyn Fn(&Target) -> bool| Grid::new(map, &above, is_present);
-        let founders = grid(&|target| target.id < spread.founders && target.is_placed());
+        let founders = grid(&|target| target.id < spread.founders & !Spread::COMPACT && target.is_placed());
         let is_growing = |target: &Target| (target.spared == Spared::Absent) != (target.spared_too == Spared::Absent);
         let too = map.targets.iter().any(is_growing).then(|| grid(&|target| target.spared_too != Spared::Absent));
         let is_well =
@@ -260,6 +295,7 @@ impl Placer {
             founders: (founders.domains.len() as u32, founders.present.len() as u32),
             troubled,
             is_moving: map.is_moving(),
+            object_layout: spread.object_layout(),
         })
     }
 
@@ -331,7 +367,8 @@ impl Placer {
 
     fn place(&self, oid: ObjectId, with_moves: bool) -> Result<Layout> {
         let (groups, group_size) = self.geometry(oid)?;
-        let key = object_key(oid);
+        let seed = (self.object_layout == ObjectLayout::Compact).then(|| Seed::of(oid)).flatten();
+        let key = object_key(seed.map_or(oid, |Seed(lo)| ObjectId { lo, hi: 0 }));
         // The geometry left room for every shard; an object that finds none anyway is refused.
         let none = || Error::new(Der::INVAL, format!("object {oid}: not all of its shards find a target"));
         let homes = self.read.homes(key, groups, group_size).ok_or_else(none)?;

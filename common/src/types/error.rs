@@ -159,7 +159,18 @@ impl Der {
 
     /// Whether programs get it in their ordinary course, so that the code says all and its message isn't worth a copy.
     pub fn is_routine(self) -> bool {
-        matches!(self, Der::NONEXIST | Der::EXIST | Der::TX_RESTART | Der::REC2BIG | Der::KEY2BIG | Der::TRUNC)
+        matches!(
+            self,
+            Der::NONEXIST
+                | Der::EXIST
+                | Der::TX_RESTART
+                | Der::REC2BIG
+                | Der::KEY2BIG
+                | Der::TRUNC
+                | Der::TGT_RETRY
+                | Der::UPDATE_AGAIN
+                | Der::NEED_TX
+        )
     }
 
     /// The errno value for this code, by upstream's `daos_der2errno` table (`daos/common.h`); others become EIO.

@@ -36,6 +36,20 @@ pub const WITH_PUNCH: u64 = 1 << 34;
 pub const UNCERTAIN: u64 = 1 << 35;
 /// On the wire only: a read of what is left of lost data ([`crate::lost`]), in the place of DATA_LOSS.
 pub const SALVAGE: u64 = 1 << 36;
+/// Of a fetch inside an engine: records of another size than the one asked for count as absent.
+pub const OF_RECORD_SIZE: u64 = 1 << 37;
+/// On the wire only, as the next five: a request for a [head](crate::head) that is refused with TGT_RETRY if that has moved.
+pub const IN_HEAD: u64 = 1 << 40;
+/// An update of a file's first chunk that is refused with UPDATE_AGAIN unless it begins where the shard's array ends.
+pub const AT_END: u64 = 1 << 41;
+/// Those two, and the bits of [`crate::reach::Reach::condition`].
+pub const LAYOUT_CONDITIONS: u64 = IN_HEAD | AT_END | 3 << 38;
+/// The insertion of a directory entry that is refused with UPDATE_AGAIN if no more heads fit beside the directory.
+pub const NOT_CROWDED: u64 = 1 << 42;
+/// A fetch of a file's cells whose answer may tell the end of the shard's array, if the data ends early.
+pub const WITH_END: u64 = 1 << 43;
+/// A fetch of a directory entry whose answer may tell size and time of its file, if the head is on the same target.
+pub const WITH_HEAD: u64 = 1 << 44;
 
 /// Pool or container opened for reading (`DAOS_PC_RO`, `DAOS_COO_RO`).
 pub const OPEN_RO: u64 = 1 << 0;

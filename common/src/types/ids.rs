@@ -46,6 +46,10 @@ pub struct ObjectId {
 
 /// Type of objects that list the objects of a snapshot (`DAOS_OT_OIT_V2`).
 pub const OTYPE_OIT: u8 = 14;
+/// Type of the files of libdfs (`DAOS_OT_ARRAY_BYTE`).
+pub const TYPE_BYTE_ARRAY: u8 = 13;
+/// The high four bits of a head's type byte. The low ones are its redundancy ordinal, and the rest of its ID is its file's.
+const HEAD: u8 = 0xe0;
 
 impl ObjectId {
     /// The object type byte (`enum daos_otype_t`).
@@ -58,14 +62,35 @@ impl ObjectId {
         self.type_byte() == OTYPE_OIT
     }
 
+    /// Whether it is the [head](crate::head) of a file.
+    #[inline]
+    pub fn is_head(self) -> bool {
+        (HEAD + 1..HEAD + 16).contains(&self.type_byte())
+    }
+
+    /// The file that it is the head of; otherwise itself.
+    #[inline]
+    pub fn file(self) -> ObjectId {
+        if self.is_head() { self.with_type(TYPE_BYTE_ARRAY) } else { self }
+    }
+
+    /// The head of a file that has this redundancy ordinal, if that is one of replicas.
+    pub fn head_of_ordinal(self, ordinal: u8) -> Option<ObjectId> {
+        (1..16).contains(&ordinal).then(|| self.with_type(HEAD | ordinal))
+    }
+
+    fn with_type(self, type_byte: u8) -> ObjectId {
+        ObjectId { hi: (self.hi << 8 >> 8) | (u64::from(type_byte) << 56), ..self }
+    }
+
     /// The redundancy ordinal (`OR_*`): 0 while the class is unresolved.
     pub fn redundancy(self) -> u8 {
-        (self.hi >> 48) as u8
+        if self.is_head() { self.type_byte() & !HEAD } else { (self.hi >> 48) as u8 }
     }
 
     /// Number of redundancy groups; `u16::MAX` for "as many as fit".
     pub fn groups(self) -> u16 {
-        (self.hi >> 32) as u16
+        if self.is_head() { 1 } else { (self.hi >> 32) as u16 }
     }
 
     /// The class id: ordinal in bits 24..32, group count below.
@@ -112,6 +137,24 @@ impl UnitOid {
     /// What a shard of an erasure-coded object keeps of the others: an object beside it, with the same keys.
     pub fn parity(self) -> UnitOid {
         UnitOid { shard: self.shard | UnitOid::PARITY, ..self }
+    }
+
+    /// Its place in the order in which targets keep shards. A head follows the shards of its file.
+    #[inline]
+    pub fn sort_key(self) -> [u64; 3] {
+        let head = if self.oid.is_head() { u64::from(self.oid.redundancy()) } else { 0 };
+        [self.oid.file().hi, self.oid.lo, head << 48 | u64::from(self.shard) << 16 | u64::from(self.layout)]
+    }
+
+    /// The inverse of [`UnitOid::sort_key`].
+    #[inline]
+    pub fn from_sort_key([hi, lo, rest]: [u64; 3]) -> UnitOid {
+        let file = ObjectId { lo, hi };
+        UnitOid {
+            oid: file.head_of_ordinal((rest >> 48) as u8).unwrap_or(file),
+            shard: (rest >> 16) as u32,
+            layout: rest as u16,
+        }
     }
 
     /// Whether it is the parity of a shard.
@@ -161,7 +204,7 @@ pub enum KeyOrder {
 impl ObjectId {
     /// Order of this object's dkeys (`daos_otype_t`: types 2, 4, 9, 11, 12, 13 are integer; 5, 7, 10 lexical).
     pub fn dkey_order(self) -> KeyOrder {
-        match self.type_byte() {
+        match self.file().type_byte() {
             2 | 4 | 9 | 11 | 12 | 13 => KeyOrder::Integer,
             5 | 7 | 10 => KeyOrder::Lexical,
             _ => KeyOrder::Hashed,

@@ -23,14 +23,18 @@ const FIRST: u16 = 12;
 const GROWN_MAX_BYTES: usize = 64;
 
 /// Most records are shorter, and take one allocation.
-const USUAL_BYTES: usize = 128;
+const USUAL_BYTES: usize = 256;
 
 /// Encodes a record.
 ///
 /// # Errors
 /// `MISC`: the value cannot be encoded (no stored type has such a value).
 pub fn encode<T: Serialize>(record: &T) -> Result<Vec<u8>> {
-    postcard::to_extend(&(VERSION as u8, record), Vec::with_capacity(USUAL_BYTES))
+    let mut usual = [0; USUAL_BYTES];
+    let record = &(VERSION as u8, record);
+    postcard::to_slice(record, &mut usual)
+        .map(|used| used.to_vec())
+        .or_else(|_| postcard::to_extend(record, Vec::new()))
         .map_err(|error| Der::MISC.err(format!("record not encodable: {error}")))
 }
 

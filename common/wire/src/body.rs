@@ -21,19 +21,21 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 /// Version of the data-plane protocol.
-pub const VERSION: u16 = 22 + cfg!(feature = "next") as u16;
+pub const VERSION: u16 = 23 + cfg!(feature = "next") as u16;
 
 /// The oldest version of which peers are understood; others are refused with PROTO.
 pub const OLDEST: u16 = 12;
 
 /// Most bodies are shorter: they take one allocation.
-const USUAL_BYTES: usize = 128;
+pub(crate) const USUAL_BYTES: usize = 256;
 
 /// What a body is followed by in the next version.
 #[cfg(feature = "next")]
 type Grown = u8;
 #[cfg(not(feature = "next"))]
 type Grown = ();
+/// Its encoding.
+pub(crate) const GROWN: &[u8] = &[0; size_of::<Grown>()];
 
 /// Encodes a body.
 ///
@@ -64,6 +66,11 @@ pub fn encode_short<T: Serialize>(body: &T) -> Result<ShortBody> {
 /// As [`encode`].
 pub fn encode_behind<T: Serialize>(before: Vec<u8>, value: &T) -> Result<Vec<u8>> {
     encode_into(Behind(before), value).map_err(|error| Error::new(Der::MISC, format!("message not encodable: {error}")))
+}
+
+/// Appends a field of a body.
+pub(crate) fn append<T: Serialize>(before: Vec<u8>, field: &T) -> postcard::Result<Vec<u8>> {
+    postcard::serialize_with_flavor(field, ByteWise(Behind(before)))
 }
 
 // Within a handler of requests, the compiler has worked out hundreds of addresses for this ahead of every request.

@@ -1,7 +1,7 @@
 //! The difference between two epochs of a container, as its targets find it in the epochs of their versions. Since version 21.
 //!
 //! A client asks every target which shards were written between the epochs ([`ContDiffRequest`]), and one shard of each such
-//! group what has changed in it ([`ObjDiffRequest`]). Answers name keys and extents, and carry no data: any shard of an
+//! group what has changed in it ([`ObjDiffRequest`]). Answers name keys and extents, and carry no data: a parity shard of an
 //! erasure-coded group knows them, and the data is read by ordinary fetches.
 //!
 //! Aggregation keeps the state at each snapshot, and a punch as long as it hides something of an earlier one; rebuild keeps
@@ -44,7 +44,7 @@ pub struct ContDiffReply {
 
 /// The order in which targets keep objects.
 pub fn order(oid: ObjectId) -> (u64, u64) {
-    (oid.hi, oid.lo)
+    (oid.file().hi, oid.lo)
 }
 
 /// Asks what has changed in a shard between two epochs.

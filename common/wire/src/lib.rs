@@ -12,6 +12,7 @@
 
 mod body;
 pub mod diff;
+pub mod direct;
 mod failure;
 pub mod history;
 pub mod lost;
@@ -120,6 +121,8 @@ opcodes! {
     ContUsage = 100, "[`pool::ContHandleRequest`] → [`quota::UsageReply`]. Since version 21, as the next two.";
     ContQuotaClaim = 101, "Engine to pool service: [`quota::ClaimRequest`] → [`quota::ClaimReply`].";
     ContTargetUsage = 102, "Pool service to engines, context 0: [`quota::TargetUsageRequest`] → a list of [`quota::TargetUsage`].";
+    TargetUpgrade = 150, "Pool service to engines, context 0: [`mgmt::TargetUpgradeRequest`] → whether it is done. Since version 23.";
+    TargetCreateUpgraded = 151, "As `TargetCreate`, with stores of the newest format. Since version 23.";
     PoolLost = 120, "Engine to pool service: [`pool::TargetMapRequest`] → [`lost::PoolLostReply`]. Since version 22, as the next two.";
     ContLosses = 121, "[`pool::ContHandleRequest`] → [`lost::ContLossesReply`].";
     ContForgetLosses = 122, "[`pool::ContHandleRequest`] → ().";
@@ -142,6 +145,9 @@ opcodes! {
     ContDiff = 74, "Context of a target: [`diff::ContDiffRequest`] → [`diff::ContDiffReply`]. Since version 21, as the next.";
     ObjDiff = 75, "Context of the target: [`diff::ObjDiffRequest`] → [`diff::ObjDiffReply`].";
 
+    ObjQueryMany = 76, "Context of the target: [`object::ObjQueryManyRequest`] → [`object::ObjQueryManyReply`]. Since version 23, as the next two.";
+    ObjRegister = 77, "Target to target: [`object::ObjRegisterRequest`] → [`tx::TxEpochReply`].";
+    TxCommitColumn = 92, "Context of the data shard: [`tx::TxColumnRequest`] → [`tx::TxCommitReply`].";
     TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";
     TxCommit = 81, "Context of the leader: [`tx::TxCommitRequest`] → [`tx::TxCommitReply`].";
     TxPrepare = 82, "Leader to participant: [`tx::TxPrepareRequest`] → [`tx::TxEpochReply`].";

@@ -71,12 +71,19 @@ pub struct TargetCreateRequest {
     pub scm_bytes: u64,
     /// Bytes of the data tier on this rank, over all of its targets.
     pub data_bytes: u64,
-    /// Values of more than this many bytes go to the data tier (pool property `data_thresh`).
+    /// The size from which values go to the data tier (pool property `data_thresh`).
     pub data_threshold_bytes: u64,
     /// Metadata may be larger than memory: what is seldom used is on the device that keeps it.
     pub meta_in_part: bool,
     /// Ranks of the pool service, so that the rank knows whom to ask about handles.
     pub service_ranks: Vec<Rank>,
+}
+
+/// Gives one rank's stores of a pool the newest format. It is repeated until they are done.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TargetUpgradeRequest {
+    /// The pool.
+    pub pool: Uuid,
 }
 
 /// Destroys one rank's shard of a pool. Repeating it is harmless.

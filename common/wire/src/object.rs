@@ -6,6 +6,8 @@
 
 use daos_common::Keys;
 use daos_common::checksum::{SumBytes, Sums};
+use daos_common::ids::KeyOrder;
+use daos_common::reach::Reach;
 use daos_common::{Epoch, Iod, Iods, Key, OperationId, Recx, UnitOid};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -153,6 +155,20 @@ pub struct ObjFetchReply {
     pub iods: SmallVec<[FetchedIod; 1]>,
     /// Epoch that was read.
     pub epoch: Epoch,
+    /// For the flags `WITH_END` and `WITH_HEAD`. Since version 23.
+    pub summary: Summary,
+}
+
+/// What a key query of a shard would answer.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub enum Summary {
+    /// It has to be asked for.
+    #[default]
+    Untold,
+    /// The shard is of a head that has moved.
+    Moved,
+    /// This.
+    Found(Box<ObjQueryKeyReply>),
 }
 
 /// Punches an object shard (no dkey), dkeys (no akeys), or akeys of one dkey.
@@ -254,6 +270,20 @@ pub fn anchor_between(last: &[u8], next: &[u8], mark: u64) -> Option<Vec<u8>> {
     (hash != xxh3_64(next)).then(|| [b"k", [hash, 0, mark | 1 << 63].map(u64::to_le_bytes).as_flattened()].concat())
 }
 
+/// The anchor at which a listing of extents goes on from a record.
+pub fn recx_anchor(record: u64, descending: bool) -> Vec<u8> {
+    [if descending { b"d" } else { b"r" }, &record.to_le_bytes()[..]].concat()
+}
+
+/// What a target orders keys by, before their bytes.
+pub fn key_rank(order: KeyOrder, key: &[u8]) -> u64 {
+    match order {
+        KeyOrder::Hashed => xxh3_64(key),
+        KeyOrder::Integer => key.try_into().map_or(0, u64::from_le_bytes),
+        KeyOrder::Lexical => 0,
+    }
+}
+
 /// Finds the largest or smallest dkey, akey or record (`daos_obj_query_key`; integer keys only).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ObjQueryKeyRequest {
@@ -288,6 +318,55 @@ pub struct ObjQueryKeyReply {
     pub keys_age: Epoch,
     /// Epoch of the newest punch of the whole shard; 0 if there is none.
     pub punched_at: Epoch,
+    /// How far the file reaches, if the shard is of its home. Since version 23.
+    pub reach: Option<Reach>,
+}
+
+/// An [`ObjQueryKeyRequest`] without a dkey, for several shards of a target and outside transactions.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ObjQueryManyRequest {
+    /// Handle and epoch. Shard and flags are ignored.
+    pub header: ObjHeader,
+    /// `DAOS_GET_*` bits.
+    pub what: u64,
+    /// The akey.
+    #[serde(with = "serde_bytes")]
+    pub akey: Vec<u8>,
+    /// Also count its records.
+    pub count: bool,
+    /// At most [`ObjQueryManyRequest::SHARDS_MAX`].
+    pub shards: Vec<UnitOid>,
+}
+
+impl ObjQueryManyRequest {
+    /// Shards in one request.
+    pub const SHARDS_MAX: usize = 128;
+}
+
+/// Answer to an [`ObjQueryManyRequest`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ObjQueryManyReply {
+    /// Of the shards in order, up to the first that fails.
+    pub summaries: Vec<Summary>,
+}
+
+/// Registers a group of a file at a shard of its home (`daos_common::reach`).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ObjRegisterRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// The container.
+    pub cont: Uuid,
+    /// Version of the pool map that the sender placed by.
+    pub map_version: u32,
+    /// The shard of home.
+    pub oid: UnitOid,
+    /// What covers the group.
+    pub reach: Reach,
+    /// It is refused with NONEXIST if the shard was punched.
+    pub unless_punched: bool,
+    /// The group is in use already, perhaps in all snapshots.
+    pub is_existing: bool,
 }
 
 /// Asks where a listing of dkeys (without `akey`), or of the akeys of `dkey`, is to begin so that it begins at a key.

@@ -3,6 +3,7 @@
 use daos_common::checksum::Scheme;
 use daos_common::health::Health;
 use daos_common::label::ContName;
+use daos_common::placement::{ObjectLayout, Spread};
 use daos_common::pool_map::PoolMap;
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Epoch, Rank};
@@ -266,6 +267,19 @@ pub struct HandleCheckReply {
     pub quota: super::quota::Quota,
     /// If there is one, `history` lacks its snapshots. Since version 22.
     pub digest: Option<super::history::SnapshotDigest>,
+    /// Since version 23.
+    pub layout: Option<ContLayout>,
+}
+
+/// What a target has to know of where a container's objects are.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ContLayout {
+    /// Their placement.
+    pub spread: Spread,
+    /// Its byte arrays are files.
+    pub is_posix: bool,
+    /// The pool has the newest format, even if the target has missed that.
+    pub is_upgraded: bool,
 }
 
 /// Tells a rank which ones have the replicas of a pool's service.
@@ -377,6 +391,8 @@ pub struct ContCreateRequest {
     pub cont: Uuid,
     /// Properties, the label among them.
     pub props: Vec<Prop>,
+    /// The newest layout that the client knows. Since version 23.
+    pub layout: ObjectLayout,
 }
 
 /// Destroys a container.
@@ -409,6 +425,8 @@ pub struct ContOpenRequest {
     pub frames: u8,
     /// The reply is to list only the newest snapshot. Since version 22.
     pub brief: bool,
+    /// The newest layout that the client knows. Since version 23.
+    pub layout: ObjectLayout,
 }
 
 /// An open container.
@@ -434,6 +452,8 @@ pub struct ContOpenReply {
     pub other_handles: u32,
     /// Number of the older snapshots that a brief reply leaves out. Since version 22.
     pub unlisted_snapshots: u32,
+    /// The pool has the newest format, so the homes of files know their reach. Since version 23.
+    pub is_upgraded: bool,
 }
 
 /// A request that a container handle alone determines.

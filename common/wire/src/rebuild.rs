@@ -73,6 +73,8 @@ pub struct RebuildPlanReply {
     pub containers: Vec<RebuildCont>,
     /// For a target that is being reintegrated: the containers whose destroy is on record. Since version 22.
     pub destroyed: Vec<Uuid>,
+    /// The pool's stores have the newest format, or are getting it. Since version 23.
+    pub is_upgraded: bool,
 }
 
 /// Tells that a target has all it missed, and all that it is to have.
@@ -219,6 +221,10 @@ pub struct RebuildPullRequest {
     pub pass: u64,
     /// The source verifies and repairs its data, and sends none: the asker still has a copy that may help. Since version 22.
     pub check_only: bool,
+    /// The asker stores the times of snapshots. Since version 23, as the next.
+    pub with_times: bool,
+    /// The pass has no versions.
+    pub times_only: bool,
 }
 
 /// Some of an object's versions, in the order in which they are to be written. The payload is the encoded list of
@@ -233,6 +239,10 @@ pub struct RebuildPullReply {
     pub aggregated_to: Epoch,
     /// When a dkey of the source's shard was last created or punched; 0 if that isn't known.
     pub keys_changed: Epoch,
+    /// At the end of a pass, if asked for: the shard's present times, and then the others that snapshots show. Since version 23.
+    pub times: Vec<crate::stream::Times>,
+    /// With them, what is registered at the shard, and since when.
+    pub registrations: Vec<(daos_common::reach::Reach, Epoch)>,
 }
 
 /// Asks a shard of an erasure-coded object for records of an array, to make those of another from.

@@ -31,15 +31,15 @@ impl Opcode {
             ObjUpdate | ObjFetch | ObjPunch | ObjList | ObjQueryKey | ObjKeyAnchor | ObjVerify | ObjPipeline => {
                 Right::Handle
             }
-            ContDiff | ObjDiff | ContLosses | ContForgetLosses => Right::Handle,
+            ObjQueryMany | TxCommitColumn | ContDiff | ObjDiff | ContLosses | ContForgetLosses => Right::Handle,
             TxEpoch | TxCommit | TxCommitDelta | TxValidate | TxStage => Right::Handle,
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
             | PoolReplicas => Right::Engine,
-            PoolShardReport | TargetInspect | TargetRenew => Right::Engine,
+            PoolShardReport | TargetInspect | TargetRenew | TargetUpgrade | TargetCreateUpgraded => Right::Engine,
             PoolMapPush | PoolTargetMap | PoolLost | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
             ClockRead | LinkProbe | Detour | PoolLease => Right::Engine,
-            PoolTargetFull => Right::Engine,
+            PoolTargetFull | ObjRegister => Right::Engine,
             ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage => {
                 Right::Engine
             }

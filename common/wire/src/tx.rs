@@ -44,6 +44,16 @@
 //! their old data, which it has or gets from their shard ([`TxOldDataRequest`]). Each parity shard adds its stored parity, and prepares the
 //! sum as an ordinary update. It takes a group with all shards in service; after any refusal the client reads the rows instead.
 //!
+//! **Column updates** take their place in compact containers, and involve only the data shard and the p parity shards
+//! ([`TxColumnRequest`]). The data shard leads: it reads the old data, and sends each parity shard the parity of the difference. So parity
+//! is valid at every epoch, and nothing is encoded later. The other data shards are *bystanders*, and never hear of the update:
+//!
+//! - A parity shard knows all records, and a data shard those of its column. Without a parity shard, clients and rebuild ask all data shards.
+//! - Every shard knows which keys exist. The first write to an array goes to all, and punching extents never removes a key.
+//! - DTX resync counts a bystander as a participant that has prepared. So an outcome is still found only while the group can be read.
+//! - Other changes are led by a parity shard, and so is a resend after a failure; without one, by the data shard. Both know of the update.
+//! - The data shard's locks are held first, so a parity shard refuses for now where waiting could deadlock.
+//!
 //! Engines' clocks differ by up to [`daos_common::hlc::MAX_OFFSET`], so a version that is up to that much later than a transaction's epoch
 //! may have been acknowledged before it began. A read that finds one in this *uncertainty window* is answered TX_RESTART
 //! ([`daos_common::flags::UNCERTAIN`]). And a transaction without writes has its reads checked again at its commit ([`TxValidateRequest`]):
@@ -227,7 +237,7 @@ pub struct TxPartPlace {
     /// Bytes of the encoded [`TxPart`].
     pub len: u64,
     /// See [`TxParty::groups`].
-    pub groups: Vec<TxGroup>,
+    pub groups: TxGroups,
 }
 
 /// A redundancy group that a transaction reads or writes.
@@ -239,6 +249,9 @@ pub struct TxGroup {
     pub needed: u32,
 }
 
+/// Some groups; seldom more than two.
+pub type TxGroups = smallvec::SmallVec<[TxGroup; 2]>;
+
 /// A target that takes part in a transaction.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TxParty {
@@ -246,26 +259,36 @@ pub struct TxParty {
     pub target: TxTarget,
     /// The redundancy groups that it speaks for: those of which it has a whole shard, so that it refuses what any other of them
     /// would.
-    pub groups: Vec<TxGroup>,
+    pub groups: TxGroups,
+}
+
+impl TxParty {
+    /// The group that marks a bystander. It needs no speaker.
+    const BYSTANDERS: TxGroup = TxGroup { number: u32::MAX, needed: 0 };
+
+    /// A data shard of `group` that a column update leaves out.
+    pub fn bystander(target: TxTarget, group: TxGroup) -> TxParty {
+        TxParty { target, groups: TxGroups::from_buf([group, TxParty::BYSTANDERS]) }
+    }
+
+    /// Whether it is one: it is neither asked nor told anything.
+    pub fn is_bystander(&self) -> bool {
+        self.groups.last() == Some(&TxParty::BYSTANDERS)
+    }
 }
 
 /// Encodes the parts of a transaction one after another, each with its [`TxParty::groups`], and says where each lies.
-///
-/// # Errors
-/// As [`super::encode`].
-pub fn encode_parts(
-    parts: impl ExactSizeIterator<Item = (TxPart, Vec<TxGroup>)>,
-) -> Result<(Vec<TxPartPlace>, Vec<u8>)> {
+pub fn encode_parts(parts: impl ExactSizeIterator<Item = (TxPart, TxGroups)>) -> (Vec<TxPartPlace>, Vec<u8>) {
     // Room for a change of names in a directory.
     let mut payload = Vec::with_capacity(512);
     let mut places = Vec::with_capacity(parts.len());
     for (part, groups) in parts {
         let before = payload.len();
-        payload = super::encode_behind(payload, &part)?;
+        payload = super::direct::encode_behind(payload, &part);
         let (target, len) = (part.target, (payload.len() - before) as u64);
         places.push(TxPartPlace { target, len, groups });
     }
-    Ok((places, payload))
+    (places, payload)
 }
 
 /// Cuts a payload into the parts of targets, still encoded.
@@ -362,6 +385,40 @@ pub struct TxCommitRequest {
     pub parts: Vec<TxPartPlace>,
     /// What to tell instead of `TX_RESTART`. Since version 15.
     pub peek: Option<Peek>,
+    /// It removes a directory entry that the client hasn't read. Since version 23.
+    pub unlink: Option<Unlink>,
+}
+
+/// Has the leader add the punch of the head that a directory entry names (`daos_common::head`). The transaction punches the entry, and
+/// has a precondition on it, which the inode has to match under a mask.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Unlink {
+    /// The bits of the inode that are compared.
+    #[serde(with = "serde_bytes")]
+    pub mask: Vec<u8>,
+    /// Files that don't match.
+    pub except: Vec<ObjectId>,
+}
+
+/// Commits a plain update within one cell of an erasure-coded array whose group is all in service. The payload is the encoded [`TxPart`]
+/// of the cell's data shard. NEED_TX is the answer if the array doesn't exist.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TxColumnRequest {
+    /// The transaction.
+    pub header: TxHeader,
+    /// The target of the data shard.
+    pub leader: TxTarget,
+    /// Those of the parity shards, in order.
+    pub parity: Vec<TxTarget>,
+    /// Those of the other data shards.
+    pub bystanders: Vec<TxTarget>,
+    /// Records of a cell.
+    pub cell_records: u64,
+}
+
+impl TxColumnRequest {
+    /// Most bytes that one writes.
+    pub const BYTES_MAX: u64 = 64 << 10;
 }
 
 /// Commits a plain update of one erasure-coded array by parity deltas. The payload is as of a [`TxCommitRequest`], with a part for each
@@ -442,7 +499,7 @@ pub struct TxPrepareRequest {
     pub leader: TxParty,
     /// Which try of the leader's this is.
     pub attempt: Epoch,
-    /// All who prepare a part.
+    /// All who prepare a part, and then the bystanders.
     pub participants: Vec<TxParty>,
     /// Earlier transactions of this container, committed, of which all have heard: nobody will ask for them.
     pub heard: Vec<Uuid>,
@@ -451,6 +508,18 @@ pub struct TxPrepareRequest {
     /// The leader defers telling the commit: a request that meets its locks has to ask.
     pub is_deferred: bool,
     /// A parallel commit: the leader has prepared too, at the epoch `attempt`.
+    pub is_parallel: bool,
+}
+
+/// The fields of a [`TxPrepareRequest`] that are the same for all participants.
+#[derive(Clone, Copy)]
+#[allow(missing_docs)]
+pub struct TxPrepareOf<'a> {
+    pub header: &'a TxHeader,
+    pub leader: &'a TxParty,
+    pub attempt: Epoch,
+    pub participants: &'a [TxParty],
+    pub is_deferred: bool,
     pub is_parallel: bool,
 }
 

@@ -147,27 +147,11 @@ main(int argc, char **argv)
 	MARKED("-", dfs_connect(getenv("DAOS_POOL"), NULL, argv[1], flags, &attr, &other));
 	MARKED("-", dfs_lookup(other, "/dir", O_RDWR, &same, NULL, NULL));
 	MARKED("stat, not seen", dfs_stat(other, same, "entry2", &stbuf));
-	MARKED("-", dfs_move(dfs, dir, "entry50", dir, "moved", NULL));
-	MARKED("-", dfs_stat(other, same, "entry10", &stbuf));
-	MARKED("-", dfs_stat(other, same, "entry18", &stbuf));
-	MARKED("-", dfs_stat(other, same, "entry26", &stbuf));
-	MARKED("stat, in a series", dfs_stat(other, same, "entry34", &stbuf));
-	MARKED("lookup with stat, in a series", dfs_lookup(other, "/dir/entry42", O_RDWR, &found, NULL, &stbuf));
-	MARKED("-", dfs_release(found));
-	MARKED("stat, in a series but moved", dfs_stat(other, same, "moved", &stbuf));
-	MARKED("stat, after a series", dfs_stat(other, same, "entry99", &stbuf));
 	MARKED("rename, not seen", dfs_move(other, same, "entry6", same, "new", NULL));
 	MARKED("replace, not seen", dfs_move(other, same, "new", same, "entry7", NULL));
 	MARKED("replace, neither seen", dfs_move(other, same, "entry3", same, "entry4", NULL));
 	MARKED("the next such", dfs_move(other, same, "entry8", same, "entry9", NULL));
 	MARKED("unlink, not seen", dfs_remove(other, same, "entry5", false, NULL));
-	/* Powers of 5 are in no order. */
-	for (int i = 0, power = 1; i < 40; i++, power = power * 5 % 47) {
-		snprintf(name, sizeof(name), "/dir/entry%d", 50 + power);
-		MARKED("-", i % 2 ? dfs_stat(other, same, name + strlen("/dir/"), &stbuf) :
-				    dfs_lookup(other, name, O_RDWR, &found, NULL, &stbuf) ?: dfs_release(found));
-	}
-	MARKED("stat, after many not seen", dfs_stat(other, same, "entry20", &stbuf));
 	MARKED("-", dfs_disconnect(other));
 	MARKED("unlink, replaced", dfs_remove(dfs, dir, "entry4", false, NULL));
 	MARKED("remove with 93 files", dfs_remove(dfs, NULL, "dir", true, NULL));

@@ -1,11 +1,13 @@
 //! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|thin|space`, and
 //! `damage WHAT` for tools to mend. `refusals|above-quota|full-pool CONTAINER...` run in the empty containers that they are given.
+//! `rpcs|spread ENGINE...` count requests at the engines that `daos_metrics` knows by these numbers.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`; see `daos_server dev`), in a container of its own. Says what
 //! doesn't hold and exits with 1.
 
 mod append;
 mod calls;
+mod costs;
 mod damage;
 mod exhausted;
 mod fixture;
@@ -93,6 +95,8 @@ fn main() {
         Some("listing") => listing::run(),
         Some("thin") => listing::thin(),
         Some("space") => space::run(),
+        Some("rpcs") => costs::rpcs(&arguments[2..]),
+        Some("spread") => costs::spread(&arguments[2..]),
         Some("refusals") => refusals::run(&arguments[2..]),
         Some("above-quota") => exhausted::run(exhausted::Limit::Quota, &arguments[2..]),
         Some("full-pool") => exhausted::run(exhausted::Limit::Pool, &arguments[2..]),

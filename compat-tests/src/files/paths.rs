@@ -72,7 +72,7 @@ fn replaced([own, other]: &[PathFs; 2]) -> Result<()> {
     Ok(())
 }
 
-/// Each file has its own size where the guess of its object fails, too: it has changed places, is gone, or a folder was made in between.
+/// Each file has its own size also if it has changed places, is gone, or a folder was made in between.
 fn series([own, other]: &[PathFs; 2]) -> Result<()> {
     let name = |number: u64| format!("/series-{number}");
     for bytes in 0..30 {

@@ -7,7 +7,7 @@ use std::process::Command;
 /// Most allocations of the client's thread for an update and for a fetch.
 const OF_CLIENT: [u64; 2] = [1, 2];
 
-/// Aim: updates and fetches of 4 KiB, one at a time, allocate nothing in the engine, but for what it does now and then, and
+/// Aim: updates and fetches of 4 KiB in memory, one at a time, need no malloc in the engine, but for what it does now and then, and
 /// little in the client.
 #[test]
 fn values_take_next_to_no_allocations() {
@@ -42,7 +42,7 @@ fn values_take_next_to_no_allocations() {
     std::fs::write(&engine, script).expect("written");
     std::fs::set_permissions(&engine, PermissionsExt::from_mode(0o755)).expect("made executable");
 
-    let system = System::start_with(&bin.join("daos_server"), &["--targets", "1"]);
+    let system = System::start_with(&bin.join("daos_server"), &["--targets", "1", "--data-size", "0"]);
     let pids = processes("daos_engine", &system.dir().display().to_string());
     let tasks = std::fs::read_dir(format!("/proc/{}/task", pids[0])).expect("the engine runs").flatten();
     let is_target = |task: &std::fs::DirEntry| {

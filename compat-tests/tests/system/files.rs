@@ -65,3 +65,23 @@ fn listings() {
 fn thin_listings() {
     holds_on(&System::start_in_memory(&["--targets", "12"]), "thin");
 }
+
+/// Runs a check that counts requests, on three engines with so many targets each.
+fn counts_hold(check: &str, targets: &str) {
+    let system = System::start_in_memory(&["--engines", "3", "--targets", targets, "--size", "768M"]);
+    let status = system.command(env!("CARGO_BIN_EXE_file-checks")).arg(check).args(system.metrics_numbers()).status();
+    assert!(status.expect("it runs").success());
+}
+
+/// Aim: operations on a small file take the same few RPCs on 3 targets and on 48, in new and in classic containers.
+#[test]
+fn small_files_cost_the_same_in_any_pool() {
+    counts_hold("rpcs", "1");
+    counts_hold("rpcs", "16");
+}
+
+/// Aim: without a hint, a large file and the small files of a large directory spread over the pool.
+#[test]
+fn data_spreads() {
+    counts_hold("spread", "16");
+}

@@ -1,5 +1,6 @@
 //! A throw-away system and C programs to run on it.
 
+use daos_common::telemetry::ID_STEP;
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -180,6 +181,17 @@ impl System {
     /// The engines' process ids.
     pub fn engines(&self) -> Vec<i32> {
         self.processes("daos_engine")
+    }
+
+    /// The numbers by which `daos_metrics` knows its engines. Those of other tests may have the first ones.
+    pub fn metrics_numbers(&self) -> Vec<String> {
+        let engines = self.engines();
+        let is_own = |number: &String| {
+            let shown = text(&self.tool("daos_metrics", &["-S", number, "-C", "-p", "pid"]).stdout);
+            engines.iter().any(|pid| shown.contains(&format!(",{pid}\n")))
+        };
+        let all = (0..64).flat_map(|step| (0..engines.len() as u32).map(move |engine| step * ID_STEP + engine));
+        all.map(|number| number.to_string()).filter(is_own).take(engines.len()).collect()
     }
 
     /// Process ids of the system's processes with this name.

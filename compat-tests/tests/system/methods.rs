@@ -10,6 +10,8 @@ use crate::bad_input::logs;
 use crate::harness::{System, text, tree};
 use daos_common::Der;
 use daos_proto::control::{Caller, Component, status::error_of};
+use daos_proto::ctl::RanksReq;
+use daos_proto::ctl::ctl_svc_client::CtlSvcClient;
 use daos_proto::drpc::{Call, Client, Response, frame};
 use daos_proto::mgmt::{PoolDestroyReq, PoolQueryReq};
 use daos_proto::tonic::{Code, Status, body::Body, transport::Channel};
@@ -245,7 +247,7 @@ impl World {
     }
 
     /// Starts what is stopped, and waits until a pool can be made.
-    fn wait_until_up(&self) {
+    fn wait_until_up(&self, after: &[&str]) {
         let began = Instant::now();
         let (start, create) = (self.target("/ctl.CtlSvc/StartRanks"), self.target("/mgmt.MgmtSvc/PoolCreate"));
         loop {
@@ -253,7 +255,13 @@ impl World {
             self.without_victim();
             match self.call(create, &create.good()) {
                 Ok(_) => return,
-                Err((_, text)) => assert!(began.elapsed() < 3 * LIMIT, "the system doesn't come back: {text}"),
+                Err(_) if began.elapsed() < 3 * LIMIT => {}
+                Err((_, text)) => {
+                    let log = std::fs::read_to_string(self.system.dir().join("log/server.log")).unwrap_or_default();
+                    let mut last: Vec<String> = log.lines().rev().take(40).map(|it| format!("{it:.300}")).collect();
+                    last.reverse();
+                    panic!("the system doesn't come back after {after:?}: {text}\n{}", last.join("\n"));
+                }
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -495,7 +503,7 @@ fn end_engines(world: &World) {
                 assert!(told || target.door == Door::Engine, "{} {what}", target.name);
             }
         }
-        world.wait_until_up();
+        world.wait_until_up(names);
     }
 }
 
@@ -584,4 +592,25 @@ fn others_are_refused(world: &World) {
     };
     let found = std::thread::spawn(as_nobody).join().expect("it ends");
     assert_eq!(found, [None, Some(Der::NO_PERM), Some(Der::NO_PERM)]);
+}
+
+/// Aim: requests to start an engine that is joining don't interrupt the join.
+#[test]
+fn start_during_join() {
+    let world = World::new();
+    world.call(world.target("/ctl.CtlSvc/StopRanks"), &[]).expect("it stops");
+    let client = CtlSvcClient::new(world.channel.clone());
+    let start = || {
+        let mut client = client.clone();
+        world
+            .runtime
+            .spawn(async move { tokio::time::timeout(3 * LIMIT, client.start_ranks(RanksReq::default())).await })
+    };
+    let mut calls = vec![start()];
+    while !calls[0].is_finished() && calls.len() < 150 {
+        std::thread::sleep(Duration::from_millis(2));
+        calls.push(start());
+    }
+    let answer = world.runtime.block_on(calls.swap_remove(0)).expect("no panic").expect("it joins").expect("an answer");
+    assert!(!answer.get_ref().results[0].errored, "{answer:?}");
 }

@@ -3,7 +3,6 @@
 use crate::dfuse::{Mount, there_is_fuse, wait_until};
 use crate::encryption::Site;
 use crate::harness::{System, text};
-use daos_common::telemetry::ID_STEP;
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
@@ -62,15 +61,9 @@ impl Limited {
 
     /// The sum of a counter over all targets.
     fn metric(&self, name: &str) -> u64 {
-        let (system, engines) = (&self.site.system, self.site.system.engines());
-        let show =
-            |index: u32, path| text(&system.tool("daos_metrics", &["-S", &index.to_string(), "-C", "-p", path]).stdout);
-        // Engines of other tests take the first numbers.
-        let is_own = |index: &u32| engines.iter().any(|pid| show(*index, "pid").contains(&format!(",{pid}\n")));
-        let own = (0..64)
-            .flat_map(|step| (0..engines.len() as u32).map(move |engine| step * ID_STEP + engine))
-            .filter(is_own);
-        let all: String = own.take(engines.len()).map(|index| show(index, "pool")).collect();
+        let system = &self.site.system;
+        let show = |number: String| text(&system.tool("daos_metrics", &["-S", &number, "-C", "-p", "pool"]).stdout);
+        let all: String = system.metrics_numbers().into_iter().map(show).collect();
         let lines = all.lines().filter(|line| line.contains(&format!("/quota/{name}_total/")));
         lines.map(|line| line.rsplit(',').next().and_then(|value| value.parse::<u64>().ok()).expect("a number")).sum()
     }

@@ -52,9 +52,16 @@ impl Stranger {
             PoolAttr | ContAttr => encode(&AttrRequest { pool, handle, action: AttrAction::List }),
             PoolTargetQuery => encode(&TargetSpaceRequest { pool, handle: Some(handle) }),
             PoolFilterCont => encode(&PoolFilterContRequest { pool, handle, parts: Vec::new(), any: false }),
-            ContCreate => encode(&ContCreateRequest { pool, handle, cont: Uuid::from_u128(3), props: Vec::new() }),
+            ContCreate => encode(&ContCreateRequest {
+                layout: Default::default(),
+                pool,
+                handle,
+                cont: Uuid::from_u128(3),
+                props: Vec::new(),
+            }),
             ContDestroy => encode(&ContDestroyRequest { pool, handle, cont: name, force: true }),
             ContOpen => encode(&ContOpenRequest {
+                layout: daos_common::placement::ObjectLayout::Compact,
                 pool,
                 handle,
                 cont: name,
@@ -96,6 +103,9 @@ impl Stranger {
                 akey: Vec::new(),
                 count: false,
             }),
+            ObjQueryMany => {
+                encode(&ObjQueryManyRequest { header, what: 0, akey: Vec::new(), count: false, shards: vec![oid] })
+            }
             ObjKeyAnchor => encode(&ObjKeyAnchorRequest { header, dkey, akey: None }),
             ObjVerify => encode(&ObjVerifyRequest { header, dkey, akeys_anchor: Vec::new(), record: 0 }),
             ObjPipeline => encode(&ObjPipelineRequest {
@@ -119,7 +129,7 @@ impl Stranger {
                 sums: None,
                 regions: Vec::new(),
             }),
-            TxCommit | TxCommitDelta => {
+            TxCommit | TxCommitDelta | TxCommitColumn => {
                 let header = TxHeader {
                     pool,
                     cont_handle,
@@ -131,9 +141,17 @@ impl Stranger {
                     waits: false,
                 };
                 let len = encode(&empty_part())?.len() as u64;
-                let part = TxPartPlace { target: TxTarget { rank: Rank(0), target: 0 }, len, groups: Vec::new() };
+                let part =
+                    TxPartPlace { target: TxTarget { rank: Rank(0), target: 0 }, len, groups: Default::default() };
                 match opcode {
-                    TxCommit => encode(&TxCommitRequest { header, parts: vec![part], peek: None }),
+                    TxCommit => encode(&TxCommitRequest { unlink: None, header, parts: vec![part], peek: None }),
+                    TxCommitColumn => encode(&TxColumnRequest {
+                        header,
+                        leader: part.target,
+                        parity: Default::default(),
+                        bystanders: Default::default(),
+                        cell_records: 4096,
+                    }),
                     _ => encode(&TxDeltaRequest { header, parts: vec![part], cell_records: 4096 }),
                 }
             }
@@ -162,7 +180,7 @@ impl Stranger {
                 |uri: &String, payload| self.ask(uri, opcode, body.clone(), payload).err().map(|error| error.code());
             let part = encode(&empty_part()).expect("encodable");
             let payloads: &[&[u8]] = match opcode {
-                Opcode::TxCommit | Opcode::TxCommitDelta => &[&part],
+                Opcode::TxCommit | Opcode::TxCommitDelta | Opcode::TxCommitColumn => &[&part],
                 _ if opcode.right() == Right::Credential => &[b"", b"forged"],
                 _ => &[b""],
             };

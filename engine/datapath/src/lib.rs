@@ -7,6 +7,7 @@
 pub mod background;
 pub mod dispatch;
 pub mod dtx;
+mod files;
 pub mod io;
 pub mod object;
 pub mod rebuild;

@@ -10,6 +10,7 @@ use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, OPEN_RO_MDSTATS, perm};
 use daos_common::checksum::Scheme;
 use daos_common::props::{Prop, co};
 use daos_common::{Der, Result, acl, flags};
+use daos_wire::pool::ContLayout;
 use daos_wire::pool::{ContOpenReply, ContOpenRequest, HandleCheckReply, HandleCheckRequest};
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -67,6 +68,10 @@ impl ContService {
                 format!("container {uuid} is encrypted or compressed in a format that this client lacks: upgrade it");
             return Err(Der::NOTSUPPORTED.err(text));
         }
+        if cont.spread().object_layout() > request.layout {
+            return Err(Der::NOTSUPPORTED.err(format!("container {uuid} has the compact object layout, which this client lacks: upgrade it, or use a container \
+                 that was created with object_layout:classic")));
+        }
         let evicted = self.to_evict(request.flags, uuid, &user.name)?;
         let mut changes: Vec<Change> = evicted.into_iter().map(|handle| Change::ContHandle(handle, None)).collect();
         if changes.len() == STEP_RECORDS {
@@ -106,6 +111,7 @@ impl ContService {
             modify_time: cont.modify_time,
             scheme: Scheme::of_container(&cont.props),
             founders: cont.founders,
+            is_upgraded: self.is_pool_upgraded(),
             other_handles: self.handle_count(handle.cont) - 1,
         })
     }
@@ -177,6 +183,12 @@ impl ContService {
         let props = state.conts.get(&found.cont).map_or(&[][..], |cont| &cont.props);
         let verify_updates = daos_common::props::number(props, co::CSUM_SERVER_VERIFY) != 0;
         let (cont, scheme, map_version) = (found.cont, Scheme::of_container(props), self.db.map_version());
+        let is_posix = daos_common::props::number(props, co::LAYOUT_TYPE) == daos_common::props::CONT_LAYOUT_POSIX;
+        let layout = state.conts.get(&cont).map(|it| ContLayout {
+            spread: it.spread(),
+            is_posix,
+            is_upgraded: self.is_pool_upgraded(),
+        });
         Ok(HandleCheckReply {
             cont,
             flags,
@@ -185,6 +197,7 @@ impl ContService {
             digest,
             scheme,
             verify_updates,
+            layout,
             quota: self.quota(cluster, cont)?,
         })
     }

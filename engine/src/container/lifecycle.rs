@@ -9,7 +9,10 @@ use crate::pool_db::records::{Change, ContHandle, Container};
 use crate::pool_map::unclean::Status;
 use daos_common::acl::perm;
 use daos_common::label::{ContName, check_label};
+use daos_common::placement::ObjectLayout;
 use daos_common::props::{CONTAINER, Prop, PropValue, co};
+use daos_common::props::{POOL_VERSION, po};
+
 use daos_common::{Der, Result, acl, flags};
 use daos_wire::pool::{
     ContAllocOidsReply, ContAllocOidsRequest, ContChangeAclRequest, ContCreateRequest, ContQueryReply,
@@ -42,6 +45,7 @@ impl ContService {
         let owner = acl::Ownership { user: handle.user.clone(), group };
         let mut props = props::for_new_container(&request.props, &self.db.state.borrow().props, &owner)?;
         Status::new(self.db.map_version()).set(&mut props);
+        self.choose_layout(&mut props, request.layout)?;
         let label = props::label(&props, co::LABEL);
         self.check_label_free(label, None)?;
         let (now, next_oid) = (cluster.node.clock.now(), daos_common::props::number(&props, co::ALLOCED_OID));
@@ -56,6 +60,31 @@ impl ContService {
             rolling_back: None,
         };
         self.db.change(vec![Change::Cont(request.cont, Some(cont))])
+    }
+
+    /// Whether the pool has the newest format.
+    pub(super) fn is_pool_upgraded(&self) -> bool {
+        daos_common::props::number(&self.db.state.borrow().props, po::GLOBAL_VERSION) >= POOL_VERSION
+    }
+
+    /// Gives a new container the compact layout, if the pool and the client have it and no other was asked for.
+    fn choose_layout(&self, all: &mut Vec<Prop>, known: ObjectLayout) -> Result<()> {
+        let asked =
+            daos_common::props::get(all, co::OBJECT_LAYOUT).map(|_| daos_common::props::number(all, co::OBJECT_LAYOUT));
+        // Without the property, it is as older releases make it.
+        all.retain(|prop| prop.number != co::OBJECT_LAYOUT);
+        match (asked.map_or(known, ObjectLayout::of_property), self.is_pool_upgraded()) {
+            (ObjectLayout::Compact, true) => {
+                all.push(Prop { number: co::OBJECT_LAYOUT, value: PropValue::Number(ObjectLayout::Compact as u64) })
+            }
+            (ObjectLayout::Compact, false) if asked.is_some() => {
+                return Err(
+                    Der::NOTSUPPORTED.err("object_layout:compact needs the newest pool format; run `dmg pool upgrade`")
+                );
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     fn check_label_free(&self, label: &str, except: Option<Uuid>) -> Result<()> {

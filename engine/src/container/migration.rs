@@ -5,11 +5,8 @@
 
 use super::state::ContService;
 use crate::membership::cluster::Cluster;
-use daos_common::{Der, Result};
+use daos_common::Result;
 use daos_datapath::runtime::log_scope::LogScope;
-use daos_wire::Opcode;
-use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -43,21 +40,9 @@ impl ContService {
 
     async fn migration_step(&self, cluster: &Rc<Cluster>) -> Result<()> {
         if !self.db.state.borrow().has_snapshot_records() {
-            self.check_upgraded(cluster).await?;
+            cluster.require_version(&self.db.all_ranks(), READ_SINCE).await?;
         }
         let changes = self.db.state.borrow().snapshot_migration_step();
         self.db.step(cluster, changes).await
-    }
-
-    async fn check_upgraded(&self, cluster: &Rc<Cluster>) -> Result<()> {
-        let ranks = Vec::from_iter(BTreeSet::from_iter(self.db.ranks().into_iter().chain(self.db.service_ranks())));
-        let engines: Vec<RankInfoReply> =
-            cluster.broadcast_all(&ranks, Opcode::RankInfo, &RankInfoRequest::default()).await?;
-        match engines.iter().find(|engine| engine.version < READ_SINCE) {
-            Some(older) => {
-                Err(Der::NOTSUPPORTED.err(format!("rank {} is of an older release; upgrade it", older.rank)))
-            }
-            None => Ok(()),
-        }
     }
 }

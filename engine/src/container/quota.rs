@@ -12,6 +12,7 @@ use daos_wire::Opcode;
 use daos_wire::quota::{
     Amount, BYTES, ClaimReply, ClaimRequest, OBJECTS, Quota, TargetUsage, TargetUsageRequest, UsageReply, sum,
 };
+use daos_wire::tx::TxTarget;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -110,7 +111,19 @@ impl ContService {
             return Ok(UsageReply::default());
         }
         self.ask_all(cluster, handle.cont, false).await?;
-        Ok(UsageReply { used: self.ledger(handle.cont).borrow().total(), limit: quota.limit })
+        let (ledger, map) = (self.ledger(handle.cont), self.db.map());
+        let ledger = ledger.borrow();
+        let mut serving = map
+            .targets
+            .iter()
+            .filter(|it| it.state.in_service())
+            .map(|it| TxTarget { rank: it.rank, target: it.index });
+        match serving.find(|target| !ledger.records.contains_key(target)) {
+            Some(silent) => {
+                Err(Der::INPROGRESS.err(format!("rank {} hasn't told the container's usage yet", silent.rank)))
+            }
+            None => Ok(UsageReply { used: ledger.total(), limit: quota.limit }),
+        }
     }
 
     /// Tells all targets that a container's quota has changed.

@@ -12,6 +12,7 @@ use crate::membership::cluster::Cluster;
 use crate::pool_db::records::{Change, Container};
 use daos_common::label::ContName;
 use daos_common::pool_map::ComponentState;
+use daos_common::props;
 use daos_common::{Der, Epoch, Result};
 use daos_wire::history::{ContProgressReply, ContRollbackRequest, HistoryAction, SnapshotChange};
 use std::rc::Rc;
@@ -128,7 +129,14 @@ impl ContService {
             return self.db.step(cluster, self.without_later_snapshots(uuid, cont, epoch)).await.map(|()| false);
         }
         let action = HistoryAction::Discard { after: epoch, stamp: cluster.node.clock.now() };
-        Ok(self.on_history(cluster, uuid, action).await?.done)
+        let is_done = self.on_history(cluster, uuid, action).await?.done;
+        let is_posix = props::number(&self.find(&ContName::Uuid(uuid))?.1.props, props::co::LAYOUT_TYPE)
+            == props::CONT_LAYOUT_POSIX;
+        if is_done && is_posix && self.is_pool_upgraded() {
+            // What clients and targets have cached of where files are holds for one version of the map.
+            self.pool_map.renew_version(cluster).await?;
+        }
+        Ok(is_done)
     }
 
     fn end_rollback(&self, cont: Uuid) -> Result<()> {

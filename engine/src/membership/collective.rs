@@ -12,6 +12,7 @@ use daos_common::{Der, Error, Rank, Result};
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::mgmt::{RankAnswer, RelayReply, RelayRequest};
+use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
 use futures_util::future::{LocalBoxFuture, join_all};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -27,6 +28,21 @@ const MARGIN: Duration = Duration::from_secs(2);
 type Answers = Vec<(Rank, Result<Vec<u8>>)>;
 
 impl Cluster {
+    /// Checks that some ranks speak a version of the protocol.
+    ///
+    /// # Errors
+    /// `NOTSUPPORTED`: one is older; one doesn't answer.
+    pub async fn require_version(self: &Rc<Self>, ranks: &[Rank], version: u16) -> Result<()> {
+        let engines: Vec<RankInfoReply> =
+            self.broadcast_all(ranks, Opcode::RankInfo, &RankInfoRequest::default()).await?;
+        match engines.iter().find(|engine| engine.version < version) {
+            Some(older) => {
+                Err(Der::NOTSUPPORTED.err(format!("rank {} is of an older release; upgrade it", older.rank)))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Sends `request` to each of `ranks` and waits for all answers.
     pub async fn broadcast<Q: Serialize, R: DeserializeOwned>(
         self: &Rc<Self>,

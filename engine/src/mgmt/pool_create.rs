@@ -3,6 +3,7 @@
 use super::pool_view::props_of;
 use super::pools::{destroy_everywhere, parse};
 use crate::pool::service::PoolService;
+use crate::pool::upgrade::UPGRADES_SINCE;
 use crate::pool_db::props::Creation;
 use crate::pool_db::reconfiguration::{replicas_wanted, spread};
 use crate::service::state::Service;
@@ -35,7 +36,9 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
         return Ok(answer(&service, &there, &request));
     }
     let ranks = until_known(&service, || ranks(&service, &request)).await?;
-    let (props, map) = (properties(&request)?, map(&service, &request, &ranks)?);
+    let (mut props, map, asked) =
+        (properties(&request)?, map(&service, &request, &ranks)?, props_of(&request.properties)?);
+    let asked = props::get(&asked, po::GLOBAL_VERSION).map(|_| props::number(&asked, po::GLOBAL_VERSION));
     let [scm_bytes, data_bytes] = tier_bytes(&request.tier_bytes)?;
     let shares = TargetCreateRequest {
         pool,
@@ -45,8 +48,12 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
         meta_in_part: is_in_part(&request),
         service_ranks: service_ranks(&service, &map, &props),
     };
-    let made = make(&service, &ranks, &shares, map, props).await;
-    if let Err(error) = made {
+    let made = async {
+        let value = PropValue::Number(create_shards(&service, &ranks, &shares, asked).await?);
+        props::merge(&mut props, &[Prop { number: po::GLOBAL_VERSION, value }]);
+        found_service(&service, &shares, map, props).await
+    };
+    if let Err(error) = made.await {
         if let Err(left) = destroy_everywhere(&service, pool, ranks).await {
             tracing::error!("pool {pool}: what was made of it cannot be removed: {left}");
         }
@@ -57,16 +64,39 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
     Ok(answer(&service, &there, &request))
 }
 
-async fn make(
+/// Creates the shards with the `global_version` that is asked for, or else the newest that all ranks know; which that is.
+async fn create_shards(
     service: &Rc<Service>,
     ranks: &[Rank],
+    shares: &TargetCreateRequest,
+    asked: Option<u64>,
+) -> Result<u64> {
+    let create = |opcode| service.cluster.broadcast_all::<_, ()>(ranks, opcode, shares);
+    if asked.is_none_or(|version| version == props::POOL_VERSION) {
+        let Err(error) = create(Opcode::TargetCreateUpgraded).await else { return Ok(props::POOL_VERSION) };
+        let older = service.cluster.require_version(ranks, UPGRADES_SINCE).await.err();
+        match older.filter(|older| older.code() == Der::NOTSUPPORTED) {
+            Some(_) if asked.is_none() => destroy_everywhere(service, shares.pool, ranks.to_vec()).await?,
+            older => return Err(older.unwrap_or(error)),
+        }
+    }
+    create(Opcode::TargetCreate).await.map(|_| props::POOL_VERSION - 1)
+}
+
+async fn found_service(
+    service: &Rc<Service>,
     shares: &TargetCreateRequest,
     map: PoolMap,
     props: Vec<Prop>,
 ) -> Result<()> {
-    service.cluster.broadcast_all::<_, ()>(ranks, Opcode::TargetCreate, shares).await?;
     let (pool, service_ranks, created) = (shares.pool, shares.service_ranks.clone(), service.node.clock.now());
-    let replica = service.replica(pool)?;
+    let replica = service.replica(pool).map_err(|error| {
+        if service.pools.borrow().contains_key(&pool) {
+            error
+        } else {
+            Der::CANCELED.err("another request destroys it")
+        }
+    })?;
     replica.found(&service.cluster, Creation { pool, map, props, service_ranks, created }).await?;
     replica.pool_map.push_map(&service.cluster);
     Ok(())

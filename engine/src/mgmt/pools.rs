@@ -267,8 +267,8 @@ async fn drain(
     Ok(mgmt::PoolDrainResp::default())
 }
 
-/// All pools that open have the newest format: there is nothing to do.
-async fn upgrade(_: Rc<Service>, _: Rc<PoolService>, _: mgmt::PoolUpgradeReq) -> Result<mgmt::DaosResp> {
+async fn upgrade(service: Rc<Service>, pool: Rc<PoolService>, _: mgmt::PoolUpgradeReq) -> Result<mgmt::DaosResp> {
+    pool.upgrade(&service.cluster).await?;
     Ok(mgmt::DaosResp::default())
 }
 

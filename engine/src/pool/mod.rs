@@ -5,3 +5,4 @@ mod metrics;
 pub(crate) mod query;
 pub mod service;
 pub mod settings;
+pub(crate) mod upgrade;

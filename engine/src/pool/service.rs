@@ -14,7 +14,7 @@ use daos_common::{Der, Result};
 use daos_datapath::telemetry::ServiceOps;
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -30,6 +30,8 @@ pub struct PoolService {
     pub containers: Rc<ContService>,
     /// Its metrics.
     pub operations: ServiceOps,
+    /// A task follows the upgrade.
+    pub(super) upgrading: Cell<bool>,
     _gauges: Rc<ServiceGauges>,
 }
 
@@ -56,6 +58,7 @@ impl PoolService {
             db,
             pool_map,
             containers,
+            upgrading: Cell::new(false),
             operations: ServiceOps::new(&cluster.node.pool_metrics, pool),
         });
         if own.db.replica.is_alone()
@@ -154,6 +157,7 @@ impl PoolService {
         self.containers.resume_destroys(cluster);
         self.containers.migrate_snapshots(cluster);
         self.containers.resume_rollbacks(cluster);
+        self.resume_upgrade(cluster);
     }
 
     /// Ends it, on the word of an open pool handle: it answers no more changes, and its store can be opened anew.

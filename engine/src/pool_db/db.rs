@@ -97,6 +97,11 @@ impl PoolDb {
         self.state.borrow().map.as_ref().map(|map| map.ranks_taking_part().collect()).unwrap_or_default()
     }
 
+    /// The ranks that take part, and those of the service.
+    pub fn all_ranks(&self) -> Vec<Rank> {
+        Vec::from_iter(std::collections::BTreeSet::from_iter(self.ranks().into_iter().chain(self.service_ranks())))
+    }
+
     /// Ranks of the service, the leader first.
     pub fn service_ranks(&self) -> Vec<Rank> {
         self.state.borrow().meta.as_ref().map(|meta| meta.service_ranks.clone()).unwrap_or_default()

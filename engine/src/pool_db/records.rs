@@ -23,6 +23,7 @@
 use crate::rsvc::store::Write;
 use daos_common::health::Losses;
 use daos_common::lost::LostData;
+use daos_common::placement::ObjectLayout;
 use daos_common::placement::Spread;
 use daos_common::pool_map::{DomainKind, PoolMap};
 use daos_common::props::{Prop, co, number};
@@ -107,7 +108,7 @@ impl Container {
     /// Where its objects are.
     pub fn spread(&self) -> Spread {
         let level = DomainKind::of_property(number(&self.props, co::REDUN_LVL));
-        Spread { level, founders: self.founders }
+        Spread::new(level, self.founders, ObjectLayout::of_property(number(&self.props, co::OBJECT_LAYOUT)))
     }
 
     /// How many fault domains may fail at once.

@@ -34,6 +34,19 @@ impl MapService {
         self.publish(cluster, map, self.losses(), Vec::new()).await
     }
 
+    /// Gives the map a new version, and waits until the ranks in service have it.
+    ///
+    /// # Errors
+    /// As [`MapService::change_map`]; a rank doesn't answer.
+    pub(crate) async fn renew_version(&self, cluster: &Rc<Cluster>) -> Result<()> {
+        let mut map = self.db.map();
+        map.next_version()?;
+        self.change_map(cluster, map).await?;
+        let news = self.news();
+        self.db.settled().await?;
+        cluster.broadcast_all::<_, MapPushReply>(&self.db.ranks(), Opcode::PoolMapPush, &news).await.map(drop)
+    }
+
     /// As [`MapService::change_map`], with new frozen groups and other changes that go with it. Containers that have lost too much by
     /// this map become unclean.
     ///
@@ -86,7 +99,7 @@ impl MapService {
     pub(super) fn news(&self) -> PoolMapReply {
         let map = self.db.map();
         let rebuild_reserve = number(&self.db.state.borrow().props, po::SPACE_RB).min(100) as u8;
-        let has_lost_data = self.db.state.borrow().lost.has_records();
+        let has_lost_data = self.db.state.borrow().lost != Default::default();
         let health = Health {
             losses: self.losses(),
             unclean: self.unclean(),

@@ -11,7 +11,7 @@ use crate::pool_map::state::MapService;
 use daos_common::checksum::Scheme;
 use daos_common::health::{Losses, Scope};
 use daos_common::pool_map::{ComponentState, DomainKind, PoolMap, Spared, Target, Wanted};
-use daos_common::props::{co, number};
+use daos_common::props::{POOL_VERSION, UpgradeStatus, co, number, po};
 use daos_common::{Der, Rank, Result};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
@@ -56,7 +56,10 @@ impl MapService {
             scheme: Scheme::of_container(&cont.props),
             cell: number(&cont.props, co::EC_CELL_SZ),
         });
-        Ok(RebuildPlanReply { containers: containers.collect(), destroyed })
+        let props = self.db.props();
+        let is_upgraded = number(&props, po::GLOBAL_VERSION) >= POOL_VERSION
+            || number(&props, po::UPGRADE_STATUS) != UpgradeStatus::NotStarted as u64;
+        Ok(RebuildPlanReply { containers: containers.collect(), destroyed, is_upgraded })
     }
 
     /// The target of a report that still counts.

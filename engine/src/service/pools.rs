@@ -8,7 +8,7 @@ use daos_datapath::dispatch::shards;
 use daos_datapath::runtime::variables;
 use daos_datapath::storage::directory::{PoolRecord, Storage};
 use daos_proto::chk::Adopt;
-use daos_wire::mgmt::{TargetCreateRequest, TargetDestroyRequest};
+use daos_wire::mgmt::{TargetCreateRequest, TargetDestroyRequest, TargetUpgradeRequest};
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -96,6 +96,20 @@ impl Service {
     /// `INVAL`: too small; `NOSPACE`; `NONEXIST`: data bytes without a data tier; `EXIST`: it is an orphan here; `IO`.
     pub async fn target_create(self: &Rc<Self>, request: TargetCreateRequest) -> Result<()> {
         let _changing = self.changing.lock().await;
+        self.create_shard(request).await
+    }
+
+    /// As [`Service::target_create`], with stores of the newest format.
+    ///
+    /// # Errors
+    /// As [`Service::target_create`].
+    pub async fn target_create_upgraded(self: &Rc<Self>, request: TargetCreateRequest) -> Result<()> {
+        let (_changing, pool) = (self.changing.lock().await, request.pool);
+        self.create_shard(request).await?;
+        self.shards.upgrade_stores(TargetUpgradeRequest { pool }).await.map(drop)
+    }
+
+    async fn create_shard(self: &Rc<Self>, request: TargetCreateRequest) -> Result<()> {
         let pool = request.pool;
         if self.node.storage.has(pool) {
             if !self.shards.records.borrow().contains_key(&pool) {

@@ -3,14 +3,16 @@
 use crate::shards::state::RankPools;
 use daos_blob::Kind;
 use daos_common::{Der, Error, Result};
-use daos_datapath::background::aggregation;
 use daos_datapath::background::gc;
+use daos_datapath::background::history;
 use daos_datapath::background::quota;
+use daos_datapath::background::upgrade;
 use daos_datapath::storage::directory::Storage;
 use daos_datapath::xstream::state::Target;
 use daos_vos::PoolConfig;
 use daos_wire::history::{ContTargetReply, ContTargetRequest};
 use daos_wire::mgmt::TargetCreateRequest;
+use daos_wire::mgmt::TargetUpgradeRequest;
 use daos_wire::pool::{ContTargetDestroyRequest, HandleRevokeRequest, TargetSpaceReply, TargetSpaceRequest};
 use daos_wire::quota::{TargetUsage, TargetUsageRequest};
 use std::path::Path;
@@ -31,7 +33,7 @@ impl RankPools {
         let acted = self.node.on_targets(move |target| {
             let action = action.clone();
             async move {
-                let acted = unless_excluded(&target, pool, aggregation::act_on_history(&target, pool, cont, action));
+                let acted = unless_excluded(&target, pool, history::act_on_history(&target, pool, cont, action));
                 Ok(acted.await?.unwrap_or(true))
             }
         });
@@ -40,6 +42,17 @@ impl RankPools {
             done &= outcome?;
         }
         Ok(ContTargetReply { clock: self.node.clock.now(), done })
+    }
+
+    /// Has this rank's targets upgrade their stores; whether all are done.
+    ///
+    /// # Errors
+    /// Of the first target that can't go on.
+    pub async fn upgrade_stores(&self, TargetUpgradeRequest { pool }: TargetUpgradeRequest) -> Result<bool> {
+        let answers = self.node.on_targets(move |target| async move {
+            unless_excluded(&target, pool, upgrade::order(&target, pool)).await
+        });
+        answers.await.into_iter().try_fold(true, |all, is_done| Ok(is_done?.unwrap_or(true) && all))
     }
 
     /// Tells this rank's targets a container's quota; what it uses on those that are in service.

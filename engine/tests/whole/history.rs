@@ -34,7 +34,7 @@ fn extent(idx: u64, nr: u64) -> Iod {
 }
 
 /// Asks again while the container is being rolled back or a service steps down, as the client does.
-fn patiently<T>(mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T> {
+pub(crate) fn patiently<T>(mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T> {
     for _ in 0..2000 {
         match attempt() {
             Err(error) if matches!(error.code(), Der::INPROGRESS | Der::NOTLEADER) => {

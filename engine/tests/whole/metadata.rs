@@ -2,6 +2,7 @@
 
 use super::world::{POOL, World, code};
 use daos_common::label::ContName;
+use daos_common::placement::ObjectLayout;
 use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Rank, flags};
@@ -15,6 +16,7 @@ use daos_wire::pool::{
     ContSnapDestroyReply, ContSnapDestroyRequest, ContSnapListReply, ContSnapReply, PoolHandleRequest,
     PoolListContReply, PoolMapReply, PoolQueryReply, PoolQueryRequest, SnapshotEntry,
 };
+use daos_wire::pool::{ContCreateRequest, ContOpenReply, ContOpenRequest};
 use uuid::Uuid;
 
 /// Aim: who may connect how, is the ACL's word; exclusive means alone; disconnect closes what hangs on a handle.
@@ -239,4 +241,23 @@ fn management_calls() {
     let nameless: mgmt::DaosResp = world.drpc(Method::PoolUpgrade, &mgmt::PoolUpgradeReq::default());
     assert_eq!(nameless.status, Der::INVAL.rc());
     assert!(!world.dir.path().join("scm").join(id).exists());
+}
+
+/// Aim: an older client opens the containers that it has made, and classic ones. A compact one is refused with the remedy.
+#[test]
+fn older_clients_need_classic_containers() {
+    use ObjectLayout::{Classic, Compact};
+    let (world, handle, _) = World::ready_to_write(0, |_| None);
+    let classic = Prop { number: co::OBJECT_LAYOUT, value: PropValue::Number(Classic as u64) };
+    for (layout, props, opens) in [(Classic, vec![], true), (Compact, vec![classic], true), (Compact, vec![], false)] {
+        let (pool, cont, cont_handle) = (POOL, Uuid::new_v4(), Uuid::new_v4());
+        world.ask::<_, ()>(0, Opcode::ContCreate, &ContCreateRequest { layout, pool, handle, cont, props }).unwrap();
+        let (cont, flags) = (ContName::Uuid(cont), flags::OPEN_RO);
+        let open = ContOpenRequest { layout: Classic, pool, handle, cont, cont_handle, flags, frames: 0, brief: false };
+        let refusal = world.ask::<_, ContOpenReply>(0, Opcode::ContOpen, &open).err();
+        assert_eq!(refusal.is_none(), opens, "{refusal:?}");
+        assert!(
+            refusal.is_none_or(|it| it.code() == Der::NOTSUPPORTED && it.message().contains("object_layout:classic"))
+        );
+    }
 }

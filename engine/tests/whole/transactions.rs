@@ -59,9 +59,11 @@ fn tx_header(handle: Uuid, tx: Uuid, read_epoch: Epoch) -> TxHeader {
 
 fn commit(world: &World, handle: Uuid, tx: Uuid, read_epoch: Epoch, parts: Vec<TxPart>) -> Result<Epoch> {
     let context = 1 + parts[0].target.target as usize;
-    let parts = parts.into_iter().enumerate().map(|(group, part)| (part, vec![group_of(group as u32)]));
-    let (parts, payload) = encode_parts(parts).unwrap();
-    let body = wire::encode(&TxCommitRequest { header: tx_header(handle, tx, read_epoch), parts, peek: None }).unwrap();
+    let parts = parts.into_iter().enumerate().map(|(group, part)| (part, vec![group_of(group as u32)].into()));
+    let (parts, payload) = encode_parts(parts);
+    let body =
+        wire::encode(&TxCommitRequest { unlink: None, header: tx_header(handle, tx, read_epoch), parts, peek: None })
+            .unwrap();
     let reply = world.send(context, Opcode::TxCommit as u16, body, &[&payload])?;
     Ok(wire::decode::<TxCommitReply>(reply.body())?.epoch)
 }
@@ -71,9 +73,9 @@ fn prepare(world: &World, handle: Uuid, tx: Uuid, leader: u32, at: (Epoch, Epoch
     let context = 1 + part.target.target as usize;
     let request = TxPrepareRequest {
         header: tx_header(handle, tx, at.0),
-        leader: TxParty { target: target(leader), groups: vec![group_of(0)] },
+        leader: TxParty { target: target(leader), groups: vec![group_of(0)].into() },
         attempt: at.1,
-        participants: vec![TxParty { target: part.target, groups: vec![group_of(1)] }],
+        participants: vec![TxParty { target: part.target, groups: vec![group_of(1)].into() }],
         heard: Vec::new(),
         committed: Vec::new(),
         is_deferred: false,
@@ -268,7 +270,7 @@ fn promises_survive_restarts() {
         let prepared = participant.container(cont, false).unwrap();
         for (tx, dkey) in [(kept, "kept"), (lost, "lost")] {
             let part = part(handle, 1, &[], &[(dkey, "new")]);
-            let party = |index| TxParty { target: target(index), groups: vec![group_of(index)] };
+            let party = |index| TxParty { target: target(index), groups: vec![group_of(index)].into() };
             // Leader, participants, version of the map, operation.
             let promise = (party(0), vec![party(1)], 1u32, OperationId::NONE);
             let body = wire::encode(&(promise, wire::encode(&part).unwrap())).unwrap();
@@ -371,7 +373,9 @@ fn staged_data() {
         tell(&world, 1, cont, kept.0, 10, TxOutcome::Committed(prepared)).unwrap();
         assert_eq!(code(commit(&world, handle, lost.0, 0, vec![leaders.clone(), lost.1])), Der::INPROGRESS);
         assert!(get(&world, handle, 1, "x", 0).unwrap() == values[2]);
-        commit(&world, handle, lost.0, 0, vec![leaders, part(handle, 1, &[], &[("x", &values[3])])]).unwrap();
+        // The abort may still be on its way to the participant.
+        let parts = vec![leaders, part(handle, 1, &[], &[("x", &values[3])])];
+        super::history::patiently(|| commit(&world, handle, lost.0, 0, parts.clone())).unwrap();
         assert!(get(&world, handle, 1, "x", 0).unwrap() == values[3]);
     }
 }
@@ -443,8 +447,9 @@ fn nonsense_is_refused() {
     let twice = vec![good.clone(), good.clone()];
     assert_eq!(code(commit(&world, handle, Uuid::new_v4(), 0, twice)), Der::INVAL);
     let raw = |lens: &[u64], payload: &[u8]| {
-        let parts = lens.iter().map(|len| TxPartPlace { target: target(0), len: *len, groups: Vec::new() }).collect();
-        let request = TxCommitRequest { header: tx_header(handle, Uuid::new_v4(), 0), parts, peek: None };
+        let parts =
+            lens.iter().map(|len| TxPartPlace { target: target(0), len: *len, groups: Default::default() }).collect();
+        let request = TxCommitRequest { unlink: None, header: tx_header(handle, Uuid::new_v4(), 0), parts, peek: None };
         code(world.send(1, Opcode::TxCommit as u16, wire::encode(&request).unwrap(), &[payload]))
     };
     assert_eq!(raw(&[], &[]), Der::INVAL);

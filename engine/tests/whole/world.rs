@@ -320,7 +320,7 @@ impl World {
     pub fn create_cont_with(&self, handle: Uuid, label: &str, prop: Prop) -> Result<Uuid> {
         let cont = Uuid::new_v4();
         let props = vec![Prop { number: co::LABEL, value: PropValue::Text(label.into()) }, prop];
-        let request = ContCreateRequest { pool: POOL, handle, cont, props };
+        let request = ContCreateRequest { layout: Default::default(), pool: POOL, handle, cont, props };
         self.ask::<_, ()>(0, Opcode::ContCreate, &request)?;
         self.ask::<_, ()>(0, Opcode::ContCreate, &request)?;
         Ok(cont)
@@ -329,7 +329,16 @@ impl World {
     pub fn open_cont(&self, handle: Uuid, label: &str, flags: u64) -> Result<(Uuid, ContOpenReply)> {
         let cont_handle = Uuid::new_v4();
         let cont = ContName::Label(label.into());
-        let request = ContOpenRequest { pool: POOL, handle, cont, cont_handle, flags, frames: 0, brief: false };
+        let request = ContOpenRequest {
+            layout: daos_common::placement::ObjectLayout::Compact,
+            pool: POOL,
+            handle,
+            cont,
+            cont_handle,
+            flags,
+            frames: 0,
+            brief: false,
+        };
         Ok((cont_handle, self.ask(0, Opcode::ContOpen, &request)?))
     }
 

@@ -67,6 +67,7 @@ fn main() {
         };
         let pool = VosPool::create(&config).expect("a store");
         let cont = pool.container(Uuid::nil(), true).expect("a container");
+        cont.set_snapshot_bound(0);
         let iods = [Iod { akey: b"value".into(), kind: IodKind::Single, size, recxs: Vec::new(), flags: 0 }];
         let mut store = Store { cont, iods, data: vec![7; size as usize], epoch: 0 };
         let (mut keys, before) = (0, pool.space().arena_free);

@@ -71,6 +71,7 @@ impl Store {
         };
         let pool = VosPool::create(&config).expect("a store");
         let cont = pool.container(Uuid::nil(), true).expect("a container");
+        cont.set_snapshot_bound(0);
         Store { pool, cont, number: 0, _dir: dir }
     }
 
@@ -86,6 +87,7 @@ impl Store {
         self.pool.destroy_container(Uuid::nil()).expect("destroy");
         while !self.pool.reclaim(10_000).expect("reclaim") {}
         self.cont = self.pool.container(Uuid::nil(), true).expect("a container");
+        self.cont.set_snapshot_bound(0);
     }
 
     fn put(&mut self, dkey: &[u8], iods: &[Iod], data: &[u8]) {

@@ -2,14 +2,15 @@
 
 use crate::index::chunks::Checks;
 use crate::index::container::ContState;
-use crate::index::keys::Looked;
+use crate::index::keys::Lookup;
+use crate::media::arena::Arena;
 use crate::media::arena::lease::Ranges;
 use crate::media::run::Run;
 use crate::media::tx::State;
 use crate::types::Place;
 use daos_common::{Der, Error, Recx, Result};
 use rustc_hash::FxHashMap;
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use uuid::Uuid;
 
@@ -83,17 +84,15 @@ pub(crate) struct Store {
     pub(crate) state: RefCell<State>,
     pub(crate) containers: RefCell<FxHashMap<Uuid, Rc<ContState>>>,
     pub(crate) spare: RefCell<Spare>,
-    /// Reservations so far, and what the last of them has found.
-    pub(crate) reserved: Cell<u64>,
-    pub(crate) way: RefCell<Option<LastReserved>>,
+    pub(crate) last_reserved: RefCell<LastReserved>,
     /// The first damage to metadata that an operation has met.
     pub(crate) damage: OnceCell<Error>,
 }
 
 impl Store {
     pub(crate) fn new(state: State) -> Store {
-        let (containers, spare, reserved, way, damage) = Default::default();
-        Store { pool: state.arena.layout().pool, state: RefCell::new(state), containers, spare, reserved, way, damage }
+        let (containers, spare, last_reserved, damage) = Default::default();
+        Store { pool: state.arena.layout().pool, state: RefCell::new(state), containers, spare, last_reserved, damage }
     }
 
     /// Runs an operation of the API, and remembers if it meets damaged metadata.
@@ -104,6 +103,20 @@ impl Store {
             self.note_error(error);
         }
         outcome
+    }
+
+    /// As [`Store::watch`], of an operation that reads a container.
+    #[inline(always)]
+    pub(crate) fn read<T>(&self, cont: &ContState, operation: impl FnOnce(&Arena) -> Result<T>) -> Result<T> {
+        cont.check_alive()?;
+        self.watch(|| operation(&self.state.borrow().arena))
+    }
+
+    /// As [`Store::watch`], of an operation that changes a container.
+    #[inline(always)]
+    pub(crate) fn write<T>(&self, cont: &ContState, operation: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
+        cont.check_alive()?;
+        self.watch(|| operation(&mut self.state.borrow_mut()))
     }
 
     #[cold]
@@ -137,12 +150,12 @@ impl Fetched {
     }
 }
 
-/// What a reservation has found, for its commit.
+/// The lookup of the last reservation. Its commit uses it again if nothing has come in between.
+#[derive(Default)]
 pub(crate) struct LastReserved {
-    /// Number of the reservation.
+    /// Counts the reservations.
     pub(crate) number: u64,
-    /// The store's last transaction then.
-    pub(crate) seq: u64,
-    pub(crate) object: u64,
-    pub(crate) dkey: Looked,
+    /// The store's last local transaction at the time of the lookup, if there was one.
+    pub(crate) valid_at: Option<u64>,
+    pub(crate) lookup: Lookup,
 }

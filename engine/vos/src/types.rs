@@ -7,6 +7,20 @@ use uuid::Uuid;
 /// The smallest arena in bytes.
 pub const MIN_ARENA_BYTES: u64 = 16 << 20;
 
+/// The format of a store. It changes only by [`crate::VosPool::upgrade`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Format {
+    /// That of the first two releases.
+    V8 = 8,
+    /// Adds packed records, stored times and aggregation progress, scattered allocations, and record sizes by extent.
+    V9 = 9,
+}
+
+impl Format {
+    /// The format of new stores.
+    pub const NEWEST: Format = Format::V9;
+}
+
 /// What survives what.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Durability {
@@ -31,7 +45,7 @@ pub struct PoolConfig {
     /// Size of the target's share of the data tier in bytes; 0 for none. The store allocates in units of 4 KiB
     /// from 0 to this; the caller maps them to a device.
     pub blob_bytes: u64,
-    /// Values of more than this many bytes go to the data tier, if there is one and room on it (`data_thresh`).
+    /// Values of at least this many bytes go to the data tier, if there is one (`data_thresh`); in format 8 only larger ones.
     pub blob_threshold_bytes: u64,
     /// What a commit survives.
     pub durability: Durability,
@@ -49,6 +63,28 @@ pub struct Space {
     pub blob_total: u64,
     /// See `blob_total`.
     pub blob_free: u64,
+}
+
+/// An amount of each tier.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct TierBytes {
+    /// Of the arena.
+    pub arena: u64,
+    /// Of the data tier.
+    pub blob: u64,
+}
+
+impl TierBytes {
+    /// The difference, but not below zero.
+    #[must_use]
+    pub fn minus(self, other: TierBytes) -> TierBytes {
+        TierBytes { arena: self.arena.saturating_sub(other.arena), blob: self.blob.saturating_sub(other.blob) }
+    }
+
+    /// Whether it is nothing on both tiers.
+    pub fn is_zero(self) -> bool {
+        self == TierBytes::default()
+    }
 }
 
 /// What a container has in a store, with the versions that snapshots keep or aggregation has yet to drop.
@@ -86,7 +122,7 @@ pub enum Place {
     /// On the data tier. `offset` of a reservation is a multiple of 4096 and the space behind it is rounded up to 4096, so a
     /// writer may pad; a fetched piece may start anywhere in it.
     Blob {
-        /// Offset in the target's share.
+        /// Offset in the target's share, unless it is [scattered](crate::VosPool::fragments).
         offset: u64,
         /// Bytes.
         len: u64,
@@ -96,6 +132,17 @@ pub enum Place {
         /// Bytes.
         len: u64,
     },
+}
+
+/// A contiguous part of scattered space.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BlobFragment {
+    /// Bytes in front of it in the range that was asked for.
+    pub skip: u64,
+    /// Offset in the target's share of the data tier.
+    pub offset: u64,
+    /// Bytes.
+    pub len: u64,
 }
 
 impl Place {

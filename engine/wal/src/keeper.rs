@@ -6,6 +6,7 @@ use crate::media::{Devices, Media};
 use crate::replay;
 use crate::superblock::VERSION;
 use daos_common::{Der, Result};
+use daos_vos::Format;
 use daos_vos::{Memory, PoolConfig, Recovery, VosPool, Wal};
 use futures_util::future::select;
 use std::future::Future;
@@ -39,9 +40,22 @@ impl<M: Media> Keeper<M> {
     /// # Errors
     /// `NOSPACE`: memory or a device is too small; `IO`.
     pub async fn create(config: &PoolConfig, memory: &Memory, devices: Devices<M>) -> Result<Keeper<M>> {
+        Keeper::create_as(config, Format::NEWEST, memory, devices).await
+    }
+
+    /// As [`Keeper::create`], in any format.
+    ///
+    /// # Errors
+    /// As [`Keeper::create`].
+    pub async fn create_as(
+        config: &PoolConfig,
+        format: Format,
+        memory: &Memory,
+        devices: Devices<M>,
+    ) -> Result<Keeper<M>> {
         let generation = Uuid::new_v4().as_u64_pair().0;
         let log = Rc::new(Log::at(devices.log.bytes(), generation, (0, 0), 0));
-        let vos = VosPool::create_with_wal(config, memory, Rc::<Log>::clone(&log))?;
+        let vos = VosPool::create_with_wal_as(config, format, memory, Rc::<Log>::clone(&log))?;
         let image = Checkpoint::format(devices.image.clone(), generation, vos.arena_bytes()).await?;
         let keeper = Keeper { vos, log, devices, image };
         keeper.checkpoint().await?;

@@ -148,6 +148,9 @@ export! { Errno;
             // SAFETY: the caller's promise.
             unsafe {
                 let mounted = mount(dfs)?;
+                if oid.is_null() {
+                    return names::unlink(mounted, parent_of(mounted, parent)?, text(name)?, force);
+                }
                 let removed = names::remove(mounted, parent_of(mounted, parent)?, text(name)?, force)?;
                 store(oid, c_oid(removed));
             }

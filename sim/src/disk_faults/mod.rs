@@ -14,6 +14,7 @@ pub use fault::Fault;
 
 use crate::client::{Client, Deeds, KEYS, LARGE};
 use crate::enclosure::Tier;
+use crate::files::Files;
 use crate::register::What;
 use crate::verdict::{Outcome, judge, verify};
 use crate::world::World;
@@ -66,6 +67,7 @@ fn tell(seed: u64) -> Result<Outcome> {
     let (tiers, targets) = (LAYOUTS.choose(&mut random).expect("layouts"), random.random_range(2..=3));
     tracing::info!("{ranks} ranks with {targets} targets on {tiers:?}; {classes:?}");
     let world = World::new(seed, ranks)?.with_devices(targets, tiers, &mut random)?;
+    world.makes_classic_containers.set(seed % 7 == 1);
     let deeds = RefCell::new(Deeds { histories: vec![Vec::new(); KEYS as usize], ..Deeds::default() });
     let mut outcome = Outcome::default();
     let run = async {
@@ -181,6 +183,7 @@ impl<'a> Run<'a> {
         join(late, heal).await.1?;
         eventually(self.world, async || self.archive.verify().await.and(verify(&self.clients[0]).await)).await?;
         self.read_all().await?;
+        self.clients[1].use_files(self.deeds, Files::check).await?;
         let deeds = self.deeds.borrow();
         let longest = deeds.histories.iter().flatten().filter_map(|it| Some(it.answered? - it.called)).max();
         match (deeds.errors.first(), longest) {
@@ -210,6 +213,8 @@ impl<'a> Run<'a> {
         join(work, degrade).await.1?;
         self.clients[0].set_healthy().await.map_err(|error| format!("a loss can't be accepted: {error}"))?;
         eventually(self.world, async || self.is_whole().await).await?;
+        // Only a wrong result counts, which is recorded.
+        let _ = self.clients[1].use_files(self.deeds, Files::check).await;
         self.read_all().await
     }
 

@@ -1,6 +1,7 @@
 //! Parallel and deferred commits with MD-on-SSD: what they cost, and what a leader's crash right after its answer leaves.
 
 use crate::Scene;
+use daos_client::object::anchor::Anchor;
 use daos_client::{Object, Transaction, UserMemory, View};
 use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Iod, IodKind, Recx, Result};
@@ -19,6 +20,15 @@ const CELL: u64 = 4096;
 
 fn play(ranks: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
     let world = || World::on(MemoryConfig::default(), ranks).expect("a world").with_ssds(|_| FLUSH);
+    Scene::play_in(world, ranks, class, story);
+}
+
+fn play_classic(ranks: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
+    let world = || {
+        let world = World::on(MemoryConfig::default(), ranks).expect("a world").with_ssds(|_| FLUSH);
+        world.makes_classic_containers.set(true);
+        world
+    };
     Scene::play_in(world, ranks, class, story);
 }
 
@@ -83,7 +93,7 @@ impl Scene {
         }
         self.world.sleep(Duration::from_secs(1)).await;
         self.set(0, 2 * CELL, 4).await;
-        let leader = self.rank_of(0);
+        let leader = self.rank_of(if self.class.starts_with("EC") { 2 } else { 0 });
         self.world.kill(leader);
         self.world.keep_down(leader, is_kept_down);
         leader
@@ -142,16 +152,16 @@ fn whole_stripes_cost_one_flush() {
     costs("EC_2P1G1", 2 * CELL, [6, 6]);
 }
 
-/// Aim: so does a partial stripe, by a parity delta: the client reads nothing.
+/// Aim: so does a partial stripe, for which the client reads nothing. Only the first of an array goes to all shards.
 #[test]
 fn partial_stripes_cost_one_flush() {
-    costs("EC_2P1G1", 100, [6, 6]);
+    costs("EC_2P1G1", 100, [6, 4]);
 }
 
-/// Aim: new data in a column that isn't the leader's takes no message more; overwriting it takes two, for the old data.
+/// Aim: in a classic container, new data in a column that isn't the leader's takes no message more; overwriting it takes two, for the old data.
 #[test]
 fn only_overwrites_read_old_data() {
-    play(3, "EC_2P1G1", async |scene| {
+    play_classic(3, "EC_2P1G1", async |scene| {
         for dkey in 0..3 {
             scene.set(dkey, CELL, 1).await;
         }
@@ -169,22 +179,30 @@ fn only_overwrites_read_old_data() {
 /// Aim: clients that write different columns of the same rows at once, at random, leave right parity on both parity shards.
 #[test]
 fn concurrent_deltas_add_up() {
-    play(4, "EC_2P2G1", async |scene| {
-        let other = Client::connect(&scene.world, "tank", 7, ["EC_2P2G1"; 2]).await.expect("a client");
-        let write = async |client: &Client, column: u64| {
-            let (mut random, mut model) = (StdRng::seed_from_u64(column), vec![0; CELL as usize]);
-            for byte in 1..=100 {
-                let idx = random.random_range(0..CELL);
-                let nr = random.random_range(1..=CELL - idx);
-                scene.fill_at(client, column * CELL + idx, nr, byte).await;
-                model[idx as usize..][..nr as usize].fill(byte);
-            }
-            model
-        };
-        let (first, second) = join(write(&scene.client, 0), write(&other, 1)).await;
-        scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
-        assert_eq!(scene.bytes(0, 0, 2 * CELL).await, [first, second].concat());
-    });
+    play_classic(4, "EC_2P2G1", write_two_columns);
+}
+
+/// Aim: the same with column updates, which have different leaders.
+#[test]
+fn concurrent_column_updates_add_up() {
+    play(4, "EC_2P2G1", write_two_columns);
+}
+
+async fn write_two_columns(scene: &Scene) {
+    let other = Client::connect(&scene.world, "tank", 7, ["EC_2P2G1"; 2]).await.expect("a client");
+    let write = async |client: &Client, column: u64| {
+        let (mut random, mut model) = (StdRng::seed_from_u64(column), vec![0; CELL as usize]);
+        for byte in 1..=100 {
+            let idx = random.random_range(0..CELL);
+            let nr = random.random_range(1..=CELL - idx);
+            scene.fill_at(client, column * CELL + idx, nr, byte).await;
+            model[idx as usize..][..nr as usize].fill(byte);
+        }
+        model
+    };
+    let (first, second) = join(write(&scene.client, 0), write(&other, 1)).await;
+    scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
+    assert_eq!(scene.bytes(0, 0, 2 * CELL).await, [first, second].concat());
 }
 
 /// Aim: an update too large for a delta, at the start of a dkey that exists, keeps the parity of the rest.
@@ -281,5 +299,65 @@ fn a_lost_participant_is_rebuilt_without_its_leader() {
         scene.until(8, ComponentState::UpIn).await;
         assert_eq!(scene.rank_of(1), participant);
         scene.check_last_write().await;
+    });
+}
+
+/// Aim: a write within one cell touches its data shard and the parity shards, and no other, then or later.
+#[test]
+fn partial_stripes_touch_one_column() {
+    play(6, "EC_4P2G1", async |scene| {
+        scene.set(0, 4 * CELL, 1).await;
+        let sent_by = |shard| -> u64 {
+            let is_own =
+                |name: &str| name.starts_with(&format!("rank{}-", scene.rank_of(shard))) && name.contains("target");
+            scene.world.network.sent().iter().filter(|(name, _)| is_own(name)).map(|(_, it)| it.messages).sum()
+        };
+        for column in 0..4 {
+            scene.world.sleep(Duration::from_secs(60)).await;
+            let before: Vec<u64> = (0..6).map(sent_by).collect();
+            scene.fill_at(&scene.client, column as u64 * CELL + 7, 100, 2).await;
+            scene.world.sleep(Duration::from_secs(60)).await;
+            let touched: Vec<usize> = (0..6).filter(|shard| sent_by(*shard) > before[*shard]).collect();
+            assert_eq!(touched, [column, 4, 5]);
+        }
+        scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
+    });
+}
+
+/// Aim: when any one shard is lost right after column updates, the others give all data and list all extents, and so does its rebuild.
+#[test]
+fn column_updates_survive_each_shard() {
+    play(3, "EC_2P1G1", async |scene| {
+        let (Client { object, context, .. }, mut random, mut model) =
+            (&scene.client, StdRng::seed_from_u64(1), vec![0; 6 * CELL as usize]);
+        for shard in 0..3 {
+            for byte in 1..=20 {
+                let idx = random.random_range(0..model.len() / 64) * 64;
+                scene.fill_at(&scene.client, idx as u64, 50, byte).await;
+                model[idx..][..50].fill(byte);
+            }
+            let rank = scene.rank_of(shard);
+            scene.world.kill(rank);
+            scene.world.keep_down(rank, true);
+            scene.until(2, ComponentState::Down).await;
+            assert!(scene.bytes(0, 0, 6 * CELL).await == model, "without shard {shard}");
+            for descending in [false, true] {
+                let (mut anchor, mut listed) = (Anchor::default(), Vec::new());
+                while !anchor.eof {
+                    let page = object
+                        .list_recxs(context, View::Newest, vec![0; 8], b"a".into(), None, descending, &mut anchor, 3)
+                        .await;
+                    listed.extend(page.expect("a page").recxs.iter().map(|it| (it.recx.idx as usize, it.recx.nr)));
+                }
+                if descending {
+                    listed.reverse();
+                }
+                let written = (0..model.len()).step_by(64).filter(|idx| model[*idx] != 0);
+                assert_eq!(listed, Vec::from_iter(written.map(|idx| (idx, 50))), "without shard {shard}");
+            }
+            scene.reintegrate(rank).await;
+            scene.until(6, ComponentState::UpIn).await;
+            object.verify(context, 0).await.expect("right parity");
+        }
     });
 }

@@ -343,6 +343,34 @@ fn a_full_pool_is_emptied() {
     });
 }
 
+/// Aim: overwrites of several times a target's size succeed during a rebuild, running or stopped, and all copies agree afterwards.
+#[test]
+fn overwrites_go_on_during_a_rebuild() {
+    Scene::play(3, 1, "RP_2G1", async |scene @ Scene { world, .. }| {
+        let model = Data::new(1, Some(0), 4 * CHUNK);
+        let mut all = Vec::from_iter((0..200).map(|object| Data { object, ..model.clone() }));
+        for data in &all {
+            scene.store(data).await.unwrap();
+        }
+        let rank = scene.place_of(0).rank.0;
+        for wanted in [Wanted::Excluded, Wanted::In] {
+            assert!(world.want("tank", rank, wanted).await);
+            while !world.is_moving("tank") {
+                world.sleep(Duration::from_millis(1)).await;
+            }
+            for paused in [true, false] {
+                assert!(world.pause_rebuild("tank", paused).await);
+                for _ in 0..200 {
+                    all[0].bytes.rotate_left(1);
+                    scene.store(&all[0]).await.unwrap();
+                }
+                assert!(world.is_moving("tank") || !paused, "the rebuild has ended before the writes");
+            }
+            scene.check_rebuilt(&all).await;
+        }
+    });
+}
+
 /// Aim: an unreadable sector is read around and rewritten. One of the last copy delays a rebuild, and is an error afterwards.
 #[test]
 fn unreadable_sectors() {

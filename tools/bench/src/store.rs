@@ -48,6 +48,7 @@ impl Store {
             durability: Durability::Process,
         })?;
         let cont = pool.container(Uuid::from_u128(1), true)?;
+        cont.set_snapshot_bound(0);
         let mut store = Store { pool, cont, epoch: 0, _dir: dir };
         let (value, mut number) = (Value::new(1 << 20), 0u64);
         while number << 20 < bytes {
@@ -57,6 +58,7 @@ impl Store {
         store.pool.destroy_container(Uuid::from_u128(1))?;
         while !store.pool.reclaim(10_000)? {}
         store.cont = store.pool.container(Uuid::from_u128(2), true)?;
+        store.cont.set_snapshot_bound(0);
         Ok(store)
     }
 

@@ -71,6 +71,8 @@ fn store() -> Result<()> {
         durability: Durability::Process,
     })?;
     let cont = pool.container(Uuid::nil(), true)?;
+    // As an engine does for a container without snapshots.
+    cont.set_snapshot_bound(0);
     let (iods, data) = (value(), [7u8; VALUE_BYTES]);
     let mut epoch = 0;
     let mut put = |number| {

@@ -3,6 +3,7 @@
 use crate::path::{Named, Target};
 use daos_blob::{BlobId, Device, Kind, Ring};
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Recx, Result};
+use daos_vos::BlobFragment;
 use daos_vos::{Item, Place, VosPool};
 use daos_wire::tx::TxWrite;
 use rustix::event::{PollFd, PollFlags, poll};
@@ -121,7 +122,10 @@ pub fn dump(
             Place::Blob { offset, len } => {
                 let none = || Der::INVAL.err("the value is on the data tier: name its device with --data_device");
                 let id = BlobId { pool: pool.pool(), target: target_index, kind: Kind::Data };
-                tier.ok_or_else(none)?.copy(id, offset, len, out)?;
+                for part in pool.fragments(offset..offset + len)?.unwrap_or(vec![BlobFragment { skip: 0, offset, len }])
+                {
+                    tier.ok_or_else(none)?.copy(id, part.offset, part.len, out)?;
+                }
             }
         }
     }

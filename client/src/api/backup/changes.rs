@@ -7,12 +7,15 @@
 //!
 //! Cost: a message for each changed group and each further page of it; for a punched object one more for each of its groups.
 
+use super::columns;
 use super::listing::{Between, Listing, explain};
 use crate::container::handle::Container;
-use crate::object::handle::{OPEN_RO, Object, ShardRequest};
+use crate::object::handle::{OPEN_RO, Object, Whom};
 use crate::object::route::Route;
 use crate::read::fan_out::CONCURRENT_SHARDS;
 use crate::runtime::context::Context;
+use crate::tx::view::View;
+use daos_common::head::{FIRST_DKEY, MOVED_DKEY};
 use daos_common::{Der, Epoch, Result};
 use daos_wire::diff::{ChangedShard, DiffAnchor, Entry, ObjDiffReply, ObjDiffRequest};
 use daos_wire::stream::Place;
@@ -28,6 +31,9 @@ const PAGE_ENTRIES: u32 = 2048;
 /// Objects, or groups, that are asked about at once.
 const CONCURRENT: usize = 32;
 
+/// A punch of this dkey only makes an object count as changed. It is a valid key in every order, and no file name or chunk number.
+const TOUCHED_DKEY: [u8; 8] = *b"/\0time\xfe\xff";
+
 /// Some changes of one group.
 pub(super) struct Page {
     /// Where they begin.
@@ -36,6 +42,8 @@ pub(super) struct Page {
     pub(super) punches: bool,
     /// Beginning with a dkey.
     pub(super) entries: Vec<Entry>,
+    /// It punches the first chunk in a head. The body may write that again, and the changes of one frame are applied in any order.
+    pub(super) ends_frame: bool,
 }
 
 /// A group that is yet to be asked, or asked again.
@@ -43,6 +51,8 @@ struct Group {
     object: Arc<Object>,
     place: Place,
     punches: bool,
+    /// It is to give a change, even if none is left.
+    touches: bool,
 }
 
 /// A pass over the changes.
@@ -51,6 +61,8 @@ pub(super) struct Changes<'a> {
     container: &'a Arc<Container>,
     between: Between,
     listing: Listing<'a>,
+    /// Objects of which only the times have changed are touched, so that a copy lists them when it is sent on.
+    pub(super) with_times: bool,
     /// Objects that were listed.
     count: u64,
     /// What is yet to be given, from the last stage to the first.
@@ -74,18 +86,18 @@ impl<'a> Changes<'a> {
         let mut groups = VecDeque::new();
         if let Some(place) = behind {
             let object = Object::open(container, place.oid, OPEN_RO)?;
-            if place.group >= object.groups() {
+            if place.group >= groups_of(&object) {
                 return Err(Der::INVAL.err(format!("object {} has no group {} to resume in", place.oid, place.group)));
             }
-            for group in place.group..object.groups() {
+            for group in place.group..groups_of(&object) {
                 let anchor = if group == place.group { place.anchor.clone() } else { DiffAnchor::default() };
                 let place = Place { group, anchor, ..*place };
-                groups.push_back(Group { object: object.clone(), place, punches: false });
+                groups.push_back(Group { object: object.clone(), place, punches: false, touches: false });
             }
         }
         let count = behind.map_or(0, |place| place.objects.saturating_add(1));
         let (answered, objects) = (VecDeque::new(), VecDeque::new());
-        Ok(Changes { context, container, between, listing, count, answered, groups, objects })
+        Ok(Changes { context, container, between, listing, with_times: false, count, answered, groups, objects })
     }
 
     /// The next page that changes something; `None` at the end.
@@ -94,14 +106,28 @@ impl<'a> Changes<'a> {
     /// As [`Listing::next`].
     pub(super) async fn next(&mut self) -> Result<Option<Page>> {
         loop {
-            if let Some((Group { object, place, punches }, reply)) = self.answered.pop_front() {
+            if let Some((Group { object, place, punches, touches }, mut reply)) = self.answered.pop_front() {
+                if touches && reply.entries.is_empty() && reply.next.is_none() {
+                    reply.entries.push(Entry::Dkey { key: TOUCHED_DKEY.into(), punched: true });
+                }
+                let ends_frame = object.headed().is_some()
+                    && place.group == 0
+                    && reply
+                        .entries
+                        .iter()
+                        .any(|entry| matches!(entry, Entry::Dkey { key, punched: true } if *key == FIRST_DKEY));
                 if let Some(anchor) = reply.next {
-                    let rest = Group { object, place: Place { anchor, ..place }, punches: false };
+                    let rest = Group {
+                        object,
+                        place: Place { anchor, ..place },
+                        punches: false,
+                        touches: touches && reply.entries.is_empty(),
+                    };
                     let answered = self.ask(rest).await?;
                     self.answered.push_front(answered);
                 }
                 if punches || !reply.entries.is_empty() {
-                    return Ok(Some(Page { place, punches, entries: reply.entries }));
+                    return Ok(Some(Page { place, punches, entries: reply.entries, ends_frame }));
                 }
             } else if !self.groups.is_empty() {
                 let groups: Vec<Group> = self.groups.drain(..self.groups.len().min(CONCURRENT)).collect();
@@ -114,22 +140,32 @@ impl<'a> Changes<'a> {
                 self.count = self.count.saturating_add(objects.len() as u64);
             } else {
                 let Some(shards) = self.listing.next().await? else { return Ok(None) };
-                self.objects = shards.chunk_by(|one, other| one.oid == other.oid).map(<[_]>::to_vec).collect();
+                self.objects =
+                    shards.chunk_by(|one, other| one.oid.file() == other.oid.file()).map(<[_]>::to_vec).collect();
             }
         }
     }
 
     /// The groups to ask about an object, of which these shards were listed.
     async fn plan(&self, shards: &[ChangedShard], objects: u64) -> Result<Vec<Group>> {
-        let oid = shards[0].oid;
+        let oid = shards[0].oid.file();
         let object = Object::open(self.container, oid, OPEN_RO)?;
         let is_suspect = self.between.since != 0 && shards.iter().any(|shard| shard.punched);
         let punched = is_suspect && self.is_cleared(&object).await?;
-        let mut numbers: Vec<u32> = shards.iter().map(|shard| shard.shard / object.group_size()).collect();
+        let touches = self.with_times && !shards.iter().any(|shard| shard.punched);
+        let number = |shard: &ChangedShard| {
+            if shard.oid.is_head() {
+                0
+            } else {
+                shard.shard / object.group_size() + u32::from(object.headed().is_some())
+            }
+        };
+        let mut numbers: Vec<u32> = shards.iter().map(number).collect();
+        numbers.sort_unstable();
         numbers.dedup();
         let groups = numbers.into_iter().enumerate().map(|(at, group)| {
             let place = Place { objects, oid, punched, group, anchor: DiffAnchor::default() };
-            Group { object: object.clone(), place, punches: punched && at == 0 }
+            Group { object: object.clone(), place, punches: punched && at == 0, touches: touches && at == 0 }
         });
         Ok(groups.collect())
     }
@@ -137,7 +173,7 @@ impl<'a> Changes<'a> {
     /// Whether nothing of the earlier state is left in any group.
     async fn is_cleared(&self, object: &Object) -> Result<bool> {
         let start = DiffAnchor::default();
-        let asked = (0..object.groups()).map(|group| self.diff(object, group, self.between.since, &start, 0));
+        let asked = (0..groups_of(object)).map(|group| self.diff(object, group, self.between.since, &start, 0));
         let replies = stream::iter(asked).buffer_unordered(CONCURRENT_SHARDS);
         replies.try_fold(true, |all, reply| async move { Ok(all && reply.cleared) }).await
     }
@@ -159,8 +195,33 @@ impl<'a> Changes<'a> {
         anchor: &DiffAnchor,
         limit: u32,
     ) -> Result<ObjDiffReply> {
-        let request = ShardRequest::new(Route::Group(group), Opcode::ObjDiff, 0, self.between.until);
-        let encode = |header| encode(&ObjDiffRequest { header, since, anchor: anchor.clone(), limit });
-        decode(object.call_shard(self.context, request, encode).await.map_err(explain)?.message.body())
+        let (part, group) = match (object.headed(), group.checked_sub(1)) {
+            (None, _) => (object, group),
+            (Some(file), None) => (&**file.head(), 0),
+            (Some(_), Some(group)) => (object, group),
+        };
+        let ask = async |view: &View, whom: Whom| {
+            let request = whom.request(Opcode::ObjDiff, 0, if let View::At(epoch) = view { *epoch } else { 0 });
+            let encode = |header| encode(&ObjDiffRequest { header, since, anchor: anchor.clone(), limit });
+            decode::<ObjDiffReply>(part.call_shard(self.context, request, encode).await?.message.body())
+        };
+        let answers = part
+            .ask_group(self.context, &self.between.until.into(), Route::Group(group), ask)
+            .await
+            .map_err(explain)?;
+        let mut reply = answers.merge(|all| columns::merge(part.oid(), all));
+        let mut is_mark = false;
+        reply.entries.retain(|entry| {
+            if let Entry::Dkey { key, .. } = entry {
+                is_mark = part.oid().is_head() && *key == MOVED_DKEY;
+            }
+            !is_mark
+        });
+        Ok(reply)
     }
+}
+
+/// The head of a file counts as its first group.
+fn groups_of(object: &Object) -> u32 {
+    object.groups() + u32::from(object.headed().is_some())
 }

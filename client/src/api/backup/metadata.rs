@@ -28,7 +28,8 @@ pub(super) type Attributes = BTreeMap<String, Vec<u8>>;
 /// `NOTSUPPORTED`: this release doesn't know one; `INVAL`: a value, or another format.
 pub(super) fn copied_props(source: &[Prop], overrides: &[Prop]) -> Result<Vec<Prop>> {
     let mut copied = Vec::new();
-    let own = [co::LABEL, co::OWNER, co::STATUS, co::QUOTA_BYTES, co::QUOTA_OBJECTS, co::TIMES_CLASS];
+    let own =
+        [co::LABEL, co::OWNER, co::STATUS, co::QUOTA_BYTES, co::QUOTA_OBJECTS, co::TIMES_CLASS, co::OBJECT_LAYOUT];
     for prop in source.iter().filter(|prop| !own.contains(&prop.number)) {
         let info = props::by_number(prop.number).map_err(|_| {
             let number = prop.number;

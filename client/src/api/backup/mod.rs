@@ -7,6 +7,7 @@
 //! slow one holds nothing on the targets. In a pipe the sender fetches a frame while the receiver writes the one before.
 
 mod changes;
+mod columns;
 mod destination;
 mod ledger;
 mod listing;

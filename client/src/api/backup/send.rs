@@ -175,7 +175,7 @@ async fn count_objects(
 ) -> Result<()> {
     let (mut listing, mut classes) = (Listing::new(context, container, between, None), BTreeSet::new());
     while let Some(mut shards) = listing.next().await? {
-        shards.dedup_by_key(|shard| shard.oid);
+        shards.dedup_by_key(|shard| shard.oid.file());
         begin.objects += shards.len() as u64;
         classes.extend(shards.iter().map(|shard| shard.oid.class()));
     }
@@ -259,8 +259,9 @@ struct Sender<'a> {
 impl Sender<'_> {
     async fn send_changes(&mut self, behind: Option<&Place>) -> Result<()> {
         let mut changes = Changes::new(self.context, self.container, self.between, behind)?;
+        changes.with_times = self.container.number_prop(co::LAYOUT_TYPE) == Some(props::CONT_LAYOUT_POSIX);
         let mut last: Option<Place> = None;
-        while let Some(Page { mut place, punches, entries }) = changes.next().await? {
+        while let Some(Page { mut place, punches, entries, ends_frame }) = changes.next().await? {
             // A page goes on where the one before has ended, and names its keys again.
             match last.take() {
                 Some(last) if (last.oid, last.group) == (place.oid, place.group) => place = last,
@@ -277,6 +278,9 @@ impl Sender<'_> {
             for entry in entries {
                 self.add(&mut place, entry).await?;
             }
+            if ends_frame && !self.batch.entries.is_empty() {
+                self.flush(&place).await?;
+            }
             last = Some(place);
         }
         match last {
@@ -289,9 +293,9 @@ impl Sender<'_> {
     async fn send_times(&mut self) -> Result<()> {
         let mut listing = Listing::new(self.context, self.container, self.between, None);
         while let Some(mut shards) = listing.next().await? {
-            shards.dedup_by_key(|shard| shard.oid);
+            shards.dedup_by_key(|shard| shard.oid.file());
             for some in shards.chunks(FRAME_ENTRIES) {
-                let asked = some.iter().map(|shard| self.times(shard.oid));
+                let asked = some.iter().map(|shard| self.times(shard.oid.file()));
                 let objects = stream::iter(asked).buffered(CONCURRENT_OBJECTS).try_collect().await?;
                 self.writer.write(&Frame::Times(objects), &[])?;
             }

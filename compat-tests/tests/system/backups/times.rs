@@ -6,11 +6,10 @@ use crate::snap_directory::{below, change, picture, succeeds};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// mtime and ctime of a directory and all below it, in nanoseconds. An object that holds nothing keeps no time, so those are left out.
+/// mtime and ctime of a directory and all below it, in nanoseconds.
 fn times(top: &Path) -> Vec<(PathBuf, [i64; 2])> {
     let mut all = below(top);
     all.insert(PathBuf::new(), top.metadata().expect("attributes"));
-    all.retain(|path, it| if it.is_dir() { !below(&top.join(path)).is_empty() } else { it.len() > 0 });
     let nanoseconds = |seconds: i64, rest: i64| seconds * 1_000_000_000 + rest;
     all.into_iter()
         .map(|(path, it)| (path, [nanoseconds(it.mtime(), it.mtime_nsec()), nanoseconds(it.ctime(), it.ctime_nsec())]))
@@ -41,8 +40,7 @@ fn times_are_those_of_the_original() {
     if !there_is_fuse() {
         return;
     }
-    // Aggregation would shift the times of directories in snapshots (docs/snapshots.md).
-    let system = System::start_in_environment(&["--engines", "3"], &[("DAOS_VOS_AGG_GAP", Path::new("180"))]);
+    let system = System::start(&["--engines", "3"]);
     let first: u64 = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number"));
     println!("SEED={first}");
     let properties = "rd_fac:1,rd_lvl:rank,encryption:aes-gcm256";
@@ -53,7 +51,8 @@ fn times_are_those_of_the_original() {
         history.push(mounted(&system, from, |top| {
             let before = times(top);
             (0..30).for_each(|step| _ = change(top, first * 1000 + round * 30 + step));
-            let script = "mkdir -p same; touch -a same/{kept,f}; rm same/f; echo x >set; touch -d @9 set";
+            let script = "mkdir -p same; touch -a same/{kept,f}; rm same/f; mkdir -p emptied; : >emptied/f; rm emptied/f; \
+                echo x >cut; : >cut; echo x >set; touch -d @9 set";
             succeeds(&system, &format!("cd {from}; {script}; echo x >>log; mkdir .snap/{round}"));
             let log = |times: &[(PathBuf, [i64; 2])]| times.iter().find(|it| it.0 == Path::new("log")).map(|it| it.1);
             assert!(log(&times(top)) > log(&before), "a write to {from} shows");

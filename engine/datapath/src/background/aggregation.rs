@@ -1,22 +1,21 @@
-//! Aggregation: aggregates versions that no snapshot or reader needs, in slices between requests. Also carries out the pool service's
-//! orders for snapshots and rollback.
+//! Aggregation: aggregates versions that no snapshot or reader needs, in slices between requests.
 //!
 //! Each pool shard is looked at once a second, and containers that were written to or lost a snapshot get a pass. Versions younger than
 //! `DAOS_VOS_AGG_GAP` stay, so that running transactions can still read them; when space is short, only those younger than
-//! [`TIGHT_GAP`]. A write that finds no space aggregates until there is enough, for at most [`RELIEF_TIMEOUT`]: a pass over millions of
-//! extents takes longer than clients wait.
+//! [`TIGHT_GAP`]. Writers that outrun it [take part](super::relief).
 
+use super::rewrite;
 use crate::runtime::log_scope::LogScope;
 use crate::shard::epochs::{History, Progress};
+use crate::shard::passes::Goal;
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::repairs::Suspect;
 use crate::xstream::state::Target;
 use daos_common::hlc::UNITS_PER_NS;
 use daos_common::{Der, Epoch, Result};
 use daos_failpoints as failpoints;
-use daos_failpoints::fail_point;
-use daos_vos::{Space, VosCont};
-use daos_wire::history::{ContHistory, HistoryAction};
+use daos_vos::{Space, TierBytes, VosPool};
+use daos_wire::history::ContHistory;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 use uuid::Uuid;
@@ -30,15 +29,18 @@ const SLICE: Duration = Duration::from_micros(50);
 /// Containers that are looked at in one slice.
 const CONTAINERS_PER_SLICE: usize = 128;
 /// Between slices while requests come.
-const COURTESY: Duration = Duration::from_micros(500);
+pub(super) const COURTESY: Duration = Duration::from_micros(500);
 /// Age when less than a quarter of the space is free.
 pub(crate) const TIGHT_GAP: Epoch = 2_000_000_000 * UNITS_PER_NS;
-/// How long an action asked for by the pool service is worked on before it is answered.
-const TIMEOUT: Duration = Duration::from_secs(2);
-/// How long writes under way may keep a snapshot from being made.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a write that finds no space may wait for some. Clients wait 60 s for an answer.
-pub const RELIEF_TIMEOUT: Duration = Duration::from_secs(20);
+/// What a rewrite takes at most, about.
+const REWRITE_BYTES: TierBytes = TierBytes { arena: 128 << 10, blob: 1 << 20 };
+
+/// Whether aggregation gives way to requests.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pace {
+    Background,
+    Urgent,
+}
 
 /// Looks after all pool shards of a target until it ends.
 pub async fn run(target: Weak<Target>, gap: Duration) {
@@ -51,12 +53,12 @@ pub async fn run(target: Weak<Target>, gap: Duration) {
             let Ok(store) = shard.store() else { continue };
             let space = store.vos.space();
             shard.traffic.set_space(&space);
-            let tight = is_tight(&space);
-            let age = if tight { gap.min(TIGHT_GAP) } else { gap };
+            let (age, pace) =
+                if is_tight(&space) { (gap.min(TIGHT_GAP), Pace::Urgent) } else { (gap, Pace::Background) };
             let wanted = strong.clock.now().saturating_sub(age);
             // A pass looks at all keys of the objects that were written to since the last one.
             let wanted = wanted - wanted % (age / PASSES_PER_GAP).max(1);
-            let pass = aggregate_shard(&strong, Rc::downgrade(&shard), wanted, tight, &|| false);
+            let pass = aggregate_shard(&strong, Rc::downgrade(&shard), wanted, pace, &|| false);
             LogScope::task("aggregation", shard.pool).over(pass).await;
         }
     }
@@ -67,37 +69,19 @@ pub(crate) fn is_tight(space: &Space) -> bool {
     space.arena_free < space.arena_total / 4 || space.blob_free < space.blob_total / 4
 }
 
-/// Aggregates a pool shard's versions that nobody needs, until that gave `bytes` or the deadline has come; whether trying again makes
-/// sense.
-pub async fn relieve(target: &Rc<Target>, shard: &Rc<PoolShard>, bytes: u64, deadline: Instant) -> bool {
-    let free = |shard: &PoolShard| {
-        shard.store().map_or(0, |store| {
-            let space = store.vos.space();
-            space.arena_free + space.blob_free
-        })
-    };
-    let before = free(shard);
-    let enough = || free(shard) >= before.saturating_add(bytes.max(1)) || Instant::now() >= deadline;
-    aggregate_shard(target, Rc::downgrade(shard), target.clock.now(), true, &enough).await;
-    // What is freed on the data tier can be used from then on.
-    if let Ok(store) = shard.store() {
-        let _ = store.settled().await;
-    }
-    free(shard) > before && Instant::now() < deadline
-}
-
-/// On a full target, frees what earlier removals left, before one that takes `bytes` runs out of the space that is kept for them.
-pub(crate) async fn refill_reserve(target: &Rc<Target>, shard: &Rc<PoolShard>, bytes: u64) {
-    /// Well within the time that a leader waits for a participant.
-    const TIMEOUT: Duration = Duration::from_secs(2);
-    const SPARE_BYTES: u64 = 64 << 10;
-    Box::pin(relieve(target, shard, bytes + SPARE_BYTES, Instant::now() + TIMEOUT)).await;
+/// What aggregation up to an epoch is to do in a store as full as this.
+pub(crate) fn goal(vos: &VosPool, until: Epoch) -> Goal {
+    let (space, missing) = (vos.space(), REWRITE_BYTES.minus(vos.available()));
+    let is_fuller = u128::from(space.arena_free) * u128::from(space.blob_total)
+        < u128::from(space.blob_free) * u128::from(space.arena_total);
+    let evicts = space.arena_free < space.arena_total / 4 && is_fuller && missing.blob == 0;
+    Goal { until, evicts, has_space: missing.arena == 0 && (missing.blob == 0 || space.blob_total == 0) }
 }
 
 /// Aggregates a container up to now, as far as its history lets it, for at most `timeout`.
 ///
 /// # Errors
-/// As [`VosCont::aggregate`].
+/// As [`step`].
 pub(super) async fn catch_up(
     target: &Rc<Target>,
     shard: &Rc<PoolShard>,
@@ -107,27 +91,32 @@ pub(super) async fn catch_up(
     let (history, now, deadline) = (shard.history(cont), target.clock.now(), target.runtime.now() + timeout);
     history.learn(word);
     shard.known(cont).inspect(|opened| history.note_written(opened.dtx.newest.get()));
-    if !history.allows_background() || !history.is_due(now) {
+    if !history.allows_background() || !history.is_due(goal(&shard.store()?.vos, now)) {
         return Ok(());
     }
     let enough = || target.runtime.now() >= deadline;
-    aggregate_container(target, &Rc::downgrade(shard), cont, &history, (now, true), &enough).await
+    aggregate_container(target, &Rc::downgrade(shard), &history, now, Pace::Urgent, &enough).await.map(drop)
 }
 
-/// Aggregates what is due in a pool shard up to `wanted`, or as much of it as there is before `enough` says so.
-async fn aggregate_shard(
+/// Aggregates what is due in a pool shard up to `wanted`, or as much of it as there is before `enough` says so. It is `Done` if nothing
+/// more can be done now.
+pub(super) async fn aggregate_shard(
     target: &Rc<Target>,
     shard: Weak<PoolShard>,
     wanted: Epoch,
-    urgent: bool,
+    pace: Pace,
     enough: &dyn Fn() -> bool,
-) {
-    let Some(conts) = shard.upgrade().and_then(|shard| shard.store().ok()?.vos.containers().ok()) else { return };
+) -> Progress {
+    let mut progress = Progress::Done;
+    let Some(conts) = shard.upgrade().and_then(|shard| shard.store().ok()?.vos.containers().ok()) else {
+        return progress;
+    };
     for (count, uuid) in (1usize..).zip(conts) {
         if count.is_multiple_of(CONTAINERS_PER_SLICE) {
             target.runtime.sleep(Duration::ZERO).await;
         }
-        let Some(strong) = shard.upgrade() else { return };
+        let Some(strong) = shard.upgrade() else { return progress };
+        let Ok(goal) = strong.store().map(|store| goal(&store.vos, wanted)) else { return progress };
         let history = strong.history(uuid);
         let pool = strong.pool;
         if let Some(opened) = strong.known(uuid) {
@@ -140,10 +129,10 @@ async fn aggregate_shard(
             }
         }
         drop(strong);
-        if !history.is_due(wanted) {
+        if !history.is_due(goal) {
             continue;
         }
-        if !urgent || !history.allows_background() {
+        if pace == Pace::Background || !history.allows_background() || !history.is_complete() {
             match async { target.service.get()?.fetch_history(pool, uuid).await }.await {
                 Ok(word) => history.learn(word),
                 Err(error) => {
@@ -152,54 +141,79 @@ async fn aggregate_shard(
                 }
             }
         }
-        if history.allows_background()
-            && let Err(error) = aggregate_container(target, &shard, uuid, &history, (wanted, urgent), enough).await
-            && !matches!(error.code(), Der::CONT_NONEXIST | Der::CONT_DESTROYING)
-        {
-            tracing::error!("target {}: aggregating container {uuid}: {error}", target.index);
+        if !history.allows_background() {
+            continue;
+        }
+        match aggregate_container(target, &shard, &history, wanted, pace, enough).await {
+            Ok(Progress::Done) => {}
+            Ok(unfinished) => progress = unfinished,
+            Err(error) if matches!(error.code(), Der::CONT_NONEXIST | Der::CONT_DESTROYING) => {}
+            Err(error) => tracing::error!("target {}: aggregating container {uuid}: {error}", target.index),
         }
         if enough() {
-            return;
+            return Progress::More;
         }
     }
+    progress
 }
 
 async fn aggregate_container(
     target: &Rc<Target>,
     shard: &Weak<PoolShard>,
-    uuid: Uuid,
     history: &History,
-    (wanted, urgent): (Epoch, bool),
+    wanted: Epoch,
+    pace: Pace,
     enough: &dyn Fn() -> bool,
-) -> Result<()> {
+) -> Result<Progress> {
     let mut turns = target.load.accepted.get();
     // The loss records come with the map.
     if let Some(shard) = shard.upgrade()
         && let Err(error) = target.ensure_map(&shard, 1).await
     {
-        tracing::debug!("target {}: container {uuid} is not aggregated: {error}", target.index);
-        return Ok(());
+        tracing::debug!("target {}: container {} is not aggregated: {error}", target.index, history.cont);
+        return Ok(Progress::Done);
     }
     loop {
-        let Some(strong) = shard.upgrade().filter(|shard| shard.may_aggregate()) else { return Ok(()) };
-        let cont = strong.container(uuid)?;
-        let _room = strong.store()?.admit(0).await?;
-        cont.set_lost_groups(strong.map.lost_groups(uuid)?);
-        drop(strong);
-        let merge = || history.aggregate(&cont, wanted, 1);
-        if slice(merge, |progress| *progress == Progress::More)? != Progress::More || enough() {
-            return Ok(());
+        let Some(strong) = shard.upgrade().filter(|shard| shard.may_aggregate()) else { return Ok(Progress::Done) };
+        let progress = step(&strong, history, wanted).await?;
+        if progress != Progress::More || enough() {
+            return Ok(progress);
         }
-        drop(cont);
-        match urgent {
-            true => target.runtime.sleep(Duration::ZERO).await,
-            false => give_way(target, &mut turns).await,
+        drop(strong);
+        match pace {
+            Pace::Urgent => target.runtime.sleep(Duration::ZERO).await,
+            Pace::Background => give_way(target, &mut turns).await,
         }
     }
 }
 
+/// One slice of aggregation, and the rewrite that it may end with.
+///
+/// # Errors
+/// As [`History::aggregate`]; those of the data tier; why the pool shard is out of service.
+pub(crate) async fn step(shard: &PoolShard, history: &History, until: Epoch) -> Result<Progress> {
+    let was_free = shard.may_aggregate();
+    let (_alone, store) = (history.aggregating.lock().await, shard.store()?);
+    let room = store.admit(0).await?;
+    if was_free && !shard.may_aggregate() {
+        return Ok(Progress::Held);
+    }
+    let Some(opened) = shard.existing(history.cont)? else { return Ok(Progress::Done) };
+    opened.vos.set_lost_groups(shard.map.lost_groups(history.cont)?);
+    // Older versions may be stale, and yet to be discarded by the rebuild.
+    opened.vos.set_coalescing_floor(shard.map.get().filter(|_| shard.rebuilding.get()).map(|map| map.made_at));
+    let goal = goal(&store.vos, until);
+    let (progress, rewrite) =
+        slice(|| history.aggregate(&opened.vos, goal, 1), |step| matches!(step, (Progress::More, None)))?;
+    drop(room);
+    if let Some(rewrite) = rewrite {
+        rewrite::carry_out(store, *rewrite).await?;
+    }
+    Ok(progress)
+}
+
 /// Repeats a step while it says that there is more, until it is time for requests; the last answer.
-fn slice<T>(step: impl Fn() -> Result<T>, more: impl Fn(&T) -> bool) -> Result<T> {
+pub(super) fn slice<T>(mut step: impl FnMut() -> Result<T>, more: impl Fn(&T) -> bool) -> Result<T> {
     let end = Instant::now() + SLICE;
     loop {
         let answer = step()?;
@@ -209,82 +223,9 @@ fn slice<T>(step: impl Fn() -> Result<T>, more: impl Fn(&T) -> bool) -> Result<T
     }
 }
 
-/// Does what the pool service asks of a container's history; whether it is done.
-///
-/// # Errors
-/// As [`crate::shard::table::Shards::get`]; `BUSY`: a write under way keeps a snapshot from being made; `HLC_SYNC`; `IO`.
-pub async fn act_on_history(target: &Rc<Target>, pool: Uuid, cont: Uuid, action: HistoryAction) -> Result<bool> {
-    let shard = target.shards.get(pool)?;
-    shard.store()?;
-    let history = shard.history(cont);
-    match action {
-        HistoryAction::Hold(stamp) => history.hold(stamp),
-        HistoryAction::Learn(word) => history.learn(word),
-        HistoryAction::LearnDelta(delta) => return Ok(history.learn_delta(delta)),
-        HistoryAction::Close(epoch) => {
-            close_history(target, &history, &shard.container(cont)?, epoch).await?;
-            // No later life of this target may write into the snapshot, whatever the clocks say then.
-            return work(target, &shard, || shard.store()?.remember(epoch).map(|()| true)).await;
-        }
-        HistoryAction::Aggregate(_) if !shard.may_aggregate() => return Ok(false),
-        HistoryAction::Aggregate(epoch) => {
-            fail_point!(AggregationBegins, target.address().rank);
-            target.ensure_map(&shard, 1).await?;
-            let merge = || {
-                let (lost, cont) = (shard.map.lost_groups(cont)?, shard.container(cont)?);
-                cont.set_lost_groups(lost);
-                let progress = slice(|| history.aggregate(&cont, epoch, 1), |progress| *progress == Progress::More)?;
-                Ok(progress == Progress::Done)
-            };
-            return work(target, &shard, merge).await;
-        }
-        HistoryAction::Discard { after, stamp } => {
-            target.clock.merge(stamp)?;
-            if !history.begin_discard(stamp) {
-                return Ok(false);
-            }
-            let now = target.clock.now();
-            let discard = || {
-                let cont = shard.container(cont)?;
-                slice(|| history.discard(&cont, after, now, 1), |done| !done)
-            };
-            return work(target, &shard, discard).await;
-        }
-    }
-    Ok(true)
-}
-
 /// Lets requests in between slices of other work; for longer when some came since the last time, at `turns`.
-async fn give_way(target: &Rc<Target>, turns: &mut u64) {
+pub(super) async fn give_way(target: &Rc<Target>, turns: &mut u64) {
     let before = std::mem::replace(turns, target.load.accepted.get());
     let busy = target.load.requests.used() > 0 || before != *turns;
     target.runtime.sleep(if busy { COURTESY } else { Duration::ZERO }).await;
-}
-
-/// Repeats a step until it is done, for a while.
-async fn work(target: &Rc<Target>, shard: &PoolShard, step: impl Fn() -> Result<bool>) -> Result<bool> {
-    let deadline = Instant::now() + TIMEOUT;
-    let store = shard.store()?;
-    while !store.admit(0).await.and_then(|_room| step())? {
-        if Instant::now() > deadline {
-            return Ok(false);
-        }
-        fail_point!(PartAggregated, target.address().rank);
-        // Also on an idle target: the step may be waiting for a transaction to end.
-        target.runtime.sleep(COURTESY).await;
-    }
-    store.settled().await?;
-    Ok(true)
-}
-
-async fn close_history(target: &Rc<Target>, history: &History, cont: &VosCont, epoch: Epoch) -> Result<()> {
-    target.clock.merge(epoch)?;
-    let deadline = Instant::now() + CLOSE_TIMEOUT;
-    while !history.close(cont, epoch)? {
-        if Instant::now() > deadline {
-            return Err(Der::BUSY.err(format!("target {}: writes before the snapshot do not end", target.index)));
-        }
-        target.runtime.sleep(Duration::from_micros(200)).await;
-    }
-    Ok(())
 }

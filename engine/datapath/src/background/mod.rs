@@ -1,9 +1,14 @@
 //! Background work on a target's thread: aggregation, garbage collection, quotas, scrubbing and TRIM.
 
 pub mod aggregation;
+pub(crate) mod during_rebuild;
 pub mod gc;
+pub mod history;
 pub mod ownership;
 pub mod quota;
+pub(crate) mod relief;
+mod rewrite;
 pub mod scrub;
 pub(crate) mod trim;
+pub mod upgrade;
 pub mod watermark;

@@ -3,7 +3,6 @@
 use crate::storage::store::Store;
 use crate::storage::tier::probation::{Evidence, Sample};
 use crate::xstream::state::Target;
-use daos_blob::Blob;
 use daos_common::checksum::SumBytes;
 use daos_common::placement::{LAYOUT_VERSION, Placer};
 use daos_common::pool_map::{ComponentState, PoolMap};
@@ -61,7 +60,9 @@ fn by_placement(store: &Store, own: u32, map: &PoolMap, conts: &[RebuildCont]) -
 
 /// Foreign if most chunks fail their checksums. Replicas may lie at the same offsets, so a few good ones prove nothing.
 async fn by_checksums(target: &Target, store: &Store) -> Result<Evidence> {
-    let Some(blob) = &store.blob else { return Ok(Evidence::Inconclusive) };
+    if store.blob.is_none() {
+        return Ok(Evidence::Inconclusive);
+    }
     let (mut matches, mut steps) = (Vec::new(), 0..VALUES);
     for cont in store.vos.containers()? {
         let (vos, mut pass) = (store.vos.container(cont, false)?, Scrub::default());
@@ -69,7 +70,7 @@ async fn by_checksums(target: &Target, store: &Store) -> Result<Evidence> {
             match vos.next_stored(&mut pass, 16)? {
                 Scrubbed::Value(value) => {
                     for fetched in &value.fetch.iods {
-                        matches.extend(first_chunk_matches(blob, &fetched.checks).await?);
+                        matches.extend(first_chunk_matches(store, &fetched.checks).await?);
                     }
                 }
                 Scrubbed::More => target.yield_turn().await,
@@ -85,12 +86,12 @@ async fn by_checksums(target: &Target, store: &Store) -> Result<Evidence> {
 }
 
 /// `None` if it isn't on the data tier.
-async fn first_chunk_matches(blob: &Blob, checks: &Checks) -> Result<Option<bool>> {
+async fn first_chunk_matches(store: &Store, checks: &Checks) -> Result<Option<bool>> {
     let first = checks.chunks.first().map(|chunk| chunk.stored);
     let (Some(kind), Some(Place::Blob { offset, len: len @ ..=CHUNK_BYTES_MAX })) = (checks.kind, first) else {
         return Ok(None);
     };
-    let ((buffer, range), mut sum) = (blob.read(offset, len as usize).await?, SumBytes::new());
+    let ((buffer, range), mut sum) = (store.read_data(offset, len as usize).await?, SumBytes::new());
     kind.sum(&buffer[range], &mut sum);
     Ok(Some(sum[..] == *checks.sum(0)))
 }

@@ -1,6 +1,8 @@
 //! The request loop of a target: admission control, then dispatch by opcode.
 
+use crate::background::upgrade;
 use crate::dtx;
+use crate::files::registration;
 use crate::io::reply;
 use crate::object::diff;
 use crate::rebuild::{discovery, scan, source};
@@ -9,8 +11,10 @@ use crate::runtime::log_scope::LogScope;
 use crate::runtime::mailbox::yield_now;
 use crate::xstream::state::Target;
 use daos_common::Der;
+use daos_common::Result;
 use daos_fabric::Incoming;
 use daos_wire::Opcode;
+use daos_wire::object::ObjRegisterRequest;
 use futures_util::poll;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -73,6 +77,7 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             | Opcode::TxStage
             | Opcode::TxCommit
             | Opcode::TxCommitDelta
+            | Opcode::TxCommitColumn
             | Opcode::TxOldData
             | Opcode::TxPrepare
             | Opcode::TxPrepareDelta
@@ -81,10 +86,16 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             | Opcode::TxStatus
             | Opcode::TxKept),
         ) => {
-            let is_clients =
-                matches!(opcode, Opcode::TxCommit | Opcode::TxCommitDelta | Opcode::TxPrepare | Opcode::TxPrepareDelta);
+            let is_clients = matches!(
+                opcode,
+                Opcode::TxCommit
+                    | Opcode::TxCommitDelta
+                    | Opcode::TxCommitColumn
+                    | Opcode::TxPrepare
+                    | Opcode::TxPrepareDelta
+            );
             target.load.served.set(target.load.served.get() + u64::from(is_clients));
-            Box::pin(dtx::serve(target, opcode, incoming)).await;
+            dtx::serve(target, opcode, incoming).await;
         }
         Some(Opcode::RebuildScan) => {
             let outcome = Box::pin(scan::list(target, &incoming)).await;
@@ -110,6 +121,10 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             Ok((answer, body_len)) => incoming.reply_whole(answer, body_len),
             Err(error) => reply::fail(target, incoming, &error),
         },
+        Some(Opcode::ObjRegister) => {
+            let outcome = Box::pin(register(target, &incoming)).await;
+            reply::answer(target, incoming, outcome).await;
+        }
         Some(Opcode::ContDiff) => {
             let outcome = Box::pin(diff::of_container(target, &incoming)).await;
             reply::answer(target, incoming, outcome).await;
@@ -128,6 +143,14 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             incoming.fail(&Der::UNREG.err(format!("no operation has the number {number}")));
         }
     }
+}
+
+/// Only a target that was ordered to upgrade registers, so the order is on its way to this one, or was missed.
+async fn register(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
+    let request: ObjRegisterRequest = reply::decode(target, incoming)?;
+    let shard = target.shards.get(request.pool)?;
+    upgrade::begin(target, &shard).await?;
+    registration::store(target, &shard, request).await
 }
 
 /// Answers a ping: the payload comes back.

@@ -1,5 +1,6 @@
 //! Opening a pool shard, starting it with DTX recovery and its background tasks, and closing it.
 
+use crate::background::upgrade;
 use crate::background::{gc, scrub, trim};
 use crate::dtx::recovery;
 use crate::runtime::blocking::offload;
@@ -134,6 +135,7 @@ pub(super) fn start(target: &Rc<Target>, shard: &Rc<PoolShard>) -> Result<()> {
     gc::reclaim_in_background(shard, &target.runtime);
     scrub::run_in_background(target, shard);
     crate::repair::worker::run_in_background(target, shard);
+    upgrade::resume(target, shard);
     trim::run_in_background(target, shard);
     if shard.map.get().is_some() {
         (target.on_new_map)(target, shard);

@@ -192,6 +192,7 @@ fn open(setup: TargetSetup, endpoint: Endpoint) -> Result<Parts> {
         budget: Admission::new(IN_FLIGHT_BYTES, runtime.clone()),
         operations: Operations::default(),
         counts: Counts::default(),
+        codec: RefCell::default(),
         peers: Peers::new(&runtime, &service),
         lock_waiters: LockWaiters::new(&runtime),
         leading: slots::Slots::default(),

@@ -32,7 +32,7 @@ use uuid::Uuid;
 /// Timeout for a data shard's answer.
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// Far above any `ec_cell_sz`, and small enough for a stripe's records to be counted.
-const CELL_RECORDS_MAX: u64 = 1 << 32;
+pub(super) const CELL_RECORDS_MAX: u64 = 1 << 32;
 
 /// An update by parity deltas, at its leader.
 pub(super) struct Delta {
@@ -128,7 +128,10 @@ impl Delta {
         let add = |((_, encoded), addend): (&(TxTarget, &[u8]), &daos_erasure::Rows)| {
             let mut part: TxPart = wire::decode(encoded)?;
             check_part(&part)?;
-            add_to_parity(&mut part, addend)?;
+            verify_parity(&part)?;
+            let delta = Some(delta_of(&mut part)?.data).filter(|delta| delta.len() == addend.len());
+            daos_erasure::add(delta.ok_or_else(no_delta)?, addend);
+            renew_sums(&mut part)?;
             wire::encode(&part)
         };
         others[self.first_parity()..].iter().zip(&parity).map(add).collect()
@@ -170,49 +173,64 @@ pub async fn old_data(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u
     Ok((answer, body_len))
 }
 
-/// Turns the delta in a parity shard's part into the new parity. The part reads the rows from then on, so that its prepare checks them.
+/// Turns the delta in a parity shard's part into the new parity. Nobody holds the rows.
 ///
 /// # Errors
-/// `TX_RESTART`: the stored parity can't be read; `TX_BUSY`; `CSUM`: the delta was damaged on its way; `INVAL`: the part has none.
-pub(super) async fn add_stored_parity(
-    target: &Target,
-    session: &Session,
-    header: &TxHeader,
-    part: &mut TxPart,
-) -> Result<()> {
-    session.until_free(target, (header, part), |locks| locks.blocks(part)).await?;
-    let (oid, dkey, iod) = delta_of(part)?;
-    let parity = stored(target, (&session.shard, session.cont, &session.opened), oid, dkey, iod).await?;
+/// `TX_RESTART`: the stored parity can't be read; `CSUM`: the delta was damaged on its way; `INVAL`: the part has none.
+pub(super) async fn add_stored_parity(target: &Target, session: &Session, part: &mut TxPart) -> Result<()> {
+    if !session.grant.verify_updates {
+        verify_parity(part)?;
+    }
+    let ParityDelta { oid, dkey, iod, data } = delta_of(part)?;
+    let sum = if planted::is(Bug::DeltaNotAdded) { &mut [] } else { data };
+    add_stored(target, (&session.shard, session.cont, &session.opened), oid, dkey, iod, 0, sum).await?;
     fail_point!(ParityRead, target.address().rank);
-    let scope = ReadScope::Akey { dkey: dkey.to_vec(), akey: iod.akey.to_vec(), recxs: iod.recxs.clone() };
-    part.reads.push(TxRead { oid, scope });
-    if planted::is(Bug::DeltaNotAdded) { Ok(()) } else { add_to_parity(part, &parity) }
+    renew_sums(part)
 }
 
-/// The rows of the delta that a parity shard's part ends with. All its data is in the part, which bounds what is read for it.
-fn delta_of(part: &TxPart) -> Result<(UnitOid, &Key, &Iod)> {
-    let Some(TxWrite::Update { oid, dkey, iods, data, .. }) = part.writes.last() else { return Err(no_delta()) };
+/// The read of the rows whose parity a part writes last.
+pub(super) fn rows_of(part: &TxPart) -> Option<TxRead> {
+    read_of(part.writes.last()?)
+}
+
+/// The read of the records that an update writes.
+pub(super) fn read_of(write: &TxWrite) -> Option<TxRead> {
+    let TxWrite::Update { oid, dkey, iods, .. } = write else { return None };
+    let scope = |iod: &Iod| ReadScope::Akey { dkey: dkey.to_vec(), akey: iod.akey.to_vec(), recxs: iod.recxs.clone() };
+    iods.first().map(|iod| TxRead { oid: *oid, scope: scope(iod) })
+}
+
+fn verify_parity(part: &TxPart) -> Result<()> {
+    match &part.writes[..] {
+        [.., TxWrite::Sums(sums), TxWrite::Update { iods, data, .. }] => sums.verify(iods, data),
+        _ => Ok(()),
+    }
+}
+
+/// The update that a parity shard's part ends with. All its data is in the part, which bounds what is read for it.
+#[derive(Debug)]
+struct ParityDelta<'a> {
+    oid: UnitOid,
+    dkey: &'a Key,
+    iod: &'a Iod,
+    data: &'a mut [u8],
+}
+
+fn delta_of(part: &mut TxPart) -> Result<ParityDelta<'_>> {
+    let Some(TxWrite::Update { oid, dkey, iods, data, .. }) = part.writes.last_mut() else { return Err(no_delta()) };
     match &iods[..] {
         [iod @ Iod { kind: IodKind::Array, size: 1.., .. }]
             if oid.is_parity() && iod.data_bytes()? == data.len() as u64 =>
         {
-            Ok((*oid, dkey, iod))
+            Ok(ParityDelta { oid: *oid, dkey, iod, data })
         }
         _ => Err(no_delta()),
     }
 }
 
-/// Adds rows to the parity that a part writes last. Its checksums are verified, and made anew.
-fn add_to_parity(part: &mut TxPart, addend: &[u8]) -> Result<()> {
-    let [.., before, TxWrite::Update { oid, iods, data, .. }] = &mut part.writes[..] else { return Err(no_delta()) };
-    if !oid.is_parity() || data.len() != addend.len() {
-        return Err(no_delta());
-    }
-    if let TxWrite::Sums(sums) = before {
-        sums.verify(iods, data)?;
-    }
-    data.iter_mut().zip(addend).for_each(|(byte, other)| *byte ^= other);
-    if let TxWrite::Sums(sums) = before {
+/// Makes new checksums for the parity that a part writes last. The old ones were verified before it changed.
+fn renew_sums(part: &mut TxPart) -> Result<()> {
+    if let [.., TxWrite::Sums(sums), TxWrite::Update { iods, data, .. }] = &mut part.writes[..] {
         *sums = Sums::of(sums.scheme, iods, &[data])?;
     }
     Ok(())
@@ -221,29 +239,50 @@ fn add_to_parity(part: &mut TxPart, addend: &[u8]) -> Result<()> {
 /// The newest data of some records here, verified, with zeros for holes.
 async fn stored(
     target: &Target,
-    (shard, cont, opened): (&PoolShard, Uuid, &Opened),
+    store: (&PoolShard, Uuid, &Opened),
     oid: UnitOid,
     dkey: &[u8],
     iod: &Iod,
 ) -> Result<Vec<u8>> {
-    let fetch = opened.vos.fetch(oid, Epoch::MAX, dkey, flags::HERE, std::slice::from_ref(iod)).map_err(unreadable)?;
-    let (source, mut data) = (Source { target, shard, cont, oid, dkey, akey: &iod.akey }, Vec::new());
-    let bytes = iod.data_bytes()? as usize;
-    data.reserve_exact(bytes);
+    let mut data = vec![0; iod.data_bytes()? as usize];
+    add_stored(target, store, oid, dkey, iod, 0, &mut data).await.map(|()| data)
+}
+
+/// Adds the newest data of some records here to `sum`, verified. After an error `sum` is undefined.
+///
+/// # Errors
+/// `NEED_TX`: one of the `conditions` doesn't hold; `TX_RESTART`: it can't be read.
+pub(super) async fn add_stored(
+    target: &Target,
+    (shard, cont, opened): (&PoolShard, Uuid, &Opened),
+    oid: UnitOid,
+    dkey: &[u8],
+    iod: &Iod,
+    conditions: u64,
+    sum: &mut [u8],
+) -> Result<()> {
+    let fetch = opened
+        .vos
+        .fetch(oid, Epoch::MAX, dkey, flags::HERE | conditions, std::slice::from_ref(iod))
+        .map_err(unreadable)?;
     // An array that was punched may have had records of another size.
-    if fetch.iods.iter().any(|found| !found.present.is_empty()) {
-        let add = |run: Run<'_>| match run {
-            Run::Bytes(bytes) => data.extend_from_slice(bytes),
-            Run::Hole(len) => data.resize(data.len() + len as usize, 0),
-        };
-        source.each_run(&fetch, 0, add).await.map_err(unreadable)?;
+    if fetch.iods.iter().all(|found| found.present.is_empty()) {
+        return Ok(());
     }
-    data.resize(bytes, 0);
-    Ok(data)
+    let (source, mut at) = (Source { target, shard, cont, oid, dkey, akey: &iod.akey }, 0);
+    let add = |run: Run<'_>| match run {
+        Run::Bytes(bytes) => {
+            daos_erasure::add(sum.get_mut(at..).unwrap_or_default(), bytes);
+            at += bytes.len();
+        }
+        Run::Hole(len) => at += len as usize,
+    };
+    source.each_run(&fetch, 0, add).await.map_err(unreadable)
 }
 
 fn unreadable(error: Error) -> Error {
-    Der::TX_RESTART.err(format!("no parity delta can be made: {error}"))
+    let code = if error.code() == Der::NONEXIST { Der::NEED_TX } else { Der::TX_RESTART };
+    code.err(format!("no parity delta can be made: {error}"))
 }
 
 fn no_delta() -> Error {
@@ -291,6 +330,6 @@ mod tests {
         if let Some(TxWrite::Update { oid, .. }) = part.writes.last_mut() {
             *oid = oid.parity();
         }
-        assert_eq!(delta_of(&part).unwrap_err().code(), Der::INVAL);
+        assert_eq!(delta_of(&mut part).unwrap_err().code(), Der::INVAL);
     }
 }

@@ -9,7 +9,9 @@
 //! they would take it for committed. While that goes on, a client that sends the transaction again is asked to come back;
 //! participants that can't be reached find out by themselves.
 
+use super::column::ColumnUpdate;
 use super::delta::Delta;
+use super::out_of_line::Placing;
 use super::outcome::{News, deliver, tell_all, while_there};
 use super::session::Session;
 use super::{deferred, participant};
@@ -17,25 +19,27 @@ use crate::dtx::resync::speak_for_all;
 use crate::io::reply::Answer;
 use crate::io::validate::check_part;
 use crate::shard::pool_shard::Opened;
-use crate::shard::transactions::{Kept, Led, Prepared, PreparedBody, Promise, Transactions};
+use crate::shard::transactions::{Kept, Led, Prepared, Promise, Transactions};
 use crate::xstream::state::Target;
-use daos_common::{Der, Epoch, Error, Result, stored};
-use daos_fabric::Incoming;
+use daos_common::{Der, Epoch, Error, Result};
+use daos_fabric::{Incoming, Reply};
 use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
 use daos_vos::{Decision, Known, OutOfLine, TxState};
 use daos_wire as wire;
-use daos_wire::Opcode;
+use daos_wire::direct::SharedPrepare;
 use daos_wire::tx::{
-    Peek, Peeked, ReadScope, TxCommitReply, TxCommitRequest, TxDeltaRequest, TxEpochReply, TxHeader, TxOutcome, TxPart,
-    TxPartPlace, TxParty, TxPrepareRequest, TxTarget, TxWrite, split_parts,
+    Peek, Peeked, ReadScope, TxColumnRequest, TxCommitReply, TxCommitRequest, TxDeltaRequest, TxEpochReply, TxGroup,
+    TxHeader, TxOutcome, TxPart, TxPartPlace, TxParty, TxPrepareOf, TxTarget, TxWrite, split_parts,
 };
+use daos_wire::{Opcode, direct};
 use futures_channel::oneshot;
 use futures_util::future::{Either, join, join_all, select};
+use smallvec::{SmallVec, smallvec};
 use std::borrow::Cow;
 use std::cell::Cell;
-use std::collections::HashSet;
 use std::collections::hash_map::Entry;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use uuid::Uuid;
@@ -55,23 +59,74 @@ const PARALLEL_PARTS_MAX: usize = 64;
 
 /// Commits a transaction.
 pub(super) async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
-    lead(target, wire::decode(incoming.message.body())?, incoming.message.payload(), None).await
+    let (mut request, mut payload): (TxCommitRequest, _) =
+        (direct::decode(incoming.message.body())?, Cow::from(incoming.message.payload()));
+    if let Some(unlink) = request.unlink.take() {
+        let nothing = TxPart { target: target.address(), reads: Vec::new(), writes: Vec::new() };
+        let session = Box::pin(Session::open(target, &request.header, &nothing)).await?;
+        if let Some((parts, completed)) = session.files(target).complete_unlink(&unlink, &request.parts, &payload)? {
+            (request.parts, payload) = (parts, completed.into());
+        }
+    }
+    lead(target, &request, &payload, Kind::Plain).await
 }
 
 /// Commits an update by parity deltas.
 pub(super) async fn commit_delta(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
     let TxDeltaRequest { header, parts, cell_records } = wire::decode(incoming.message.body())?;
-    let request = TxCommitRequest { header, parts, peek: None };
-    Box::pin(lead(target, request, incoming.message.payload(), Some(cell_records))).await
+    let request = TxCommitRequest { header, parts, peek: None, unlink: None };
+    lead(target, &request, incoming.message.payload(), Kind::Delta { cell_records }).await
 }
 
-/// `cell_records` is that of an update by parity deltas.
-async fn lead(
-    target: &Rc<Target>,
-    request: TxCommitRequest,
-    payload: &[u8],
-    cell_records: Option<u64>,
-) -> Result<Answer> {
+/// Commits a column update.
+pub(super) async fn commit_column(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
+    let (column, payload): (TxColumnRequest, _) =
+        (direct::decode(incoming.message.body())?, incoming.message.payload());
+    let place = |target, len| TxPartPlace { target, len, groups: smallvec![group_of(&column)] };
+    let parts = [place(column.leader, payload.len() as u64)]
+        .into_iter()
+        .chain(column.parity.iter().map(|to| place(*to, 0)))
+        .collect();
+    let request =
+        TxCommitRequest { header: TxHeader { waits: true, ..column.header }, parts, peek: None, unlink: None };
+    lead(target, &request, payload, Kind::Column(&column)).await
+}
+
+fn group_of(column: &TxColumnRequest) -> TxGroup {
+    TxGroup { number: 0, needed: column.bystanders.len() as u32 + 1 }
+}
+
+/// What a request asks for.
+#[derive(Clone, Copy)]
+enum Kind<'a> {
+    Plain,
+    Delta { cell_records: u64 },
+    Column(&'a TxColumnRequest),
+}
+
+/// Where the parity in the parts comes from.
+enum Parity<'a> {
+    /// From the client, if there is any.
+    Given,
+    Delta(Box<Delta>),
+    Column(Box<ColumnUpdate>, &'a TxColumnRequest),
+}
+
+impl<'a> Parity<'a> {
+    fn of(target: &Target, session: &Session, kind: Kind<'a>, own: &mut TxPart, shards: usize) -> Result<Parity<'a>> {
+        Ok(match kind {
+            Kind::Plain => Parity::Given,
+            Kind::Delta { cell_records } => {
+                let delta = Delta::of(own, shards, cell_records)?;
+                own.reads.push(delta.rows_read());
+                Parity::Delta(delta.into())
+            }
+            Kind::Column(request) => Parity::Column(ColumnUpdate::of(target, session, own, request)?.into(), request),
+        })
+    }
+}
+
+async fn lead(target: &Rc<Target>, request: &TxCommitRequest, payload: &[u8], kind: Kind<'_>) -> Result<Answer> {
     if payload.len() > wire::tx::PARTS_MAX_BYTES {
         return Err(Der::REC2BIG.err(format!("a transaction of {} bytes", payload.len())));
     }
@@ -81,57 +136,62 @@ async fn lead(
     };
     check_targets(target, &request.parts).await?;
     // The others check theirs.
-    let mut own: TxPart = wire::decode(encoded)?;
+    let (mut own, header): (TxPart, _) = (direct::decode(encoded)?, &request.header);
     check_part(&own)?;
-    let header = &request.header;
     let session = Session::open(target, header, &own).await?;
-    let delta = cell_records.map(|cell_records| Delta::of(&own, parts.len(), cell_records)).transpose()?;
-    own.reads.extend(delta.as_ref().map(Delta::rows_read));
-    let mut is_durable = false;
-    let epoch = match begin(&session, header).await? {
+    let reply = |epoch| wire::encode(&TxCommitReply { epoch, instead: Vec::new() });
+    let running = match begin(&session, header).await? {
+        Begun::Here(running) => running,
         Begun::Committed(epoch) => {
             target.counters.resends.add(1);
-            epoch
-        }
-        Begun::Here(running) => {
-            session.check_map(header, &own)?;
-            let _placed = session.shard.placed_by(header.map_version);
-            if header.read_version != 0 && header.read_version != header.map_version {
-                return Err(Der::TX_RESTART.err("the pool map has changed since the transaction read"));
-            }
-            session.check_sums(target, &own)?;
-            let _admitted = session.admit(target, &own).await?;
-            session.make_space_for_removal(target, header, &own).await;
-            let mut far = session.move_out_of_line(target, header, &mut own).await?;
-            let _room =
-                session.shard.store()?.admit((payload.len() + encoded.len()) as u64 + far.arena_bytes()).await?;
-            let may_join = || others.iter().all(|(to, _)| target.peers.knows_to_speak(*to, JOINS_SINCE));
-            session.until_free(target, (header, &own), |locks| locks.must_queue(&own, may_join)).await?;
-            let decided = match others {
-                [] => alone(target, &session, header, (&own, &mut far)),
-                _ => {
-                    let encoded = far.is_empty().then_some(*encoded);
-                    let parts = Parts { own: encoded, others, places: &request.parts, delta: delta.as_ref() };
-                    // The old data is read under the locks, which are taken at once.
-                    let read_epoch = if delta.is_some() { target.clock.now() } else { header.read_epoch };
-                    let header = &TxHeader { read_epoch, ..header.clone() };
-                    is_durable = true;
-                    Box::pin(together(target, &session, header, (&own, &mut far), &parts, running)).await
-                }
-            };
-            match (decided, &request.peek) {
-                (Err(error), Some(peek)) if error.code() == Der::TX_RESTART => {
-                    return refuse(&session, &own, peek, error).map(Answer::Settled);
-                }
-                (decided, _) => decided?,
-            }
+            return reply(epoch).map(Answer::Settled);
         }
     };
-    wire::encode(&TxCommitReply { epoch, instead: Vec::new() }).map(if is_durable {
-        Answer::Now
+    session.check_map(header, &own)?;
+    let _placed = session.shard.placed_by(header.map_version);
+    if header.read_version != 0 && header.read_version != header.map_version {
+        return Err(Der::TX_RESTART.err("the pool map has changed since the transaction read"));
+    }
+    session.check_sums(target, &own)?;
+    let (parity, files) = (Parity::of(target, &session, kind, &mut own, parts.len())?, session.files(target));
+    let _admitted = session.admit(target, &own).await?;
+    if let Some(TxWrite::Update { oid, flags, data, .. }) = own.writes.last() {
+        files.check_crowding(*oid, *flags, data)?;
+    }
+    for shard in files.unregistered_of(&session.grant, &own)? {
+        Box::pin(files.register(shard)).await?;
+    }
+    session.make_space_for_removal(target, header, &own).await;
+    let store = session.shard.store()?;
+    let placing = if !others.is_empty() && store.kept.is_some() { Placing::AllTiers } else { Placing::DataTier };
+    let mut far = match session.move_out_of_line(target, header, &mut own, placing).await {
+        Err(error) => return Err(Box::pin(session.relieve(target, header, encoded, error)).await),
+        far => far?,
+    };
+    let room = store.admit((payload.len() + encoded.len()) as u64 + far.arena_bytes()).await?;
+    let may_join = || others.iter().all(|(to, _)| target.peers.knows_to_speak(*to, JOINS_SINCE));
+    session.until_free(target, (header, &own), |locks| locks.must_queue(&own, may_join)).await?;
+    files.require_registered(files.unregistered_of(&session.grant, &own)?)?;
+    let decided = if others.is_empty() {
+        alone(target, &session, header, (&own, &mut far))
     } else {
-        Answer::Settled
-    })
+        let is_given = matches!(parity, Parity::Given);
+        let parts =
+            Parts { own: (is_given && far.is_empty()).then_some(*encoded), others, places: &request.parts, parity };
+        // The old data is read under the locks, which are taken at once.
+        let header = &TxHeader { read_epoch: if is_given { header.read_epoch } else { target.clock.now() }, ..*header };
+        together(target, &session, header, (&own, &mut far), &parts, running).await
+    };
+    drop((room, far));
+    match decided {
+        Ok(epoch) => reply(epoch).map(if others.is_empty() { Answer::Settled } else { Answer::Now }),
+        Err(error) if error.code() == Der::TX_RESTART => {
+            files.note_restart(&own);
+            let Some(peek) = &request.peek else { return Err(error) };
+            refuse(&session, &own, peek, error).map(Answer::Settled)
+        }
+        Err(error) => Err(Box::pin(session.relieve(target, header, encoded, error)).await),
+    }
 }
 
 /// The answer that tells what is in the dkeys that a part presumes; `error` if there is nothing to tell.
@@ -154,8 +214,9 @@ async fn check_targets(target: &Target, parts: &[TxPartPlace]) -> Result<()> {
     if let Some(own) = parts.first() {
         target.check_addressee(own.target).await?;
     }
-    let mut seen = HashSet::new();
-    match parts.len() == 1 || parts.iter().all(|part| seen.insert(part.target)) {
+    let mut targets: SmallVec<[TxTarget; 8]> = parts.iter().map(|part| part.target).collect();
+    targets.sort_unstable();
+    match targets.is_sorted_by(|one, next| one < next) {
         true => Ok(()),
         false => Err(Der::INVAL.err("a transaction with two parts for one target")),
     }
@@ -253,6 +314,7 @@ fn alone(
     target.clock.merge(header.read_epoch)?;
     let Opened { vos, dtx } = &session.opened;
     dtx.locks.check(part)?;
+    session.files(target).check_part(part)?;
     let checked = if planted::is(Bug::ReadsNotValidated) { &[] } else { part.reads.as_slice() };
     let (epoch, reads) = (target.clock.now(), (header.read_epoch, checked));
     let _under_way = session.shard.history(session.cont).begin_write(epoch)?;
@@ -282,28 +344,32 @@ struct Parts<'a> {
     others: &'a [(TxTarget, &'a [u8])],
     /// Those of all, the leader's first.
     places: &'a [TxPartPlace],
-    /// The parity in them is a delta.
-    delta: Option<&'a Delta>,
+    parity: Parity<'a>,
 }
 
 impl Parts<'_> {
     /// The leader, and all others.
     fn parties(&self) -> (TxParty, Vec<TxParty>) {
-        let party = |place: &TxPartPlace| TxParty { target: place.target, groups: place.groups.clone() };
-        (party(&self.places[0]), self.places[1..].iter().map(party).collect())
+        let party = |place: &TxPartPlace| TxParty { target: place.target, groups: SmallVec::from_slice(&place.groups) };
+        let mut others: Vec<TxParty> = self.places[1..].iter().map(party).collect();
+        if let Parity::Column(_, request) = self.parity {
+            others.extend(request.bystanders.iter().map(|target| TxParty::bystander(*target, group_of(request))));
+        }
+        (party(&self.places[0]), others)
     }
 
     /// Whether the outcome can be found without any one participant. A parallel commit needs that, or a leader's keys would stay locked
     /// after its restart for as long as a target without redundancy is away.
     fn are_redundant(&self) -> bool {
         let groups = self.places.iter().map(|place| &place.groups[..]);
-        groups.clone().map(<[_]>::len).sum::<usize>() <= PARALLEL_PARTS_MAX
-            && speak_for_all(groups.clone(), groups.flatten(), 1)
+        matches!(self.parity, Parity::Column(..))
+            || groups.clone().map(<[_]>::len).sum::<usize>() <= PARALLEL_PARTS_MAX
+                && speak_for_all(groups.clone(), groups.flatten(), 1)
     }
 }
 
-fn promise_of(request: &TxPrepareRequest) -> Promise {
-    let (leader, participants) = (request.leader.clone(), request.participants.clone());
+fn promise_of(request: &TxPrepareOf<'_>) -> Promise {
+    let (leader, participants) = (request.leader.clone(), request.participants.to_vec());
     Promise { leader, participants, map_version: request.header.map_version, operation: request.header.operation }
 }
 
@@ -323,9 +389,13 @@ async fn together(
     let under_way = session.shard.history(session.cont).begin_write(attempt);
     let locked = Locked { dtx, tx: header.tx };
     let under_way = under_way?;
-    let with_old_data = match parts.delta {
-        Some(delta) => Box::pin(delta.with_old_data(target, session, header, parts.others)).await?,
-        None => Vec::new(),
+    // The parts of parity shards that have a delta, and where those begin.
+    let (deltas, first_delta) = match &parts.parity {
+        Parity::Given => (Vec::new(), usize::MAX),
+        Parity::Delta(delta) => {
+            (Box::pin(delta.with_old_data(target, session, header, parts.others)).await?, delta.first_parity())
+        }
+        Parity::Column(update, _) => (Box::pin(update.parity_parts(target, session, parts.others)).await?, 0),
     };
     let targets: Vec<TxTarget> = parts.others.iter().map(|(to, _)| *to).collect();
     let are_new = targets.iter().all(|to| target.peers.knows_to_speak(*to, PARALLEL_SINCE));
@@ -333,28 +403,20 @@ async fn together(
     let is_deferred =
         are_new && (header.waits || own.writes.iter().all(|write| matches!(write, TxWrite::Punch { .. })));
     let is_parallel = are_new && store.kept.is_some() && parts.are_redundant();
-    let ((leader, participants), heard, committed) = (parts.parties(), Vec::new(), Vec::new());
-    let request = TxPrepareRequest {
-        header: header.clone(),
-        leader,
-        attempt,
-        participants,
-        heard,
-        committed,
-        is_deferred,
-        is_parallel,
-    };
+    let (leader, participants) = &parts.parties();
+    let request = TxPrepareOf { header, leader, attempt, participants, is_deferred, is_parallel };
     if is_parallel {
-        let part = parts.own.map_or_else(|| wire::encode(own).map(Cow::Owned), |part| Ok(Cow::Borrowed(part)))?;
-        let body = stored::encode(&PreparedBody { promise: promise_of(&request), part: &part })?;
+        let part = parts.own.map_or_else(|| Cow::Owned(direct::encode(own)), Cow::Borrowed);
+        let body = promise_of(&request).encode_with(&part);
         vos.dtx().prepare_with(header.tx, attempt, &body, &own.writes, far)?;
     }
+    let encoded = SharedPrepare::new(&request);
     let answers = join_all(parts.others.iter().enumerate().map(|(index, (to, part))| {
-        let part = match parts.delta.and_then(|delta| index.checked_sub(delta.first_parity())) {
-            Some(parity) => (Opcode::TxPrepareDelta, with_old_data.get(parity).map_or(*part, Vec::as_slice)),
+        let part = match index.checked_sub(first_delta) {
+            Some(parity) => (Opcode::TxPrepareDelta, deltas.get(parity).map_or(*part, Vec::as_slice)),
             None => (Opcode::TxPrepare, *part),
         };
-        prepare_other(target, session, *to, &request, part)
+        prepare_other(target, session, *to, &encoded, part)
     }));
     let (answers, flushed) = join(answers, async { if is_parallel { store.settled().await } else { Ok(()) } }).await;
     fail_point!(AllPrepared, target.address().rank, targets[0].rank);
@@ -365,9 +427,13 @@ async fn together(
     {
         // The entry stands, so it is resolved as after a restart.
         std::mem::forget(locked);
-        let _watch = participant::watch(target, &session.shard, session.cont, header.tx, Duration::ZERO, None);
+        let (since, asking) = (
+            target.runtime.now(),
+            participant::ask_for_outcome(target, &session.shard, session.cont, header.tx).into(),
+        );
         let (promise, part) = (promise_of(&request), own.clone());
-        let prepared = Prepared { promise, attempt: Cell::new(attempt), epoch: attempt, part, _watch, _admitted: None };
+        let prepared =
+            Prepared { promise, attempt: Cell::new(attempt), epoch: attempt, part, since, asking, _admitted: None };
         dtx.prepared.borrow_mut().insert(header.tx, Rc::new(prepared));
         return Err(Der::INPROGRESS.err(format!("transaction {} could not be aborted: {error}", header.tx)));
     }
@@ -399,7 +465,7 @@ async fn together(
 async fn abort(
     target: &Rc<Target>,
     session: &Session,
-    request: &TxPrepareRequest,
+    request: &TxPrepareOf<'_>,
     answers: &[Result<Epoch>],
     running: Running,
     error: Error,
@@ -429,47 +495,42 @@ async fn prepare_other(
     target: &Target,
     session: &Session,
     to: TxTarget,
-    request: &TxPrepareRequest,
-    part: (Opcode, &[u8]),
+    request: &SharedPrepare,
+    (opcode, part): (Opcode, &[u8]),
 ) -> Result<Epoch> {
     let dtx = &session.opened.dtx;
     // An older engine may have taken the place of the one that prepared them, and would skip the field.
     let committed = if target.peers.knows_to_speak(to, PARALLEL_SINCE) { dtx.outbox.take(to) } else { Vec::new() };
-    let request = TxPrepareRequest { heard: dtx.committed.take_heard(to), committed, ..request.clone() };
-    let answer = while_there(&session.shard, to, ask(target, to, &request, part)).await;
+    let request = request.with(&dtx.committed.take_heard(to), &committed);
+    let reply = pin!(target.peers.call(to, opcode, &request, part, PREPARE_TIMEOUT));
+    let answer = prepared_at(while_there(&session.shard, to, reply).await);
     match answer.is_ok() && target.peers.knows_to_speak(to, PARALLEL_SINCE) {
-        true => dtx.outbox.acknowledge(&request.committed),
-        false => dtx.outbox.put_back(to, request.committed),
+        true => dtx.outbox.acknowledge(&committed),
+        false => dtx.outbox.put_back(to, committed),
     }
     answer
 }
 
-async fn ask(
-    target: &Target,
-    to: TxTarget,
-    request: &TxPrepareRequest,
-    (opcode, part): (Opcode, &[u8]),
-) -> Result<Epoch> {
-    let request = wire::encode(request)?;
-    let reply = target.peers.call(to, opcode, &request, part, PREPARE_TIMEOUT).await;
+fn prepared_at(reply: Result<Reply>) -> Result<Epoch> {
     // That it can't read its part is an answer, and will be the same next time.
     let reply = reply.map_err(|error| match error.code() {
         Der::PROTO => Der::NOTSUPPORTED.err(format!("a participant is of an older version: {}", error.message())),
         _ => error,
     })?;
-    Ok(wire::decode::<TxEpochReply>(reply.message.body())?.epoch)
+    Ok(direct::decode::<TxEpochReply>(reply.message.body())?.epoch)
 }
 
 /// Decides: committed, or the reason why not.
 fn decide(
     target: &Target,
     session: &Session,
-    request: &TxPrepareRequest,
+    request: &TxPrepareOf<'_>,
     (own, far): (&TxPart, &mut OutOfLine),
     answers: &[Result<Epoch>],
 ) -> Result<Epoch> {
-    let (header, mut epoch, dtx) = (&request.header, request.attempt, &session.opened.dtx);
-    let others: Vec<TxTarget> = request.participants.iter().map(|party| party.target).collect();
+    let (header, mut epoch, dtx) = (request.header, request.attempt, &session.opened.dtx);
+    let others: Vec<TxTarget> =
+        request.participants.iter().filter(|party| !party.is_bystander()).map(|party| party.target).collect();
     assert_eq!(answers.len(), others.len(), "every participant is asked");
     assert_eq!(dtx.locks.epoch_of(header.tx), Some(epoch), "the leader has its locks until it has decided");
     assert!(dtx.prepared(header.tx).is_none(), "a leader is no participant of its own transaction");
@@ -481,7 +542,7 @@ fn decide(
         }
     }
     target.clock.merge(epoch)?;
-    let body = stored::encode(&Kept::Led { others })?;
+    let body = Kept::Led { others }.encode();
     let decision = Decision { tx: header.tx, epoch, operation: header.operation, body: Some(&body), found_at: 0 };
     let table = session.opened.vos.dtx();
     if request.is_parallel {

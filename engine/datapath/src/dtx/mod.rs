@@ -1,8 +1,8 @@
 //! Distributed transactions (DTX) on this target, as the leader of some and a participant in others.
 //!
 //! `daos_wire::tx` has the protocol, and VOS keeps what must survive a crash. Here are two-phase commit ([`leader`], [`participant`]),
-//! telling and asking for outcomes (`outcome`, [`deferred`], `status`), a leader's restart in a parallel commit (`resume`),
-//! parity deltas ([`delta`]), large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the
+//! outcomes (`outcome`, [`deferred`], `status`, `settlement`), a leader's restart in a parallel commit (`resume`),
+//! parity deltas ([`delta`], `column`), large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the
 //! committed-DTX table (`committed`), and recovery after a restart ([`recovery`]).
 //!
 //! # Why reads stay valid
@@ -17,6 +17,7 @@
 //! A restart doesn't take the clock back before R: the store remembers it ([`crate::storage::store::Store::remember`]).
 
 pub mod anchor;
+mod column;
 pub(crate) mod committed;
 pub mod deferred;
 pub mod delta;
@@ -28,8 +29,10 @@ pub mod recovery;
 pub(crate) mod resume;
 pub(crate) mod resync;
 pub mod session;
+mod settlement;
 mod staging;
 mod status;
+mod watcher;
 
 use crate::io::reply::{Answer, answer, fail, reply};
 use crate::xstream::state::Target;
@@ -53,22 +56,23 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
         return fail(target, incoming, &error);
     }
     let outcome = match opcode {
-        Opcode::TxEpoch => epoch(target, &incoming).await.map(Answer::Settled),
+        Opcode::TxEpoch => Box::pin(epoch(target, &incoming)).await.map(Answer::Settled),
         Opcode::TxStage => {
             let outcome = Box::pin(staging::stage(target, &incoming)).await;
             // It tells of nothing that has to be durable.
             return reply(target, incoming, outcome);
         }
-        Opcode::TxCommit => leader::commit(target, &incoming).await,
-        Opcode::TxCommitDelta => leader::commit_delta(target, &incoming).await,
+        Opcode::TxCommit => Box::pin(leader::commit(target, &incoming)).await,
+        Opcode::TxCommitDelta => Box::pin(leader::commit_delta(target, &incoming)).await,
+        Opcode::TxCommitColumn => Box::pin(leader::commit_column(target, &incoming)).await,
         Opcode::TxOldData => match Box::pin(delta::old_data(target, &incoming)).await {
             Ok((answer, body_len)) => return incoming.reply_whole(answer, body_len),
             Err(error) => Err(error),
         },
-        Opcode::TxStatus => status::status(target, &incoming).await,
+        Opcode::TxStatus => Box::pin(status::status(target, &incoming)).await,
         Opcode::TxKept => committed::kept(target, &incoming).map(Answer::Settled),
         Opcode::TxPrepare | Opcode::TxPrepareDelta => {
-            participant::prepare(target, &incoming).await.map(Answer::Settled)
+            Box::pin(participant::prepare(target, &incoming)).await.map(Answer::Settled)
         }
         Opcode::TxCommitted => participant::committed(target, &incoming),
         Opcode::TxDecide => participant::decide(target, &incoming),

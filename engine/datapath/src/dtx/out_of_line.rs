@@ -7,7 +7,19 @@ use daos_common::{Der, OperationId, Result};
 use daos_vos::{OutOfLine, Place, Priority};
 use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
 use futures_util::future::join_all;
+use smallvec::SmallVec;
 use std::ops::Range;
+
+/// Smaller data stays in a prepared entry, and is copied again by the commit.
+const PLACED_MIN_BYTES: usize = 192;
+
+/// Which data goes to its final place in advance.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Placing {
+    DataTier,
+    /// For a part that is prepared: its data is then logged once.
+    AllTiers,
+}
 
 impl Session {
     /// As [`move_out_of_line`], of a part.
@@ -19,15 +31,10 @@ impl Session {
         target: &Target,
         header: &TxHeader,
         part: &mut TxPart,
+        placing: Placing,
     ) -> Result<OutOfLine> {
-        move_out_of_line(
-            target,
-            &self.shard,
-            &self.opened,
-            (header.operation, self.opened.vos.out_of_line()),
-            &mut part.writes,
-        )
-        .await
+        let space = (header.operation, self.opened.vos.out_of_line());
+        place(target, &self.shard, &self.opened, space, &mut part.writes, placing).await
     }
 }
 
@@ -40,10 +47,21 @@ pub async fn move_out_of_line(
     target: &Target,
     shard: &PoolShard,
     opened: &Opened,
-    (operation, mut space): (OperationId, OutOfLine),
+    space: (OperationId, OutOfLine),
     writes: &mut Vec<TxWrite>,
 ) -> Result<OutOfLine> {
-    let (mut elsewhere, mut sums, mut staged, mut moved) = (false, None, None, Vec::new());
+    place(target, shard, opened, space, writes, Placing::DataTier).await
+}
+
+async fn place(
+    target: &Target,
+    shard: &PoolShard,
+    opened: &Opened,
+    (operation, mut space): (OperationId, OutOfLine),
+    writes: &mut Vec<TxWrite>,
+    placing: Placing,
+) -> Result<OutOfLine> {
+    let (mut elsewhere, mut sums, mut staged, mut moved) = (false, None, None, SmallVec::<[usize; 2]>::new());
     let may_stay_inline = Priority::of_writes(writes) >= Priority::Cleanup;
     for (at, write) in writes.iter_mut().enumerate() {
         match write {
@@ -62,11 +80,20 @@ pub async fn move_out_of_line(
                     write_out_of_line(target, shard, data, &moves).await?;
                     *data = without(data, moves.into_iter().map(|(_, range)| range));
                     moved.push(at);
+                } else if placing == Placing::AllTiers
+                    && !may_stay_inline
+                    && data.len() >= PLACED_MIN_BYTES
+                    && space.store_in_arena(&iods, data)?
+                {
+                    *data = Vec::new();
+                    moved.push(at);
                 }
             }
         }
     }
-    if !moved.is_empty() {
+    if let [only] = moved[..] {
+        writes.insert(only, TxWrite::OutOfLine);
+    } else if !moved.is_empty() {
         let marked =
             |(at, write)| moved.binary_search(&at).is_ok().then_some(TxWrite::OutOfLine).into_iter().chain([write]);
         *writes = writes.drain(..).enumerate().flat_map(marked).collect();

@@ -15,7 +15,7 @@ use daos_vos::{TxEntry, TxState};
 use daos_wire::tx::TxOutcome;
 use std::cell::Cell;
 use std::rc::Rc;
-use std::time::Duration;
+
 use uuid::Uuid;
 
 /// Takes up the transactions of a pool shard that was just opened.
@@ -54,9 +54,10 @@ fn take_up(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, opened: &Open
                 leader.rank
             );
             opened.dtx.locks.restore(entry.tx, entry.epoch, &part);
-            let _watch = participant::watch(target, shard, cont, entry.tx, Duration::ZERO, None);
+            let (since, asking) =
+                (target.runtime.now(), participant::ask_for_outcome(target, shard, cont, entry.tx).into());
             let prepared =
-                Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, _watch, _admitted: None };
+                Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, since, asking, _admitted: None };
             opened.dtx.prepared.borrow_mut().insert(entry.tx, Rc::new(prepared));
         }
         TxState::Committed => match stored::decode(&entry.body).map_err(damaged)? {

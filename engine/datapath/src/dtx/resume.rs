@@ -44,7 +44,7 @@ pub(super) async fn find_outcome(
     let placed_by = Some(promise.map_version);
     let question = TxStatusRequest { pool: shard.pool, cont, tx, placed_by, lost_in: lost_in.unwrap_or(0), resumed };
     let takes_part = |party: &&TxParty| shard.map.target(party.target).is_some_and(|it| it.state.takes_part());
-    let asked: Vec<&TxParty> = promise.participants.iter().filter(takes_part).collect();
+    let asked: Vec<&TxParty> = promise.preparing().filter(takes_part).collect();
     let answers = join_all(asked.iter().map(|party| ask(target, party.target, &question))).await;
     if shard.map.version() != version {
         return Err(Der::STALE.err("the pool map has changed"));
@@ -71,10 +71,18 @@ pub(super) async fn find_outcome(
         return too_few();
     }
     // One that was lost since may have come back empty, so what it doesn't know proves nothing.
-    let speakers = ready.iter().copied().filter(|party| !was_lost(party)).chain([&promise.leader]);
+    let stands_by = |party: &&TxParty| {
+        party.is_bystander() && shard.map.target(party.target).is_some_and(|it| it.state.in_service())
+    };
+    let speakers = ready
+        .iter()
+        .copied()
+        .filter(|party| !was_lost(party))
+        .chain(promise.participants.iter().filter(stands_by))
+        .chain([&promise.leader]);
     let groups = promise.participants.iter().chain([&promise.leader]).flat_map(|party| &party.groups);
     let is_spoken =
-        ready.len() == promise.participants.len() || speak_for_all(speakers.map(|party| &party.groups[..]), groups, 0);
+        ready.len() == promise.preparing().count() || speak_for_all(speakers.map(|party| &party.groups[..]), groups, 0);
     if unaware.iter().any(|party| !is_spoken || !was_lost(party)) {
         Ok((TxOutcome::Aborted, false))
     } else if is_spoken || is_written_off {

@@ -43,8 +43,8 @@ pub(super) fn unspoken(promise: &Promise, shard: &PoolShard, fits: impl Fn(Compo
     let spoken = promise.participants.iter().filter(speaks).flat_map(|party| &party.groups);
     spoken.for_each(|group| *speakers.entry(group.number).or_insert(0) += 1);
     let mut groups = promise.participants.iter().chain([&promise.leader]).flat_map(|party| &party.groups);
-    let needed = |group: &TxGroup| if planted::is(Bug::OneSpeaksForAll) { 1 } else { group.needed };
-    let is_unspoken = |group: &&TxGroup| speakers.get(&group.number).is_none_or(|count| *count < needed(group));
+    let needed = |group: &TxGroup| if planted::is(Bug::OneSpeaksForAll) { group.needed.min(1) } else { group.needed };
+    let is_unspoken = |group: &&TxGroup| speakers.get(&group.number).copied().unwrap_or(0) < needed(group);
     groups.find(is_unspoken).map(|group| group.number)
 }
 
@@ -103,7 +103,7 @@ pub(super) async fn find_outcome(
         return Err(Der::UNREACH.err(format!("too many of those who speak for redundancy group {group} are away")));
     }
     let takes_part = |other: &TxTarget| shard.map.target(*other).is_some_and(|it| it.state.takes_part());
-    let others = promise.participants.iter().map(|party| party.target).filter(|other| *other != target.address());
+    let others = promise.preparing().map(|party| party.target).filter(|other| *other != target.address());
     let asked: Vec<TxTarget> = others.filter(takes_part).collect();
     let question = TxStatusRequest {
         pool: shard.pool,

@@ -1,21 +1,29 @@
 //! What a transaction's message opens, and the checks that leader and participants both make.
 
-use crate::background::aggregation;
 use crate::background::quota::Limited;
+use crate::background::relief;
+use crate::files::conditions::Files;
+use crate::shard::epochs::WriteGuard;
 use crate::shard::handles::Grant;
 use crate::shard::locks::Locks;
 use crate::shard::lost;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::quota::Admitted;
 use crate::xstream::state::Target;
+use daos_common::Error;
 use daos_common::{Der, Epoch, Result};
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
 use daos_vos::Priority;
 use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
-use std::cell::LazyCell;
+use futures_util::future::{Either, select};
+use std::cell::{Cell, LazyCell};
 use std::rc::Rc;
+use std::time::Duration;
 use uuid::Uuid;
+
+/// With two parity shards, two column updates can wait for each other; for so long.
+const ROWS_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// What a message of a client's transaction is about, its rights checked.
 pub(crate) struct Session {
@@ -23,6 +31,10 @@ pub(crate) struct Session {
     pub(crate) grant: Grant,
     pub(crate) cont: Uuid,
     pub(crate) opened: Opened,
+    /// The store's count of refused allocations when the message came.
+    refusals: u64,
+    /// The [`Locks::generation`] in which nothing was in the way of the message's part.
+    free_in: Cell<Option<u64>>,
 }
 
 impl Session {
@@ -36,11 +48,46 @@ impl Session {
         // The prepared entry holds a second copy.
         let bytes = 2 * data.sum::<usize>() as u64;
         if self.opened.vos.is_short_after(bytes) {
-            // Aggregating beyond what the transaction has read would restart it, and every later attempt too.
-            let history = self.shard.history(self.cont);
-            let has_read = (1..target.clock.now()).contains(&header.read_epoch);
-            let _limit = has_read.then(|| history.begin_write(header.read_epoch + 1));
-            aggregation::refill_reserve(target, &self.shard, bytes).await;
+            let _limit = self.protect_reads(target, header);
+            relief::refill_reserve(target, &self.shard, bytes).await;
+        }
+    }
+
+    /// Keeps aggregation from passing what a transaction has read: that would restart it, and every later attempt too.
+    fn protect_reads(&self, target: &Target, header: &TxHeader) -> Option<WriteGuard> {
+        let has_read = (1..target.clock.now()).contains(&header.read_epoch);
+        has_read.then(|| self.shard.history(self.cont).begin_write(header.read_epoch + 1).ok()).flatten()
+    }
+
+    /// The answer to a part that has failed. If this target had no space and aggregation frees some, the client is to send it again.
+    #[cold]
+    pub(crate) async fn relieve(&self, target: &Rc<Target>, header: &TxHeader, encoded: &[u8], error: Error) -> Error {
+        let attempt = async {
+            let vos = &self.shard.store()?.vos;
+            if error.code() != Der::NOSPACE || vos.refusals() == self.refusals {
+                return Ok(false);
+            }
+            let (part, mut iods, mut elsewhere) = (daos_wire::decode::<TxPart>(encoded)?, Vec::new(), false);
+            for write in &part.writes {
+                match write {
+                    TxWrite::Elsewhere => elsewhere = true,
+                    TxWrite::Update { iods: more, .. } => {
+                        iods.extend_from_slice(&with_data(more, std::mem::take(&mut elsewhere)))
+                    }
+                    _ => {}
+                }
+            }
+            let (mut needed, _limit) = (vos.needed_for(&iods), self.protect_reads(target, header));
+            // The prepared entry holds a second copy.
+            needed.arena *= 2;
+            relief::relieve(target, &self.shard, needed, target.runtime.now() + relief::PART_TIMEOUT).await
+        };
+        match attempt.await {
+            Ok(true) => {
+                Der::TX_BUSY.err(format!("target {}: the transaction has waited for aggregation", target.index))
+            }
+            Ok(false) => error,
+            Err(other) => other,
         }
     }
 
@@ -73,7 +120,14 @@ impl Session {
         // After the await: from here on the container cannot be destroyed under the request.
         let opened = shard.opened(grant.cont)?;
         shard.history(grant.cont).check_serving()?;
-        Ok(Session { shard, grant, cont: grant.cont, opened })
+        Ok(Session {
+            refusals: shard.store()?.vos.refusals(),
+            shard,
+            grant,
+            cont: grant.cont,
+            opened,
+            free_in: Cell::new(None),
+        })
     }
 
     /// That a part was placed by the newest map, and its shards may be used by that.
@@ -122,8 +176,8 @@ impl Session {
         Ok(())
     }
 
-    /// Waits while `blocked` says so, if the transaction is one that waits. Any other waits only until deferred holders have asked their
-    /// leaders, since it must not be restarted for an update that was acknowledged before it began.
+    /// Waits while `blocked`, which includes [`Locks::blocks`], says so, if the transaction is one that waits. Any other waits only until
+    /// deferred holders have asked their leaders, since it must not be restarted for an update that was acknowledged before it began.
     ///
     /// # Errors
     /// `TX_BUSY`: it takes too long.
@@ -135,25 +189,55 @@ impl Session {
     ) -> Result<()> {
         let (locks, arrival) = (&self.opened.dtx.locks, LazyCell::new(|| target.clock.now()));
         match header.waits {
-            true => target.lock_waiters.wait_while(locks, blocked).await,
+            true => target
+                .lock_waiters
+                .wait_while(locks, blocked)
+                .await
+                .map(|()| self.free_in.set(Some(locks.generation()))),
             false => {
                 target.lock_waiters.wait_while(locks, |locks| locks.blocks(part) && locks.has_deferred(*arrival)).await
             }
         }
     }
 
+    pub(crate) fn files<'a>(&'a self, target: &'a Rc<Target>) -> Files<'a> {
+        Files { target, shard: &self.shard, cont: self.cont, vos: &self.opened.vos, dtx: &self.opened.dtx }
+    }
+
+    /// At a parity shard, waits a little for the column updates that hold the rows of a part. Others may be waiting for its data shard.
+    ///
+    /// # Errors
+    /// `TX_BUSY`.
+    pub(crate) async fn until_rows_free(&self, target: &Target, part: &TxPart) -> Result<()> {
+        let (dtx, mut timeout) = (&self.opened.dtx, None);
+        let busy = || Der::TX_BUSY.err("another transaction is at work on the same rows");
+        while let Some(holder) = dtx.locks.blocker(part) {
+            let timeout = timeout.get_or_insert_with(|| Box::pin(target.runtime.sleep(ROWS_TIMEOUT)));
+            if dtx.prepared(holder).is_none() || matches!(select(dtx.locks.changed(), timeout).await, Either::Right(_))
+            {
+                return Err(busy());
+            }
+        }
+        self.free_in.set(Some(dtx.locks.generation()));
+        if dtx.locks.is_awaited(part) { Err(busy()) } else { Ok(()) }
+    }
+
     /// Locks a part, whose data is checked, and checks what it read; the epoch at or after which it takes effect.
     ///
     /// # Errors
-    /// `TX_RESTART`: something read has changed, or another transaction is at work on it.
-    pub(crate) fn take(&self, target: &Target, header: &TxHeader, part: &TxPart) -> Result<Epoch> {
+    /// `TX_RESTART`: something read has changed, or another transaction is at work on it; as [`Files::check`].
+    pub(crate) fn take(&self, target: &Rc<Target>, header: &TxHeader, part: &TxPart) -> Result<Epoch> {
         // What the client has seen is before what it changes, also where no read of it came by here.
         target.clock.merge(header.read_epoch)?;
         let (dtx, vos) = (&self.opened.dtx, &self.opened.vos);
         let epoch = target.clock.now();
-        dtx.locks.take(header.tx, epoch, part)?;
+        match self.free_in.take() == Some(dtx.locks.generation()) {
+            true => dtx.locks.take_free(header.tx, epoch, part)?,
+            false => dtx.locks.take(header.tx, epoch, part)?,
+        }
         let reads = if planted::is(Bug::ReadsNotValidated) { &[] } else { part.reads.as_slice() };
-        let valid = vos.conflicts().validate(header.read_epoch, reads);
+        let valid =
+            vos.conflicts().validate(header.read_epoch, reads).and_then(|()| self.files(target).check_part(part));
         if valid.is_err() {
             dtx.locks.give_back(header.tx);
         }

@@ -4,7 +4,7 @@
 //! of it is durable. What no part comes for is dropped with the next data from its client's slot, or after [`KEPT`].
 
 use super::anchor::Anchor;
-use crate::background::aggregation;
+use crate::background::relief;
 use crate::io::arrival::Arrival;
 use crate::io::validate::{check_iods, check_regions};
 use crate::shard::pool_shard::PoolShard;
@@ -15,7 +15,7 @@ use daos_fabric::Incoming;
 use daos_wire as wire;
 use daos_wire::tx::{PARTS_MAX_BYTES, TxStageRequest};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use uuid::Uuid;
 
 /// How long data waits for its part: a program may compute for long before it looks after its operations again.
@@ -38,11 +38,12 @@ pub(super) async fn stage(target: &Rc<Target>, incoming: &Incoming) -> Result<Ve
     shard.opened(grant.cont)?.dtx.staging.drop_before(request.operation);
 
     let _held = target.budget.take(incoming.peer(), bytes).await;
-    let deadline = Instant::now() + aggregation::RELIEF_TIMEOUT;
+    let deadline = target.runtime.now() + relief::WRITE_TIMEOUT;
+    let relieve =
+        async || Box::pin(relief::relieve(target, &shard, shard.store()?.vos.needed_for(iods), deadline)).await;
     let mut data = loop {
-        match shard.container(grant.cont)?.stage(iods) {
-            Err(full) if full.code() == Der::NOSPACE && aggregation::relieve(target, &shard, bytes, deadline).await => {
-            }
+        match shard.container(grant.cont)?.stage_summed(iods, sums) {
+            Err(full) if full.code() == Der::NOSPACE && relieve().await? => {}
             outcome => break outcome?,
         }
     };

@@ -1,6 +1,5 @@
 //! Incoming data: copied from the message or pulled by RMA into reserved space, and verified on the way.
 
-use super::read::blob_of;
 use super::transfer;
 use super::transfer::{Remote, Step};
 use crate::runtime::faults;
@@ -190,8 +189,7 @@ impl Arrival<'_> {
         match update.places().first().copied() {
             Some(place @ Place::Arena { .. }) => update.bytes_mut(place).iter_mut().take(1).for_each(|byte| *byte ^= 1),
             Some(Place::Blob { offset, len }) => {
-                let blob = blob_of(self.store)?;
-                let (mut buffer, range) = blob.read(offset, transfer::length(len.min(4096))?).await?;
+                let (mut buffer, range) = self.store.read_data(offset, transfer::length(len.min(4096))?).await?;
                 buffer[range.start] ^= 1;
                 self.store.write_data(offset, buffer).await?;
             }

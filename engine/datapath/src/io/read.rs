@@ -6,7 +6,6 @@ use crate::shard::pool_shard::PoolShard;
 use crate::shard::repairs::{Suspect, Verdict};
 use crate::storage::store::Store;
 use crate::xstream::state::Target;
-use daos_blob::Blob;
 use daos_common::checksum::{SumBytes, Summer};
 use daos_common::oclass::ObjectClass;
 use daos_common::{Der, Error, Recx, Result, UnitOid};
@@ -148,7 +147,7 @@ impl Source<'_> {
             }
             match (first == next, place) {
                 (true, _) => self.each_unchecked(store, fetch, *place, &mut visit).await?,
-                (false, Place::Blob { .. }) => self.each_far(blob_of(store)?, checks, first..next, &mut visit).await?,
+                (false, Place::Blob { .. }) => self.each_far(store, checks, first..next, &mut visit).await?,
                 (false, _) => self.each_near(store, fetch, checks, first..next, &mut visit).await?,
             }
         }
@@ -167,9 +166,9 @@ impl Source<'_> {
             visit(Run::Bytes(store.vos.bytes(fetch, place)));
             return Ok(());
         };
-        let blob = blob_of(store)?;
+
         for at in (0..len).step_by(STEP_BYTES as usize) {
-            let (buffer, range) = self.read(blob, offset + at, STEP_BYTES.min(len - at)).await?;
+            let (buffer, range) = self.read(store, offset + at, STEP_BYTES.min(len - at)).await?;
             visit(Run::Bytes(&buffer[range]));
         }
         Ok(())
@@ -201,7 +200,7 @@ impl Source<'_> {
     /// Chunks on the data tier, as many at once as lie in a row and make a step.
     async fn each_far(
         &self,
-        blob: &Blob,
+        store: &Store,
         checks: &Checks,
         chunks: Range<usize>,
         visit: &mut impl FnMut(Run<'_>),
@@ -210,7 +209,7 @@ impl Source<'_> {
         while next < chunks.end {
             let Place::Blob { offset, mut len } = checks.chunks[next].stored else { return Err(no_tier()) };
             if len > STEP_BYTES {
-                self.each_step(blob, checks, next, visit).await?;
+                self.each_step(store, checks, next, visit).await?;
                 next += 1;
                 continue;
             }
@@ -223,7 +222,7 @@ impl Source<'_> {
             {
                 (len, next) = (len + more, next + 1);
             }
-            let (buffer, range) = self.read(blob, offset, len).await?;
+            let (buffer, range) = self.read(store, offset, len).await?;
             let mut rest = &buffer[range];
             for index in first..next {
                 let chunk = &checks.chunks[index];
@@ -239,7 +238,7 @@ impl Source<'_> {
     /// A chunk that is larger than a step: a value, or one record.
     async fn each_step(
         &self,
-        blob: &Blob,
+        store: &Store,
         checks: &Checks,
         index: usize,
         visit: &mut impl FnMut(Run<'_>),
@@ -249,7 +248,7 @@ impl Source<'_> {
         };
         let mut summer = Summer::new(kind);
         for at in (0..len).step_by(STEP_BYTES as usize) {
-            let (buffer, range) = self.read(blob, offset + at, STEP_BYTES.min(len - at)).await?;
+            let (buffer, range) = self.read(store, offset + at, STEP_BYTES.min(len - at)).await?;
             summer.add(&buffer[range.clone()]);
             visit(Run::Bytes(&buffer[range]));
         }
@@ -258,9 +257,9 @@ impl Source<'_> {
         self.compare(checks, index, &sum)
     }
 
-    async fn read(&self, blob: &Blob, offset: u64, len: u64) -> Result<(daos_blob::Buffer, Range<usize>)> {
+    async fn read(&self, store: &Store, offset: u64, len: u64) -> Result<(daos_blob::Buffer, Range<usize>)> {
         self.target.counters.bytes_blob.add(len);
-        blob.read(offset, transfer::length(len)?).await
+        store.read_data(offset, transfer::length(len)?).await
     }
 }
 
@@ -272,7 +271,7 @@ pub(crate) async fn read_place(store: &Store, fetch: &Fetch, place: Place) -> Re
     let Place::Blob { offset, len } = place else { return Ok(store.vos.bytes(fetch, place).to_vec()) };
     let mut bytes = Vec::with_capacity(transfer::length(len)?);
     for at in (0..len).step_by(STEP_BYTES as usize) {
-        let (buffer, range) = blob_of(store)?.read(offset + at, STEP_BYTES.min(len - at) as usize).await?;
+        let (buffer, range) = store.read_data(offset + at, STEP_BYTES.min(len - at) as usize).await?;
         bytes.extend_from_slice(&buffer[range]);
     }
     Ok(bytes)
@@ -282,14 +281,6 @@ pub(crate) async fn read_place(store: &Store, fetch: &Fetch, place: Place) -> Re
 pub(crate) fn read_places(store: &Store, fetch: &Fetch, places: Vec<Place>) -> impl Stream<Item = Result<Vec<u8>>> {
     const AT_ONCE: usize = 32;
     stream::iter(places).map(move |place| read_place(store, fetch, place)).buffered(AT_ONCE)
-}
-
-/// The data tier of a store that names it.
-///
-/// # Errors
-/// `IO`: it has none.
-pub fn blob_of(store: &Store) -> Result<&Blob> {
-    store.blob.as_ref().ok_or_else(no_tier)
 }
 
 fn no_tier() -> Error {

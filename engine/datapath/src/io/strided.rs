@@ -6,9 +6,9 @@
 use std::ops::Range;
 
 /// Stored ranges that are at most so far apart are read together: a read costs more than so many bytes do.
-const GAP_BYTES: u64 = 16 << 10;
+const GAP_BYTES: u64 = 32 << 10;
 /// Most bytes of a window, unless one range has more.
-const WINDOW_BYTES: u64 = 256 << 10;
+const WINDOW_BYTES: u64 = 1 << 20;
 
 /// One read of the device.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -9,7 +9,7 @@
 //! until it says that it is done.
 
 use crate::storage::store::Store;
-use daos_blob::{Blob, Buffer, Ring};
+use daos_blob::{Buffer, Ring};
 use daos_common::{Der, Result};
 use daos_fabric::{Endpoint, Peer};
 use daos_vos::Place;
@@ -143,8 +143,8 @@ pub async fn pull_buffer(remote: Remote<'_>, ring: &Ring, step: BlobStep) -> Res
 ///
 /// # Errors
 /// As [`pull_blob`].
-pub async fn push_blob(remote: Remote<'_>, blob: &Blob, step: BlobStep) -> Result<()> {
-    let (buffer, range) = blob.read(step.offset, length(step.len)?).await?;
+pub async fn push_blob(remote: Remote<'_>, store: &Store, step: BlobStep) -> Result<()> {
+    let (buffer, range) = store.read_data(step.offset, length(step.len)?).await?;
     push_bytes(remote, step.remote, &buffer[range]).await
 }
 

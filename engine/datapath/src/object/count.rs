@@ -7,18 +7,21 @@ use super::session::Session;
 use crate::xstream::state::Target;
 use daos_common::{Epoch, Result};
 use daos_vos::Count;
+use daos_wire::object::ObjQueryKeyRequest;
 use std::time::Instant;
 
 /// Dkeys or pieces that are counted before others get their turn: about 0.1 ms.
 const STEPS: usize = 1024;
 
-/// Counts the records that the array `akey` of the session's shard holds, over all dkeys.
+/// Counts the records that the queried array of the session's shard holds, over all dkeys.
 ///
 /// # Errors
 /// As [`daos_vos::VosCont::count_records`].
-pub async fn records(target: &Target, session: &Session, epoch: Epoch, akey: &[u8]) -> Result<u64> {
+pub async fn records(target: &Target, session: &Session, epoch: Epoch, request: &ObjQueryKeyRequest) -> Result<u64> {
+    let (akey, only_here) = (&request.akey, request.header.flags & daos_common::flags::HERE != 0);
     let started = Instant::now();
     let mut count = Count::default();
+    count.only_here = only_here;
     let mut go_on = || session.cont.count_records(session.oid, epoch, akey, &mut count, STEPS);
     if !go_on()? {
         let key = (session.grant.cont, session.oid, epoch, akey.to_vec());

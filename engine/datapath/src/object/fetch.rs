@@ -5,7 +5,8 @@
 //! data; only where a part of a chunk is wanted all of it is read and summed.
 
 use super::session::{Scope, Session};
-use crate::io::read::{Source, blob_of, is_bad_copy};
+use super::summary;
+use crate::io::read::{Source, is_bad_copy};
 use crate::io::reply::{decode, fail, reply};
 use crate::io::transfer::{Remote, Step};
 use crate::io::validate::{check_iods, check_key, check_regions, regions};
@@ -18,6 +19,7 @@ use daos_fabric::Incoming;
 use daos_vos::{Checks, Chunk, Fetch, Fetched, Place, VosPool};
 use daos_wire as wire;
 use daos_wire::INLINE_MAX_BYTES;
+use daos_wire::object::Summary;
 use daos_wire::object::{BulkDesc, DataPath, FetchedIod, ObjFetchReply, ObjFetchRequest};
 use futures_util::FutureExt;
 use smallvec::SmallVec;
@@ -112,18 +114,24 @@ async fn find<'a>(target: &Rc<Target>, request: &'a ObjFetchRequest, session: &'
     let flags = request.header.flags & (flags::COND_MASK | flags::HERE);
     let is_long = request.iods.iter().map(|iod| iod.recxs.len()).sum::<usize>() > TURN_PIECES;
     let sliced = if is_long { Box::pin(find_in_slices(target, request, session, flags)).await? } else { None };
+    let mut is_newest = false;
     let (fetch, reported) = match sliced {
         Some(found) => found,
         None => {
             let (epoch, reported) = session.read_epoch(target, &request.header, Scope::Fetched(request)).await?;
+            is_newest = epoch == Epoch::MAX;
             (session.cont.fetch(session.oid, epoch, &request.dkey, flags, &request.iods)?, reported)
         }
     };
-    let needs = session.cont.fetch_needs(session.oid, &request.dkey);
+    let mut needs = session.cont.fetch_needs(session.oid, &request.dkey);
     if fetch.iods.len() != request.iods.len() {
         return Err(Der::MISC.err("the store answered another number of akeys than asked"));
     }
-    let reply = RefCell::new(ObjFetchReply { iods: SmallVec::new(), epoch: reported });
+    let mut summary = Summary::Untold;
+    if is_newest && request.header.flags & (flags::WITH_END | flags::WITH_HEAD) != 0 {
+        summary = summary::beside(target, session, request, &fetch.iods[0], &mut needs)?;
+    }
+    let reply = RefCell::new(ObjFetchReply { iods: SmallVec::new(), epoch: reported, summary });
     Ok(Found { request, session, fetch, reply, pieces: SmallVec::new(), bytes: 0, needs })
 }
 
@@ -254,7 +262,13 @@ async fn push(target: &Target, incoming: &Incoming, found: &Found<'_>, regions: 
     let held = target.budget.take(incoming.peer(), found.bytes).await;
     let store = found.session.shard.store()?;
     let remote = Remote { endpoint: target.runtime.endpoint(), peer: incoming.peer(), regions };
-    let (small, plain): (Vec<&Piece>, Vec<&Piece>) = found.pieces.iter().partition(|piece| piece.is_small_and_far());
+    // Copying the pieces of a partly overwritten range costs less than a device read and a transfer for each.
+    let is_fragmented = found.pieces.iter().any(Piece::is_small_and_far);
+    let is_gathered = |piece: &&Piece| {
+        let is_short = matches!(piece.place, Place::Arena { len, .. } | Place::Blob { len, .. } if len <= BATCH_BYTES);
+        piece.is_small_and_far() || (is_fragmented && is_short)
+    };
+    let (small, plain): (Vec<&Piece>, Vec<&Piece>) = found.pieces.iter().partition(is_gathered);
     let push = |step| match step {
         Step::Direct { remote: at, place } => {
             transfer::push_bytes(remote, at, store.vos.bytes(&found.fetch, place)).boxed_local()
@@ -267,7 +281,7 @@ async fn push(target: &Target, incoming: &Incoming, found: &Found<'_>, regions: 
         .boxed_local(),
         Step::Blob(step) => {
             target.counters.bytes_blob.add(step.len);
-            async move { transfer::push_blob(remote, blob_of(store)?, step).await }.boxed_local()
+            transfer::push_blob(remote, store, step).boxed_local()
         }
     };
     let plain = transfer::plan(plain.iter().map(|piece| (piece.at, piece.place))).into_iter().map(push);
@@ -370,24 +384,29 @@ impl Found<'_> {
         }
     }
 
-    /// Reads pieces of the data tier ([`strided`]); their data, one behind the other. Chunks of which a part is wanted are verified,
+    /// Reads pieces, those of the data tier by [`strided`]; their data, one behind the other. Chunks of which a part is wanted are verified,
     /// and the part gets a checksum of its own.
     async fn read_far(&self, target: &Target, pieces: &[&Piece]) -> Result<Vec<u8>> {
-        let blob = blob_of(self.session.shard.store()?)?;
-        let (mut order, mut bytes) = (Vec::with_capacity(pieces.len()), 0);
+        let store = self.session.shard.store()?;
+        let (mut order, mut at) = (Vec::with_capacity(pieces.len()), 0);
+        let mut data = vec![0; transfer::length(pieces.iter().map(|piece| piece.place.len()).sum())?];
         for piece in pieces {
-            order.push((self.stored(piece), bytes, *piece));
-            bytes += transfer::length(piece.place.len())?;
+            let len = piece.place.len() as usize;
+            match piece.place {
+                Place::Arena { .. } => data[at..][..len].copy_from_slice(store.vos.bytes(&self.fetch, piece.place)),
+                _ => order.push((self.stored(piece), at, *piece)),
+            }
+            at += len;
         }
         order.sort_by_key(|(stored, ..)| stored.start);
         if order.len() > TURN_PIECES {
             target.yield_turn().await;
         }
-        let (data, order) = (RefCell::new(vec![0; bytes]), &order);
+        let (data, order) = (RefCell::new(data), &order);
         let read = async |window: strided::Window| {
             let len = window.stored.end - window.stored.start;
             target.counters.bytes_blob.add(len);
-            let (buffer, range) = blob.read(window.stored.start, transfer::length(len)?).await?;
+            let (buffer, range) = store.read_data(window.stored.start, transfer::length(len)?).await?;
             let bytes_at = |offset: u64, len: u64| {
                 &buffer[range.start + (offset - window.stored.start) as usize..][..len as usize]
             };
@@ -416,7 +435,7 @@ impl Found<'_> {
         Ok(data.into_inner())
     }
 
-    /// Writes small pieces of the data tier to the peer, with one transfer for those that follow one another there.
+    /// Writes small pieces to the peer, with one transfer for those that follow one another there.
     async fn push_small(&self, target: &Target, remote: Remote<'_>, pieces: &[&Piece]) -> Result<()> {
         let data = self.read_far(target, pieces).await?;
         let mut rest = data.as_slice();

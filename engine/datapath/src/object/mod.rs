@@ -9,6 +9,7 @@ mod fetch;
 mod pipeline;
 mod query;
 pub mod session;
+mod summary;
 mod uncertainty;
 pub(crate) mod update;
 mod verify;
@@ -45,6 +46,10 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
         }
         Opcode::ObjQueryKey => {
             let outcome = query::query_key(target, &incoming).await;
+            answer(target, incoming, outcome).await;
+        }
+        Opcode::ObjQueryMany => {
+            let outcome = Box::pin(summary::query_many(target, &incoming)).await;
             answer(target, incoming, outcome).await;
         }
         Opcode::ObjKeyAnchor => {

@@ -7,7 +7,9 @@ use crate::io::validate::check_key;
 use crate::xstream::state::Target;
 use daos_common::{Der, Result, flags};
 use daos_fabric::Incoming;
+use daos_vos::Format;
 use daos_wire as wire;
+use daos_wire::object::ObjQueryKeyReply;
 use daos_wire::object::{ListKind, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListRequest, ObjQueryKeyRequest};
 use std::rc::Rc;
 
@@ -64,7 +66,12 @@ pub async fn list(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> {
 
 /// Finds the largest or smallest keys and records.
 pub async fn query_key(target: &Rc<Target>, incoming: &Incoming) -> Result<wire::ShortBody> {
-    let request: ObjQueryKeyRequest = decode(target, incoming)?;
+    let reply = answer(target, &decode(target, incoming)?).await?;
+    target.counters.lists.add(1);
+    wire::encode_short(&reply)
+}
+
+pub(super) async fn answer(target: &Rc<Target>, request: &ObjQueryKeyRequest) -> Result<ObjQueryKeyReply> {
     if request.what & !GET_ALL != 0 {
         return Err(Der::INVAL.err(format!("unknown query bits {:#x}", request.what)));
     }
@@ -82,17 +89,24 @@ pub async fn query_key(target: &Rc<Target>, incoming: &Incoming) -> Result<wire:
     let (epoch, _) = session.read_epoch(target, &request.header, scope).await?;
     let mut reply = session.cont.query_key(session.oid, epoch, request.what, &request.dkey, &request.akey)?;
     let is_snapshot = request.header.epoch == epoch && request.header.flags & flags::IN_TRANSACTION == 0;
-    if is_snapshot && reply.max_epoch > epoch && (request.what == 0 || request.count) {
-        let (written, keys_changed) = session.cont.times_at(session.oid, epoch)?;
+    let is_stored = is_snapshot && session.history.may_be_snapshot(epoch);
+    // Format 8 has to search for them, so it does only where they are used.
+    let are_wanted =
+        request.what == 0 || request.count || (is_stored && session.shard.store()?.vos.format() >= Format::V9);
+    if is_snapshot && reply.max_epoch > epoch && are_wanted {
+        let (written, keys_changed) = match is_stored {
+            true => session.cont.snapshot_times(session.oid, epoch).map(|times| (times.written, times.keys_changed))?,
+            false => session.cont.times_at(session.oid, epoch)?,
+        };
         (reply.max_epoch, reply.keys_age) = (written, written.saturating_sub(keys_changed));
     }
     // Of a small file most shards were never written.
     if request.count && reply.max_epoch != 0 {
-        reply.records = count::records(target, &session, epoch, &request.akey).await?;
+        reply.records = count::records(target, &session, epoch, request).await?;
     }
-    target.counters.lists.add(1);
+    reply.reach = Some(session.files(target).reach(session.oid)?);
     session.shard.traffic.queried();
-    wire::encode_short(&reply)
+    Ok(reply)
 }
 
 /// Makes the anchor at which a listing begins at a key.

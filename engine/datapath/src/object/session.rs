@@ -1,5 +1,6 @@
 //! What the header of an object request opens: pool shard, container, rights, and the epoch to read or write at.
 
+use crate::files::conditions::Files;
 use crate::io::read::Source;
 use crate::runtime::faults;
 use crate::shard::epochs::History;
@@ -48,6 +49,30 @@ impl Session {
             return Err(Der::IO.err("an injected fault"));
         }
         Ok(Session { shard, grant, cont, dtx, history, oid: header.oid })
+    }
+
+    pub(crate) fn files<'a>(&'a self, target: &'a Rc<Target>) -> Files<'a> {
+        Files { target, shard: &self.shard, cont: self.grant.cont, vos: &self.cont, dtx: &self.dtx }
+    }
+
+    /// Registers the shard at the home of its file, if a change of its dkeys needs that.
+    ///
+    /// # Errors
+    /// As [`Files::register`]; `STALE`.
+    pub(crate) async fn register(&self, target: &Rc<Target>, header: &ObjHeader) -> Result<()> {
+        let files = self.files(target);
+        let Some(shard) = files.unregistered(&self.grant, self.oid, header.flags)? else { return Ok(()) };
+        Box::pin(files.register(shard)).await?;
+        self.shard.check_map_version(header.map_version)
+    }
+
+    /// That it is registered, right before such a change.
+    ///
+    /// # Errors
+    /// As [`Files::require_registered`].
+    pub(crate) fn require_registered(&self, target: &Rc<Target>, header: &ObjHeader) -> Result<()> {
+        let files = self.files(target);
+        files.require_registered(files.unregistered(&self.grant, self.oid, header.flags)?)
     }
 
     /// The epoch to write at: the caller's, or this moment. One further ahead than a peer's clock may be is refused, so
@@ -123,6 +148,9 @@ impl Session {
         if self.shard.map.has_losses() && header.flags & flags::SALVAGE == 0 {
             self.check_not_lost(scope, epoch)?;
         }
+        if header.flags & flags::IN_HEAD != 0 {
+            self.files(target).check_in_head(self.oid, epoch)?;
+        }
         let told = if epoch == EPOCH_MAX { target.clock.now() } else { epoch };
         if header.flags & flags::IN_TRANSACTION != 0 {
             self.shard.store()?.remember(told)?;
@@ -138,7 +166,7 @@ impl Session {
                 Err(lost::objects_unknown())
             }
             (_, None) | (Scope::Container, _) => Ok(()),
-            (Scope::Object, Some(_)) => Err(lost::data_loss(self.oid.oid)),
+            (Scope::Object, Some(_)) => Err(lost::data_loss(self.oid.oid.file())),
             (Scope::Dkey(dkey), Some(lost)) => lost.check(dkey, Question::All),
             (Scope::Fetched(ObjFetchRequest { header, dkey, iods, .. }), Some(lost)) => {
                 lost.check_conditions(header.flags, dkey, iods)?;

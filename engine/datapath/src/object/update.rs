@@ -5,8 +5,8 @@
 //! copied, or after it has come.
 
 use super::session::Session;
-use crate::background::aggregation;
 use crate::background::quota::Limited;
+use crate::background::relief;
 use crate::io::arrival::{Arrival, Reserved};
 use crate::io::reply::decode;
 use crate::io::validate::{check_iods, check_key, check_punch, check_regions, regions};
@@ -20,7 +20,6 @@ use daos_wire as wire;
 use daos_wire::ShortBody;
 use daos_wire::object::{DATA_MAX_BYTES, ObjPunchRequest, ObjUpdateReply, ObjUpdateRequest};
 use std::rc::Rc;
-use std::time::Instant;
 
 /// Carries out an update.
 pub async fn update(target: &Rc<Target>, incoming: &Incoming) -> Result<ShortBody> {
@@ -72,6 +71,8 @@ async fn write(
         }
         None => None,
     };
+    session.files(target).check_crowding(session.oid, request.header.flags, incoming.message.payload())?;
+    session.register(target, &request.header).await?;
     // Data that has come in the message takes no more memory.
     let held = match regions(&request.data) {
         Some(_) => Some(Box::pin(target.budget.take(incoming.peer(), bytes)).await),
@@ -86,8 +87,9 @@ async fn write(
             Err(error) if error.code() == Der::NOSPACE => error,
             outcome => break outcome?,
         };
-        let deadline = *deadline.get_or_insert_with(|| Instant::now() + aggregation::RELIEF_TIMEOUT);
-        if !Box::pin(aggregation::relieve(target, &session.shard, bytes, deadline)).await {
+        let deadline = *deadline.get_or_insert_with(|| target.runtime.now() + relief::WRITE_TIMEOUT);
+        let needed = session.shard.store()?.vos.needed_for(&request.iods);
+        if !Box::pin(relief::relieve(target, &session.shard, needed, deadline)).await? {
             return Err(full);
         }
     };
@@ -104,8 +106,8 @@ async fn write_once(
     session: &Session,
     request: &ObjUpdateRequest,
 ) -> Result<Epoch> {
-    let dkey = std::slice::from_ref(&request.dkey);
-    session.until_free(target, Some(dkey)).await?;
+    let dkey = (request.header.flags & daos_common::flags::AT_END == 0).then_some(std::slice::from_ref(&request.dkey));
+    session.until_free(target, dkey).await?;
     let (header, iods) = (&request.header, &request.iods);
     if let Some(lost) = session.lost(header.epoch)? {
         lost.check_conditions(header.flags, &request.dkey, iods)?;
@@ -137,7 +139,9 @@ async fn write_once(
     let in_arena = reserved.places().iter().map(|place| if let Place::Arena { len, .. } = place { *len } else { 0 });
     let _room = store.admit(in_arena.sum()).await?;
     // Again: a transaction may have come while the data did. From here to the commit nothing else runs.
-    session.until_free(target, Some(dkey)).await?;
+    session.until_free(target, dkey).await?;
+    session.require_registered(target, header)?;
+    session.files(target).check(session.oid, header.flags, iods)?;
     let epoch = if header.epoch == 0 { target.clock.now() } else { epoch };
     let _under_way = under_way.map_or_else(|| session.history.begin_write(epoch), Ok)?;
     reserved.commit_as(request.operation, epoch)?;
@@ -174,13 +178,20 @@ pub async fn punch(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> 
         Verdict::Done(epoch) => done_before(target, epoch),
         Verdict::New(_running) => {
             if session.cont.is_short_of_removal_space() {
-                aggregation::refill_reserve(target, &session.shard, 0).await;
+                relief::refill_reserve(target, &session.shard, 0).await;
+            }
+            if !request.dkeys.is_empty() {
+                session.register(target, &request.header).await?;
             }
             let _room = session.shard.store()?.admit(0).await?;
             session.until_free(target, (!request.dkeys.is_empty()).then_some(request.dkeys.as_slice())).await?;
             if let Some(lost) = session.lost(request.header.epoch)? {
                 lost.check_punch(request.header.flags, &request.dkeys, &request.akeys)?;
             }
+            if !request.dkeys.is_empty() {
+                session.require_registered(target, &request.header)?;
+            }
+            session.files(target).check(session.oid, request.header.flags, &[])?;
             let epoch = Session::write_epoch(target, &request.header)?;
             let _under_way = session.history.begin_write(epoch)?;
             let dkeys: Vec<&[u8]> = request.dkeys.iter().map(Vec::as_slice).collect();

@@ -11,21 +11,29 @@ use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::repairs::Suspect;
 use crate::xstream::state::Target;
 use daos_common::oclass::ObjectClass;
+use daos_common::placement::ObjectLayout;
 use daos_common::placement::{Layout, ShardPlace};
 use daos_common::pool_map::PoolMap;
 use daos_common::{Der, Epoch, Error, OperationId, Result, UnitOid, pool_map};
+use daos_common::{Iod, IodKind};
+use daos_erasure::Ranges;
 use daos_erasure::Stripes;
 use daos_failpoints::fail_point;
+use daos_failpoints::planted::{self, Bug};
+use daos_vos::Format;
 use daos_vos::{AkeyPath, Discard, Times};
+use daos_vos::{Change, Registration};
 use daos_wire as wire;
 use daos_wire::Opcode;
 use daos_wire::pool::RebuildProgress;
 use daos_wire::rebuild::{RebuildChange, RebuildCont, RebuildEntry, RebuildPullReply, RebuildPullRequest};
 use daos_wire::tx::{TxTarget, TxWrite};
+use futures_util::future::join_all;
 use futures_util::future::{join, try_join_all};
 use futures_util::stream;
 use futures_util::stream::StreamExt;
 use std::cell::OnceCell;
+use std::collections::HashSet;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -37,8 +45,12 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 /// Changes of an object that are made from what other shards have at once, and the bytes that all of them may have.
 const AHEAD: usize = 16;
 pub(super) const AHEAD_BYTES: u64 = 8 << 20;
+/// Several columns change the same rows at one epoch. So many of an array are remembered, to be encoded once.
+const ROWS_REMEMBERED: usize = 1 << 16;
 /// Steps of removal before others get their turn.
 const SLICE: usize = 16;
+/// About what an object's times in one snapshot take of the WAL.
+const TIMES_BYTES: u64 = 128;
 
 /// One attempt at a rebuild.
 pub(super) struct Rebuilding<'a> {
@@ -52,6 +64,22 @@ pub(super) struct Rebuilding<'a> {
     pub(super) progress: &'a Progress,
     /// The first write that has found no space.
     pub(super) full: OnceCell<Error>,
+}
+
+/// An object that is being rebuilt.
+#[derive(Clone, Copy)]
+struct Pulled<'a> {
+    cont: &'a RebuildCont,
+    opened: &'a Opened,
+    entry: &'a RebuildEntry,
+    restore: Option<&'a Reconstruction<'a>>,
+}
+
+/// What becomes of the versions that are here before those of a source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Old {
+    Discard,
+    Keep,
 }
 
 /// Some of an object's versions.
@@ -70,6 +98,7 @@ impl Rebuilding<'_> {
         entry: &RebuildEntry,
     ) -> Result<()> {
         fail_point!(ObjectListed, self.own.rank, source.rank);
+        let _writing = self.shard.rebuild_writes.take(1).await;
         self.shard.check_map_version(self.map.version)?;
         let layout = self.shard.map.locator(cont.cont, cont.spread)?.layout(entry.own.oid)?;
         let is_destination =
@@ -82,15 +111,39 @@ impl Rebuilding<'_> {
         }
         let reconstruct =
             |stripes| Reconstruction::new((self.target, self.shard), (cont, opened), entry.own, stripes, &layout);
-        let restore = stripes(cont, entry)?.map(reconstruct).transpose()?;
+        let mut restore = stripes(cont, entry)?.map(reconstruct).transpose()?;
         if self.has_old_copy(opened, entry)? {
             self.check_sources(cont, entry, &layout).await?;
         }
-        let (request, without_records) = (self.request(cont, entry.source), restore.is_some());
+        let mut sources = vec![(source, entry.source)];
+        if is_from_all_columns(cont, entry)?
+            && let Some(restore) = &mut restore
+        {
+            restore.defers_parity = true;
+            let columns = restore.others.iter().take(if planted::is(Bug::OneColumnRebuilt) { 1 } else { usize::MAX });
+            sources = columns
+                .map(|it| (TxTarget { rank: it.rank, target: it.index }, UnitOid { shard: it.shard, ..entry.source }))
+                .collect();
+        }
+        let (object, mut ends) = (Pulled { cont, opened, entry, restore: restore.as_ref() }, Vec::new());
+        for (source, oid) in sources {
+            ends.push(self.replay(object, source, oid, if ends.is_empty() { Old::Discard } else { Old::Keep }).await?);
+        }
+        if let Some(restore) = restore.as_ref().filter(|it| it.defers_parity) {
+            self.encode(object, restore, ends.iter().map(|end| end.until).fold(0, Epoch::max)).await?;
+        }
+        self.finish(object, &ends).await
+    }
+
+    /// Writes all versions that one source has; its last answer.
+    async fn replay(&self, object: Pulled<'_>, source: TxTarget, oid: UnitOid, old: Old) -> Result<RebuildPullReply> {
+        let Pulled { cont, opened, entry, restore } = object;
+        let with_times = self.shard.store()?.vos.format() >= Format::V9;
+        let (request, without_records) =
+            (RebuildPullRequest { with_times, ..self.request(cont, oid) }, restore.is_some());
         let ask = |pass| self.ask_versions(source, RebuildPullRequest { pass, without_records, ..request });
         let mut versions = ask(0).await?;
-        let until = versions.answer.until;
-        let (own, changed) = (entry.own, entry.changed);
+        let (until, own) = (versions.answer.until, entry.own);
         tracing::debug!("target {}: {entry:?} is rebuilt from {source:?}, up to {until}", self.target.index);
         if until < self.shard.passes.aggregated_to.get() {
             return Err(
@@ -99,13 +152,18 @@ impl Rebuilding<'_> {
         }
         // It may be the source of others as soon as it has this, with what is written by a clock that is ahead.
         self.target.clock.start_after(until)?;
-        self.remove(opened, own, until).await?;
-        if restore.is_some() {
-            self.remove(opened, own.parity(), until).await?;
+        // Its versions are of epochs that aggregation may have passed here.
+        let history = self.shard.history(cont.cont);
+        history.forget_passes();
+        history.note_written(until);
+        if old == Old::Discard {
+            for oid in made_of(cont, entry)? {
+                self.remove(opened, oid, until).await?;
+            }
+            fail_point!(OldVersionsDropped, self.own.rank, source.rank);
+            let progress = self.shard.rebuilt.get();
+            self.shard.rebuilt.set(RebuildProgress { objects: progress.objects + 1, ..progress });
         }
-        fail_point!(OldVersionsDropped, self.own.rank, source.rank);
-        let progress = self.shard.rebuilt.get();
-        self.shard.rebuilt.set(RebuildProgress { objects: progress.objects + 1, ..progress });
         loop {
             let Versions { answer, changes } = versions;
             if answer.until != until || changes.iter().any(|change| change.epoch > until) {
@@ -118,31 +176,77 @@ impl Rebuilding<'_> {
                     pass => ask(pass).await.map(Some),
                 }
             };
-            let (written, next) = join(self.write_all(cont.cont, opened, own, restore.as_ref(), changes), next).await;
+            let (written, next) = join(self.write_all(cont.cont, opened, own, restore, changes), next).await;
             written?;
             let room = self.shard.store()?.admit(0).await?;
             opened.vos.conflicts().note_aggregated(answer.aggregated_to)?;
             drop(room);
-            match next? {
-                Some(more) => {
-                    fail_point!(PartWritten, self.own.rank, source.rank);
-                    versions = more;
+            let Some(more) = next? else {
+                fail_point!(ObjectRebuilt, self.own.rank, source.rank);
+                // A write since then may have taken a dkey for new that had not arrived yet. The source knows better.
+                if !answer.times.is_empty() && opened.vos.keys_changed(own)? > until {
+                    return Ok(self
+                        .ask_versions(source, RebuildPullRequest { times_only: true, ..request })
+                        .await?
+                        .answer);
                 }
-                None => {
-                    fail_point!(ObjectRebuilt, self.own.rank, source.rank);
-                    let times = Times { changed, keys_changed: answer.keys_changed, until };
-                    return self.finish(opened, &made_of(cont, entry)?, times).await;
-                }
-            }
+                return Ok(answer);
+            };
+            fail_point!(PartWritten, self.own.rank, source.rank);
+            versions = more;
         }
     }
 
-    /// Notes that all of some objects is here, with their source's `times`; without room for that they are rebuilt again if need be.
-    async fn finish(&self, opened: &Opened, objects: &[UnitOid], times: Times) -> Result<()> {
-        let _room = self.shard.store()?.admit(0).await?;
-        // This target may be the next source.
-        objects.iter().try_for_each(|oid| opened.vos.take_times(*oid, times))?;
-        self.note_whole(opened, objects)
+    /// Makes the parity of all changes up to an epoch that the shard has here.
+    async fn encode(&self, object: Pulled<'_>, restore: &Reconstruction<'_>, until: Epoch) -> Result<()> {
+        let Pulled { cont, opened, entry, .. } = object;
+        let (mut pass, mut done, mut array) =
+            (daos_vos::Versions::new(entry.own, until).without_records(), HashSet::new(), None);
+        while let Some(found) = opened.vos.versions(&mut pass, AHEAD_BYTES, AHEAD)? {
+            let mut wanted = Vec::new();
+            for change in found.changes {
+                let Change::Update { epoch, dkey, iod: iod @ Iod { kind: IodKind::Array, .. }, .. } = change else {
+                    continue;
+                };
+                if array.replace((dkey.clone(), iod.akey.clone())) != array || done.len() > ROWS_REMEMBERED {
+                    done.clear();
+                }
+                let (mut rows, mut bytes) = (Ranges::default(), 0);
+                for new in restore.rows_of(&iod).filter(|rows| done.insert((epoch, *rows))) {
+                    rows.add(new.idx, new.idx + new.nr);
+                    bytes += new.nr * iod.size.max(1);
+                }
+                wanted.extend((bytes > 0).then_some(async move {
+                    let _held = self.room.take(bytes * restore.others.len() as u64).await;
+                    let parity = restore.parity_of(epoch, &dkey, &iod, rows).await?;
+                    fail_point!(CellsReconstructed, self.own.rank);
+                    self.write(cont.cont, opened, entry.own, parity).await
+                }));
+            }
+            // All to their end: a device may be writing.
+            join_all(wanted).await.into_iter().collect::<Result<()>>()?;
+            self.progress.step();
+            self.pace.keep(self.target).await;
+        }
+        Ok(())
+    }
+
+    /// Gives a rebuilt shard the times and registrations of its sources, and notes that it is whole.
+    async fn finish(&self, Pulled { cont, opened, entry, .. }: Pulled<'_>, ends: &[RebuildPullReply]) -> Result<()> {
+        let _room =
+            self.shard.store()?.admit(ends.iter().map(|end| end.times.len() as u64 * TIMES_BYTES).sum()).await?;
+        let (objects, changed) = (made_of(cont, entry)?, entry.changed);
+        for end in ends {
+            // A home that was never written has no times.
+            if !end.times.is_empty() || end.registrations.is_empty() {
+                let times = Times { changed, keys_changed: end.keys_changed, until: end.until };
+                objects.iter().try_for_each(|oid| opened.vos.take_history(*oid, times, &end.times))?;
+            }
+            for &(reach, since) in end.registrations.iter().filter(|_| !planted::is(Bug::ReachNotRebuilt)) {
+                opened.vos.register(entry.own, Registration { reach, since, changed, unless_punched: false })?;
+            }
+        }
+        self.note_whole(opened, &objects)
     }
 
     /// Verifies a shard that needs no rebuild, before the spare that has a copy of it drops that.
@@ -204,7 +308,18 @@ impl Rebuilding<'_> {
     /// The request that begins a pass over a shard.
     fn request(&self, cont: &RebuildCont, oid: UnitOid) -> RebuildPullRequest {
         let (pool, map_version, RebuildCont { cont, scheme, .. }) = (self.shard.pool, self.map.version, *cont);
-        RebuildPullRequest { pool, cont, map_version, oid, scheme, without_records: false, pass: 0, check_only: false }
+        RebuildPullRequest {
+            pool,
+            cont,
+            map_version,
+            oid,
+            scheme,
+            without_records: false,
+            pass: 0,
+            check_only: false,
+            with_times: false,
+            times_only: false,
+        }
     }
 
     async fn ask_versions(&self, source: TxTarget, request: RebuildPullRequest) -> Result<Versions> {
@@ -296,6 +411,12 @@ fn stripes(cont: &RebuildCont, entry: &RebuildEntry) -> Result<Option<Stripes>> 
         return Ok(None);
     }
     Ok(Stripes::of(ObjectClass::from_id(entry.own.oid.class())?, cont.cell))
+}
+
+/// Whether an entry is of a parity shard that is made from data shards, each of which knows only some changes.
+pub(super) fn is_from_all_columns(cont: &RebuildCont, entry: &RebuildEntry) -> Result<bool> {
+    let is_from_data = |it: Stripes| entry.source.place() % (it.columns() + it.parity()) < it.columns();
+    Ok(cont.spread.object_layout() == ObjectLayout::Compact && stripes(cont, entry)?.is_some_and(is_from_data))
 }
 
 /// The objects that an entry stands for: the parity of a shard is made with it, but copied on its own.

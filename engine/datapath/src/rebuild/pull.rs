@@ -16,6 +16,7 @@
 //!
 //! Cost: a small commit per object; on resumption a tree lookup instead of an RPC. The log is dropped when the target is in service.
 
+use super::migrate::is_from_all_columns;
 use super::migrate::{AHEAD_BYTES, Rebuilding, TIMEOUT, made_of};
 use super::pace::Pace;
 use super::progress::Progress;
@@ -23,9 +24,12 @@ use super::source::await_older_transactions;
 use super::space::Relief;
 use super::{discovery, reclaim};
 use crate::background::gc;
+use crate::background::upgrade;
 use crate::dtx::resume;
+use crate::files::registration::Existing;
 use crate::runtime::budget::Budget;
 use crate::runtime::log_scope::LogScope;
+use crate::runtime::signal::Notified;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::xstream::lifetime::while_open;
 use crate::xstream::state::Target;
@@ -42,7 +46,7 @@ use daos_wire::rebuild::{
     RebuildScanRequest, TargetRebuild, TargetRebuiltRequest,
 };
 use daos_wire::tx::TxTarget;
-use futures_channel::oneshot;
+
 use futures_util::future::{select, try_join_all};
 use futures_util::stream;
 use futures_util::stream::StreamExt;
@@ -153,7 +157,7 @@ async fn attempt(
     shard: &Weak<PoolShard>,
     progress: &Progress,
     done: &mut Rebuilt,
-) -> Option<(Result<()>, oneshot::Receiver<()>)> {
+) -> Option<(Result<()>, Notified)> {
     let (target, shard) = (target.upgrade()?, shard.upgrade().filter(|shard| shard.store().is_ok())?);
     let (changed, map) = (shard.map.changed(), shard.map.get()?);
     let own =
@@ -267,6 +271,12 @@ impl Rebuilding<'_> {
         // First what is here, then what there should be: none that was made since is dropped.
         let here = self.shard.store()?.vos.containers()?;
         let plan: RebuildPlanReply = self.target.service.get()?.rebuild_plan(pool, pull).await?;
+        if plan.is_upgraded {
+            upgrade::begin(self.target, self.shard).await?;
+            if self.own.state == ComponentState::Up && !self.shard.store()?.vos.is_upgraded()? {
+                upgrade::register(self.target, &Rc::downgrade(self.shard), Existing::Unprotected).await?;
+            }
+        }
         if self.own.state == ComponentState::Up {
             self.drop_destroyed(here, &plan).await?;
         }
@@ -416,7 +426,10 @@ impl Rebuilding<'_> {
             }
             match opened.vos.rebuild_log().rebuilt_until(&made_of(cont, &entry)?)? {
                 Some(rebuilt) if rebuilt >= since.min(entry.changed) => done.kept += 1,
-                _ if is_unchanged => self.check_kept(cont, opened, &entry).await?,
+                // Another data shard may know of a change.
+                _ if is_unchanged && !is_from_all_columns(cont, &entry)? => {
+                    self.check_kept(cont, opened, &entry).await?
+                }
                 _ => missing.push(entry),
             }
         }
@@ -435,7 +448,7 @@ impl Rebuilding<'_> {
                 Ok(true) => {
                     (count, done.objects) = (count + 1, done.objects + 1);
                     self.progress.object_done();
-                    Relief::note_rebuilt(self.shard, cont.cont);
+
                     look(count);
                 }
                 Ok(false) => {}
@@ -474,6 +487,7 @@ impl Rebuilding<'_> {
                 let mut places = layout.places(group);
                 let is_rebuilt = places.any(|it| it.target == self.own.id && it.rebuilding && it.shard == oid.place());
                 if has_source && is_rebuilt {
+                    let _writing = self.shard.rebuild_writes.take(1).await;
                     self.remove(opened, *oid, listed).await?;
                 }
             }

@@ -9,6 +9,7 @@ use crate::repair::group::{GroupReader, Records};
 use crate::repair::poison;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::xstream::state::Target;
+use daos_common::Recx;
 use daos_common::checksum::Sums;
 use daos_common::placement::{Layout, ShardPlace};
 use daos_common::{Der, Epoch, Iod, IodKind, Iods, Result, UnitOid};
@@ -29,7 +30,9 @@ pub(super) struct Reconstruction<'a> {
     index: u32,
     codec: Codec,
     /// Others that are whole, at least as many as there are columns.
-    others: Vec<ShardPlace>,
+    pub(super) others: Vec<ShardPlace>,
+    /// Parity is made [afterwards](Reconstruction::parity_of), when the changes of all columns are here.
+    pub(super) defers_parity: bool,
 }
 
 impl<'a> Reconstruction<'a> {
@@ -54,7 +57,7 @@ impl<'a> Reconstruction<'a> {
             return Err(Der::INPROGRESS.err(text));
         }
         let (map_version, codec) = (layout.version, Codec::new(stripes));
-        Ok(Reconstruction { target, shard, opened, cont, map_version, own, index, codec, others })
+        Ok(Reconstruction { target, shard, opened, cont, map_version, own, index, codec, others, defers_parity: false })
     }
 
     fn is_parity(&self) -> bool {
@@ -117,17 +120,39 @@ impl<'a> Reconstruction<'a> {
 
     /// The parity of all rows that a change is in.
     async fn parity(&self, epoch: Epoch, dkey: &[u8], iod: &Iod, own: &mut Vec<TxWrite>) -> Result<()> {
-        let (stripes, mut rows, mut emptied) = (self.codec.stripes(), Ranges::default(), Ranges::default());
-        for recx in &iod.recxs {
-            let mut rest = vec![*recx];
-            if iod.size == 0 {
-                let whole = stripes.whole_rows(*recx);
-                emptied.add(whole.start, whole.end);
-                rest = stripes.edges(*recx);
-            }
-            let cells = rest.into_iter().flat_map(|recx| stripes.cells(recx));
-            cells.for_each(|cell| rows.add(cell.row, cell.row + cell.recx.nr));
+        let (mut rows, mut emptied) = (Ranges::default(), Ranges::default());
+        for whole in iod.recxs.iter().filter(|_| iod.size == 0).map(|recx| self.codec.stripes().whole_rows(*recx)) {
+            emptied.add(whole.start, whole.end);
         }
+        self.rows_of(iod).filter(|_| !self.defers_parity).for_each(|it| rows.add(it.idx, it.idx + it.nr));
+        self.put_parity((epoch, dkey, iod), rows, emptied, own).await
+    }
+
+    /// The rows whose parity a change alters, cell by cell, without those that it punches whole.
+    pub(super) fn rows_of(&self, iod: &Iod) -> impl Iterator<Item = Recx> {
+        let stripes = self.codec.stripes();
+        let rest =
+            iod.recxs.iter().flat_map(move |recx| if iod.size == 0 { stripes.edges(*recx) } else { vec![*recx] });
+        rest.flat_map(move |recx| stripes.cells(recx)).map(|cell| Recx { idx: cell.row, ..cell.recx })
+    }
+
+    /// The deferred parity of some rows of a change.
+    ///
+    /// # Errors
+    /// What the others answer.
+    pub(super) async fn parity_of(&self, epoch: Epoch, dkey: &[u8], iod: &Iod, rows: Ranges) -> Result<RebuildChange> {
+        let mut writes = Vec::new();
+        self.put_parity((epoch, dkey, iod), rows, Ranges::default(), &mut writes).await?;
+        Ok(RebuildChange { epoch, writes })
+    }
+
+    async fn put_parity(
+        &self,
+        (epoch, dkey, iod): (Epoch, &[u8], &Iod),
+        rows: Ranges,
+        mut emptied: Ranges,
+        own: &mut Vec<TxWrite>,
+    ) -> Result<()> {
         let rows = rows.settle();
         let mut size = iod.size;
         if size == 0 && !rows.is_empty() {

@@ -10,6 +10,7 @@ use super::source::open;
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::scan_cache::{Found, LOOK};
 use crate::xstream::state::Target;
+use daos_common::placement::ObjectLayout;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace, Spread};
 use daos_common::{Der, Epoch, Result, UnitOid};
 use daos_fabric::Incoming;
@@ -60,7 +61,7 @@ pub(crate) fn look(
         let layout = placer.layout(source.oid)?;
         let number = source.place() / layout.group_size.max(1);
         let askers = layout.places(number).filter(|place| place.rebuilding);
-        for asker in askers.filter(|asker| is_source(&layout, own, source, asker)) {
+        for asker in askers.filter(|asker| is_source(&layout, spread.object_layout(), own, source, asker)) {
             let own = UnitOid { shard: asker.shard, ..source };
             let own = if source.is_parity() { own.parity() } else { own };
             entries.entry(asker.target).or_default().push(RebuildEntry { own, source, changed, blank: asker.blank });
@@ -72,13 +73,20 @@ pub(crate) fn look(
 }
 
 /// Whether the target with the number `own` is to give a shard's place what it has of `source`.
-fn is_source(layout: &Layout, own: Option<u32>, source: UnitOid, asker: &ShardPlace) -> bool {
+fn is_source(layout: &Layout, kind: ObjectLayout, own: Option<u32>, source: UnitOid, asker: &ShardPlace) -> bool {
     let number = source.place() / layout.group_size.max(1);
     let mut group = layout.group(number).iter().filter(|shard| !shard.failed && !shard.rebuilding);
     // The same shard in another place, if it is there, has all that the asker is to have.
     let same = group.clone().find(|shard| shard.shard == asker.shard);
     let has_own = same.is_some();
-    let from = same.or_else(|| group.next());
+    let from = same.or_else(|| match kind {
+        // A parity shard knows all changes. Without one, each data shard lists the object with those that it knows.
+        ObjectLayout::Compact if layout.needed > 1 => {
+            let parity = group.clone().find(|shard| shard.shard % layout.group_size >= layout.needed);
+            parity.or_else(|| group.find(|shard| shard.shard == source.place()))
+        }
+        _ => group.next(),
+    });
     let is_here = from.is_some_and(|from| Some(from.target) == own && from.shard == source.place());
     // Without enough shards to make it from, the group is frozen when the rebuild ends.
     is_here && (has_own || (!source.is_parity() && layout.can_read(number)))

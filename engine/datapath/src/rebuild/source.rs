@@ -2,6 +2,7 @@
 //!
 //! Damaged data is repaired from the rest of its group before it is sent. What has no sound copy is sent [poisoned](poison).
 
+use crate::background::history::await_snapshots;
 use crate::io::read::{Run, Source, is_bad_copy, read_places};
 use crate::repair::{poison, worker};
 use crate::shard::locks::Locks;
@@ -22,6 +23,7 @@ use daos_wire::rebuild::{
     RebuildCellsReply, RebuildCellsRequest, RebuildChange, RebuildPullReply, RebuildPullRequest, RebuildResendsReply,
     RebuildResendsRequest,
 };
+use daos_wire::stream::Times;
 use daos_wire::tx::TxWrite;
 use futures_util::StreamExt;
 use std::ops::Range;
@@ -85,7 +87,8 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
     let count = if failpoints::in_small_steps() { CHANGES_SMALL } else { CHANGES };
     // Each damaged version may take seconds, and the asker has a timeout.
     let count = if shard.repairs.has_object(request.oid) { 1 } else { count };
-    let more = match opened.vos.versions(&mut pass.versions, ROOM_BYTES, count)? {
+    let found = if request.times_only { None } else { opened.vos.versions(&mut pass.versions, ROOM_BYTES, count)? };
+    let more = match found {
         Some(found) => {
             fail_point!(VersionsFound, target.address().rank);
             let RebuildPullRequest { cont, oid, scheme, without_records, .. } = request;
@@ -101,9 +104,12 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
     };
     pass.used = target.runtime.now();
     let pass = if more { shard.passes.put(pass) } else { 0 };
+    let times = if request.with_times && !more { times(target, &shard, &request).await? } else { Vec::new() };
     let aggregated_to = opened.vos.conflicts().aggregated_to()?;
     let keys_changed = opened.vos.keys_changed(request.oid)?;
-    let mut answer = wire::encode(&RebuildPullReply { pass, until, aggregated_to, keys_changed })?;
+    let registrations = if request.with_times && !more { opened.vos.registrations(request.oid)? } else { Vec::new() };
+    let mut answer =
+        wire::encode(&RebuildPullReply { pass, until, aggregated_to, keys_changed, times, registrations })?;
     let body_len = answer.len();
     let data = changes.iter().flat_map(|change| &change.writes).map(|write| match write {
         TxWrite::Update { data, .. } => data.len(),
@@ -111,6 +117,24 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
     });
     answer.reserve(data.sum::<usize>() + changes.len() * AROUND_CHANGE);
     Ok((wire::encode_behind(answer, &changes)?, body_len))
+}
+
+/// See [`RebuildPullReply::times`].
+async fn times(target: &Target, shard: &PoolShard, request: &RebuildPullRequest) -> Result<Vec<Times>> {
+    let (vos, oid) = (shard.container(request.cont)?, request.oid);
+    let has_past = vos.has_past_times(oid)? && !planted::is(Bug::SnapshotTimesNotRebuilt);
+    let snapshots =
+        if has_past { await_snapshots(target, shard.pool, &shard.history(request.cont)).await? } else { Vec::new() };
+    let (mut all, mut next) = (Vec::new(), Some(Epoch::MAX));
+    while let Some(epoch) = next {
+        let times = vos.snapshot_times(oid, epoch)?;
+        all.extend((times.written != 0).then_some(times));
+        next = snapshots[..snapshots.partition_point(|snapshot| *snapshot < times.written.min(epoch))].last().copied();
+        if next.is_some() {
+            target.yield_turn().await;
+        }
+    }
+    Ok(all)
 }
 
 /// Gives records of an erasure-coded object: the answer's payload behind its body, of which the length is told.
@@ -135,7 +159,7 @@ pub async fn cells(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>,
         let body_len = body.len();
         return Ok((body, body_len));
     }
-    let fetch = opened.vos.fetch(oid, epoch, &dkey, flags::HERE, std::slice::from_ref(&iod))?;
+    let fetch = opened.vos.fetch(oid, epoch, &dkey, flags::HERE | flags::OF_RECORD_SIZE, std::slice::from_ref(&iod))?;
     let (size, records) = (fetch.iods.first().map_or(0, |found| found.size), iod.recxs.iter().map(|recx| recx.nr));
     let mut data = wire::encode(&RebuildCellsReply { epoch, aggregated_to, size })?;
     let body_len = data.len();

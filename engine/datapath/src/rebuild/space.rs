@@ -1,25 +1,17 @@
 //! Rebuild on a target that is short of space. Reclaim and aggregation usually wait for the end of a rebuild, which would never come.
 //!
-//! So both run between attempts, when no object is being written by the rebuild. Aggregation may then drop a punch that hides nothing
-//! yet. That is harmless: an unfinished object is discarded and pulled again, up to a later epoch, with the source's punches. Passes
-//! that this target serves are void if it aggregates beyond their end, so it stays before those in use unless it is full.
+//! So both run between attempts, when no object is being written by the rebuild.
 
 use super::reclaim;
-use crate::background::aggregation::{TIGHT_GAP, is_tight};
-use crate::shard::epochs::Progress;
+use crate::background::aggregation::is_tight;
+use crate::background::during_rebuild::{self, Pulls};
 use crate::shard::pool_shard::PoolShard;
 use crate::xstream::state::Target;
 use daos_common::pool_map::PoolMap;
-use daos_common::{Der, Epoch, Result};
+use daos_common::{Der, Result};
 use daos_wire::rebuild::TargetFullRequest;
 use std::rc::Rc;
-use std::time::Duration;
 use uuid::Uuid;
-
-/// Steps of aggregation before others get their turn.
-const SLICE: usize = 4;
-/// How long a pass counts as in use after its last request.
-const IN_USE: Duration = Duration::from_secs(5);
 
 /// Frees space for one target's rebuild.
 #[derive(Default)]
@@ -45,21 +37,10 @@ impl Relief {
                 Err(error) => tracing::debug!("shards that have moved away are still here: {error}"),
             }
         }
-        if self.tried_by != map.version {
-            return;
+        if self.tried_by == map.version {
+            during_rebuild::aggregate(target, shard, if self.is_full { Pulls::Voided } else { Pulls::Kept }, &|| false)
+                .await;
         }
-        for cont in shard.store().and_then(|store| store.vos.containers()).unwrap_or_default() {
-            if let Err(error) = aggregate(target, shard, cont, self.bound(target, shard)).await {
-                tracing::debug!("target {}: container {cont} is not aggregated: {error}", target.index);
-            }
-        }
-    }
-
-    /// How far to aggregate.
-    fn bound(&self, target: &Target, shard: &PoolShard) -> Epoch {
-        let passes = shard.passes.passes.borrow();
-        let in_use = passes.values().filter(|pass| !self.is_full && target.runtime.now() < pass.used + IN_USE);
-        in_use.map(|pass| pass.until).fold(target.clock.now().saturating_sub(TIGHT_GAP), Epoch::min)
     }
 
     /// Takes the outcome of an attempt. The pool service hears of a target that stays full: it can let an extension go first.
@@ -75,33 +56,4 @@ impl Relief {
             tracing::debug!("pool {pool}: its service hasn't heard that target {} is full: {error}", target.index);
         }
     }
-
-    /// Notes that an object has arrived, with versions that aggregation may have passed already.
-    pub(super) fn note_rebuilt(shard: &PoolShard, cont: Uuid) {
-        if shard.passes.aggregated_to.get() != 0 {
-            shard.history(cont).forget_passes();
-        }
-    }
-}
-
-async fn aggregate(target: &Target, shard: &PoolShard, cont: Uuid, wanted: Epoch) -> Result<()> {
-    let (Some(opened), history) = (shard.existing(cont)?, shard.history(cont)) else { return Ok(()) };
-    history.note_written(opened.dtx.newest.get());
-    if !history.is_due(wanted) {
-        return Ok(());
-    }
-    shard.passes.aggregated_to.update(|before| before.max(wanted));
-    history.learn(target.service.get()?.fetch_history(shard.pool, cont).await?);
-    while history.allows_background() {
-        let room = shard.store()?.admit(0).await?;
-        opened.vos.set_lost_groups(shard.map.lost_groups(cont)?);
-        let progress = history.aggregate(&opened.vos, wanted, SLICE)?;
-        drop(room);
-        if progress != Progress::More {
-            break;
-        }
-        target.yield_turn().await;
-    }
-    // What is freed on the data tier can be used from then on.
-    shard.store()?.settled().await
 }

@@ -11,7 +11,7 @@
 
 use super::group::{GroupReader, Records};
 use super::poison;
-use crate::io::read::{blob_of, read_place, read_places};
+use crate::io::read::{read_place, read_places};
 use crate::storage::store::Store;
 use daos_blob::BLOCK;
 use daos_common::checksum::{SumBytes, chunks};
@@ -184,7 +184,13 @@ impl VersionRepair<'_> {
 
     /// The bytes of a chunk that a read at `epoch` sees.
     fn visible(&self, chunk: Chunk, epoch: Epoch) -> Result<Vec<Range<usize>>> {
-        let fetch = self.vos.fetch(self.stored.oid, epoch, &self.stored.dkey, flags::HERE, &[self.iod(chunk)])?;
+        let fetch = self.vos.fetch(
+            self.stored.oid,
+            epoch,
+            &self.stored.dkey,
+            flags::HERE | flags::OF_RECORD_SIZE,
+            &[self.iod(chunk)],
+        )?;
         let (mut at, mut parts) = (0, Vec::new());
         for place in &fetch.iods[0].places {
             if at + place.len() <= chunk.place.len() && *place == chunk.place.part(at, place.len()) {
@@ -206,7 +212,7 @@ impl VersionRepair<'_> {
 
     /// Writes whole blocks. They belong to this version alone, and its other chunks in them keep their bytes, even if a write is torn.
     async fn write_blob(&self, offset: u64, bytes: Vec<u8>) -> Result<()> {
-        let (blob, own, end) = (blob_of(self.store)?, span(self.fetched().places[0]), offset + bytes.len() as u64);
+        let (own, end) = (span(self.fetched().places[0]), offset + bytes.len() as u64);
         assert!(own.start <= offset && end <= own.end, "a repair stays inside of its version");
         let blocks = offset / BLOCK * BLOCK..end.next_multiple_of(BLOCK);
         let (first, last) = (blocks.start.max(own.start), blocks.end.min(own.end));
@@ -215,15 +221,8 @@ impl VersionRepair<'_> {
         };
         let all = [vec![0; (first - blocks.start) as usize], read(first, offset).await?, bytes, read(end, last).await?]
             .concat();
-        // Replay drops a last group whose listed data differs. And only writes that are durable may be taken off that list.
-        self.store.settled().await?;
-        if let Some(kept) = &self.store.kept {
-            kept.log.release_data(std::slice::from_ref(&blocks)).await?;
-        }
         for (step, part) in (0..).zip(all.chunks(STEP_BYTES as usize)) {
-            let mut buffer = blob.buffer(part.len());
-            buffer.copy_from_slice(part);
-            blob.write(blocks.start + step * STEP_BYTES, buffer).await?;
+            self.store.overwrite_data(blocks.start + step * STEP_BYTES, part).await?;
         }
         Ok(())
     }

@@ -9,5 +9,6 @@ pub mod faults;
 pub mod lease;
 pub mod log_scope;
 pub mod mailbox;
+pub mod signal;
 pub mod slots;
 pub mod variables;

@@ -2,8 +2,9 @@
 
 use daos_common::Epoch;
 use daos_wire::tx::TxTarget;
+use rustc_hash::FxHashMap;
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::hash_map::Entry;
 use std::time::Instant;
 use uuid::Uuid;
 
@@ -18,9 +19,9 @@ const FORGOTTEN: usize = 64;
 #[derive(Default)]
 pub struct Committed {
     /// That this target led, and of which all have heard: to be named to each.
-    heard: RefCell<HashMap<TxTarget, Vec<Uuid>>>,
+    heard: RefCell<FxHashMap<TxTarget, Vec<Uuid>>>,
     /// Committed here by another leader's word.
-    pub(crate) followed: RefCell<BTreeMap<Uuid, Followed>>,
+    pub(crate) followed: RefCell<FxHashMap<Uuid, Followed>>,
     /// Entries that nobody needs any more.
     pub(crate) over: RefCell<Vec<Uuid>>,
     pub(crate) tidying: Cell<bool>,
@@ -29,13 +30,11 @@ pub struct Committed {
 impl Committed {
     /// Takes what is to be named to a target with the next message.
     pub(crate) fn take_heard(&self, to: TxTarget) -> Vec<Uuid> {
-        let mut heard = self.heard.borrow_mut();
-        let Some(txs) = heard.get_mut(&to) else { return Vec::new() };
-        let some = txs.split_off(txs.len().saturating_sub(NAMED));
-        if txs.is_empty() {
-            heard.remove(&to);
+        match self.heard.borrow_mut().entry(to) {
+            Entry::Vacant(_) => Vec::new(),
+            Entry::Occupied(all) if all.get().len() <= NAMED => all.remove(),
+            Entry::Occupied(mut all) => all.get_mut().drain(..NAMED).collect(),
         }
-        some
     }
 
     /// Takes note that all others have heard of a transaction that was led here.

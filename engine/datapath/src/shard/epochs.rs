@@ -5,20 +5,28 @@
 //! - Aggregation stays below every write in flight, between snapshots, and within the bound that the pool service gave last.
 //! - No write lands at or below an epoch that was aggregated, or closed for a snapshot.
 //! - No read is served at an aggregated epoch, unless it is a snapshot's.
+//!
+//! The store keeps the times that snapshots need. For that it is told the newest snapshot, or that one may be anywhere: while one is
+//! being made, and while this target may have missed that.
 
+use super::passes::{Goal, Passes};
 use daos_common::ids::EPOCH_MAX;
 use daos_common::{Der, Epoch, Result};
-use daos_vos::{Aggregation, Discard, VosCont};
+use daos_vos::{Aggregated, Discard, Rewrite, VosCont};
 use daos_wire::history::{ContHistory, HistoryDelta, SnapshotChange, SnapshotDigest};
+use futures_util::lock::Mutex;
+use slab::Slab;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 use std::rc::Rc;
 use uuid::Uuid;
 
 /// History of one container.
 pub struct History {
-    cont: Uuid,
+    pub(crate) cont: Uuid,
+    /// Its part of the store, once that is open.
+    vos: RefCell<Option<VosCont>>,
+    /// Words up to this stamp may lack snapshots: the target was out of the pool.
+    missed_until: Cell<Epoch>,
     known: RefCell<ContHistory>,
     /// Of the known snapshots.
     digest: Cell<SnapshotDigest>,
@@ -28,42 +36,16 @@ pub struct History {
     discarding: Cell<bool>,
     /// Nothing is written at or below this.
     closed: Cell<Epoch>,
-    /// Writes under way, by epoch, and their number.
-    writes: RefCell<BTreeMap<Epoch, u32>>,
+    /// The epochs of the writes under way.
+    writes: RefCell<Slab<Epoch>>,
     /// Newest epoch written at since the start.
     written: Cell<Epoch>,
-    /// A pass over everything was completed since the start.
-    complete: Cell<bool>,
-    /// What the last complete pass was over.
-    passed: RefCell<Passed>,
-    pass: RefCell<Option<Pass>>,
+    passes: RefCell<Passes>,
+    /// The bound of the pass that began last.
+    pass_bound: Cell<Epoch>,
+    /// Held from a step of aggregation to the end of its rewrite.
+    pub(crate) aggregating: Mutex<()>,
     discard: RefCell<Option<(Epoch, Discard)>>,
-}
-
-/// The stretches that a pass was over: each from behind the end of the one before.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-struct Passed {
-    ends: Vec<Epoch>,
-}
-
-impl Passed {
-    fn upper(&self) -> Epoch {
-        self.ends.last().copied().unwrap_or(0)
-    }
-
-    /// The same, but ending at `last`.
-    fn up_to(self, last: Epoch) -> Passed {
-        Passed { ends: self.ends.into_iter().filter(|end| *end < last).chain([last]).collect() }
-    }
-}
-
-/// A pass under way.
-struct Pass {
-    over: Passed,
-    /// Stretches with their ends as planned, last first.
-    left: Vec<(Epoch, Aggregation)>,
-    /// A prepared transaction kept it from going further than this.
-    cut: Option<Epoch>,
 }
 
 /// How far aggregation has come.
@@ -81,18 +63,13 @@ pub enum Progress {
 /// finished.
 pub struct WriteGuard {
     history: Rc<History>,
-    epoch: Epoch,
+    /// Its place among the writes.
+    key: usize,
 }
 
 impl Drop for WriteGuard {
     fn drop(&mut self) {
-        let mut writes = self.history.writes.borrow_mut();
-        if let Some(count) = writes.get_mut(&self.epoch) {
-            *count -= 1;
-            if *count == 0 {
-                writes.remove(&self.epoch);
-            }
-        }
+        self.history.writes.borrow_mut().remove(self.key);
     }
 }
 
@@ -108,9 +85,11 @@ impl History {
             closed: Cell::new(0),
             writes: RefCell::default(),
             written: Cell::new(0),
-            complete: Cell::new(false),
-            passed: RefCell::default(),
-            pass: RefCell::new(None),
+            vos: RefCell::default(),
+            missed_until: Cell::new(0),
+            passes: RefCell::default(),
+            pass_bound: Cell::new(0),
+            aggregating: Mutex::new(()),
             discard: RefCell::new(None),
         }
     }
@@ -160,6 +139,41 @@ impl History {
         let newest = history.snapshots.last().copied().unwrap_or(0);
         self.closed.set(self.closed.get().max(newest));
         self.known.replace(history);
+        self.publish_bound();
+    }
+
+    /// Has the container's store follow its snapshots.
+    pub(crate) fn attach(&self, vos: VosCont) {
+        self.written.update(|written| written.max(vos.newest_epoch().unwrap_or(0)));
+        self.vos.replace(Some(vos));
+        self.publish_bound();
+    }
+
+    fn publish_bound(&self) {
+        let bound =
+            if self.is_complete() { self.known.borrow().snapshots.last().copied().unwrap_or(0) } else { EPOCH_MAX };
+        self.vos.borrow().iter().for_each(|vos| vos.set_snapshot_bound(bound));
+    }
+
+    /// Notes that snapshots up to a time may have been made without this target.
+    pub(crate) fn note_absence(&self, until: Epoch) {
+        self.missed_until.update(|before| before.max(until));
+        self.publish_bound();
+    }
+
+    /// Whether all snapshots are known, and none is being made.
+    pub(crate) fn is_complete(&self) -> bool {
+        let known = self.known.borrow();
+        !known.held && known.stamp > self.held.get().max(self.missed_until.get())
+    }
+
+    /// The known snapshots, in order.
+    pub(crate) fn snapshots(&self) -> Vec<Epoch> {
+        self.known.borrow().snapshots.clone()
+    }
+
+    pub(crate) fn may_be_snapshot(&self, epoch: Epoch) -> bool {
+        !self.is_complete() || self.known.borrow().snapshots.binary_search(&epoch).is_ok()
     }
 
     /// Whether the pool service has said which snapshots there are, since the start.
@@ -169,7 +183,8 @@ impl History {
 
     /// Aggregates nothing until a word later than `stamp`.
     pub fn hold(&self, stamp: Epoch) {
-        self.held.set(self.held.get().max(stamp));
+        self.held.update(|held| held.max(stamp));
+        self.publish_bound();
     }
 
     /// # Errors
@@ -194,9 +209,13 @@ impl History {
                 format!("container {}: epoch {epoch} is closed up to {}; write later", self.cont, self.closed.get());
             return Err(Der::TX_RESTART.err(message));
         }
-        *self.writes.borrow_mut().entry(epoch).or_insert(0) += 1;
+
         self.written.set(self.written.get().max(epoch));
-        Ok(WriteGuard { history: self.clone(), epoch })
+        Ok(WriteGuard { history: self.clone(), key: self.writes.borrow_mut().insert(epoch) })
+    }
+
+    fn oldest_write(&self) -> Option<Epoch> {
+        self.writes.borrow().iter().map(|(_, epoch)| *epoch).min()
     }
 
     /// Takes note of a write by a transaction that was prepared before.
@@ -235,18 +254,17 @@ impl History {
     /// `DF_INVAL`.
     pub fn close(&self, cont: &VosCont, epoch: Epoch) -> Result<bool> {
         self.closed.set(self.closed.get().max(epoch));
-        let under_way = self.writes.borrow().keys().next().copied();
+        let under_way = self.oldest_write();
         let oldest = [under_way, cont.dtx().oldest_prepared()?].into_iter().flatten().min();
         Ok(oldest.is_none_or(|oldest| oldest > epoch))
     }
 
     /// The last epoch that may be aggregated when the caller wants `wanted`; `None` while nothing may be.
     fn bound(&self, wanted: Epoch) -> Option<Epoch> {
-        let known = self.known.borrow();
-        if known.stamp == 0 || known.held || known.stamp <= self.held.get() || self.discarding.get() {
+        if !self.is_complete() || self.discarding.get() {
             return None;
         }
-        let oldest = self.writes.borrow().keys().next().copied().unwrap_or(EPOCH_MAX);
+        let oldest = self.oldest_write().unwrap_or(EPOCH_MAX);
         Some(wanted.min(oldest.saturating_sub(1)))
     }
 
@@ -257,69 +275,34 @@ impl History {
 
     /// Has the next pass look at everything again: a rebuild has brought versions of epochs that were passed already.
     pub(crate) fn forget_passes(&self) {
-        self.pass.take();
-        self.passed.take();
-        self.complete.set(false);
+        self.passes.take();
     }
 
-    /// Whether a pass up to `wanted` would find anything new.
-    pub fn is_due(&self, wanted: Epoch) -> bool {
-        if self.pass.borrow().is_some() {
-            return true;
-        }
-        let passed = self.passed.borrow();
-        let removed = {
-            let known = self.known.borrow();
-            let snapshot = |end: &Epoch| known.snapshots.binary_search(end).is_ok();
-            passed.ends.split_last().is_some_and(|(_, ends)| !ends.iter().all(snapshot))
-        };
-        let upper = passed.upper();
-        removed || !self.complete.get() || (self.written.get() > upper && wanted > upper)
+    /// Whether a pass would find work.
+    pub fn is_due(&self, goal: Goal) -> bool {
+        self.passes.borrow().is_due(goal, &self.known.borrow().snapshots, self.written.get())
     }
 
-    /// Goes on with aggregation up to `wanted`, as far as it may be, for about `budget` steps. A pass once begun is finished
-    /// first.
+    /// Goes on with aggregation, as far as it may go, for about `budget` steps. A pass once begun is finished first. The caller carries out
+    /// the rewrite, if there is one, before the next call.
     ///
     /// # Errors
-    /// As [`VosCont::aggregate`].
-    pub fn aggregate(&self, cont: &VosCont, wanted: Epoch, budget: usize) -> Result<Progress> {
-        if self.pass.borrow().is_none() {
-            let Some(upper) = self.bound(wanted) else { return Ok(Progress::Held) };
-            let over = self.over(upper);
-            if upper == 0 || (over == *self.passed.borrow() && self.complete.get()) {
-                return Ok(Progress::Done);
-            }
-            self.closed.set(self.closed.get().max(upper));
-            let left = stretches(&self.passed.borrow(), &over);
-            self.pass.replace(Some(Pass { over, left, cut: None }));
+    /// As [`VosCont::aggregate_with_io`].
+    pub fn aggregate(&self, cont: &VosCont, goal: Goal, budget: usize) -> Result<(Progress, Option<Box<Rewrite>>)> {
+        let mut passes = self.passes.borrow_mut();
+        if !passes.is_running() {
+            let Some(until) = self.bound(goal.until) else { return Ok((Progress::Held, None)) };
+            self.closed.update(|closed| closed.max(until));
+            self.pass_bound.set(until);
+            passes.begin(cont, Goal { until, ..goal }, &self.known.borrow().snapshots)?;
         }
-        let mut slot = self.pass.borrow_mut();
-        let Some(pass) = slot.as_mut() else { return Ok(Progress::Held) };
-        while let Some((planned, stretch)) = pass.left.last_mut() {
-            if !cont.aggregate(stretch, budget)? {
-                return Ok(Progress::More);
+        Ok(match passes.advance(cont, budget)? {
+            Aggregated::Done if self.bound(goal.until).is_some_and(|bound| bound <= self.pass_bound.get()) => {
+                (Progress::Done, None)
             }
-            if stretch.last() < *planned {
-                pass.cut = Some(pass.cut.map_or(stretch.last(), |cut| cut.min(stretch.last())));
-            }
-            pass.left.pop();
-        }
-        let (over, cut) = (std::mem::take(&mut pass.over), pass.cut);
-        *slot = None;
-        self.complete.set(true);
-        let asked = over.upper();
-        let before = self.passed.borrow().upper();
-        self.passed.replace(match cut {
-            None => over,
-            Some(cut) => over.up_to(cut.max(before)),
-        });
-        Ok(if self.bound(wanted).is_some_and(|bound| bound <= asked) { Progress::Done } else { Progress::More })
-    }
-
-    fn over(&self, upper: Epoch) -> Passed {
-        // Not back: what was aggregated once stays so.
-        let upper = upper.max(self.passed.borrow().upper());
-        Passed { ends: self.known.borrow().snapshots.clone() }.up_to(upper)
+            Aggregated::Done | Aggregated::More => (Progress::More, None),
+            Aggregated::Rewrite(rewrite) => (Progress::More, Some(rewrite)),
+        })
     }
 
     /// Puts requests off until a word later than `stamp`; whether this is later than the last word.
@@ -327,11 +310,10 @@ impl History {
         if stamp <= self.known.borrow().stamp {
             return false;
         }
-        self.held.set(self.held.get().max(stamp));
+        self.hold(stamp);
         self.discarding.set(true);
-        self.pass.replace(None);
-        self.passed.replace(Passed::default());
-        self.complete.set(false);
+        self.forget_passes();
+        self.note_written(stamp);
         true
     }
 
@@ -356,28 +338,6 @@ impl History {
 /// Whether an object lists the objects of a snapshot that stays: it is written after its snapshot.
 fn is_oit_at_or_before(oid: daos_common::ObjectId, epoch: Epoch) -> bool {
     oid.is_oit() && oid.lo <= epoch
-}
-
-/// The passes for the stretches of `over`, last first, without those that were passed over before.
-fn stretches(passed: &Passed, over: &Passed) -> Vec<(Epoch, Aggregation)> {
-    let mut left = Vec::new();
-    let mut first = 0;
-    for &end in &over.ends {
-        let range: RangeInclusive<Epoch> = first..=end;
-        let before = Some(passed.ends.partition_point(|known| *known < first)).filter(|at| *at < passed.ends.len());
-        let begin = |index: usize| if index == 0 { 0 } else { passed.ends[index - 1] + 1 };
-        match before.filter(|index| begin(*index) == first).map(|index| passed.ends[index]) {
-            Some(known) if known == end => {}
-            // An earlier pass over a stretch that began here went up to `known`.
-            Some(known) if known < end && Some(&known) == passed.ends.last() => {
-                left.push((end, Aggregation::new(range).since(known)));
-            }
-            _ => left.push((end, Aggregation::new(range))),
-        }
-        first = end + 1;
-    }
-    left.reverse();
-    left
 }
 
 #[cfg(test)]
@@ -410,7 +370,7 @@ mod tests {
         assert_eq!(history.bound(100), None);
         history.learn(word(21, &[7]));
         history.learn(word(16, &[]));
-        assert_eq!((history.bound(100), history.over(9).ends), (Some(100), vec![7, 9]));
+        assert_eq!((history.bound(100), history.snapshots()), (Some(100), vec![7]));
     }
 
     fn store() -> (tempfile::TempDir, VosCont) {
@@ -464,18 +424,27 @@ mod tests {
     #[test]
     fn merging_and_reading() {
         let ((_dir, cont), history) = (store(), fresh());
-        assert_eq!(history.aggregate(&cont, 100, 10).unwrap(), Progress::Held);
+        assert_eq!(
+            history.aggregate(&cont, Goal { until: 100, evicts: false, has_space: true }, 10).unwrap().0,
+            Progress::Held
+        );
         history.learn(word(10, &[500]));
         cont.dtx().prepare(Uuid::from_u128(3), 800, b"", &[]).unwrap();
-        assert_eq!(history.aggregate(&cont, 1000, 10).unwrap(), Progress::Done);
         assert_eq!(
-            (history.passed.borrow().ends.clone(), cont.conflicts().aggregated_to().unwrap()),
+            history.aggregate(&cont, Goal { until: 1000, evicts: false, has_space: true }, 10).unwrap().0,
+            Progress::Done
+        );
+        assert_eq!(
+            (cont.aggregated_stretches().unwrap(), cont.conflicts().aggregated_to().unwrap()),
             (vec![500, 799], 799)
         );
         cont.dtx().abort_prepared(Uuid::from_u128(3)).unwrap();
-        assert_eq!(history.aggregate(&cont, 1000, 10).unwrap(), Progress::Done);
         assert_eq!(
-            (history.passed.borrow().ends.clone(), cont.conflicts().aggregated_to().unwrap()),
+            history.aggregate(&cont, Goal { until: 1000, evicts: false, has_space: true }, 10).unwrap().0,
+            Progress::Done
+        );
+        assert_eq!(
+            (cont.aggregated_stretches().unwrap(), cont.conflicts().aggregated_to().unwrap()),
             (vec![500, 1000], 1000)
         );
         let again = History::new(Uuid::from_u128(1));
@@ -483,25 +452,6 @@ mod tests {
         again.check_read(&cont, 500).unwrap();
         again.check_read(&cont, 1000).unwrap();
         assert_eq!(again.check_read(&cont, 501).unwrap_err().code(), Der::TX_RESTART);
-    }
-
-    /// Aim: a pass leaves out stretches that were passed over, goes on in the last one, and does again what a removed
-    /// snapshot joined.
-    #[test]
-    fn passes_are_not_repeated() {
-        let passed = Passed { ends: vec![10, 20, 35] };
-        let over = |ends: &[Epoch]| Passed { ends: ends.to_vec() };
-        let ends = |left: Vec<(Epoch, Aggregation)>| {
-            left.iter().rev().map(|(_, pass)| format!("{pass:?}")).collect::<Vec<_>>()
-        };
-        let expect = |passes: &[Aggregation]| passes.iter().map(|pass| format!("{pass:?}")).collect::<Vec<_>>();
-        let new = Aggregation::new;
-        assert_eq!(ends(stretches(&passed, &over(&[10, 20, 35]))), expect(&[]));
-        assert_eq!(ends(stretches(&passed, &over(&[10, 20, 50]))), expect(&[new(21..=50).since(35)]));
-        assert_eq!(ends(stretches(&passed, &over(&[10, 20, 40, 50]))), expect(&[new(21..=40).since(35), new(41..=50)]));
-        assert_eq!(ends(stretches(&passed, &over(&[10, 50]))), expect(&[new(11..=50)]));
-        assert_eq!(ends(stretches(&passed, &over(&[50]))), expect(&[new(0..=50)]));
-        assert_eq!(ends(stretches(&Passed::default(), &over(&[7, 9]))), expect(&[new(0..=7), new(8..=9)]));
     }
 
     /// Aim: a delta gives the service's snapshots or changes nothing, so a target that has missed one stays held.
@@ -517,8 +467,8 @@ mod tests {
         history.hold(13);
         assert!(!learn(14, SnapshotChange::Added(8), &[2, 4, 6, 7, 8]));
         assert!(!learn(14, SnapshotChange::Removed(2..=2), &[4, 6, 7]));
-        assert_eq!((history.bound(100), history.over(9).ends), (None, vec![2, 4, 6, 9]));
+        assert_eq!((history.bound(100), history.snapshots()), (None, vec![2, 4, 6]));
         assert!(learn(15, SnapshotChange::Removed(1..=4), &[6]) && learn(12, SnapshotChange::Added(4), &[4, 6]));
-        assert_eq!((history.bound(100), history.over(9).ends), (Some(100), vec![6, 9]));
+        assert_eq!((history.bound(100), history.snapshots()), (Some(100), vec![6]));
     }
 }

@@ -24,6 +24,8 @@ pub struct Grant {
     pub scheme: Option<Scheme>,
     /// Whether data is verified before it is stored.
     pub verify_updates: bool,
+    /// `None` from a pool service of an older version.
+    pub layout: Option<daos_wire::pool::ContLayout>,
 }
 
 impl Grant {
@@ -108,6 +110,7 @@ impl Handles {
             flags: reply.flags,
             scheme: reply.scheme,
             verify_updates: reply.verify_updates,
+            layout: reply.layout,
         });
         self.settle(handle, answer)
     }
@@ -172,6 +175,7 @@ mod tests {
         let history = Default::default();
         let (cont, flags) = (Uuid::from_u128(7), flags::OPEN_RO);
         Ok(HandleCheckReply {
+            layout: None,
             cont,
             flags,
             map_version: 1,

@@ -21,7 +21,9 @@ use futures_channel::oneshot;
 use rustc_hash::{FxHashMap as HashMap, FxHashSet as HashSet};
 use smallvec::SmallVec;
 use std::cell::{Cell, LazyCell, RefCell};
+use std::hash::{BuildHasher, RandomState};
 use uuid::Uuid;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// A part that has more reads and writes locks whole dkeys: they are compared pair by pair.
 const NAMED_MAX: usize = 32;
@@ -37,24 +39,54 @@ struct Table {
     objects: HashMap<UnitOid, ObjectLocks>,
     held: HashMap<Uuid, Held>,
     waiting: Vec<oneshot::Sender<()>>,
-    /// Holders that may be committed without knowing it, with their epochs; see [`Locks::defer`].
-    deferred: HashMap<Uuid, Epoch>,
-    /// What makes each of them ask its leader, until it has been used.
-    askers: HashMap<Uuid, oneshot::Sender<()>>,
+    /// Wakes the task that has deferred holders ask their leaders.
+    watcher: Option<oneshot::Sender<()>>,
+    /// The holder of the records that the last check has met, if it was about records.
+    in_the_way: Cell<Option<Uuid>>,
+    hasher: DkeyHasher,
+    generation: u64,
+}
+
+/// Locks are by the hash of their dkey: a collision is only a needless conflict. Clients choose the keys, so it has a random seed.
+struct DkeyHasher(u64);
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct DkeyHash(u64);
+
+impl Default for DkeyHasher {
+    fn default() -> DkeyHasher {
+        DkeyHasher(RandomState::new().hash_one(()))
+    }
+}
+
+impl DkeyHasher {
+    fn of(&self, dkey: &[u8]) -> DkeyHash {
+        DkeyHash(xxh3_64_with_seed(dkey, self.0))
+    }
+}
+
+/// How a holder learns of its commit.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Notice {
+    Prompt,
+    /// It may be committed without knowing it; see [`Locks::defer`].
+    Deferred,
+    /// The same, and somebody waits for it.
+    Wanted,
 }
 
 /// What one transaction holds.
 struct Held {
     epoch: Epoch,
     writes: bool,
-    keys: Vec<(UnitOid, Option<Key>)>,
+    notice: Notice,
+    keys: SmallVec<[(UnitOid, Option<DkeyHash>); 2]>,
 }
 
 #[derive(Default)]
 struct ObjectLocks {
     whole: Lock,
-    /// Clients choose these keys, so their hash is keyed.
-    dkeys: std::collections::HashMap<Vec<u8>, Lock>,
+    dkeys: HashMap<DkeyHash, Lock>,
 }
 
 #[derive(Default)]
@@ -113,7 +145,7 @@ struct Claim<'a> {
     records: Option<Records<'a>>,
 }
 
-type Claims<'a> = SmallVec<[Claim<'a>; 4]>;
+type Claims<'a> = Vec<Claim<'a>>;
 
 /// The epoch for a read of the newest state that meets locks.
 ///
@@ -168,14 +200,36 @@ impl Locks {
     pub fn must_queue(&self, part: &TxPart, may_join: impl Fn() -> bool) -> bool {
         let (table, mut must) = (self.table.borrow(), false);
         let may_join = LazyCell::new(may_join);
-        for claim in claims(part) {
-            let refuses = |lock: &Lock| lock.refuses(&claim) || !(lock.holders.is_empty() || *may_join);
-            for lock in table.near(&claim).filter(|lock| lock.is_awaited.get() || refuses(lock)) {
-                lock.is_awaited.set(true);
-                must = true;
-            }
+        for claim in &claims(part) {
+            table.find_near::<()>(claim, |lock| {
+                if lock.is_awaited.get() || lock.refuses(claim) || !(lock.holders.is_empty() || *may_join) {
+                    lock.is_awaited.set(true);
+                    must = true;
+                }
+                None
+            });
         }
         must
+    }
+
+    /// Whether a transaction [queues](Locks::must_queue) for a key of a part.
+    pub fn is_awaited(&self, part: &TxPart) -> bool {
+        let table = self.table.borrow();
+        !table.waiting.is_empty()
+            && claims(part)
+                .iter()
+                .any(|claim| table.find_near(claim, |lock| lock.is_awaited.get().then_some(())).is_some())
+    }
+
+    /// A transaction that keeps a part from being locked now.
+    pub fn blocker(&self, part: &TxPart) -> Option<Uuid> {
+        let table = self.table.borrow();
+        claims(part).iter().find_map(|claim| table.blocker(claim, Epoch::MAX))
+    }
+
+    /// Changes whenever locks are taken.
+    pub fn generation(&self) -> u64 {
+        self.table.borrow().generation
     }
 
     /// Locks what a part reads and writes, all or nothing. It will take effect at or after `epoch`.
@@ -183,14 +237,30 @@ impl Locks {
     /// # Errors
     /// `TX_RESTART`: another transaction holds a key of it.
     pub fn take(&self, tx: Uuid, epoch: Epoch, part: &TxPart) -> Result<()> {
-        let claims = claims(part);
-        let mut table = self.table.borrow_mut();
+        self.take_if(tx, epoch, part, Table::check)
+    }
+
+    /// As [`Locks::take`], of a part that nothing has blocked in this [generation](Locks::generation).
+    ///
+    /// # Errors
+    /// `INPROGRESS`: it has locks already.
+    pub fn take_free(&self, tx: Uuid, epoch: Epoch, part: &TxPart) -> Result<()> {
+        debug_assert!(!self.blocks(part));
+        self.take_if(tx, epoch, part, |_, _| Ok(()))
+    }
+
+    fn take_if(
+        &self,
+        tx: Uuid,
+        epoch: Epoch,
+        part: &TxPart,
+        check: impl Fn(&Table, &[Claim<'_>]) -> Result<()>,
+    ) -> Result<()> {
+        let (claims, mut table) = (claims(part), self.table.borrow_mut());
         if table.held.contains_key(&tx) {
             return Err(Der::INPROGRESS.err(format!("transaction {tx} is under way here")));
         }
-        table.check(&claims)?;
-        table.insert(tx, epoch, &claims);
-        Ok(())
+        check(&table, &claims).map(|()| table.insert(tx, epoch, &claims))
     }
 
     /// The epoch that a transaction has its locks at, if it has some.
@@ -214,10 +284,8 @@ impl Locks {
             let mut table = self.table.borrow_mut();
             let Some(held) = table.held.remove(&tx) else { return };
             for (oid, dkey) in held.keys {
-                table.remove(tx, oid, dkey.as_deref());
+                table.remove(tx, oid, dkey);
             }
-            table.deferred.remove(&tx);
-            table.askers.remove(&tx);
             assert!(!table.held.is_empty() || table.objects.is_empty(), "a lock outlives its transaction");
             std::mem::take(&mut table.waiting)
         };
@@ -227,27 +295,41 @@ impl Locks {
         }
     }
 
-    /// Marks a holder whose leader defers telling its commit. The result resolves as soon as anybody waits for a lock: the holder then has
-    /// to ask its leader, and to call [`Locks::asked`].
-    pub fn defer(&self, tx: Uuid, epoch: Epoch) -> oneshot::Receiver<()> {
-        let (mut table, (sender, receiver)) = (self.table.borrow_mut(), oneshot::channel());
-        table.deferred.insert(tx, epoch);
-        table.askers.insert(tx, sender);
+    /// Marks a holder whose leader defers telling its commit. As soon as it [is wanted](Locks::is_wanted), it has to ask its leader, and to
+    /// call [`Locks::asked`].
+    pub fn defer(&self, tx: Uuid) {
+        self.table.borrow_mut().held.entry(tx).and_modify(|held| held.notice = Notice::Deferred);
+    }
+
+    /// Whether somebody waits for a deferred holder.
+    pub fn is_wanted(&self, tx: Uuid) -> bool {
+        self.table.borrow().held.get(&tx).is_some_and(|held| held.notice == Notice::Wanted)
+    }
+
+    /// Resolves when somebody begins to wait for a deferred holder. For one caller at a time.
+    pub fn wanted(&self) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.table.borrow_mut().watcher = Some(sender);
         receiver
     }
 
     /// Notes that a holder has asked its leader, so that it is deferred no longer.
     pub fn asked(&self, tx: Uuid) {
         let mut table = self.table.borrow_mut();
-        table.askers.remove(&tx);
-        if table.deferred.remove(&tx).is_some() {
+        if table
+            .held
+            .get_mut(&tx)
+            .is_some_and(|held| std::mem::replace(&mut held.notice, Notice::Prompt) != Notice::Prompt)
+        {
             table.waiting.clear();
         }
     }
 
     /// Whether a deferred holder has its locks since this epoch or before.
     pub fn has_deferred(&self, until: Epoch) -> bool {
-        self.table.borrow().deferred.values().any(|epoch| *epoch <= until)
+        let table = self.table.borrow();
+        table.in_the_way.take();
+        table.held.values().any(|held| held.notice != Notice::Prompt && held.epoch <= until)
     }
 
     /// Whether a change of dkeys, or of the whole shard (`None`), has to wait.
@@ -257,7 +339,7 @@ impl Locks {
         let free = |lock: &Lock| lock.holders.is_empty();
         let open = match dkeys {
             None => object.dkeys.values().all(free),
-            Some(dkeys) => dkeys.iter().all(|dkey| object.dkeys.get(dkey.as_ref()).is_none_or(free)),
+            Some(dkeys) => dkeys.iter().all(|dkey| object.dkeys.get(&table.hasher.of(dkey.as_ref())).is_none_or(free)),
         };
         !(open && free(&object.whole))
     }
@@ -270,7 +352,7 @@ impl Locks {
         let open = |lock: &Lock| lock.holders.iter().all(|holder| holder.mode == Mode::Read || epoch < holder.epoch);
         let free = match dkey {
             None => object.dkeys.values().all(open),
-            Some(dkey) => object.dkeys.get(dkey).is_none_or(open),
+            Some(dkey) => object.dkeys.get(&table.hasher.of(dkey)).is_none_or(open),
         };
         !(free && open(&object.whole))
     }
@@ -285,7 +367,7 @@ impl Locks {
         }
         let claim = Claim { oid, dkey: Some(dkey), mode: Mode::Read, records: Some((&akey[..], 0, &recxs[..])) };
         let table = self.table.borrow();
-        table.near(&claim).flat_map(|lock| &lock.holders).any(|holder| epoch >= holder.epoch && holder.refuses(&claim))
+        table.blocker(&claim, epoch).is_some()
     }
 
     /// Whether a read at `epoch` of whatever the container holds has to wait.
@@ -293,7 +375,7 @@ impl Locks {
         self.table.borrow().held.values().any(|held| held.writes && epoch >= held.epoch)
     }
 
-    /// Resolves when something was given back. Deferred holders are made to ask their leaders.
+    /// Resolves when something was given back. Deferred holders that may be in the way of the last check are made to ask their leaders.
     pub fn changed(&self) -> oneshot::Receiver<()> {
         let (sender, receiver) = oneshot::channel();
         let mut table = self.table.borrow_mut();
@@ -301,8 +383,16 @@ impl Locks {
             table.waiting.retain(|waiter| !waiter.is_canceled());
         }
         table.waiting.push(sender);
-        for (_, asker) in table.askers.drain() {
-            let _ = asker.send(());
+        let Table { held, watcher, in_the_way, .. } = &mut *table;
+        let want = |held: &mut Held| {
+            if held.notice == Notice::Deferred {
+                held.notice = Notice::Wanted;
+                watcher.take();
+            }
+        };
+        match in_the_way.take().and_then(|tx| held.get_mut(&tx)) {
+            Some(one) => [one].into_iter().for_each(want),
+            None => held.values_mut().for_each(want),
         }
         receiver
     }
@@ -318,41 +408,56 @@ impl Table {
 
     /// A shard of which something is refused.
     fn blocked(&self, claims: &[Claim<'_>]) -> Option<UnitOid> {
-        claims.iter().find(|claim| self.near(claim).any(|lock| lock.refuses(claim))).map(|claim| claim.oid)
+        claims.iter().find(|claim| self.blocker(claim, Epoch::MAX).is_some()).map(|claim| claim.oid)
     }
 
-    /// The locks that may be in the way of a claim.
-    fn near(&self, claim: &Claim<'_>) -> impl Iterator<Item = &Lock> {
-        self.objects.get(&claim.oid).into_iter().flat_map(|object| {
-            let all = claim.dkey.is_none().then(|| object.dkeys.values()).into_iter().flatten();
-            all.chain(claim.dkey.and_then(|dkey| object.dkeys.get(dkey))).chain([&object.whole])
-        })
+    /// A holder since `epoch` or before that refuses a claim.
+    fn blocker(&self, claim: &Claim<'_>, epoch: Epoch) -> Option<Uuid> {
+        let refuses = |holder: &&Holder| epoch >= holder.epoch && holder.refuses(claim);
+        let holder = self.find_near(claim, |lock| lock.holders.iter().find(refuses));
+        self.in_the_way.set(holder.filter(|_| claim.records.is_some()).map(|holder| holder.tx));
+        holder.map(|holder| holder.tx)
+    }
+
+    /// Looks at the locks that a claim may meet, until something is found.
+    #[inline]
+    fn find_near<'a, T>(&'a self, claim: &Claim<'_>, mut look: impl FnMut(&'a Lock) -> Option<T>) -> Option<T> {
+        let object = self.objects.get(&claim.oid)?;
+        let found = match claim.dkey {
+            Some(dkey) => object.dkeys.get(&self.hasher.of(dkey)).and_then(&mut look),
+            None => object.dkeys.values().find_map(&mut look),
+        };
+        found.or_else(|| look(&object.whole))
     }
 
     fn insert(&mut self, tx: Uuid, epoch: Epoch, claims: &[Claim<'_>]) {
+        self.generation += 1;
+        let mut keys = SmallVec::new();
         for &Claim { oid, dkey, mode, records } in claims {
+            let dkey = dkey.map(|dkey| self.hasher.of(dkey));
+            keys.push((oid, dkey));
             let object = self.objects.entry(oid).or_default();
             let lock = match dkey {
                 None => &mut object.whole,
-                Some(dkey) => object.dkeys.entry(dkey.to_vec()).or_default(),
+                Some(dkey) => object.dkeys.entry(dkey).or_default(),
             };
             let records = records.map(|(akey, size, recxs)| (akey.into(), size, Extents::of(recxs)));
             lock.holders.push(Holder { tx, epoch, mode, records });
         }
-        let keys = claims.iter().map(|claim| (claim.oid, claim.dkey.map(Key::from))).collect();
+
         let writes = claims.iter().any(|claim| claim.mode == Mode::Write);
-        let before = self.held.insert(tx, Held { epoch, writes, keys });
+        let before = self.held.insert(tx, Held { epoch, writes, notice: Notice::Prompt, keys });
         assert!(before.is_none(), "transaction {tx} takes its locks twice");
     }
 
-    fn remove(&mut self, tx: Uuid, oid: UnitOid, dkey: Option<&[u8]>) {
+    fn remove(&mut self, tx: Uuid, oid: UnitOid, dkey: Option<DkeyHash>) {
         let Some(object) = self.objects.get_mut(&oid) else { return };
-        let Some(lock) = dkey.map_or(Some(&mut object.whole), |dkey| object.dkeys.get_mut(dkey)) else { return };
+        let Some(lock) = dkey.map_or(Some(&mut object.whole), |dkey| object.dkeys.get_mut(&dkey)) else { return };
         lock.holders.retain(|holder| holder.tx != tx);
         if lock.holders.is_empty() {
             match dkey {
                 None => lock.is_awaited.set(false),
-                Some(dkey) => drop(object.dkeys.remove(dkey)),
+                Some(dkey) => drop(object.dkeys.remove(&dkey)),
             }
         }
         if object.whole.holders.is_empty() && object.dkeys.is_empty() {
@@ -381,7 +486,7 @@ impl Holder {
 
 /// What a sound part locks.
 fn claims(part: &TxPart) -> Claims<'_> {
-    let mut claims = Claims::new();
+    let mut claims = Claims::with_capacity(part.reads.len() + part.writes.len());
     for read in &part.reads {
         let (dkey, records) = match &read.scope {
             ReadScope::Object => (None, None),
@@ -396,6 +501,7 @@ fn claims(part: &TxPart) -> Claims<'_> {
     let mut add = |oid: &UnitOid, dkey, records| claims.push(Claim { oid: *oid, dkey, mode: Mode::Write, records });
     for write in &part.writes {
         match write {
+            TxWrite::Update { oid, flags, .. } if flags & flags::AT_END != 0 => add(oid, None, None),
             TxWrite::Update { oid, dkey, flags, iods, .. } => match &iods[..] {
                 [Iod { kind: IodKind::Array, akey, size: size @ 1.., recxs, .. }]
                     if flags & flags::COND_ON_KEYS == 0 =>

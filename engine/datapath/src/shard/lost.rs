@@ -41,7 +41,7 @@ impl<'a> LostShard<'a> {
     /// # Errors
     /// `DATA_LOSS`; `INVAL`: a bad key or extent.
     pub(crate) fn check(&self, dkey: &[u8], question: Question<'_>) -> Result<()> {
-        if self.knows(dkey, question)? { Ok(()) } else { Err(data_loss(self.oid.oid)) }
+        if self.knows(dkey, question)? { Ok(()) } else { Err(data_loss(self.oid.oid.file())) }
     }
 
     /// That the conditions of an update or a fetch can be decided.
@@ -66,7 +66,7 @@ impl<'a> LostShard<'a> {
     pub(crate) fn check_punch(&self, flags: u64, dkeys: &[Vec<u8>], akeys: &[Vec<u8>]) -> Result<()> {
         match (dkeys, akeys) {
             _ if flags & COND_PUNCH == 0 => Ok(()),
-            ([], _) => Err(data_loss(self.oid.oid)),
+            ([], _) => Err(data_loss(self.oid.oid.file())),
             (_, []) => dkeys.iter().try_for_each(|dkey| self.check(dkey, Question::Exists)),
             ([dkey, ..], _) => akeys.iter().try_for_each(|akey| self.check(dkey, Question::AkeyExists(akey))),
         }

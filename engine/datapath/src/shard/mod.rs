@@ -3,12 +3,14 @@
 pub(crate) mod availability;
 pub mod committed;
 pub mod epochs;
+pub(crate) mod files;
 pub mod handles;
 pub mod locks;
 pub(crate) mod lost;
 pub mod offers;
 pub(crate) mod outbox;
 pub(crate) mod overdraft;
+pub mod passes;
 pub mod pool_map;
 pub mod pool_shard;
 pub mod pull_cursors;

@@ -1,5 +1,6 @@
 //! A pool shard's copy of the pool map and of its containers' health, with cached placement.
 
+use crate::runtime::signal::{Notified, Signal};
 use daos_common::health::{Frozen, Health};
 use daos_common::lost::{LostData, LostGroups};
 use daos_common::placement::{Layout, Placer, Spread};
@@ -7,7 +8,7 @@ use daos_common::pool_map::PoolMap;
 use daos_common::{Der, ObjectId, Rank, Result, UnitOid, health, pool_map};
 use daos_wire::pool::PoolMapReply;
 use daos_wire::tx::TxTarget;
-use futures_channel::oneshot;
+
 use futures_util::future::{LocalBoxFuture, Shared};
 use rustc_hash::FxHashMap;
 use std::cell::{Cell, RefCell};
@@ -66,6 +67,7 @@ pub struct KnownMap {
     health: RefCell<Arc<Health>>,
     is_moving: Cell<bool>,
     is_recovering: Cell<bool>,
+    is_reintegrating: Cell<bool>,
     /// Some container is unclean, or has frozen or lost groups.
     has_losses: Cell<bool>,
     frozen: RefCell<FxHashMap<Uuid, Option<Rc<Frozen>>>>,
@@ -74,7 +76,7 @@ pub struct KnownMap {
     /// Where the targets of each rank begin in it: a transaction looks up each participant.
     firsts: RefCell<FxHashMap<Rank, u32>>,
     placers: RefCell<HashMap<Spread, Rc<Placer>>>,
-    waiting: RefCell<Vec<oneshot::Sender<()>>>,
+    changes: Signal,
     /// The lease generation in which the pool service confirmed it.
     pub(crate) confirmed: Cell<Option<u64>>,
     /// The end of the lease that the pool service has granted.
@@ -109,6 +111,16 @@ impl KnownMap {
     /// Whether all targets take part in a rebuild: shards move, or frozen groups are being recovered.
     pub fn all_rebuild(&self) -> bool {
         self.is_moving.get() || self.is_recovering.get()
+    }
+
+    /// Whether a target is back, and not rebuilt yet.
+    pub(crate) fn is_reintegrating(&self) -> bool {
+        self.is_reintegrating.get()
+    }
+
+    /// As [`LostData::predates_loss`].
+    pub(crate) fn predates_loss(&self, cont: Uuid, oid: ObjectId) -> bool {
+        self.lost.borrow().predates_loss(cont, oid)
     }
 
     /// The health of the containers.
@@ -176,6 +188,7 @@ impl KnownMap {
             return false;
         }
         self.is_moving.set(map.is_moving());
+        self.is_reintegrating.set(map.count_targets(&[pool_map::ComponentState::Up]) > 0);
         self.is_recovering.set(health.losses.recovering(&map).next().is_some());
         self.has_losses.set(!health.losses.is_empty() || !health.unclean.is_empty() || lost.has_records());
         self.lost.replace(lost);
@@ -186,25 +199,13 @@ impl KnownMap {
         self.firsts.replace(firsts.map(|target| (target.rank, target.id)).collect());
         self.map.replace(Some(map));
         self.placers.borrow_mut().clear();
-        for waiter in self.waiting.take() {
-            // Who waits no longer needs no word.
-            let _ = waiter.send(());
-        }
+        self.changes.notify();
         true
     }
 
     /// Resolves when there is a newer map.
-    pub fn changed(&self) -> oneshot::Receiver<()> {
-        let (sender, receiver) = oneshot::channel();
-        let mut waiting = self.waiting.borrow_mut();
-        // Not each time: every transaction that was prepared lately is among them.
-        if waiting.len() == waiting.capacity() {
-            waiting.retain(|waiter| !waiter.is_canceled());
-            let left = waiting.len();
-            waiting.reserve(left);
-        }
-        waiting.push(sender);
-        receiver
+    pub fn changed(&self) -> Notified {
+        self.changes.notified()
     }
 
     /// The map as the pool has it for a target; `None` if there is no map or no such target.
@@ -226,7 +227,7 @@ impl KnownMap {
         Ok(Locator { placer: self.placer(spread)?, frozen: self.frozen(cont)? })
     }
 
-    fn placer(&self, spread: Spread) -> Result<Rc<Placer>> {
+    pub(crate) fn placer(&self, spread: Spread) -> Result<Rc<Placer>> {
         if let Some(placer) = self.placers.borrow().get(&spread) {
             return Ok(placer.clone());
         }
@@ -240,18 +241,19 @@ impl KnownMap {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt;
 
-    /// Aim: a new map wakes all who still wait, and those who don't don't pile up.
+    /// Aim: a new map ends the wait for one.
     #[test]
-    fn waiters_that_left_are_forgotten() {
+    fn a_new_map_is_signalled() {
         let known = KnownMap::default();
-        let mut left: Vec<_> = (0..10_000).map(|_| known.changed()).step_by(100).collect();
-        assert!(known.waiting.borrow().len() <= 4 * left.len());
+        let mut changed = known.changed();
+        assert!((&mut changed).now_or_never().is_none());
         known.learn(Published {
             map: Arc::new(PoolMap { version: 1, ..PoolMap::default() }),
             health: Arc::default(),
             lost: Arc::default(),
         });
-        assert!(left.iter_mut().all(|waiter| waiter.try_recv() == Ok(Some(()))));
+        assert!(changed.now_or_never().is_some());
     }
 }

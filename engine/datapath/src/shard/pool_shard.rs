@@ -9,6 +9,7 @@ use super::quota::Allowances;
 use super::repairs::Repairs;
 use super::scan_cache::ScanCache;
 use super::transactions::Transactions;
+use crate::runtime::budget::Budget;
 use crate::shard::availability::{Availability, Stage};
 use crate::storage::store::Store;
 use crate::telemetry::pools::Traffic;
@@ -87,6 +88,14 @@ pub struct PoolShard {
     containers: RefCell<FxHashMap<Uuid, Opened>>,
     dying: RefCell<FxHashSet<Uuid>>,
     pub(crate) reclaiming: Cell<bool>,
+    /// A shared lock: a rebuild takes 1 for each object that it is writing, and aggregation beside it takes all.
+    pub(crate) rebuild_writes: Rc<Budget>,
+    /// The store is being migrated, or its shards are being registered.
+    pub(crate) upgrading: Cell<bool>,
+    /// The version of the pool map by which all its shards of files were registered.
+    pub(crate) registered_by: Cell<Option<u32>>,
+    /// Why the last attempt to migrate the store has failed.
+    pub(crate) upgrade_obstacle: RefCell<Option<Error>>,
     histories: RefCell<FxHashMap<Uuid, Rc<History>>>,
 }
 
@@ -133,6 +142,10 @@ impl PoolShard {
             dying: RefCell::default(),
             reclaiming: Cell::new(false),
             histories: RefCell::default(),
+            rebuild_writes: Budget::new(u32::MAX.into()),
+            upgrading: Cell::default(),
+            registered_by: Cell::default(),
+            upgrade_obstacle: RefCell::default(),
         }
     }
 
@@ -254,6 +267,7 @@ impl PoolShard {
     }
 
     fn keep(&self, cont: Uuid, vos: VosCont) -> Opened {
+        self.history(cont).attach(vos.clone());
         let opened = Opened { vos, dtx: Rc::default() };
         self.containers.borrow_mut().insert(cont, opened.clone());
         opened
@@ -262,7 +276,17 @@ impl PoolShard {
     /// The history of a container of the pool shard.
     pub fn history(&self, cont: Uuid) -> Rc<History> {
         let mut histories = self.histories.borrow_mut();
-        histories.entry(cont).or_insert_with(|| Rc::new(History::new(cont))).clone()
+        let new = || {
+            let history = History::new(cont);
+            self.known(cont).into_iter().for_each(|opened| history.attach(opened.vos));
+            Rc::new(history)
+        };
+        histories.entry(cont).or_insert_with(new).clone()
+    }
+
+    /// See [`History::note_absence`].
+    pub(crate) fn note_absence(&self, until: Epoch) {
+        self.histories.borrow().values().for_each(|history| history.note_absence(until));
     }
 
     /// Forgets every handle.

@@ -89,8 +89,8 @@ impl Found {
 }
 
 /// By what the store orders objects ([`VosCont::objects`]).
-fn order(oid: UnitOid) -> (u64, u64, u32, u16) {
-    (oid.oid.hi, oid.oid.lo, oid.shard, oid.layout)
+fn order(oid: UnitOid) -> [u64; 3] {
+    oid.sort_key()
 }
 
 /// Objects looked at for one answer, and about as many are in it.

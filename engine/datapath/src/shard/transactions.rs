@@ -4,16 +4,21 @@ use super::locks::Locks;
 use super::outbox::Outbox;
 use super::quota::Admitted;
 use super::{committed, staged};
-use daos_common::{Epoch, OperationId, UnitOid};
+use daos_common::{Epoch, OperationId, UnitOid, stored};
 use daos_fabric::Task;
+use daos_wire::direct::Put;
 use daos_wire::tx::{TxPart, TxParty, TxTarget};
 use futures_channel::oneshot;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::time::Instant;
 use uuid::Uuid;
+
+/// Room for a body, besides the part in it.
+const BODY_BYTES: usize = 96;
 
 /// The transactions of one container on this target.
 #[derive(Default)]
@@ -22,12 +27,16 @@ pub struct Transactions {
     pub locks: Locks,
     /// Results of checks of uncertainty windows.
     pub certain: Certain,
+    /// Hints about its files.
+    pub(crate) files: super::files::Hints,
     /// Data that waits for its parts.
     pub staging: staged::Staging,
     /// Newest epoch at which a prepared one was committed here since the start.
     pub newest: Cell<Epoch>,
     /// Those that are prepared here and wait for an outcome: of other leaders, or own parallel commits after a restart.
     pub(crate) prepared: RefCell<FxHashMap<Uuid, Rc<Prepared>>>,
+    /// A task watches the prepared ones.
+    pub(crate) is_watched: Cell<bool>,
     /// Those that this target leads and has not decided, or has yet to tell of their abort.
     pub(crate) led: RefCell<FxHashMap<Uuid, Led>>,
     /// Those that are committed, and not all know.
@@ -57,8 +66,10 @@ pub(crate) struct Prepared {
     /// Epoch of the entry.
     pub(crate) epoch: Epoch,
     pub(crate) part: TxPart,
-    /// Asks for the outcome as long as this lives.
-    pub(crate) _watch: Task<()>,
+    /// When it was prepared, or recovered.
+    pub(crate) since: Instant,
+    /// Asks for the outcome as long as this lives, once there is a reason to.
+    pub(crate) asking: OnceCell<Task<()>>,
     /// Its part of the container's quota.
     pub(crate) _admitted: Option<Admitted>,
 }
@@ -71,6 +82,29 @@ pub(crate) struct Promise {
     /// Version of the pool map that it was placed by.
     pub(crate) map_version: u32,
     pub(crate) operation: OperationId,
+}
+
+impl Promise {
+    /// The stored [`PreparedBody`] with an encoded part.
+    pub(crate) fn encode_with(&self, part: &[u8]) -> Vec<u8> {
+        let (Promise { leader, participants, map_version, operation }, mut out) =
+            (self, Vec::with_capacity(BODY_BYTES + part.len()));
+        out.push(stored::VERSION as u8);
+        leader.put(&mut out);
+        participants.put(&mut out);
+        (*map_version, *operation).put(&mut out);
+        part.put(&mut out);
+        out
+    }
+
+    /// The participants that prepare a part.
+    pub(crate) fn preparing(&self) -> impl Iterator<Item = &TxParty> + Clone {
+        self.participants.iter().filter(|party| !party.is_bystander())
+    }
+
+    pub(crate) fn is_column_update(&self) -> bool {
+        self.participants.last().is_some_and(TxParty::is_bystander)
+    }
 }
 
 /// Body of a prepared entry in VOS.
@@ -91,6 +125,23 @@ pub(crate) enum Kept {
     Followed { leader: TxTarget, participants: Vec<TxTarget>, map_version: u32 },
 }
 
+impl Kept {
+    /// As [`stored::encode`].
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(BODY_BYTES);
+        out.extend([stored::VERSION as u8, matches!(self, Kept::Followed { .. }).into()]);
+        match self {
+            Kept::Led { others } => others.put(&mut out),
+            Kept::Followed { leader, participants, map_version } => {
+                leader.put(&mut out);
+                participants.put(&mut out);
+                map_version.put(&mut out);
+            }
+        }
+        out
+    }
+}
+
 /// A transaction that this target leads.
 pub(crate) enum Led {
     /// It is being committed; who waits for the end of that. If anybody does, the commit is not deferred.
@@ -105,9 +156,28 @@ pub struct Certain(pub(crate) RefCell<VecDeque<(UnitOid, Epoch)>>);
 
 #[cfg(test)]
 mod tests {
-    use super::{Kept, PreparedBody};
-    use daos_common::{IodKind, checksum, stored};
-    use daos_wire::tx::{Precondition, ReadScope, TxPart, TxWrite};
+    use super::*;
+    use daos_common::{IodKind, Rank, checksum};
+    use daos_wire::tx::{Precondition, ReadScope, TxGroup, TxWrite};
+
+    /// Aim: bodies are written as serde would, which reads them.
+    #[test]
+    fn bodies_agree_with_serde() {
+        let [leader, others @ ..] = [1, 200, 70_000].map(|rank| TxTarget { rank: Rank(rank), target: rank + 1 });
+        for kept in [
+            Kept::Led { others: others.into() },
+            Kept::Followed { leader, participants: others.into(), map_version: 300 },
+        ] {
+            assert_eq!(kept.encode(), stored::encode(&kept).unwrap());
+        }
+        let party = |target| TxParty::bystander(target, TxGroup { number: 3, needed: 4 });
+        let operation = OperationId { session: u64::MAX, slot: 5, sequence: 6 };
+        let (promise, part) = (
+            Promise { leader: party(leader), participants: others.map(party).into(), map_version: 300, operation },
+            &[7; 400],
+        );
+        assert_eq!(promise.encode_with(part), stored::encode(&PreparedBody { promise, part }).unwrap());
+    }
 
     /// Aim: what is stored changes only with a new version and its fixtures.
     #[test]

@@ -9,6 +9,7 @@ use crate::storage::tier::devices::DeviceFault;
 use daos_blob::{Blob, BlobId, Kind, Ring};
 use daos_common::{Der, Result};
 use daos_fabric::Runtime;
+use daos_vos::Format;
 use daos_vos::{Durability, Mapping, Memory, OpenedPool, PoolConfig, VosPool};
 use daos_wal::{Devices, Keeper};
 use futures_util::future::LocalBoxFuture;
@@ -19,9 +20,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// A new store has the format that every release reads, until the pool's service [orders](crate::background::upgrade) the pool's.
+pub const FIRST_FORMAT: Format = Format::V8;
+
 /// MD-on-SSD over other devices than the block tiers: the simulator's.
 pub trait WalStores: Send {
-    /// As [`Keeper::create`].
+    /// As [`Keeper::create_as`], in [`FIRST_FORMAT`].
     fn create(&self, config: PoolConfig, memory: Memory, runtime: Runtime) -> LocalBoxFuture<'_, Result<()>>;
     /// As [`Keeper::open`].
     fn open(&self, pool: Uuid, memory: Memory, runtime: Runtime) -> LocalBoxFuture<'_, Result<Kept>>;
@@ -136,13 +140,15 @@ impl Media {
         }
         if let Some(devices) = self.metadata_devices(config.pool, None)? {
             let memory = self.allocate(config.pool, config.arena_bytes).await?;
-            let mapping = Keeper::create(&config, &memory, devices).await?.vos().mapping();
+            let mapping = Keeper::create_as(&config, FIRST_FORMAT, &memory, devices).await?.vos().mapping();
             self.mappings.borrow_mut().push(mapping);
             self.unmap_closed().await;
             return Ok(());
         }
         let config = PoolConfig { durability: self.durability, ..config };
-        let create = move || VosPool::create(&config).map(drop).map_err(|error| error.at(config.path.display()));
+        let create = move || {
+            VosPool::create_as(&config, FIRST_FORMAT).map(drop).map_err(|error| error.at(config.path.display()))
+        };
         offload(&self.runtime, create).await
     }
 

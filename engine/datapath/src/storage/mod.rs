@@ -1,5 +1,6 @@
 //! Where pools are stored: the engine's directory, its block devices, and the store of a pool shard.
 
+mod data;
 pub mod directory;
 pub mod media;
 pub mod store;

@@ -4,7 +4,7 @@
 //! durable, so every answer waits for all earlier commits ([`Store::settled`]): even "no such key" may stem from a commit that a crash
 //! would undo. Only a fetch that found its dkey waits for less, the last change of that dkey ([`Store::wait`]).
 
-use daos_blob::{Blob, Buffer};
+use daos_blob::Blob;
 use daos_common::Error;
 use daos_common::hlc::UNITS_PER_NS;
 use daos_common::{Der, Epoch, Result};
@@ -39,6 +39,11 @@ impl Store {
         }
     }
 
+    /// The number of records that the WAL has taken.
+    pub(crate) fn appended(&self) -> u64 {
+        self.kept.as_ref().map_or(0, |kept| kept.log.appended())
+    }
+
     /// Waits until all that is committed is durable.
     ///
     /// # Errors
@@ -58,19 +63,6 @@ impl Store {
         match &self.kept {
             Some(kept) => kept.log.wait_lazily(kept.log.appended()).await,
             None => Ok(()),
-        }
-    }
-
-    /// Writes to reserved space of the data tier. It is durable at the latest with the commit that names it.
-    ///
-    /// # Errors
-    /// `IO`, `NOSPACE`: what the device says.
-    pub async fn write_data(&self, offset: u64, data: Buffer) -> Result<()> {
-        let none = || Der::IO.err("the store names the data tier, but the engine has none");
-        let blob = self.blob.as_ref().ok_or_else(none)?;
-        match &self.kept {
-            Some(kept) => kept.log.write_data(blob, offset, data).await,
-            None => blob.write(offset, data).await,
         }
     }
 }

@@ -36,7 +36,7 @@ impl LockWaiters {
         while blocked(locks) {
             let changed = locks.changed();
             futures_util::future::select(changed, &mut timeout).await;
-            if self.runtime.now() >= deadline {
+            if self.runtime.endpoint().looked_at() >= deadline {
                 return Err(busy());
             }
         }

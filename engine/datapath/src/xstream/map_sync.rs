@@ -108,7 +108,10 @@ impl Target {
         // What is written by this map is later than it is.
         self.clock.merge(news.map.made_at)?;
         shard.learn_map_version(news.map.version);
+        let took_part = self.own_state(shard).is_some_and(ComponentState::takes_part);
+        let absence = (!took_part || news.map.version > shard.map.version() + 1).then_some(news.map.made_at);
         if shard.map.learn(news) {
+            absence.into_iter().for_each(|until| shard.note_absence(until));
             if let Some(store) = shard.open_store() {
                 store.vos.set_rebuild_reserve(shard.map.health().rebuild_reserve);
             }

@@ -6,8 +6,8 @@ use daos_fabric::{Peer, Reply, Request, Runtime};
 use daos_wire::Opcode;
 use daos_wire::tx::TxTarget;
 use futures_util::future::{Either, select};
+use rustc_hash::FxHashMap;
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use std::time::Duration;
 pub struct Peers {
     runtime: Runtime,
     service: Rc<ServiceSlot>,
-    contexts: RefCell<HashMap<Rank, Vec<Peer>>>,
+    contexts: RefCell<FxHashMap<Rank, Vec<Peer>>>,
 }
 
 impl Peers {
@@ -72,7 +72,11 @@ impl Peers {
 
     /// Whether a target is known to speak this version of the protocol, or a later one.
     pub fn knows_to_speak(&self, to: TxTarget, version: u16) -> bool {
-        matches!(self.known_peer(to), Some(Ok(peer)) if peer.protocol() >= version)
+        let contexts = self.contexts.borrow();
+        contexts
+            .get(&to.rank)
+            .and_then(|all| all.get(to.target as usize + 1))
+            .is_some_and(|peer| peer.protocol() >= version)
     }
 
     fn known_peer(&self, to: TxTarget) -> Option<Result<Peer>> {

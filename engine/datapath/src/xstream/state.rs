@@ -16,6 +16,7 @@ use crate::shard::table::Shards;
 use crate::storage::media::Media;
 use crate::telemetry::Counters;
 use daos_common::{Der, Rank, Result};
+use daos_erasure::{Codec, Stripes};
 use daos_fabric::{Incoming, Runtime};
 use daos_metrics::{Metrics, Requests};
 use daos_wire as wire;
@@ -57,6 +58,8 @@ pub struct Target {
     pub operations: Operations,
     /// Results of long counts.
     pub counts: Counts,
+    /// The erasure code that was used last.
+    pub(crate) codec: RefCell<Option<Rc<Codec>>>,
     /// Ways to other targets.
     pub peers: Peers,
     /// Requests that wait for the outcome of a transaction.
@@ -79,6 +82,13 @@ pub struct Target {
 }
 
 impl Target {
+    /// The erasure code of a layout.
+    pub(crate) fn codec(&self, stripes: Stripes) -> Rc<Codec> {
+        let mut last = self.codec.borrow_mut();
+        last.take_if(|codec| codec.stripes() != stripes);
+        last.get_or_insert_with(|| Rc::new(Codec::new(stripes))).clone()
+    }
+
     /// Lets requests that have come meanwhile go first.
     pub fn yield_turn(&self) -> impl Future<Output = ()> + 'static {
         self.runtime.sleep(Duration::ZERO)

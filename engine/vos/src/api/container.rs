@@ -1,38 +1,33 @@
 //! [`VosCont`]: the operations on one container. Each delegates to the layer that implements it.
 
-use crate::dtx::apply;
 use crate::dtx::conflicts::Conflicts;
-use crate::dtx::out_of_line;
-use crate::dtx::out_of_line::{OutOfLine, Staged};
-use crate::dtx::precondition;
+use crate::dtx::out_of_line::{self, OutOfLine, Staged};
 use crate::dtx::table::DtxTable;
+use crate::dtx::{apply, precondition};
 use crate::index::container::ContState;
-use crate::maintenance::aggregation;
-use crate::maintenance::aggregation::Aggregation;
-use crate::maintenance::discard;
 use crate::maintenance::discard::Discard;
 use crate::maintenance::rebuild_log::RebuildLog;
-use crate::maintenance::scrub;
 use crate::maintenance::scrub::{Scrub, Scrubbed};
 use crate::maintenance::usage;
-use crate::maintenance::versions;
-use crate::maintenance::versions::{Changes, Versions};
-use crate::media::run::Room;
+use crate::maintenance::versions::{self, Changes, Versions};
+use crate::media::version::Hlc;
 use crate::media::wal::key_of;
-use crate::ops::count::{Count, Counted, count_records};
-use crate::ops::fetch::{Fetch, fetch};
+use crate::ops::count::Count;
+use crate::ops::fetch;
 use crate::ops::list::{Request, key_anchor, list};
+use crate::ops::locate::{DkeyName, Flags};
+use crate::ops::pin::Fetch;
+use crate::ops::punch::Punch;
+use crate::ops::query::Query;
 use crate::ops::resend::ResendTable;
-use crate::ops::rows;
-use crate::ops::rows::Rows;
-use crate::ops::times;
-use crate::ops::times::Times;
-use crate::ops::update::{Asked, Punch, Update, reserve};
-use crate::ops::{query, update};
+use crate::ops::rows::{self, Rows};
+use crate::ops::times::Origin;
+use crate::ops::update::{Update, UpdateRequest};
 use crate::store::Store;
 use crate::types::Usage;
 use daos_common::checksum::Sums;
-use daos_common::{Epoch, Iod, OperationId, Result, UnitOid};
+use daos_common::ids::KeyOrder;
+use daos_common::{Der, Epoch, Iod, IodKind, OperationId, Result, UnitOid};
 use daos_wire::object::{ListKind, ObjListReply, ObjQueryKeyReply};
 use daos_wire::tx::{Peek, TxWrite};
 use std::rc::Rc;
@@ -77,10 +72,9 @@ impl VosCont {
         iods: &'a [Iod],
         sums: Option<&'a Sums>,
     ) -> Result<Update<'a>> {
-        self.inner.watch(|| {
-            let asked = Asked { oid, epoch, dkey, flags, iods, sums };
-            Ok(Update { reserved: reserve(&self.inner, &self.cont, asked)? })
-        })
+        let request =
+            UpdateRequest { name: DkeyName { oid, dkey }, epoch: Hlc(epoch), flags: Flags(flags), iods, sums };
+        self.inner.watch(|| Update::reserve(&self.inner, &self.cont, request))
     }
 
     /// Finds the data of `iods` at `epoch`. Absent keys are holes of size 0 unless a condition in `flags` says NONEXIST; with
@@ -89,10 +83,11 @@ impl VosCont {
     /// # Errors
     /// `NONEXIST` by the conditions; `INVAL`.
     pub fn fetch(&self, oid: UnitOid, epoch: Epoch, dkey: &[u8], flags: u64, iods: &[Iod]) -> Result<Fetch> {
+        let (mut found, name) = (Fetch::new(&self.inner, &self.cont, iods.len()), DkeyName { oid, dkey });
         self.inner.watch(|| {
-            let (iods, pin) = fetch(&self.inner, &self.cont, oid, epoch, dkey, flags, iods)?;
-            Ok(Fetch { iods, pin })
-        })
+            found.fill(|reader, answers| fetch::fetch(reader, name, Hlc(epoch), Flags(flags), iods, answers))
+        })?;
+        Ok(found)
     }
 
     /// Adds the data of further extents to descriptor `index` of a fetch, whose other arguments are given again. The parts fit
@@ -108,9 +103,12 @@ impl VosCont {
         flags: u64,
         more: &Iod,
     ) -> Result<()> {
+        assert_eq!(more.kind, IodKind::Array, "only an array has further extents");
+        let (name, more) = (DkeyName { oid: place.0, dkey: place.1 }, std::slice::from_ref(more));
         self.inner.watch(|| {
-            assert_eq!(more.kind, daos_common::IodKind::Array, "only an array has further extents");
-            crate::ops::fetch::fetch_more((&mut fetch.iods[index], &mut fetch.pin), place, epoch, flags, more)
+            fetch.fill(|reader, answers| {
+                fetch::fetch(reader, name, Hlc(epoch), Flags(flags), more, &mut answers[index..])
+            })
         })
     }
 
@@ -136,8 +134,8 @@ impl VosCont {
         akeys: &[&[u8]],
         flags: u64,
     ) -> Result<()> {
-        self.inner
-            .watch(|| update::punch(&self.inner, &self.cont, epoch, &Punch { oid, dkeys, akeys, flags }, operation))
+        let punch = Punch { oid, dkeys, akeys, flags: Flags(flags) };
+        self.inner.write(&self.cont, |state| punch.commit(state, &self.cont, Hlc(epoch), operation))
     }
 
     /// Lists at `epoch`, in tree order from `anchor` on.
@@ -155,8 +153,8 @@ impl VosCont {
         limit: u32,
         room_bytes: u64,
     ) -> Result<ObjListReply> {
-        self.inner
-            .watch(|| list(&self.inner, &self.cont, what, &Request { oid, epoch, dkey, anchor, limit, room_bytes }))
+        let request = Request { oid, epoch: Hlc(epoch), dkey, anchor, limit, room_bytes };
+        self.inner.read(&self.cont, |mem| list(mem, &self.cont, what, &request))
     }
 
     /// The anchor at which a listing of dkeys (without `akey`), or of the akeys of `dkey`, begins at a key; behind it
@@ -165,7 +163,7 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: a bad key.
     pub fn key_anchor(&self, oid: UnitOid, dkey: &[u8], akey: Option<&[u8]>) -> Result<Option<Vec<u8>>> {
-        self.inner.watch(|| key_anchor(&self.inner, &self.cont, oid, dkey, akey))
+        self.inner.read(&self.cont, |mem| key_anchor(mem, &self.cont, DkeyName { oid, dkey }, akey))
     }
 
     /// Largest or smallest keys and records at `epoch`; `what` are `DAOS_GET_*` bits. If the dkey is asked for, `dkey` is the
@@ -181,7 +179,8 @@ impl VosCont {
         dkey: &[u8],
         akey: &[u8],
     ) -> Result<ObjQueryKeyReply> {
-        self.inner.watch(|| query::query_key(&self.inner, &self.cont, oid, epoch, what, dkey, akey))
+        let (what, name) = (Flags(what), DkeyName { oid, dkey });
+        self.inner.read(&self.cont, |mem| Query { mem, what, name, akey }.answer(&self.cont, Hlc(epoch)))
     }
 
     /// Goes on counting the records that the array `akey` holds at `epoch`, over all dkeys, for about `steps` dkeys or
@@ -197,16 +196,12 @@ impl VosCont {
         count: &mut Count,
         steps: usize,
     ) -> Result<bool> {
-        self.inner.watch(|| count_records(&self.inner, &self.cont, &Counted { oid, epoch, akey }, count, steps))
-    }
-
-    /// Goes on with a pass that drops versions nobody can see, for about `budget` steps of at most 64 removals;
-    /// `true` when the pass is complete.
-    ///
-    /// # Errors
-    /// `NOSPACE`: not even the space kept for this is left; `DF_INVAL`.
-    pub fn aggregate(&self, pass: &mut Aggregation, budget: usize) -> Result<bool> {
-        self.inner.watch(|| aggregation::aggregate(&self.inner, &self.cont, pass, budget))
+        if oid.oid.dkey_order() == KeyOrder::Lexical {
+            return Err(Der::INVAL.err(format!("the dkeys of object {} are not those of an array", oid.oid)));
+        }
+        self.inner.read(&self.cont, |mem| {
+            self.cont.object(mem, oid)?.map_or(Ok(true), |object| count.advance(mem, &object, Hlc(epoch), akey, steps))
+        })
     }
 
     /// Goes on with a pass that drops versions by their epoch, for about `budget` steps of at most 64 removals; `true` when
@@ -215,7 +210,14 @@ impl VosCont {
     /// # Errors
     /// As [`VosCont::aggregate`].
     pub fn discard(&self, pass: &mut Discard, budget: usize) -> Result<bool> {
-        self.inner.watch(|| discard::discard(&self.inner, &self.cont, pass, budget))
+        self.inner.write(&self.cont, |state| {
+            for _ in 0..budget {
+                if pass.step(state, &self.cont)? {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
     }
 
     /// What a peek sees of the newest state of a dkey: `None` unless all its bytes are in the arena, and are those of their checksums.
@@ -223,7 +225,7 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: a bad key; `DF_INVAL`.
     pub fn peek(&self, oid: UnitOid, dkey: &[u8], peek: &Peek) -> Result<Option<Vec<u8>>> {
-        self.inner.watch(|| precondition::peek(&self.inner, &self.cont, oid, dkey, peek))
+        self.inner.read(&self.cont, |mem| precondition::peek(mem, &self.cont, DkeyName { oid, dkey }, peek))
     }
 
     /// Lists at most `limit` dkeys at `epoch` from `anchor` on, and finds the data of `iods` below each. A dkey whose fetch fails
@@ -232,7 +234,8 @@ impl VosCont {
     /// # Errors
     /// As [`VosCont::list`] and [`VosCont::fetch`].
     pub fn rows(&self, oid: UnitOid, epoch: Epoch, anchor: &[u8], limit: u32, iods: &[Iod]) -> Result<Rows> {
-        self.inner.watch(|| rows::rows(&self.inner, &self.cont, oid, epoch, anchor, limit, iods))
+        let request = Request { oid, epoch: Hlc(epoch), dkey: &[], anchor, limit, room_bytes: u64::MAX };
+        self.inner.watch(|| rows::rows(&self.inner, &self.cont, &request, iods))
     }
 
     /// Goes on with a pass to the next value or extent with checksums, for at most `budget` entries without.
@@ -240,7 +243,7 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn next_stored(&self, pass: &mut Scrub, budget: usize) -> Result<Scrubbed> {
-        self.inner.watch(|| scrub::next_stored(&self.inner, &self.cont, pass, budget))
+        self.inner.watch(|| pass.advance(&self.inner, &self.cont, budget))
     }
 
     /// Goes on with a pass over an object: the next changes, at most `most`, with about `room_bytes` of data; a single value
@@ -249,16 +252,16 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn versions(&self, pass: &mut Versions, room_bytes: u64, most: usize) -> Result<Option<Changes>> {
-        self.inner.watch(|| versions::versions(&self.inner, &self.cont, pass, room_bytes, most))
+        self.inner.watch(|| pass.advance(&self.inner, &self.cont, room_bytes, most))
     }
 
-    /// The objects behind `after`, at most `most`, each with the newest epoch that it was written at. In the order of
+    /// The objects behind `after`, at most `most`, each with the epoch of its last write, or [resync](crate::Decision::found_at). In the order of
     /// their ids, the high half first, then by shard and layout.
     ///
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn objects(&self, after: Option<UnitOid>, most: usize) -> Result<Vec<(UnitOid, Epoch)>> {
-        self.inner.watch(|| versions::objects(&self.inner, &self.cont, after, most))
+        self.inner.read(&self.cont, |mem| versions::objects(mem, &self.cont, after, most))
     }
 
     /// As [`VosCont::apply`], of writes whose large values are in `far`.
@@ -266,40 +269,23 @@ impl VosCont {
     /// # Errors
     /// As [`VosCont::apply`].
     pub fn apply_with(&self, epoch: Epoch, writes: &[TxWrite], far: &mut OutOfLine) -> Result<()> {
-        self.inner.watch(|| apply::apply_with(&self.inner, &self.cont, epoch, writes, far))
+        self.inner.write(&self.cont, |state| apply::apply_with(state, &self.cont, Hlc(epoch), writes, far))
     }
 
-    /// Takes places for the data of sound descriptors.
+    /// Takes places for the data of sound descriptors, which has no checksums.
     ///
     /// # Errors
-    /// `NOSPACE`: a value or extent has no room in a row.
+    /// `NOSPACE`.
     pub fn stage(&self, iods: &[Iod]) -> Result<Staged> {
-        self.inner.watch(|| out_of_line::stage(&self.inner, &self.cont, iods))
+        self.stage_summed(iods, None)
     }
 
-    /// When a dkey of an object was last created or punched; 0 if the object isn't here.
+    /// As [`VosCont::stage`], of data that has checksums.
     ///
     /// # Errors
-    /// `DF_INVAL`.
-    pub fn keys_changed(&self, oid: UnitOid) -> Result<Epoch> {
-        self.inner.watch(|| times::keys_changed(&self.inner, &self.cont, oid))
-    }
-
-    /// The newest write to an object at or before `epoch`, and the newest change to its set of dkeys.
-    ///
-    /// # Errors
-    /// `DF_INVAL`.
-    pub fn times_at(&self, oid: UnitOid, epoch: Epoch) -> Result<(Epoch, Epoch)> {
-        self.inner.watch(|| times::times_at(&self.inner, &self.cont, oid, epoch))
-    }
-
-    /// Gives a rebuilt shard the times of its source: the versions that were copied may not show them. Writes that came after the
-    /// copy keep theirs.
-    ///
-    /// # Errors
-    /// `DF_INVAL`.
-    pub fn take_times(&self, oid: UnitOid, times: Times) -> Result<()> {
-        self.inner.watch(|| times::take_times(&self.inner, &self.cont, oid, times))
+    /// `NOSPACE`.
+    pub fn stage_summed(&self, iods: &[Iod], sums: Option<&Sums>) -> Result<Staged> {
+        self.inner.watch(|| out_of_line::stage(&self.inner, &self.cont, iods, sums))
     }
 
     /// What the container has here. The first calls count it, each so many objects and dkeys, and answer `None` until that is done.
@@ -307,7 +293,7 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn usage(&self, steps: usize) -> Result<Option<Usage>> {
-        self.inner.watch(|| usage::usage(&self.inner, &self.cont, steps))
+        self.inner.read(&self.cont, |mem| usage::usage(mem, &self.cont, steps))
     }
 
     /// The most that an update with so many bytes of data adds to the usage.
@@ -315,7 +301,7 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: a bad key; `DF_INVAL`.
     pub fn growth(&self, oid: UnitOid, dkey: &[u8], iods: &[Iod], data_bytes: u64) -> Result<Usage> {
-        self.inner.watch(|| usage::growth(&self.inner, &self.cont, (oid, dkey), iods, data_bytes))
+        self.inner.read(&self.cont, |mem| usage::growth(mem, &self.cont, DkeyName { oid, dkey }, iods, data_bytes))
     }
 
     /// The prepared and committed entries of distributed transactions.
@@ -360,7 +346,7 @@ impl VosCont {
     /// As [`VosCont::out_of_line`], of writes of a rebuild: they may use the reserve that clients leave.
     pub fn rebuild_space(&self) -> OutOfLine {
         let mut space = self.out_of_line();
-        space.room = Room::Rebuild;
+        space.origin = Origin::Rebuild;
         space
     }
 }

@@ -11,7 +11,7 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn changed_shards(&self, between: Between, after: Option<ObjectId>) -> Result<ContDiffReply> {
-        self.inner.watch(|| diff::changed_shards(&self.inner, &self.cont, between, after))
+        self.inner.read(&self.cont, |mem| diff::changed_shards(mem, &self.cont, between, after))
     }
 
     /// About `limit` entries at most of the difference of a shard between two epochs, from an anchor on.
@@ -19,6 +19,6 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: the anchor has no key of this object; as [`VosCont::changed_shards`].
     pub fn diff(&self, oid: UnitOid, between: Between, anchor: &DiffAnchor, limit: usize) -> Result<ObjDiffReply> {
-        self.inner.watch(|| diff::diff(&self.inner, &self.cont, oid, between, anchor, limit))
+        self.inner.read(&self.cont, |mem| diff::diff(mem, &self.cont, oid, between, anchor, limit))
     }
 }

@@ -2,6 +2,8 @@
 
 use super::container::VosCont;
 use crate::maintenance::diff::Between;
+use crate::media::version::Hlc;
+use crate::ops::locate::{DkeyName, Path};
 use crate::ops::overwritten::{Question, is_overwritten};
 use daos_common::lost::LostGroups;
 use daos_common::{Result, UnitOid};
@@ -13,7 +15,10 @@ impl VosCont {
     /// # Errors
     /// `INVAL`: a bad key or extent; `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn is_overwritten(&self, oid: UnitOid, between: Between, dkey: &[u8], question: Question<'_>) -> Result<bool> {
-        self.inner.watch(|| is_overwritten(&self.inner, &self.cont, oid, between.since, between.until, dkey, question))
+        self.inner.read(&self.cont, |mem| {
+            let path = Path::locate(mem, &self.cont, DkeyName { oid, dkey }, Hlc(between.until))?;
+            is_overwritten(mem, &path, Hlc(between.since), question)
+        })
     }
 
     /// Has aggregation keep what [`VosCont::is_overwritten`] needs in these groups: punches after the loss, and the epochs of extents

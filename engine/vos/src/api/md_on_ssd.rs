@@ -4,6 +4,7 @@ use super::pool::VosPool;
 use crate::media::arena::Arena;
 use crate::media::arena::pages::Recovering;
 use crate::media::wal::{Memory, PAGE_BYTES, Wal};
+use crate::types::Format;
 use crate::types::PoolConfig;
 use daos_common::Result;
 use std::rc::Rc;
@@ -15,7 +16,20 @@ impl VosPool {
     /// # Errors
     /// `NOSPACE`: the file system or the size is too small; `IO`.
     pub fn create_with_wal(config: &PoolConfig, memory: &Memory, wal: Rc<dyn Wal>) -> Result<VosPool> {
-        VosPool::over(Arena::create_with_wal(config, memory, wal)?, 0)
+        VosPool::create_with_wal_as(config, Format::NEWEST, memory, wal)
+    }
+
+    /// As [`VosPool::create_with_wal`], in any format.
+    ///
+    /// # Errors
+    /// As [`VosPool::create_with_wal`].
+    pub fn create_with_wal_as(
+        config: &PoolConfig,
+        format: Format,
+        memory: &Memory,
+        wal: Rc<dyn Wal>,
+    ) -> Result<VosPool> {
+        VosPool::over(Arena::create_with_wal(config, format, memory, wal)?, 0)
     }
 
     /// Size of the arena: what was asked for, in whole pages.

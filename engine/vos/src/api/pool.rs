@@ -2,6 +2,7 @@
 
 use super::container::VosCont;
 use crate::dtx::table;
+use crate::index::fragments;
 use crate::maintenance::check;
 use crate::maintenance::check::MAP_BYTES;
 use crate::maintenance::check::report::CheckReport;
@@ -9,14 +10,20 @@ use crate::maintenance::gc;
 use crate::maintenance::inspect::Inspector;
 use crate::maintenance::trim;
 use crate::maintenance::trim::Trim;
+use crate::media::address::BlobAddr;
 use crate::media::arena;
-use crate::media::run::Room;
+use crate::media::bytes::damaged;
+use crate::media::run::{Room, Run, Tier};
+use crate::media::scatter::is_scattered;
 use crate::media::tx::{State, Tx};
+use crate::media::version::Hlc;
 use crate::ops::container;
-use crate::ops::fetch::Fetch;
+use crate::ops::pin::Fetch;
+use crate::ops::placement::Item;
 use crate::store::Store;
-use crate::types::{Durability, MIN_ARENA_BYTES, Place, PoolConfig, Space};
-use daos_common::{Der, Epoch, Error, Result};
+use crate::types::{BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Space, TierBytes};
+use daos_common::{Der, Epoch, Error, Iod, Result};
+use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 use uuid::Uuid;
@@ -33,15 +40,24 @@ impl VosPool {
     /// # Errors
     /// `EXIST`: the file is there; `NOSPACE`: the file system or the size is too small; `IO`.
     pub fn create(config: &PoolConfig) -> Result<VosPool> {
+        VosPool::create_as(config, Format::NEWEST)
+    }
+
+    /// As [`VosPool::create`], in any format.
+    ///
+    /// # Errors
+    /// As [`VosPool::create`].
+    pub fn create_as(config: &PoolConfig, format: Format) -> Result<VosPool> {
         if config.arena_bytes < MIN_ARENA_BYTES {
             return Err(Der::NOSPACE.err(format!("an arena of {} bytes; at least 16 MiB a target", config.arena_bytes)));
         }
-        VosPool::create_any_size(config)
+        VosPool::over(arena::Arena::create(config, format)?, 0)
     }
 
     /// Like [`VosPool::create`], also for the tiny arenas of tests.
+    #[cfg(test)]
     pub(crate) fn create_any_size(config: &PoolConfig) -> Result<VosPool> {
-        VosPool::over(arena::Arena::create(config)?, 0)
+        VosPool::over(arena::Arena::create(config, Format::NEWEST)?, 0)
     }
 
     #[cfg(test)]
@@ -52,6 +68,7 @@ impl VosPool {
     /// The store in a recovered arena whose last transaction was `seq`.
     pub(crate) fn over(arena: arena::Arena, seq: u64) -> Result<VosPool> {
         let mut state = State::over(arena, seq)?;
+        fragments::load(&mut state);
         table::promise_all(&mut state);
         state.space.hold_kept();
         Ok(VosPool { inner: Rc::new(Store::new(state)) })
@@ -102,6 +119,64 @@ impl VosPool {
         self.inner.state.borrow().space.report()
     }
 
+    /// About what an update takes.
+    pub fn needed_for(&self, iods: &[Iod]) -> TierBytes {
+        /// For its keys, and a split of a tree node.
+        const METADATA_BYTES: u64 = 4 << 10;
+        let (state, mut needed) = (self.inner.state.borrow(), TierBytes { arena: METADATA_BYTES, blob: 0 });
+        for len in Item::all(iods).map(Item::len) {
+            let tier = state.tier_of(len);
+            Run { tier, unit: 0, units: len.div_ceil(tier.unit()) }.add_to(&mut needed);
+        }
+        needed
+    }
+
+    /// What clients can take now: the free space without the reserves.
+    pub fn available(&self) -> TierBytes {
+        let space = &mut self.inner.state.borrow_mut().space;
+        space.settle();
+        TierBytes {
+            arena: space.available_bytes(Tier::Arena, Room::Ordinary),
+            blob: space.available_bytes(Tier::Blob, Room::Ordinary),
+        }
+    }
+
+    /// What aggregation and garbage collection have freed since the store was opened.
+    pub fn reclaimed(&self) -> TierBytes {
+        self.inner.state.borrow().reclaimed
+    }
+
+    /// How many allocations have found no free run since the store was opened.
+    pub fn refusals(&self) -> u64 {
+        self.inner.state.borrow().space.refusals
+    }
+
+    /// Where a range of pinned or reserved data is on the data tier, if it is scattered; `None` if it is at its own offsets. Parts of the
+    /// range that hold no data are left out.
+    ///
+    /// # Errors
+    /// `DF_INVAL`.
+    pub fn fragments(&self, range: Range<u64>) -> Result<Option<Vec<BlobFragment>>> {
+        let run = BlobAddr(range.start).run(range.end - range.start);
+        if !is_scattered(run) {
+            return Ok(None);
+        }
+        let map = &self.inner.state.borrow().space.scatter;
+        if map.is_damaged {
+            return self.inner.watch(|| Err(damaged("its map of fragments can't be read")));
+        }
+        let clipped = map.translate(run).into_iter().map(|fragment| {
+            let [start, end] = [fragment.virtual_unit, fragment.virtual_end()].map(|unit| unit * Tier::Blob.unit());
+            let first = start.max(range.start);
+            BlobFragment {
+                skip: first - range.start,
+                offset: fragment.stored.offset() + (first - start),
+                len: end.min(range.end) - first,
+            }
+        });
+        Ok(Some(clipped.collect()))
+    }
+
     /// Keeps so many percent of each tier for rebuilds ([`VosCont::rebuild_space`]). It still counts as free, and isn't stored.
     pub fn set_rebuild_reserve(&self, percent: u8) {
         self.inner.state.borrow_mut().space.set_rebuild_reserve(percent);
@@ -124,7 +199,7 @@ impl VosPool {
         self.inner.watch(|| {
             let mut state = self.inner.state.borrow_mut();
             let mut tx = Tx::begin(&mut state, Room::Kept)?;
-            tx.note_epoch(epoch);
+            tx.note_epoch(Hlc(epoch));
             tx.commit()
         })
     }
@@ -151,7 +226,7 @@ impl VosPool {
     /// # Errors
     /// `IO`; `DF_INVAL`.
     pub fn reclaim(&self, steps: usize) -> Result<bool> {
-        self.inner.watch(|| gc::reclaim(&self.inner, steps))
+        self.inner.watch(|| gc::reclaim(&mut self.inner.state.borrow_mut(), steps))
     }
 
     /// The containers.
@@ -161,7 +236,7 @@ impl VosPool {
 
     /// Bytes of an arena place, valid while the [`Fetch`] that named it lives; empty for a place that it didn't name.
     pub fn bytes<'a>(&'a self, fetch: &'a Fetch, place: Place) -> &'a [u8] {
-        fetch.pin.bytes(place)
+        fetch.bytes(place)
     }
 }
 

@@ -13,7 +13,7 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn next_of_akey(&self, scan: &mut AkeyScan) -> Result<Scrubbed> {
-        self.inner.watch(|| repair::next_of_akey(&self.inner, &self.cont, scan))
+        self.inner.watch(|| scan.advance(&self.inner, &self.cont))
     }
 
     /// Overwrites damaged bytes of a version, at an offset in the arena.
@@ -21,7 +21,7 @@ impl VosCont {
     /// # Errors
     /// `IO`; `AGAIN`: the WAL has no room.
     pub fn rewrite(&self, stored: &Summed, offset: u64, bytes: &[u8]) -> Result<()> {
-        self.inner.watch(|| repair::rewrite(&self.inner, stored, offset, bytes))
+        self.inner.write(&self.cont, |state| state.maintain(|tx| repair::rewrite(tx, stored, offset, bytes)))
     }
 
     /// Replaces the checksum of one chunk of a version.
@@ -29,7 +29,9 @@ impl VosCont {
     /// # Errors
     /// `AGAIN`: the version was cut or dropped since it was found; `IO`; `DF_INVAL`.
     pub fn replace_checksum(&self, stored: &Summed, chunk: usize, sum: &[u8]) -> Result<()> {
-        self.inner.watch(|| repair::replace_checksum(&self.inner, &self.cont, stored, chunk, sum))
+        self.inner.write(&self.cont, |state| {
+            state.maintain(|tx| repair::replace_checksum(tx, &self.cont, stored, chunk, sum))
+        })
     }
 
     /// The arrays in which aggregation has met damaged data since the last call.
@@ -42,7 +44,6 @@ impl VosCont {
     /// # Errors
     /// `CONT_NONEXIST`: destroyed; `DF_INVAL`.
     pub fn has_object(&self, oid: UnitOid) -> Result<bool> {
-        self.cont.check_alive()?;
-        self.inner.watch(|| Ok(self.cont.object_in(&self.inner.state.borrow().arena, oid)? != 0))
+        self.inner.read(&self.cont, |mem| Ok(self.cont.object(mem, oid)?.is_some()))
     }
 }

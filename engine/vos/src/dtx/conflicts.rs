@@ -8,19 +8,20 @@
 //! their epochs in the tree's summaries. All akeys of a dkey are visited for a scope of that dkey.
 
 use super::precondition;
-use crate::index::btree::{KeyTree, Probe};
-use crate::index::container::{ContState, cont_tail, set_aggregated_to};
-use crate::index::evtree;
-use crate::index::keys::{look_up, probe};
+use crate::index::akey::{Akey, Values};
+use crate::index::container::ContState;
+use crate::index::dkey::Dkey;
+use crate::index::evtree::ALL_RECORDS;
+use crate::index::keys::{check_key, probe};
+use crate::index::object::Object;
 use crate::media::arena::Arena;
-use crate::media::bytes::Mem;
-use crate::media::record::{Record, key_bytes};
-use crate::media::run::Room;
-use crate::media::tx::Tx;
+use crate::media::version::Hlc;
+use crate::ops::locate::DkeyName;
 use crate::store::Store;
-use daos_common::ids::KeyOrder;
-use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
+use daos_common::reach::REACH_DKEY;
+use daos_common::{Der, Epoch, Recx, Result, UnitOid};
 use daos_wire::tx::{ReadScope, TxRead};
+use std::ops::Bound;
 use std::rc::Rc;
 
 /// Dkeys of one step of [`Conflicts::shard_changed_in`].
@@ -51,10 +52,8 @@ impl Conflicts<'_> {
     /// # Errors
     /// `INVAL`: a bad key; `DF_INVAL`.
     pub fn newest_change(&self, oid: UnitOid, scope: &ReadScope) -> Result<Epoch> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let state = self.inner.state.borrow();
-            newest_change(&state.arena, self.cont, oid, scope, (0, Epoch::MAX))
+        self.inner.read(self.cont, |mem| {
+            Ok(Window { after: Hlc::MIN, until: Hlc::MAX }.newest(mem, self.cont, oid, scope)?.0)
         })
     }
 
@@ -64,10 +63,8 @@ impl Conflicts<'_> {
     /// # Errors
     /// As [`Conflicts::newest_change`].
     pub fn changed_in(&self, oid: UnitOid, scope: &ReadScope, window: (Epoch, Epoch)) -> Result<bool> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let arena = &self.inner.state.borrow().arena;
-            Ok(newest_change(arena, self.cont, oid, scope, widened(arena, self.cont, window)?)? > window.0)
+        self.inner.read(self.cont, |mem| {
+            Ok(self.widened(window.0, window.1)?.newest(mem, self.cont, oid, scope)? > Hlc(window.0))
         })
     }
 
@@ -77,14 +74,9 @@ impl Conflicts<'_> {
     /// # Errors
     /// As [`Conflicts::newest_change`].
     pub fn shard_changed_in(&self, oid: UnitOid, window: (Epoch, Epoch), after: &[u8]) -> Result<Scan> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let arena = &self.inner.state.borrow().arena;
-            let window = widened(arena, self.cont, window)?;
-            match self.cont.object_in(arena, oid)? {
-                0 => Ok(Scan::Unchanged),
-                off => scan_shard(arena, &Record::read(arena, off)?, oid.oid.dkey_order(), window, after),
-            }
+        self.inner.read(self.cont, |mem| match self.cont.object(mem, oid)? {
+            None => Ok(Scan::Unchanged),
+            Some(object) => self.widened(window.0, window.1)?.scan(mem, &object, after),
         })
     }
 
@@ -94,11 +86,7 @@ impl Conflicts<'_> {
     /// # Errors
     /// As [`Conflicts::newest_change`].
     pub fn changed_since(&self, oid: UnitOid, scope: &ReadScope, epoch: Epoch) -> Result<bool> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let state = self.inner.state.borrow();
-            changed_since(&state.arena, self.cont, oid, scope, epoch)
-        })
+        self.inner.read(self.cont, |mem| changed_since(mem, self.cont, oid, scope, Hlc(epoch)))
     }
 
     /// That nothing of `reads` has changed since it was read at `epoch`.
@@ -106,11 +94,7 @@ impl Conflicts<'_> {
     /// # Errors
     /// `TX_RESTART`: something has; `INVAL`: a bad key; `DF_INVAL`.
     pub fn validate(&self, epoch: Epoch, reads: &[TxRead]) -> Result<()> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let state = self.inner.state.borrow();
-            validate(&state.arena, self.cont, epoch, reads)
-        })
+        self.inner.read(self.cont, |mem| validate(mem, self.cont, Hlc(epoch), reads))
     }
 
     /// The newest epoch up to which aggregation has dropped or may be dropping versions: reads at earlier epochs
@@ -119,10 +103,7 @@ impl Conflicts<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn aggregated_to(&self) -> Result<Epoch> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            aggregated_to(&self.inner.state.borrow().arena, self.cont)
-        })
+        self.inner.read(self.cont, |mem| Ok(self.cont.tables(mem)?.aggregated_to.0))
     }
 
     /// Notes that versions were written here which aggregation had merged elsewhere, up to `epoch`.
@@ -130,34 +111,20 @@ impl Conflicts<'_> {
     /// # Errors
     /// `NOSPACE`: never in practice; `DF_INVAL`.
     pub fn note_aggregated(&self, epoch: Epoch) -> Result<()> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let mut state = self.inner.state.borrow_mut();
-            if epoch <= aggregated_to(&state.arena, self.cont)? {
-                return Ok(());
-            }
-            let mut tx = Tx::begin(&mut state, Room::Kept)?;
-            tx.touch_nothing();
-            set_aggregated_to(&mut tx, self.cont, epoch)?;
-            tx.commit()
-        })
+        self.inner.write(self.cont, |state| state.maintain(|tx| self.cont.raise_aggregated_to(tx, Hlc(epoch))))
+    }
+
+    /// Aggregation may have replaced a version in the window by a later one.
+    fn widened(&self, after: Epoch, until: Epoch) -> Result<Window> {
+        Ok(Window { after: Hlc(after), until: if after < self.aggregated_to()? { Hlc::MAX } else { Hlc(until) } })
     }
 }
 
-/// See [`Conflicts::aggregated_to`].
-pub(crate) fn aggregated_to(mem: &impl Mem, cont: &ContState) -> Result<Epoch> {
-    Ok(cont_tail(mem, cont.record)?.head)
-}
-
-fn widened(mem: &impl Mem, cont: &ContState, (after, until): (Epoch, Epoch)) -> Result<(Epoch, Epoch)> {
-    Ok((after, if after < aggregated_to(mem, cont)? { Epoch::MAX } else { until }))
-}
-
 /// See [`Conflicts::validate`].
-pub(crate) fn validate(mem: &Arena, cont: &ContState, epoch: Epoch, reads: &[TxRead]) -> Result<()> {
+pub(crate) fn validate(mem: &Arena, cont: &ContState, epoch: Hlc, reads: &[TxRead]) -> Result<()> {
     for read in reads {
-        // It is remembered for the writes that follow.
-        cont.find_object(mem, read.oid)?;
+        // For the writes that follow.
+        cont.cached_object(mem, read.oid)?;
         if changed_since(mem, cont, read.oid, &read.scope, epoch)? {
             return Err(
                 Der::TX_RESTART.err(format!("object {} has changed since the transaction read it", read.oid.oid))
@@ -167,113 +134,103 @@ pub(crate) fn validate(mem: &Arena, cont: &ContState, epoch: Epoch, reads: &[TxR
     Ok(())
 }
 
-fn changed_since(mem: &impl Mem, cont: &ContState, oid: UnitOid, scope: &ReadScope, epoch: Epoch) -> Result<bool> {
+fn changed_since(mem: &Arena, cont: &ContState, oid: UnitOid, scope: &ReadScope, epoch: Hlc) -> Result<bool> {
     if let ReadScope::Presumed { dkey, precondition } = scope {
-        return Ok(!precondition::holds(mem, cont, oid, dkey, precondition)?);
+        return Ok(!precondition::holds(mem, cont, DkeyName { oid, dkey }, precondition)?);
     }
-    if epoch < aggregated_to(mem, cont)? {
-        return Ok(true);
-    }
-    Ok(newest_change(mem, cont, oid, scope, (epoch, Epoch::MAX))? > epoch)
+    let since = Window { after: epoch, until: Hlc::MAX };
+    let newest = || match scope {
+        ReadScope::Object => Ok(cont.object(mem, oid)?.map_or(epoch, |object| object.written)),
+        ReadScope::Dkey(dkey) if *dkey == REACH_DKEY => since.newest(mem, cont, oid, &ReadScope::Object),
+        _ => since.newest(mem, cont, oid, scope),
+    };
+    Ok(epoch < cont.tables(mem)?.aggregated_to || newest()? > epoch)
 }
 
-/// The newest epoch of the scope up to `until`, if it is later than `than`; else `than`, or something between. Of a whole shard it is
-/// the newest of all.
-fn newest_change(
-    mem: &impl Mem,
-    cont: &ContState,
-    oid: UnitOid,
-    scope: &ReadScope,
-    (than, until): (Epoch, Epoch),
-) -> Result<Epoch> {
-    let (dkey_order, akey_order) = (oid.oid.dkey_order(), oid.oid.akey_order());
-    let key = |key: &ReadScope| match key {
-        ReadScope::Object => Ok(()),
-        ReadScope::Presumed { .. } => Err(Der::INVAL.err("a premise is of no epoch")),
-        ReadScope::Dkey(dkey) => probe(dkey_order, dkey).map(|_| ()),
-        ReadScope::Akey { dkey, akey, .. } => probe(dkey_order, dkey).and(probe(akey_order, akey)).map(|_| ()),
-    };
-    key(scope)?;
-    let object = match cont.object_in(mem, oid)? {
-        0 => return Ok(than),
-        off => Record::read(mem, off)?,
-    };
-    let (ReadScope::Dkey(dkey) | ReadScope::Akey { dkey, .. }) = scope else { return Ok(object.extra.max(than)) };
-    if object.extra <= than {
-        return Ok(than);
-    }
-    let best = last_epoch(mem, object.punches, until)?.max(than);
-    let dkey = match look_up(mem, object.root, dkey_order, dkey, &probe(dkey_order, dkey)?)? {
-        0 => return Ok(best),
-        off => Record::read(mem, off)?,
-    };
-    let ReadScope::Akey { akey, recxs, .. } = scope else { return newest_of_dkey(mem, &dkey, (best, until)) };
-    let best = last_epoch(mem, dkey.punches, until)?.max(best);
-    match look_up(mem, dkey.root, akey_order, akey, &probe(akey_order, akey)?)? {
-        0 => Ok(best),
-        off => newest_of_akey(mem, &Record::read(mem, off)?, recxs, (best, until)),
-    }
+/// The epochs after one and up to another. Its searches return the newest change in it, or else `after`.
+#[derive(Clone, Copy)]
+struct Window {
+    after: Hlc,
+    until: Hlc,
 }
 
-/// See [`Conflicts::shard_changed_in`].
-fn scan_shard(mem: &impl Mem, object: &Record, order: KeyOrder, window: (Epoch, Epoch), after: &[u8]) -> Result<Scan> {
-    let (than, until) = window;
-    if object.extra <= until || last_epoch(mem, object.punches, until)? > than {
-        return Ok(if object.extra > than { Scan::Changed } else { Scan::Unchanged });
+impl Window {
+    /// Of a whole shard it returns the newest change of all.
+    fn newest(self, mem: &Arena, cont: &ContState, oid: UnitOid, scope: &ReadScope) -> Result<Hlc> {
+        match scope {
+            ReadScope::Object => {}
+            ReadScope::Presumed { .. } => return Err(Der::INVAL.err("a precondition is of no epoch")),
+            ReadScope::Dkey(dkey) => check_key(oid.oid.dkey_order(), dkey)?,
+            ReadScope::Akey { dkey, akey, .. } => {
+                check_key(oid.oid.dkey_order(), dkey).and(check_key(oid.oid.akey_order(), akey))?
+            }
+        }
+        let Some(object) = cont.object(mem, oid)? else { return Ok(self.after) };
+        let (ReadScope::Dkey(dkey) | ReadScope::Akey { dkey, .. }) = scope else {
+            return Ok(self.newest_registration(mem, &object)?.max(object.written));
+        };
+        if object.written <= self.after {
+            return Ok(self.after);
+        }
+        let rest = self.behind(object.punches.newest_epoch(mem, self.until)?);
+        let Some(dkey) = object.dkeys.find(mem, dkey)? else { return Ok(rest.after) };
+        let dkey = object.dkey(mem, dkey)?;
+        let ReadScope::Akey { akey, recxs, .. } = scope else { return rest.newest_of_dkey(mem, &dkey) };
+        let rest = rest.behind(dkey.punches.newest_epoch(mem, self.until)?);
+        dkey.find_akey(mem, akey)?.map_or(Ok(rest.after), |akey| rest.newest_of_akey(mem, &akey, recxs))
     }
-    let cursor = match after {
-        [] => KeyTree::first(mem, object.root)?,
-        key => KeyTree::seek_above(mem, object.root, &probe(order, key)?)?,
-    };
-    let Some(mut cursor) = cursor else { return Ok(Scan::Unchanged) };
-    for left in (0..SCANNED_DKEYS).rev() {
-        let off = KeyTree::entry(mem, &cursor)?[3];
-        if newest_of_dkey(mem, &Record::read(mem, off)?, window)? > than {
+
+    /// Who has read the home of a file has left out the groups beyond its reach, so a wider one is a change.
+    fn newest_registration(self, mem: &Arena, object: &Object) -> Result<Hlc> {
+        let epochs = object.registrations(mem)?.into_iter().map(|(_, since)| since);
+        Ok(epochs.filter(|since| *since <= self.until).fold(self.after, Hlc::max))
+    }
+
+    /// What is left of it after a change that was found.
+    fn behind(self, found: Hlc) -> Window {
+        Window { after: self.after.max(found), ..self }
+    }
+
+    fn newest_of_dkey(self, mem: &Arena, dkey: &Dkey) -> Result<Hlc> {
+        let mut rest = self.behind(dkey.punches.newest_epoch(mem, self.until)?);
+        dkey.akeys.any(mem, |akey| {
+            rest.after = rest.newest_of_akey(mem, &dkey.akey(mem, akey)?, &[])?;
+            Ok(false)
+        })?;
+        Ok(rest.after)
+    }
+
+    fn newest_of_akey(self, mem: &Arena, akey: &Akey, recxs: &[Recx]) -> Result<Hlc> {
+        let Window { after, until } = self.behind(akey.punches.newest_epoch(mem, self.until)?);
+        match &akey.values {
+            Values::None => Ok(after),
+            Values::Single(history) => Ok(history.newest_epoch(mem, until)?.max(after)),
+            Values::Array(array) if recxs.is_empty() => array.newest_epoch(mem, ALL_RECORDS, after, until),
+            Values::Array(array) => recxs.iter().try_fold(after, |best, recx| {
+                array.newest_epoch(mem, recx.idx..recx.idx.saturating_add(recx.nr), best, until)
+            }),
+        }
+    }
+
+    /// See [`Conflicts::shard_changed_in`].
+    fn scan(self, mem: &Arena, object: &Object, after: &[u8]) -> Result<Scan> {
+        if self.newest_registration(mem, object)? > self.after {
             return Ok(Scan::Changed);
         }
-        if left == 0 {
-            return Ok(Scan::GoesOnAfter(key_bytes(mem, off)?.to_vec()));
+        if object.written <= self.until || object.punches.newest_epoch(mem, self.until)? > self.after {
+            return Ok(if object.written > self.after { Scan::Changed } else { Scan::Unchanged });
         }
-        if !KeyTree::advance(mem, &mut cursor)? {
-            break;
+        let start =
+            if after.is_empty() { Bound::Unbounded } else { Bound::Excluded(probe(object.dkeys.order, after)?) };
+        for (count, entry) in (1..).zip(object.dkeys.entries(mem)?.iter_from(mem, start)?) {
+            let dkey = object.dkey(mem, entry?.record)?;
+            if self.newest_of_dkey(mem, &dkey)? > self.after {
+                return Ok(Scan::Changed);
+            }
+            if count == SCANNED_DKEYS {
+                return Ok(Scan::GoesOnAfter(dkey.key(mem)?.to_vec()));
+            }
         }
+        Ok(Scan::Unchanged)
     }
-    Ok(Scan::Unchanged)
-}
-
-fn newest_of_dkey(mem: &impl Mem, dkey: &Record, (best, until): (Epoch, Epoch)) -> Result<Epoch> {
-    let mut best = last_epoch(mem, dkey.punches, until)?.max(best);
-    let mut cursor = KeyTree::first(mem, dkey.root)?;
-    while let Some(at) = &mut cursor {
-        let akey = Record::read(mem, KeyTree::entry(mem, at)?[3])?;
-        best = newest_of_akey(mem, &akey, &[], (best, until))?;
-        if !KeyTree::advance(mem, at)? {
-            break;
-        }
-    }
-    Ok(best)
-}
-
-fn newest_of_akey(mem: &impl Mem, akey: &Record, recxs: &[Recx], (best, until): (Epoch, Epoch)) -> Result<Epoch> {
-    let best = last_epoch(mem, akey.punches, until)?.max(best);
-    if akey.kind() != Some(IodKind::Array) {
-        return Ok(last_epoch(mem, akey.root, until)?.max(best));
-    }
-    if recxs.is_empty() {
-        return evtree::newest(mem, akey.root, 0..u64::MAX, (best, until));
-    }
-    let range = |recx: &Recx| recx.idx..recx.idx.saturating_add(recx.nr);
-    recxs.iter().try_fold(best, |best, recx| evtree::newest(mem, akey.root, range(recx), (best, until)))
-}
-
-/// The epoch of the last entry up to `until` of a tree of versions; 0 if there is none.
-fn last_epoch(mem: &impl Mem, root: u64, until: Epoch) -> Result<Epoch> {
-    let cursor = match until {
-        Epoch::MAX => KeyTree::last(mem, root)?,
-        until => KeyTree::seek_floor(mem, root, &Probe::exact([until, u64::MAX, u64::MAX]))?,
-    };
-    Ok(match cursor {
-        Some(cursor) => KeyTree::entry(mem, &cursor)?[0],
-        None => 0,
-    })
 }

@@ -10,14 +10,15 @@
 //! [`TxWrite::Staged`] in front of an update without data. Then nothing is copied.
 
 use crate::index::container::ContState;
-use crate::index::keys::VALUE_HEADER;
-use crate::media::arena::format::{BLOB_UNIT, UNIT};
+use crate::media::arena::format::UNIT;
 use crate::media::arena::lease::{Ranges, WriteLease};
 use crate::media::run::{Room, Run, Tier};
-use crate::ops::update::take_place;
+use crate::ops::placement::{Item, Placer};
+use crate::ops::times::Origin;
 use crate::store::Store;
-use crate::types::Place;
-use daos_common::{Der, Iod, IodKind, Result};
+use crate::types::{Format, Place};
+use daos_common::checksum::Sums;
+use daos_common::{Der, Iod, Result};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
@@ -31,7 +32,7 @@ pub struct OutOfLine {
     inner: Rc<Store>,
     cont: Rc<ContState>,
     pub(crate) runs: VecDeque<Run>,
-    pub(crate) room: Room,
+    pub(crate) origin: Origin,
 }
 
 impl Drop for OutOfLine {
@@ -52,7 +53,7 @@ pub struct Staged {
 }
 
 impl Staged {
-    /// Where the data goes, in order: a place for each value and extent.
+    /// Where the data goes, in order.
     pub fn places(&self) -> &[Place] {
         &self.places
     }
@@ -66,24 +67,38 @@ impl Staged {
     }
 }
 
-/// See [`crate::VosCont::stage`].
-pub(crate) fn stage(inner: &Rc<Store>, cont: &Rc<ContState>, iods: &[Iod]) -> Result<Staged> {
+/// See [`crate::VosCont::stage_summed`].
+pub(crate) fn stage(inner: &Rc<Store>, cont: &Rc<ContState>, iods: &[Iod], sums: Option<&Sums>) -> Result<Staged> {
     // First: dropping it borrows the state.
     let mut space = OutOfLine::new(inner, cont);
     let mut state = inner.state.borrow_mut();
     let (mut places, mut lease) = (Vec::new(), state.arena.write_lease(Ranges::default()));
-    for (len, header) in lengths(iods) {
-        let (run, place) = take_place(&mut state, &mut lease, len, header, Room::Ordinary)?;
-        space.runs.push_back(run);
-        places.push(place);
+    // An engine that knows only format 8 could not commit an entry with halves.
+    let (mut runs, may_halve) = (Vec::new(), state.format() >= Format::V9);
+    let outcome = Placer {
+        state: &mut state,
+        room: Room::Ordinary,
+        sums,
+        may_halve,
+        lease: &mut lease,
+        runs: &mut runs,
+        places: &mut places,
     }
+    .reserve_all(iods);
+    space.runs = runs.into();
+    outcome?;
     Ok(Staged { places, lease, space })
 }
 
 impl OutOfLine {
     pub(crate) fn new(inner: &Rc<Store>, cont: &Rc<ContState>) -> OutOfLine {
         cont.in_flight.set(cont.in_flight.get() + 1);
-        OutOfLine { inner: Rc::clone(inner), cont: Rc::clone(cont), runs: VecDeque::new(), room: Room::Ordinary }
+        OutOfLine { inner: Rc::clone(inner), cont: Rc::clone(cont), runs: VecDeque::new(), origin: Origin::Client }
+    }
+
+    /// The reserves that it may use.
+    pub(crate) fn room(&self) -> Room {
+        if self.origin == Origin::Rebuild { Room::Rebuild } else { Room::Ordinary }
     }
 
     /// Whether there is none.
@@ -106,22 +121,36 @@ impl OutOfLine {
     /// the update's data it has. `iods` are sound.
     ///
     /// # Errors
-    /// `NOSPACE`: one has no room in a row.
+    /// `NOSPACE`.
     pub fn take(&mut self, iods: &[Iod]) -> Result<Vec<(Place, Range<usize>)>> {
         let mut state = self.inner.state.borrow_mut();
         let (mut at, mut moves) = (0usize, Vec::new());
-        for (len, _) in lengths(iods) {
+        for len in Item::all(iods).map(Item::len) {
             let end = usize::try_from(len).ok().and_then(|len| at.checked_add(len));
             let end = end.ok_or_else(|| Der::NOSPACE.err(format!("a value of {len} bytes")))?;
             if state.tier_of(len) == Tier::Blob {
-                let kept = state.space.kept_on_blob(self.room);
-                let run = state.space.reserve(Tier::Blob, len, kept)?;
+                let run = state.reserve(Tier::Blob, len, self.room())?;
                 self.runs.push_back(run);
-                moves.push((Place::Blob { offset: run.unit * BLOB_UNIT, len }, at..end));
+                moves.push((Place::Blob { offset: run.offset(), len }, at..end));
             }
             at = end;
         }
         Ok(moves)
+    }
+
+    /// Stores the data of an update of one value or extent in the arena; `false` if it has more, or no run is free for it.
+    ///
+    /// # Errors
+    /// `IO`.
+    pub fn store_in_arena(&mut self, iods: &[Iod], data: &[u8]) -> Result<bool> {
+        let mut state = self.inner.state.borrow_mut();
+        // An engine that knows only format 8 would look for the data on the data tier.
+        let fits = |item: &Item| item.len() == data.len() as u64 && state.format() >= Format::V9;
+        let Some(item) = Item::all(iods).next().filter(fits) else { return Ok(false) };
+        let Ok(run) = state.reserve(Tier::Arena, item.allocation(Tier::Arena), self.room()) else { return Ok(false) };
+        let Place::Arena { offset, .. } = item.place_in(run) else { unreachable!("the run is in the arena") };
+        self.runs.push_back(run);
+        state.arena.store(offset, data).map(|()| true)
     }
 
     /// As [`OutOfLine::take`], but takes nothing if the data tier is full: the update's data goes to the arena then.
@@ -133,13 +162,4 @@ impl OutOfLine {
             Vec::new()
         })
     }
-}
-
-/// Bytes of every value and extent that an update has data for, in order, and of what stands before it in the arena.
-pub(crate) fn lengths(iods: &[Iod]) -> impl Iterator<Item = (u64, u64)> {
-    iods.iter().filter(|iod| iod.size != 0).flat_map(|iod| {
-        let single = (iod.kind == IodKind::Single).then_some((iod.size, VALUE_HEADER));
-        let extents = if single.is_some() { &[] } else { &iod.recxs[..] };
-        single.into_iter().chain(extents.iter().map(|recx| (recx.nr.saturating_mul(iod.size), 0)))
-    })
 }

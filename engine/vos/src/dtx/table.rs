@@ -4,65 +4,37 @@
 //! *committed* entry, which comes to be in the same step as its own writes, until all participants have heard; and so do
 //! they, for those that would ask them if the leader were lost. What is said in an entry's body is the caller's business.
 //!
-//! Entries hang under a container, in a tree by UUID. The container's record has a second half for them, which is a
-//! record of its own:
-//!
-//! | word | behind the container's record |
-//! |---|---|
-//! | 0 | epoch that aggregation goes up to |
-//! | 1 | objects that were filled (`filled`) |
-//! | 2 | entries: (UUID, UUID, 0) → offset of an entry |
-//! | 3 | operations that were carried out (`operations`) |
-//!
-//! | word | entry |
-//! |---|---|
-//! | 0 | bytes that follow, state in the top 32 bits: 1 prepared, 2 committed |
-//! | 1 | epoch |
-//! | 2 | number of runs |
-//! | 3 | XXH3-64 of the 24 bytes before and of what follows |
-//!
-//! Behind the 32 bytes of an entry: the runs of space that are kept for its writes, each as first unit and units, and the
-//! body. Bit 63 of the units marks a run of the data tier, which has data already ([`crate::dtx::out_of_line`]); bit 62 one of the arena
-//! that has.
-//!
-//! An acknowledged prepare must not fail for space. What its writes take is found out when it is prepared, and just
-//! that stays reserved for it: free on the medium, but out of the index of free space (`store`). The entry names it, so that
+//! An acknowledged prepare must not fail for space. What its writes take is found out or bounded when it is prepared, and
+//! that stays reserved for it: free on the medium, but out of the index of free space. The entry names it, so that
 //! it is reserved again when the store is opened. A commit that takes more all the same, since others changed the trees in
 //! between, takes it from what is kept for punches; if that is not enough, the entry stays, and the commit can be
 //! tried again.
 
 use super::apply::{Aim, room_for, write_all};
-use super::conflicts::{aggregated_to, validate};
+use super::conflicts::validate;
+use super::entries::{Entries, records};
 use super::out_of_line::OutOfLine;
-use crate::index::btree::{Cursor, KeyTree, Probe};
-use crate::index::container::{CONTAINERS, ContState, cont_tail, root_word};
-use crate::index::keys::{container_words, find_object, free_record, make_record};
+use super::precheck;
+use super::record::{Content, DtxRecord, TxState};
+use crate::index::container::ContState;
+use crate::index::root::Root;
 use crate::media::allocator::Promise;
-use crate::media::arena::format::UNIT;
-use crate::media::bytes::{Mem, damaged, word};
-use crate::media::record::{RECORD_BYTES, Record, sound_offset};
+use crate::media::bytes::Mem;
 use crate::media::run::{Room, Run, Tier};
-use crate::media::tx::{State, Tx, set_record_word};
-use crate::ops::resend;
-use crate::ops::update::note_epoch;
+use crate::media::scatter::is_scattered;
+use crate::media::tx::{State, Tx};
+use crate::media::version::Hlc;
+use crate::ops::{resend, times};
 use crate::store::Store;
 use daos_common::{Der, Epoch, OperationId, Result};
 use daos_wire::tx::{TxRead, TxWrite};
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use uuid::Uuid;
-use xxhash_rust::xxh3::Xxh3;
 
 /// Entries forgotten in one step.
 const FORGOTTEN: usize = 256;
-
-/// Bytes of a run in an entry.
-const RUN_BYTES: u64 = 16;
-
-/// In the units of a run in an entry: it has data, on the data tier or in the arena.
-const OUT_OF_LINE_DATA: u64 = 1 << 63;
-const INLINE_DATA: u64 = 1 << 62;
 
 /// That a transaction takes effect, and what is kept of it.
 #[derive(Clone, Copy, Debug)]
@@ -80,13 +52,16 @@ pub struct Decision<'a> {
     pub found_at: Epoch,
 }
 
-/// What is known of a transaction.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum TxState {
-    /// It can be committed, and waits for the outcome.
-    Prepared,
-    /// Its writes stand.
-    Committed,
+impl<'a> Decision<'a> {
+    /// The entry that stays.
+    fn entry(&self) -> Option<Content<'a>> {
+        self.body.map(|body| Content { uuid: self.tx, epoch: Hlc(self.epoch), promise: None, body })
+    }
+
+    /// The same, if it can take the slot of the prepared one.
+    fn entry_in_slot_of(&self, prepared: &DtxRecord) -> Option<Content<'a>> {
+        self.entry().filter(|entry| prepared.is_in_slot && entry.fits_slot())
+    }
 }
 
 /// An entry of a transaction.
@@ -132,35 +107,33 @@ impl DtxTable<'_> {
         writes: &[TxWrite],
         far: &mut OutOfLine,
     ) -> Result<Epoch> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let mut state = self.inner.state.borrow_mut();
-            if let Some((_, found)) = find(&state.arena, self.cont, tx)? {
+        self.inner.write(self.cont, |state| {
+            let mut entries = Entries::of(&state.arena, self.cont)?;
+            if let Some(found) = entries.find(&state.arena, tx)? {
                 return match found.state {
                     TxState::Committed => Err(Der::ALREADY.err(format!("transaction {tx} is committed"))),
                     TxState::Prepared if found.body(&state.arena)? != body => {
                         Err(Der::TX_ID_REUSED.err(format!("transaction {tx} is prepared with other contents")))
                     }
-                    TxState::Prepared => Ok(found.epoch),
+                    TxState::Prepared => Ok(found.epoch.0),
                 };
             }
-            check_epoch(&state.arena, self.cont, epoch)?;
-            let mut trial = Tx::begin(&mut state, room_for(writes))?;
-            let mut data: Vec<Run> = far.runs.iter().copied().collect();
-            write_all(&mut trial, self.cont, epoch, writes, &mut far.runs, Aim::Try)?;
-            data.truncate(data.len() - far.runs.len());
-            let runs = Promise { room: room(trial.hold()?, &data), data };
-            state.space.promise(self.cont.record, tx, runs.clone());
-            let kept = (|| {
-                let mut change = Tx::begin(&mut state, room_for(writes))?;
+            check_epoch(&state.arena, self.cont, Hlc(epoch))?;
+            let promise = hold_space(state, self.cont, Hlc(epoch), writes, far)?;
+            let kept = entries.provide_slot(state).and_then(|()| {
+                let mut change = Tx::begin(state, room_for(writes))?;
                 change.touch_nothing();
-                change.note_epoch(epoch);
-                for run in runs.data.iter().filter(|run| run.tier == Tier::Arena) {
-                    change.note_leased(run.unit * UNIT, run.units * UNIT)?;
+                change.note_epoch(Hlc(epoch));
+                for run in promise.data.iter().filter(|run| run.tier == Tier::Arena) {
+                    change.note_leased(run.offset(), run.bytes())?;
                 }
-                put(&mut change, self.cont, tx, &NewEntry { state: TxState::Prepared, epoch, runs: &runs, body })?;
-                change.commit()
-            })();
+                entries.commit(
+                    change,
+                    &[],
+                    Some(Content { uuid: tx, epoch: Hlc(epoch), promise: Some(&promise), body }),
+                )
+            });
+            state.space.promise(self.cont.record, tx, promise);
             if kept.is_err() {
                 state.space.release(self.cont.record, tx);
             }
@@ -185,33 +158,84 @@ impl DtxTable<'_> {
     /// # Errors
     /// As [`DtxTable::commit_prepared`].
     pub fn commit_decided(&self, decision: &Decision<'_>, writes: &[TxWrite]) -> Result<bool> {
-        self.inner.watch(|| {
+        self.inner.write(self.cont, |state| {
             let Decision { tx, epoch, .. } = *decision;
-            self.cont.check_alive()?;
-            let mut state = self.inner.state.borrow_mut();
-            let Some((cursor, found)) = find(&state.arena, self.cont, tx)? else { return Ok(false) };
+            let mut entries = Entries::of(&state.arena, self.cont)?;
+            let Some(found) = entries.find(&state.arena, tx)? else { return Ok(false) };
             if found.state == TxState::Committed {
                 return Ok(false);
             }
-            if epoch < found.epoch {
-                return Err(Der::INVAL.err(format!("commit of {tx} at epoch {epoch}, prepared at {}", found.epoch)));
+            if epoch < found.epoch.0 {
+                return Err(Der::INVAL.err(format!("commit of {tx} at epoch {epoch}, prepared at {}", found.epoch.0)));
+            }
+            resend::locate(&state.arena, self.cont, decision.operation)?;
+            if decision.body.is_some() && !found.is_in_slot {
+                entries.provide_slot(state)?;
             }
             let released = state.space.release_room(self.cont.record, tx);
             let mut far = VecDeque::from(released.data.clone());
             let done = (|| {
-                let mut change = Tx::begin(&mut state, Room::Kept)?;
-                write_all(&mut change, self.cont, epoch, writes, &mut far, Aim::WriteDecided)?;
-                remove(&mut change, self.cont, &cursor, &found)?;
-                self.keep(&mut change, decision)?;
+                let mut change = Tx::begin(state, Room::Kept)?;
+                write_all(&mut change, self.cont, Hlc(epoch), writes, &mut far, Aim::WriteDecided)?;
+
                 if decision.found_at != 0 {
-                    touch_objects(&mut change, self.cont, writes, decision.found_at)?;
+                    touch_objects(&mut change, self.cont, writes, Hlc(decision.found_at))?;
                 }
-                change.commit()
+                self.finish(change, &mut entries, Some(found), decision)
             })();
             // Those that no write was found for.
             far.into_iter().for_each(|run| state.space.give(run));
             if done.is_err() {
                 state.space.promise_again(self.cont.record, tx, released);
+            }
+            entries.shrink(state);
+            done.map(|()| true)
+        })
+    }
+
+    /// As [`DtxTable::commit_decided`] of a few transactions that don't conflict, in one step, so that shared blocks are logged once.
+    /// `false`, and nothing has happened, unless each is prepared and small, was decided by its leader, and keeps an entry.
+    ///
+    /// # Errors
+    /// As [`DtxTable::commit_decided`]. All entries stay then; one at a time they may still be committed.
+    pub fn commit_batch(&self, batch: &[(Decision<'_>, &[TxWrite])]) -> Result<bool> {
+        self.inner.write(self.cont, |state| {
+            let (entries, mut slots) =
+                (Entries::of(&state.arena, self.cont)?, Vec::<(DtxRecord, Content<'_>)>::with_capacity(batch.len()));
+            for (decision, _) in batch {
+                let Some(found) = entries.find(&state.arena, decision.tx)? else { return Ok(false) };
+                let is_plain =
+                    found.state == TxState::Prepared && decision.epoch >= found.epoch.0 && decision.found_at == 0;
+                let is_repeated = slots.iter().any(|(other, _)| other.entry.record == found.entry.record);
+                let Some(entry) = decision.entry_in_slot_of(&found).filter(|_| is_plain && !is_repeated) else {
+                    return Ok(false);
+                };
+                resend::locate(&state.arena, self.cont, decision.operation)?;
+                slots.push((found, entry));
+            }
+            let released =
+                Vec::from_iter(batch.iter().map(|(it, _)| state.space.release_room(self.cont.record, it.tx)));
+            let mut far = VecDeque::with_capacity(batch.len());
+            released.iter().flat_map(|promise| &promise.data).for_each(|run| far.push_back(*run));
+            let done = (|| {
+                let mut change = Tx::begin(state, Room::Kept)?;
+                for (((decision, writes), (found, entry)), promise) in batch.iter().zip(&slots).zip(&released) {
+                    let of_others = far.len() - promise.data.len();
+                    write_all(&mut change, self.cont, entry.epoch, writes, &mut far, Aim::WriteDecided)?;
+                    if far.len() != of_others {
+                        return Err(Der::INVAL.err(format!("transaction {} was prepared with other data", decision.tx)));
+                    }
+                    resend::note(&mut change, self.cont, decision.operation, entry.epoch)?;
+                    entry.replace(&mut change, found)?;
+                }
+                change.commit()
+            })();
+            if done.is_err() {
+                far.into_iter().for_each(|run| state.space.give(run));
+                batch
+                    .iter()
+                    .zip(released)
+                    .for_each(|((it, _), promise)| state.space.promise_again(self.cont.record, it.tx, promise));
             }
             done.map(|()| true)
         })
@@ -222,18 +246,17 @@ impl DtxTable<'_> {
     /// # Errors
     /// `ALREADY`: it is committed.
     pub fn abort_prepared(&self, tx: Uuid) -> Result<bool> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let mut state = self.inner.state.borrow_mut();
-            let Some((cursor, found)) = find(&state.arena, self.cont, tx)? else { return Ok(false) };
+        self.inner.write(self.cont, |state| {
+            let mut entries = Entries::of(&state.arena, self.cont)?;
+            let Some(found) = entries.find(&state.arena, tx)? else { return Ok(false) };
             if found.state == TxState::Committed {
                 return Err(Der::ALREADY.err(format!("transaction {tx} is committed")));
             }
-            let mut change = Tx::begin(&mut state, Room::Kept)?;
+            let mut change = Tx::begin(state, Room::Kept)?;
             change.touch_nothing();
-            remove(&mut change, self.cont, &cursor, &found)?;
-            change.commit()?;
+            entries.commit(change, &[found], None)?;
             state.space.release(self.cont.record, tx);
+            entries.shrink(state);
             Ok(true)
         })
     }
@@ -251,12 +274,22 @@ impl DtxTable<'_> {
         })
     }
 
-    /// Keeps what a decision says.
-    fn keep(&self, change: &mut Tx<'_>, decision: &Decision<'_>) -> Result<()> {
-        let Decision { tx, epoch, operation, body, .. } = *decision;
-        resend::note(change, self.cont, operation, epoch)?;
-        let Some(body) = body else { return Ok(()) };
-        put(change, self.cont, tx, &NewEntry { state: TxState::Committed, epoch, runs: &Promise::default(), body })
+    /// Commits the writes of a decision, with what stays of it in the place of its prepared entry.
+    fn finish(
+        &self,
+        mut change: Tx<'_>,
+        entries: &mut Entries<'_>,
+        prepared: Option<DtxRecord>,
+        decision: &Decision<'_>,
+    ) -> Result<()> {
+        resend::note(&mut change, self.cont, decision.operation, Hlc(decision.epoch))?;
+        if let Some(prepared) = &prepared
+            && let Some(entry) = decision.entry_in_slot_of(prepared)
+        {
+            entry.replace(&mut change, prepared)?;
+            return change.commit();
+        }
+        entries.commit(change, prepared.as_slice(), decision.entry())
     }
 
     /// As [`DtxTable::decide`], if none of `reads` (the epoch of them, and what was read) has changed: the one step of a
@@ -271,32 +304,35 @@ impl DtxTable<'_> {
         writes: &[TxWrite],
         far: &mut OutOfLine,
     ) -> Result<Epoch> {
-        self.inner.watch(|| {
+        self.inner.write(self.cont, |state| {
             let Decision { tx, epoch, .. } = *decision;
-            self.cont.check_alive()?;
-            let mut state = self.inner.state.borrow_mut();
-            let before = find(&state.arena, self.cont, tx)?;
-            if let Some((_, found)) = before.as_ref().filter(|(_, found)| found.state == TxState::Committed) {
-                return Ok(found.epoch);
+            let mut entries = Entries::of(&state.arena, self.cont)?;
+            let before = entries.find(&state.arena, tx)?;
+            if let Some(found) = before.as_ref().filter(|found| found.state == TxState::Committed) {
+                return Ok(found.epoch.0);
             }
-            check_epoch(&state.arena, self.cont, epoch)?;
-            validate(&state.arena, self.cont, reads.0, reads.1)?;
+            check_epoch(&state.arena, self.cont, Hlc(epoch))?;
+            validate(&state.arena, self.cont, Hlc(reads.0), reads.1)?;
+            if let Some(TxWrite::Update { oid, .. }) = writes.last() {
+                // For the lookups of the writes, which can't fill the cache.
+                self.cont.cached_object(&state.arena, *oid)?;
+            }
             let room = if before.is_some() { Room::Kept } else { room_for(writes) };
-            let released = state.space.release_room(self.cont.record, tx);
+            if decision.body.is_some() {
+                entries.provide_slot(state)?;
+            }
+            let released = before.map(|_| state.space.release_room(self.cont.record, tx)).unwrap_or_default();
             released.data.iter().rev().for_each(|run| far.runs.push_front(*run));
             let done = (|| {
-                let mut change = Tx::begin(&mut state, room)?;
-                write_all(&mut change, self.cont, epoch, writes, &mut far.runs, Aim::Write)?;
-                if let Some((cursor, found)) = &before {
-                    remove(&mut change, self.cont, cursor, found)?;
-                }
-                self.keep(&mut change, decision)?;
-                change.commit()
+                let mut change = Tx::begin(state, room)?;
+                write_all(&mut change, self.cont, Hlc(epoch), writes, &mut far.runs, Aim::Write)?;
+                self.finish(change, &mut entries, before, decision)
             })();
             far.runs.drain(..).for_each(|run| state.space.give(run));
             if done.is_err() && before.is_some() {
                 state.space.promise_again(self.cont.record, tx, released);
             }
+            entries.shrink(state);
             done.map(|()| epoch)
         })
     }
@@ -306,21 +342,22 @@ impl DtxTable<'_> {
     /// # Errors
     /// `INVAL`: one is prepared, and its outcome not known here.
     pub fn forget(&self, txs: &[Uuid]) -> Result<()> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let mut state = self.inner.state.borrow_mut();
+        self.inner.write(self.cont, |state| {
+            let mut entries = Entries::of(&state.arena, self.cont)?;
             for some in txs.chunks(FORGOTTEN) {
-                let mut change = Tx::begin(&mut state, Room::Kept)?;
-                change.touch_nothing();
+                let mut found = Vec::with_capacity(some.len());
+                let mut seen = FxHashSet::with_capacity_and_hasher(some.len(), FxBuildHasher);
                 for tx in some {
-                    let Some((cursor, found)) = find(&change, self.cont, *tx)? else { continue };
-                    if found.state == TxState::Prepared {
-                        return Err(Der::INVAL.err(format!("transaction {tx} is prepared, not committed")));
-                    }
-                    remove(&mut change, self.cont, &cursor, &found)?;
+                    found.extend(entries.find(&state.arena, *tx)?.filter(|it| seen.insert(it.entry.record)));
                 }
-                change.commit()?;
+                if let Some(open) = found.iter().find(|it| it.state == TxState::Prepared) {
+                    return Err(Der::INVAL.err(format!("transaction {} is prepared, not committed", open.entry.uuid)));
+                }
+                let mut change = Tx::begin(state, Room::Kept)?;
+                change.touch_nothing();
+                entries.commit(change, &found, None)?;
             }
+            entries.shrink(state);
             Ok(())
         })
     }
@@ -330,13 +367,8 @@ impl DtxTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn outcome(&self, tx: Uuid) -> Result<Option<TxEntry>> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let state = self.inner.state.borrow();
-            match find(&state.arena, self.cont, tx)? {
-                Some((_, found)) => Ok(Some(found.whole(&state.arena, tx)?)),
-                None => Ok(None),
-            }
+        self.inner.read(self.cont, |mem| {
+            Entries::of(mem, self.cont)?.find(mem, tx)?.map(|found| describe(mem, &found)).transpose()
         })
     }
 
@@ -345,16 +377,8 @@ impl DtxTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn transactions(&self) -> Result<Vec<TxEntry>> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let state = self.inner.state.borrow();
-            let mut all = Vec::new();
-            each(&state.arena, self.cont.record, |tx, found| {
-                all.push(found.whole(&state.arena, tx)?);
-                Ok(())
-            })?;
-            Ok(all)
-        })
+        self.inner
+            .read(self.cont, |mem| records(mem, self.cont.record)?.iter().map(|found| describe(mem, found)).collect())
     }
 
     /// The earliest epoch that a transaction is prepared at: aggregation stays before it.
@@ -362,239 +386,92 @@ impl DtxTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn oldest_prepared(&self) -> Result<Option<Epoch>> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            oldest_prepared(&self.inner.state.borrow().arena, self.cont)
-        })
+        self.inner.read(self.cont, |mem| Ok(oldest_prepared(mem, self.cont)?.map(|epoch| epoch.0)))
     }
 }
 
-/// Has the objects of writes count as changed at `epoch`.
-fn touch_objects(change: &mut Tx<'_>, cont: &ContState, writes: &[TxWrite], epoch: Epoch) -> Result<()> {
+/// Has rebuild take the objects of writes for changed at `epoch`.
+fn touch_objects(change: &mut Tx<'_>, cont: &ContState, writes: &[TxWrite], epoch: Hlc) -> Result<()> {
     for write in writes {
         let (TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. }) = write else { continue };
-        match find_object(change, cont.record, *oid)? {
-            0 => {}
-            object => note_epoch(change, object, epoch)?,
-        }
+        let mut object = cont.ensure_object(change, *oid)?;
+        times::note_resync(change, &mut object, epoch)?;
+        object.store(change)?;
     }
     Ok(())
 }
 
 /// See [`DtxTable::oldest_prepared`].
-pub(crate) fn oldest_prepared(mem: &impl Mem, cont: &ContState) -> Result<Option<Epoch>> {
-    let mut oldest: Option<Epoch> = None;
-    each(mem, cont.record, |_, found| {
-        if found.state == TxState::Prepared {
-            oldest = Some(oldest.map_or(found.epoch, |epoch| epoch.min(found.epoch)));
-        }
-        Ok(())
-    })?;
-    Ok(oldest)
+pub(crate) fn oldest_prepared(mem: &impl Mem, cont: &ContState) -> Result<Option<Hlc>> {
+    let all = records(mem, cont.record)?;
+    Ok(all.iter().filter(|found| found.state == TxState::Prepared).map(|found| found.epoch).min())
 }
 
-/// Frees some entries of the container at `cont`; `false` when it has none.
-///
-/// # Errors
-/// `DF_INVAL`.
-pub(crate) fn reclaim_entries(tx: &mut Tx<'_>, cont: u64) -> Result<bool> {
-    let tail = cont_tail(tx, cont)?;
-    if tail.root == 0 {
-        return Ok(false);
+/// Finds out whether writes can be carried out, and reserves the space of their commit. The result takes over the runs of `far`.
+fn hold_space(
+    state: &mut State,
+    cont: &ContState,
+    epoch: Hlc,
+    writes: &[TxWrite],
+    far: &mut OutOfLine,
+) -> Result<Promise> {
+    if !far.runs.iter().copied().any(is_scattered)
+        && let Some(room) = precheck::check_and_hold(state, cont, epoch, writes, &far.runs)?
+    {
+        return Ok(Promise { room, data: std::mem::take(&mut far.runs).into(), fragments: Vec::new() });
     }
-    let mut root = tail.root;
-    for entry in KeyTree::pop_leaf(tx, &mut root)? {
-        sound_offset(entry[3])?;
-        let found = Record::read(tx, entry[3])?;
-        free_record(tx, &found, found.key_len());
-    }
-    set_record_word(tx, tail.off, Record::ROOT, root)?;
-    Ok(true)
-}
-
-/// Shows the runs that are kept for each prepared transaction of the container at `cont`.
-///
-/// # Errors
-/// `DF_INVAL`.
-pub(crate) fn promised(mem: &impl Mem, cont: u64, mut show: impl FnMut(Uuid, Promise)) -> Result<()> {
-    each(mem, cont, |tx, found| {
-        if found.state == TxState::Prepared {
-            show(tx, found.runs(mem)?);
-        }
-        Ok(())
-    })
+    let mut trial = Tx::begin(state, room_for(writes))?;
+    let mut data: Vec<Run> = far.runs.iter().copied().collect();
+    write_all(&mut trial, cont, epoch, writes, &mut far.runs, Aim::Try)?;
+    data.truncate(data.len() - far.runs.len());
+    let scattered = data.iter().filter(|run| is_scattered(**run)).map(|run| trial.fragments(*run));
+    let fragments = scattered.collect::<Result<Vec<_>>>()?.concat();
+    Ok(Promise { room: room(trial.hold()?, &data), data, fragments })
 }
 
 /// Of the runs that writes take, those of the arena without `data`: in order, those that touch as one.
 fn room(mut runs: Vec<Run>, data: &[Run]) -> Vec<Run> {
     let data: FxHashSet<u64> = data.iter().filter(|run| run.tier == Tier::Arena).map(|run| run.unit).collect();
     runs.retain(|run| run.tier == Tier::Arena && !data.contains(&run.unit));
-    runs.sort_unstable_by_key(|run| run.unit);
+    runs.sort_unstable();
     runs.dedup_by(|next, run| {
-        let touch = run.unit + run.units == next.unit;
+        assert!(run.end() <= next.unit, "the runs of a transaction are disjoint");
+        let touch = run.end() == next.unit;
         run.units += if touch { next.units } else { 0 };
         touch
     });
     runs
 }
 
-/// An entry as found.
-struct Entry {
-    record: Record,
-    state: TxState,
-    epoch: Epoch,
-    /// Bytes of the runs.
-    runs_len: u64,
+fn describe(mem: &impl Mem, found: &DtxRecord) -> Result<TxEntry> {
+    Ok(TxEntry { tx: found.entry.uuid, epoch: found.epoch.0, state: found.state, body: found.body(mem)?.to_vec() })
 }
 
-impl Entry {
-    fn read(mem: &impl Mem, tx: Uuid, off: u64) -> Result<Entry> {
-        sound_offset(off)?;
-        let record = Record::read(mem, off)?;
-        let state = match record.head >> 32 {
-            1 => TxState::Prepared,
-            2 => TxState::Committed,
-            other => return Err(damaged(format!("transaction {tx} is in state {other}"))),
-        };
-        let (epoch, runs_len) = (record.punches, record.root.saturating_mul(RUN_BYTES));
-        let entry = Entry { record, state, epoch, runs_len };
-        let sum = checksum([record.head, epoch, record.root], entry.rest(mem)?);
-        if (sum != record.extra && !cfg!(fuzzing)) || runs_len > record.key_len() {
-            return Err(damaged(format!("transaction {tx} (checksum)")));
-        }
-        Ok(entry)
-    }
-
-    fn rest<'m>(&self, mem: &'m impl Mem) -> Result<&'m [u8]> {
-        mem.view(self.record.off.saturating_add(RECORD_BYTES), self.record.key_len())
-    }
-
-    fn runs(&self, mem: &impl Mem) -> Result<Promise> {
-        let bytes = mem.view(self.record.off + RECORD_BYTES, self.runs_len)?;
-        let mut promise = Promise::default();
-        for bytes in bytes.chunks_exact(RUN_BYTES as usize) {
-            let (unit, marked) = (word(bytes, 0), word(bytes, 8));
-            let tier = if marked & OUT_OF_LINE_DATA == 0 { Tier::Arena } else { Tier::Blob };
-            let units = marked & !(OUT_OF_LINE_DATA | INLINE_DATA);
-            if units == marked { &mut promise.room } else { &mut promise.data }.push(Run { tier, unit, units });
-        }
-        Ok(promise)
-    }
-
-    fn body<'m>(&self, mem: &'m impl Mem) -> Result<&'m [u8]> {
-        mem.view(self.record.off + RECORD_BYTES + self.runs_len, self.record.key_len() - self.runs_len)
-    }
-
-    fn whole(&self, mem: &impl Mem, tx: Uuid) -> Result<TxEntry> {
-        Ok(TxEntry { tx, epoch: self.epoch, state: self.state, body: self.body(mem)?.to_vec() })
-    }
-}
-
-/// The checksum of an entry.
-pub(crate) fn checksum(words: [u64; 3], rest: &[u8]) -> u64 {
-    let mut sum = Xxh3::new();
-    words.iter().for_each(|word| sum.update(&word.to_le_bytes()));
-    sum.update(rest);
-    sum.digest()
-}
-
-struct NewEntry<'a> {
-    state: TxState,
-    epoch: Epoch,
-    runs: &'a Promise,
-    body: &'a [u8],
-}
-
-fn find(mem: &impl Mem, cont: &ContState, tx: Uuid) -> Result<Option<(Cursor, Entry)>> {
-    let words = container_words(tx);
-    let root = cont_tail(mem, cont.record)?.root;
-    let Some(cursor) = KeyTree::seek(mem, root, &Probe::exact(words))? else { return Ok(None) };
-    let entry = KeyTree::entry(mem, &cursor)?;
-    if entry[..3] != words {
-        return Ok(None);
-    }
-    Ok(Some((cursor, Entry::read(mem, tx, entry[3])?)))
-}
-
-fn each(mem: &impl Mem, cont: u64, mut visit: impl FnMut(Uuid, &Entry) -> Result<()>) -> Result<()> {
-    let mut cursor = KeyTree::first(mem, cont_tail(mem, cont)?.root)?;
-    while let Some(at) = &mut cursor {
-        let entry = KeyTree::entry(mem, at)?;
-        let tx = Uuid::from_u64_pair(entry[0], entry[1]);
-        visit(tx, &Entry::read(mem, tx, entry[3])?)?;
-        if !KeyTree::advance(mem, at)? {
-            break;
-        }
-    }
-    Ok(())
-}
-
-fn put(change: &mut Tx<'_>, cont: &ContState, tx: Uuid, new: &NewEntry<'_>) -> Result<()> {
-    let Promise { room, data } = new.runs;
-    let count = room.len() + data.len();
-    let mut rest = Vec::with_capacity(count * RUN_BYTES as usize + new.body.len());
-    let data = data.iter().map(|run| (run, if run.tier == Tier::Blob { OUT_OF_LINE_DATA } else { INLINE_DATA }));
-    for (run, mark) in room.iter().map(|run| (run, 0)).chain(data) {
-        rest.extend_from_slice(&run.unit.to_le_bytes());
-        rest.extend_from_slice(&(run.units | mark).to_le_bytes());
-    }
-    rest.extend_from_slice(new.body);
-    let too_long = |_| Der::INVAL.err(format!("an entry of {} bytes for a transaction", rest.len()));
-    let len = u64::from(u32::try_from(rest.len()).map_err(too_long)?);
-    let code: u64 = if new.state == TxState::Prepared { 1 } else { 2 };
-    let words = [len | code << 32, new.epoch, count as u64];
-    let off = make_record(change, [words[0], words[1], words[2], checksum(words, &rest)], &rest)?;
-    let tail = cont_tail(change, cont.record)?;
-    let mut root = tail.root;
-    let words = container_words(tx);
-    KeyTree::insert(change, &mut root, &Probe::exact(words), [words[0], words[1], words[2], off])?;
-    if root != tail.root {
-        set_record_word(change, tail.off, Record::ROOT, root)?;
-    }
-    Ok(())
-}
-
-fn remove(change: &mut Tx<'_>, cont: &ContState, cursor: &Cursor, entry: &Entry) -> Result<()> {
-    let tail = cont_tail(change, cont.record)?;
-    let mut root = tail.root;
-    KeyTree::remove(change, &mut root, cursor)?;
-    if root != tail.root {
-        set_record_word(change, tail.off, Record::ROOT, root)?;
-    }
-    free_record(change, &entry.record, entry.record.key_len());
-    Ok(())
-}
-
-/// That aggregation does not go as far as `epoch`.
-fn check_epoch(mem: &impl Mem, cont: &ContState, epoch: Epoch) -> Result<()> {
-    let reached = aggregated_to(mem, cont)?;
+/// Checks that aggregation does not go as far as `epoch`.
+fn check_epoch(mem: &impl Mem, cont: &ContState, Hlc(epoch): Hlc) -> Result<()> {
+    let Hlc(reached) = cont.tables(mem)?.aggregated_to;
     if epoch <= reached {
-        let message = format!("a transaction at epoch {epoch}, where all up to {reached} is aggregated");
-        return Err(Der::TX_RESTART.err(message));
+        return Err(
+            Der::TX_RESTART.err(format!("a transaction at epoch {epoch}, where all up to {reached} is aggregated"))
+        );
     }
     Ok(())
 }
 
-/// Holds the space of prepared transactions again, after the store was opened. What can't be read is left to those who
-/// need it.
-pub(crate) fn promise_all(state: &mut State) {
-    let mut promises = Vec::new();
-    let mut collect = || -> Result<()> {
-        let root = root_word(&state.arena, state.arena.layout().root_off(), CONTAINERS)?;
-        let mut cursor = KeyTree::first(&state.arena, root)?;
-        while let Some(at) = &mut cursor {
-            let record = KeyTree::entry(&state.arena, at)?[3];
-            promised(&state.arena, record, |tx, runs| promises.push((record, tx, runs)))?;
-            if !KeyTree::advance(&state.arena, at)? {
-                break;
+/// Holds the space of prepared transactions again, after the store was opened. Damage is left to those who need the entry.
+pub(crate) fn promise_all(State { arena: mem, space, .. }: &mut State) {
+    let mut hold = || -> Result<()> {
+        for container in Root::read(mem)?.containers.iter(mem)? {
+            let container = container?.record;
+            for found in records(mem, container)? {
+                if found.state == TxState::Prepared {
+                    space.promise_again(container, found.entry.uuid, found.promise(mem)?);
+                }
             }
         }
         Ok(())
     };
-    if let Err(error) = collect() {
-        tracing::error!("prepared transactions of a store, whose space is not all kept: {error}");
-    }
-    for (record, tx, runs) in promises {
-        state.space.promise_again(record, tx, runs);
+    if let Err(error) = hold() {
+        tracing::error!("the space of a store's prepared transactions is not all held: {error}");
     }
 }

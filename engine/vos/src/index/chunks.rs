@@ -5,8 +5,8 @@
 //! is, and the last reader verifies.
 
 use super::checksums::Row;
-use super::evtree::Piece;
-use super::keys::Value;
+use super::data::Value;
+use super::visibility::Piece;
 use crate::media::bytes::Mem;
 use crate::types::Place;
 use daos_common::checksum::Kind;
@@ -65,13 +65,6 @@ impl Checks {
         Ok(())
     }
 
-    /// Those of a single value.
-    pub(crate) fn of_value(mem: &impl Mem, value: &Value) -> Result<Checks> {
-        let mut checks = Checks::default();
-        checks.add_value(mem, value)?;
-        Ok(checks)
-    }
-
     /// Adds those of a single value.
     pub(crate) fn add_value(&mut self, mem: &impl Mem, value: &Value) -> Result<()> {
         if let Some(row) = Row::read(mem, value.sums)? {
@@ -88,20 +81,21 @@ impl Checks {
         self.sums.clear();
     }
 
-    /// Adds those of a piece of an array; the records that it takes to verify it.
-    pub(crate) fn add_piece(&mut self, mem: &impl Mem, piece: &Piece, record: u64) -> Result<(u64, u64)> {
-        let mut all = (piece.lo, piece.hi);
-        let Some(row) = Row::read(mem, piece.sums)? else { return Ok(all) };
-        let mut at = piece.lo;
+    /// Adds those of a piece of an array. Returns all that has to be read to verify it.
+    pub(crate) fn add_piece(&mut self, mem: &impl Mem, piece: &Piece) -> Result<Place> {
+        let (extent, mut at, mut first) = (&piece.extent, piece.lo, piece.lo);
+        let Some(row) = Row::read(mem, extent.sums)? else { return Ok(piece.place()) };
         while at < piece.hi {
-            let (lo, hi) = row.chunk((piece.start, piece.end), at);
-            let until = hi.min(piece.hi);
-            let (skip, len) = ((at - lo).saturating_mul(record), (until - at).saturating_mul(record));
-            let chunk = Chunk { stored: piece.place(lo, hi, record), recx: Recx { idx: lo, nr: hi - lo }, skip, len };
-            self.push(row.kind, chunk, row.of_record(piece.start, at)?)?;
-            all = (all.0.min(lo), hi);
-            at = until;
+            let whole = extent.slice(row.chunk(extent.lo..extent.hi, at));
+            let bytes = |records: u64| records.saturating_mul(extent.record_bytes);
+            let (skip, len) = (bytes(at - whole.lo), bytes(whole.hi.min(piece.hi) - at));
+            self.push(
+                row.kind,
+                Chunk { stored: whole.place(), recx: whole.recx(), skip, len },
+                row.of_record(extent.lo, at)?,
+            )?;
+            (first, at) = (first.min(whole.lo), whole.hi);
         }
-        Ok(all)
+        Ok(extent.slice(first..at).place())
     }
 }

@@ -1,492 +1,287 @@
-//! Key trees: looking up and inserting objects, dkeys and akeys, their punches, and single values.
+//! Key trees: the dkeys of an object, or the akeys of a dkey.
 //!
-//! | word | container | object | dkey | akey |
-//! |---|---|---|---|---|
-//! | 0 | UUID | word 3 minus the epoch of the last change to the set of dkeys (`times`) | key bytes, check | key bytes (32 bits), kind (16): 0 none yet, 1 single, 2 array; check (16) |
-//! | 1 | UUID | punches | punches | punches |
-//! | 2 | objects | dkeys | akeys | values or extents |
-//! | 3 | next destroyed container | newest epoch written | its object, or 0 | record size of an array |
+//! | order | key in the tree |
+//! |---|---|
+//! | hashed | XXH3-64, 0, number among the keys with that hash |
+//! | integer | the number, 0, 0 |
+//! | lexical | the first 16 bytes, pointer to the record |
 //!
-//! The key's bytes follow the 32 bytes of a dkey's or akey's record, 32 bytes for transactions that of a container
-//! (`transactions`). Punches are a tree of (epoch, seq). Every record is checksummed in word 2 (`seal`), and a key's bytes by the
-//! top 16 bits of their XXH3-64, the check.
+//! Since format 9, a root pointer with its lowest bit set points straight to the record of the only key.
 //!
-//! A single value is an entry (epoch, seq) → offset of a value record, 0 for a punch:
-//!
-//! | word | value record | with a checksum, on the first tier | with a checksum, on the data tier |
-//! |---|---|---|---|
-//! | 0 | bytes of the value | the same, bit 47 set | the same, bits 47 and 46 set |
-//! | 1 | 0: the bytes follow; else offset on the data tier plus 1 | checksum (`sums`); the bytes follow | offset on the data tier |
-//! | 2 | | | checksum |
-//!
-//! It is checksummed in word 0.
+//! All functions fail with `DF_INVAL` on damage, with `INVAL` for a key that the order doesn't allow, and changes with `NOSPACE`.
 
-use super::btree::node::Words;
-use super::btree::{Cursor, KeyTree, Probe};
-use super::checksums;
-use crate::media::bytes::{Mem, damaged, set_word, word};
-use crate::media::checksum;
-use crate::media::dkey_hints::{DkeyHints, mix};
-use crate::media::record::{CHECK, RECORD_BYTES, Record, Version, check_of, close, key_bytes, raw_key, run_of};
-use crate::media::run::Tier;
+use super::btree::{Cursor, Entry, Probe, Tree, Words};
+use super::key_record::KeyRef;
+use crate::media::address::Addr;
+use crate::media::bytes::{Mem, damaged};
 use crate::media::tx::Tx;
-use crate::types::Place;
+use crate::types::Format;
 use daos_common::ids::KeyOrder;
-use daos_common::{Der, Epoch, Result, UnitOid};
-use uuid::Uuid;
+use daos_common::{Der, Result};
+use std::ops::Bound;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bytes of a value record in front of its value.
-pub(crate) const VALUE_HEADER: u64 = 16;
-/// Bytes of the record of a value on the data tier with a checksum.
-const FAR_VALUE_BYTES: u64 = 24;
-/// What is around a key's record was often written with it: a value in front, its akey and trees behind.
-const NEAR_BEFORE: u64 = 96;
-const NEAR_BEHIND: u64 = 224;
-/// In the first word of a value record: it has a checksum.
-const SUMMED: u64 = 1 << 47;
-/// In that of one with a checksum: the value is on the data tier.
-const FAR: u64 = 1 << 46;
+const SOLE: u64 = 1;
+/// Bytes before and behind a key's record that are prefetched with it: its value and trees were allocated there.
+const NEAR_BEFORE: u64 = 192;
+const NEAR_BEHIND: u64 = 128;
 
-/// Key of a container.
-pub(crate) fn container_words(cont: Uuid) -> Words {
-    let (hi, lo) = cont.as_u64_pair();
-    [hi, lo, 0]
-}
-
-/// Key of an object.
-pub(crate) fn object_words(oid: UnitOid) -> Words {
-    [oid.oid.hi, oid.oid.lo, u64::from(oid.shard) << 16 | u64::from(oid.layout)]
-}
-
-/// The object of a key.
-pub(crate) fn object_of(words: Words) -> UnitOid {
-    let oid = daos_common::ObjectId { lo: words[1], hi: words[0] };
-    UnitOid { oid, shard: (words[2] >> 16) as u32, layout: words[2] as u16 }
-}
-
-fn prefix(key: &[u8]) -> (u64, u64) {
-    let mut padded = [0u8; 16];
-    let len = key.len().min(16);
-    padded[..len].copy_from_slice(&key[..len]);
-    let whole = u128::from_be_bytes(padded);
-    ((whole >> 64) as u64, whole as u64)
-}
-
-/// What to look for in a tree of keys of this order. Hashed keys that collide differ in the third word, which is 0 here.
-///
-/// # Errors
-/// `INVAL`: an empty key, one of 4 GiB, or an integer key that isn't 8 bytes.
+/// Checks that a key is not empty, shorter than 4 GiB, and of 8 bytes if it is an integer.
 #[inline]
-pub(crate) fn probe(order: KeyOrder, key: &[u8]) -> Result<Probe<'_>> {
+pub(crate) fn check_key(order: KeyOrder, key: &[u8]) -> Result<()> {
     if key.is_empty() || key.len() > u32::MAX as usize {
         return Err(Der::INVAL.err(format!("a key of {} bytes; it must have 1 to 4294967295", key.len())));
     }
-    match order {
-        KeyOrder::Hashed => Ok(Probe::exact([xxh3_64(key), 0, 0])),
-        KeyOrder::Integer => match <[u8; 8]>::try_from(key) {
-            Ok(bytes) => Ok(Probe::exact([u64::from_le_bytes(bytes), 0, 0])),
-            Err(_) => Err(Der::INVAL.err(format!("an integer key of {} bytes; it must have 8", key.len()))),
-        },
-        KeyOrder::Lexical => {
-            let (hi, lo) = prefix(key);
-            Ok(Probe { words: [hi, lo, 0], bytes: Some(key) })
-        }
-    }
-}
-
-/// Where a key is, or what a new entry for it gets as its third word.
-#[derive(Clone, Copy)]
-pub(crate) enum Found {
-    At { off: u64 },
-    Absent { collisions: u64 },
-}
-
-/// Looks for a key.
-pub(crate) fn find_key(mem: &impl Mem, root: u64, order: KeyOrder, key: &[u8], probe: &Probe<'_>) -> Result<Found> {
-    find_from(mem, root, (order, key, probe), KeyTree::peek(mem, root, probe)?)
-}
-
-/// Looks for a key that is going to be made if it is absent. Where it belongs then is put into `place`, which stands nowhere
-/// before, if the search has told it.
-pub(crate) fn find_place(
-    mem: &impl Mem,
-    root: u64,
-    (order, key, probe): (KeyOrder, &[u8], &Probe<'_>),
-    place: &mut Cursor,
-) -> Result<Found> {
-    let entry = KeyTree::place(mem, root, probe, place)?;
-    let found = find_from(mem, root, (order, key, probe), entry)?;
-    if order == KeyOrder::Lexical || !matches!(found, Found::Absent { collisions: 0 }) {
-        *place = Cursor::default();
-    }
-    Ok(found)
-}
-
-/// Looks for a key from the first `entry` on that may have it.
-#[inline(always)]
-fn find_from(
-    mem: &impl Mem,
-    root: u64,
-    (order, key, probe): (KeyOrder, &[u8], &Probe<'_>),
-    entry: Option<[u64; 4]>,
-) -> Result<Found> {
-    let (mut collisions, mut cursor) = (0, None);
-    let Some(mut entry) = entry else { return Ok(Found::Absent { collisions }) };
-    loop {
-        if entry[0] != probe.words[0] || entry[1] != probe.words[1] {
-            return Ok(Found::Absent { collisions });
-        }
-        prefetch_near(mem, entry[3]);
-        if order == KeyOrder::Integer || is_key(mem, entry[3], order, key, probe)? {
-            return Ok(Found::At { off: entry[3] });
-        }
-        if order == KeyOrder::Lexical {
-            return Ok(Found::Absent { collisions });
-        }
-        collisions = entry[2].wrapping_add(1);
-        if cursor.is_none() {
-            cursor = KeyTree::seek(mem, root, probe)?;
-        }
-        let Some(at) = &mut cursor else { return Ok(Found::Absent { collisions }) };
-        if !KeyTree::advance(mem, at)? {
-            return Ok(Found::Absent { collisions });
-        }
-        entry = KeyTree::entry(mem, at)?;
-    }
-}
-
-/// Has the processor fetch the record of a key and what was written with it.
-#[inline]
-pub(crate) fn prefetch_near(mem: &impl Mem, off: u64) {
-    mem.prefetch(off, NEAR_BEHIND);
-    mem.prefetch(off.saturating_sub(NEAR_BEFORE), NEAR_BEFORE);
-}
-
-/// Whether the record at `off` is that of a key.
-#[inline(always)]
-pub(crate) fn is_key(mem: &impl Mem, off: u64, order: KeyOrder, key: &[u8], probe: &Probe<'_>) -> Result<bool> {
-    // The first word is the hash, of which a record has a part: the same bytes aren't hashed again.
-    if order == KeyOrder::Hashed
-        && raw_key(mem, off)? == key
-        && (word(mem.view(off, 8)?, 0) ^ probe.words[0]) & CHECK == 0
-    {
-        return Ok(true);
-    }
-    Ok(key_bytes(mem, off)? == key)
-}
-
-/// Finds a key's record; 0 when absent.
-pub(crate) fn look_up(mem: &impl Mem, root: u64, order: KeyOrder, key: &[u8], probe: &Probe<'_>) -> Result<u64> {
-    match find_key(mem, root, order, key, probe)? {
-        Found::At { off } => Ok(off),
-        Found::Absent { .. } => Ok(0),
-    }
-}
-
-/// Has `change` change the record at `off`.
-///
-/// # Errors
-/// What `change` says.
-#[inline]
-pub(crate) fn change(
-    tx: &mut Tx<'_>,
-    off: u64,
-    change: impl FnOnce(&mut Tx<'_>, &mut Record) -> Result<()>,
-) -> Result<()> {
-    let before = Record::read(tx, off)?;
-    let mut record = before;
-    change(tx, &mut record)?;
-    if record != before {
-        tx.block_mut(off, RECORD_BYTES)?.copy_from_slice(&close(record.words()));
+    if order == KeyOrder::Integer && key.len() != 8 {
+        return Err(Der::INVAL.err(format!("an integer key of {} bytes; it must have 8", key.len())));
     }
     Ok(())
 }
 
-/// The record that a key is below; its owner stores it when its tree has got another root.
-pub(crate) enum Parent<'a> {
-    Object(&'a mut Record),
-    Dkey(&'a mut Record),
-}
-
-/// What [`find_place`] has said.
-pub(crate) struct Looked {
-    pub(crate) found: Found,
-    pub(crate) place: Cursor,
-}
-
-/// Has `fill` change the record of a key below `parent`, which is made if it is absent: then it is stored once, when all below it
-/// is there. `looked` spares the search, if nothing has changed since.
-///
-/// # Errors
-/// `INVAL`: a bad key; `NOSPACE`; what `fill` says.
-pub(crate) fn change_key(
-    tx: &mut Tx<'_>,
-    parent: Parent<'_>,
-    (order, key): (KeyOrder, &[u8]),
-    looked: Option<&mut Looked>,
-    fill: impl FnOnce(&mut Tx<'_>, &mut Record) -> Result<()>,
-) -> Result<()> {
-    let (object, root) = match parent {
-        Parent::Object(object) => (object.off, &mut object.root),
-        Parent::Dkey(dkey) => (0, &mut dkey.root),
-    };
-    let (probe, mut own) = (probe(order, key)?, None);
-    let (found, place) = match looked {
-        Some(Looked { found, place }) => (*found, Some(place)),
-        None if *root == 0 => (Found::Absent { collisions: 0 }, None),
-        None => (find_place(tx, *root, (order, key, &probe), own.insert(Cursor::default()))?, own.as_mut()),
-    };
-    let collisions = match found {
-        Found::At { off } => return change(tx, off, fill),
-        Found::Absent { collisions } => collisions,
-    };
-    // The upper bits of a hash are the check, too.
-    let check = if order == KeyOrder::Hashed { probe.words[0] & CHECK } else { check_of(key) };
-    let off = tx.alloc(RECORD_BYTES + key.len() as u64)?;
-    let mut record = Record { off, head: key.len() as u64 | check, punches: 0, root: 0, extra: object };
-    tx.tally().add_key(key.len() as u64, object != 0);
-    fill(tx, &mut record)?;
-    write_record(tx, off, record.words(), key)?;
-    let mut words = probe.words;
-    match order {
-        KeyOrder::Hashed => words[2] = collisions,
-        KeyOrder::Integer => {}
-        KeyOrder::Lexical => words[2] = off,
-    }
-    let entry = [words[0], words[1], words[2], off];
-    let Some(place) = place.filter(|place| place.levels() > 0) else {
-        return KeyTree::insert(tx, root, &Probe { words, bytes: probe.bytes }, entry);
-    };
-    if object != 0 && place.levels() >= LEVELS {
-        tx.note_dkey(hash_of(object, (order, key, &probe)), off);
-    }
-    KeyTree::insert_under(tx, root, place, entry)
-}
-
-/// A new record.
-pub(crate) fn make_record(tx: &mut Tx<'_>, words: [u64; 4], key: &[u8]) -> Result<u64> {
-    let off = tx.alloc(RECORD_BYTES + key.len() as u64)?;
-    write_record(tx, off, words, key).map(|()| off)
-}
-
-fn write_record(tx: &mut Tx<'_>, off: u64, words: [u64; 4], key: &[u8]) -> Result<()> {
-    tx.write_new(off, &close(words))?;
-    tx.write_new(off + RECORD_BYTES, key)
-}
-
-/// Frees the record of an object, whose `key_len` is 0, or of a dkey or akey.
-pub(crate) fn free_branch(tx: &mut Tx<'_>, record: &Record, key_len: u64) {
-    match key_len {
-        0 => {
-            tx.forget_objects();
-            tx.tally().free_object();
-        }
-        _ => {
-            tx.forget_dkey(record);
-            tx.tally().free_key(key_len);
-        }
-    }
-    free_record(tx, record, key_len);
-}
-
-/// Frees a record and what belongs to it.
-pub(crate) fn free_record(tx: &mut Tx<'_>, record: &Record, key_len: u64) {
-    tx.free(record.off, RECORD_BYTES + key_len);
-}
-
-/// The object's record; 0 when absent.
-pub(crate) fn find_object(mem: &impl Mem, container: u64, oid: UnitOid) -> Result<u64> {
-    let words = object_words(oid);
-    let root = Record::read(mem, container)?.root;
-    let found = KeyTree::peek(mem, root, &Probe::exact(words))?;
-    Ok(found.filter(|entry| entry[..3] == words).map_or(0, |entry| entry[3]))
-}
-
-/// The newest punch at or below `epoch`, or `floor` if that is newer.
+/// What to search for. Among hashed keys it finds the first with the same hash.
 #[inline]
-pub(crate) fn punched(mem: &impl Mem, record: &Record, epoch: Epoch, floor: Version) -> Result<Version> {
-    if record.punches == 0 {
-        return Ok(floor);
-    }
-    let newest = KeyTree::peek_floor(mem, record.punches, &Probe::exact([epoch, u64::MAX, u64::MAX]))?;
-    Ok(newest.map_or(floor, |entry| floor.max(Version { epoch: entry[0], seq: entry[1] })))
+pub(crate) fn probe(order: KeyOrder, key: &[u8]) -> Result<Probe<'_>> {
+    check_key(order, key)?;
+    Ok(match order {
+        KeyOrder::Hashed => Probe::exact([xxh3_64(key), 0, 0]),
+        KeyOrder::Integer => Probe::exact([crate::media::bytes::word(key, 0), 0, 0]),
+        KeyOrder::Lexical => {
+            let (mut padded, len) = ([0; 16], key.len().min(16));
+            padded[..len].copy_from_slice(&key[..len]);
+            let prefix = u128::from_be_bytes(padded);
+            Probe { words: [(prefix >> 64) as u64, prefix as u64, 0], bytes: Some(key) }
+        }
+    })
 }
 
-/// Puts an entry (epoch, seq) → `value` into a tree of versions, in place of one at the same epoch; the value replaced.
-///
-/// # Errors
-/// `NOSPACE`.
-pub(crate) fn put_version(tx: &mut Tx<'_>, root: &mut u64, version: Version, value: u64) -> Result<Option<u64>> {
-    let mut replaced = None;
-    let newest = Probe::exact([version.epoch, u64::MAX, u64::MAX]);
-    if let Some(entry) = KeyTree::peek_floor(tx, *root, &newest)?
-        && entry[0] == version.epoch
-        && let Some(cursor) = KeyTree::seek_floor(tx, *root, &newest)?
-    {
-        KeyTree::remove(tx, root, &cursor)?;
-        replaced = Some(entry[3]);
-    }
-    let words = [version.epoch, version.seq, 0];
-    KeyTree::insert(tx, root, &Probe::exact(words), [words[0], words[1], words[2], value])?;
-    Ok(replaced)
+#[inline]
+pub(super) fn prefetch_near(mem: &impl Mem, record: Addr) {
+    mem.prefetch(record.get().saturating_sub(NEAR_BEFORE), NEAR_BEFORE + NEAR_BEHIND);
 }
 
-/// Adds a punch to a record.
-///
-/// # Errors
-/// `NOSPACE`.
-pub(crate) fn add_punch(tx: &mut Tx<'_>, record: &mut Record, version: Version) -> Result<()> {
-    put_version(tx, &mut record.punches, version, 0).map(drop)
+/// An entry of a key tree.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct KeyEntry {
+    pub(crate) words: Words,
+    pub(crate) record: KeyRef,
 }
 
-/// A single value as stored.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Value {
-    pub(crate) off: u64,
-    pub(crate) len: u64,
-    /// Offset on the data tier; `None`: behind the record.
-    pub(crate) blob: Option<u64>,
-    /// Its checksum (`sums`).
-    pub(crate) sums: u64,
-}
-
-impl Value {
-    /// Reads a value record.
+impl Entry for KeyEntry {
     #[inline]
-    pub(crate) fn read(mem: &impl Mem, off: u64) -> Result<Value> {
-        let bytes = mem.view(off, VALUE_HEADER)?;
-        let mut words = [word(bytes, 0), word(bytes, 8), 0];
-        if words[0] & (SUMMED | FAR) == SUMMED | FAR {
-            words[2] = word(mem.view(off, FAR_VALUE_BYTES)?, 16);
-        }
-        if !checksum::open(&mut words, 0) {
-            return Err(damaged(format!("the value at offset {off} is none or has changed (seal)")));
-        }
-        let [head, second, third] = words;
-        let len = head & !(SUMMED | FAR);
-        Ok(match (head & SUMMED != 0, head & FAR != 0) {
-            (true, true) => Value { off, len, blob: Some(second), sums: third },
-            (true, false) => Value { off, len, blob: None, sums: second },
-            (false, _) => Value { off, len, blob: second.checked_sub(1), sums: checksums::NONE },
-        })
+    fn encode(&self) -> [u64; 4] {
+        [self.words[0], self.words[1], self.words[2], self.record.encode()]
     }
 
-    /// Makes the record of a value whose bytes are at a place: in front of it, or, for the data tier, in new space. Its offset.
-    ///
-    /// # Errors
-    /// `NOSPACE`.
-    pub(crate) fn write(tx: &mut Tx<'_>, tier: Tier, offset: u64, len: u64, sums: u64) -> Result<u64> {
-        tx.tally().add_data(len);
-        let summed = sums != checksums::NONE;
-        let mut words = match tier {
-            Tier::Arena if summed => [len | SUMMED, sums, 0],
-            Tier::Arena => [len, 0, 0],
-            Tier::Blob if summed => [len | SUMMED | FAR, offset, sums],
-            Tier::Blob => [len, offset + 1, 0],
-        };
-        checksum::close(&mut words, 0);
-        let bytes = if tier == Tier::Blob && summed { FAR_VALUE_BYTES } else { VALUE_HEADER };
-        let off = if tier == Tier::Arena { offset - VALUE_HEADER } else { tx.alloc(bytes)? };
-        let mut record = [0u8; FAR_VALUE_BYTES as usize];
-        words.into_iter().enumerate().for_each(|(index, word)| set_word(&mut record, index * 8, word));
-        tx.write_new(off, &record[..bytes as usize])?;
-        Ok(off)
+    #[inline]
+    fn decode([a, b, c, record]: [u64; 4]) -> Result<KeyEntry> {
+        Ok(KeyEntry { words: [a, b, c], record: KeyRef::Record(Addr::decode(record)?) })
+    }
+}
+
+/// The result of a search that may be followed by an insertion.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Lookup {
+    pub(crate) found: Option<KeyRef>,
+    /// For an absent key: its words in the tree, and where it belongs if that is known.
+    words: Words,
+    cursor: Cursor,
+}
+
+impl Lookup {
+    /// The height of the tree, or 0.
+    pub(super) fn levels(&self) -> usize {
+        self.cursor.levels()
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Root {
+    Sole(KeyRef),
+    Nodes(Option<Addr>),
+}
+
+/// A key tree. After a change, its owner has to be stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct KeyTree {
+    root: Root,
+    pub(crate) order: KeyOrder,
+}
+
+impl KeyTree {
+    pub(super) fn empty(order: KeyOrder) -> KeyTree {
+        KeyTree { root: Root::Nodes(None), order }
     }
 
-    /// Gives a value that has a checksum another one.
-    ///
-    /// # Errors
-    /// `DF_INVAL`.
-    pub(crate) fn set_sums(&self, tx: &mut Tx<'_>, sums: u64) -> Result<()> {
-        let (mut words, bytes) = match self.blob {
-            None => ([self.len | SUMMED, sums, 0], VALUE_HEADER),
-            Some(offset) => ([self.len | SUMMED | FAR, offset, sums], FAR_VALUE_BYTES),
-        };
-        checksum::close(&mut words, 0);
-        let record = tx.block_mut(self.off, bytes)?;
-        words.into_iter().enumerate().for_each(|(index, word)| set_word(record, index * 8, word));
+    pub(super) fn of_one(key: KeyRef, order: KeyOrder) -> KeyTree {
+        KeyTree { root: Root::Sole(key), order }
+    }
+
+    #[inline]
+    pub(super) fn decode(word: u64, order: KeyOrder) -> KeyTree {
+        match Addr::new(word & !SOLE) {
+            Some(record) if word & SOLE != 0 => KeyTree::of_one(KeyRef::Record(record), order),
+            root => KeyTree { root: Root::Nodes(root), order },
+        }
+    }
+
+    pub(super) fn encode(&self) -> u64 {
+        match self.root {
+            Root::Sole(KeyRef::Record(record)) => record.get() | SOLE,
+            Root::Sole(KeyRef::EmbeddedIn(_)) => unreachable!("nothing points to an embedded akey"),
+            Root::Nodes(root) => Addr::encode(root),
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.root == Root::Nodes(None)
+    }
+
+    /// The only key, if the tree has no node.
+    pub(crate) fn sole(&self) -> Option<KeyRef> {
+        if let Root::Sole(key) = self.root { Some(key) } else { None }
+    }
+
+    /// The key of a tree that has exactly one.
+    pub(crate) fn only(&self, mem: &impl Mem) -> Result<Option<KeyRef>> {
+        match self.root {
+            Root::Sole(key) => Ok(Some(key)),
+            Root::Nodes(_) => Ok(self.entries(mem)?.only(mem)?.map(|entry| entry.record)),
+        }
+    }
+
+    /// Its entries, for ordered access.
+    #[inline]
+    pub(crate) fn entries(&self, mem: &impl Mem) -> Result<Tree<KeyEntry>> {
+        match self.root {
+            Root::Nodes(root) => Ok(root.map_or(Tree::Empty, Tree::Node)),
+            Root::Sole(record) => Ok(Tree::Sole(self.entry(self.stored_probe(record.key(mem)?)?.words, record))),
+        }
+    }
+
+    fn stored_probe<'k>(&self, key: &'k [u8]) -> Result<Probe<'k>> {
+        probe(self.order, key).map_err(|error| damaged(error.message()))
+    }
+
+    fn entry(&self, [a, b, collision]: Words, record: KeyRef) -> KeyEntry {
+        KeyEntry { words: [a, b, if self.order == KeyOrder::Lexical { record.encode() } else { collision }], record }
+    }
+
+    /// Whether `is` holds for any key.
+    #[inline]
+    pub(crate) fn any(&self, mem: &impl Mem, mut is: impl FnMut(KeyRef) -> Result<bool>) -> Result<bool> {
+        match self.root {
+            Root::Sole(key) => is(key),
+            Root::Nodes(_) => self.entries(mem)?.any(mem, |entry| is(entry.record)),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn find(&self, mem: &impl Mem, key: &[u8]) -> Result<Option<KeyRef>> {
+        if let Root::Sole(sole) = self.root {
+            return if sole.key(mem)? == key { Ok(Some(sole)) } else { check_key(self.order, key).map(|()| None) };
+        }
+        Ok(self.find_entry(mem, key)?.map(|entry| entry.record))
+    }
+
+    pub(crate) fn find_entry(&self, mem: &impl Mem, key: &[u8]) -> Result<Option<KeyEntry>> {
+        let mut probe = probe(self.order, key)?;
+        let first = self.entries(mem)?.ceiling(mem, &probe)?;
+        self.resolve(mem, key, &mut probe.words, first)
+    }
+
+    /// Searches for a key that will be inserted if it is absent. `lookup` is a default one.
+    pub(crate) fn look_up(&self, mem: &impl Mem, key: &[u8], lookup: &mut Lookup) -> Result<()> {
+        let probe = probe(self.order, key)?;
+        let first = self.entries(mem)?.seek(mem, &probe, &mut lookup.cursor)?;
+        lookup.words = probe.words;
+        lookup.found = self.resolve(mem, key, &mut lookup.words, first)?.map(|entry| entry.record);
         Ok(())
     }
 
-    /// Where its bytes are.
-    pub(crate) fn place(&self) -> Place {
-        match self.blob {
-            Some(offset) => Place::Blob { offset, len: self.len },
-            None => Place::Arena { offset: self.off.saturating_add(VALUE_HEADER), len: self.len },
+    /// Finds a key among the entries with its hash, from the first on. If it is absent, `words` get an unused collision number.
+    #[inline(always)]
+    fn resolve(
+        &self,
+        mem: &impl Mem,
+        key: &[u8],
+        words: &mut Words,
+        first: Option<KeyEntry>,
+    ) -> Result<Option<KeyEntry>> {
+        let mut next = first;
+        while let Some(entry) = next.filter(|entry| (entry.words[0], entry.words[1]) == (words[0], words[1])) {
+            prefetch_near(mem, entry.record.addr());
+            if self.order == KeyOrder::Integer || entry.record.key(mem)? == key {
+                return Ok(Some(entry));
+            }
+            if self.order == KeyOrder::Lexical {
+                break;
+            }
+            next = self.next_collision(mem, entry)?;
+            words[2] = entry.words[2].wrapping_add(1);
         }
+        Ok(None)
     }
 
-    /// Bytes of the arena that the record takes, with the value if it follows.
-    pub(crate) fn record_bytes(&self) -> u64 {
-        match self.blob {
-            None => VALUE_HEADER.saturating_add(self.len),
-            Some(_) if self.sums != checksums::NONE => FAR_VALUE_BYTES,
-            Some(_) => VALUE_HEADER,
+    #[cold]
+    fn next_collision(&self, mem: &impl Mem, entry: KeyEntry) -> Result<Option<KeyEntry>> {
+        let next = self.entries(mem)?.iter_from(mem, Bound::Excluded(Probe::exact(entry.words)))?.next().transpose()?;
+        Ok(next.filter(|next| next.words > entry.words))
+    }
+
+    /// Inserts a key that `lookup` has not found. The tree has not changed since.
+    pub(super) fn insert(&mut self, tx: &mut Tx<'_>, key: &[u8], lookup: &mut Lookup, record: Addr) -> Result<()> {
+        assert!(lookup.found.is_none(), "a key is inserted once");
+        if self.is_empty() && tx.format() >= Format::V9 {
+            self.root = Root::Sole(KeyRef::Record(record));
+            return Ok(());
         }
-    }
-
-    /// Frees the record and the value.
-    ///
-    /// # Errors
-    /// `DF_INVAL`.
-    pub(crate) fn free(&self, tx: &mut Tx<'_>) -> Result<()> {
-        tx.tally().free_data(self.len);
-        tx.free(self.off, self.record_bytes());
-        if let Some(blob) = self.blob {
-            tx.free_run(run_of(Tier::Blob, blob, self.len));
+        let (mut tree, entry) = (self.entries(tx)?, self.entry(lookup.words, KeyRef::Record(record)));
+        match lookup.levels() > 0 && lookup.words[2] == 0 {
+            true => tree.insert_at(tx, &mut lookup.cursor, entry)?,
+            false => tree.insert_by(tx, &self.probe_of(entry, key), entry)?,
         }
-        checksums::free(tx, self.sums)
+        self.root = Root::Nodes(Addr::new(tree.persist(tx)?));
+        Ok(())
     }
-}
 
-/// The newest version of a single value at or below `epoch` and above `floor`: its version and value, punched or not.
-pub(crate) fn newest_value(mem: &impl Mem, root: u64, epoch: Epoch, floor: Version) -> Result<Option<(Version, u64)>> {
-    let newest = KeyTree::peek_floor(mem, root, &Probe::exact([epoch, u64::MAX, u64::MAX]))?;
-    let newest = newest.map(|entry| (Version { epoch: entry[0], seq: entry[1] }, entry[3]));
-    Ok(newest.filter(|(version, _)| *version > floor))
-}
-
-/// Levels of a tree that is worth it; tests take any.
-pub(crate) const LEVELS: usize = if cfg!(test) { 1 } else { 3 };
-
-/// What an entry is found by: the hash of its object's record and of its key.
-pub(crate) fn hash_of(object: u64, (order, key, probe): (KeyOrder, &[u8], &Probe<'_>)) -> u64 {
-    mix(object, if order == KeyOrder::Hashed { probe.words[0] } else { xxh3_64(key) })
-}
-
-/// Whether a tree is worth it.
-fn is_large(mem: &impl Mem, root: u64) -> Result<bool> {
-    Ok(root != 0 && KeyTree::levels(mem, root)? >= LEVELS)
-}
-
-/// As [`find_key`], of a dkey of `object`.
-///
-/// # Errors
-/// `DF_INVAL`.
-pub(crate) fn find_dkey(
-    hints: &mut DkeyHints,
-    mem: &impl Mem,
-    object: &Record,
-    order: KeyOrder,
-    key: &[u8],
-    probe: &Probe<'_>,
-) -> Result<Found> {
-    if !is_large(mem, object.root)? {
-        return find_key(mem, object.root, order, key, probe);
-    }
-    let hash = hash_of(object.off, (order, key, probe));
-    for off in hints.candidates(hash) {
-        prefetch_near(mem, off);
-        if Record::read(mem, off)?.extra == object.off && is_key(mem, off, order, key, probe)? {
-            return Ok(Found::At { off });
+    /// Removes a key, whose record is not freed yet.
+    pub(super) fn remove(&mut self, tx: &mut Tx<'_>, entry: KeyEntry) -> Result<()> {
+        let mut tree = Tree::Empty;
+        if self.sole().is_none() {
+            let key = self.ordering_bytes(tx, entry)?;
+            tree = self.entries(tx)?;
+            tree.remove_by(tx, &self.probe_of(entry, &key))?;
         }
+        self.root = Root::Nodes(tree.root());
+        Ok(())
     }
-    let found = find_key(mem, object.root, order, key, probe)?;
-    if let Found::At { off } = found
-        && Record::read(mem, off)?.extra == object.off
-    {
-        hints.add(hash, off);
+
+    /// Points a key to another record.
+    pub(super) fn relocate(&mut self, tx: &mut Tx<'_>, old: KeyEntry, record: Addr) -> Result<()> {
+        if let Root::Sole(sole) = &mut self.root {
+            *sole = KeyRef::Record(record);
+            return Ok(());
+        }
+        let key = self.ordering_bytes(tx, old)?;
+        self.entries(tx)?.replace(tx, &self.probe_of(old, &key), self.entry(old.words, KeyRef::Record(record)))
     }
-    Ok(found)
+
+    /// Frees the leaf of a tree with one key. The format is 9 or later.
+    pub(super) fn collapse(&mut self, tx: &mut Tx<'_>) -> Result<()> {
+        if let (Root::Nodes(_), Some(only)) = (self.root, self.only(tx)?) {
+            self.entries(tx)?.pop_leaf(tx)?;
+            self.root = Root::Sole(only);
+        }
+        Ok(())
+    }
+
+    /// What it takes besides its words to find an entry again.
+    pub(crate) fn ordering_bytes(&self, mem: &impl Mem, entry: KeyEntry) -> Result<Vec<u8>> {
+        Ok(if self.order == KeyOrder::Lexical { entry.record.key(mem)?.to_vec() } else { Vec::new() })
+    }
+
+    /// The probe for exactly one entry.
+    pub(crate) fn probe_of<'k>(&self, entry: KeyEntry, key: &'k [u8]) -> Probe<'k> {
+        Probe { words: entry.words, bytes: (self.order == KeyOrder::Lexical).then_some(key) }
+    }
 }

@@ -4,16 +4,13 @@
 //! and aggregation go on meanwhile, and the result is exact. A container whose usage nobody asks for pays one branch for each change.
 
 use super::btree::Words;
-use super::keys::object_words;
+use super::object::{is_directory, object_key};
 use crate::media::tally::Account;
 use crate::types::Usage;
 use daos_common::UnitOid;
 use daos_common::oclass::ObjectClass;
 use std::cell::Cell;
 use std::rc::Rc;
-
-/// `DAOS_OT_MULTI_HASHED`.
-pub(crate) const TYPE_OF_DIRECTORIES: u8 = 0;
 
 /// An object's record, or its dkeys with these first two words. They are in the order of the trees.
 pub(crate) type Position = (Words, Option<[u64; 2]>);
@@ -43,16 +40,11 @@ impl Meter {
 
     /// What changes to an object's record, or to a dkey and all below it, count towards; `None` where the scan has yet to come.
     pub(crate) fn account(&self, oid: UnitOid, dkey: Option<&Words>) -> Option<Account> {
-        if Some((object_words(oid), dkey.map(|words| [words[0], words[1]]))) > self.reached.get() {
+        if Some((object_key(oid), dkey.map(|words| [words[0], words[1]]))) > self.reached.get() {
             return None;
         }
         let counts_object = is_first_of_group(oid);
-        let counts_keys = counts_object && oid.oid.type_byte() == TYPE_OF_DIRECTORIES;
+        let counts_keys = counts_object && is_directory(oid);
         Some(Account { usage: self.usage.clone(), counts_object, counts_keys })
-    }
-
-    /// As [`Meter::account`], for freeing what is below a dkey: its akeys are no entries.
-    pub(crate) fn account_below(&self, oid: UnitOid, dkey: &Words) -> Option<Account> {
-        self.account(oid, Some(dkey)).map(|account| Account { counts_keys: false, ..account })
     }
 }

@@ -1,12 +1,21 @@
-//! The persistent trees: containers, objects, keys, single values and extents.
+//! The persistent indexes: a type for each kind of record, and the trees between them.
 
+pub(crate) mod akey;
 pub(crate) mod btree;
 pub(crate) mod checksums;
 pub(crate) mod chunks;
 pub(crate) mod container;
+pub(crate) mod data;
+pub(crate) mod dkey;
 pub(crate) mod evtree;
+pub(crate) mod fragments;
+pub(crate) mod history;
+pub(crate) mod key_record;
 pub(crate) mod keys;
+pub(crate) mod marks;
 pub(crate) mod meter;
-pub(crate) mod spots;
+pub(crate) mod object;
+pub(crate) mod packed;
+pub(crate) mod root;
 pub(crate) mod sweep;
 pub(crate) mod visibility;

@@ -2,24 +2,26 @@
 //!
 //! It is what shows at the later epoch and was written after the earlier one, and the punches between them that hide something of the
 //! earlier state. Versions that came and went in between are left out, so aggregation between the two epochs doesn't change its
-//! effect. A key that holds nothing at the later epoch may be left out, as aggregation may drop it.
+//! effect. A key that holds nothing at the later epoch may be left out.
 //!
 //! Cost: a look at the record of each object, and at each key of an object that was written since. Subtrees of extents that are
 //! older are passed over. No data is read.
 
-use crate::index::btree::{Cursor, KeyTree, Probe};
+use crate::index::akey::Values;
+use crate::index::btree::{Iter, Probe, Summary};
 use crate::index::container::ContState;
-use crate::index::evtree::{Data, Piece, Query, visible};
-use crate::index::keys::{Value, look_up, newest_value, object_of, probe, punched};
-use crate::index::sweep::{Look, walk};
-use crate::index::visibility::{akey_exists, dkey_exists, object_exists};
+use crate::index::data::{Data, Value};
+use crate::index::dkey::Dkey;
+use crate::index::evtree::{Array, Extent, Search};
+use crate::index::history::History;
+use crate::index::keys::{KeyEntry, KeyTree, probe};
+use crate::index::object::Object;
 use crate::media::bytes::{Mem, damaged};
-use crate::media::record::{Record, Version, key_bytes};
-use crate::store::Store;
-use daos_common::ids::KeyOrder;
-use daos_common::{Epoch, IodKind, ObjectId, Recx, Result, UnitOid};
+use crate::media::version::{Hlc, View};
+use crate::ops::times;
+use daos_common::{Epoch, ObjectId, Recx, Result, UnitOid};
 use daos_wire::diff::{ChangedShard, ContDiffReply, DiffAnchor, Entry, ObjDiffReply};
-use std::ops::{ControlFlow, Range};
+use std::ops::{Bound, ControlFlow, Range};
 
 /// Shards, keys or windows of extents that one call looks at; tests come to the end of a call often.
 const STEPS: usize = if cfg!(test) { 7 } else { 1024 };
@@ -39,34 +41,28 @@ pub struct Between {
 
 /// See [`crate::VosCont::changed_shards`].
 pub(crate) fn changed_shards(
-    inner: &Store,
+    mem: &impl Mem,
     cont: &ContState,
-    Between { since, until }: Between,
+    between: Between,
     after: Option<ObjectId>,
 ) -> Result<ContDiffReply> {
-    cont.check_alive()?;
-    let mem = &inner.state.borrow().arena;
-    let root = Record::read(mem, cont.record)?.root;
-    let mut cursor = match after {
-        None => KeyTree::first(mem, root)?,
-        Some(after) => KeyTree::seek_above(mem, root, &Probe::exact([after.hi, after.lo, u64::MAX]))?,
-    };
-    let (mut shards, mut last, mut steps) = (Vec::new(), None, 0);
-    while let Some(at) = &mut cursor {
-        let [hi, lo, shard, off] = KeyTree::entry(mem, at)?;
-        let (unit, object) = (object_of([hi, lo, shard]), Record::read(mem, off)?);
-        if steps >= STEPS && last != Some(unit.oid) {
+    let start = after.map_or(Bound::Unbounded, |after| Bound::Excluded(Probe::exact([after.hi, after.lo, u64::MAX])));
+    let (since, until, mut shards, mut last) = (Hlc(between.since), Hlc(between.until), Vec::new(), None);
+    for (steps, entry) in cont.objects(mem)?.iter_from(mem, start)?.enumerate() {
+        let object = Object::read(mem, entry?)?;
+        let UnitOid { oid, shard, .. } = object.oid;
+        if steps >= STEPS && last != Some(oid.file()) {
             return Ok(ContDiffReply { shards, last });
         }
-        (last, steps) = (Some(unit.oid), steps + 1);
-        if object.extra > since && !unit.is_parity() {
-            let punched = punched(mem, &object, until, Version::default())?.epoch > since;
-            if (since != 0 && object_exists(mem, &object, since)?) || object_exists(mem, &object, until)? {
-                shards.push(ChangedShard { oid: unit.oid, shard: unit.shard, punched });
+        last = Some(oid.file());
+        if object.written > since && !object.oid.is_parity() {
+            let punched = object.view(mem, until)?.floor.epoch > since;
+            // An empty object has times too, unless it was punched.
+            let has_new_times =
+                object.stores_times && !punched && Hlc(times::in_snapshot(mem, &object, until)?.written) > since;
+            if has_new_times || object.exists(mem, until)? || object.exists(mem, since)? {
+                shards.push(ChangedShard { oid, shard, punched });
             }
-        }
-        if !KeyTree::advance(mem, at)? {
-            break;
         }
     }
     Ok(ContDiffReply { shards, last: None })
@@ -74,41 +70,59 @@ pub(crate) fn changed_shards(
 
 /// See [`crate::VosCont::diff`].
 pub(crate) fn diff(
-    inner: &Store,
+    mem: &impl Mem,
     cont: &ContState,
     oid: UnitOid,
     between: Between,
     anchor: &DiffAnchor,
     limit: usize,
 ) -> Result<ObjDiffReply> {
-    cont.check_alive()?;
-    let mem = &inner.state.borrow().arena;
-    let object = match cont.object_in(mem, oid)? {
-        0 => return Ok(ObjDiffReply { cleared: limit == 0, ..ObjDiffReply::default() }),
-        off => Record::read(mem, off)?,
+    let Some(object) = cont.object(mem, oid)? else {
+        return Ok(ObjDiffReply { cleared: limit == 0, ..ObjDiffReply::default() });
     };
-    let mut page = Page { mem, oid: oid.oid, between, limit, entries: Vec::new(), key_bytes: 0, steps: 0, named: 0 };
-    let floors = page.floors(&object, Floors::default())?;
+    let since = Hlc(between.since);
+    let views = Views { since: object.view(mem, since)?, until: object.view(mem, Hlc(between.until))? };
     if limit == 0 {
-        let cleared = floors.until.epoch > between.since || !object_exists(mem, &object, between.since)?;
-        return Ok(ObjDiffReply { cleared, ..ObjDiffReply::default() });
+        return Ok(ObjDiffReply {
+            cleared: views.is_punched() || !object.exists(mem, since)?,
+            ..ObjDiffReply::default()
+        });
     }
-    let next = if object.extra > between.since { page.object(&object, floors, anchor)? } else { None };
+    let mut page = Page { mem, limit, entries: Vec::new(), key_bytes: 0, steps: 0, named: 0 };
+    let next = if object.written > since { page.object(&object, views, anchor)? } else { None };
     Ok(ObjDiffReply { entries: page.entries, next, cleared: false })
 }
 
-/// The newest punch of a key or of what is above it, at each of the two epochs.
-#[derive(Clone, Copy, Default)]
-struct Floors {
-    since: Version,
-    until: Version,
+/// The views of what is below a key at the two epochs.
+#[derive(Clone, Copy)]
+struct Views {
+    since: View,
+    until: View,
+}
+
+impl Views {
+    fn below(self, mem: &impl Mem, punches: &History) -> Result<Views> {
+        Ok(Views { since: punches.narrow(mem, self.since)?, until: punches.narrow(mem, self.until)? })
+    }
+
+    /// Whether all records of an array were punched in between, and it has got some of another size.
+    fn is_resized(self, mem: &impl Mem, array: &Array) -> Result<bool> {
+        if !array.is_mixed {
+            return Ok(false);
+        }
+        let sizes = array.visible_record_bytes(mem, self.since)?.zip(array.visible_record_bytes(mem, self.until)?);
+        Ok(sizes.is_some_and(|(before, after)| before != after))
+    }
+
+    /// Whether the key, or what is above it, was punched in between.
+    fn is_punched(self) -> bool {
+        self.until.floor.epoch > self.since.epoch
+    }
 }
 
 /// What one call has found.
 struct Page<'m, M> {
     mem: &'m M,
-    oid: ObjectId,
-    between: Between,
     limit: usize,
     entries: Vec<Entry>,
     key_bytes: usize,
@@ -119,89 +133,80 @@ struct Page<'m, M> {
 
 impl<M: Mem> Page<'_, M> {
     /// Goes through the dkeys; where to go on if the page is full before their end.
-    fn object(&mut self, object: &Record, floors: Floors, anchor: &DiffAnchor) -> Result<Option<DiffAnchor>> {
-        let mut cursor = seek(self.mem, object.root, self.oid.dkey_order(), &anchor.dkey)?;
-        while let Some(at) = &mut cursor {
-            let record = Record::read(self.mem, KeyTree::entry(self.mem, at)?[3])?;
-            let (dkey, own) = (key_bytes(self.mem, record.off)?, self.floors(&record, floors)?);
-            let (is_begun, since) = (dkey == anchor.dkey, self.between.since);
+    fn object(&mut self, object: &Object, views: Views, anchor: &DiffAnchor) -> Result<Option<DiffAnchor>> {
+        for entry in keys_from(self.mem, &object.dkeys, &anchor.dkey)? {
+            let dkey = object.dkey(self.mem, entry?.record)?;
+            let (key, own, start) = (dkey.key(self.mem)?, views.below(self.mem, &dkey.punches)?, DiffAnchor::default());
+            let is_begun = key == anchor.dkey;
             self.named = 0;
             if !is_begun {
-                if since != 0 && own.until.epoch > since && dkey_exists(self.mem, &record, since, floors.since)? {
-                    self.name(&[dkey], true);
+                if own.is_punched() && dkey.exists(self.mem, views.since)? {
+                    self.name(&[key], true);
                 }
                 if self.is_full_after_step() {
-                    return Ok(Some(DiffAnchor { dkey: dkey.to_vec(), ..DiffAnchor::default() }));
+                    return Ok(Some(DiffAnchor { dkey: key.to_vec(), ..start }));
                 }
             }
-            let from = if is_begun { (&anchor.akey[..], anchor.record) } else { (&[][..], 0) };
-            if let Some(next) = self.dkey(&record, dkey, own, from)? {
+            if let Some(next) = self.dkey(&dkey, own, if is_begun { anchor } else { &start })? {
                 return Ok(Some(next));
             }
-            if !KeyTree::advance(self.mem, at)? {
-                break;
-            }
         }
         Ok(None)
     }
 
-    /// Goes through the akeys of a dkey from one on, likewise.
-    fn dkey(&mut self, parent: &Record, dkey: &[u8], floors: Floors, from: (&[u8], u64)) -> Result<Option<DiffAnchor>> {
-        let since = self.between.since;
-        let mut cursor = seek(self.mem, parent.root, self.oid.akey_order(), from.0)?;
-        while let Some(at) = &mut cursor {
-            let record = Record::read(self.mem, KeyTree::entry(self.mem, at)?[3])?;
-            let (akey, own) = (key_bytes(self.mem, record.off)?, self.floors(&record, floors)?);
-            let (is_begun, is_punched) = (akey == from.0, own.until.epoch > since);
+    /// Goes through the akeys of a dkey from an anchor on, likewise.
+    fn dkey(&mut self, dkey: &Dkey, views: Views, anchor: &DiffAnchor) -> Result<Option<DiffAnchor>> {
+        let name = dkey.key(self.mem)?;
+        for entry in keys_from(self.mem, &dkey.akeys, &anchor.akey)? {
+            let record = entry?.record;
+            let (akey, keys) = (dkey.akey(self.mem, record)?, [name, record.key(self.mem)?]);
+            let (is_begun, own) = (keys[1] == anchor.akey, views.below(self.mem, &akey.punches)?);
             // Else the punch of its dkey takes it along.
-            let is_left = since != 0 && floors.until.epoch <= since;
-            let existed = is_left && akey_exists(self.mem, &record, since, floors.since)?;
+            let existed = !views.is_punched() && akey.exists(self.mem, views.since)?;
             self.named = self.named.min(1);
-            if !is_begun && existed && is_punched {
-                self.name(&[dkey, akey], true);
+            let is_replaced =
+                own.is_punched() || akey.array().map_or(Ok(false), |array| own.is_resized(self.mem, array))?;
+            if !is_begun && existed && is_replaced {
+                self.name(&keys, true);
             }
-            let floor = own.until.max(Version { epoch: since, seq: u64::MAX });
-            let values = Values { record, keys: [dkey, akey], floor, has_older: existed && !is_punched };
-            let mut next = if is_begun { from.1 } else { 0 };
+            let news = News { keys, view: own.until.above(own.since.epoch.end()), has_older: existed && !is_replaced };
+            let mut next = if is_begun { anchor.record } else { 0 };
             while next != u64::MAX {
-                next = match record.kind() {
-                    Some(IodKind::Array) => self.window(&values, next)?,
-                    _ => self.value(&values).map(|()| u64::MAX)?,
+                next = match &akey.values {
+                    Values::None => u64::MAX,
+                    Values::Single(history) => self.value(history, &news).map(|()| u64::MAX)?,
+                    Values::Array(array) => self.window(array, &news, next)?,
                 };
                 if self.is_full_after_step() {
-                    return Ok(Some(DiffAnchor { dkey: dkey.to_vec(), akey: akey.to_vec(), record: next }));
+                    return Ok(Some(DiffAnchor { dkey: name.to_vec(), akey: keys[1].to_vec(), record: next }));
                 }
-            }
-            if !KeyTree::advance(self.mem, at)? {
-                break;
             }
         }
         Ok(None)
     }
 
-    fn value(&mut self, values: &Values<'_>) -> Result<()> {
-        let size = match newest_value(self.mem, values.record.root, self.between.until, values.floor)? {
-            Some((_, 0)) if values.has_older => 0,
-            None | Some((_, 0)) => return Ok(()),
-            Some((_, off)) => Value::read(self.mem, off)?.len,
+    fn value(&mut self, history: &History, news: &News<'_>) -> Result<()> {
+        let size = match history.visible(self.mem, news.view)?.map(|newest| newest.value) {
+            Some(Some(value)) => Value::read(self.mem, value)?.len,
+            Some(None) if news.has_older => 0,
+            _ => return Ok(()),
         };
-        self.name(&values.keys, false);
+        self.name(&news.keys, false);
         self.entries.push(Entry::Value { size });
         Ok(())
     }
 
     /// Adds the changed extents of a window that begins at record `lo`; its end.
-    fn window(&mut self, values: &Values<'_>, lo: u64) -> Result<u64> {
-        let (root, size) = (values.record.root, values.record.extra);
-        let query = Query { lo, hi: u64::MAX, epoch: self.between.until, floor: values.floor, limit: WINDOW };
-        let data = visible(self.mem, root, &query)?;
+    fn window(&mut self, array: &Array, news: &News<'_>, lo: u64) -> Result<u64> {
+        let data = array.visible(self.mem, news.view, lo..u64::MAX, WINDOW)?;
+        let size = data.first().map_or(0, |piece| piece.extent.record_bytes);
         if size == 0 && !data.is_empty() {
             return Err(damaged("an array with data has no record size"));
         }
         let hi = data.get(WINDOW - 1).map_or(u64::MAX, |piece| piece.hi);
-        let mut punches = Punches { between: self.between, window: lo..hi, ranges: Vec::new() };
-        if values.has_older {
-            let _ = walk(self.mem, root, &(lo..hi), &mut punches)?;
+        let mut punches = Punches { view: news.view, window: lo..hi, ranges: Vec::new() };
+        if news.has_older {
+            array.walk(self.mem, lo..hi, &mut punches)?;
         }
         let (hi, mut at) = (punches.window.end, lo);
         // What shows in a range that was punched since is either newer data, or a hole.
@@ -209,24 +214,24 @@ impl<M: Mem> Page<'_, M> {
         let data = data.iter().filter(|piece| piece.lo < hi).map(|piece| piece.lo..piece.hi.min(hi));
         for written in data.chain(std::iter::once(hi..hi)) {
             while let Some(range) = punched.peek().filter(|range| range.start < written.start) {
-                self.extent(values, range.start.max(at)..range.end.min(written.start), 0);
+                self.extent(news, range.start.max(at)..range.end.min(written.start), 0);
                 if range.end > written.start {
                     break;
                 }
                 punched.next();
             }
             at = written.end;
-            self.extent(values, written, size);
+            self.extent(news, written, size);
         }
         Ok(hi)
     }
 
     /// Adds an extent unless it is empty; neighbours become one.
-    fn extent(&mut self, values: &Values<'_>, range: Range<u64>, size: u64) {
+    fn extent(&mut self, news: &News<'_>, range: Range<u64>, size: u64) {
         if range.is_empty() {
             return;
         }
-        self.name(&values.keys, false);
+        self.name(&news.keys, false);
         let nr = range.end - range.start;
         match self.entries.last_mut() {
             Some(Entry::Extent { recx, size: last }) if *last == size && recx.idx + recx.nr == range.start => {
@@ -246,41 +251,34 @@ impl<M: Mem> Page<'_, M> {
         self.named = keys.len();
     }
 
-    fn floors(&self, record: &Record, above: Floors) -> Result<Floors> {
-        let since = punched(self.mem, record, self.between.since, above.since)?;
-        Ok(Floors { since, until: punched(self.mem, record, self.between.until, above.until)? })
-    }
-
     fn is_full_after_step(&mut self) -> bool {
         self.steps += 1;
         self.steps >= STEPS || self.entries.len() >= self.limit || self.key_bytes >= KEYS_MAX_BYTES
     }
 }
 
-/// The values of an akey.
-struct Values<'k> {
-    record: Record,
+/// What is looked for in an akey.
+struct News<'k> {
     keys: [&'k [u8]; 2],
-    /// Versions up to this are punched, or no news.
-    floor: Version,
+    /// The versions that are visible at the later epoch, and newer than the earlier one.
+    view: View,
     /// Something of the earlier state may be left, so that holes are news.
     has_older: bool,
 }
 
 /// The ranges of a window that were punched between two epochs, in order. The window ends early if there are many.
 struct Punches {
-    between: Between,
+    view: View,
     window: Range<u64>,
     ranges: Vec<Range<u64>>,
 }
 
-impl Look for Punches {
-    fn wants(&self, oldest: Epoch, newest: Epoch) -> bool {
-        oldest <= self.between.until && newest > self.between.since
+impl Search for Punches {
+    fn wants(&self, bounds: &Summary) -> bool {
+        bounds.oldest <= self.view.epoch && bounds.newest > self.view.floor.epoch
     }
 
-    fn take(&mut self, entry: &[u64; 6]) -> ControlFlow<()> {
-        let piece = Piece::whole(entry);
+    fn take(&mut self, piece: Extent) -> ControlFlow<()> {
         if piece.data != Data::Punched {
             return ControlFlow::Continue(());
         }
@@ -297,20 +295,12 @@ impl Look for Punches {
     }
 }
 
-/// The place of a key in a tree, or of the one behind it if it is gone; the first if `key` is empty.
-fn seek(mem: &impl Mem, root: u64, order: KeyOrder, key: &[u8]) -> Result<Option<Cursor>> {
+/// The keys of a tree from one on, which may be gone; all if `key` is empty.
+fn keys_from<'m, M: Mem>(mem: &'m M, tree: &KeyTree, key: &[u8]) -> Result<Iter<'m, M, KeyEntry>> {
     if key.is_empty() {
-        return KeyTree::first(mem, root);
+        return tree.entries(mem)?.iter(mem);
     }
-    let probe = probe(order, key)?;
-    let (off, mut cursor) = (look_up(mem, root, order, key, &probe)?, KeyTree::seek(mem, root, &probe)?);
     // Keys with the same hash may stand before it.
-    while let Some(at) = cursor.as_mut().filter(|_| off != 0)
-        && KeyTree::entry(mem, at)?[3] != off
-    {
-        if !KeyTree::advance(mem, at)? {
-            return Err(damaged("a tree of keys is not in order"));
-        }
-    }
-    Ok(cursor)
+    let start = tree.find_entry(mem, key)?.map_or(probe(tree.order, key)?, |entry| tree.probe_of(entry, key));
+    tree.entries(mem)?.iter_from(mem, Bound::Included(start))
 }

@@ -4,23 +4,22 @@
 //! more, so that it may be interrupted at any point and begun again. Keys that have nothing left go too. What transactions
 //! are prepared to write is in no object yet, and stays.
 
-use super::aggregation::{Child, Done, child_at, next_child};
+use super::aggregation::stretches::store_progress;
 use super::rebuild_log;
-use crate::index::btree::node::Words;
-use crate::index::btree::{Cursor, ExtentTree, KeyTree, Probe};
-use crate::index::container::{ContState, set_aggregated_to};
-use crate::index::keys::{free_branch, object_of, object_words};
-use crate::index::sweep::{Look, walk};
-use crate::index::{evtree, keys};
-use crate::media::bytes::{Mem, damaged};
-use crate::media::record::Record;
+use super::walk::{AtAkey, Next, Walk};
+use crate::index::akey::Values;
+use crate::index::container::{ContState, Container};
+use crate::index::data::Value;
+use crate::index::evtree::ALL_RECORDS;
+use crate::index::history::History;
+use crate::index::object::Object;
+use crate::index::root::MarkKind;
 use crate::media::run::Room;
-use crate::media::tx::{State, Tx, set_record_word};
-use crate::ops::update::note_epoch;
-use crate::store::Store;
-use daos_common::ids::KeyOrder;
-use daos_common::{Epoch, IodKind, ObjectId, Result, UnitOid};
-use std::ops::{ControlFlow, RangeInclusive};
+use crate::media::tx::{State, Tx};
+use crate::media::version::Hlc;
+use crate::ops::times::{self, Origin, Touch};
+use daos_common::{Epoch, ObjectId, Result, UnitOid};
+use std::ops::RangeInclusive;
 
 /// Removals in one transaction.
 const BATCH: usize = 64;
@@ -29,16 +28,10 @@ const BATCH: usize = 64;
 #[derive(Clone, Debug)]
 pub struct Discard {
     /// What goes.
-    epochs: RangeInclusive<Epoch>,
-    /// When: objects that lose something count as changed then.
-    now: Epoch,
+    epochs: RangeInclusive<Hlc>,
     of: Of,
     begun: bool,
-    object_done: Option<Words>,
-    /// Of the object at the offset.
-    dkey_done: Option<(u64, Done)>,
-    /// Of the dkey at the offset.
-    akey_done: Option<(u64, Done)>,
+    walk: Walk<()>,
 }
 
 /// Of which objects versions go.
@@ -46,8 +39,10 @@ pub struct Discard {
 enum Of {
     /// Of all but those that `keep` names (given the object and the last epoch that stays).
     Container {
-        last: Epoch,
+        last: Hlc,
         keep: fn(ObjectId, Epoch) -> bool,
+        /// Objects that lose something count as written then.
+        now: Hlc,
     },
     One(UnitOid),
 }
@@ -57,220 +52,114 @@ impl Discard {
     /// as changed `now`, so that a copy which was away finds out ([`crate::VosCont::objects`]).
     pub fn new(after: Epoch, now: Epoch, keep: fn(ObjectId, Epoch) -> bool) -> Discard {
         // If `after` is the last epoch of all, no object is looked into.
-        Discard::over(after.saturating_add(1)..=Epoch::MAX, now, Of::Container { last: after, keep })
+        let (epochs, of) =
+            (Hlc(after.saturating_add(1))..=Hlc::MAX, Of::Container { last: Hlc(after), keep, now: Hlc(now) });
+        Discard { epochs, of, begun: false, walk: Walk::default() }
     }
 
     /// A pass that drops all versions of one object at or before `until`, and with `Epoch::MAX` the object. Others may be written
     /// meanwhile, also later versions of this one. But nobody reads it, or asks what has changed, since what was hidden may
     /// show for a while; and aggregation does not go beyond `until`.
     pub fn object(oid: UnitOid, until: Epoch) -> Discard {
-        Discard::over(0..=until, until, Of::One(oid))
+        Discard { epochs: Hlc::MIN..=Hlc(until), of: Of::One(oid), begun: false, walk: Walk::at_object(oid) }
     }
 
-    fn over(epochs: RangeInclusive<Epoch>, now: Epoch, of: Of) -> Discard {
-        Discard { epochs, now, of, begun: false, object_done: None, dkey_done: None, akey_done: None }
-    }
-}
-
-/// Goes on with a pass for about `budget` steps; `true` when it is complete.
-///
-/// # Errors
-/// As [`crate::VosCont::discard`].
-pub(crate) fn discard(inner: &Store, cont: &ContState, pass: &mut Discard, budget: usize) -> Result<bool> {
-    cont.check_alive()?;
-    let mut state = inner.state.borrow_mut();
-    if !pass.begun {
-        if let Of::Container { .. } = pass.of {
-            // A transaction that has read what goes now must not be told that nothing has changed.
-            let newest = state.arena.newest_epoch()?.max(pass.now);
-            let mut tx = pass.begin(&mut state)?;
-            set_aggregated_to(&mut tx, cont, newest)?;
-            tx.commit()?;
-        }
-        if let Of::One(oid) = pass.of
-            && rebuild_log::note_of(&state.arena, cont, oid)?.is_some()
-        {
-            let mut tx = pass.begin(&mut state)?;
-            rebuild_log::forget(&mut tx, cont, oid)?;
-            tx.commit()?;
-        }
-        pass.begun = true;
-    }
-    for _ in 0..budget {
-        let is_complete = pass.step(&mut state, cont);
-        state.account = None;
-        if is_complete? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-/// Some extents of certain epochs.
-struct Found<'p> {
-    epochs: &'p RangeInclusive<Epoch>,
-    entries: Vec<[u64; 6]>,
-}
-
-impl Look for Found<'_> {
-    fn wants(&self, oldest: Epoch, newest: Epoch) -> bool {
-        oldest <= *self.epochs.end() && newest >= *self.epochs.start()
-    }
-
-    fn take(&mut self, entry: &[u64; 6]) -> ControlFlow<()> {
-        self.entries.push(*entry);
-        if self.entries.len() == BATCH { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    }
-}
-
-impl Discard {
-    /// One step: a part of an akey, or the end of a key.
-    fn step(&mut self, state: &mut State, cont: &ContState) -> Result<bool> {
-        let mem = &state.arena;
-        let objects = Record::read(mem, cont.record)?;
-        let Some(object) = self.next_object(mem, objects.root)? else { return Ok(true) };
-        let oid = object_of(object.done.words).oid;
-        if let Of::Container { last, keep } = self.of
-            && (object.record.extra <= last || keep(oid, last))
-        {
-            self.object_done = Some(object.done.words);
-            return Ok(false);
-        }
-        let after = self.dkey_done.as_ref().filter(|done| done.0 == object.record.off).map(|done| &done.1);
-        let Some(dkey) = next_child(mem, object.record.root, oid.dkey_order(), after)? else {
-            state.account = cont.meter.account(object_of(object.done.words), None);
-            if self.finish(state, &objects, &object, 0, true)? {
-                self.object_done = Some(object.done.words);
-                self.dkey_done = None;
-            }
-            return Ok(false);
-        };
-        let after = self.akey_done.as_ref().filter(|done| done.0 == dkey.record.off).map(|done| &done.1);
-        let Some(akey) = next_child(mem, dkey.record.root, oid.akey_order(), after)? else {
-            state.account = cont.meter.account(object_of(object.done.words), Some(&dkey.done.words));
-            if self.finish(state, &object.record, &dkey, dkey.record.key_len(), false)? {
-                self.dkey_done = Some((object.record.off, dkey.done));
-                self.akey_done = None;
-            }
-            return Ok(false);
-        };
-        state.account = cont.meter.account_below(object_of(object.done.words), &dkey.done.words);
-        let complete = match akey.record.kind() {
-            Some(IodKind::Array) => self.extents(state, &akey.record)?,
-            _ => self.values(state, &akey.record)?,
-        };
-        if complete {
-            let akey = Child { record: Record::read(&state.arena, akey.record.off)?, ..akey };
-            if self.finish(state, &dkey.record, &akey, akey.record.key_len(), false)? {
-                self.akey_done = Some((dkey.record.off, akey.done));
-            }
-        }
-        Ok(false)
-    }
-
-    /// The object that the pass is at.
-    fn next_object(&self, mem: &impl Mem, root: u64) -> Result<Option<Child>> {
-        match (self.of, self.object_done) {
-            (Of::Container { .. }, done) => {
-                let after = done.map(|words| Done { words, key: Vec::new() });
-                next_child(mem, root, KeyOrder::Hashed, after.as_ref())
-            }
-            (Of::One(_), Some(_)) => Ok(None),
-            (Of::One(oid), None) => {
-                let words = object_words(oid);
-                let found = child_at(mem, KeyOrder::Hashed, KeyTree::seek(mem, root, &Probe::exact(words))?)?;
-                Ok(found.filter(|object| object.done.words == words))
-            }
-        }
-    }
-
-    fn begin<'s>(&self, state: &'s mut State) -> Result<Tx<'s>> {
-        let mut tx = Tx::begin(state, Room::Kept)?;
+    /// One step, in one local transaction; `true` at the end.
+    pub(crate) fn step(&mut self, state: &mut State, cont: &ContState) -> Result<bool> {
+        let newest = Hlc(state.arena.newest_epoch()?);
+        let (mut tx, mut walk) = (Tx::begin(state, Room::Kept)?, self.walk.clone());
         if let Of::One(oid) = self.of {
             tx.touch(oid, None);
         }
-        Ok(tx)
+        if !self.begun {
+            store_progress(&mut tx, cont, &[])?;
+            match self.of {
+                // A transaction that has read what goes now must not be told that nothing has changed.
+                Of::Container { now, .. } => cont.raise_aggregated_to(&mut tx, newest.max(now))?,
+                Of::One(oid) => rebuild_log::forget(&mut tx, cont, oid)?,
+            }
+        }
+        let is_complete = self.advance(&mut tx, cont, &mut walk)?;
+        tx.commit()?;
+        (self.begun, self.walk) = (true, walk);
+        Ok(is_complete)
     }
 
-    /// The first version that goes in a tree of versions.
-    fn first(&self, mem: &impl Mem, root: u64) -> Result<Option<Cursor>> {
-        let Some(cursor) = KeyTree::seek(mem, root, &Probe::exact([*self.epochs.start(), 0, 0]))? else {
-            return Ok(None);
+    /// Discards from an akey, or finishes a dkey or object.
+    fn advance(&self, tx: &mut Tx<'_>, cont: &ContState, objects: &mut Walk<()>) -> Result<bool> {
+        let skip = |object: &Object| match self.of {
+            Of::Container { last, keep, .. } => object.written <= last || keep(object.oid.oid, last.0),
+            Of::One(_) => false,
         };
-        Ok((KeyTree::entry(mem, &cursor)?[0] <= *self.epochs.end()).then_some(cursor))
-    }
-
-    /// Drops some single values; `true` when none was left.
-    fn values(&self, state: &mut State, akey: &Record) -> Result<bool> {
-        if self.first(&state.arena, akey.root)?.is_none() {
-            return Ok(true);
-        }
-        let mut tx = self.begin(state)?;
-        let mut root = akey.root;
-        for _ in 0..BATCH {
-            let Some(cursor) = self.first(&tx, root)? else { break };
-            let value = KeyTree::entry(&tx, &cursor)?[3];
-            KeyTree::remove(&mut tx, &mut root, &cursor)?;
-            if value != 0 {
-                keys::Value::read(&tx, value)?.free(&mut tx)?;
-            }
-        }
-        set_record_word(&mut tx, akey.off, Record::ROOT, root)?;
-        tx.commit()?;
-        Ok(false)
-    }
-
-    /// Drops some extents; `true` when none was left.
-    fn extents(&self, state: &mut State, akey: &Record) -> Result<bool> {
-        let mut found = Found { epochs: &self.epochs, entries: Vec::new() };
-        let _ = walk(&state.arena, akey.root, &(0..u64::MAX), &mut found)?;
-        if found.entries.is_empty() {
-            return Ok(true);
-        }
-        let mut tx = self.begin(state)?;
-        let mut root = akey.root;
-        for entry in &found.entries {
-            let probe = Probe::exact([entry[0], entry[1], entry[2]]);
-            let cursor = ExtentTree::seek(&tx, root, &probe)?;
-            let cursor = cursor.ok_or_else(|| damaged("an extent tree is not in order"))?;
-            ExtentTree::remove(&mut tx, &mut root, &cursor)?;
-        }
-        evtree::free_entries(&mut tx, &found.entries, akey.extra)?;
-        set_record_word(&mut tx, akey.off, Record::ROOT, root)?;
-        tx.commit()?;
-        Ok(false)
-    }
-
-    /// Drops punches of a key, then the key if nothing is left; `true` when done.
-    fn finish(&self, state: &mut State, parent: &Record, child: &Child, key_len: u64, is_object: bool) -> Result<bool> {
-        let child_record = &child.record;
-        let none_goes = self.first(&state.arena, child_record.punches)?.is_none();
-        let empty = child_record.root == 0 && child_record.punches == 0;
-        if none_goes && !empty && !is_object {
-            return Ok(true);
-        }
-        let mut tx = self.begin(state)?;
-        let mut punches = child_record.punches;
-        for _ in 0..BATCH {
-            let Some(cursor) = self.first(&tx, punches)? else { break };
-            KeyTree::remove(&mut tx, &mut punches, &cursor)?;
-        }
-        let complete = self.first(&tx, punches)?.is_none();
-        if complete && child_record.root == 0 && punches == 0 {
-            let mut root = parent.root;
-            KeyTree::remove(&mut tx, &mut root, &child.cursor)?;
-            set_record_word(&mut tx, parent.off, Record::ROOT, root)?;
-            free_branch(&mut tx, child_record, key_len);
+        let object = match (objects.object(tx, cont, skip)?, self.of) {
+            (Next::At(other), Of::One(oid)) if other.oid != oid => return Ok(true),
+            (Next::At(object), _) => object,
+            (Next::Later, _) => return Ok(false),
+            (Next::End, _) => return Ok(true),
+        };
+        let dkeys = &mut objects.below;
+        let Some(mut dkey) = dkeys.any_dkey(tx, &object)? else {
+            objects.leave_if(self.finish_object(tx, cont, object)?);
+            return Ok(false);
+        };
+        let account = dkey.account(cont);
+        if let Some(akey) = dkeys.below.akey(tx, &dkey)? {
+            dkeys.below.leave_if(self.discard_in_akey(tx, &akey)?);
         } else {
-            set_record_word(&mut tx, child_record.off, Record::PUNCHES, punches)?;
-            if let Of::Container { .. } = self.of
-                && complete
-                && is_object
-            {
-                note_epoch(&mut tx, child_record.off, self.now)?;
-            }
+            dkeys.leave_if(self.discard_in(tx, &mut dkey.dkey.punches)? < BATCH);
+            dkey.store_or_remove(tx)?;
         }
-        tx.commit()?;
-        Ok(complete)
+        tx.charge(account);
+        Ok(false)
+    }
+
+    /// Removes a batch of the values or punches that go; how many.
+    fn discard_in(&self, tx: &mut Tx<'_>, history: &mut History) -> Result<usize> {
+        for removed in 0..BATCH {
+            let oldest = history.oldest(tx, *self.epochs.start())?;
+            let Some(old) = oldest.filter(|old| self.epochs.contains(&old.version.epoch)) else { return Ok(removed) };
+            history.remove(tx, &old)?;
+            Value::free(tx, old.value)?;
+        }
+        Ok(BATCH)
+    }
+
+    /// Removes versions first, and then punches; `true` when none is left.
+    fn discard_in_akey(&self, tx: &mut Tx<'_>, at: &AtAkey) -> Result<bool> {
+        let mut akey = at.akey;
+        let mut removed = match &mut akey.values {
+            Values::None => 0,
+            Values::Single(history) => self.discard_in(tx, history)?,
+            Values::Array(array) => {
+                let found = array.select(tx, ALL_RECORDS, self.epochs.clone(), BATCH, |_| true)?;
+                found.iter().try_for_each(|extent| array.remove(tx, extent)).map(|()| found.len())?
+            }
+        };
+        if removed < BATCH {
+            removed += self.discard_in(tx, &mut akey.punches)?;
+        }
+        if removed > 0 || !akey.has_versions() {
+            at.store_or_remove(tx, akey)?;
+        }
+        Ok(removed < BATCH)
+    }
+
+    /// Removes punches and marks, and then the record if nothing is left; `true` when done.
+    fn finish_object(&self, tx: &mut Tx<'_>, cont: &ContState, mut object: Object) -> Result<bool> {
+        let mut has_past = false;
+        if let Of::Container { last, now, .. } = self.of {
+            times::note_write(tx, cont, &mut object, now, Touch::Keys, Origin::Client)?;
+            has_past = object.mark_at(tx, MarkKind::Written, last)?.is_some();
+        }
+        let is_done = self.discard_in(tx, &mut object.punches)? < BATCH;
+        // The first batch may hold only what was just added.
+        let has_more_marks = object.remove_marks(tx, &self.epochs)? && object.remove_marks(tx, &self.epochs)?;
+        has_past |= !object.registrations(tx)?.is_empty();
+        if has_past || has_more_marks || !object.dkeys.is_empty() || !object.punches.is_empty() {
+            return object.store(tx).map(|()| is_done && !has_more_marks);
+        }
+        Container::read(tx, cont.record)?.remove_object(tx, &object)?;
+        tx.charge(cont.meter.account(object.oid, None));
+        Ok(true)
     }
 }

@@ -1,135 +1,88 @@
 //! Garbage collection: frees what destroyed containers held, about one tree node per local transaction.
 //!
-//! Destroyed containers form a persistent list, so collection continues after a crash.
+//! Destroyed containers form a persistent list, so collection continues after a crash. All functions fail with `DF_INVAL` on damage.
 
-use super::rebuild_log;
-use crate::dtx::table::reclaim_entries;
-use crate::index::btree::{ExtentTree, KeyTree, Probe};
-use crate::index::container::{DESTROYED, TAIL_BYTES, root_word, set_root_word};
-use crate::index::evtree::free_entries;
-use crate::index::keys::{Value, free_branch, free_record};
-use crate::media::bytes::damaged;
-use crate::media::record;
-use crate::media::record::Record;
-use crate::media::run::Room;
-use crate::media::tx::{State, Tx, set_record_word};
-use crate::ops::resend;
-use crate::store::Store;
-use daos_common::{IodKind, Result};
+use super::walk::{AtAkey, AtDkey};
+use crate::dtx::record::DtxRecord;
+use crate::index::container::{CONTAINER_BYTES, Container, Tables};
+use crate::index::keys::{KeyEntry, KeyTree};
+use crate::index::marks::Marks;
+use crate::index::object::Object;
+use crate::index::root::{MarkKind, Root};
+use crate::media::address::Addr;
+use crate::media::bytes::Mem;
+use crate::media::tx::{State, Tx};
+use crate::media::version::Hlc;
+use crate::types::Format;
+use daos_common::Result;
 
-/// Depth of the akeys, whose trees hold values.
-const AKEYS: usize = 3;
-
-/// Frees what destroyed containers held, in at most `steps` transactions of about a node each.
-///
-/// # Errors
-/// As [`crate::VosPool::reclaim`].
-pub(crate) fn reclaim(inner: &Store, steps: usize) -> Result<bool> {
-    let mut state = inner.state.borrow_mut();
+/// See [`crate::VosPool::reclaim`].
+pub(crate) fn reclaim(state: &mut State, steps: usize) -> Result<bool> {
     for _ in 0..steps {
-        if !step(&mut state)? {
-            return Ok(true);
-        }
+        let Some(first) = Root::read(&state.arena)?.destroyed else { break };
+        state.maintain(|tx| shrink_container(tx, first))?;
     }
-    let root_off = state.arena.layout().root_off();
-    Ok(root_word(&state.arena, root_off, DESTROYED)? == 0)
+    Ok(Root::read(&state.arena)?.destroyed.is_none())
 }
 
-/// Frees one leaf or record of the first destroyed container; `false` when there is none.
-fn step(state: &mut State) -> Result<bool> {
-    let root_off = state.arena.layout().root_off();
-    let cont = root_word(&state.arena, root_off, DESTROYED)?;
-    if cont == 0 {
-        return Ok(false);
+/// Frees a part of the first destroyed container, and in the end its records.
+fn shrink_container(tx: &mut Tx<'_>, at: Addr) -> Result<()> {
+    let (container, mut tables) = (Container::read(tx, at)?, Tables::read(tx, at)?);
+    if !(tables.transactions.is_empty() && tables.resends.is_empty() && tables.rebuilt.is_empty()) {
+        tables.transactions.pop_leaf(tx)?.into_iter().try_for_each(|entry| DtxRecord::free(tx, entry))?;
+        tables.resends.pop_leaf(tx)?;
+        tables.rebuilt.pop_leaf(tx)?;
+        return tables.store(tx);
     }
-    let mut tx = Tx::begin(state, Room::Kept)?;
-    tx.touch_nothing();
-    let cont = Record::read(&tx, cont)?;
-    if !reclaim_entries(&mut tx, cont.off)?
-        && !resend::reclaim(&mut tx, cont.off)?
-        && !rebuild_log::reclaim(&mut tx, cont.off)?
-        && !step_below(&mut tx, &cont, 0)?
-    {
-        set_root_word(&mut tx, root_off, DESTROYED, cont.extra)?;
-        free_record(&mut tx, &cont, TAIL_BYTES);
+    if let Some(first) = container.objects.first(tx)? {
+        let object = Object::read(tx, first)?;
+        return shrink_object(tx, container, object);
     }
-    tx.commit()?;
-    Ok(true)
+    let progress = Marks { owner: at, kind: MarkKind::Aggregated };
+    if tx.format() >= Format::V9 && progress.remove_some(tx, Hlc::MIN..=Hlc::MAX)? {
+        return Ok(());
+    }
+    tx.free(at, CONTAINER_BYTES);
+    Root { destroyed: container.next_destroyed, ..Root::read(tx)? }.store(tx)
 }
 
-/// Frees something below a record: of its first child, or that child; `false` when nothing is below.
-fn step_below(tx: &mut Tx<'_>, record: &Record, depth: usize) -> Result<bool> {
-    if depth > 0 && record.punches != 0 {
-        let mut root = record.punches;
-        KeyTree::pop_leaf(tx, &mut root)?;
-        set_record_word(tx, record.off, Record::PUNCHES, root)?;
-        return Ok(true);
+/// Frees a part of an object, and in the end its record.
+pub(super) fn shrink_object(tx: &mut Tx<'_>, container: Container, mut object: Object) -> Result<()> {
+    if let Some(entry) = first_key(tx, &object.dkeys)? {
+        let dkey = AtDkey::read(tx, object, entry)?;
+        return shrink_dkey(tx, dkey);
     }
-    if record.root == 0 {
-        return Ok(false);
-    }
-    let mut root = record.root;
-    if depth == AKEYS {
-        pop_values(tx, record, &mut root)?;
-        set_record_word(tx, record.off, Record::ROOT, root)?;
-        return Ok(true);
-    }
-    let Some(cursor) = KeyTree::first(tx, root)? else { return Ok(false) };
-    let child = Record::read(tx, KeyTree::entry(tx, &cursor)?[3])?;
-    if step_below(tx, &child, depth + 1)? {
-        return Ok(true);
-    }
-    KeyTree::remove(tx, &mut root, &cursor)?;
-    if root != record.root {
-        set_record_word(tx, record.off, Record::ROOT, root)?;
-    }
-    free_branch(tx, &child, if depth == 0 { 0 } else { child.key_len() });
-    Ok(true)
-}
-
-/// Takes out the record at `record`, which `probe` finds below the one at `parent`, with all that is below; `depth` is
-/// 1 for an object, 2 for a dkey, 3 for an akey.
-///
-/// # Errors
-/// `DF_INVAL`.
-pub(crate) fn remove_branch(inner: &Store, parent: u64, record: u64, probe: &Probe<'_>, depth: usize) -> Result<()> {
-    let mut state = inner.state.borrow_mut();
-    loop {
-        let mut tx = Tx::begin(&mut state, Room::Kept)?;
-        let branch = Record::read(&tx, record)?;
-        if step_below(&mut tx, &branch, depth)? {
-            tx.commit()?;
-            continue;
-        }
-        let parent = Record::read(&tx, parent)?;
-        let mut root = parent.root;
-        let mut cursor = KeyTree::seek(&tx, root, probe)?;
-        // Hashes of several keys may be the same.
-        while let Some(at) = &mut cursor
-            && KeyTree::entry(&tx, at)?[3] != record
-        {
-            if !KeyTree::advance(&tx, at)? {
-                cursor = None;
-            }
-        }
-        let Some(cursor) = cursor else { return Err(damaged("a key is not where it is looked for")) };
-        KeyTree::remove(&mut tx, &mut root, &cursor)?;
-        set_record_word(&mut tx, parent.off, Record::ROOT, root)?;
-        free_branch(&mut tx, &branch, if depth == 1 { 0 } else { branch.key_len() });
-        return tx.commit();
+    object.punches.pop_leaf(tx)?;
+    match object.remove_marks(tx, &(Hlc::MIN..=Hlc::MAX))? || !object.punches.is_empty() {
+        true => object.store(tx),
+        false => container.remove_object(tx, &object),
     }
 }
 
-fn pop_values(tx: &mut Tx<'_>, akey: &Record, root: &mut u64) -> Result<()> {
-    if akey.kind() == Some(IodKind::Array) {
-        let entries = ExtentTree::pop_leaf(tx, root)?;
-        return free_entries(tx, &entries, akey.extra);
+/// As [`shrink_object`].
+pub(super) fn shrink_dkey(tx: &mut Tx<'_>, mut at: AtDkey) -> Result<()> {
+    if let Some(entry) = first_key(tx, &at.dkey.akeys)? {
+        let akey = at.child(tx, entry)?;
+        return shrink_akey(tx, &akey);
     }
-    for entry in KeyTree::pop_leaf(tx, root)? {
-        if entry[3] != 0 {
-            record::sound_offset(entry[3])?;
-            Value::read(tx, entry[3])?.free(tx)?;
-        }
+    at.dkey.punches.pop_leaf(tx)?;
+    at.store_or_remove(tx)
+}
+
+/// As [`shrink_object`].
+pub(super) fn shrink_akey(tx: &mut Tx<'_>, at: &AtAkey) -> Result<()> {
+    let mut rest = at.akey;
+    rest.free_some(tx)?;
+    if !rest.has_versions() {
+        rest.punches.pop_leaf(tx)?;
     }
-    Ok(())
+    at.store_or_remove(tx, rest)
+}
+
+/// The first entry of a key tree. A sole key is not read, so damage to it doesn't keep its space from being freed.
+fn first_key(mem: &impl Mem, keys: &KeyTree) -> Result<Option<KeyEntry>> {
+    match keys.sole() {
+        Some(record) => Ok(Some(KeyEntry { words: [0; 3], record })),
+        None => keys.entries(mem)?.first(mem),
+    }
 }

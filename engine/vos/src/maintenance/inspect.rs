@@ -4,17 +4,16 @@
 
 use super::check::report::TreePlace;
 use super::gc;
-use crate::index::btree::{ExtentTree, KeyTree, Probe};
-use crate::index::evtree::Data;
-use crate::index::keys::{Value, object_of, probe};
-use crate::index::{container, keys};
-use crate::media::arena::Arena;
+use super::walk::{AtAkey, AtDkey};
+use crate::index::akey::Values;
+use crate::index::container::Container;
+use crate::index::data::{Data, Value};
+use crate::index::history::Revision;
+use crate::index::object::{Object, object_key};
+use crate::index::root::{Root, UuidEntry};
 use crate::media::arena::format::BLOB_UNIT;
-use crate::media::arena::format::VERSION;
 use crate::media::bytes::Mem;
-use crate::media::record::{Record, key_bytes};
 use crate::store::Store;
-use crate::types::Place;
 use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
 use uuid::Uuid;
 
@@ -85,7 +84,7 @@ pub struct Superblock {
     pub log_bytes: u64,
     /// Bytes of the target's share of the data tier.
     pub blob_bytes: u64,
-    /// Values of more bytes go to the data tier.
+    /// See [`crate::PoolConfig::blob_threshold_bytes`].
     pub blob_threshold_bytes: u64,
 }
 
@@ -101,7 +100,7 @@ impl Inspector<'_> {
         let layout = state.arena.layout();
         Superblock {
             pool: layout.pool,
-            version: VERSION,
+            version: layout.format as u64,
             arena_bytes: layout.arena_bytes,
             log_bytes: layout.log_bytes,
             blob_bytes: layout.blob_bytes,
@@ -114,38 +113,32 @@ impl Inspector<'_> {
     /// # Errors
     /// `NONEXIST`: there is no such place; `INVAL`: a key that its object can't have; `DF_INVAL`: damage.
     pub fn items(&self, place: &TreePlace, visit: &mut dyn FnMut(Item) -> bool) -> Result<()> {
-        let state = self.inner.state.borrow();
-        let mem = &state.arena;
-        let record = match place.container {
-            None => None,
-            Some(_) => Some(find(mem, place)?),
-        };
-        if let Some(akey) = record.filter(|akey| place.akey.is_some() && akey.kind() == Some(IodKind::Array)) {
-            return extents(mem, &akey, visit);
+        let mem = &self.inner.state.borrow().arena;
+        let mut ends_at = |item| Ok(!visit(item));
+        if place.container.is_none() {
+            return Root::read(mem)?.containers.any(mem, |entry| ends_at(Item::Container(entry.uuid))).map(drop);
         }
-        let root = match record {
-            Some(record) => record.root,
-            None => container::containers_root(mem)?,
-        };
-        let mut cursor = KeyTree::first(mem, root)?;
-        while let Some(at) = &mut cursor {
-            let entry = KeyTree::entry(mem, at)?;
-            let item = match place {
-                TreePlace { container: None, .. } => Item::Container(Uuid::from_u64_pair(entry[0], entry[1])),
-                TreePlace { object: None, .. } => Item::Object {
-                    oid: object_of([entry[0], entry[1], entry[2]]),
-                    newest_epoch: Record::read(mem, entry[3])?.extra,
-                },
-                TreePlace { akey: None, .. } => {
-                    Item::Key { key: key_bytes(mem, entry[3])?.to_vec(), kind: Record::read(mem, entry[3])?.kind() }
-                }
-                _ => single(mem, entry[0], entry[3])?,
-            };
-            if !visit(item) || !KeyTree::advance(mem, at)? {
-                break;
+        match require(mem, place)? {
+            Found::Container(container) => container.objects.any(mem, |entry| {
+                ends_at(Item::Object { oid: entry.oid, newest_epoch: Object::read(mem, entry)?.written.0 })
+            }),
+            Found::Object(_, object) => {
+                object.dkeys.any(mem, |dkey| ends_at(Item::Key { key: dkey.key(mem)?.to_vec(), kind: None }))
             }
+            Found::Dkey(at) => at.dkey.akeys.any(mem, |akey| {
+                ends_at(Item::Key { key: akey.key(mem)?.to_vec(), kind: at.dkey.akey(mem, akey)?.kind() })
+            }),
+            Found::Akey(at) => match at.akey.values {
+                Values::None => Ok(false),
+                Values::Single(history) => history.any(mem, |revision| ends_at(single(mem, revision)?)),
+                Values::Array(array) => array.tree.any(mem, |entry| {
+                    let extent = array.extent(entry);
+                    let (epoch, record_bytes) = (extent.version.epoch.0, extent.record_bytes);
+                    ends_at(Item::Extent { epoch, recx: extent.recx(), record_bytes, stored: stored(extent.data) })
+                }),
+            },
         }
-        Ok(())
+        .map(drop)
     }
 
     /// The epochs at which an object, dkey or akey was punched, itself and not what is above.
@@ -153,20 +146,14 @@ impl Inspector<'_> {
     /// # Errors
     /// As [`VosPool::items`].
     pub fn punches(&self, place: &TreePlace) -> Result<Vec<Epoch>> {
-        if place.object.is_none() {
-            return Err(Der::INVAL.err("only objects, dkeys and akeys are punched"));
-        }
-        let state = self.inner.state.borrow();
-        let mem = &state.arena;
-        let mut epochs = Vec::new();
-        let mut cursor = KeyTree::first(mem, find(mem, place)?.punches)?;
-        while let Some(at) = &mut cursor {
-            epochs.push(KeyTree::entry(mem, at)?[0]);
-            if !KeyTree::advance(mem, at)? {
-                break;
-            }
-        }
-        Ok(epochs)
+        let mem = &self.inner.state.borrow().arena;
+        let punches = match place.object.map(|_| require(mem, place)).transpose()? {
+            None | Some(Found::Container(_)) => return Err(Der::INVAL.err("only objects, dkeys and akeys are punched")),
+            Some(Found::Object(_, object)) => object.punches,
+            Some(Found::Dkey(at)) => at.dkey.punches,
+            Some(Found::Akey(at)) => at.akey.punches,
+        };
+        punches.iter(mem)?.map(|punch| Ok(punch?.version.epoch.0)).collect()
     }
 
     /// Takes a container, object, dkey or akey out with all that is below, every version of it, and frees the space. A crash
@@ -176,19 +163,21 @@ impl Inspector<'_> {
     /// `NONEXIST`; `INVAL`: the store itself; `BUSY`: calls are under way; `DF_INVAL`: damage.
     pub fn remove(&self, place: &TreePlace) -> Result<()> {
         let Some(container) = place.container else { return Err(Der::INVAL.err("the store as a whole")) };
-        let way = way(&self.inner.state.borrow().arena, place)?;
-        let Some(oid) = place.object else {
+        require(&self.inner.state.borrow().arena, place)?;
+        if place.object.is_none() {
             crate::ops::container::destroy(self.inner, container)?;
-            while !gc::reclaim(self.inner, 1000)? {}
-            return Ok(());
-        };
-        let depth = way.len() - 1;
-        let probe = match (&place.dkey, &place.akey) {
-            (Some(_), Some(akey)) => probe(oid.oid.akey_order(), akey)?,
-            (Some(dkey), None) => probe(oid.oid.dkey_order(), dkey)?,
-            _ => Probe::exact(keys::object_words(oid)),
-        };
-        gc::remove_branch(self.inner, way[depth - 1], way[depth], &probe, depth)
+            return gc::reclaim(&mut self.inner.state.borrow_mut(), usize::MAX).map(drop);
+        }
+        let mut state = self.inner.state.borrow_mut();
+        while let Some(found) = find(&state.arena, place)? {
+            state.maintain(|tx| match found {
+                Found::Container(_) => unreachable!("the place names an object"),
+                Found::Object(container, object) => gc::shrink_object(tx, container, object),
+                Found::Dkey(at) => gc::shrink_dkey(tx, at),
+                Found::Akey(at) => gc::shrink_akey(tx, &at),
+            })?;
+        }
+        Ok(())
     }
 
     /// Free runs of the data tier: offset and bytes of each.
@@ -198,53 +187,42 @@ impl Inspector<'_> {
     }
 }
 
-/// Offsets of the records on the way to a place, the container's first.
-fn way(mem: &Arena, place: &TreePlace) -> Result<Vec<u64>> {
-    let missing = || Der::NONEXIST.err(format!("{place} is not in this store"));
-    let there = |off: u64| if off == 0 { Err(missing()) } else { Ok(off) };
-    let container = place.container.ok_or_else(missing)?;
-    let mut way = vec![there(container::find_container(mem, container)?)?];
-    let Some(oid) = place.object else { return Ok(way) };
-    way.push(there(keys::find_object(mem, way[0], oid)?)?);
-    for (order, key) in [(oid.oid.dkey_order(), &place.dkey), (oid.oid.akey_order(), &place.akey)] {
-        let Some(key) = key else { break };
-        let root = Record::read(mem, way[way.len() - 1])?.root;
-        way.push(there(keys::look_up(mem, root, order, key, &probe(order, key)?)?)?);
-    }
-    Ok(way)
+/// The record at a place.
+enum Found {
+    Container(Container),
+    Object(Container, Object),
+    Dkey(AtDkey),
+    Akey(AtAkey),
 }
 
-fn find(mem: &Arena, place: &TreePlace) -> Result<Record> {
-    Record::read(mem, way(mem, place)?.pop().unwrap_or_default())
+fn find(mem: &impl Mem, place: &TreePlace) -> Result<Option<Found>> {
+    let Some(uuid) = place.container else { return Ok(None) };
+    let Some(entry) = Root::read(mem)?.containers.get(mem, UuidEntry::key_of(uuid))? else { return Ok(None) };
+    let container = Container::read(mem, entry.record)?;
+    let Some(oid) = place.object else { return Ok(Some(Found::Container(container))) };
+    let Some(entry) = container.objects.get(mem, object_key(oid))? else { return Ok(None) };
+    let object = Object::read(mem, entry)?;
+    let Some(dkey) = &place.dkey else { return Ok(Some(Found::Object(container, object))) };
+    let Some(at) = AtDkey::find(mem, object, dkey)? else { return Ok(None) };
+    let Some(akey) = &place.akey else { return Ok(Some(Found::Dkey(at))) };
+    at.dkey.akeys.find_entry(mem, akey)?.map(|entry| at.child(mem, entry).map(Found::Akey)).transpose()
 }
 
-fn single(mem: &impl Mem, epoch: Epoch, off: u64) -> Result<Item> {
-    if off == 0 {
-        return Ok(Item::Single { epoch, size: 0, stored: Stored::Punched });
-    }
-    let value = Value::read(mem, off)?;
-    let stored = match value.place() {
-        Place::Blob { offset, .. } => Stored::Blob(offset),
-        Place::Arena { offset, .. } | Place::Hole { len: offset } => Stored::Arena(offset),
-    };
-    Ok(Item::Single { epoch, size: value.len, stored })
+fn require(mem: &impl Mem, place: &TreePlace) -> Result<Found> {
+    find(mem, place)?.ok_or_else(|| Der::NONEXIST.err(format!("{place} is not in this store")))
 }
 
-fn extents(mem: &impl Mem, akey: &Record, visit: &mut dyn FnMut(Item) -> bool) -> Result<()> {
-    let mut cursor = ExtentTree::first(mem, akey.root)?;
-    while let Some(at) = &mut cursor {
-        let entry = ExtentTree::entry(mem, at)?;
-        let stored = match Data::decode(entry[3]) {
-            Data::Punched => Stored::Punched,
-            Data::Arena(off) => Stored::Arena(off),
-            Data::Blob(off) => Stored::Blob(off),
-            Data::Elsewhere => Stored::Elsewhere,
-        };
-        let recx = Recx { idx: entry[0], nr: entry[4].saturating_sub(entry[0]) };
-        let item = Item::Extent { epoch: !entry[1], recx, record_bytes: akey.extra, stored };
-        if !visit(item) || !ExtentTree::advance(mem, at)? {
-            break;
-        }
+fn single(mem: &impl Mem, Revision { version, value }: Revision) -> Result<Item> {
+    let value = value.map(|at| Value::read(mem, at)).transpose()?;
+    let (size, data) = value.map_or((0, Data::Punched), |value| (value.len, value.data()));
+    Ok(Item::Single { epoch: version.epoch.0, size, stored: stored(data) })
+}
+
+fn stored(data: Data) -> Stored {
+    match data {
+        Data::Punched => Stored::Punched,
+        Data::Arena(at) => Stored::Arena(at.get()),
+        Data::Blob(at) => Stored::Blob(at.0),
+        Data::Elsewhere => Stored::Elsewhere,
     }
-    Ok(())
 }

@@ -2,7 +2,6 @@
 
 pub(crate) mod aggregation;
 pub(crate) mod check;
-pub(crate) mod coalesce;
 pub(crate) mod diff;
 pub(crate) mod discard;
 pub(crate) mod gc;
@@ -11,5 +10,7 @@ pub(crate) mod rebuild_log;
 pub(crate) mod repair;
 pub(crate) mod scrub;
 pub(crate) mod trim;
+pub(crate) mod upgrade;
 pub(crate) mod usage;
 pub(crate) mod versions;
+pub(crate) mod walk;

@@ -2,20 +2,22 @@
 //!
 //! So a repair needs no free space, and changes no epoch, time or usage. A crash in the middle leaves a chunk that still fails its checksum.
 
-use super::scrub::{Scrubbed, Summed, next_version};
-use crate::index::btree::node::Words;
-use crate::index::btree::{ExtentTree, KeyTree, Probe};
+use super::scrub::Scrubbed;
+use super::scrub::{StoredVersion, Summed};
+use super::walk::{AtAkey, Next};
+use crate::index::akey::Values;
+use crate::index::btree::Words;
 use crate::index::checksums;
 use crate::index::container::ContState;
-use crate::index::evtree::Piece;
-use crate::index::keys::Value;
+use crate::index::data::Value;
+use crate::index::evtree::Extent;
+use crate::index::packed;
+use crate::media::address::Addr;
 use crate::media::bytes::Mem;
-use crate::media::run::Room;
 use crate::media::tx::Tx;
-use crate::ops::locate::{find_akey, locate};
 use crate::store::Store;
 use crate::types::{AkeyPath, Place};
-use daos_common::{Der, Epoch, IodKind, Result};
+use daos_common::{Der, Result};
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -26,84 +28,77 @@ const STEPS: usize = 256;
 pub struct AkeyScan {
     path: AkeyPath,
     records: Range<u64>,
-    done: Words,
+    done: Option<Words>,
 }
 
 impl AkeyScan {
     /// Of all single values, or of the extents that overlap `records`.
     pub fn new(path: AkeyPath, records: Range<u64>) -> AkeyScan {
-        AkeyScan { path, records, done: [0; 3] }
+        AkeyScan { path, records, done: None }
     }
-}
 
-/// See [`crate::VosCont::next_of_akey`].
-pub(crate) fn next_of_akey(inner: &Rc<Store>, cont: &Rc<ContState>, scan: &mut AkeyScan) -> Result<Scrubbed> {
-    cont.check_alive()?;
-    let (state, AkeyPath { oid, dkey, akey }) = (inner.state.borrow(), &scan.path);
-    let path = locate(&state.arena, cont, *oid, dkey, Epoch::MAX)?;
-    let Some(akey) = find_akey(&state.arena, &path, *oid, akey)? else { return Ok(Scrubbed::Done) };
-    for _ in 0..STEPS {
-        let found = next_version(&state.arena, &akey, scan.done)?;
-        let Some(found) = found.filter(|found| found.recx.is_none_or(|recx| recx.idx < scan.records.end)) else {
-            return Ok(Scrubbed::Done);
-        };
-        scan.done = found.words;
-        let has_data = matches!(found.fetched.places[..], [Place::Arena { .. } | Place::Blob { .. }]);
-        if has_data && found.recx.is_none_or(|recx| recx.idx + recx.nr > scan.records.start) {
-            if let [Place::Arena { offset, len }] = found.fetched.places[..] {
-                state.arena.view(offset, len)?;
-            }
-            drop(state);
-            return Ok(found.pinned(inner, cont, scan.path.clone()));
+    /// See [`crate::VosCont::next_of_akey`].
+    pub(crate) fn advance(&mut self, store: &Rc<Store>, cont: &Rc<ContState>) -> Result<Scrubbed> {
+        match store.read(cont, |mem| self.find(mem, cont))? {
+            Next::At(version) => version.pin(store, cont, self.path.clone()),
+            Next::Later => Ok(Scrubbed::More),
+            Next::End => Ok(Scrubbed::Done),
         }
     }
-    Ok(Scrubbed::More)
+
+    fn find(&mut self, mem: &impl Mem, cont: &ContState) -> Result<Next<StoredVersion>> {
+        let Some(at) = AtAkey::find(mem, cont, &self.path)? else { return Ok(Next::End) };
+        for _ in 0..STEPS {
+            match StoredVersion::next(mem, &at.akey, &mut self.done)? {
+                None => return Ok(Next::End),
+                Some(StoredVersion::Extent(extent)) if extent.lo >= self.records.end => return Ok(Next::End),
+                Some(StoredVersion::Extent(extent)) if extent.hi <= self.records.start || !extent.data.is_here() => {}
+                Some(StoredVersion::Single(_, None)) => {}
+                Some(version) => return Ok(Next::At(version)),
+            }
+        }
+        Ok(Next::Later)
+    }
 }
 
 /// See [`crate::VosCont::rewrite`].
-pub(crate) fn rewrite(inner: &Store, stored: &Summed, offset: u64, bytes: &[u8]) -> Result<()> {
-    let pinned = stored.fetch.pin.bytes(Place::Arena { offset, len: bytes.len() as u64 }).len();
+pub(crate) fn rewrite(tx: &mut Tx<'_>, stored: &Summed, offset: u64, bytes: &[u8]) -> Result<()> {
+    let pinned = stored.fetch.bytes(Place::Arena { offset, len: bytes.len() as u64 }).len();
     assert_eq!(pinned, bytes.len(), "only pinned data is rewritten");
-    let mut state = inner.state.borrow_mut();
-    let mut tx = Tx::begin(&mut state, Room::Kept)?;
-    tx.touch_nothing();
-    tx.write_new(offset, bytes)?;
-    tx.commit()
+    tx.write_new(Addr::decode(offset)?, bytes)
 }
 
 /// See [`crate::VosCont::replace_checksum`].
 pub(crate) fn replace_checksum(
-    inner: &Store,
+    tx: &mut Tx<'_>,
     cont: &ContState,
     stored: &Summed,
     chunk: usize,
     sum: &[u8],
 ) -> Result<()> {
-    cont.check_alive()?;
-    let (fetched, probe) = (&stored.fetch.iods[0], Probe::exact(stored.words));
-    let kind = fetched.checks.kind.expect("only data with checksums gets a new one");
-    assert_eq!(fetched.checks.sum(chunk).len(), sum.len(), "a checksum is replaced by one of its kind");
+    let checks = &stored.fetch.iods[0].checks;
+    let kind = checks.kind.expect("only data with checksums gets a new one");
+    assert_eq!(checks.sum(chunk).len(), sum.len(), "a checksum is replaced by one of its kind");
     let gone = || Der::AGAIN.err("the version was aggregated or discarded during its repair");
-    let mut state = inner.state.borrow_mut();
-    let mut tx = Tx::begin(&mut state, Room::Kept)?;
-    tx.touch_nothing();
-    let path = locate(&tx, cont, stored.oid, &stored.dkey, Epoch::MAX)?;
-    let akey = find_akey(&tx, &path, stored.oid, &stored.akey)?.ok_or_else(gone)?;
+    let path = AkeyPath { oid: stored.oid, dkey: stored.dkey.clone(), akey: stored.akey.clone() };
+    let at = AtAkey::find(tx, cont, &path)?.ok_or_else(gone)?;
     // Its space is pinned, so whatever is in the same place is the same version.
-    let check_place = |place: Place| if fetched.places == [place] { Ok(()) } else { Err(gone()) };
-    if akey.kind() == Some(IodKind::Array) {
-        let cursor = ExtentTree::seek(&tx, akey.root, &probe)?.ok_or_else(gone)?;
-        let mut entry = ExtentTree::entry(&tx, &cursor)?;
-        let piece = Piece::whole(&entry);
-        check_place(piece.place(piece.lo, piece.hi, akey.extra))?;
-        entry[5] = checksums::replace(&mut tx, piece.sums, kind, chunk, sum)?;
-        ExtentTree::exchange(&mut tx, &cursor, entry)?;
-    } else {
-        let [.., off] = KeyTree::peek(&tx, akey.root, &probe)?.filter(|entry| entry[3] != 0).ok_or_else(gone)?;
-        let value = Value::read(&tx, off)?;
-        check_place(value.place())?;
-        let sums = checksums::replace(&mut tx, value.sums, kind, chunk, sum)?;
-        value.set_sums(&mut tx, sums)?;
+    match (stored.version, at.akey.values) {
+        (StoredVersion::Extent(old), Values::Array(mut array)) => {
+            let extent = array.get(tx, old.key())?.filter(|extent| extent.place() == old.place()).ok_or_else(gone)?;
+            let sums = checksums::replace(tx, extent.sums, kind, chunk, sum)?;
+            if at.parent.dkey.is_packed() {
+                return packed::replace_checksum(tx, at.parent.dkey.at, sums);
+            }
+            array.replace(tx, Extent { sums, ..extent })?;
+            at.store_values(tx, cont, Values::Array(array))
+        }
+        (StoredVersion::Single(revision, Some(old)), Values::Single(history)) => {
+            let record = history.newest(tx, revision.version.epoch)?.and_then(|found| found.value).ok_or_else(gone)?;
+            let value = Some(Value::read(tx, record)?).filter(|value| value.place() == old.place()).ok_or_else(gone)?;
+            let sums = checksums::replace(tx, value.sums, kind, chunk, sum)?;
+            value.set_sums(tx, sums)
+        }
+        _ => Err(gone()),
     }
-    tx.commit()
 }

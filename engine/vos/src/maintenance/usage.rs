@@ -2,30 +2,32 @@
 //!
 //! Cost: the scan reads every key and every entry of a value or extent once, a dkey at a time, and no data.
 
-use crate::index::btree::{ExtentTree, KeyTree, Probe, Words};
+use crate::index::akey::Values;
+use crate::index::btree::{Entry, Probe, Words};
 use crate::index::container::ContState;
-use crate::index::evtree::Piece;
-use crate::index::keys::{Value, look_up, object_of, probe};
-use crate::index::meter::{END, TYPE_OF_DIRECTORIES, is_first_of_group};
+use crate::index::data::Value;
+use crate::index::dkey::Dkey;
+use crate::index::meter::{END, is_first_of_group};
+use crate::index::object::{is_directory, object_of};
 use crate::media::bytes::Mem;
-use crate::media::record::Record;
 use crate::media::tally::{KEY_OVERHEAD_BYTES, Tally};
-use crate::store::Store;
+use crate::media::version::Hlc;
+use crate::ops::locate::{DkeyName, Path};
 use crate::types::Usage;
-use daos_common::{Iod, IodKind, Result, UnitOid};
+use daos_common::{Iod, Result};
+use std::ops::Bound;
 
 /// Goes on with the scan for so many objects and dkeys; the usage once it is complete.
 ///
 /// # Errors
 /// As [`crate::VosCont::usage`].
-pub(crate) fn usage(inner: &Store, cont: &ContState, steps: usize) -> Result<Option<Usage>> {
-    cont.check_alive()?;
-    let (state, meter) = (inner.state.borrow(), &cont.meter);
+pub(crate) fn usage(mem: &impl Mem, cont: &ContState, steps: usize) -> Result<Option<Usage>> {
+    let meter = &cont.meter;
     for _ in 0..steps {
         if meter.reached.get() == Some(END) {
             break;
         }
-        step(&state.arena, cont)?;
+        step(mem, cont)?;
     }
     Ok((meter.reached.get() == Some(END)).then(|| meter.usage.get()))
 }
@@ -36,17 +38,14 @@ fn step(mem: &impl Mem, cont: &ContState) -> Result<()> {
     let (object, dkey) = match next_dkeys(mem, cont, &mut tally)? {
         Some((object, dkey)) => (object, Some(dkey)),
         None => {
-            let root = Record::read(mem, cont.record)?.root;
-            let next = match meter.reached.get() {
-                None => KeyTree::first(mem, root)?,
-                Some((object, _)) => KeyTree::seek_above(mem, root, &Probe::exact(object))?,
-            };
-            let Some([a, b, c, _]) = next.map(|at| KeyTree::entry(mem, &at)).transpose()? else {
+            let start =
+                meter.reached.get().map_or(Bound::Unbounded, |(object, _)| Bound::Excluded(Probe::exact(object)));
+            let Some(next) = cont.objects(mem)?.iter_from(mem, start)?.next().transpose()? else {
                 meter.reached.set(Some(END));
                 return Ok(());
             };
             tally.add_object();
-            ([a, b, c], None)
+            (next.key(), None)
         }
     };
     meter.reached.set(Some((object, dkey.map(|words| [words[0], words[1]]))));
@@ -57,41 +56,41 @@ fn step(mem: &impl Mem, cont: &ContState) -> Result<()> {
 /// Adds the next dkeys of the object that the scan is in; its words and theirs.
 fn next_dkeys(mem: &impl Mem, cont: &ContState, tally: &mut Tally) -> Result<Option<(Words, Words)>> {
     let Some((object, done)) = cont.meter.reached.get() else { return Ok(None) };
-    let root = match cont.object_in(mem, object_of(object))? {
-        0 => return Ok(None),
-        off => Record::read(mem, off)?.root,
-    };
-    let cursor = match done {
-        None => KeyTree::first(mem, root)?,
-        Some([a, b]) => KeyTree::seek_above(mem, root, &Probe::exact([a, b, u64::MAX]))?,
-    };
-    let Some(mut cursor) = cursor else { return Ok(None) };
-    let [a, b, ..] = KeyTree::entry(mem, &cursor)?;
-    KeyTree::visit(mem, &mut cursor, |entry| {
-        let is_equal = entry[..2] == [a, b];
-        if is_equal { add_dkey(mem, &Record::read(mem, entry[3])?, tally).map(|()| true) } else { Ok(false) }
-    })?;
-    Ok(Some((object, [a, b, 0])))
+    let Some(found) = cont.object(mem, object_of(object))? else { return Ok(None) };
+    let (start, mut first) =
+        (done.map_or(Bound::Unbounded, |[a, b]| Bound::Excluded(Probe::exact([a, b, u64::MAX]))), None);
+    for entry in found.dkeys.entries(mem)?.iter_from(mem, start)? {
+        let entry = entry?;
+        if first.get_or_insert(entry.words)[..2] != entry.words[..2] {
+            break;
+        }
+        add_dkey(mem, &found.dkey(mem, entry.record)?, tally)?;
+    }
+    Ok(first.map(|dkey| (object, dkey)))
 }
 
-fn add_dkey(mem: &impl Mem, dkey: &Record, tally: &mut Tally) -> Result<()> {
-    tally.add_key(dkey.key_len(), true);
-    let add_akey = |[.., akey]: [u64; 4]| {
-        let akey = Record::read(mem, akey)?;
-        tally.add_key(akey.key_len(), false);
-        match akey.kind() {
-            Some(IodKind::Array) => ExtentTree::any(mem, akey.root, |entry| {
-                let Piece { lo, hi, data, .. } = Piece::whole(&entry);
-                tally.add_data(if data.is_here() { hi.saturating_sub(lo).saturating_mul(akey.extra) } else { 0 });
-                Ok(false)
-            }),
-            _ => KeyTree::any(mem, akey.root, |[.., value]| {
-                tally.add_data(if value == 0 { 0 } else { Value::read(mem, value)?.len });
-                Ok(false)
-            }),
+fn add_dkey(mem: &impl Mem, dkey: &Dkey, tally: &mut Tally) -> Result<()> {
+    tally.add_dkey(dkey.key_bytes());
+    for entry in dkey.akeys.entries(mem)?.iter(mem)? {
+        let akey = entry?.record;
+        tally.add_akey(akey.unverified_key(mem)?.len() as u64);
+        match &dkey.akey(mem, akey)?.values {
+            Values::None => {}
+            Values::Array(array) => {
+                for extent in array.iter_after(mem, None)? {
+                    tally.add_data(
+                        Some(extent?).filter(|extent| extent.data.is_here()).map_or(0, |extent| extent.bytes()),
+                    );
+                }
+            }
+            Values::Single(history) => {
+                for revision in history.iter(mem)? {
+                    tally.add_data(revision?.value.map_or(Ok(0), |at| Value::read(mem, at).map(|value| value.len))?);
+                }
+            }
         }
-    };
-    KeyTree::any(mem, dkey.root, add_akey).map(drop)
+    }
+    Ok(())
 }
 
 /// The most that an update adds; `data_bytes` are those that this shard gets.
@@ -99,9 +98,9 @@ fn add_dkey(mem: &impl Mem, dkey: &Record, tally: &mut Tally) -> Result<()> {
 /// # Errors
 /// As [`crate::VosCont::growth`].
 pub(crate) fn growth(
-    inner: &Store,
+    mem: &impl Mem,
     cont: &ContState,
-    (oid, dkey): (UnitOid, &[u8]),
+    name @ DkeyName { oid, dkey }: DkeyName<'_>,
     iods: &[Iod],
     data_bytes: u64,
 ) -> Result<Usage> {
@@ -111,12 +110,7 @@ pub(crate) fn growth(
     if !is_first_of_group(oid) {
         return Ok(growth);
     }
-    let (mem, order) = (&inner.state.borrow().arena, oid.oid.dkey_order());
-    let object = cont.object_in(mem, oid)?;
-    growth.objects = u64::from(object == 0);
-    if oid.oid.type_byte() == TYPE_OF_DIRECTORIES {
-        let root = if object == 0 { 0 } else { Record::read(mem, object)?.root };
-        growth.entries = u64::from(look_up(mem, root, order, dkey, &probe(order, dkey)?)? == 0);
-    }
+    growth.objects = u64::from(cont.object(mem, oid)?.is_none());
+    growth.entries = u64::from(is_directory(oid) && Path::locate(mem, cont, name, Hlc::MAX)?.dkey.is_none());
     Ok(growth)
 }

@@ -9,21 +9,24 @@
 //!
 //! Cost: for each change a look-up of its key; no data is read or copied.
 
-use super::aggregation::{Child, Done, child_at};
-use crate::index::btree::{KeyTree, Probe};
-use crate::index::chunks::Checks;
+use super::walk::{AtAkey, Level};
+use crate::index::akey::Values;
+use crate::index::btree::Probe;
 use crate::index::container::ContState;
-use crate::index::evtree::{Data, Piece, Query, shown};
-use crate::index::keys::{Value, find_object, object_of, object_words, punched};
+use crate::index::data::{Data, Value};
+use crate::index::evtree::Array;
+use crate::index::history::{History, Revision};
+use crate::index::object::{Object, object_key};
 use crate::index::sweep::{Given, Room, Sweep};
-use crate::media::arena::lease::{Ranges, ReadLease};
+use crate::index::visibility::Piece;
 use crate::media::bytes::{Mem, damaged};
-use crate::media::record::{Record, Version, key_bytes};
-use crate::ops::fetch::{Fetch, pin_leased};
+use crate::media::version::{Hlc, View};
+use crate::ops::pin::{Fetch, Reader};
+use crate::ops::times;
 use crate::store::{Fetched, Store};
 use crate::types::Place;
-use daos_common::ids::KeyOrder;
 use daos_common::{Epoch, Iod, IodKind, Recx, Result, UnitOid};
+use std::ops::Bound;
 use std::rc::Rc;
 
 /// Steps of one call: so many keys, punches and windows of extents are looked at at most.
@@ -68,9 +71,8 @@ pub struct Changes {
 ///
 /// Made again in order in a container without the object, by a pass from its beginning to its end, the changes make one that
 /// answers every fetch, listing and query as this one does at `until` and at each earlier epoch that aggregation has left
-/// readable here. What is not kept of the object is what aggregation drops too: the newest epoch and the record size of
-/// what is gone, and that a key holds nothing but data which was punched, extent by extent, at the epoch that it was
-/// written at.
+/// readable here. The object's times are copied apart ([`crate::VosCont::take_history`]). A key is not kept if it holds
+/// nothing but data that was punched, extent by extent, at the epoch at which it was written.
 ///
 /// What the caller sees to:
 /// - Nothing is written here any more at or before `until`, not by prepared transactions either, and aggregation does not go
@@ -78,8 +80,8 @@ pub struct Changes {
 ///   between: later writes, aggregation and removal of what is earlier.
 /// - The copy may have versions later than `until` already, and get more meanwhile. They are later than all that is made
 ///   again, and in the end it is as if they had been written after it. But nothing is aggregated there before the end: a
-///   punch that hides nothing yet would be dropped. And a key written there meanwhile as one of another kind or
-///   record size refuses what comes (`NO_PERM`, `REC_SIZE`).
+///   punch that hides nothing yet would be dropped. And a key written there meanwhile as one of another kind
+///   refuses what comes (`NO_PERM`), and in format 8 one of another record size does (`REC_SIZE`).
 /// - Extents of an array have checksums or none has. So where data comes with [`daos_common::checksum::Sums`], punched extents
 ///   do too, with none in them.
 ///
@@ -89,344 +91,218 @@ pub struct Changes {
 #[derive(Clone, Debug)]
 pub struct Versions {
     oid: UnitOid,
-    until: Epoch,
-    /// The newest punch of the object that is yet to be given is at or before this.
-    punches: Option<Epoch>,
-    dkey: Option<Key>,
-    akey: Option<Key>,
-    /// Likewise for single values of the akey.
-    values: Option<Epoch>,
-    extents: Sweep,
+    until: Hlc,
+    punches: Descent,
+    dkeys: Level<InDkey>,
     without_records: bool,
     complete: bool,
 }
 
-/// A key that a pass has come to.
-#[derive(Clone, Debug)]
-struct Key {
-    key: Done,
-    punches: Option<Epoch>,
-    done: bool,
+#[derive(Clone, Debug, Default)]
+struct InDkey {
+    punches: Descent,
+    akeys: Level<InAkey>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct InAkey {
+    punches: Descent,
+    values: Descent,
+    extents: Option<Sweep>,
+}
+
+/// A position in a version tree, from the newest entry down: the epoch that was given last.
+#[derive(Clone, Copy, Debug, Default)]
+struct Descent(Option<Hlc>);
+
+impl Descent {
+    fn next(&mut self, mem: &impl Mem, history: &History, until: Hlc) -> Result<Option<Revision>> {
+        let Some(from) = self.0.map_or(Some(until), Hlc::previous) else { return Ok(None) };
+        let found = history.newest(mem, from)?;
+        self.0 = Some(found.map_or(Hlc::MIN, |found| found.version.epoch.min(from)));
+        Ok(found)
+    }
 }
 
 impl Versions {
     /// A pass over what was written to an object at or before `until`.
     pub fn new(oid: UnitOid, until: Epoch) -> Versions {
-        let (punches, values, extents) = (Some(until), Some(until), Sweep::new(until));
-        let (dkey, akey, without_records) = (None, None, false);
-        Versions { oid, until, punches, dkey, akey, values, extents, without_records, complete: false }
+        let (punches, dkeys) = Default::default();
+        Versions { oid, until: Hlc(until), punches, dkeys, without_records: false, complete: false }
     }
 
     /// Gives extents as if their data were with other shards: then they take no room.
     pub fn without_records(self) -> Versions {
         Versions { without_records: true, ..self }
     }
-}
 
-/// See [`crate::VosCont::versions`].
-pub(crate) fn versions(
-    inner: &Rc<Store>,
-    cont: &Rc<ContState>,
-    pass: &mut Versions,
-    room_bytes: u64,
-    most: usize,
-) -> Result<Option<Changes>> {
-    cont.check_alive()?;
-    if pass.complete {
-        return Ok(None);
+    /// See [`crate::VosCont::versions`].
+    pub(crate) fn advance(
+        &mut self,
+        store: &Rc<Store>,
+        cont: &Rc<ContState>,
+        room_bytes: u64,
+        most: usize,
+    ) -> Result<Option<Changes>> {
+        let mut data = Fetch::new(store, cont, 0);
+        let changes = data.fill(|reader, answers| {
+            let (until, without_records) = (self.until, self.without_records);
+            let room = Room { bytes: room_bytes, most: most.max(1), all: true };
+            let mut batch = Batch { reader, answers, changes: Vec::new(), room, until, without_records };
+            for _ in 0..STEPS {
+                if self.complete || batch.is_full() {
+                    break;
+                }
+                self.step(&mut batch)?;
+            }
+            Ok(batch.changes)
+        })?;
+        Ok((!self.complete || !changes.is_empty()).then_some(Changes { changes, data }))
     }
-    let state = inner.state.borrow();
-    let lease = state.arena.read_lease(Ranges::default());
-    let (changes, iods, without_records) = (Vec::new(), Vec::new(), pass.without_records);
-    let mut batch = Batch { changes, iods, lease, bytes: 0, room_bytes, most: most.max(1), without_records };
-    for _ in 0..STEPS {
-        if batch.is_full() || !pass.step(&state.arena, cont, &mut batch)? {
-            break;
+
+    /// One step: a punch, a value, a window of extents, or the end of a key.
+    fn step(&mut self, batch: &mut Batch<'_, '_>) -> Result<()> {
+        let mem = batch.reader.mem;
+        let Some(object) = batch.reader.cont.object(mem, self.oid)? else {
+            self.complete = true;
+            return Ok(());
+        };
+        if batch.add_punch(&object.punches, &mut self.punches, &[])? {
+            return Ok(());
         }
+        let Some(dkey) = self.dkeys.any_dkey(mem, &object)? else {
+            self.complete = true;
+            return Ok(());
+        };
+        let (InDkey { punches, akeys }, name) = (&mut self.dkeys.below, dkey.dkey.key(mem)?);
+        if batch.add_punch(&dkey.dkey.punches, punches, &[name])? {
+            return Ok(());
+        }
+        let Some(at) = akeys.akey(mem, &dkey)? else {
+            self.dkeys.leave();
+            return Ok(());
+        };
+        let InAkey { punches, values, extents } = &mut akeys.below;
+        let has_more = batch.add_punch(&at.akey.punches, punches, &[name, at.entry.record.key(mem)?])?
+            || match &at.akey.values {
+                Values::None => false,
+                Values::Single(history) => batch.add_value(&at, history, values)?,
+                Values::Array(array) => batch.add_window(&at, array, extents.get_or_insert(Sweep::new(self.until)))?,
+            };
+        akeys.leave_if(!has_more);
+        Ok(())
     }
-    drop(state);
-    if pass.complete && batch.changes.is_empty() {
-        return Ok(None);
-    }
-    let pin = pin_leased(inner, cont, batch.lease);
-    Ok(Some(Changes { changes: batch.changes, data: Fetch { iods: batch.iods, pin } }))
 }
 
 /// See [`crate::VosCont::objects`].
 pub(crate) fn objects(
-    inner: &Rc<Store>,
-    cont: &Rc<ContState>,
+    mem: &impl Mem,
+    cont: &ContState,
     after: Option<UnitOid>,
     most: usize,
 ) -> Result<Vec<(UnitOid, Epoch)>> {
-    cont.check_alive()?;
-    let state = inner.state.borrow();
-    let (mem, mut found) = (&state.arena, Vec::new());
-    let root = Record::read(mem, cont.record)?.root;
-    let mut cursor = match after {
-        None => KeyTree::first(mem, root)?,
-        Some(after) => KeyTree::seek_above(mem, root, &Probe::exact(object_words(after)))?,
-    };
-    while found.len() < most
-        && let Some(at) = &mut cursor
-    {
-        let entry = KeyTree::entry(mem, at)?;
-        found.push((object_of([entry[0], entry[1], entry[2]]), Record::read(mem, entry[3])?.extra));
-        if !KeyTree::advance(mem, at)? {
-            break;
-        }
-    }
-    Ok(found)
+    let start = after.map_or(Bound::Unbounded, |after| Bound::Excluded(Probe::exact(object_key(after))));
+    let describe = |object: Object| Ok((object.oid, times::changed(mem, &object)?.0));
+    cont.objects(mem)?.iter_from(mem, start)?.take(most).map(|entry| describe(Object::read(mem, entry?)?)).collect()
 }
 
-/// What a call has found so far.
-struct Batch {
+/// What a call has found so far. The functions that add to it return `false` at the end of their tree.
+struct Batch<'a, 'r> {
+    reader: &'a mut Reader<'r>,
+    answers: &'a mut Vec<Fetched>,
     changes: Vec<Change>,
-    iods: Vec<Fetched>,
-    lease: ReadLease,
-    bytes: u64,
-    room_bytes: u64,
-    most: usize,
+    /// What is left.
+    room: Room,
+    until: Hlc,
     without_records: bool,
 }
 
-impl Batch {
+impl Batch<'_, '_> {
     fn is_full(&self) -> bool {
-        self.changes.len() >= self.most || (self.bytes >= self.room_bytes && !self.changes.is_empty())
+        self.room.most == 0 || (self.room.bytes == 0 && !self.room.all)
     }
 
-    fn room(&self) -> Room {
-        let bytes = self.room_bytes.saturating_sub(self.bytes);
-        Room { bytes, most: self.most - self.changes.len(), all: self.changes.is_empty() }
+    fn push(&mut self, change: Change, bytes: u64) {
+        self.changes.push(change);
+        self.room =
+            Room { bytes: self.room.bytes.saturating_sub(bytes), most: self.room.most.saturating_sub(1), all: false };
     }
 
-    fn update(&mut self, epoch: Epoch, dkey: &[u8], iod: Iod, fetched: Fetched, elsewhere: bool) {
-        if !elsewhere {
-            self.bytes = fetched.places.iter().map(Place::len).fold(self.bytes, u64::saturating_add);
-        }
-        self.changes.push(Change::Update { epoch, dkey: dkey.to_vec(), iod, data: self.iods.len(), elsewhere });
-        self.iods.push(fetched);
-    }
-
-    fn lease(&mut self, mem: &impl Mem, place: Place) -> Result<()> {
-        if let Place::Arena { offset, len } = place {
-            mem.view(offset, len)?;
-            self.lease.add(offset, len);
-        }
+    /// `recxs` are none for a single value.
+    fn push_update(&mut self, at: &AtAkey, epoch: Hlc, recxs: Vec<Recx>, fetched: Fetched) -> Result<()> {
+        let (path, kind) = (at.path(self.reader.mem)?, if recxs.is_empty() { IodKind::Single } else { IodKind::Array });
+        let iod = Iod { akey: path.akey.into(), kind, size: fetched.size, recxs, flags: 0 };
+        let (data, elsewhere) = (self.answers.len(), fetched.size != 0 && fetched.places.is_empty());
+        let bytes = fetched.places.iter().map(Place::len).fold(0, u64::saturating_add);
+        self.push(Change::Update { epoch: epoch.0, dkey: path.dkey, iod, data, elsewhere }, bytes);
+        self.answers.push(fetched);
         Ok(())
     }
 
-    /// Adds a single value; `None`: it was punched.
-    fn value(
-        &mut self,
-        mem: &impl Mem,
-        epoch: Epoch,
-        (dkey, akey): (&[u8], &[u8]),
-        value: Option<Value>,
-    ) -> Result<()> {
-        let mut fetched = Fetched::default();
-        if let Some(value) = value {
-            fetched = Fetched { size: value.len, places: vec![value.place()], ..fetched };
-            fetched.checks = Checks::of_value(mem, &value)?;
-            self.lease(mem, value.place())?;
-        }
-        let iod = Iod { akey: akey.into(), kind: IodKind::Single, size: fetched.size, recxs: Vec::new(), flags: 0 };
-        self.update(epoch, dkey, iod, fetched, false);
-        Ok(())
-    }
-
-    /// Adds extents of one version.
-    fn extents(&mut self, mem: &impl Mem, keys: (&[u8], &[u8]), pieces: &[Piece], record_bytes: u64) -> Result<()> {
-        let Some(first) = pieces.first() else { return Ok(()) };
-        let size = if first.data == Data::Punched { 0 } else { record_bytes };
-        let recxs: Vec<Recx> = pieces.iter().map(|piece| Recx { idx: piece.lo, nr: piece.hi - piece.lo }).collect();
-        let mut fetched = Fetched { size, ..Fetched::default() };
-        let is_elsewhere = first.data == Data::Elsewhere || (self.without_records && first.data != Data::Punched);
-        if first.data != Data::Punched && !self.without_records {
-            if size == 0 {
-                return Err(damaged("an array with data has no record size"));
-            }
-            for piece in pieces {
-                fetched.places.push(piece.place(piece.lo, piece.hi, size));
-                let (lo, hi) = fetched.checks.add_piece(mem, piece, size)?;
-                self.lease(mem, piece.place(lo, hi, size))?;
-            }
-            fetched.present = recxs.clone();
-        }
-        let iod = Iod { akey: keys.1.into(), kind: IodKind::Array, size, recxs, flags: 0 };
-        self.update(first.version.epoch, keys.0, iod, fetched, is_elsewhere);
-        Ok(())
-    }
-}
-
-/// The newest version in a tree of them at or before an epoch, with its entry's value, and where to go on behind it.
-fn next_version(mem: &impl Mem, root: u64, at: Option<Epoch>) -> Result<Option<(Version, u64, Option<Epoch>)>> {
-    let Some(epoch) = at else { return Ok(None) };
-    let newest = KeyTree::peek_floor(mem, root, &Probe::exact([epoch, u64::MAX, u64::MAX]))?;
-    let Some(entry) = newest else { return Ok(None) };
-    if entry[0] > epoch {
-        return Err(damaged("a tree of versions is not in order"));
-    }
-    Ok(Some((Version { epoch: entry[0], seq: entry[1] }, entry[3], entry[0].checked_sub(1))))
-}
-
-/// The key that a pass is at below a record, or the next one if it is done or gone.
-fn enter(
-    mem: &impl Mem,
-    root: u64,
-    order: KeyOrder,
-    at: &mut Option<Key>,
-    until: Epoch,
-) -> Result<Option<(Child, bool)>> {
-    let cursor = match at {
-        None => KeyTree::first(mem, root)?,
-        Some(Key { key, done: true, .. }) => KeyTree::seek_above(mem, root, &key.probe(order))?,
-        Some(Key { key, .. }) => KeyTree::seek(mem, root, &key.probe(order))?,
-    };
-    let Some(child) = child_at(mem, order, cursor)? else { return Ok(None) };
-    let is_new = at.as_ref().is_none_or(|at| at.done || at.key != child.done);
-    if is_new {
-        *at = Some(Key { key: child.done.clone(), punches: Some(until), done: false });
-    }
-    Ok(Some((child, is_new)))
-}
-
-impl Versions {
-    /// One step: a punch, a value, a window of extents, or the end of a key. `false`: the batch has no room for the next
-    /// one, or there is none.
-    fn step(&mut self, mem: &impl Mem, cont: &ContState, batch: &mut Batch) -> Result<bool> {
-        let object = match find_object(mem, cont.record, self.oid)? {
-            0 => return Ok(self.end()),
-            off => Record::read(mem, off)?,
-        };
-        if let Some((version, _, rest)) = next_version(mem, object.punches, self.punches)? {
-            self.punches = rest;
-            batch.changes.push(Change::Punch { epoch: version.epoch, dkey: None, akey: None });
-            return Ok(true);
-        }
-        self.punches = None;
-        let order = self.oid.oid.dkey_order();
-        let Some((dkey, is_new)) = enter(mem, object.root, order, &mut self.dkey, self.until)? else {
-            return Ok(self.end());
-        };
-        if is_new {
-            self.akey = None;
-        }
-        let name = key_bytes(mem, dkey.record.off)?;
-        if let Some(epoch) = next_punch(mem, &dkey.record, &mut self.dkey)? {
-            batch.changes.push(Change::Punch { epoch, dkey: Some(name.to_vec()), akey: None });
-            return Ok(true);
-        }
-        let order = self.oid.oid.akey_order();
-        let Some((akey, is_new)) = enter(mem, dkey.record.root, order, &mut self.akey, self.until)? else {
-            finish(&mut self.dkey);
-            return Ok(true);
-        };
-        if is_new {
-            (self.values, self.extents) = (Some(self.until), Sweep::new(self.until));
-        }
-        let names = (name, key_bytes(mem, akey.record.off)?);
-        if let Some(epoch) = next_punch(mem, &akey.record, &mut self.akey)? {
-            batch.changes.push(Change::Punch { epoch, dkey: Some(name.to_vec()), akey: Some(names.1.to_vec()) });
-            return Ok(true);
-        }
-        let path = [&object, &dkey.record, &akey.record];
-        match akey.record.kind() {
-            Some(IodKind::Array) => self.extents(mem, path, names, batch),
-            _ => self.value(mem, path, names, batch),
-        }
-    }
-
-    fn end(&mut self) -> bool {
-        self.complete = true;
-        false
-    }
-
-    /// Gives the next single value of an akey.
-    fn value(&mut self, mem: &impl Mem, path: [&Record; 3], names: (&[u8], &[u8]), batch: &mut Batch) -> Result<bool> {
-        let Some((version, off, rest)) = next_version(mem, path[2].root, self.values)? else {
-            finish(&mut self.akey);
-            return Ok(true);
-        };
-        if !is_hidden(mem, path, version)? {
-            let value = if off == 0 { None } else { Some(Value::read(mem, off)?) };
-            let room = batch.room();
-            if !room.all && value.is_some_and(|value| value.len > room.bytes) {
-                return Ok(false);
-            }
-            batch.value(mem, version.epoch, names, value)?;
-        }
-        self.values = rest;
+    /// `keys` lead from the object to the owner of the punches.
+    fn add_punch(&mut self, punches: &History, position: &mut Descent, keys: &[&[u8]]) -> Result<bool> {
+        let Some(punch) = position.next(self.reader.mem, punches, self.until)? else { return Ok(false) };
+        let [dkey, akey] = [0, 1].map(|depth| keys.get(depth).map(|key| key.to_vec()));
+        self.push(Change::Punch { epoch: punch.version.epoch.0, dkey, akey }, 0);
         Ok(true)
     }
 
-    /// Gives the next window of extents of an akey.
-    fn extents(
-        &mut self,
-        mem: &impl Mem,
-        path: [&Record; 3],
-        names: (&[u8], &[u8]),
-        batch: &mut Batch,
-    ) -> Result<bool> {
-        let (record_bytes, mut room) = (path[2].extra, batch.room());
-        if self.without_records {
-            room.bytes = u64::MAX;
+    fn add_value(&mut self, at: &AtAkey, history: &History, position: &mut Descent) -> Result<bool> {
+        let (mem, before, mut fetched) = (self.reader.mem, *position, Fetched::default());
+        let Some(Revision { version, value }) = position.next(mem, history, self.until)? else { return Ok(false) };
+        if !at.view(mem, version.epoch)?.contains(version) {
+            return Ok(true);
         }
-        let pieces = match self.extents.next(mem, path[2].root, record_bytes, &room)? {
-            Given::Pieces(pieces) => pieces,
-            Given::Later => return Ok(false),
-            Given::End => {
-                finish(&mut self.akey);
+        if let Some(value) = value.map(|at| Value::read(mem, at)).transpose()? {
+            if !self.room.all && value.len > self.room.bytes {
+                (*position, self.room.most) = (before, 0);
                 return Ok(true);
             }
-        };
-        let mut versions = pieces.chunk_by(|one, other| one.version == other.version).peekable();
-        while let Some(same) = versions.next() {
-            let version = same[0].version;
-            if is_hidden(mem, path, version)? {
-                continue;
+            self.reader.add_value(&value, &mut fetched)?;
+        }
+        self.push_update(at, version.epoch, Vec::new(), fetched).map(|()| true)
+    }
+
+    fn add_window(&mut self, at: &AtAkey, array: &Array, sweep: &mut Sweep) -> Result<bool> {
+        let (mem, bytes) = (self.reader.mem, if self.without_records { u64::MAX } else { self.room.bytes });
+        let pieces = match sweep.next(mem, array, &Room { bytes, ..self.room })? {
+            Given::Pieces(pieces) => pieces,
+            Given::Later => {
+                self.room.most = 0;
+                return Ok(true);
             }
-            if versions.peek().is_some_and(|next| next[0].version.epoch == version.epoch) {
-                batch.extents(mem, names, &ever_shown(mem, path[2].root, same)?, record_bytes)?;
-            } else {
-                batch.extents(mem, names, same, record_bytes)?;
+            Given::End => return Ok(false),
+        };
+        let change_of = |piece: &Piece| (piece.extent.version, piece.extent.data.is_here());
+        let mut changes = pieces.chunk_by(|one, other| change_of(one) == change_of(other)).peekable();
+        while let Some(same) = changes.next() {
+            let (version, mut shown) = (same[0].extent.version, Vec::with_capacity(same.len()));
+            let may_be_covered = changes.peek().is_some_and(|next| next[0].extent.version.epoch == version.epoch);
+            for piece in same {
+                if !may_be_covered || !array.uncovered(mem, View::at(version.epoch), piece)?.is_empty() {
+                    shown.push(*piece);
+                }
+            }
+            if !shown.is_empty() && at.view(mem, version.epoch)?.contains(version) {
+                self.add_pieces(at, &shown)?;
             }
         }
         Ok(true)
     }
-}
 
-/// The next punch of a key that a pass is at.
-fn next_punch(mem: &impl Mem, record: &Record, at: &mut Option<Key>) -> Result<Option<Epoch>> {
-    let Some(at) = at else { return Ok(None) };
-    let next = next_version(mem, record.punches, at.punches)?;
-    at.punches = next.and_then(|(_, _, rest)| rest);
-    Ok(next.map(|(version, ..)| version.epoch))
-}
-
-fn finish(at: &mut Option<Key>) {
-    at.iter_mut().for_each(|at| at.done = true);
-}
-
-/// Those of some extents that later ones of the same epoch don't hide.
-fn ever_shown(mem: &impl Mem, root: u64, pieces: &[Piece]) -> Result<Vec<Piece>> {
-    let mut found = Vec::with_capacity(pieces.len());
-    for piece in pieces {
-        let epoch = piece.version.epoch;
-        let floor = epoch.checked_sub(1).map_or(Version::default(), |epoch| Version { epoch, seq: u64::MAX });
-        let query = Query { lo: piece.lo, hi: piece.hi, epoch, floor, limit: usize::MAX };
-        if !shown(mem, root, &query, piece.version)?.is_empty() {
-            found.push(*piece);
+    /// Adds pieces of one version.
+    fn add_pieces(&mut self, at: &AtAkey, pieces: &[Piece]) -> Result<()> {
+        let (first, recxs, mut fetched) =
+            (pieces[0].extent, Vec::from_iter(pieces.iter().map(Piece::recx)), Fetched::default());
+        if first.data != Data::Punched {
+            fetched.size = Some(first.record_bytes)
+                .filter(|size| *size != 0)
+                .ok_or_else(|| damaged("an array with data has no record size"))?;
         }
+        if first.data.is_here() && !self.without_records {
+            pieces.iter().try_for_each(|piece| self.reader.add_piece(piece, &mut fetched))?;
+            fetched.present = recxs.clone();
+        }
+        self.push_update(at, first.version.epoch, recxs, fetched)
     }
-    Ok(found)
-}
-
-/// Whether a version of an akey was punched at its own epoch: with it, its dkey or its object.
-fn is_hidden(mem: &impl Mem, path: [&Record; 3], version: Version) -> Result<bool> {
-    let mut newest = Version::default();
-    for record in path {
-        newest = punched(mem, record, version.epoch, newest)?;
-    }
-    Ok(version <= newest)
 }

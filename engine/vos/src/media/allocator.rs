@@ -3,10 +3,14 @@
 //! Freed space is reused only when no fetch has it pinned, and, on the data tier, when the WAL record that freed it is durable.
 //! Reserves are kept for removals and for rebuild, and prepared transactions hold the space that their commit needs.
 
+use super::address::Addr;
 use super::arena::Arena;
 use super::arena::format::{BLOB_UNIT, UNIT};
+use super::bytes::damaged;
 use super::free_list::{Near, Space};
+use super::pins::{PinId, Pins};
 use super::run::{Room, Run, Tier};
+use super::scatter::{Fragment, ScatterMap, is_scattered};
 use super::wal::Wal;
 use crate::types::Space as SpaceReport;
 use daos_common::{Der, Result};
@@ -18,6 +22,8 @@ use uuid::Uuid;
 
 /// Runs of the arena up to this many units have lists of their own: values of 4 KiB, too.
 const SMALL_UNITS_MAX: u64 = 264;
+/// The least reserve of the data tier: aggregation has to write before it can free what is partly overwritten.
+const REWRITE_RESERVE_UNITS: u64 = (2 << 20) / BLOB_UNIT;
 /// Bytes of a chunk.
 pub(crate) const CHUNK_BYTES: u64 = 1 << 20;
 
@@ -28,12 +34,15 @@ pub(crate) struct Promise {
     pub(crate) room: Vec<Run>,
     /// What has their data already, in their order.
     pub(crate) data: Vec<Run>,
+    /// The fragments of those runs of `data` that are scattered.
+    pub(crate) fragments: Vec<Fragment>,
 }
 
 /// The space of both tiers.
 pub(crate) struct Allocator {
     space: Space,
     pub(crate) blob: Space,
+    pub(crate) scatter: ScatterMap,
     wal: Option<Rc<dyn Wal>>,
     /// Chunks of the data tier in which space was freed, if that is tracked; free bytes that are being discarded.
     pub(crate) freed_chunks: Option<std::collections::BTreeSet<u64>>,
@@ -43,12 +52,10 @@ pub(crate) struct Allocator {
     /// Units of the arena and of the data tier that clients leave to rebuilds, beside those.
     rebuild_units: (u64, u64),
     /// Space that prepared transactions will need, by the offset of their container's record.
-    promises: FxHashMap<(u64, Uuid), Promise>,
-    /// Live fetches, oldest first: whether each still lives. The first has number `first_fetch`.
-    fetches: VecDeque<bool>,
-    first_fetch: u64,
-    /// Freed runs that a fetch before the number may still read.
-    retired: VecDeque<(u64, Run)>,
+    promises: FxHashMap<(Addr, Uuid), Promise>,
+    pub(crate) pins: Pins,
+    /// Counts the allocations that have failed.
+    pub(crate) refusals: u64,
     /// Freed runs of the data tier that wait until so many records of the WAL are durable.
     settling: VecDeque<(u64, Run)>,
 }
@@ -66,9 +73,9 @@ impl Allocator {
             kept_units: (layout.arena_bytes / 64).clamp(8 << 10, 4 << 20) / UNIT,
             rebuild_units: (0, 0),
             promises: FxHashMap::default(),
-            fetches: VecDeque::new(),
-            first_fetch: 0,
-            retired: VecDeque::new(),
+            pins: Pins::default(),
+            refusals: 0,
+            scatter: ScatterMap::new(),
             settling: VecDeque::new(),
         })
     }
@@ -99,7 +106,8 @@ impl Allocator {
     /// Has clients leave so many percent of each tier to rebuilds.
     pub(crate) fn set_rebuild_reserve(&mut self, percent: u8) {
         let part = |space: &Space| (u128::from(space.units()) * u128::from(percent.min(100)) / 100) as u64;
-        self.rebuild_units = (part(&self.space), part(&self.blob));
+        let for_rewrites = REWRITE_RESERVE_UNITS.min(self.blob.units() / 256);
+        self.rebuild_units = (part(&self.space), part(&self.blob).max(for_rewrites));
     }
 
     /// Whether half of what is kept for punches is used, once `bytes` more are taken.
@@ -108,31 +116,41 @@ impl Allocator {
     }
 
     /// Holds runs that are reserved for a prepared transaction of a container.
-    pub(crate) fn promise(&mut self, cont: u64, tx: Uuid, promise: Promise) {
-        self.release(cont, tx);
-        self.promises.insert((cont, tx), promise);
+    pub(crate) fn promise(&mut self, cont: Addr, tx: Uuid, promise: Promise) {
+        assert!(promise.room.iter().all(|run| run.tier == Tier::Arena), "a commit takes no space of the data tier");
+        if let Some(Promise { room, data, .. }) = self.promises.insert((cont, tx), promise) {
+            room.into_iter().for_each(|run| self.give(run));
+            data.into_iter().for_each(|run| self.give_freed(run));
+        }
     }
 
     /// Frees what is held for a prepared transaction.
-    pub(crate) fn release(&mut self, cont: u64, tx: Uuid) {
+    pub(crate) fn release(&mut self, cont: Addr, tx: Uuid) {
         self.release_room(cont, tx).data.into_iter().for_each(|run| self.give_freed(run));
     }
 
     /// As [`Allocator::release`], but runs with data stay taken; what was held, which [`Allocator::promise_again`] takes.
-    pub(crate) fn release_room(&mut self, cont: u64, tx: Uuid) -> Promise {
+    pub(crate) fn release_room(&mut self, cont: Addr, tx: Uuid) -> Promise {
         let promise = self.promises.remove(&(cont, tx)).unwrap_or_default();
         promise.room.iter().for_each(|run| self.give(*run));
         promise
     }
 
     /// Holds runs that were held before and that nobody has taken since.
-    pub(crate) fn promise_again(&mut self, cont: u64, tx: Uuid, mut promise: Promise) {
+    pub(crate) fn promise_again(&mut self, cont: Addr, tx: Uuid, mut promise: Promise) {
         self.space.join();
         self.blob.join();
+        for fragment in &promise.fragments {
+            let Run { unit, units, .. } = fragment.stored;
+            if self.blob.claim(unit, units) && !self.scatter.restore(*fragment) {
+                self.blob.give(unit, units);
+            }
+        }
         for runs in [&mut promise.data, &mut promise.room] {
             let promised = runs.len();
             runs.retain(|run| match run.tier {
                 Tier::Arena => self.space.claim(run.unit, run.units),
+                Tier::Blob if is_scattered(*run) => self.fragments(*run).is_ok(),
                 Tier::Blob => self.blob.claim(run.unit, run.units),
             });
             if runs.len() < promised {
@@ -144,7 +162,7 @@ impl Allocator {
     }
 
     /// Frees what is held for prepared transactions of a container.
-    pub(crate) fn release_all(&mut self, cont: u64) {
+    pub(crate) fn release_all(&mut self, cont: Addr) {
         let of_cont: Vec<Uuid> = self.promises.keys().filter(|key| key.0 == cont).map(|key| key.1).collect();
         of_cont.into_iter().for_each(|tx| self.release(cont, tx));
     }
@@ -175,6 +193,7 @@ impl Allocator {
         match space.take(units, keep, near) {
             Some(unit) => Ok(Run { tier, unit, units }),
             None => {
+                self.refusals += 1;
                 let (free, reserve) = (space.free_units(), self.rebuild_units);
                 let reserve = if tier == Tier::Arena { reserve.0 } else { reserve.1 };
                 let error = full(tier, len, free * tier.unit());
@@ -190,6 +209,38 @@ impl Allocator {
         }
     }
 
+    /// Takes data-tier space for `len` bytes, leaving `keep` units: one run if there is one, or else scattered.
+    ///
+    /// # Errors
+    /// `NOSPACE`.
+    pub(crate) fn reserve_scattered(&mut self, len: u64, keep: u64) -> Result<Run> {
+        self.reserve(Tier::Blob, len, keep).or_else(|full| {
+            let units = len.div_ceil(BLOB_UNIT);
+            if self.blob.free_units() < units.saturating_add(keep) || self.scatter.is_damaged {
+                return Err(full);
+            }
+            self.scatter.allocate(&mut self.blob, units).ok_or(full)
+        })
+    }
+
+    /// The fragments of a scattered run.
+    ///
+    /// # Errors
+    /// `DF_INVAL`: a part of it has none.
+    pub(crate) fn fragments(&self, run: Run) -> Result<Vec<Fragment>> {
+        let fragments = self.scatter.translate(run);
+        match fragments.iter().map(|fragment| fragment.stored.units).sum::<u64>() == run.units {
+            true => Ok(fragments),
+            false => Err(damaged(format!("scattered data at {} is not in the map of fragments", run.offset()))),
+        }
+    }
+
+    /// Bytes of a tier that a change may take, in whatever pieces.
+    pub(crate) fn available_bytes(&self, tier: Tier, room: Room) -> u64 {
+        let kept = if tier == Tier::Arena { self.kept(room) } else { self.kept_on_blob(room) };
+        self.free_bytes(tier).saturating_sub(kept * tier.unit())
+    }
+
     /// Free bytes of a tier, in whatever pieces.
     pub(crate) fn free_bytes(&self, tier: Tier) -> u64 {
         let space = if tier == Tier::Arena { &self.space } else { &self.blob };
@@ -200,6 +251,9 @@ impl Allocator {
     pub(crate) fn give(&mut self, run: Run) {
         match run.tier {
             Tier::Arena => self.space.give(run.unit, run.units),
+            Tier::Blob if is_scattered(run) => {
+                self.scatter.release(run).into_iter().for_each(|it| self.give(it.stored))
+            }
             Tier::Blob => {
                 self.blob.give(run.unit, run.units);
                 if let Some(freed) = &mut self.freed_chunks {
@@ -228,39 +282,17 @@ impl Allocator {
         }
     }
 
-    /// Gives a run back once the fetches that live now are gone.
+    /// Gives a run back once no reader has it pinned.
     pub(crate) fn retire(&mut self, run: Run) {
-        if self.fetches.is_empty() {
+        if !self.pins.block(run) {
             self.give_freed(run);
-        } else {
-            self.retired.push_back((self.first_fetch + self.fetches.len() as u64, run));
         }
     }
 
-    /// Registers a fetch; its number.
-    pub(crate) fn pin(&mut self) -> u64 {
-        self.fetches.push_back(true);
-        self.first_fetch + self.fetches.len() as u64 - 1
-    }
-
-    /// Ends a fetch.
-    pub(crate) fn unpin(&mut self, number: u64) {
-        if let Some(lives) = self.fetches.get_mut((number - self.first_fetch) as usize) {
-            *lives = false;
-        }
-        while self.fetches.front() == Some(&false) {
-            self.fetches.pop_front();
-            self.first_fetch += 1;
-        }
-        let oldest = self.first_fetch;
-        let none = self.fetches.is_empty();
-        while let Some(&(before, run)) = self.retired.front() {
-            if !none && before > oldest {
-                break;
-            }
-            self.retired.pop_front();
-            self.give_freed(run);
-        }
+    /// Ends a reader.
+    #[inline]
+    pub(crate) fn unpin(&mut self, id: PinId) {
+        self.pins.end(id).into_iter().for_each(|run| self.retire(run));
     }
 
     /// Free runs of the data tier: first unit and units of each.

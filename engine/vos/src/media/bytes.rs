@@ -1,5 +1,6 @@
 //! Bounds-checked access to stored bytes. Damage is an error, never a panic.
 
+use super::address::Addr;
 use daos_common::{Der, Result};
 
 /// Read access to the arena, as committed or as a transaction sees it.
@@ -9,6 +10,15 @@ pub(crate) trait Mem {
     /// # Errors
     /// `DF_INVAL` when the range is outside the arena, so an offset read there is wrong.
     fn view(&self, off: u64, len: u64) -> Result<&[u8]>;
+
+    /// As [`Mem::view`].
+    ///
+    /// # Errors
+    /// As [`Mem::view`].
+    #[inline(always)]
+    fn at(&self, addr: Addr, len: u64) -> Result<&[u8]> {
+        self.view(addr.get(), len)
+    }
 
     /// The block at `off`, whose length its first bytes tell: at least those, with what follows, up to `most` bytes in all.
     ///

@@ -4,13 +4,19 @@
 //! line, which a processor fetches at once. The table grows by a line whenever it is half full: the entries of one
 //! older line are divided between both (linear hashing), so that no operation waits for more than that.
 //!
-//! The record itself tells whether it is that of the key, and of which object. So an entry must go before its record's space
-//! is used for something else: `free_branch` sees to it. What isn't here is looked for in the tree.
+//! The record tells whether it has the key. The hash tells whether it is of the object: line and entry together hold all 32 bits, and
+//! one key has different hashes in all objects. An entry must go before its record's space is reused. What isn't here is looked for in
+//! the tree.
 //!
 //! The table ends its growth at 64 MiB, 8 million entries; new ones then take the places of others.
+//!
+//! Dkeys of smaller objects have only a few hundred slots, for those that were looked up last. A transaction looks its dkeys up several
+//! times between its prepare and its commit.
 
+use super::address::Addr;
 use super::arena::format::UNIT;
 use super::arena::{prefetch_line, want_huge_pages};
+use super::record::RECORD_BYTES;
 use xxhash_rust::xxh3::xxh3_64;
 
 const LINE: usize = 8;
@@ -26,6 +32,8 @@ const LINES_MAX: usize = 4 * PART;
 const UNIT_BITS: u32 = 42;
 /// Entries of a line that is neither fuller nor emptier than others.
 const USUAL: usize = 4;
+/// Slots for the dkeys of small objects.
+const RECENT: usize = 512;
 
 /// Lines, from the first word on that begins one for the processor.
 struct Part {
@@ -50,28 +58,45 @@ pub(crate) struct DkeyHints {
     lines: usize,
     entries: usize,
     /// Yet to be added, in one go: then the processor fetches their lines at the same time.
-    soon: Vec<(u64, u64)>,
+    soon: Vec<(u64, Addr)>,
+    /// Direct-mapped by the hash.
+    recent: Vec<Option<(u64, Addr)>>,
 }
 
-pub(crate) fn mix(object: u64, key: u64) -> u64 {
-    let all = (key ^ object.wrapping_mul(0xc2b2_ae3d_27d4_eb4f)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    all ^ all >> 32
+/// The hash of a dkey in an object; `None` for objects beyond the first 128 GiB of the arena, for which it would not be unique.
+pub(crate) fn hint_hash(object: Addr, key: &[u8]) -> Option<u64> {
+    let number = u32::try_from(object.get() / RECORD_BYTES).ok()?;
+    // Multiplying by an odd number is a permutation.
+    Some(u64::from((xxh3_64(key) as u32).wrapping_add(number.wrapping_mul(0x9e37_79b9))))
 }
 
-fn entry_of(hash: u64, record: u64) -> u64 {
-    (hash >> FIRST_BITS << UNIT_BITS) | (record / UNIT)
+fn entry_of(hash: u64, record: Addr) -> u64 {
+    (hash >> FIRST_BITS << UNIT_BITS) | (record.get() / UNIT)
 }
 
 impl DkeyHints {
     /// Offsets of the records that may be that of a hash.
-    pub(crate) fn candidates(&self, hash: u64) -> impl Iterator<Item = u64> {
-        let (line, wanted) = (if self.lines == 0 { &[][..] } else { self.line(self.place(hash)) }, entry_of(hash, 0));
+    pub(crate) fn candidates(&self, hash: u64) -> impl Iterator<Item = Addr> {
+        let (line, wanted) =
+            (if self.lines == 0 { &[][..] } else { self.line(self.place(hash)) }, hash >> FIRST_BITS << UNIT_BITS);
         let matching = line.iter().filter(move |&&entry| entry != 0 && (entry ^ wanted) >> UNIT_BITS == 0);
-        matching.map(|entry| (entry & ((1 << UNIT_BITS) - 1)) * UNIT)
+        matching.filter_map(|entry| Addr::new((entry & ((1 << UNIT_BITS) - 1)) * UNIT))
+    }
+
+    /// The record that may be that of a hash in a small object.
+    #[inline]
+    pub(crate) fn recent(&self, hash: u64) -> Option<Addr> {
+        self.recent.get(hash as usize % RECENT)?.filter(|(known, _)| *known == hash).map(|(_, record)| record)
+    }
+
+    /// Adds the committed record of a dkey in a small object.
+    pub(crate) fn add_recent(&mut self, hash: u64, record: Addr) {
+        self.recent.resize(RECENT, None);
+        self.recent[hash as usize % RECENT] = Some((hash, record));
     }
 
     /// Adds the record of a new dkey, a little later.
-    pub(crate) fn add_soon(&mut self, hash: u64, record: u64) {
+    pub(crate) fn add_soon(&mut self, hash: u64, record: Addr) {
         self.soon.push((hash, record));
         if self.soon.len() < SOON {
             return;
@@ -84,8 +109,8 @@ impl DkeyHints {
         self.soon = soon;
     }
 
-    /// Adds the record of a dkey, which names its object.
-    pub(crate) fn add(&mut self, hash: u64, record: u64) {
+    /// Adds the record of a dkey.
+    pub(crate) fn add(&mut self, hash: u64, record: Addr) {
         let entry = entry_of(hash, record);
         if self.entries >= self.lines * USUAL && self.lines < LINES_MAX {
             self.grow();
@@ -104,13 +129,14 @@ impl DkeyHints {
         }
     }
 
-    /// Forgets the record of a dkey with these bytes.
-    pub(crate) fn remove(&mut self, object: u64, key: &[u8], record: u64) {
+    /// Forgets the record of a dkey.
+    pub(crate) fn remove(&mut self, hash: u64, record: Addr) {
+        self.recent.get_mut(hash as usize % RECENT).and_then(Option::take);
         self.soon.retain(|(_, soon)| *soon != record);
         if self.lines == 0 {
             return;
         }
-        let hash = mix(object, xxh3_64(key));
+
         let place = self.place(hash);
         if let Some(entry) = self.line_mut(place).iter_mut().find(|entry| **entry == entry_of(hash, record)) {
             *entry = 0;
@@ -169,7 +195,7 @@ mod tests {
     use rand::{Rng, SeedableRng, rngs::StdRng};
 
     impl DkeyHints {
-        fn has(&self, hash: u64, record: u64) -> bool {
+        fn has(&self, hash: u64, record: Addr) -> bool {
             self.lines != 0 && self.line(self.place(hash)).contains(&entry_of(hash, record))
         }
     }
@@ -178,9 +204,10 @@ mod tests {
     #[test]
     fn grows_and_forgets() {
         let mut rng = StdRng::seed_from_u64(5);
-        let keys: Vec<(u64, [u8; 8])> = (1..100_000u64).map(|record| (record * UNIT, rng.random())).collect();
-        let (mut index, object) = (DkeyHints::default(), 4096);
-        let hash = |key: &[u8]| mix(object, xxh3_64(key));
+        let keys: Vec<(Addr, [u8; 8])> =
+            (1..100_000u64).map(|record| (Addr::new(record * UNIT).unwrap(), rng.random())).collect();
+        let (mut index, object) = (DkeyHints::default(), Addr::new(4096).unwrap());
+        let hash = |key: &[u8]| hint_hash(object, key).unwrap();
         for (record, key) in &keys {
             index.add(hash(key), *record);
             assert!(index.has(hash(key), *record));
@@ -190,7 +217,7 @@ mod tests {
         assert!(kept > keys.len() / 10 * 9, "{kept} of {}", keys.len());
         assert!(index.lines * USUAL >= kept && index.lines < kept / USUAL + 2);
         for (record, key) in &keys {
-            index.remove(object, key, *record);
+            index.remove(hash(key), *record);
             assert!(!index.has(hash(key), *record));
         }
         assert_eq!(index.entries, 0);

@@ -51,18 +51,7 @@ impl Space {
     /// # Errors
     /// `DF_INVAL`: the map is outside of the arena.
     pub(crate) fn load(mem: &impl Mem, map_off: u64, units: u64, small_max: u64) -> Result<Space> {
-        let mut space = Space {
-            units,
-            free: 0,
-            small_max,
-            small: (0..=small_max).map(|_| Vec::new()).collect(),
-            small_units: 0,
-            bumps: [(0, 0); 4],
-            spans: BTreeMap::new(),
-            by_len: BTreeSet::new(),
-            to_hold: 0,
-            held: (0, 0),
-        };
+        let mut space = Space::all_used(units, small_max);
         let mut unknown = 0;
         runs(mem.view(map_off, map_bytes(units))?, 0..units, |run, said| match said {
             Said::Free => space.add_span(run.start, run.end - run.start),
@@ -76,6 +65,33 @@ impl Space {
         }
         space.free = space.spans.values().sum();
         Ok(space)
+    }
+
+    fn all_used(units: u64, small_max: u64) -> Space {
+        Space {
+            units,
+            free: 0,
+            small_max,
+            small: (0..=small_max).map(|_| Vec::new()).collect(),
+            small_units: 0,
+            bumps: [(0, 0); 4],
+            spans: BTreeMap::new(),
+            by_len: BTreeSet::new(),
+            to_hold: 0,
+            held: (0, 0),
+        }
+    }
+
+    /// A space without a bitmap.
+    pub(crate) fn all_free(units: u64) -> Space {
+        let mut space = Space::all_used(units, 0);
+        space.give(0, units);
+        space
+    }
+
+    /// Units of the longest free run that is joined.
+    pub(crate) fn longest_run(&self) -> u64 {
+        self.by_len.last().map_or(0, |(len, _)| *len)
     }
 
     /// All units.
@@ -164,7 +180,9 @@ impl Space {
 
     /// Gives a run back.
     pub(crate) fn give(&mut self, start: u64, units: u64) {
+        assert!(start + units <= self.units, "a freed run is inside of its tier");
         self.free += units;
+        assert!(self.free <= self.units, "no more is free than there is");
         self.put(start, units);
     }
 
@@ -214,8 +232,10 @@ impl Space {
     /// Takes the first `units` of a span.
     fn cut(&mut self, start: u64, len: u64, units: u64) -> u64 {
         assert!(units <= len, "{units} units are cut from a span of {len}");
-        self.spans.remove(&start);
-        self.by_len.remove(&(len, start));
+        assert!(
+            self.spans.remove(&start) == Some(len) && self.by_len.remove(&(len, start)),
+            "both indexes have each span"
+        );
         if len > units {
             self.spans.insert(start + units, len - units);
             self.by_len.insert((len - units, start + units));
@@ -224,7 +244,9 @@ impl Space {
     }
 
     fn add_span(&mut self, mut start: u64, mut len: u64) {
-        if let Some((&before, &size)) = self.spans.range(..start).next_back()
+        let previous = self.spans.range(..start + len).next_back().map(|(before, size)| (*before, *size));
+        assert!(previous.is_none_or(|(before, size)| before + size <= start), "{len} units at {start} are freed twice");
+        if let Some((before, size)) = previous
             && before + size == start
         {
             self.spans.remove(&before);

@@ -11,6 +11,11 @@ use daos_wire::tx::TxWrite;
 const LOCK_TYPE: u8 = 7;
 const LOCK_DKEYS: [&[u8]; 2] = [b"locks", b"session"];
 
+/// Whether a dkey is a lock table or location record of libdfs. Its clients never punch their objects, and never read their times.
+pub(crate) fn is_bookkeeping(oid: ObjectId, dkey: &[u8]) -> bool {
+    oid.type_byte() == LOCK_TYPE && [LOCK_DKEYS[0], b"location"].contains(&dkey)
+}
+
 /// What a write is for, lowest priority first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Priority {

@@ -1,10 +1,15 @@
 //! A run of allocation units on one of the two tiers, and the reserve that an allocation may draw on.
 
-use super::arena::format::{BLOB_UNIT, UNIT};
 use super::priority::Priority;
+use crate::types::TierBytes;
+
+/// The arena's unit of space.
+pub(crate) const UNIT: u64 = 16;
+/// The data tier's unit of space.
+pub(crate) const BLOB_UNIT: u64 = 4096;
 
 /// Where space is taken.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Tier {
     Arena,
     Blob,
@@ -21,11 +26,32 @@ impl Tier {
 }
 
 /// A run of units of a tier.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Run {
     pub(crate) tier: Tier,
     pub(crate) unit: u64,
     pub(crate) units: u64,
+}
+
+impl Run {
+    /// The unit behind its last.
+    pub(crate) fn end(self) -> u64 {
+        self.unit.saturating_add(self.units)
+    }
+
+    pub(crate) fn add_to(self, total: &mut TierBytes) {
+        let bytes = if self.tier == Tier::Arena { &mut total.arena } else { &mut total.blob };
+        *bytes = bytes.saturating_add(self.bytes());
+    }
+
+    /// Byte offset of its first unit.
+    pub(crate) fn offset(self) -> u64 {
+        self.unit * self.tier.unit()
+    }
+
+    pub(crate) fn bytes(self) -> u64 {
+        self.units.saturating_mul(self.tier.unit())
+    }
 }
 
 /// How much of the arena's free space a transaction may use.

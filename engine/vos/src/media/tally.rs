@@ -12,8 +12,7 @@ pub const KEY_OVERHEAD_BYTES: u64 = 128;
 pub(crate) struct Tally {
     bytes: u64,
     objects: u64,
-    /// Dkeys that were made, and keys of either kind that were freed.
-    keys: u64,
+    dkeys: u64,
 }
 
 /// The usage that changes at some place of a container count towards.
@@ -22,7 +21,7 @@ pub(crate) struct Account {
     pub(crate) usage: Rc<Cell<Usage>>,
     /// Whether the object counts as one.
     pub(crate) counts_object: bool,
-    /// Whether the keys that are made or freed there are directory entries.
+    /// Whether its dkeys are directory entries.
     pub(crate) counts_keys: bool,
 }
 
@@ -35,14 +34,22 @@ impl Tally {
         self.bytes = self.bytes.wrapping_sub(bytes);
     }
 
-    pub(crate) fn add_key(&mut self, key_bytes: u64, is_dkey: bool) {
+    pub(crate) fn add_akey(&mut self, key_bytes: u64) {
         self.add_data(KEY_OVERHEAD_BYTES + key_bytes);
-        self.keys = self.keys.wrapping_add(u64::from(is_dkey));
     }
 
-    pub(crate) fn free_key(&mut self, key_bytes: u64) {
+    pub(crate) fn free_akey(&mut self, key_bytes: u64) {
         self.free_data(KEY_OVERHEAD_BYTES + key_bytes);
-        self.keys = self.keys.wrapping_sub(1);
+    }
+
+    pub(crate) fn add_dkey(&mut self, key_bytes: u64) {
+        self.add_data(KEY_OVERHEAD_BYTES + key_bytes);
+        self.dkeys = self.dkeys.wrapping_add(1);
+    }
+
+    pub(crate) fn free_dkey(&mut self, key_bytes: u64) {
+        self.free_data(KEY_OVERHEAD_BYTES + key_bytes);
+        self.dkeys = self.dkeys.wrapping_sub(1);
     }
 
     pub(crate) fn add_object(&mut self) {
@@ -61,7 +68,7 @@ impl Account {
         self.usage.set(Usage {
             bytes: bytes.wrapping_add(tally.bytes),
             objects: objects.wrapping_add(if self.counts_object { tally.objects } else { 0 }),
-            entries: entries.wrapping_add(if self.counts_keys { tally.keys } else { 0 }),
+            entries: entries.wrapping_add(if self.counts_keys { tally.dkeys } else { 0 }),
         });
     }
 }

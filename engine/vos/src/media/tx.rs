@@ -4,6 +4,7 @@
 //! the arena and logs the words that differ. New blocks are stored straight to their place before the log is, since nothing
 //! reachable points to them yet; those that are whole from the beginning have no copy at all. Reads through the transaction see its copies.
 
+use super::address::Addr;
 use super::allocator::Allocator;
 use super::arena::Arena;
 use super::arena::format::UNIT;
@@ -13,13 +14,15 @@ use super::bitmap::{LINE_UNITS, flip};
 use super::bytes::Mem;
 use super::dkey_hints::DkeyHints;
 use super::free_list::Near;
-use super::record::{Record, key_bytes};
 use super::run::{Room, Run, Tier};
+use super::scatter::{Fragment, is_scattered};
 use super::tally::{Account, Tally};
+use super::version::{Hlc, Seq, Version};
 use super::wal::{Touched, Unsettled, key_of};
 use crate::media::bytes;
 use crate::media::record;
 use crate::media::record::RECORD_BYTES;
+use crate::types::{Format, TierBytes};
 use daos_common::{Der, Epoch, Result, UnitOid};
 use std::cell::Cell;
 use std::rc::Rc;
@@ -62,7 +65,7 @@ pub(crate) struct Pending {
     epoch: Epoch,
     touched: Touched,
     /// New dkeys for the index, by their hashes.
-    dkeys: Vec<(u64, u64)>,
+    dkeys: Vec<(u64, Addr)>,
     /// Changes of usage since the last [`Tx::charge`], and those before it that count.
     tally: Tally,
     charges: Vec<(Account, Tally)>,
@@ -214,19 +217,25 @@ impl<'a> Tx<'a> {
         Ok(Tx { state, keep, committed: false })
     }
 
-    /// The first of the 65536 numbers that versions of this transaction may have; larger than those of every one before.
-    pub(crate) fn seq(&self) -> u64 {
-        (self.state.seq + 1) << 16
+    /// The first of the 65536 versions that this transaction may write at an epoch; above those of every earlier one.
+    pub(crate) fn version(&self, epoch: Hlc) -> Version {
+        Version { epoch, seq: Seq((self.state.seq + 1) << 16) }
+    }
+
+    /// The format that it has to write.
+    #[inline]
+    pub(crate) fn format(&self) -> Format {
+        self.state.format()
+    }
+
+    /// As [`Allocator::fragments`].
+    pub(crate) fn fragments(&self, run: Run) -> Result<Vec<Fragment>> {
+        self.state.space.fragments(run)
     }
 
     /// Takes over a run that was reserved before; returned if this transaction doesn't commit.
     pub(crate) fn adopt(&mut self, run: Run) {
         self.state.pending.taken.push(run);
-    }
-
-    /// Where a value or extent of so many bytes belongs.
-    pub(crate) fn tier_of(&self, len: u64) -> Tier {
-        self.state.tier_of(len)
     }
 
     /// Notes bytes that were written to a reserved run, so that they are flushed or go to the WAL.
@@ -251,12 +260,16 @@ impl<'a> Tx<'a> {
     }
 
     /// Notes an epoch that the transaction writes at, so that the store remembers it as committed.
-    pub(crate) fn note_epoch(&mut self, epoch: Epoch) {
-        self.state.pending.epoch = self.state.pending.epoch.max(epoch);
+    pub(crate) fn note_epoch(&mut self, epoch: Hlc) {
+        self.state.pending.epoch = self.state.pending.epoch.max(epoch.0);
+    }
+
+    pub(crate) fn hints(&self) -> &DkeyHints {
+        &self.state.index
     }
 
     /// Notes the record of a new dkey for the index.
-    pub(crate) fn note_dkey(&mut self, hash: u64, record: u64) {
+    pub(crate) fn note_dkey(&mut self, hash: u64, record: Addr) {
         self.state.pending.dkeys.push((hash, record));
     }
 
@@ -278,15 +291,12 @@ impl<'a> Tx<'a> {
         self.state.object_frees.update(|frees| frees + 1);
     }
 
-    /// Has the index forget a record, if it is that of a dkey, before its space is free. No harm if this transaction
-    /// isn't committed.
-    pub(crate) fn forget_dkey(&mut self, record: &Record) {
-        let State { arena, index, pending, .. } = &mut *self.state;
-        pending.dkeys.retain(|(_, made)| *made != record.off);
-        match key_bytes(arena, record.off) {
-            Ok(key) => index.remove(record.extra, key, record.off),
-            // It may be there under the hash of what the key was.
-            Err(_) => index.clear(),
+    /// Drops the hint of a dkey before its record is freed; all hints if its hash is unknown. Harmless without a commit.
+    pub(crate) fn forget_dkey(&mut self, hash: Option<u64>, record: Addr) {
+        self.state.pending.dkeys.retain(|(_, made)| *made != record);
+        match hash {
+            Some(hash) => self.state.index.remove(hash, record),
+            None => self.state.index.clear(),
         }
     }
 
@@ -294,24 +304,24 @@ impl<'a> Tx<'a> {
     ///
     /// # Errors
     /// `NOSPACE`.
-    pub(crate) fn alloc(&mut self, len: u64) -> Result<u64> {
+    pub(crate) fn alloc(&mut self, len: u64) -> Result<Addr> {
         self.alloc_near(len, Near::Records)
     }
 
-    fn alloc_near(&mut self, len: u64, near: Near) -> Result<u64> {
+    fn alloc_near(&mut self, len: u64, near: Near) -> Result<Addr> {
         let run = self.state.space.reserve_near(Tier::Arena, len, self.keep, near)?;
         self.state.pending.taken.push(run);
-        Ok(run.unit * UNIT)
+        Addr::decode(run.unit * UNIT)
     }
 
     /// A new block of zeros.
     ///
     /// # Errors
     /// `NOSPACE`.
-    pub(crate) fn alloc_block(&mut self, len: u64, near: Near) -> Result<u64> {
+    pub(crate) fn alloc_block(&mut self, len: u64, near: Near) -> Result<Addr> {
         assert_ne!(len, 0, "a block has a length");
         let off = self.alloc_near(len, near)?;
-        self.state.pending.add_fresh(off, len as usize);
+        self.state.pending.add_fresh(off.get(), len as usize);
         Ok(off)
     }
 
@@ -319,7 +329,8 @@ impl<'a> Tx<'a> {
     ///
     /// # Errors
     /// `DF_INVAL`; `IO`.
-    pub(crate) fn write_new(&mut self, off: u64, bytes: &[u8]) -> Result<()> {
+    pub(crate) fn write_new(&mut self, at: Addr, bytes: &[u8]) -> Result<()> {
+        let off = at.get();
         self.state.arena.store(off, bytes)?;
         let (direct, len) = (&mut self.state.pending.direct, bytes.len() as u64);
         // One flush, or one entry of a WAL, for what was cut in a row.
@@ -337,7 +348,7 @@ impl<'a> Tx<'a> {
     ///
     /// # Errors
     /// `DF_INVAL`.
-    pub(crate) fn block_mut(&mut self, off: u64, len: u64) -> Result<&mut [u8]> {
+    pub(crate) fn block_mut(&mut self, off: Addr, len: u64) -> Result<&mut [u8]> {
         let block = self.block_mut_by(off, 0, |_| len)?;
         *block.changed = u64::MAX;
         Ok(block.bytes)
@@ -347,8 +358,8 @@ impl<'a> Tx<'a> {
     ///
     /// # Errors
     /// `DF_INVAL`.
-    pub(crate) fn block_mut_by(&mut self, off: u64, head: u64, len_of: impl Fn(&[u8]) -> u64) -> Result<BlockMut<'_>> {
-        let state = &mut *self.state;
+    pub(crate) fn block_mut_by(&mut self, off: Addr, head: u64, len_of: impl Fn(&[u8]) -> u64) -> Result<BlockMut<'_>> {
+        let (state, off) = (&mut *self.state, off.get());
         let pending = &mut state.pending;
         let number = match pending.find(off) {
             Some(number) => number,
@@ -365,10 +376,43 @@ impl<'a> Tx<'a> {
         Ok(BlockMut { bytes, changed: &mut block.changed })
     }
 
+    /// Allocates and writes a record, with `tail` behind it.
+    ///
+    /// # Errors
+    /// `NOSPACE`.
+    #[inline]
+    pub(crate) fn new_record(&mut self, words: [u64; 4], tail: &[u8]) -> Result<Addr> {
+        let at = self.alloc(RECORD_BYTES + tail.len() as u64)?;
+        self.write_new(at, &record::encode(words))?;
+        self.write_new(at.plus(RECORD_BYTES), tail)?;
+        Ok(at)
+    }
+
+    /// Changes a record.
+    ///
+    /// # Errors
+    /// `DF_INVAL`.
+    pub(crate) fn set_record(&mut self, at: Addr, words: [u64; 4]) -> Result<()> {
+        let block = self.block_mut(at, RECORD_BYTES)?.first_chunk_mut();
+        *block.ok_or_else(|| bytes::damaged("a record overlaps a value"))? = record::encode(words);
+        Ok(())
+    }
+
+    /// Changes whole words without a copy. The transaction has not allocated them, and neither reads nor changes them otherwise.
+    ///
+    /// # Errors
+    /// `DF_INVAL`: they are outside the arena.
+    #[inline]
+    pub(crate) fn log_words(&mut self, at: Addr, words: &[u8]) -> Result<()> {
+        self.state.arena.view(at.get(), words.len() as u64)?;
+        self.state.pending.body.push(at.get(), words);
+        Ok(())
+    }
+
     /// Frees space in the arena; it is reused only after the commit, and after the fetches that may read it.
-    pub(crate) fn free(&mut self, off: u64, len: u64) {
-        let run = Run { tier: Tier::Arena, unit: off / UNIT, units: len.div_ceil(UNIT) };
-        let fresh = self.state.pending.kill(off);
+    pub(crate) fn free(&mut self, at: Addr, len: u64) {
+        let run = at.run(len);
+        let fresh = self.state.pending.kill(at.get());
         if fresh && let Some(place) = self.state.pending.taken.iter().rposition(|taken| *taken == run) {
             self.state.pending.taken.swap_remove(place);
             self.state.space.give(run);
@@ -383,6 +427,14 @@ impl<'a> Tx<'a> {
     }
 
     fn mark(&mut self, run: Run, set: bool) -> Result<()> {
+        if is_scattered(run) {
+            return self.fragments(run)?.iter().try_for_each(|fragment| self.mark_stored(fragment.stored, set));
+        }
+        self.mark_stored(run, set)
+    }
+
+    #[inline]
+    fn mark_stored(&mut self, run: Run, set: bool) -> Result<()> {
         let layout = self.state.arena.layout();
         let (map, all) = match run.tier {
             Tier::Arena => (layout.map_off, layout.map_units),
@@ -394,7 +446,7 @@ impl<'a> Tx<'a> {
         while unit < end {
             let here = (LINE_UNITS - unit % LINE_UNITS).min(end - unit);
             let line = map + unit / LINE_UNITS * bitmap::LINE_BYTES;
-            let line = self.block_mut(line, bitmap::LINE_BYTES)?;
+            let line = self.block_mut(Addr::decode(line)?, bitmap::LINE_BYTES)?;
             flip(line, unit % LINE_UNITS, here, set)?;
             unit += here;
         }
@@ -468,9 +520,9 @@ impl<'a> Tx<'a> {
             return Err(error.at("commit"));
         }
         self.state.seq += 1;
-        let State { pending, index, account, .. } = &mut *self.state;
+        let State { pending, index, .. } = &mut *self.state;
         pending.charges.iter().for_each(|(account, tally)| account.post(*tally));
-        account.iter().for_each(|account| account.post(pending.tally));
+
         pending.dkeys.iter().for_each(|(hash, record)| index.add_soon(*hash, *record));
         let freed = std::mem::take(&mut self.state.pending.freed);
         for run in &freed {
@@ -550,14 +602,6 @@ fn encode(arena: &Arena, pending: &mut Pending) -> Result<()> {
     Ok(())
 }
 
-/// Sets word `index` of the record at `off`, a block of 32 bytes.
-///
-/// # Errors
-/// `DF_INVAL`.
-pub(crate) fn set_record_word(tx: &mut Tx<'_>, off: u64, index: usize, value: u64) -> Result<()> {
-    record::set_word_of(tx.block_mut(off, RECORD_BYTES)?, off, index, value)
-}
-
 /// The medium of one store: its arena, its free space, and the open local transaction.
 pub(crate) struct State {
     pub(crate) arena: Arena,
@@ -572,8 +616,8 @@ pub(crate) struct State {
     pub(crate) failed: bool,
     /// What reads have to wait for.
     pub(crate) unsettled: Unsettled,
-    /// During a step of aggregation or discard: what its transactions count towards.
-    pub(crate) account: Option<Account>,
+    /// What [`State::maintain`] has freed, beyond what it took.
+    pub(crate) reclaimed: TierBytes,
 }
 
 impl State {
@@ -588,14 +632,65 @@ impl State {
             object_frees,
             seq,
             failed: false,
+            reclaimed: TierBytes::default(),
             unsettled,
-            account: None,
         })
+    }
+
+    #[inline]
+    pub(crate) fn format(&self) -> Format {
+        self.arena.layout().format
     }
 
     /// Where a value or extent of so many bytes belongs.
     pub(crate) fn tier_of(&self, len: u64) -> Tier {
         let layout = self.arena.layout();
-        if len > layout.blob_threshold_bytes && layout.blob_units != 0 { Tier::Blob } else { Tier::Arena }
+        let is_large = match layout.format {
+            Format::V8 => len > layout.blob_threshold_bytes,
+            Format::V9 => len >= layout.blob_threshold_bytes,
+        };
+        if is_large && layout.blob_units != 0 { Tier::Blob } else { Tier::Arena }
+    }
+
+    /// Takes space on a tier. On the data tier it may be scattered, if the format can store that.
+    ///
+    /// # Errors
+    /// `NOSPACE`.
+    #[inline]
+    pub(crate) fn reserve(&mut self, tier: Tier, len: u64, room: Room) -> Result<Run> {
+        match (tier, self.format()) {
+            (Tier::Arena, _) => self.space.reserve(tier, len, self.space.kept(room)),
+            (Tier::Blob, Format::V8) => self.space.reserve(tier, len, self.space.kept_on_blob(room)),
+            (Tier::Blob, Format::V9) => self.space.reserve_scattered(len, self.space.kept_on_blob(room)),
+        }
+    }
+
+    /// Commits a change that no read can observe. It may use all reserves.
+    ///
+    /// # Errors
+    /// Those of `change` and of [`Tx::commit`].
+    pub(crate) fn maintain<T>(&mut self, change: impl FnOnce(&mut Tx<'_>) -> Result<T>) -> Result<T> {
+        self.maintain_within(Room::Kept, change)
+    }
+
+    /// As [`State::maintain`], of a change that takes space for good.
+    ///
+    /// # Errors
+    /// As [`State::maintain`].
+    pub(crate) fn maintain_within<T>(
+        &mut self,
+        room: Room,
+        change: impl FnOnce(&mut Tx<'_>) -> Result<T>,
+    ) -> Result<T> {
+        let mut tx = Tx::begin(self, room)?;
+        tx.touch_nothing();
+        let outcome = change(&mut tx)?;
+        let [mut freed, mut taken] = [TierBytes::default(); 2];
+        tx.state.pending.freed.iter().for_each(|run| run.add_to(&mut freed));
+        tx.state.pending.taken.iter().for_each(|run| run.add_to(&mut taken));
+        tx.commit()?;
+        self.reclaimed.arena += freed.minus(taken).arena;
+        self.reclaimed.blob += freed.minus(taken).blob;
+        Ok(outcome)
     }
 }

@@ -1,92 +1,59 @@
 //! Opening, listing and destroying containers. A destroyed one is only unlinked; `gc` frees it.
 
-use crate::index::btree::{KeyTree, Probe};
-use crate::index::container::{CONTAINERS, ContState, DESTROYED, find, root_word, set_root_word};
-use crate::index::keys::{container_words, make_record};
-use crate::media::record;
-use crate::media::record::Record;
+use crate::index::container::{ContState, Container};
+use crate::index::root::{Root, UuidEntry};
 use crate::media::run::Room;
-use crate::media::tx::{Tx, set_record_word};
+use crate::media::tx::Tx;
 use crate::store::Store;
 use daos_common::{Der, Result};
 use std::rc::Rc;
 use uuid::Uuid;
 
-/// Opens a container.
-///
-/// # Errors
-/// As [`crate::VosPool::container`].
-pub(crate) fn open(inner: &Store, cont: Uuid, create: bool) -> Result<Rc<ContState>> {
-    let mut state = inner.state.borrow_mut();
-    if let Some(open) = inner.containers.borrow().get(&cont) {
+/// See [`crate::VosPool::container`].
+pub(crate) fn open(store: &Store, cont: Uuid, create: bool) -> Result<Rc<ContState>> {
+    if let Some(open) = store.containers.borrow().get(&cont) {
         return Ok(Rc::clone(open));
     }
-    let root_off = state.arena.layout().root_off();
-    let mut root = root_word(&state.arena, root_off, CONTAINERS)?;
-    let record = match find(&state.arena, root, cont)? {
-        Some((_, record)) => record,
+    let mut state = store.state.borrow_mut();
+    let mut root = Root::read(&state.arena)?;
+    let entry = match root.containers.get(&state.arena, UuidEntry::key_of(cont))? {
+        Some(entry) => entry,
         None if !create => return Err(Der::NONEXIST.err(format!("container {cont} is not on this target"))),
         None => {
             let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
-            let words = container_words(cont);
-            let record = make_record(&mut tx, [words[0], words[1], 0, 0], &record::close([0; 4]))?;
-            let before = root;
-            let entry = [words[0], words[1], words[2], record];
-            KeyTree::insert(&mut tx, &mut root, &Probe::exact(words), entry)?;
-            if root != before {
-                set_root_word(&mut tx, root_off, CONTAINERS, root)?;
-            }
-            tx.commit()?;
-            record
+            let entry = Container::create(&mut tx, cont)?;
+            root.containers.insert(&mut tx, entry)?;
+            root.store(&mut tx)?;
+            tx.commit().map(|()| entry)?
         }
     };
-    let open = Rc::new(ContState::new(record, cont, &state));
-    inner.containers.borrow_mut().insert(cont, Rc::clone(&open));
+    let open = Rc::new(ContState::new(entry, &state));
+    store.containers.borrow_mut().insert(cont, Rc::clone(&open));
     Ok(open)
 }
 
-/// All containers.
-///
-/// # Errors
-/// `DF_INVAL`.
-pub(crate) fn containers(inner: &Store) -> Result<Vec<Uuid>> {
-    let state = inner.state.borrow();
-    let root = root_word(&state.arena, state.arena.layout().root_off(), CONTAINERS)?;
-    let mut all = Vec::new();
-    let mut cursor = KeyTree::first(&state.arena, root)?;
-    while let Some(at) = &mut cursor {
-        let entry = KeyTree::entry(&state.arena, at)?;
-        all.push(Uuid::from_u64_pair(entry[0], entry[1]));
-        if !KeyTree::advance(&state.arena, at)? {
-            break;
-        }
-    }
-    Ok(all)
+/// See [`crate::VosPool::containers`].
+pub(crate) fn containers(store: &Store) -> Result<Vec<Uuid>> {
+    let mem = &store.state.borrow().arena;
+    Root::read(mem)?.containers.iter(mem)?.map(|entry| Ok(entry?.uuid)).collect()
 }
 
-/// Makes a container unreachable.
-///
-/// # Errors
-/// As [`crate::VosPool::destroy_container`].
-pub(crate) fn destroy(inner: &Store, cont: Uuid) -> Result<()> {
-    let mut state = inner.state.borrow_mut();
-    if let Some(open) = inner.containers.borrow().get(&cont)
-        && open.in_flight.get() != 0
-    {
+/// See [`crate::VosPool::destroy_container`].
+pub(crate) fn destroy(store: &Store, cont: Uuid) -> Result<()> {
+    if let Some(open) = store.containers.borrow().get(&cont).filter(|open| open.in_flight.get() != 0) {
         return Err(Der::BUSY.err(format!("container {cont} has {} calls under way", open.in_flight.get())));
     }
-    let root_off = state.arena.layout().root_off();
-    let mut root = root_word(&state.arena, root_off, CONTAINERS)?;
-    let Some((cursor, record)) = find(&state.arena, root, cont)? else { return Ok(()) };
+    let mut state = store.state.borrow_mut();
+    let mut root = Root::read(&state.arena)?;
+    let Some(entry) = root.containers.get(&state.arena, UuidEntry::key_of(cont))? else { return Ok(()) };
     let mut tx = Tx::begin(&mut state, Room::Kept)?;
-    KeyTree::remove(&mut tx, &mut root, &cursor)?;
-    set_root_word(&mut tx, root_off, CONTAINERS, root)?;
-    let next = root_word(&tx, root_off, DESTROYED)?;
-    set_record_word(&mut tx, record, Record::EXTRA, next)?;
-    set_root_word(&mut tx, root_off, DESTROYED, record)?;
+    root.containers.remove(&mut tx, &entry)?;
+    let next_destroyed = root.destroyed.replace(entry.record);
+    Container { next_destroyed, ..Container::read(&tx, entry.record)? }.store(&mut tx)?;
+    root.store(&mut tx)?;
     tx.commit()?;
-    state.space.release_all(record);
-    if let Some(open) = inner.containers.borrow_mut().remove(&cont) {
+    state.space.release_all(entry.record);
+    if let Some(open) = store.containers.borrow_mut().remove(&cont) {
         open.dead.set(true);
     }
     Ok(())

@@ -2,101 +2,65 @@
 //!
 //! Cost: a step for each dkey and each visible piece. The caller bounds how many it takes at once.
 
-use super::locate::{Path, find_akey};
-use crate::index::btree::node::Words;
-use crate::index::btree::{KeyTree, Probe};
-use crate::index::container::ContState;
-use crate::index::evtree::{Query, visible};
-use crate::index::keys::punched;
+use super::locate::Path;
+use crate::index::akey::Akey;
+use crate::index::btree::{Probe, Words};
+use crate::index::data::Data;
+use crate::index::object::Object;
 use crate::media::bytes::Mem;
-use crate::media::record::{Record, Version};
-use crate::store::Store;
-use daos_common::ids::KeyOrder;
-use daos_common::{Der, Epoch, IodKind, Result, UnitOid};
+use crate::media::version::Hlc;
+use daos_common::Result;
+use std::ops::Bound;
 
 /// A count under way.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Count {
     /// Records found so far.
     pub records: u64,
-    /// The dkey to go on with, by its words in the tree, and the record there.
-    from: (Words, u64),
+    /// Records whose data is with other shards don't count.
+    pub only_here: bool,
+    /// The dkey to go on with, by its key in the tree, and the record there.
+    dkey: Words,
+    record: u64,
 }
 
-/// What is counted.
-pub(crate) struct Counted<'a> {
-    pub(crate) oid: UnitOid,
-    pub(crate) epoch: Epoch,
-    pub(crate) akey: &'a [u8],
-}
+impl Count {
+    /// See [`crate::VosCont::count_records`]. The dkeys are not lexical.
+    pub(crate) fn advance(
+        &mut self,
+        mem: &impl Mem,
+        object: &Object,
+        epoch: Hlc,
+        akey: &[u8],
+        steps: usize,
+    ) -> Result<bool> {
+        let mut left = steps.max(1);
+        for entry in object.dkeys.entries(mem)?.iter_from(mem, Bound::Included(Probe::exact(self.dkey)))? {
+            let entry = entry?;
+            if entry.words != self.dkey {
+                (self.dkey, self.record) = (entry.words, 0);
+            }
+            if left == 0 {
+                return Ok(false);
+            }
+            let pieces = self.add_dkey(mem, &Path::below(mem, object, Some(entry.record), epoch)?, akey, left)?;
+            if pieces >= left {
+                return Ok(false);
+            }
+            left -= pieces.max(1);
+        }
+        Ok(true)
+    }
 
-/// Goes on with a count for about `steps` steps; `true` when it is complete.
-///
-/// # Errors
-/// As [`crate::VosCont::count_records`].
-pub(crate) fn count_records(
-    inner: &Store,
-    cont: &ContState,
-    what: &Counted<'_>,
-    count: &mut Count,
-    steps: usize,
-) -> Result<bool> {
-    cont.check_alive()?;
-    if what.oid.oid.dkey_order() == KeyOrder::Lexical {
-        return Err(Der::INVAL.err(format!("the dkeys of object {} are not those of an array", what.oid.oid)));
-    }
-    let state = inner.state.borrow();
-    let mem = &state.arena;
-    let off = cont.object_in(mem, what.oid)?;
-    if off == 0 {
-        return Ok(true);
-    }
-    let object = Record::read(mem, off)?;
-    let floor = punched(mem, &object, what.epoch, Version::default())?;
-    let mut cursor = KeyTree::seek(mem, object.root, &Probe::exact(count.from.0))?;
-    let mut left = steps.max(1);
-    while let Some(at) = &mut cursor {
-        let entry = KeyTree::entry(mem, at)?;
-        let words = [entry[0], entry[1], entry[2]];
-        if words != count.from.0 {
-            count.from = (words, 0);
+    /// Adds the next records of a dkey; in how many pieces they were. If in `limit`, there may be more.
+    fn add_dkey(&mut self, mem: &impl Mem, path: &Path, akey: &[u8], limit: usize) -> Result<usize> {
+        let akey = path.akey(mem, akey)?.unwrap_or(Akey::EMPTY);
+        let Some(array) = akey.array() else { return Ok(0) };
+        let pieces = array.visible(mem, akey.punches.narrow(mem, path.view)?, self.record..u64::MAX, limit)?;
+        for piece in &pieces {
+            let records = if self.only_here && piece.extent.data == Data::Elsewhere { 0 } else { piece.hi - piece.lo };
+            (self.records, self.record) = (self.records.saturating_add(records), piece.hi);
         }
-        if left == 0 {
-            return Ok(false);
-        }
-        let pieces = count_dkey(mem, what, &Record::read(mem, entry[3])?, floor, count, left)?;
-        if pieces >= left {
-            return Ok(false);
-        }
-        left -= pieces.max(1);
-        if !KeyTree::advance(mem, at)? {
-            break;
-        }
+        Ok(pieces.len())
     }
-    Ok(true)
-}
-
-/// Adds a dkey's records from `count.from.1` on; how many pieces they were in. As many as `limit`: there may be more.
-fn count_dkey(
-    mem: &impl Mem,
-    what: &Counted<'_>,
-    dkey: &Record,
-    floor: Version,
-    count: &mut Count,
-    limit: usize,
-) -> Result<usize> {
-    let floor = punched(mem, dkey, what.epoch, floor)?;
-    let path = Path { object: None, dkey: Some(*dkey), floor };
-    let Some(akey) = find_akey(mem, &path, what.oid, what.akey)? else { return Ok(0) };
-    if akey.kind() != Some(IodKind::Array) {
-        return Ok(0);
-    }
-    let floor = punched(mem, &akey, what.epoch, floor)?;
-    let query = Query { lo: count.from.1, hi: u64::MAX, epoch: what.epoch, floor, limit };
-    let pieces = visible(mem, akey.root, &query)?;
-    count.records = pieces.iter().fold(count.records, |sum, piece| sum.saturating_add(piece.hi - piece.lo));
-    if let Some(last) = pieces.last() {
-        count.from.1 = last.hi;
-    }
-    Ok(pieces.len())
 }

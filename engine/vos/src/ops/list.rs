@@ -11,22 +11,22 @@
 //! A hint is used only if a key with that beginning and hash stands there; else the keys with that beginning are
 //! searched, and begun again if the key is gone.
 
-use super::locate::{Path, find_akey, locate};
-use crate::index::btree::node::Words;
-use crate::index::btree::{Cursor, KeyTree, Probe};
+use super::locate::{DkeyName, Path};
+use crate::index::akey::Values;
+use crate::index::btree::{Iter, Probe};
 use crate::index::container::ContState;
-use crate::index::evtree::{Query, visible, visible_descending};
-use crate::index::keys::{newest_value, probe, punched};
-use crate::index::{keys, visibility};
-use crate::media::bytes;
-use crate::media::bytes::Mem;
-use crate::media::record;
-use crate::media::record::{RECORD_BYTES, Record, Version};
-use crate::store::Store;
+use crate::index::data::Value;
+use crate::index::history::Revision;
+use crate::index::key_record::KeyRef;
+use crate::index::keys::{KeyEntry, KeyTree, probe};
+use crate::index::object::{Object, object_key};
+use crate::media::bytes::{self, Mem};
+use crate::media::version::Hlc;
 use daos_common::ids::KeyOrder;
-use daos_common::{Der, Epoch, IodKind, Keys, Recx, Result, UnitOid};
+use daos_common::{Der, IodKind, Keys, Recx, Result, UnitOid};
 use daos_wire::object::{ListKind, Listed, ListedRecx, ObjListReply};
 use smallvec::SmallVec;
+use std::ops::Bound;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Longest anchor.
@@ -40,7 +40,7 @@ const KEYS_EXPECTED: usize = 128;
 /// What a list call names.
 pub(crate) struct Request<'a> {
     pub(crate) oid: UnitOid,
-    pub(crate) epoch: Epoch,
+    pub(crate) epoch: Hlc,
     pub(crate) dkey: &'a [u8],
     pub(crate) anchor: &'a [u8],
     pub(crate) limit: u32,
@@ -84,34 +84,25 @@ impl From<Part> for ObjListReply {
 ///
 /// # Errors
 /// As [`crate::VosCont::list`].
-pub(crate) fn list(inner: &Store, cont: &ContState, what: &ListKind, request: &Request<'_>) -> Result<ObjListReply> {
-    cont.check_alive()?;
+pub(crate) fn list(mem: &impl Mem, cont: &ContState, what: &ListKind, request: &Request<'_>) -> Result<ObjListReply> {
     request.check()?;
-    let state = inner.state.borrow();
-    let mem = &state.arena;
+    let Request { oid, dkey, epoch, .. } = *request;
     match what {
         ListKind::Objects => list_objects(mem, cont, request),
         ListKind::Dkeys => {
-            let off = cont.find_object(mem, request.oid)?;
-            if off == 0 {
-                return Ok(finished(Listed::Keys(Keys::default())));
-            }
-            let object = Record::read(mem, off)?;
-            let floor = punched(mem, &object, request.epoch, Version::default())?;
-            let order = request.oid.oid.dkey_order();
-            let exists = |dkey: &Record| visibility::dkey_exists(mem, dkey, request.epoch, floor);
-            list_keys(mem, object.root, order, request, exists, |_, _, _| Ok(true)).map(Into::into)
+            let Some(object) = cont.object(mem, oid)? else { return Ok(Part::default().into()) };
+            let view = object.view(mem, epoch)?;
+            let exists = |dkey| object.dkey(mem, dkey)?.exists(mem, view);
+            list_keys(mem, &object.dkeys, request, exists, |_, _| Ok(true)).map(Into::into)
         }
         ListKind::Akeys => {
-            let path = locate(mem, cont, request.oid, request.dkey, request.epoch)?;
-            let Some(dkey) = path.dkey else { return Ok(finished(Listed::Keys(Keys::default()))) };
-            let order = request.oid.oid.akey_order();
-            let exists = |akey: &Record| visibility::akey_exists(mem, akey, request.epoch, path.floor);
-            list_keys(mem, dkey.root, order, request, exists, |_, _, _| Ok(true)).map(Into::into)
+            let path = Path::locate(mem, cont, DkeyName { oid, dkey }, epoch)?;
+            let Some(dkey) = path.dkey else { return Ok(Part::default().into()) };
+            let exists = |akey| dkey.akey(mem, akey)?.exists(mem, path.view);
+            list_keys(mem, &dkey.akeys, request, exists, |_, _| Ok(true)).map(Into::into)
         }
         ListKind::Recxs { akey, kind, descending } => {
-            let path = locate(mem, cont, request.oid, request.dkey, request.epoch)?;
-            list_recxs(mem, &path, akey, *kind, *descending, request)
+            list_recxs(mem, &Path::locate(mem, cont, DkeyName { oid, dkey }, epoch)?, akey, *kind, *descending, request)
         }
     }
 }
@@ -151,162 +142,125 @@ pub fn extents_from(record: u64) -> Vec<u8> {
 }
 
 fn list_objects(mem: &impl Mem, cont: &ContState, request: &Request<'_>) -> Result<ObjListReply> {
-    let root = Record::read(mem, cont.record)?.root;
-    let mut cursor = match request.anchor {
-        [] => KeyTree::first(mem, root)?,
-        anchor => KeyTree::seek_above(mem, root, &Probe::exact(anchor_words(anchor, b'k')?))?,
+    let start = match request.anchor {
+        [] => Bound::Unbounded,
+        anchor => Bound::Excluded(Probe::exact(anchor_words(anchor, b'k')?)),
     };
-    let mut objects = Vec::new();
-    let mut passed = 0;
-    while let Some(at) = &mut cursor {
-        let entry = KeyTree::entry(mem, at)?;
-        if visibility::object_exists(mem, &Record::read(mem, entry[3])?, request.epoch)? {
-            objects.push(keys::object_of([entry[0], entry[1], entry[2]]));
-        } else {
-            passed += 1;
+    let (mut objects, mut passed) = (Vec::new(), 0);
+    for entry in cont.objects(mem)?.iter_from(mem, start)? {
+        let object = Object::read(mem, entry?)?;
+        match object.exists(mem, request.epoch)? {
+            true => objects.push(object.oid),
+            false => passed += 1,
         }
         if objects.len() == request.limit as usize || passed == PASSED_LIMIT {
-            return Ok(unfinished(Listed::Objects(objects), word_anchor(b'k', &entry[..3]).into_vec()));
-        }
-        if !KeyTree::advance(mem, at)? {
-            break;
+            return Ok(unfinished(Listed::Objects(objects), word_anchor(b'k', &object_key(object.oid)).into_vec()));
         }
     }
     Ok(finished(Listed::Objects(objects)))
 }
 
-/// The anchor behind a key, by its words in the tree and the offset of its record.
-pub(crate) fn key_anchor_behind(order: KeyOrder, words: Words, key: &[u8], off: u64) -> Anchor {
-    if order != KeyOrder::Lexical {
-        return word_anchor(b'k', &words);
-    }
+/// The anchor behind a key.
+pub(crate) fn key_anchor_behind(order: KeyOrder, entry: KeyEntry, key: &[u8]) -> Anchor {
+    if order == KeyOrder::Lexical { lexical_anchor(key, Some(entry.record)) } else { word_anchor(b'k', &entry.words) }
+}
+
+fn lexical_anchor(key: &[u8], hint: Option<KeyRef>) -> Anchor {
     if key.len() < ANCHOR_BYTES {
         return [b"l", key].concat().into();
     }
-    [b"L", &key[..PREFIX_BYTES], &xxh3_128(key).to_le_bytes(), &off.to_le_bytes()].concat().into()
+    [b"L", &key[..PREFIX_BYTES], &xxh3_128(key).to_le_bytes(), &hint.map_or(0, KeyRef::encode).to_le_bytes()]
+        .concat()
+        .into()
 }
 
-/// The anchor at which a listing of dkeys, or of the akeys of `dkey`, begins at a key, or behind it once it is gone;
-/// `None` when there is nothing to list.
-///
-/// # Errors
-/// As [`crate::VosCont::key_anchor`].
+/// See [`crate::VosCont::key_anchor`].
 pub(crate) fn key_anchor(
-    inner: &Store,
+    mem: &impl Mem,
     cont: &ContState,
-    oid: UnitOid,
-    dkey: &[u8],
+    name: DkeyName<'_>,
     akey: Option<&[u8]>,
 ) -> Result<Option<Vec<u8>>> {
-    cont.check_alive()?;
-    let state = inner.state.borrow();
-    let mem = &state.arena;
-    let path = locate(mem, cont, oid, dkey, Epoch::MAX)?;
-    let (root, order, key) = match akey {
-        None => match path.object {
-            Some(object) => (object.root, oid.oid.dkey_order(), dkey),
-            None => return Ok(None),
-        },
-        Some(akey) => match path.dkey {
-            Some(dkey) => (dkey.root, oid.oid.akey_order(), akey),
-            None => return Ok(None),
-        },
+    let path = Path::locate(mem, cont, name, Hlc::MAX)?;
+    let tree = match akey {
+        None => cont.object(mem, name.oid)?.map(|object| object.dkeys),
+        Some(_) => path.dkey.map(|dkey| dkey.akeys),
     };
-    let probe = probe(order, key)?;
-    if order != KeyOrder::Lexical {
-        return Ok(Some(word_anchor(b'K', &probe.words).into_vec()));
+    let (Some(tree), key) = (tree, akey.unwrap_or(name.dkey)) else { return Ok(None) };
+    if tree.order != KeyOrder::Lexical {
+        return Ok(Some(word_anchor(b'K', &probe(tree.order, key)?.words).into_vec()));
     }
-    let hint = keys::look_up(mem, root, order, key, &probe)?;
-    let mut anchor = key_anchor_behind(order, probe.words, key, hint);
+    let mut anchor = lexical_anchor(key, tree.find(mem, key)?);
     anchor[0] = if anchor[0] == b'l' { b'm' } else { b'M' };
     Ok(Some(anchor.into_vec()))
 }
 
-/// The first key behind the anchor.
-fn resume(mem: &impl Mem, root: u64, order: KeyOrder, anchor: &[u8]) -> Result<Option<Cursor>> {
-    match (anchor, order) {
-        ([], _) => KeyTree::first(mem, root),
-        ([b'l', key @ ..], KeyOrder::Lexical) => KeyTree::seek_above(mem, root, &probe(order, key)?),
-        ([b'm', key @ ..], KeyOrder::Lexical) => KeyTree::seek(mem, root, &probe(order, key)?),
-        ([b'L', rest @ ..], KeyOrder::Lexical) => resume_long(mem, root, rest, false),
-        ([b'M', rest @ ..], KeyOrder::Lexical) => resume_long(mem, root, rest, true),
-        (_, KeyOrder::Lexical) => Err(bad_anchor()),
-        ([b'K', ..], _) => KeyTree::seek(mem, root, &Probe::exact(anchor_words(anchor, b'K')?)),
-        (anchor, _) => KeyTree::seek_above(mem, root, &Probe::exact(anchor_words(anchor, b'k')?)),
-    }
+/// The keys from an anchor on.
+fn resume<'m, M: Mem>(mem: &'m M, tree: &KeyTree, anchor: &[u8]) -> Result<Iter<'m, M, KeyEntry>> {
+    let Some((&tag, rest)) = anchor.split_first() else { return tree.entries(mem)?.iter(mem) };
+    let bound = if matches!(tag, b'K' | b'm' | b'M') { Bound::Included } else { Bound::Excluded };
+    let start = match (tag, tree.order) {
+        (b'l' | b'm', KeyOrder::Lexical) => bound(probe(tree.order, rest)?),
+        (b'L' | b'M', KeyOrder::Lexical) if rest.len() == PREFIX_BYTES + 24 => match find_long_key(mem, tree, rest)? {
+            Some(key) => bound(probe(tree.order, key)?),
+            None => Bound::Included(probe(tree.order, &rest[..PREFIX_BYTES])?),
+        },
+        (b'k' | b'K', KeyOrder::Hashed | KeyOrder::Integer) => bound(Probe::exact(anchor_words(anchor, tag)?)),
+        _ => return Err(bad_anchor()),
+    };
+    tree.entries(mem)?.iter_from(mem, start)
 }
 
-/// Resumes behind a long lexical key, or at it.
-fn resume_long(mem: &impl Mem, root: u64, anchor: &[u8], at_key: bool) -> Result<Option<Cursor>> {
-    if anchor.len() != PREFIX_BYTES + 24 {
-        return Err(bad_anchor());
-    }
+/// The long lexical key that an anchor stands for, unless it is gone.
+fn find_long_key<'m>(mem: &'m impl Mem, tree: &KeyTree, anchor: &[u8]) -> Result<Option<&'m [u8]>> {
     let (prefix, rest) = anchor.split_at(PREFIX_BYTES);
-    let is_it = |key: &[u8]| key.starts_with(prefix) && xxh3_128(key).to_le_bytes() == rest[..16];
-    let hint = bytes::word(rest, 16);
-    if hint < u64::MAX - RECORD_BYTES
-        && let Ok(key) = record::key_bytes(mem, hint)
-        && is_it(key)
-    {
-        let probe = probe(KeyOrder::Lexical, key)?;
-        return if at_key { KeyTree::seek(mem, root, &probe) } else { KeyTree::seek_above(mem, root, &probe) };
+    let is_it = |key: &&[u8]| key.starts_with(prefix) && xxh3_128(key).to_le_bytes() == rest[..16];
+    if let Some(hinted) = KeyRef::decode(bytes::word(rest, 16)).and_then(|hint| hint.key(mem)).ok().filter(is_it) {
+        return Ok(Some(hinted));
     }
-    let begin = probe(KeyOrder::Lexical, prefix)?;
-    let mut cursor = KeyTree::seek(mem, root, &begin)?;
-    while let Some(at) = &mut cursor {
-        let key = record::key_bytes(mem, KeyTree::entry(mem, at)?[3])?;
-        if is_it(key) {
-            return Ok(if at_key || KeyTree::advance(mem, at)? { cursor } else { None });
-        }
-        if !key.starts_with(prefix) || !KeyTree::advance(mem, at)? {
-            break;
+    for entry in tree.entries(mem)?.iter_from(mem, Bound::Included(probe(tree.order, prefix)?))? {
+        let key = entry?.record.key(mem)?;
+        if is_it(&key) || !key.starts_with(prefix) {
+            return Ok(Some(key).filter(is_it));
         }
     }
-    KeyTree::seek(mem, root, &begin)
+    Ok(None)
 }
 
-/// Lists the keys of a tree that exist. `take` gets each with its words and record, and may end the list in front of it.
+/// Lists the keys of a tree that exist. `take` gets each, and may end the list in front of it.
 ///
 /// # Errors
 /// `INVAL`: the anchor; `DF_INVAL`; those of both closures.
 pub(crate) fn list_keys(
     mem: &impl Mem,
-    root: u64,
-    order: KeyOrder,
+    tree: &KeyTree,
     request: &Request<'_>,
-    exists: impl Fn(&Record) -> Result<bool>,
-    mut take: impl FnMut(&[u8], Words, Record) -> Result<bool>,
+    exists: impl Fn(KeyRef) -> Result<bool>,
+    mut take: impl FnMut(&[u8], KeyEntry) -> Result<bool>,
 ) -> Result<Part> {
-    let Some(mut cursor) = resume(mem, root, order, request.anchor)? else { return Ok(Part::default()) };
     let expected = (request.limit as usize).min(KEYS_EXPECTED);
-    let (mut keys, mut passed, mut left_out) = (Keys::with_capacity(expected, 8 * expected), 0, None);
-    // Of the last key that was looked at.
-    let mut behind = None;
-    let whole = KeyTree::visit(mem, &mut cursor, |[a, b, c, off]: [u64; 4]| {
-        let record = Record::read(mem, off)?;
-        if exists(&record)? {
-            let key = record::key_bytes(mem, off)?;
-            let len = key.len() as u64;
-            if keys.bytes().len() as u64 + len > request.room_bytes || !take(key, [a, b, c], record)? {
-                left_out = Some(len);
-                return Ok(false);
+    let (mut keys, mut passed, mut last) = (Keys::with_capacity(expected, 8 * expected), 0, None);
+    let mut entries = resume(mem, tree, request.anchor)?;
+    let key_bytes_needed = loop {
+        let Some(entry) = entries.next().transpose()? else { return Ok(Part { keys, ..Part::default() }) };
+        if keys.len() == request.limit as usize || passed == PASSED_LIMIT {
+            break 0;
+        }
+        if exists(entry.record)? {
+            let key = entry.record.key(mem)?;
+            if (keys.bytes().len() + key.len()) as u64 > request.room_bytes || !take(key, entry)? {
+                break if keys.is_empty() { key.len() as u64 } else { 0 };
             }
             keys.push(key);
         } else {
             passed += 1;
         }
-        behind = Some(([a, b, c], off));
-        Ok(keys.len() < request.limit as usize && passed < PASSED_LIMIT)
-    })?;
-    // Who got all need not ask again to hear so.
-    if whole || left_out.is_none() && !KeyTree::advance(mem, &mut cursor)? {
-        return Ok(Part { keys, ..Part::default() });
-    }
-    let anchor = match behind {
-        Some((words, off)) => key_anchor_behind(order, words, record::key_bytes(mem, off)?, off).into_vec(),
+        last = Some(entry);
+    };
+    let anchor = match last {
+        Some(last) => key_anchor_behind(tree.order, last, last.record.key(mem)?).into_vec(),
         None => request.anchor.to_vec(),
     };
-    let key_bytes_needed = left_out.filter(|_| keys.is_empty()).unwrap_or(0);
     Ok(Part { keys, anchor: Some(anchor), key_bytes_needed })
 }
 
@@ -324,30 +278,27 @@ fn list_recxs(
         [] => None,
         anchor => Some(anchor_words::<1>(anchor, tag)?[0]),
     };
-    let Some(akey) = find_akey(mem, path, request.oid, akey)? else { return Ok(none()) };
-    let Some(stored) = akey.kind().filter(|stored| kind.is_none_or(|kind| kind == *stored)) else { return Ok(none()) };
-    let floor = punched(mem, &akey, request.epoch, path.floor)?;
-    if stored == IodKind::Single {
-        let newest = newest_value(mem, akey.root, request.epoch, floor)?;
-        let Some((version, off)) = newest.filter(|(_, off)| *off != 0) else { return Ok(none()) };
-        let size = keys::Value::read(mem, off)?.len;
-        let only = ListedRecx { recx: Recx { idx: 0, nr: 1 }, size, epoch: version.epoch };
-        return Ok(finished(Listed::Recxs(vec![only])));
-    }
-    let limit = request.limit as usize;
-    let query = match (descending, from) {
-        (false, from) => Query { lo: from.unwrap_or(0), hi: u64::MAX, epoch: request.epoch, floor, limit },
-        (true, from) => Query { lo: 0, hi: from.unwrap_or(u64::MAX), epoch: request.epoch, floor, limit },
+    let akey = path.akey(mem, akey)?.filter(|akey| kind.is_none() || kind == akey.kind());
+    let Some(akey) = akey else { return Ok(none()) };
+    let (view, limit) = (akey.punches.narrow(mem, path.view)?, request.limit as usize);
+    let mut pieces = match akey.values {
+        Values::None => return Ok(none()),
+        Values::Single(history) => {
+            let Some(Revision { version, value: Some(value) }) = history.visible(mem, view)? else { return Ok(none()) };
+            let only =
+                ListedRecx { recx: Recx { idx: 0, nr: 1 }, size: Value::read(mem, value)?.len, epoch: version.epoch.0 };
+            return Ok(finished(Listed::Recxs(vec![only])));
+        }
+        Values::Array(array) if descending => array.visible_descending(mem, view, from.unwrap_or(u64::MAX), limit)?,
+        Values::Array(array) => array.visible(mem, view, from.unwrap_or(0)..u64::MAX, limit)?,
     };
-    let mut pieces =
-        if descending { visible_descending(mem, akey.root, &query)? } else { visible(mem, akey.root, &query)? };
     let more = pieces.len() >= limit;
     pieces.truncate(limit);
     let next = pieces.last().map_or(0, |piece| if descending { piece.lo } else { piece.hi });
     let listed = pieces.iter().map(|piece| ListedRecx {
-        recx: Recx { idx: piece.lo, nr: piece.hi - piece.lo },
-        size: akey.extra,
-        epoch: piece.version.epoch,
+        recx: piece.recx(),
+        size: piece.extent.record_bytes,
+        epoch: piece.extent.version.epoch.0,
     });
     let entries = Listed::Recxs(listed.collect());
     if !more || (descending && next == 0) {

@@ -1,141 +1,147 @@
 //! Finding the object, dkey and akey of a request, and checking its conditions.
+//!
+//! All functions fail with `INVAL` for a bad key, and with `DF_INVAL` on damage.
 
-use crate::index::btree::Probe;
+use crate::index::akey::Akey;
 use crate::index::container::ContState;
-use crate::index::keys;
-use crate::index::keys::{Found, find_key, look_up, probe, punched};
-use crate::index::visibility;
+use crate::index::dkey::Dkey;
+use crate::index::key_record::KeyRef;
+use crate::index::keys::check_key;
+use crate::index::object::Object;
+use crate::media::arena::Arena;
 use crate::media::bytes::Mem;
-use crate::media::record::{Record, Version};
-use crate::media::tx::State;
+use crate::media::dkey_hints::DkeyHints;
+use crate::media::version::{Hlc, View};
+use daos_common::flags::COND_ON_KEYS;
 use daos_common::flags::*;
 use daos_common::ids::KeyOrder;
-use daos_common::{Der, Epoch, Iod, Recx, Result, UnitOid};
+use daos_common::{Der, Iod, Recx, Result, UnitOid};
 
-/// The object and dkey of a call as found.
+/// The flags of a request or descriptor (`daos_common::flags`).
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct Flags(pub(crate) u64);
+
+impl Flags {
+    pub(crate) fn any(self, bits: u64) -> bool {
+        self.0 & bits != 0
+    }
+}
+
+/// A dkey that a request names.
+#[derive(Clone, Copy)]
+pub(crate) struct DkeyName<'a> {
+    pub(crate) oid: UnitOid,
+    pub(crate) dkey: &'a [u8],
+}
+
+/// A dkey as a request has found it.
 pub(crate) struct Path {
-    pub(crate) object: Option<Record>,
-    pub(crate) dkey: Option<Record>,
-    /// Newest punch of object and dkey at the epoch.
-    pub(crate) floor: Version,
+    pub(crate) dkey: Option<Dkey>,
+    /// The view of its akeys.
+    pub(crate) view: View,
+    akey_order: KeyOrder,
+    object_has_punches: bool,
 }
 
-/// Finds object and dkey.
-///
-/// # Errors
-/// `INVAL`: a bad key; `DF_INVAL`.
-pub(crate) fn locate(mem: &impl Mem, cont: &ContState, oid: UnitOid, dkey: &[u8], epoch: Epoch) -> Result<Path> {
-    let object = cont.object_in(mem, oid)?;
-    locate_by(mem, object, (oid, dkey, epoch), |mem, object, order, key, probe| {
-        find_key(mem, object.root, order, key, probe)
-    })
-    .map(|(path, _)| path)
-}
-
-/// As [`locate`], by the index where it knows the dkey.
-///
-/// # Errors
-/// As [`locate`].
-pub(crate) fn locate_known(
-    state: &mut State,
-    cont: &ContState,
-    oid: UnitOid,
-    dkey: &[u8],
-    epoch: Epoch,
-) -> Result<Path> {
-    let State { arena, index, .. } = state;
-    let object = cont.find_object(arena, oid)?;
-    locate_by(&*arena, object, (oid, dkey, epoch), |mem, object, order, key, probe| {
-        keys::find_dkey(index, mem, object, order, key, probe)
-    })
-    .map(|(path, _)| path)
-}
-
-/// As [`locate`], below the object's record at `object` if it isn't 0, with what `find` has found of the dkey.
-pub(crate) fn locate_by<M: Mem>(
-    mem: &M,
-    object: u64,
-    (oid, dkey, epoch): (UnitOid, &[u8], Epoch),
-    mut find: impl FnMut(&M, &Record, KeyOrder, &[u8], &Probe<'_>) -> Result<Found>,
-) -> Result<(Path, Option<Found>)> {
-    let order = oid.oid.dkey_order();
-    let probe = probe(order, dkey)?;
-    let mut path = Path { object: None, dkey: None, floor: Version::default() };
-    if object == 0 {
-        return Ok((path, None));
-    }
-    let object = Record::read(mem, object)?;
-    path.floor = punched(mem, &object, epoch, path.floor)?;
-    path.object = Some(object);
-    let found = find(mem, &object, order, dkey, &probe)?;
-    if let Found::At { off } = found {
-        let dkey = Record::read(mem, off)?;
-        path.floor = punched(mem, &dkey, epoch, path.floor)?;
-        path.dkey = Some(dkey);
-    }
-    Ok((path, Some(found)))
-}
-
-/// Finds an akey below a located dkey.
-///
-/// # Errors
-/// `INVAL`: a bad key; `DF_INVAL`.
-pub(crate) fn find_akey(mem: &impl Mem, path: &Path, oid: UnitOid, akey: &[u8]) -> Result<Option<Record>> {
-    let order = oid.oid.akey_order();
-    let probe = probe(order, akey)?;
-    let Some(dkey) = &path.dkey else { return Ok(None) };
-    match look_up(mem, dkey.root, order, akey, &probe)? {
-        0 => Ok(None),
-        off => Ok(Some(Record::read(mem, off)?)),
-    }
-}
-
-pub(crate) fn condition(exists: bool, must_be_absent: bool, must_exist: bool, what: &str) -> Result<()> {
-    match exists {
-        true if must_be_absent => Err(Der::EXIST.err(format!("the {what} exists"))),
-        false if must_exist => Err(Der::NONEXIST.err(format!("the {what} does not exist"))),
-        _ => Ok(()),
-    }
-}
-
-/// Checks the conditions of an update or a fetch.
-///
-/// # Errors
-/// `EXIST`, `NONEXIST`.
-pub(crate) fn check_conditions(
-    mem: &impl Mem,
-    path: &Path,
-    oid: UnitOid,
-    epoch: Epoch,
-    flags: u64,
-    iods: &[Iod],
-) -> Result<()> {
-    if flags & (COND_DKEY_INSERT | COND_DKEY_UPDATE | COND_DKEY_FETCH) != 0 {
-        let exists = match &path.dkey {
-            Some(dkey) => visibility::dkey_exists(mem, dkey, epoch, path.floor)?,
-            None => false,
-        };
-        condition(exists, flags & COND_DKEY_INSERT != 0, flags & (COND_DKEY_UPDATE | COND_DKEY_FETCH) != 0, "dkey")?;
-    }
-    if flags & COND_NEVER_PUNCHED != 0 && path.object.as_ref().is_some_and(|object| object.punches != 0) {
-        return Err(Der::NONEXIST.err("the object was punched"));
-    }
-    const AKEY: u64 = COND_AKEY_INSERT | COND_AKEY_UPDATE | COND_AKEY_FETCH;
-    for iod in iods {
-        let flags = if flags & COND_PER_AKEY != 0 { iod.flags } else { flags };
-        if flags & AKEY == 0 {
-            continue;
+impl Path {
+    pub(crate) fn locate(mem: &impl Mem, cont: &ContState, name: DkeyName<'_>, epoch: Hlc) -> Result<Path> {
+        match &cont.object(mem, name.oid)? {
+            Some(object) => Path::below(mem, object, object.dkeys.find(mem, name.dkey)?, epoch),
+            None => Path::without_object(name, epoch),
         }
-        let exists = match find_akey(mem, path, oid, &iod.akey)? {
-            Some(akey) => visibility::akey_exists(mem, &akey, epoch, path.floor)?,
-            None => false,
-        };
-        condition(exists, flags & COND_AKEY_INSERT != 0, flags & (COND_AKEY_UPDATE | COND_AKEY_FETCH) != 0, "akey")?;
     }
-    Ok(())
+
+    /// The same outside of a local transaction, through the caches of objects and dkeys, which it fills.
+    #[inline]
+    pub(crate) fn cached(
+        mem: &Arena,
+        hints: &mut DkeyHints,
+        cont: &ContState,
+        name: DkeyName<'_>,
+        epoch: Hlc,
+    ) -> Result<Path> {
+        match &cont.cached_object(mem, name.oid)? {
+            Some(object) => Path::below(mem, object, object.find_hinted(mem, hints, name.dkey)?, epoch),
+            None => Path::without_object(name, epoch),
+        }
+    }
+
+    /// As much of it as [`Path::check_conditions`] needs for these flags.
+    pub(crate) fn for_conditions(
+        mem: &impl Mem,
+        cont: &ContState,
+        name: DkeyName<'_>,
+        epoch: Hlc,
+        flags: Flags,
+    ) -> Result<Path> {
+        match cont.object(mem, name.oid)? {
+            Some(object) if !flags.any(COND_ON_KEYS) => Path::below(mem, &object, None, epoch),
+            _ => Path::locate(mem, cont, name, epoch),
+        }
+    }
+
+    pub(crate) fn without_object(DkeyName { oid, dkey }: DkeyName<'_>, epoch: Hlc) -> Result<Path> {
+        check_key(oid.oid.dkey_order(), dkey)?;
+        Ok(Path { dkey: None, view: View::at(epoch), akey_order: oid.oid.akey_order(), object_has_punches: false })
+    }
+
+    #[inline]
+    pub(crate) fn below(mem: &impl Mem, object: &Object, dkey: Option<KeyRef>, epoch: Hlc) -> Result<Path> {
+        let (view, dkey) = (object.view(mem, epoch)?, dkey.map(|dkey| object.dkey(mem, dkey)).transpose()?);
+        let view = dkey.as_ref().map_or(Ok(view), |dkey| dkey.punches.narrow(mem, view))?;
+        Ok(Path { dkey, view, akey_order: object.oid.oid.akey_order(), object_has_punches: !object.punches.is_empty() })
+    }
+
+    #[inline]
+    pub(crate) fn akey(&self, mem: &impl Mem, key: &[u8]) -> Result<Option<Akey>> {
+        match &self.dkey {
+            Some(dkey) => dkey.find_akey(mem, key),
+            None => check_key(self.akey_order, key).map(|()| None),
+        }
+    }
+
+    pub(crate) fn dkey_exists(&self, mem: &impl Mem) -> Result<bool> {
+        self.dkey.as_ref().map_or(Ok(false), |dkey| dkey.exists(mem, self.view))
+    }
+
+    pub(crate) fn akey_exists(&self, mem: &impl Mem, key: &[u8]) -> Result<bool> {
+        self.akey(mem, key)?.map_or(Ok(false), |akey| akey.exists(mem, self.view))
+    }
+
+    /// Checks the conditions of an update or a fetch.
+    ///
+    /// # Errors
+    /// `EXIST`, `NONEXIST`.
+    pub(crate) fn check_conditions(&self, mem: &impl Mem, flags: Flags, iods: &[Iod]) -> Result<()> {
+        if flags.any(COND_DKEY_INSERT) && self.dkey_exists(mem)? {
+            return Err(Der::EXIST.err("the dkey exists"));
+        }
+        if flags.any(COND_DKEY_UPDATE | COND_DKEY_FETCH) {
+            require(self.dkey_exists(mem)?, "dkey")?;
+        }
+        if flags.any(COND_NEVER_PUNCHED) && self.object_has_punches {
+            return Err(Der::NONEXIST.err("the object was punched"));
+        }
+        for iod in iods {
+            let flags = if flags.any(COND_PER_AKEY) { Flags(iod.flags) } else { flags };
+            if flags.any(COND_AKEY_INSERT) && self.akey_exists(mem, &iod.akey)? {
+                return Err(Der::EXIST.err("the akey exists"));
+            }
+            if flags.any(COND_AKEY_UPDATE | COND_AKEY_FETCH) {
+                require(self.akey_exists(mem, &iod.akey)?, "akey")?;
+            }
+        }
+        Ok(())
+    }
 }
 
-/// That extents are not empty, end within 64 bits and don't overlap.
+/// # Errors
+/// `NONEXIST`.
+pub(crate) fn require(exists: bool, what: &str) -> Result<()> {
+    if exists { Ok(()) } else { Err(Der::NONEXIST.err(format!("the {what} does not exist"))) }
+}
+
+/// Checks that extents are not empty, and end within 64 bits.
 ///
 /// # Errors
 /// `INVAL`.

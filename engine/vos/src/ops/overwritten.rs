@@ -2,14 +2,11 @@
 //!
 //! Cost: that of a fetch of the same keys and extents.
 
-use super::locate::{check_extents, find_akey, locate};
-use crate::index::container::ContState;
-use crate::index::evtree::{Query, is_covered};
-use crate::index::keys::{newest_value, punched};
-use crate::index::visibility::{akey_exists, dkey_exists};
-use crate::media::record::Version;
-use crate::store::Store;
-use daos_common::{Epoch, Iod, IodKind, Result, UnitOid};
+use super::locate::{Path, check_extents};
+use crate::index::akey::Values;
+use crate::media::bytes::Mem;
+use crate::media::version::Hlc;
+use daos_common::{Iod, Result};
 
 /// What is asked about a dkey.
 #[derive(Clone, Copy, Debug)]
@@ -25,38 +22,25 @@ pub enum Question<'a> {
 }
 
 /// See [`crate::VosCont::is_overwritten`].
-pub(crate) fn is_overwritten(
-    inner: &Store,
-    cont: &ContState,
-    oid: UnitOid,
-    since: Epoch,
-    epoch: Epoch,
-    dkey: &[u8],
-    question: Question<'_>,
-) -> Result<bool> {
-    cont.check_alive()?;
-    let (mem, floor) = (&inner.state.borrow().arena, Version { epoch: since, seq: u64::MAX });
-    let path = locate(mem, cont, oid, dkey, epoch)?;
+pub(crate) fn is_overwritten(mem: &impl Mem, path: &Path, since: Hlc, question: Question<'_>) -> Result<bool> {
+    let view = path.view.above(since.end());
     let akey = match question {
-        _ if path.floor > floor => return Ok(true),
+        _ if view.floor.epoch > since => return Ok(true),
         Question::All => return Ok(false),
-        Question::Exists => return path.dkey.map_or(Ok(false), |dkey| dkey_exists(mem, &dkey, epoch, floor)),
+        Question::Exists => return path.dkey.map_or(Ok(false), |dkey| dkey.exists(mem, view)),
         Question::AkeyExists(akey) => akey,
         Question::Value(iod) => &iod.akey[..],
     };
-    let Some(akey) = find_akey(mem, &path, oid, akey)? else { return Ok(false) };
-    match question {
-        _ if punched(mem, &akey, epoch, floor)? > floor => Ok(true),
-        Question::Value(_) if akey.kind() != Some(IodKind::Array) => {
-            Ok(newest_value(mem, akey.root, epoch, floor)?.is_some())
-        }
-        Question::Value(iod) if !iod.recxs.is_empty() => {
+    let Some(akey) = path.akey(mem, akey)? else { return Ok(false) };
+    match (question, akey.values) {
+        _ if akey.punches.visible(mem, view)?.is_some() => Ok(true),
+        (Question::Value(_), Values::Single(history)) => Ok(history.visible(mem, view)?.is_some()),
+        (Question::Value(iod), Values::Array(array)) if !iod.recxs.is_empty() => {
             check_extents(&iod.recxs, 1)?;
-            iod.recxs.iter().try_fold(true, |so_far, recx| {
-                let query = Query { lo: recx.idx, hi: recx.idx + recx.nr, epoch, floor, limit: usize::MAX };
-                Ok(so_far && is_covered(mem, akey.root, &query)?)
-            })
+            iod.recxs
+                .iter()
+                .try_fold(true, |all, recx| Ok(all && array.is_covered(mem, view, recx.idx..recx.idx + recx.nr)?))
         }
-        _ => akey_exists(mem, &akey, epoch, floor),
+        _ => akey.exists(mem, view),
     }
 }

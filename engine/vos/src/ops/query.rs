@@ -1,19 +1,18 @@
 //! Largest and smallest keys and records (`daos_obj_query_key`).
 
-use super::locate::{find_akey, locate};
-use crate::index::btree::{KeyTree, Probe};
+use super::locate::{DkeyName, Flags, Path};
+use crate::index::akey::Akey;
+use crate::index::btree::Probe;
 use crate::index::container::ContState;
-use crate::index::evtree::{Query, visible, visible_descending};
-use crate::index::keys::punched;
-use crate::index::{keys, visibility};
-use crate::media::bytes::Mem;
-use crate::media::record;
-use crate::media::record::{Record, Version};
-use crate::ops::locate::Path;
-use crate::store::Store;
+use crate::index::evtree::ALL_RECORDS;
+use crate::index::key_record::KeyRef;
+use crate::index::keys::{KeyTree, probe};
+use crate::media::arena::Arena;
+use crate::media::version::{Hlc, View};
 use daos_common::ids::KeyOrder;
-use daos_common::{Der, Epoch, IodKind, Recx, Result, UnitOid};
+use daos_common::{Der, Result};
 use daos_wire::object::ObjQueryKeyReply;
+use std::ops::Bound;
 
 /// The largest (`DAOS_GET_MAX`).
 pub const GET_MAX: u64 = 1;
@@ -26,156 +25,92 @@ pub const GET_AKEY: u64 = 8;
 /// Of the records (`DAOS_GET_RECX`).
 pub const GET_RECX: u64 = 16;
 
-struct Ask {
-    oid: UnitOid,
-    epoch: Epoch,
-    what: u64,
+/// See [`crate::VosCont::query_key`]. A key that is asked for has to hold what else is asked for.
+pub(crate) struct Query<'a> {
+    pub(crate) mem: &'a Arena,
+    pub(crate) what: Flags,
+    pub(crate) name: DkeyName<'a>,
+    pub(crate) akey: &'a [u8],
 }
 
-impl Ask {
-    fn has(&self, bits: u64) -> bool {
-        self.what & bits != 0
-    }
-}
-
-/// Answers a query; keys that are asked for must hold what else is asked for.
-///
-/// # Errors
-/// As [`crate::VosCont::query_key`].
-pub(crate) fn query_key(
-    inner: &Store,
-    cont: &ContState,
-    oid: UnitOid,
-    epoch: Epoch,
-    what: u64,
-    dkey: &[u8],
-    akey: &[u8],
-) -> Result<ObjQueryKeyReply> {
-    cont.check_alive()?;
-    let ask = Ask { oid, epoch, what };
-    check(&ask)?;
-    let state = inner.state.borrow();
-    let mem = &state.arena;
-    let mut reply = ObjQueryKeyReply::default();
-    let off = cont.find_object(mem, oid)?;
-    if off == 0 {
-        return Ok(reply);
-    }
-    let object = Record::read(mem, off)?;
-    let floor = punched(mem, &object, epoch, Version::default())?;
-    (reply.max_epoch, reply.keys_age, reply.punched_at) = (object.extra, object.head, floor.epoch);
-    if !ask.has(GET_MAX | GET_MIN) {
-        return Ok(reply);
-    }
-    if !ask.has(GET_DKEY) {
-        let path = locate(mem, cont, oid, dkey, epoch)?;
-        if let Some(dkey) = path.dkey {
-            in_dkey(mem, &ask, &dkey, path.floor, akey, &mut reply)?;
+impl Query<'_> {
+    pub(crate) fn answer(&self, cont: &ContState, epoch: Hlc) -> Result<ObjQueryKeyReply> {
+        self.check()?;
+        let (mem, DkeyName { oid, dkey }, mut reply) = (self.mem, self.name, ObjQueryKeyReply::default());
+        let Some(object) = cont.cached_object(mem, oid)? else { return Ok(reply) };
+        (reply.max_epoch, reply.keys_age) = (object.written.0, object.written.0 - object.keys_changed.0);
+        reply.punched_at = object.view(mem, epoch)?.floor.epoch.0;
+        if self.what.any(GET_DKEY) {
+            let start = (!dkey.is_empty()).then(|| probe(KeyOrder::Integer, dkey)).transpose()?;
+            let has_answer = |dkey| self.search_dkey(&Path::below(mem, &object, Some(dkey), epoch)?, &mut reply);
+            reply.dkey = self.first_key(&object.dkeys, start, has_answer)?;
+        } else if self.what.any(GET_MAX | GET_MIN) {
+            self.search_dkey(&Path::locate(mem, cont, self.name, epoch)?, &mut reply)?;
         }
-        return Ok(reply);
+        Ok(reply)
     }
-    let from = if dkey.is_empty() { None } else { Some(keys::probe(KeyOrder::Integer, dkey)?) };
-    each_key(mem, &ask, object.root, from.as_ref(), |record, key| {
-        let below = punched(mem, record, epoch, floor)?;
-        let found = if ask.has(GET_AKEY | GET_RECX) {
-            in_dkey(mem, &ask, record, below, akey, &mut reply)?
-        } else {
-            visibility::dkey_exists(mem, record, epoch, floor)?
-        };
-        if found {
-            reply.dkey = Some(key.to_vec());
-        }
-        Ok(found)
-    })?;
-    Ok(reply)
-}
 
-fn check(ask: &Ask) -> Result<()> {
-    if ask.what == 0 {
-        return Ok(());
-    }
-    if ask.has(GET_MAX) == ask.has(GET_MIN) {
-        return Err(Der::INVAL.err("a key query asks for either the largest or the smallest"));
-    }
-    if !ask.has(GET_DKEY | GET_AKEY | GET_RECX) {
-        return Err(Der::INVAL.err("a key query asks for dkey, akey or record"));
-    }
-    let integer = |asked: bool, order: KeyOrder| !asked || order == KeyOrder::Integer;
-    if !integer(ask.has(GET_DKEY), ask.oid.oid.dkey_order()) || !integer(ask.has(GET_AKEY), ask.oid.oid.akey_order()) {
-        return Err(Der::INVAL.err(format!("the keys of object {} are not integers", ask.oid.oid)));
-    }
-    Ok(())
-}
-
-/// Goes over keys in the direction asked for, from the end or from a key on, until `visit` is content.
-fn each_key<'m, M: Mem>(
-    mem: &'m M,
-    ask: &Ask,
-    root: u64,
-    from: Option<&Probe<'_>>,
-    mut visit: impl FnMut(&Record, &'m [u8]) -> Result<bool>,
-) -> Result<()> {
-    let down = ask.has(GET_MAX);
-    let mut cursor = match (down, from) {
-        (true, None) => KeyTree::last(mem, root)?,
-        (true, Some(from)) => KeyTree::seek_floor(mem, root, from)?,
-        (false, None) => KeyTree::first(mem, root)?,
-        (false, Some(from)) => KeyTree::seek(mem, root, from)?,
-    };
-    while let Some(at) = &mut cursor {
-        let off = KeyTree::entry(mem, at)?[3];
-        if visit(&Record::read(mem, off)?, record::key_bytes(mem, off)?)? {
+    fn check(&self) -> Result<()> {
+        let (what, oid) = (self.what, self.name.oid.oid);
+        if what.0 == 0 {
             return Ok(());
         }
-        let more = if down { KeyTree::retreat(mem, at)? } else { KeyTree::advance(mem, at)? };
-        if !more {
-            return Ok(());
+        if what.any(GET_MAX) == what.any(GET_MIN) {
+            return Err(Der::INVAL.err("a key query asks for either the largest or the smallest"));
         }
+        if !what.any(GET_DKEY | GET_AKEY | GET_RECX) {
+            return Err(Der::INVAL.err("a key query asks for dkey, akey or record"));
+        }
+        let is_unordered = |asked: u64, order: KeyOrder| what.any(asked) && order != KeyOrder::Integer;
+        if is_unordered(GET_DKEY, oid.dkey_order()) || is_unordered(GET_AKEY, oid.akey_order()) {
+            return Err(Der::INVAL.err(format!("the keys of object {oid} are not integers")));
+        }
+        Ok(())
     }
-    Ok(())
-}
 
-fn in_dkey(
-    mem: &impl Mem,
-    ask: &Ask,
-    dkey: &Record,
-    floor: Version,
-    akey: &[u8],
-    reply: &mut ObjQueryKeyReply,
-) -> Result<bool> {
-    if !ask.has(GET_AKEY) {
-        let path = Path { object: None, dkey: Some(*dkey), floor };
-        return match find_akey(mem, &path, ask.oid, akey)? {
-            Some(akey) => in_akey(mem, ask, &akey, floor, reply),
-            None => Ok(false),
+    /// The first key that has an answer, in the direction that is asked for.
+    fn first_key(
+        &self,
+        tree: &KeyTree,
+        start: Option<Probe<'_>>,
+        mut has_answer: impl FnMut(KeyRef) -> Result<bool>,
+    ) -> Result<Option<Vec<u8>>> {
+        let entries = match self.what.any(GET_MAX) {
+            true => tree.entries(self.mem)?.iter_down_from(self.mem, &start.unwrap_or(Probe::LAST))?,
+            false => tree.entries(self.mem)?.iter_from(self.mem, start.map_or(Bound::Unbounded, Bound::Included))?,
         };
+        for entry in entries {
+            let record = entry?.record;
+            if has_answer(record)? {
+                return Ok(Some(record.key(self.mem)?.to_vec()));
+            }
+        }
+        Ok(None)
     }
-    let mut any = false;
-    let mut best = None;
-    each_key(mem, ask, dkey.root, None, |record, key| {
-        let found = if ask.has(GET_RECX) {
-            in_akey(mem, ask, record, floor, reply)?
+
+    fn search_dkey(&self, path: &Path, reply: &mut ObjQueryKeyReply) -> Result<bool> {
+        let Some(dkey) = &path.dkey else { return Ok(false) };
+        if self.what.any(GET_AKEY) {
+            reply.akey = self
+                .first_key(&dkey.akeys, None, |akey| self.search_akey(&dkey.akey(self.mem, akey)?, path.view, reply))?;
+            Ok(reply.akey.is_some())
+        } else if self.what.any(GET_RECX) {
+            dkey.find_akey(self.mem, self.akey)?.map_or(Ok(false), |akey| self.search_akey(&akey, path.view, reply))
         } else {
-            visibility::akey_exists(mem, record, ask.epoch, floor)?
-        };
-        if found {
-            any = true;
-            best = Some(key.to_vec());
+            dkey.exists(self.mem, path.view)
         }
-        Ok(found)
-    })?;
-    reply.akey = best.or(reply.akey.take());
-    Ok(any)
-}
-
-fn in_akey(mem: &impl Mem, ask: &Ask, akey: &Record, floor: Version, reply: &mut ObjQueryKeyReply) -> Result<bool> {
-    if akey.kind() != Some(IodKind::Array) {
-        return Ok(false);
     }
-    let floor = punched(mem, akey, ask.epoch, floor)?;
-    let query = Query { lo: 0, hi: u64::MAX, epoch: ask.epoch, floor, limit: 1 };
-    let pieces =
-        if ask.has(GET_MAX) { visible_descending(mem, akey.root, &query)? } else { visible(mem, akey.root, &query)? };
-    reply.recx = pieces.first().map(|piece| Recx { idx: piece.lo, nr: piece.hi - piece.lo });
-    Ok(reply.recx.is_some())
+
+    fn search_akey(&self, akey: &Akey, view: View, reply: &mut ObjQueryKeyReply) -> Result<bool> {
+        if !self.what.any(GET_RECX) {
+            return akey.exists(self.mem, view);
+        }
+        let (Some(array), view) = (akey.array(), akey.punches.narrow(self.mem, view)?) else { return Ok(false) };
+        let pieces = match self.what.any(GET_MAX) {
+            true => array.visible_descending(self.mem, view, u64::MAX, 1)?,
+            false => array.visible(self.mem, view, ALL_RECORDS, 1)?,
+        };
+        reply.recx = pieces.first().map(|piece| piece.recx());
+        Ok(reply.recx.is_some())
+    }
 }

@@ -4,20 +4,20 @@
 //! and the next one in it has a higher sequence. So one entry for each slot says all: what is at or below its sequence is over.
 //! It changes in the same step as the data.
 //!
-//! The entries are a tree that hangs under a container's second record (`transactions`): (session, slot, epoch) → sequence.
-//! Each update reads and changes one, and few come or go: where they were found is remembered ([`Spots`]).
+//! Each update reads and changes one entry, and few come or go. So the container caches where they are.
 
-use crate::index::btree::{KeyTree, Probe};
-use crate::index::container::{ContState, cont_tail};
-use crate::index::spots::is_of;
-use crate::media::record::Record;
+use crate::index::btree::{Cursor, Entry, Probe, Spot, Tree};
+use crate::index::container::{ContState, ResendEntry};
+use crate::media::arena::Arena;
+use crate::media::bytes::Mem;
 use crate::media::run::Room;
-use crate::media::tx::{Tx, set_record_word};
+use crate::media::tx::Tx;
+use crate::media::version::Hlc;
 use crate::store::Store;
 use daos_common::hlc::UNITS_PER_NS;
 use daos_common::{Epoch, OperationId, Result};
-use daos_failpoints::planted;
-use daos_failpoints::planted::Bug;
+use daos_failpoints::planted::{self, Bug};
+use std::ops::Bound;
 use std::rc::Rc;
 
 /// Age after which no client sends an operation again: each ends within minutes, answered or not.
@@ -26,6 +26,8 @@ const AGE_MAX: Epoch = 600 * 1_000_000_000 * UNITS_PER_NS;
 const LEARNED: usize = 64;
 /// Entries looked at in one step of forgetting.
 const LOOK: usize = 512;
+/// Positions that a container caches: about 1 MiB.
+const SPOTS_MAX: usize = 16 << 10;
 
 /// What is known of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,29 +52,16 @@ impl ResendTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn operation(&self, id: OperationId) -> Result<Known> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
+        self.inner.read(self.cont, |mem| {
             if id.is_none() || planted::is(Bug::ResendAppliedTwice) {
                 return Ok(Known::New);
             }
-            Ok(match self.last_of_slot(id)? {
-                Some([_, _, epoch, sequence]) if sequence == u64::from(id.sequence) => Known::Done(epoch),
-                Some([.., sequence]) if sequence > u64::from(id.sequence) => Known::Over,
+            Ok(match last_of_slot(mem, self.cont, id)? {
+                Some(last) if last.id.sequence == id.sequence => Known::Done(last.epoch.0),
+                Some(last) if last.id.sequence > id.sequence => Known::Over,
                 _ => Known::New,
             })
         })
-    }
-
-    /// The entry of an operation's slot.
-    fn last_of_slot(&self, id: OperationId) -> Result<Option<[u64; 4]>> {
-        let arena = &self.inner.state.borrow().arena;
-        if let Some((_, entry)) = self.cont.spots.entry(arena, id)? {
-            return Ok(Some(entry));
-        }
-        let root = cont_tail(arena, self.cont.record)?.extra;
-        let Some(cursor) = KeyTree::seek(arena, root, &probe(id))? else { return Ok(None) };
-        let entry = Some(KeyTree::entry(arena, &cursor)?).filter(is_of(id));
-        Ok(entry.inspect(|_| self.cont.spots.remember(id, cursor.leaf())))
     }
 
     /// The last operation of each slot behind that of `after`, at most `most`, with their epochs.
@@ -80,20 +69,10 @@ impl ResendTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn operations(&self, after: Option<OperationId>, most: usize) -> Result<Vec<(OperationId, Epoch)>> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let (state, mut found) = (self.inner.state.borrow(), Vec::new());
-            let begin = after.map_or([0; 3], |id| [id.session, u64::from(id.slot), u64::MAX]);
-            let root = cont_tail(&state.arena, self.cont.record)?.extra;
-            let mut cursor = KeyTree::seek_above(&state.arena, root, &Probe::exact(begin))?;
-            while let Some(at) = cursor.as_mut().filter(|_| found.len() < most) {
-                let [session, slot, epoch, sequence] = KeyTree::entry(&state.arena, at)?;
-                found.push((OperationId { session, slot: slot as u32, sequence: sequence as u32 }, epoch));
-                if !KeyTree::advance(&state.arena, at)? {
-                    cursor = None;
-                }
-            }
-            Ok(found)
+        self.inner.read(self.cont, |mem| {
+            let start = after.map_or(Bound::Unbounded, |id| Bound::Excluded(end_of_slot(id)));
+            let entries = self.cont.tables(mem)?.resends.iter_from(mem, start)?;
+            entries.take(most).map(|entry| entry.map(|entry| (entry.id, entry.epoch.0))).collect()
         })
     }
 
@@ -102,16 +81,12 @@ impl ResendTable<'_> {
     /// # Errors
     /// `NOSPACE`; `DF_INVAL`.
     pub fn learn_operations(&self, done: &[(OperationId, Epoch)]) -> Result<()> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let mut state = self.inner.state.borrow_mut();
-            for some in done.chunks(LEARNED) {
-                let mut tx = Tx::begin(&mut state, Room::Rebuild)?;
-                tx.touch_nothing();
-                some.iter().try_for_each(|(id, epoch)| note(&mut tx, self.cont, *id, *epoch))?;
-                tx.commit()?;
-            }
-            Ok(())
+        self.inner.write(self.cont, |state| {
+            done.chunks(LEARNED).try_for_each(|some| {
+                state.maintain_within(Room::Rebuild, |tx| {
+                    some.iter().try_for_each(|(id, epoch)| note(tx, self.cont, *id, Hlc(*epoch)))
+                })
+            })
         })
     }
 
@@ -120,95 +95,85 @@ impl ResendTable<'_> {
     /// # Errors
     /// `DF_INVAL`.
     pub fn forget_operations(&self, now: Epoch) -> Result<usize> {
-        self.inner.watch(|| {
-            self.cont.check_alive()?;
-            let mut state = self.inner.state.borrow_mut();
-            let before = cont_tail(&state.arena, self.cont.record)?;
-            let (mut old, mut last) = (Vec::new(), None);
-            let mut cursor = KeyTree::seek_above(&state.arena, before.extra, &Probe::exact(self.cont.swept.get()))?;
-            for _ in 0..LOOK {
-                let Some(at) = &mut cursor else { break };
-                let entry = KeyTree::entry(&state.arena, at)?;
-                last = Some([entry[0], entry[1], entry[2]]);
-                if entry[2].saturating_add(AGE_MAX) < now {
-                    old.extend(last);
-                }
-                if !KeyTree::advance(&state.arena, at)? {
-                    cursor = None;
-                }
-            }
-            // At the end from the beginning again.
-            self.cont.swept.set(last.filter(|_| cursor.is_some()).unwrap_or_default());
+        self.inner.write(self.cont, |state| {
+            let (mut tables, swept) = (self.cont.tables(&state.arena)?, &self.cont.resends_swept);
+            let entries = tables.resends.iter_from(&state.arena, Bound::Excluded(Probe::exact(swept.get())))?;
+            let mut old = entries.take(LOOK).collect::<Result<Vec<_>>>()?;
+            swept.set(old.get(LOOK - 1).map(Entry::key).unwrap_or_default());
+            old.retain(|entry| entry.epoch.0.saturating_add(AGE_MAX) < now);
             if old.is_empty() {
                 return Ok(0);
             }
-            let mut tx = Tx::begin(&mut state, Room::Kept)?;
-            tx.touch_nothing();
-            self.cont.spots.forget();
-            let mut root = before.extra;
-            for words in &old {
-                if let Some(cursor) = KeyTree::seek(&tx, root, &Probe::exact(*words))? {
-                    KeyTree::remove(&mut tx, &mut root, &cursor)?;
-                }
-            }
-            set_root(&mut tx, &before, root)?;
-            tx.commit()?;
-            Ok(old.len())
+            self.cont.resend_spots.borrow_mut().clear();
+            state.maintain(|tx| {
+                old.iter().try_for_each(|entry| tables.resends.remove(tx, entry))?;
+                tables.store(tx).map(|()| old.len())
+            })
         })
     }
 }
 
-/// In front of the entry of an operation's slot.
-fn probe(id: OperationId) -> Probe<'static> {
-    Probe::exact([id.session, u64::from(id.slot), 0])
+/// The committed entry of an operation's slot. Its place is cached for [`note`].
+fn last_of_slot(mem: &Arena, cont: &ContState, id: OperationId) -> Result<Option<ResendEntry>> {
+    if let Some((_, entry)) = cached(mem, cont, id)? {
+        return Ok(Some(entry));
+    }
+    let (table, mut spots) = (cont.tables(mem)?.resends, cont.resend_spots.borrow_mut());
+    let found = find(mem, &table, id)?;
+    if let Some(entry) = found.filter(|_| spots.len() < SPOTS_MAX) {
+        let mut cursor = Cursor::default();
+        table.seek(mem, &Probe::exact(entry.key()), &mut cursor)?;
+        spots.insert((id.session, id.slot), cursor.leaf());
+    }
+    Ok(found)
 }
 
-fn set_root(tx: &mut Tx<'_>, tail: &Record, root: u64) -> Result<()> {
-    if root == tail.extra { Ok(()) } else { set_record_word(tx, tail.off, Record::EXTRA, root) }
+/// Caches the place of an operation's slot, unless it is.
+pub(crate) fn locate(mem: &Arena, cont: &ContState, id: OperationId) -> Result<()> {
+    let is_known = id.is_none() || cont.resend_spots.borrow().contains_key(&(id.session, id.slot));
+    if is_known { Ok(()) } else { last_of_slot(mem, cont, id).map(drop) }
+}
+
+fn end_of_slot(id: OperationId) -> Probe<'static> {
+    Probe::exact([id.session, id.slot.into(), u64::MAX])
+}
+
+fn is_of_slot(entry: &ResendEntry, id: OperationId) -> bool {
+    (entry.id.session, entry.id.slot) == (id.session, id.slot)
+}
+
+fn find(mem: &impl Mem, table: &Tree<ResendEntry>, id: OperationId) -> Result<Option<ResendEntry>> {
+    Ok(table.floor(mem, &end_of_slot(id))?.filter(|entry| is_of_slot(entry, id)))
+}
+
+fn cached(mem: &impl Mem, cont: &ContState, id: OperationId) -> Result<Option<(Spot, ResendEntry)>> {
+    let Some(spot) = cont.resend_spots.borrow().get(&(id.session, id.slot)).copied() else { return Ok(None) };
+    Ok(Some((spot, Tree::at_spot(mem, spot)?)).filter(|(_, entry)| is_of_slot(entry, id)))
 }
 
 /// Notes in a transaction that it carries an operation out, at `epoch`.
 ///
 /// # Errors
-/// `NOSPACE`; the transaction is to be dropped then.
-pub(crate) fn note(tx: &mut Tx<'_>, cont: &ContState, id: OperationId, epoch: Epoch) -> Result<()> {
+/// `NOSPACE`; the transaction has to be dropped then.
+pub(crate) fn note(tx: &mut Tx<'_>, cont: &ContState, id: OperationId, epoch: Hlc) -> Result<()> {
     if id.is_none() {
         return Ok(());
     }
-    let tail = cont_tail(tx, cont.record)?;
-    // No write is at epoch 0, and a key without a last word would take another shape.
-    let entry = [id.session, u64::from(id.slot), epoch.max(1), u64::from(id.sequence)];
-    if let Some((spot @ (leaf, pos), [.., sequence])) = cont.spots.entry(tx, id)?
-        && sequence <= entry[3]
-        && (pos > 0 || leaf == tail.extra)
+    let (mut tables, entry) = (cont.tables(tx)?, ResendEntry { id, epoch });
+    if let Some((spot, last)) = cached(tx, cont, id)?
+        && last.id.sequence <= id.sequence
+        && tables.resends.replace_at_spot(tx, spot, entry)?
     {
-        return KeyTree::exchange_at(tx, spot, entry);
+        return Ok(());
     }
-    let cursor = KeyTree::seek(tx, tail.extra, &probe(id))?;
-    let before = cursor.as_ref().map(|cursor| KeyTree::entry(tx, cursor)).transpose()?.filter(is_of(id));
-    match (before, cursor) {
-        // A later one was faster, whose client had given this one up.
-        (Some([.., sequence]), _) if sequence > entry[3] => Ok(()),
-        (Some(_), Some(cursor)) => KeyTree::exchange(tx, &cursor, entry),
-        _ => {
-            cont.spots.forget();
-            let mut root = tail.extra;
-            KeyTree::insert(tx, &mut root, &Probe::exact([entry[0], entry[1], entry[2]]), entry)?;
-            set_root(tx, &tail, root)
+    match find(tx, &tables.resends, id)? {
+        // Its client has given this one up, and the next one was faster.
+        Some(last) if last.id.sequence > id.sequence => {}
+        Some(last) => tables.resends.replace(tx, &Probe::exact(last.key()), entry)?,
+        None => {
+            cont.resend_spots.borrow_mut().clear();
+            tables.resends.insert(tx, entry)?;
         }
     }
-}
-
-/// Frees some of the entries of the container at `cont`; `false` when it has none.
-///
-/// # Errors
-/// `DF_INVAL`.
-pub(crate) fn reclaim(tx: &mut Tx<'_>, cont: u64) -> Result<bool> {
-    let tail = cont_tail(tx, cont)?;
-    let mut root = tail.extra;
-    if KeyTree::pop_leaf(tx, &mut root)?.is_empty() {
-        return Ok(false);
-    }
-    set_root(tx, &tail, root)?;
-    Ok(true)
+    tables.store(tx)
 }

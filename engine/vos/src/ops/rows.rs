@@ -2,16 +2,14 @@
 //!
 //! Cost: one way down the tree of dkeys for a call, and for each dkey what a fetch does below it.
 
-use super::fetch::{Fetch, fetch_one, pin_leased};
+use super::fetch::fetch_akey;
 use super::list::{Part, Request, key_anchor_behind, list_keys};
-use super::locate::Path;
-use crate::index::btree::node::Words;
+use super::locate::{Flags, Path};
+use super::pin::Fetch;
 use crate::index::container::ContState;
-use crate::index::keys::punched;
-use crate::index::visibility::dkey_exists;
-use crate::media::record::{Record, Version};
+use crate::index::keys::KeyEntry;
 use crate::store::Store;
-use daos_common::{Epoch, Iod, Keys, Result, UnitOid};
+use daos_common::{Iod, Keys, Result};
 use std::rc::Rc;
 
 /// Places of data after which no further dkey is taken.
@@ -30,47 +28,29 @@ pub struct Rows {
 }
 
 /// See [`crate::VosCont::rows`].
-pub(crate) fn rows(
-    inner: &Rc<Store>,
-    cont: &Rc<ContState>,
-    oid: UnitOid,
-    epoch: Epoch,
-    anchor: &[u8],
-    limit: u32,
-    iods: &[Iod],
-) -> Result<Rows> {
-    cont.check_alive()?;
-    let request = Request { oid, epoch, dkey: &[], anchor, limit, room_bytes: u64::MAX };
+pub(crate) fn rows(store: &Rc<Store>, cont: &Rc<ContState>, request: &Request<'_>, iods: &[Iod]) -> Result<Rows> {
     request.check()?;
-    let state = inner.state.borrow_mut();
-    let room = iods.len() * (limit as usize).min(PLACES_MAX.div_ceil(iods.len().max(1)));
-    let ranges = inner.spare.borrow_mut().take_ranges();
-    let mut found = inner.spare.borrow_mut().take_found(room);
-    let (mem, order) = (&state.arena, oid.oid.dkey_order());
-    let (mut lease, mut anchors, mut places) = (mem.read_lease(ranges), Keys::default(), 0);
-    let part = match cont.find_object(mem, oid)? {
-        0 => Part::default(),
-        off => {
-            let object = Record::read(mem, off)?;
-            let floor = punched(mem, &object, epoch, Version::default())?;
-            let take = |key: &[u8], words: Words, dkey: Record| {
-                let row = found.get_mut(anchors.len() * iods.len()..(anchors.len() + 1) * iods.len());
-                let Some(row) = row.filter(|_| places < PLACES_MAX) else { return Ok(false) };
-                let path = Path { object: Some(object), dkey: Some(dkey), floor: punched(mem, &dkey, epoch, floor)? };
-                for (iod, fetched) in iods.iter().zip(row) {
-                    if let Err(error) = fetch_one(mem, &path, (oid, 0), epoch, iod, &mut lease, fetched) {
-                        return if anchors.is_empty() { Err(error) } else { Ok(false) };
-                    }
-                    places += fetched.places.len();
+    let most_rows = (request.limit as usize).min(PLACES_MAX.div_ceil(iods.len().max(1)));
+    let (mut data, mut anchors, mut places) = (Fetch::new(store, cont, most_rows * iods.len()), Keys::default(), 0);
+    let part = data.fill(|reader, answers| {
+        let mem = reader.mem;
+        let Some(object) = cont.cached_object(mem, request.oid)? else { return Ok(Part::default()) };
+        let view = object.view(mem, request.epoch)?;
+        let take = |key: &[u8], entry: KeyEntry| {
+            let row = answers.get_mut(anchors.len() * iods.len()..(anchors.len() + 1) * iods.len());
+            let Some(row) = row.filter(|_| places < PLACES_MAX) else { return Ok(false) };
+            let path = Path::below(mem, &object, Some(entry.record), request.epoch)?;
+            for (iod, fetched) in iods.iter().zip(row) {
+                if let Err(error) = fetch_akey(reader, &path, Flags::default(), iod, fetched) {
+                    return if anchors.is_empty() { Err(error) } else { Ok(false) };
                 }
-                anchors.push(&key_anchor_behind(order, words, key, dkey.off));
-                Ok(true)
-            };
-            list_keys(mem, object.root, order, &request, |dkey| dkey_exists(mem, dkey, epoch, floor), take)?
-        }
-    };
-    drop(state);
-    found.truncate(anchors.len() * iods.len());
-    let data = Fetch { iods: found, pin: pin_leased(inner, cont, lease) };
+                places += fetched.places.len();
+            }
+            anchors.push(&key_anchor_behind(object.dkeys.order, entry, key));
+            Ok(true)
+        };
+        list_keys(mem, &object.dkeys, request, |dkey| object.dkey(mem, dkey)?.exists(mem, view), take)
+    })?;
+    data.iods.truncate(anchors.len() * iods.len());
     Ok(Rows { dkeys: part.keys, anchors, data, next: part.anchor })
 }

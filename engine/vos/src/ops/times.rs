@@ -1,141 +1,206 @@
 //! Modification times of objects, from which libdfs derives the mtime of files and directories.
 //!
-//! An object's record has two: the newest epoch written, and the newest epoch at which a dkey was created or punched. The second is
-//! a directory's mtime, since its entries are dkeys and a `chmod` of one only updates it. It is kept for objects of the type of
-//! directories and stored as a distance from the first, so that 0 means "the same" in every other object.
+//! An object has two: its newest write, and the newest creation or punch of a dkey. The second is a directory's mtime, since a `chmod` of
+//! an entry only updates its dkey. The record has both, and stays until the object is punched, even if it is empty.
 //!
-//! Cost: nothing for the present. For a snapshot of an object that was written since, the times are searched for in its trees, in at
-//! most [`SEARCHED_DKEYS_MAX`] dkeys.
+//! Since format 9, a time that a write replaces is kept as a [mark](crate::index::marks) if a snapshot may need it. So the time in a
+//! snapshot is the newest mark at or before it. Writes may commit out of order: then the older epoch is the one that is kept.
 //!
-//! The search sees only what aggregation has left. If the last change before the snapshot was a punch, it may be gone, and the time is
-//! that of the change before. If a dkey's first version was overwritten or coalesced, a later version counts as its creation. Exact
-//! times would have to be stored for each snapshot, and the object's record has no room for that.
+//! Cost: one mark for the first write to an object after a snapshot, and for each write while one is being created. Aggregation leaves
+//! one for each snapshot.
+//!
+//! For other epochs, and in format 8, past times are searched for among the versions that aggregation has left.
 
-use crate::index::btree::{KeyTree, Probe};
+use crate::index::akey::Values;
 use crate::index::container::ContState;
-use crate::index::keys::punched;
-use crate::index::meter::TYPE_OF_DIRECTORIES;
-use crate::index::{evtree, keys, visibility};
+use crate::index::evtree::ALL_RECORDS;
+use crate::index::object::{Object, is_directory};
+use crate::index::root::MarkKind;
 use crate::media::bytes::Mem;
-use crate::media::record::{Record, Version};
-use crate::media::run::Room;
 use crate::media::tx::Tx;
-use crate::store::Store;
-use daos_common::{Epoch, IodKind, Result, UnitOid};
-use std::rc::Rc;
+use crate::media::version::Hlc;
+use crate::types::Format;
+use daos_common::{Epoch, Result, UnitOid};
+use daos_wire::stream::Times as ObjectTimes;
 
-/// With more dkeys than this, an object that was written after a snapshot has the snapshot's own time in it.
+/// A search gives up after so many dkeys, and answers with the epoch that was asked for.
 const SEARCHED_DKEYS_MAX: usize = 16 * 1024;
 
 /// The times of the shard that another one was rebuilt from.
 #[derive(Clone, Copy, Debug)]
 pub struct Times {
-    /// Its newest write.
+    /// When it last changed, as [`crate::VosCont::objects`] tells.
     pub changed: Epoch,
     /// Its newest change to the set of dkeys; 0 if that isn't known.
     pub keys_changed: Epoch,
-    /// Versions up to this epoch were copied.
+    /// They account for all writes up to this epoch.
     pub until: Epoch,
 }
 
-/// Whether the object keeps the time of changes to its set of dkeys apart from other changes.
-pub(crate) fn tracks_keys(oid: UnitOid) -> bool {
-    oid.oid.type_byte() == TYPE_OF_DIRECTORIES
+/// What a write changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Touch {
+    Values,
+    /// It creates or punches a dkey.
+    Keys,
 }
 
-/// Whether an update at `epoch` creates the dkey.
-pub(crate) fn is_new_dkey(mem: &impl Mem, object: &Record, dkey: &Record, epoch: Epoch) -> Result<bool> {
-    if dkey.root == 0 || (dkey.punches == 0 && object.punches == 0) {
-        return Ok(dkey.root == 0);
-    }
-    Ok(!visibility::dkey_exists(mem, dkey, epoch, punched(mem, object, epoch, Version::default())?)?)
+/// Who writes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Origin {
+    Client,
+    /// Rebuild copies old versions in any order, and [the times](adopt) afterwards.
+    Rebuild,
 }
 
-/// See [`crate::VosCont::keys_changed`].
-pub(crate) fn keys_changed(inner: &Rc<Store>, cont: &Rc<ContState>, oid: UnitOid) -> Result<Epoch> {
-    cont.check_alive()?;
-    let mem = &inner.state.borrow().arena;
-    match cont.object_in(mem, oid)? {
-        0 => Ok(0),
-        off => Ok(Record::read(mem, off)?.keys_changed()),
+/// Notes a write in the times of an object, which the caller stores.
+///
+/// # Errors
+/// `NOSPACE`; `DF_INVAL`.
+#[inline]
+pub(crate) fn note_write(
+    tx: &mut Tx<'_>,
+    cont: &ContState,
+    object: &mut Object,
+    epoch: Hlc,
+    touch: Touch,
+    origin: Origin,
+) -> Result<()> {
+    tx.note_epoch(epoch);
+    let (bound, keys_changed) = match (origin, touch) {
+        (Origin::Rebuild, _) => (Hlc::MIN, Hlc::MIN),
+        (Origin::Client, Touch::Values) => (cont.snapshot_bound.get(), Hlc::MIN),
+        (Origin::Client, Touch::Keys) => (cont.snapshot_bound.get(), epoch),
+    };
+    merge(tx, object, ObjectTimes { written: epoch.0, keys_changed: keys_changed.0 }, bound)
+}
+
+/// Adds times that an object has had. Of each kind the record gets the newer one, and the older one becomes a mark if it is within `bound`.
+///
+/// # Errors
+/// `NOSPACE`; `DF_INVAL`.
+#[inline]
+pub(crate) fn merge(tx: &mut Tx<'_>, object: &mut Object, times: ObjectTimes, bound: Hlc) -> Result<()> {
+    let mut newer = |object: &mut Object, kind, one: Hlc, other: Hlc| {
+        let older = one.min(other);
+        if older <= bound && older > Hlc::MIN && one != other && tx.format() >= Format::V9 && !object.oid.is_parity() {
+            object.add_mark(tx, kind, older)?;
+        }
+        Result::<_>::Ok(one.max(other))
+    };
+    let (written, keys_changed) = (object.written, object.keys_changed);
+    object.written = newer(object, MarkKind::Written, written, Hlc(times.written))?;
+    object.keys_changed = match is_directory(object.oid) {
+        true => newer(object, MarkKind::KeysChanged, keys_changed, Hlc(times.keys_changed.min(times.written)))?,
+        false => object.written,
+    };
+    Ok(())
+}
+
+/// Has rebuild take an object for changed at an epoch. Since format 9 that leaves its times alone.
+///
+/// # Errors
+/// `NOSPACE`; `DF_INVAL`.
+pub(crate) fn note_resync(tx: &mut Tx<'_>, object: &mut Object, epoch: Hlc) -> Result<()> {
+    tx.note_epoch(epoch);
+    if tx.format() < Format::V9 {
+        return merge(tx, object, ObjectTimes { written: epoch.0, keys_changed: 0 }, Hlc::MIN);
     }
+    if epoch > changed(tx, object)? {
+        object.marks(MarkKind::Resynced).remove_some(tx, Hlc::MIN..=epoch)?;
+        object.add_mark(tx, MarkKind::Resynced, epoch)?;
+    }
+    Ok(())
+}
+
+/// A replica that was whole at this epoch or later lacks nothing of the object.
+///
+/// # Errors
+/// `DF_INVAL`.
+pub(crate) fn changed(mem: &impl Mem, object: &Object) -> Result<Hlc> {
+    Ok(object.mark_at(mem, MarkKind::Resynced, Hlc::MAX)?.unwrap_or_default().max(object.written))
+}
+
+/// See [`crate::VosCont::snapshot_times`].
+pub(crate) fn in_snapshot(mem: &impl Mem, object: &Object, epoch: Hlc) -> Result<ObjectTimes> {
+    if !object.stores_times {
+        return searched(mem, object, epoch);
+    }
+    let at = |kind, newest: Hlc| match newest <= epoch {
+        true => Result::<_>::Ok(newest.0),
+        false => Ok(object.mark_at(mem, kind, epoch)?.unwrap_or_default().0),
+    };
+    let written = at(MarkKind::Written, object.written)?;
+    let keys_changed = if is_directory(object.oid) { at(MarkKind::KeysChanged, object.keys_changed)? } else { written };
+    Ok(ObjectTimes { written, keys_changed })
 }
 
 /// See [`crate::VosCont::times_at`].
-pub(crate) fn times_at(inner: &Rc<Store>, cont: &Rc<ContState>, oid: UnitOid, epoch: Epoch) -> Result<(Epoch, Epoch)> {
-    cont.check_alive()?;
-    let mem = &inner.state.borrow().arena;
-    let object = match cont.object_in(mem, oid)? {
-        0 => return Ok((0, 0)),
-        off => Record::read(mem, off)?,
-    };
-    if object.extra <= epoch {
-        return Ok((object.extra, object.keys_changed()));
+pub(crate) fn searched(mem: &impl Mem, object: &Object, epoch: Hlc) -> Result<ObjectTimes> {
+    let known = object.keys_changed.0;
+    if object.written <= epoch {
+        return Ok(ObjectTimes { written: object.written.0, keys_changed: known });
     }
-    let (written, keys_changed) = search(mem, &object, epoch)?.unwrap_or((epoch, epoch));
-    Ok(match object.keys_changed() {
-        _ if !tracks_keys(oid) => (written, written),
-        known if known <= epoch => (written.max(known), known),
-        _ => (written, keys_changed),
+    Ok(match search(mem, object, epoch)? {
+        found if !is_directory(object.oid) => ObjectTimes { keys_changed: found.written, ..found },
+        found if known <= epoch.0 => ObjectTimes { written: found.written.max(known), keys_changed: known },
+        found => found,
     })
 }
 
-/// See [`crate::VosCont::take_times`].
-pub(crate) fn take_times(inner: &Rc<Store>, cont: &Rc<ContState>, oid: UnitOid, times: Times) -> Result<()> {
-    cont.check_alive()?;
-    let mut state = inner.state.borrow_mut();
-    let object = keys::find_object(&state.arena, cont.record, oid)?;
-    if object == 0 {
-        return Ok(());
-    }
-    let found = Record::read(&state.arena, object)?;
-    let extra = found.extra.max(times.changed);
-    let keys_changed = match found.keys_changed() {
-        _ if !tracks_keys(oid) || times.keys_changed == 0 => extra,
-        later if later > times.until => later,
-        _ => times.keys_changed.min(extra),
-    };
-    if (extra, keys_changed) == (found.extra, found.keys_changed()) {
-        return Ok(());
-    }
-    let mut tx = Tx::begin(&mut state, Room::Kept)?;
-    tx.touch(oid, None);
-    tx.note_epoch(extra);
-    keys::change(&mut tx, object, |_, object| {
-        (object.extra, object.head) = (extra, extra - keys_changed);
-        Ok(())
-    })?;
-    tx.commit()
-}
-
-/// Both times of an object at `epoch` by its trees; `None`: it has too many dkeys.
-fn search(mem: &impl Mem, object: &Record, epoch: Epoch) -> Result<Option<(Epoch, Epoch)>> {
-    let floor = punched(mem, object, epoch, Version::default())?;
-    let (mut written, mut keys_changed, mut searched) = (floor.epoch, floor.epoch, 0);
-    let gave_up = KeyTree::any(mem, object.root, |entry| {
-        let dkey = Record::read(mem, entry[3])?;
-        let punch = punched(mem, &dkey, epoch, floor)?.epoch;
-        let mut created = None;
-        KeyTree::any(mem, dkey.root, |entry| {
-            let akey = Record::read(mem, entry[3])?;
-            written = written.max(punched(mem, &akey, epoch, Version::default())?.epoch);
-            if let Some((first, last)) = span(mem, &akey, punch, epoch)? {
-                (created, written) = (Some(created.unwrap_or(first).min(first)), written.max(last));
-            }
+fn search(mem: &impl Mem, object: &Object, epoch: Hlc) -> Result<ObjectTimes> {
+    let view = object.view(mem, epoch)?;
+    let (mut written, mut keys_changed, mut searched) = (view.floor.epoch, view.floor.epoch, 0);
+    let gave_up = object.dkeys.any(mem, |dkey| {
+        let dkey = object.dkey(mem, dkey)?;
+        let (punched, mut created) = (dkey.punches.narrow(mem, view)?.floor.epoch, None);
+        dkey.akeys.any(mem, |akey| {
+            let akey = dkey.akey(mem, akey)?;
+            let newest = match &akey.values {
+                Values::None => Hlc::MIN,
+                Values::Single(history) => history.newest_epoch(mem, epoch)?,
+                Values::Array(array) => array.newest_epoch(mem, ALL_RECORDS, written, epoch)?,
+            };
+            written = written.max(newest).max(akey.punches.newest_epoch(mem, epoch)?);
+            created = akey.oldest_epoch(mem, punched)?.filter(|first| *first <= epoch).into_iter().chain(created).min();
             Ok(false)
         })?;
-        (written, keys_changed) = (written.max(punch), keys_changed.max(created.unwrap_or(punch)));
+        (written, keys_changed) = (written.max(punched), keys_changed.max(created.unwrap_or(punched)));
         searched += 1;
         Ok(searched > SEARCHED_DKEYS_MAX)
     })?;
-    Ok((!gave_up).then_some((written, keys_changed)))
+    let [written, keys_changed] = if gave_up { [epoch.0; 2] } else { [written.0, keys_changed.0] };
+    Ok(ObjectTimes { written, keys_changed })
 }
 
-/// The first and last epoch from `from` to `to` at which an akey was written.
-fn span(mem: &impl Mem, akey: &Record, from: Epoch, to: Epoch) -> Result<Option<(Epoch, Epoch)>> {
-    if akey.kind() == Some(IodKind::Array) {
-        return evtree::span(mem, akey.root, &(from..=to));
+/// See [`crate::VosCont::take_history`].
+pub(crate) fn adopt(
+    tx: &mut Tx<'_>,
+    cont: &ContState,
+    oid: UnitOid,
+    source: Times,
+    history: &[ObjectTimes],
+) -> Result<()> {
+    let source_has_record = (source.keys_changed != 0 || !history.is_empty()) && !oid.is_parity();
+    let found = if source_has_record { Some(cont.ensure_object(tx, oid)?) } else { cont.object(tx, oid)? };
+    let Some(mut object) = found else { return Ok(()) };
+    tx.touch(oid, None);
+    // Updates of dkeys that had not arrived yet were taken for creations.
+    while object.has_marks && object.marks(MarkKind::KeysChanged).remove_some(tx, Hlc::MIN..=Hlc(source.until))? {}
+    if object.keys_changed <= Hlc(source.until) {
+        object.keys_changed = Hlc::MIN;
     }
-    let last = KeyTree::peek_floor(mem, akey.root, &Probe::exact([to, u64::MAX, u64::MAX]))?;
-    Ok(last.map(|entry| (entry[0], entry[0])).filter(|(epoch, _)| *epoch >= from))
+    if history.is_empty() {
+        let written = source.changed.max(object.written.0);
+        let keys_changed = if source.keys_changed == 0 { written } else { source.keys_changed };
+        merge(tx, &mut object, ObjectTimes { written, keys_changed }, Hlc::MIN)?;
+    }
+    for (index, times) in history.iter().enumerate() {
+        // This target may not know the source's snapshots yet.
+        merge(tx, &mut object, *times, if index == 0 { cont.snapshot_bound.get() } else { Hlc::MAX })?;
+    }
+    note_resync(tx, &mut object, Hlc(source.changed))?;
+    object.stores_times = !history.is_empty() && tx.format() >= Format::V9;
+    tx.note_epoch(object.written);
+    object.store(tx)
 }

@@ -1,14 +1,14 @@
 //! The consistency check finds each kind of damage and says where it is.
 
 use super::{array, config, object, put, single};
-use crate::index::btree::KeyTree;
-use crate::index::container;
-use crate::index::keys;
+use crate::index::container::ContState;
+use crate::index::root::Root;
 use crate::maintenance::check::check;
+use crate::maintenance::walk::AtAkey;
 use crate::media::bitmap::{LINE_BYTES, LINE_UNITS, flip};
 use crate::media::bytes::{Mem, set_word, word};
 use crate::media::checksum;
-use crate::media::record::{Record, set_word_of};
+
 use crate::media::run::Tier;
 use crate::media::tx::State;
 use crate::{Durability, Fault, VosPool};
@@ -36,25 +36,33 @@ fn make(path: &Path) {
 }
 
 /// Offsets of the records on the way to a key.
-struct LastReserved {
+struct Way {
     cont: u64,
-    pub(crate) object: u64,
-    pub(crate) dkey: u64,
+    object: u64,
+    dkey: u64,
     akey: u64,
 }
 
-fn way(state: &State, oid: UnitOid, dkey: &[u8], akey: &[u8]) -> LastReserved {
+fn way(state: &State, oid: UnitOid, dkey: &[u8], akey: &[u8]) -> Way {
     let mem = &state.arena;
-    let root = container::containers_root(mem).unwrap();
-    let cont = KeyTree::first(mem, root).unwrap().unwrap();
-    let cont = KeyTree::entry(mem, &cont).unwrap()[3];
-    let below = |off: u64, order, key: &[u8]| {
-        let root = Record::read(mem, off).unwrap().root;
-        keys::look_up(mem, root, order, key, &keys::probe(order, key).unwrap()).unwrap()
-    };
-    let object = keys::find_object(mem, cont, oid).unwrap();
-    let dkey = below(object, oid.oid.dkey_order(), dkey);
-    LastReserved { cont, object, dkey, akey: below(dkey, oid.oid.akey_order(), akey) }
+    let cont = ContState::new(Root::read(mem).unwrap().containers.first(mem).unwrap().unwrap(), state);
+    let at =
+        AtAkey::find(mem, &cont, &crate::AkeyPath { oid, dkey: dkey.to_vec(), akey: akey.to_vec() }).unwrap().unwrap();
+    Way {
+        cont: cont.record.get(),
+        object: at.parent.object.at.get(),
+        dkey: at.parent.dkey.at.get(),
+        akey: at.entry.record.addr().get(),
+    }
+}
+
+/// The words of records that have the punches, the tree below, and the next destroyed container.
+const PUNCHES: usize = 1;
+const ROOT: usize = 2;
+const NEXT: usize = 3;
+
+fn root_of(state: &State, record: u64) -> u64 {
+    word(state.arena.view(record, 32).unwrap(), ROOT * 8) % checksum::LIMIT
 }
 
 /// Changes bytes of the arena behind its back.
@@ -66,7 +74,7 @@ fn poke(state: &mut State, off: u64, change: impl FnOnce(&mut [u8])) {
 
 /// Sets a word of a record as the store would.
 fn set(state: &mut State, off: u64, index: usize, value: u64) {
-    poke(state, off, |bytes| set_word_of(&mut bytes[..32], off, index, value).unwrap());
+    reseal::<4>(state, off, ROOT, |words| words[index] = value);
 }
 
 /// Changes words of a piece that is checksummed, and checksums it again.
@@ -87,7 +95,7 @@ fn each_kind_of_damage_is_found() {
     let path = dir.path().join("vos-0");
     make(&path);
     let good = std::fs::read(&path).unwrap();
-    type Damage = fn(&mut State, &LastReserved);
+    type Damage = fn(&mut State, &Way);
     let cases: [(&str, Fault, Damage); 14] = [
         ("a bit set in the arena's map", Fault::Leak, |state, _| {
             let last = (state.arena.layout().map_units - 1) / LINE_UNITS;
@@ -101,29 +109,29 @@ fn each_kind_of_damage_is_found() {
             poke(state, state.arena.layout().blob_map_off, |line| line.fill(0));
         }),
         ("punches that are the keys", Fault::DoubleUse, |state, way| {
-            let keys = Record::read(&state.arena, way.object).unwrap().root;
-            set(state, way.object, Record::PUNCHES, keys);
+            let keys = root_of(state, way.object);
+            set(state, way.object, PUNCHES, keys);
         }),
         ("a list of destroyed containers without end", Fault::DoubleUse, |state, way| {
             let (root, cont) = (state.arena.layout().root_off(), way.cont);
             set(state, root, 1, cont);
-            set(state, cont, Record::EXTRA, cont);
+            set(state, cont, NEXT, cont);
         }),
         ("a tree far outside", Fault::Unreadable, |state, way| {
-            set(state, way.akey, Record::ROOT, 1 << 40);
+            set(state, way.akey, ROOT, 1 << 40);
         }),
         ("an extent where none can begin", Fault::OutOfRange, |state, _| {
             let array = way(state, object(2), b"d", b"x").akey;
-            let tree = Record::read(&state.arena, array).unwrap().root;
+            let tree = root_of(state, array);
             let leaf = word(state.arena.view(tree + 40, 56).unwrap(), 24) % checksum::LIMIT;
             reseal::<5>(state, leaf + 40, 3, |entry| entry[3] += 8);
         }),
         ("two entries exchanged", Fault::Order, |state, way| {
-            let tree = Record::read(&state.arena, way.cont).unwrap().root;
+            let tree = root_of(state, way.cont);
             reseal::<2>(state, tree, 0, |front| front[1] = front[1].swap_bytes() >> 40);
         }),
         ("a node that isn't one", Fault::Unreadable, |state, way| {
-            let tree = Record::read(&state.arena, way.object).unwrap().root;
+            let tree = root_of(state, way.object);
             poke(state, tree, |bytes| bytes[0] = 0);
         }),
         ("a bit of a record", Fault::Unreadable, |state, way| poke(state, way.akey, |bytes| bytes[20] ^= 1)),
@@ -132,7 +140,7 @@ fn each_kind_of_damage_is_found() {
         }),
         ("a bit of a key", Fault::Checksum, |state, way| poke(state, way.dkey + 32, |bytes| bytes[3] ^= 4)),
         ("a bit of a transaction", Fault::Checksum, |state, way| {
-            let tree = container::cont_tail(&state.arena, way.cont).unwrap().root;
+            let tree = root_of(state, way.cont + 32);
             let entry = word(state.arena.view(tree, 40).unwrap(), 16 + 16) % checksum::LIMIT;
             poke(state, entry + 32, |bytes| bytes[3] ^= 4);
         }),
@@ -177,7 +185,7 @@ fn places_and_counts() {
     assert_eq!(parts.counts, counts);
     let mut state = pool.inner().state.borrow_mut();
     let way = way(&state, object(1), &7u64.to_le_bytes(), b"a");
-    set(&mut state, way.akey, Record::ROOT, 1 << 40);
+    set(&mut state, way.akey, ROOT, 1 << 40);
     drop(state);
     let finding = pool.check().findings.remove(0);
     assert_eq!(finding.place.container, Some(CONT));

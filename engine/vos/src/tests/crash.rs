@@ -99,6 +99,14 @@ fn change_transaction(rng: &mut StdRng, pool: &VosPool, cont: &VosCont) -> daos_
         (TxState::Committed, _) => cont.dtx().forget(&[entry.tx]),
         (TxState::Prepared, 0) => cont.dtx().abort_prepared(entry.tx).map(drop),
         (TxState::Prepared, 1) => cont.dtx().decide(entry.tx, epoch, &body, &writes).map(drop),
+        (TxState::Prepared, 2) => {
+            let prepared = entries.iter().filter(|entry| entry.state == TxState::Prepared);
+            let prepared = Vec::from_iter(prepared.map(|entry| (entry.tx, writes_of(&entry.body, |_, _| ()))));
+            let decision =
+                |tx, epoch| Decision { tx, epoch, operation: OperationId::NONE, body: Some(&body), found_at: 0 };
+            let batch = prepared.iter().zip(epoch..).map(|((tx, writes), epoch)| (decision(*tx, epoch), &writes[..]));
+            cont.dtx().commit_batch(&Vec::from_iter(batch)).map(drop)
+        }
         (TxState::Prepared, _) => cont.dtx().commit_prepared(entry.tx, epoch, &writes).map(drop),
     }
 }
@@ -113,6 +121,10 @@ pub(super) fn change(rng: &mut StdRng, pool: &VosPool, cont: &VosCont) {
     let dkey = vec![b'd', rng.random_range(0..60)];
     let result = match rng.random_range(0..28) {
         20..28 => change_transaction(rng, pool, cont),
+        19 if pool.format() >= crate::Format::V9 => {
+            let reach = *daos_common::reach::Reach::ALL.choose(rng).unwrap();
+            cont.register(oid, crate::Registration { reach, since: epoch, changed: epoch, unless_punched: false })
+        }
         0 => cont.punch(oid, epoch, &[], &[], 0),
         1..4 => cont.punch(oid, epoch, &[&dkey], &[], 0),
         4 => cont.punch(oid, epoch, &[&dkey], &[b"s\0"], 0),
@@ -123,7 +135,11 @@ pub(super) fn change(rng: &mut StdRng, pool: &VosPool, cont: &VosCont) {
             pool.destroy_container(other)
         }
         6..8 => pool.reclaim(2).map(|_| ()),
-        8 => cont.aggregate(&mut Aggregation::new(0..=rng.random_range(0..60)), 30).map(drop),
+        8 => cont.aggregate_with_io(&mut Aggregation::new(0..=rng.random_range(0..60)), 30).map(|step| {
+            if let crate::Aggregated::Rewrite(rewrite) = step {
+                super::blob::Blob::of(pool).rewrite(pool, *rewrite);
+            }
+        }),
         _ => {
             let (iods, data) = random_iods(rng);
             put(cont, oid, epoch, &dkey, &iods, &data)
@@ -182,10 +198,12 @@ impl Medium {
 }
 
 /// A store whose every crash is tried, and how many were.
-struct Harness {
+pub(super) struct Harness {
     rng: StdRng,
-    pool: VosPool,
+    pub(super) pool: VosPool,
     cont: VosCont,
+    /// What else has to hold after each crash.
+    pub(super) verify: Box<dyn Fn(&VosPool)>,
     medium: Medium,
     crashed: PathBuf,
     kills: u64,
@@ -200,11 +218,11 @@ fn apply(image: &mut [u8], event: &Event) {
 }
 
 impl Harness {
-    fn new(dir: &std::path::Path, seed: u64) -> Harness {
+    pub(super) fn new(dir: &std::path::Path, seed: u64, create: fn(&PoolConfig) -> VosPool) -> Harness {
         let mut rng = StdRng::seed_from_u64(seed);
         let path = dir.join("vos-0");
         let config = PoolConfig { blob_bytes: 8 << 20, blob_threshold_bytes: 150, ..config(&path, ARENA) };
-        let pool = VosPool::create_any_size(&config).unwrap();
+        let pool = create(&config);
         let cont = pool.container(Uuid::from_u128(1), true).unwrap();
         for _ in 0..rng.random_range(0..200) {
             change(&mut rng, &pool, &cont);
@@ -212,10 +230,10 @@ impl Harness {
         let image = std::fs::read(&path).unwrap();
         let medium = Medium { current: image.clone(), durable: image, loose: BTreeMap::new() };
         let crashed = dir.join("crashed");
-        Harness { rng, pool, cont, medium, crashed, kills: 0, losses: 0, replays: 0 }
+        Harness { rng, pool, cont, verify: Box::new(|_| ()), medium, crashed, kills: 0, losses: 0, replays: 0 }
     }
 
-    fn points(&self) -> u64 {
+    pub(super) fn points(&self) -> u64 {
         self.kills + self.losses + self.replays
     }
 
@@ -238,11 +256,14 @@ impl Harness {
                 return audit(&open(&again));
             }
         }
-        audit(&open(image))
+        let pool = open(image);
+        let digest = audit(&pool);
+        (self.verify)(&pool);
+        digest
     }
 
     /// One change, with a crash at each of its events.
-    fn round(&mut self) {
+    pub(super) fn round(&mut self, change: impl FnOnce(&mut StdRng, &VosPool, &VosCont)) {
         let before = audit(&self.pool);
         self.pool.inner().state.borrow_mut().arena.recorder = Some(Vec::new());
         change(&mut self.rng, &self.pool, &self.cont);
@@ -301,10 +322,10 @@ fn all_or_nothing_at_every_store() {
     let points = env("VOS_CRASH_POINTS", 2000);
     println!("VOS_SEED={seed} VOS_CRASH_POINTS={points}");
     let dir = tempfile::tempdir().unwrap();
-    let mut harness = Harness::new(dir.path(), seed);
+    let mut harness = Harness::new(dir.path(), seed, |config| VosPool::create_any_size(config).unwrap());
     let (start, mut changes) = (Instant::now(), 0);
     while harness.points() < points {
-        harness.round();
+        harness.round(change);
         changes += 1;
     }
     let Harness { kills, losses, replays, .. } = harness;

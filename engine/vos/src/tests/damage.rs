@@ -46,7 +46,7 @@ fn wrong_files_are_refused() {
         bad[at] ^= 0x40;
         check(&bad, Der::DF_INVAL, "damaged");
     }
-    for (version, text) in [(1, "format 1,"), (2, "format 2,"), (9, "format 9,")] {
+    for (version, text) in [(1, "format 1,"), (2, "format 2,"), (10, "format 10,")] {
         let mut other = good.clone();
         other[8] = version;
         let sum = xxhash_rust::xxh3::xxh3_64(&other[..112]);

@@ -186,9 +186,9 @@ fn prepared_space_is_kept() {
     let large = [value(b"large", 2 << 20, 1)];
     for error in [
         cont.apply(20, &large).unwrap_err(),
-        cont.dtx().decide(Uuid::max(), 20, b"", &large).unwrap_err(),
-        cont.dtx().prepare(Uuid::max(), 20, b"", &large).unwrap_err(),
-        cont.dtx().prepare(Uuid::max(), 20, &[0; 2 << 20], &[]).unwrap_err(),
+        cont.dtx().decide(Uuid::from_u128(1 << 100), 20, b"", &large).unwrap_err(),
+        cont.dtx().prepare(Uuid::from_u128(1 << 100), 20, b"", &large).unwrap_err(),
+        cont.dtx().prepare(Uuid::from_u128(1 << 100), 20, &[0; 2 << 20], &[]).unwrap_err(),
         cont.dtx().commit_prepared(ids[0], 20, &[value(b"large", 4 << 20, 1)]).unwrap_err(),
     ] {
         assert_eq!(error.code(), Der::NOSPACE);

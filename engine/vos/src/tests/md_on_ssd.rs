@@ -109,8 +109,8 @@ fn staged_data_is_in_a_record() {
     cont.apply_with(1, &writes, far).unwrap();
     check();
     stage(&cont, far, &iods, &[2; 20_000]);
-    cont.dtx().prepare_with(Uuid::max(), 2, b"", &writes, far).unwrap();
+    cont.dtx().prepare_with(Uuid::from_u128(1 << 100), 2, b"", &writes, far).unwrap();
     check();
-    assert!(cont.dtx().commit_prepared(Uuid::max(), 2, &writes).unwrap());
+    assert!(cont.dtx().commit_prepared(Uuid::from_u128(1 << 100), 2, &writes).unwrap());
     check();
 }

@@ -2,6 +2,7 @@
 
 mod anchors;
 mod audit;
+mod blob;
 mod check;
 mod coalesce;
 mod crash;
@@ -20,10 +21,12 @@ mod operations;
 mod rebuild_log;
 mod repair;
 mod soak;
+mod space;
 mod times;
 mod transactions;
 mod trees;
 mod trim;
+mod upgrade;
 mod usage;
 mod versions;
 
@@ -41,6 +44,11 @@ fn config(path: &Path, arena_bytes: u64) -> PoolConfig {
         blob_threshold_bytes: u64::MAX,
         durability: Durability::Process,
     }
+}
+
+/// A store of any size in format 8.
+fn old_store(config: &PoolConfig) -> VosPool {
+    VosPool::over(crate::media::arena::Arena::create(config, crate::Format::V8).unwrap(), 0).unwrap()
 }
 
 fn env(name: &str, default: u64) -> u64 {

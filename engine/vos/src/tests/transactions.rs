@@ -273,3 +273,36 @@ fn aggregation_waits_for_prepared() {
     assert_eq!((pass.last(), cont.conflicts().aggregated_to().unwrap()), (59, 50));
     audit(&pool);
 }
+
+/// Aim: a batch takes effect whole, each transaction at its epoch; one that is refused or fails half-way leaves all prepared, with their data.
+#[test]
+fn a_batch_commits_all_or_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let pool = VosPool::create(&config(&dir.path().join("vos-0"), 16 << 20)).unwrap();
+    let cont = pool.container(Uuid::nil(), true).unwrap();
+    let writes = [1, 2, 3].map(|number: u8| {
+        let (iods, mut far) = (vec![single(b"a", 300)], cont.out_of_line());
+        assert!(far.store_in_arena(&iods, &[number; 300]).unwrap());
+        let writes = [TxWrite::OutOfLine, update(1, &[number], iods, b"")];
+        cont.dtx().prepare_with(id(number.into()), 5, b"prepared", &writes, &mut far).unwrap();
+        writes
+    });
+    let before = (audit(&pool), cont.dtx().transactions().unwrap());
+    let commit = |second| cont.dtx().commit_batch(&[(by(1, 9), &writes[0]), second, (by(3, 7), &writes[2])]);
+    for unfit in
+        [by(1, 8), by(4, 8), by(2, 4), Decision { body: None, ..by(2, 8) }, Decision { found_at: 9, ..by(2, 8) }]
+    {
+        assert!(!commit((unfit, &writes[1])).unwrap(), "{unfit:?}");
+    }
+    assert_eq!(commit((by(2, 8), &[])).unwrap_err().code(), Der::INVAL);
+    assert_eq!((audit(&pool), cont.dtx().transactions().unwrap()), before);
+
+    assert!(commit((by(2, 8), &writes[1])).unwrap());
+    for (number, epoch) in [(1, 9), (2, 8), (3, 7)] {
+        let read = |epoch| get(&pool, &cont, object(1), epoch, &[number], single(b"a", 0)).unwrap();
+        assert_eq!((read(epoch - 1), read(epoch)), (Vec::new(), vec![number; 300]));
+        let entry = cont.dtx().outcome(id(number.into())).unwrap().unwrap();
+        assert_eq!((entry.state, entry.epoch, entry.body), (TxState::Committed, epoch, Vec::new()));
+    }
+    audit(&pool);
+}

@@ -281,7 +281,7 @@ pub(crate) fn release(dfs: &Dfs, tx: TxRef, (directory, name): (&Object, &[u8]),
         (None, _) => {}
     }
     if !stays && entry.kind() != libc::S_IFLNK {
-        Object::open(dfs.cont, entry.oid, ObjectMode::ReadWrite)?.punch(tx, 0)?;
+        Object::open_file(dfs.cont, entry.oid, ObjectMode::ReadWrite)?.punch(tx, 0)?;
     }
     Ok(Released(removal))
 }

@@ -21,8 +21,8 @@
 //! there when a shared inode is.
 
 use crate::errno::{Errno, Result};
-use daos_api::{Anchor, Extent, FetchValue, Keys, Object, TxRef, UpdateValue};
-use daos_common::{ObjectId, flags};
+use daos_api::{Anchor, ArrayStat, Extent, FetchValue, Keys, NO_TX, Object, TxRef, UpdateValue};
+use daos_common::{Der, ObjectId, flags};
 use smallvec::{SmallVec, smallvec};
 
 /// Bytes of an inode.
@@ -334,6 +334,42 @@ pub fn fetch_with(
         }
     }
     Ok(found.then(|| Inode::unpack(&bytes)))
+}
+
+/// The newest inode of an entry, and the size and time of its file if that is in a head beside it.
+///
+/// # Errors
+/// As [`fetch`].
+pub(crate) fn fetch_with_head(directory: &Object, name: &[u8]) -> Result<Option<(Inode, Option<ArrayStat>)>> {
+    let mut bytes = [0; INODE_BYTES];
+    match directory.fetch_entry(name, INODE, &mut bytes) {
+        Ok(stat) => Ok(Some((Inode::unpack(&bytes), stat))),
+        Err(error) if error.code() == Der::TRUNC || name == b"." => {
+            Ok(fetch(directory, NO_TX, name)?.map(|inode| (inode, None)))
+        }
+        Err(error) if error.code() == Der::NONEXIST => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Makes the entry of a new file whose head is beside the directory; `false` if that is crowded.
+///
+/// # Errors
+/// EEXIST; as [`insert`].
+pub(crate) fn insert_beside(directory: &Object, name: &[u8], inode: &Inode) -> Result<bool> {
+    if matches!(name, b"." | b"..") {
+        return Errno::err(libc::EEXIST);
+    }
+    let (bytes, flags) = (inode.pack(), flags::COND_DKEY_INSERT | flags::COND_NEVER_PUNCHED | flags::NOT_CROWDED);
+    match directory.update(
+        NO_TX,
+        flags,
+        name,
+        &[(INODE, UpdateValue::Bytes(&[Extent { index: 0, bytes: &bytes[..] }]))],
+    ) {
+        Err(error) if error.code() == Der::UPDATE_AGAIN => Ok(false),
+        inserted => Ok(inserted.map(|()| true)?),
+    }
 }
 
 /// Writes an entry: inode, symlink target and extended attributes, all or nothing.

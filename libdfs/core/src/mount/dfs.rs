@@ -2,8 +2,8 @@
 
 use super::node::{Directory, Node, NodeKind};
 use super::open_files::Held;
+use crate::cache::crowded::Crowded;
 use crate::cache::dentry::DentryCache;
-use crate::cache::oid_prediction::OidPrediction;
 use crate::cache::parents::ParentCache;
 use crate::errno::{Errno, Result};
 use crate::layout::entry::Inode;
@@ -16,6 +16,7 @@ use daos_api::{
     AtSnapshot, ContInfo, ContRef, Container, NO_TX, Object, ObjectMode, Pool, PoolRef, PropList, TxRef, generate_oid,
 };
 use daos_common::ObjectId;
+use daos_common::head;
 use daos_common::ids::EPOCH_MAX;
 use daos_common::lost::RANGE_BITS;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -24,6 +25,8 @@ use uuid::Uuid;
 
 /// Step of the 32-bit counter that spreads one allocated number over many object ids.
 const OID_STEP: u32 = 999_999_937;
+/// Most low parts that are allocated at once.
+const LOWS_MAX: u64 = 256;
 
 /// Who opened the pool and container handles of a mount.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -77,8 +80,9 @@ pub struct Dfs {
     pub(crate) parents: ParentCache,
     /// Which files and directories entries named.
     pub(crate) dentries: DentryCache,
-    /// What others may name.
-    pub(crate) prediction: OidPrediction,
+    /// Its files can have heads (`daos_common::head`).
+    pub(crate) has_heads: bool,
+    pub(crate) crowded: Crowded,
     /// Open files that stay when their last name goes.
     pub(crate) held: Arc<Held>,
     numbers: Mutex<OidNumbers>,
@@ -88,7 +92,11 @@ pub struct Dfs {
 #[derive(Default)]
 struct OidNumbers {
     lo: u64,
+    /// How many low parts were allocated, from `lo` on.
+    lows: u64,
     hi: u32,
+    /// Bits of the high part that it uses.
+    hi_bits: u32,
     /// Steps until `hi` is where it started.
     left: u64,
     /// Process that may use them: a forked child's copy is still its parent's.
@@ -98,9 +106,14 @@ struct OidNumbers {
 }
 
 impl OidNumbers {
-    fn start(lo: u64, process: u32) -> OidNumbers {
+    /// A mount that has used up its numbers takes more the next time.
+    fn next_lows(&self) -> u64 {
+        if self.left == 0 { (2 * self.lows).clamp(1, LOWS_MAX) } else { 1 }
+    }
+
+    fn start(lo: u64, lows: u64, hi_bits: u32, process: u32) -> OidNumbers {
         // The high parts start at a place of their own, so that ids of one `lo` are spread over placement.
-        OidNumbers { lo, hi: start_number(lo), left: 1 << 32, process, rebuild_version: 0 }
+        OidNumbers { lo, lows, hi: start_number(lo), hi_bits, left: lows << hi_bits, process, rebuild_version: 0 }
     }
 
     /// The next number; none if another `lo` is needed.
@@ -108,9 +121,11 @@ impl OidNumbers {
         while self.process == process && self.left > 0 {
             self.left -= 1;
             self.hi = self.hi.wrapping_add(OID_STEP);
+            let number =
+                ObjectId { lo: self.lo + (self.left >> self.hi_bits), hi: u64::from(self.hi) % (1 << self.hi_bits) };
             // The superblock's object and the root directory.
-            if self.lo != 0 || self.hi > 1 {
-                return Some(ObjectId { lo: self.lo, hi: self.hi.into() });
+            if number.lo != 0 || number.hi > 1 {
+                return Some(number);
             }
         }
         None
@@ -202,7 +217,8 @@ impl Dfs {
             stats_damaged_files: false,
             parents: ParentCache::default(),
             dentries: DentryCache::default(),
-            prediction: OidPrediction::default(),
+            has_heads: cont.has_heads()?,
+            crowded: Crowded::default(),
             held: Held::new(cont),
             numbers: Mutex::default(),
         })
@@ -317,8 +333,10 @@ impl Dfs {
                 return Ok(number);
             }
             // Not under the lock: a child forked meanwhile would find it taken for ever.
-            let lo = self.cont.alloc_oids(1)?;
-            *self.numbers() = OidNumbers { rebuild_version, ..OidNumbers::start(lo, process) };
+            let (lows, hi_bits) =
+                if self.has_heads { (self.numbers().next_lows(), head::FREE_BITS) } else { (1, u32::BITS) };
+            let lo = self.cont.alloc_oids(lows)?;
+            *self.numbers() = OidNumbers { rebuild_version, ..OidNumbers::start(lo, lows, hi_bits, process) };
         }
     }
 
@@ -456,7 +474,12 @@ mod tests {
     /// Aim: no number comes twice, the superblock's and the root's never, and a forked child takes none of its parent's.
     #[test]
     fn object_numbers() {
-        let mut numbers = OidNumbers::start(0, 7);
+        let mut narrow = OidNumbers::start(0, 3, head::FREE_BITS, 7);
+        let all: HashSet<ObjectId> = std::iter::from_fn(|| narrow.next(7)).collect();
+        assert!(
+            all.len() == (3 << head::FREE_BITS) - 2 && all.iter().all(|it| it.lo < 3 && it.hi >> head::FREE_BITS == 0)
+        );
+        let mut numbers = OidNumbers::start(0, 1, u32::BITS, 7);
         let taken: HashSet<u64> = (0..100_000).map(|_| numbers.next(7).unwrap().hi).collect();
         assert_eq!(taken.len(), 100_000);
         numbers.hi = 0u32.wrapping_sub(OID_STEP);

@@ -15,6 +15,7 @@ use crate::layout::entry::SHARED_INODE;
 use daos_api::{ContRef, Object, ObjectMode};
 use daos_common::ObjectId;
 use rustc_hash::FxHashMap;
+use std::sync::RwLock;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// Says whether other processes that count as this client have a file open. They have to destroy its orphan, by
@@ -27,6 +28,10 @@ pub(crate) struct Held {
     cont: ContRef,
     files: Mutex<FxHashMap<ObjectId, File>>,
     removal_ended: Condvar,
+    /// Read-locked by each removal of a file that isn't known yet, so that a new holder can wait for them.
+    blind_removals: RwLock<()>,
+    /// A forked child does without that lock: it may have inherited it taken.
+    process: u32,
     elsewhere: OnceLock<HeldElsewhere>,
 }
 
@@ -63,8 +68,27 @@ pub(crate) enum Removal {
 }
 
 impl Held {
+    /// Runs the removal of a file that isn't known, which has to spare those that are held; `None` if they are many, or not all known here.
+    pub fn blind_removal<T>(&self, remove: impl FnOnce(&[ObjectId]) -> T) -> Option<T> {
+        const SPARED_MAX: usize = 64;
+        let _no_new_holds = self
+            .blind_removals
+            .try_read()
+            .ok()
+            .filter(|_| self.elsewhere.get().is_none() && self.process == std::process::id())?;
+        let held: Vec<ObjectId> = self.files().keys().copied().take(SPARED_MAX + 1).collect();
+        (held.len() <= SPARED_MAX).then(|| remove(&held))
+    }
+
     pub fn new(cont: ContRef) -> Arc<Held> {
-        Arc::new(Held { cont, files: Mutex::default(), removal_ended: Condvar::new(), elsewhere: OnceLock::new() })
+        Arc::new(Held {
+            cont,
+            files: Mutex::default(),
+            removal_ended: Condvar::new(),
+            blind_removals: RwLock::new(()),
+            process: std::process::id(),
+            elsewhere: OnceLock::new(),
+        })
     }
 
     /// Decides whether a file outlives the removal of its last name.
@@ -141,6 +165,9 @@ impl Dfs {
             |files: &mut FxHashMap<ObjectId, File>| files.get(&file).is_some_and(|it| it.removals > 0);
         let files = self.held.removal_ended.wait_while(self.held.files(), is_being_removed);
         files.unwrap_or_else(PoisonError::into_inner).entry(file).or_default().holders += 1;
+        if self.held.blind_removals.try_write().is_err() && self.held.process == std::process::id() {
+            drop(self.held.blind_removals.write());
+        }
         Hold { table: self.held.clone(), file }
     }
 
@@ -160,7 +187,7 @@ impl Dfs {
 
 fn destroy(cont: ContRef, file: ObjectId, shared: ObjectId) -> Result<()> {
     let open = |oid| Object::open(cont, oid, ObjectMode::ReadWrite);
-    let (file, shared) = (open(file)?, open(shared)?);
+    let (file, shared) = (Object::open_file(cont, file, ObjectMode::ReadWrite)?, open(shared)?);
     in_container(cont, daos_api::TxMode::ReadWrite, |tx| {
         if entry::fetch(&shared, tx, SHARED_INODE)?.is_some_and(|inode| inode.links() == 0) {
             shared.punch(tx, 0)?;

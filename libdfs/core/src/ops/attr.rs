@@ -8,7 +8,6 @@
 //! ([`Dfs::stats_damaged_files`]) it is one byte longer than what is left of it. That byte can't be read, so no reader gets to the end
 //! without an error.
 
-use crate::cache::oid_prediction::is_as_made;
 use crate::errno::{Errno, Result};
 use crate::inode::links;
 use crate::inode::links::Home;
@@ -17,6 +16,7 @@ use crate::layout::entry::{Inode, Time, check_name};
 use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, NodeKind};
 use daos_api::{Array, ArrayStat, Object, ObjectMode, TxRef};
+use daos_common::head;
 use daos_common::{Der, Error, ObjectId};
 
 /// Size that a directory shows: that of an entry in memory upstream.
@@ -56,17 +56,25 @@ impl Stat {
     }
 }
 
-/// Stats an entry; the root when there is no name. Of what this mount has seen there, or guesses, size and entry are asked for at
-/// the same time.
+/// Stats an entry; the root when there is no name. A small file beside its entry takes one message. Of anything else that this
+/// mount has seen there, size and entry are asked for at the same time.
 ///
 /// # Errors
 /// EINVAL: no name and not the root; ENOENT, ENOTDIR.
 pub fn stat(dfs: &Dfs, parent: &Node, name: Option<&[u8]>) -> Result<Stat> {
     let (object, name) = place(dfs, parent, name)?;
     let look = || {
-        let read = || links::fetch(dfs, object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT));
+        let read = || entry::fetch(object, dfs.tx, name);
         let known = dfs.dentries.get(parent.oid, name);
-        let (inode, told) = ask_beside(dfs, known.as_ref().map(|known| &known.inode), read);
+        let seen = known.as_ref().map(|known| &known.inode);
+        let (found, told) = if may_be_beside(dfs, parent.oid, seen) {
+            fetch_with_head(object, name)
+        } else {
+            ask_beside(dfs, seen, read)
+        };
+        let inode = found.and_then(|found| {
+            found.map_or(Ok(None), |inode| links::resolve(dfs, dfs.tx, inode))?.ok_or(Errno(libc::ENOENT))
+        });
         let inode = inode.inspect_err(|_| dfs.dentries.forget(parent.oid, name))?;
         if !known.is_some_and(|known| known.is_exact && known.inode == inode) {
             dfs.dentries.note(parent.oid, name, &inode);
@@ -97,15 +105,29 @@ pub fn confirmed<T>(mut look: impl FnMut() -> Result<(T, Stat)>, oid: impl Fn(&T
 pub(crate) struct Told {
     /// Its id, and the chunk size that it was asked with.
     of: (ObjectId, u64),
-    /// It was never seen under the name ([`crate::cache::oid_prediction`]).
-    is_guess: bool,
     answer: daos_common::Result<ArrayStat>,
 }
 
-/// Reads an entry by `work`, and meanwhile asks the file or directory that was `seen` there, or that is guessed, for its size and time.
+/// Whether the fetch of an entry, where something or nothing was `seen`, may bring the size and time of its file.
+pub(crate) fn may_be_beside(dfs: &Dfs, directory: ObjectId, seen: Option<&Inode>) -> bool {
+    let is_beside = |inode: &Inode| head::of(inode.oid).is_some_and(|head| head::is_beside(head, directory));
+    dfs.has_heads && !daos_api::is_transaction(dfs.tx) && seen.is_none_or(is_beside)
+}
+
+/// Reads an entry, with what its head tells.
+pub(crate) fn fetch_with_head(directory: &Object, name: &[u8]) -> (Result<Option<Inode>>, Option<Told>) {
+    match entry::fetch_with_head(directory, name) {
+        Ok(Some((inode, Some(stat)))) => {
+            let told = Told { of: (inode.oid, inode.chunk_bytes), answer: Ok(stat) };
+            (Ok(Some(inode)), Some(told))
+        }
+        found => (found.map(|found| found.map(|(inode, _)| inode)), None),
+    }
+}
+
+/// Reads an entry by `work`, and meanwhile asks the file or directory that was `seen` there for its size and time.
 pub(crate) fn ask_beside<T>(dfs: &Dfs, seen: Option<&Inode>, work: impl FnOnce() -> T) -> (T, Option<Told>) {
-    let guess = if seen.is_none() { dfs.prediction.guess() } else { None };
-    let Some(inode) = seen.or(guess.as_ref()) else { return (work(), None) };
+    let Some(inode) = seen else { return (work(), None) };
     let (done, answer) = if inode.kind() == libc::S_IFDIR {
         let Ok(directory) = open_directory(dfs, inode) else { return (work(), None) };
         let (done, epoch) = directory.max_epoch_beside(dfs.tx, work);
@@ -114,17 +136,12 @@ pub(crate) fn ask_beside<T>(dfs: &Dfs, seen: Option<&Inode>, work: impl FnOnce()
         let Ok(file) = open_file(dfs, inode) else { return (work(), None) };
         file.stat_beside(dfs.tx, work)
     };
-    let (of, is_guess) = ((inode.oid, inode.chunk_bytes), guess.is_some());
-    (done, Some(Told { of, is_guess, answer }))
+    (done, Some(Told { of: (inode.oid, inode.chunk_bytes), answer }))
 }
 
 /// As [`of_inode`]; without a message if the right object has been asked.
 pub(crate) fn of_told(dfs: &Dfs, inode: &Inode, told: Option<Told>, open: Option<&Node>) -> Result<Stat> {
-    let told = told.filter(|told| told.of == (inode.oid, inode.chunk_bytes));
-    if told.as_ref().is_none_or(|told| told.is_guess) {
-        dfs.prediction.follow(inode);
-    }
-    if let Some(told) = told.filter(|told| !told.is_guess || is_as_made(inode)) {
+    if let Some(told) = told.filter(|told| told.of == (inode.oid, inode.chunk_bytes)) {
         return complete(dfs, inode, told.answer.or_else(|error| of_damaged(dfs, inode, error))?);
     }
     of_inode(dfs, inode, open)

@@ -24,6 +24,8 @@ use crate::mount::dfs::{Dfs, Ids};
 use crate::mount::node::Node;
 use crate::mount::transact::{in_transaction, in_transaction_beside, presuming};
 use daos_api::{Anchor, NO_TX, Object, ObjectMode, Presumed, TxRef};
+use daos_api::{InodePattern, Transaction, TxMode};
+use daos_common::head::Seed;
 use daos_common::{ObjectId, flags};
 
 pub use crate::inode::links::{link, link_unnamed};
@@ -57,6 +59,38 @@ pub fn mkdir(dfs: &Dfs, parent: &Node, name: &[u8], mode: u32, class: u32, owner
 /// EPERM, EINVAL, ENOTDIR, ENOENT, ENOTEMPTY.
 pub fn remove(dfs: &Dfs, parent: &Node, name: &[u8], force: bool) -> Result<ObjectId> {
     remove_if(dfs, parent, name, force, |_| Ok(()))
+}
+
+/// As [`remove`], without telling what was there. A small file with one name then takes one round trip, even if this mount hasn't seen it.
+///
+/// # Errors
+/// As [`remove`].
+pub fn unlink(dfs: &Dfs, parent: &Node, name: &[u8], force: bool) -> Result<()> {
+    dfs.check_writable()?;
+    let directory = &parent.directory()?.object;
+    check_name(name)?;
+    let unlink_unseen = |except: &[ObjectId]| -> Result<bool> {
+        // A regular file without a shared inode or a location record.
+        let mask = &Inode { mode: libc::S_IFMT, class: u32::MAX, link_bytes: u64::MAX, ..Inode::default() }.pack();
+        let bits = &Inode { mode: libc::S_IFREG, ..Inode::default() }.pack();
+        let open = Transaction::open(dfs.cont, TxMode::ReadWrite)?;
+        directory.unlink(open.tx(), name, InodePattern { akey: INODE, mask, bits, except })?;
+        match open.commit().map_err(Errno::from) {
+            Err(Errno(libc::ERESTART)) => {
+                dfs.dentries.learn(parent.oid, name, entry::found_instead(directory, open.tx(), name).as_ref())
+            }
+            committed => return committed.map(|()| true),
+        }
+        Ok(false)
+    };
+    let is_worth_a_try = dfs.has_heads
+        && Seed::of(parent.oid).is_some()
+        && !dfs.dentries.get(parent.oid, name).is_some_and(|known| known.is_exact);
+    if is_worth_a_try && dfs.held.blind_removal(unlink_unseen).transpose()? == Some(true) {
+        dfs.dentries.forget(parent.oid, name);
+        return Ok(());
+    }
+    remove(dfs, parent, name, force).map(drop)
 }
 
 /// As [`remove`], if `check` agrees with the inode. It may be asked more than once, also about one that is out of date.

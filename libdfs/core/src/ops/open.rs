@@ -8,6 +8,7 @@ use crate::mount::dfs::{Dfs, Ids, new_inode};
 use crate::mount::node::{Directory, Node, NodeKind};
 use daos_api::NO_TX;
 use daos_common::flags;
+use daos_common::head::{self, Seed};
 
 /// What `dfs_open` is asked for.
 #[derive(Clone, Copy, Debug)]
@@ -55,12 +56,12 @@ pub fn open(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_>) -> 
 fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_>) -> Result<(Node, Inode)> {
     let directory = parent.directory()?;
     let kind = request.mode & libc::S_IFMT;
-    let inode = if kind == libc::S_IFREG {
+    let mut inode = if kind == libc::S_IFREG {
         new_file_inode(dfs, directory, request.mode, (request.class, request.chunk_bytes), request.owner)?
     } else {
         new_directory_inode(dfs, directory, request.mode, request.class, request.owner)?
     };
-    match entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[]) {
+    match insert_new(dfs, parent, name, &mut inode) {
         Ok(()) => {
             dfs.note_made(inode.oid);
             dfs.dentries.note(parent.oid, name, &inode);
@@ -82,8 +83,34 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
     }
 }
 
+/// Makes the entry of a new file or directory. A file's head goes beside it, if its targets take that.
+fn insert_new(dfs: &Dfs, parent: &Node, name: &[u8], inode: &mut Inode) -> Result<()> {
+    let directory = &parent.directory()?.object;
+    let beside = Seed::of(parent.oid)
+        .filter(|_| dfs.has_heads && head::of(inode.oid).is_some())
+        .map(|seed| seed.give_to(inode.oid));
+    if let Some(oid) = beside
+        && head::of(oid).is_some_and(|head| head::is_beside(head, parent.oid))
+        && !dfs.crowded.spreads_next(parent.oid)
+    {
+        if entry::insert_beside(directory, name, &Inode { oid, ..inode.clone() })? {
+            inode.oid = oid;
+            return Ok(());
+        }
+        dfs.crowded.note_refusal(parent.oid);
+    }
+    entry::insert(directory, NO_TX, name, flags::COND_DKEY_INSERT, inode, b"", &[])
+}
+
 fn open_existing(dfs: &Dfs, parent: &Node, name: &[u8], kind: u32, open_flags: i32) -> Result<(Node, Inode)> {
-    let inode = links::fetch(dfs, &parent.directory()?.object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT))?;
+    let directory = &parent.directory()?.object;
+    let found = match dfs.has_heads && dfs.writable && open_flags & libc::O_ACCMODE != libc::O_RDONLY {
+        // An append then knows where the file ends.
+        true => entry::fetch_with_head(directory, name)?.map(|(inode, _)| inode),
+        false => entry::fetch(directory, dfs.tx, name)?,
+    };
+    let inode =
+        found.map(|inode| links::resolve(dfs, dfs.tx, inode)).transpose()?.flatten().ok_or(Errno(libc::ENOENT))?;
     dfs.dentries.note(parent.oid, name, &inode);
     if inode.kind() != kind {
         return Errno::err(if kind == libc::S_IFDIR { libc::ENOTDIR } else { libc::EINVAL });
@@ -116,6 +143,9 @@ pub fn make_unnamed(dfs: &Dfs, parent: &Node, mode: u32, owner: Ids) -> Result<(
 fn new_file_inode(dfs: &Dfs, parent: &Directory, mode: u32, wanted: (u32, u64), owner: Ids) -> Result<Inode> {
     let class = dfs.new_class(wanted.0, [parent.class(), dfs.attributes.file_class])?;
     let mut inode = new_inode(mode, dfs.new_file_oid(class)?, owner);
+    if dfs.has_heads && class == 0 && dfs.file_hint == 0 {
+        inode.oid = Seed::from_hash_of(inode.oid).give_to(inode.oid);
+    }
     inode.chunk_bytes = first_set([wanted.1, parent.chunk_bytes(), dfs.attributes.chunk_bytes]);
     Ok(inode)
 }

@@ -81,7 +81,13 @@ impl Reader {
             if !self.wants_stat {
                 return alone();
             }
-            let (entry, told) = attr::ask_beside(dfs, seen().as_ref(), alone);
+            let seen = seen();
+            if attr::may_be_beside(dfs, oid, seen.as_ref()) {
+                let found;
+                (found, self.told) = attr::fetch_with_head(directory, name);
+                return with_target(dfs, (oid, directory), name, found?);
+            }
+            let (entry, told) = attr::ask_beside(dfs, seen.as_ref(), alone);
             self.told = told;
             return entry;
         };
@@ -91,21 +97,26 @@ impl Reader {
         let read_on = || self.read(dfs, (expected.oid, &below), next, behind, room - 1);
         let (following, found) = entry::fetch_beside(directory, dfs.tx, name, read_on);
         let found = found?;
-        dfs.dentries.learn(oid, name, found.as_ref());
         if found.as_ref() == Some(&expected) {
             self.ahead.push((expected.oid, next.to_vec(), following));
         } else {
             self.discard();
         }
-        match found {
-            Some(inode) if inode.kind() == libc::S_IFLNK => alone(),
-            found => Ok(found.map(|inode| (inode, Vec::new()))),
-        }
+        with_target(dfs, (oid, directory), name, found)
     }
 
     fn discard(&mut self) {
         self.ahead.clear();
         self.told = None;
+    }
+}
+
+/// The entry of an inode that was read without a symlink's target.
+fn with_target(dfs: &Dfs, (oid, directory): (ObjectId, &Object), name: &[u8], found: Option<Inode>) -> Result<Entry> {
+    dfs.dentries.learn(oid, name, found.as_ref());
+    match found {
+        Some(inode) if inode.kind() == libc::S_IFLNK => read_alone(dfs, (oid, directory), name),
+        found => Ok(found.map(|inode| (inode, Vec::new()))),
     }
 }
 

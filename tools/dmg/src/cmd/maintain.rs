@@ -63,7 +63,10 @@ impl Upgrade {
         Error::from_status(answer.status, format!("pool {}: upgrade", self.pool))?;
         Ok(Outcome::new(
             Value::Null,
-            format!("Pool-upgrade command succeeded: pool {} has the newest format", self.pool),
+            format!(
+                "Pool-upgrade command succeeded: `dmg pool get-prop {} upgrade_status` tells if it is still in progress",
+                self.pool
+            ),
         ))
     }
 }

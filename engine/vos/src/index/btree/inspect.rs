@@ -1,45 +1,44 @@
 //! Validation of a single node, for the consistency check.
 
-use super::Tree;
-use super::node::{MAX_WORDS, Words};
+use super::search::{Nodes, narrow};
+use crate::media::address::Addr;
 use crate::media::bytes::Mem;
 use daos_common::Result;
 
-/// The words of an entry, those it has in front.
-pub(crate) type Entry = [u64; MAX_WORDS];
-
 /// A node as found.
-pub(crate) struct Inspected {
-    /// Bytes of the node.
+pub(crate) struct Inspected<const L: usize> {
     pub(crate) bytes: u64,
     /// 0 for a leaf.
     pub(crate) level: usize,
-    pub(crate) entries: Vec<Entry>,
     /// Each entry has a slot of its own.
     pub(crate) slots_sound: bool,
+    /// Of a leaf.
+    pub(crate) entries: Vec<[u64; L]>,
+    /// Of an inner node.
+    pub(crate) children: Vec<Child>,
 }
 
-impl<const L: usize, const I: usize> Tree<L, I> {
-    /// Reads a node.
-    ///
-    /// # Errors
-    /// `DF_INVAL`: there is none of this kind of tree.
-    pub(crate) fn inspect(mem: &impl Mem, off: u64) -> Result<Inspected> {
-        let node = Self::load(mem, off)?;
-        let entries = (0..node.count).map(|pos| node.entry(pos)).collect::<Result<_>>()?;
-        Ok(Inspected { bytes: node.len(), level: node.level, entries, slots_sound: node.slots_sound() })
-    }
-
-    /// What the entry for a child must say, by what the child holds.
-    ///
-    /// # Errors
-    /// `DF_INVAL`: there is no node.
-    pub(crate) fn entry_for(mem: &impl Mem, child: u64) -> Result<Entry> {
-        Self::inner_entry(mem, child)
-    }
+/// A child of an inner node.
+pub(crate) struct Child {
+    pub(crate) at: Addr,
+    /// Its first key or its summary differs from what the parent says.
+    pub(crate) contradicts_parent: bool,
 }
 
-/// The key of an entry.
-pub(crate) fn key_of(entry: &Entry) -> Words {
-    [entry[0], entry[1], entry[2]]
+/// Reads a node of a tree whose entries have `L` words.
+///
+/// # Errors
+/// `DF_INVAL`: there is none.
+pub(crate) fn inspect<const L: usize>(mem: &impl Mem, at: Addr) -> Result<Inspected<L>> {
+    let (node, mut entries, mut children) = (Nodes::<L>::load(mem, at)?, Vec::new(), Vec::new());
+    for pos in 0..node.count {
+        let entry = node.entry(pos)?;
+        if node.level == 0 {
+            entries.push(narrow(entry));
+            continue;
+        }
+        let at = node.child(pos)?;
+        children.push(Child { at, contradicts_parent: Nodes::<L>::inner_entry(mem, at).is_ok_and(|own| own != entry) });
+    }
+    Ok(Inspected { bytes: node.len(), level: node.level, slots_sound: node.slots_sound(), entries, children })
 }

@@ -14,9 +14,10 @@
 //!
 //! An insertion fills a free slot and shifts the row of slot numbers, so it changes two cache lines and not half the
 //! node. The first three words of an entry are its key; a leaf's fourth is its value, an inner node's the child. Both are
-//! below 2^48: the top of that word is the entry's checksum (`seal`). Nodes with entries of two or three words leave out the
+//! below 2^48: the top of that word is the entry's checksum. Nodes with entries of two or three words leave out the
 //! last words of the key, which are 0 in all of them.
 
+use crate::media::address::Addr;
 use crate::media::bytes::{Mem, damaged, set_word, word};
 use crate::media::checksum;
 use crate::media::tx::{BlockMut, LINE_BYTES};
@@ -38,7 +39,7 @@ const FRONT: usize = 1 + MAX_ENTRIES / 8;
 /// Word of an entry that is its value or child, and holds its checksum; in front of it is the key.
 const HOST: usize = 3;
 
-/// A key: how the words are made is in `record.rs`.
+/// A key: three words, compared in order.
 pub(crate) type Words = [u64; 3];
 
 /// Entries of a full node when they have so many words: about 1 KiB of the most frequent ones.
@@ -93,7 +94,7 @@ pub(super) struct Node<'a, const L: usize> {
     row: &'a [u8],
     /// Words of the slots.
     slots: &'a [[u8; 8]],
-    off: u64,
+    off: Addr,
     pub(super) level: usize,
     pub(super) cap: usize,
     pub(super) count: usize,
@@ -106,13 +107,13 @@ pub(super) fn level_of(head: &[u8]) -> usize {
 }
 
 #[cold]
-fn no_node(off: u64) -> Error {
+fn no_node(off: Addr) -> Error {
     damaged(format!("no tree node at offset {off}"))
 }
 
 #[cold]
-fn changed(off: u64) -> Error {
-    damaged(format!("the tree node at offset {off} has changed (seal)"))
+fn changed(off: Addr) -> Error {
+    damaged(format!("the tree node at offset {off} has changed (checksum)"))
 }
 
 impl<'a, const L: usize> Node<'a, L> {
@@ -124,8 +125,8 @@ impl<'a, const L: usize> Node<'a, L> {
     /// # Errors
     /// `DF_INVAL`: no node of such a tree, or not as it was stored; so all that read entries.
     #[inline]
-    pub(super) fn load(mem: &'a impl Mem, off: u64, leaf: Widths, inner: Widths) -> Result<Node<'a, L>> {
-        let block = mem.view_up_to(off, LARGEST)?.as_chunks::<8>().0;
+    pub(super) fn load(mem: &'a impl Mem, off: Addr, leaf: Widths, inner: Widths) -> Result<Node<'a, L>> {
+        let block = mem.view_up_to(off.get(), LARGEST)?.as_chunks::<8>().0;
         let Some(&[magic, level, cap, count, words, ..]) = block.first() else { return Err(no_node(off)) };
         let [level, cap, count, words] = [level, cap, count, words].map(usize::from);
         let (least, most) = if level == 0 { leaf } else { inner };
@@ -211,8 +212,8 @@ impl<'a, const L: usize> Node<'a, L> {
 
     /// The child under entry `pos` of an inner node.
     #[inline]
-    pub(super) fn child(&self, pos: usize) -> Result<u64> {
-        Ok(self.entry(pos)?[HOST])
+    pub(super) fn child(&self, pos: usize) -> Result<Addr> {
+        Addr::decode(self.entry(pos)?[HOST])
     }
 
     /// Entry `pos`, its words in front.
@@ -226,6 +227,26 @@ impl<'a, const L: usize> Node<'a, L> {
             6 => self.open(pos).map(|[a, b, c, d, e, f]| [a, b, c, d, e, f, 0])?,
             _ => self.open(pos)?,
         })
+    }
+
+    /// In an extent tree, the first entry from `pos` on that ends behind `record`, or is damaged; else the number of entries.
+    #[inline]
+    pub(super) fn next_ending_behind(&self, pos: usize, record: u64) -> usize {
+        match self.words {
+            5 => self.skip_to::<5>(pos, record),
+            6 => self.skip_to::<6>(pos, record),
+            _ => self.skip_to::<MAX_WORDS>(pos, record),
+        }
+    }
+
+    #[inline(always)]
+    fn skip_to<const N: usize>(&self, pos: usize, record: u64) -> usize {
+        let slots = self.slots.as_chunks::<N>().0;
+        let ends_before = |slot: &&u8| {
+            let entry = slots.get(usize::from(**slot)).map(|words| words.map(u64::from_le_bytes));
+            entry.is_some_and(|mut entry| entry[4] <= record && checksum::open(&mut entry, HOST))
+        };
+        pos + self.row.get(pos..self.count).unwrap_or_default().iter().take_while(ends_before).count()
     }
 
     /// The value of entry `pos` as it stands, sound or not: good for a prefetch.
@@ -267,6 +288,17 @@ pub(super) fn lone_leaf(entry: [u64; MAX_WORDS], words: usize) -> [[u8; 8]; 2 + 
     [head, row, a, b, c, d, e, f, g]
 }
 
+/// A full leaf of two entries: the first [`node_bytes`] of these.
+pub(super) fn pair_leaf(entries: [[u64; MAX_WORDS]; 2], words: usize) -> [[u8; 8]; 2 + 2 * MAX_WORDS] {
+    let mut front = [[MAGIC, 0, 2, 2, words as u8, 0, 0, 0], [0, 1, 0, 0, 0, 0, 0, 0]].map(u64::from_le_bytes);
+    checksum::close(&mut front, 0);
+    let mut node = [0; 2 + 2 * MAX_WORDS];
+    node[..2].copy_from_slice(&front);
+    node[2..][..MAX_WORDS].copy_from_slice(&checksummed(entries[0], words));
+    node[2 + words..][..MAX_WORDS].copy_from_slice(&checksummed(entries[1], words));
+    node.map(u64::to_le_bytes)
+}
+
 /// The entry of a block that is such a leaf with `N` words, and sound.
 #[inline(always)]
 pub(super) fn lone_entry<const N: usize>(block: &[u8]) -> Option<[u64; N]> {
@@ -281,7 +313,7 @@ pub(super) fn lone_entry<const N: usize>(block: &[u8]) -> Option<[u64; N]> {
 /// An entry as it is stored in a slot of so many words.
 #[inline(always)]
 fn checksummed(entry: [u64; MAX_WORDS], words: usize) -> [u64; MAX_WORDS] {
-    debug_assert!(width(&entry) <= words);
+    assert!(words > HOST || width(&entry) <= words, "an entry fits its slot");
     let close = |mut entry: [u64; MAX_WORDS], host| {
         checksum::close(&mut entry, host);
         entry
@@ -343,7 +375,8 @@ impl<'a> NodeMut<'a> {
     /// Puts an entry in front of entry `pos`; there must be room. Words beyond those of the tree are 0.
     pub(super) fn insert(&mut self, pos: usize, entry: &[u64; MAX_WORDS]) {
         let count = self.count();
-        debug_assert!(count < self.cap && pos <= count && entry[HOST] < checksum::LIMIT);
+        assert!(count < self.cap && pos <= count, "entry {pos} of {count} is inserted into a node of {}", self.cap);
+        assert!(entry[HOST] < checksum::LIMIT, "an entry leaves room for its checksum");
         // Mostly nothing was removed, and slots are used in order.
         let row = &self.bytes[8..8 + count];
         let slot = if row.contains(&(count as u8)) {
@@ -372,6 +405,7 @@ impl<'a> NodeMut<'a> {
     /// Takes entry `pos` out.
     pub(super) fn remove(&mut self, pos: usize) {
         let count = self.count();
+        assert!(pos < count && count > 1, "entry {pos} of {count} is removed, and no node is left empty");
         self.bytes.copy_within(8 + pos + 1..8 + count, 8 + pos);
         self.bytes[8 + count - 1] = 0;
         self.bytes[3] = (count - 1) as u8;

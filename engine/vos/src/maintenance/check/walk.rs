@@ -1,40 +1,43 @@
 //! One walk over everything that can be reached.
 
-use super::report::{CheckReport, Fault, Finding, TreePlace};
+use super::report::{CheckReport, Counts, Fault, Finding, TreePlace};
 use super::usage::{Noted, Usage};
-use crate::dtx::table::checksum;
-use crate::index::btree::Tree;
-use crate::index::btree::inspect::{Entry, key_of};
-use crate::index::checksums::row_of;
-use crate::index::container::{TAIL_BYTES, cont_tail, containers_root, first_destroyed};
-use crate::index::evtree::Data;
-use crate::index::keys::{Value, container_words, object_of, probe};
-use crate::maintenance::check::report::Counts;
+use crate::dtx::record::DtxRecord;
+use crate::index::akey::Values;
+use crate::index::btree::inspect::inspect;
+use crate::index::btree::{Entry, Tree, Words};
+use crate::index::checksums::SumsRef;
+use crate::index::container::{CONTAINER_BYTES, Container, Tables};
+use crate::index::data::{Data, Value};
+use crate::index::dkey::Dkey;
+use crate::index::history::History;
+use crate::index::key_record::KeyRef;
+use crate::index::keys::{KeyTree, probe};
+use crate::index::marks::Marks;
+use crate::index::object::{Object, ObjectEntry};
+use crate::index::root::{MarkKind, Root, RootExtension};
+use crate::media::address::Addr;
 use crate::media::arena::Arena;
 use crate::media::arena::format::UNIT;
 use crate::media::bitmap::{Said, map_bytes};
 use crate::media::bytes::Mem;
-use crate::media::record::{RECORD_BYTES, Record, key_bytes, raw_key, run_of};
-use crate::media::run::Tier;
+use crate::media::record::RECORD_BYTES;
+use crate::media::run::{Run, Tier};
+use crate::media::scatter::{ScatterMap, is_scattered};
+use crate::media::version::Hlc;
+use crate::types::Format;
 use daos_common::ids::KeyOrder;
-use daos_common::{Epoch, Error, IodKind, UnitOid};
-use std::cmp::Ordering;
+use daos_common::{Error, Result, UnitOid};
 use uuid::Uuid;
 
-/// How entries of a tree must follow one another.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Order {
-    /// By their words.
-    Words,
-    /// By the bytes of the keys that they point to.
-    Keys,
-}
+/// What a walk does with each entry of a tree. An error is reported, and the walk goes on.
+type Each<'w, 'a, E> = &'w mut dyn FnMut(&mut Walk<'a>, E) -> Result<()>;
 
 /// A walk over one tree.
-struct Below<'w, 'a> {
-    order: Order,
-    last: Option<Entry>,
-    each: &'w mut dyn FnMut(&mut Walk<'a>, Entry),
+struct Below<'w, 'a, E> {
+    order: KeyOrder,
+    last: Option<Words>,
+    each: Each<'w, 'a, E>,
 }
 
 /// The walk, and where it is.
@@ -49,39 +52,44 @@ pub(super) struct Walk<'a> {
     stopped: bool,
     container: Option<Uuid>,
     object: Option<UnitOid>,
-    /// Offsets of the records of dkey and akey.
-    keys: Vec<u64>,
+    /// The current dkey and akey.
+    keys: Vec<KeyRef>,
+    /// The stored fragments that no data has pointed to yet.
+    fragments: ScatterMap,
+    /// The marks whose owner has not been met yet.
+    unowned_marks: usize,
 }
 
 impl<'a> Walk<'a> {
     pub(super) fn new(mem: &'a Arena, report: CheckReport, arena: Usage, blob: Usage) -> Walk<'a> {
         let first = arena.is_first() && blob.is_first();
-        Walk { mem, report, arena, blob, first, stopped: false, container: None, object: None, keys: Vec::new() }
+        Walk {
+            mem,
+            report,
+            arena,
+            blob,
+            first,
+            stopped: false,
+            container: None,
+            object: None,
+            keys: Vec::new(),
+            fragments: ScatterMap::new(),
+            unowned_marks: 0,
+        }
     }
 
     /// Walks all there is.
     pub(super) fn store(&mut self) {
-        let layout = self.mem.layout();
-        self.arena(0, layout.data_off);
-        let roots = containers_root(self.mem).and_then(|root| Ok((root, first_destroyed(self.mem)?)));
-        let (containers, mut next) = match roots {
-            Ok(roots) => roots,
-            Err(error) => return self.unreadable(&error),
-        };
-        self.tree::<4, 4>(containers, Order::Words, &mut |walk, entry| {
-            walk.count(|counts| &mut counts.containers);
-            walk.container = Some(Uuid::from_u64_pair(entry[0], entry[1]));
-            walk.container_at(entry[3]);
-        });
-        while next != 0 && !self.stopped {
-            self.count(|counts| &mut counts.destroyed);
-            self.container = Record::read(self.mem, next).ok().map(|it| Uuid::from_u64_pair(it.head, it.punches));
-            next = match self.container_at(next) {
-                Some(record) => record.extra,
-                None => 0,
-            };
+        self.note(Run { tier: Tier::Arena, unit: 0, units: self.mem.layout().data_off / UNIT });
+        if self.mem.layout().format >= Format::V9 {
+            self.attempt(Walk::root_extension);
         }
+        self.attempt(Walk::containers);
         self.container = None;
+        let unused = self.fragments.translate(Run { tier: Tier::Blob, unit: 0, units: u64::MAX }).len();
+        if self.unowned_marks + unused > 0 {
+            self.find(Fault::Leak, format!("{} marks and {unused} fragments belong to nothing", self.unowned_marks));
+        }
         if self.first {
             self.check_epoch();
         }
@@ -118,7 +126,7 @@ impl<'a> Walk<'a> {
 
     fn place(&self) -> TreePlace {
         // As they are, damaged or not.
-        let key = |at: usize| Some(raw_key(self.mem, *self.keys.get(at)?).unwrap_or(b"?").to_vec());
+        let key = |at: usize| Some(self.keys.get(at)?.unverified_key(self.mem).unwrap_or(b"?").to_vec());
         TreePlace { container: self.container, object: self.object, dkey: key(0), akey: key(1) }
     }
 
@@ -144,7 +152,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn see_epoch(&mut self, epoch: Epoch) {
+    fn see_epoch(&mut self, Hlc(epoch): Hlc) {
         self.report.newest_epoch = self.report.newest_epoch.max(epoch);
     }
 
@@ -160,16 +168,10 @@ impl<'a> Walk<'a> {
     }
 
     /// Notes a run in use; `false` when nothing below it may be followed.
-    fn note(&mut self, tier: Tier, off: u64, len: u64) -> bool {
-        let usage = if tier == Tier::Arena { &mut self.arena } else { &mut self.blob };
-        let unit = tier.unit();
-        let what = || format!("{len} bytes at offset {off} of the {}", name(tier));
-        // Extents on the data tier that were cut may begin anywhere.
-        if tier == Tier::Arena && !off.is_multiple_of(unit) {
-            self.find(Fault::OutOfRange, format!("{}: nothing begins there", what()));
-            return false;
-        }
-        let run = run_of(tier, off, len);
+    fn note(&mut self, run: Run) -> bool {
+        let (usage, unit) = (if run.tier == Tier::Arena { &mut self.arena } else { &mut self.blob }, run.tier.unit());
+        let what =
+            || format!("{} bytes at offset {} of the {}", run.bytes(), run.unit.saturating_mul(unit), name(run.tier));
         match usage.note(run.unit, run.units) {
             Noted::Fine => true,
             Noted::Outside => {
@@ -190,213 +192,264 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn arena(&mut self, off: u64, len: u64) -> bool {
-        self.note(Tier::Arena, off, len)
+    fn arena(&mut self, at: Addr, len: u64) -> bool {
+        if !at.get().is_multiple_of(UNIT) {
+            self.find(Fault::OutOfRange, format!("{len} bytes at offset {at} of the arena: nothing begins there"));
+            return false;
+        }
+        self.note(at.run(len))
     }
 
-    fn tree<const L: usize, const I: usize>(
-        &mut self,
-        root: u64,
-        order: Order,
-        each: &mut dyn FnMut(&mut Walk<'a>, Entry),
-    ) {
-        if root != 0 {
-            self.node::<L, I>(&mut Below { order, last: None, each }, root, None);
+    /// Reports what a part of the walk could not read.
+    fn attempt(&mut self, part: impl FnOnce(&mut Walk<'a>) -> Result<()>) {
+        if let Err(error) = part(self) {
+            self.unreadable(&error);
         }
+    }
+
+    fn tree<E: Entry<L>, const L: usize>(&mut self, tree: Tree<E, L>, each: Each<'_, 'a, E>) {
+        self.ordered_tree(tree, KeyOrder::Integer, each);
+    }
+
+    fn ordered_tree<E: Entry<L>, const L: usize>(&mut self, tree: Tree<E, L>, order: KeyOrder, each: Each<'_, 'a, E>) {
+        self.attempt(|walk| match tree {
+            Tree::Empty => Ok(()),
+            Tree::Sole(entry) => each(walk, entry),
+            Tree::Node(root) => walk.node(&mut Below { order, last: None, each }, root, None),
+        });
     }
 
     /// Walks a node and what is below it; `above` is the level of its parent.
-    fn node<const L: usize, const I: usize>(&mut self, below: &mut Below<'_, 'a>, off: u64, above: Option<usize>) {
-        let node = match Tree::<L, I>::inspect(self.mem, off) {
-            Ok(node) => node,
-            Err(error) => return self.unreadable(&error),
-        };
-        if !self.arena(off, node.bytes) {
-            return;
+    fn node<E: Entry<L>, const L: usize>(
+        &mut self,
+        below: &mut Below<'_, 'a, E>,
+        at: Addr,
+        above: Option<usize>,
+    ) -> Result<()> {
+        let node = inspect::<L>(self.mem, at)?;
+        if self.stopped || !self.arena(at, node.bytes) {
+            return Ok(());
         }
         self.count(|counts| &mut counts.nodes);
         if above.is_some_and(|above| node.level + 1 != above) {
-            return self.find(Fault::Order, format!("the tree node at offset {off} is on a wrong level"));
+            self.find(Fault::Order, format!("the tree node at offset {at} is on a wrong level"));
+            return Ok(());
         }
         if !node.slots_sound {
-            self.find(Fault::Order, format!("two entries of the tree node at offset {off} share a place"));
+            self.find(Fault::Order, format!("two entries of the tree node at offset {at} share a place"));
         }
-        for entry in node.entries {
-            if self.stopped {
-                return;
+        for words in node.entries {
+            let key = [words[0], words[1], words[2]];
+            if below.last.replace(key).is_some_and(|last| !self.follows(below.order, last, key)) {
+                self.find(Fault::Order, format!("keys in the tree node at offset {at}"));
             }
-            if node.level == 0 {
-                if below.last.is_some_and(|last| !self.follows(below.order, &last, &entry)) {
-                    self.find(Fault::Order, format!("keys in the tree node at offset {off}"));
-                }
-                below.last = Some(entry);
-                (below.each)(self, entry);
-                continue;
-            }
-            if Tree::<L, I>::entry_for(self.mem, entry[3]).is_ok_and(|expected| expected != entry) {
-                let child = entry[3];
-                self.find(Fault::Order, format!("the tree node at offset {off} is wrong about that at {child}"));
-            }
-            self.node::<L, I>(below, entry[3], Some(node.level));
+            self.attempt(|walk| (below.each)(walk, E::decode(words)?));
         }
+        for child in node.children {
+            if child.contradicts_parent {
+                self.find(Fault::Order, format!("the tree node at offset {at} is wrong about that at {}", child.at));
+            }
+            self.attempt(|walk| walk.node(below, child.at, Some(node.level)));
+        }
+        Ok(())
     }
 
-    fn follows(&self, order: Order, last: &Entry, next: &Entry) -> bool {
-        let bytes = |entry: &Entry| key_bytes(self.mem, entry[3]).unwrap_or_default();
-        match (last[0], last[1]).cmp(&(next[0], next[1])) {
-            Ordering::Equal if order == Order::Keys => bytes(last) < bytes(next),
-            _ => key_of(last) < key_of(next),
-        }
+    fn follows(&self, order: KeyOrder, last: Words, next: Words) -> bool {
+        let bytes = |words: Words| KeyRef::decode(words[2]).and_then(|key| key.key(self.mem)).unwrap_or_default();
+        if order == KeyOrder::Lexical && last[..2] == next[..2] { bytes(last) < bytes(next) } else { last < next }
     }
 
-    fn record(&mut self, off: u64) -> Option<Record> {
-        match Record::read(self.mem, off) {
-            Ok(record) => Some(record),
-            Err(error) => {
-                self.unreadable(&error);
-                None
+    fn root_extension(&mut self) -> Result<()> {
+        let root = RootExtension::read(self.mem)?;
+        self.tree(root.marks, &mut |walk, _| {
+            walk.unowned_marks += 1;
+            Ok(())
+        });
+        self.tree(root.fragments, &mut |walk, fragment| {
+            if !walk.fragments.restore(fragment) {
+                walk.find(Fault::DoubleUse, format!("the fragment at virtual unit {}", fragment.virtual_unit));
             }
-        }
+            Ok(())
+        });
+        Ok(())
     }
 
-    fn container_at(&mut self, off: u64) -> Option<Record> {
-        let record = self.record(off)?;
-        if !self.arena(off, RECORD_BYTES + TAIL_BYTES) {
-            return None;
+    fn containers(&mut self) -> Result<()> {
+        let Root { containers, destroyed: mut next } = Root::read(self.mem)?;
+        self.tree(containers, &mut |walk, entry| {
+            walk.count(|counts| &mut counts.containers);
+            walk.container = Some(entry.uuid);
+            walk.container_at(entry.record).map(drop)
+        });
+        while let Some(at) = next.filter(|_| !self.stopped) {
+            self.count(|counts| &mut counts.destroyed);
+            self.container = Container::read(self.mem, at).ok().map(|container| container.uuid);
+            next = self.container_at(at)?;
         }
-        if self.container.is_some_and(|uuid| container_words(uuid)[..2] != [record.head, record.punches]) {
-            self.find(Fault::Checksum, format!("the record at offset {off} is of another container"));
+        Ok(())
+    }
+
+    /// Returns the next destroyed container.
+    fn container_at(&mut self, at: Addr) -> Result<Option<Addr>> {
+        let container = Container::read(self.mem, at)?;
+        if !self.arena(at, CONTAINER_BYTES) {
+            return Ok(None);
         }
-        self.transactions(off);
-        self.tree::<4, 4>(record.root, Order::Words, &mut |walk, entry| {
-            walk.object = Some(object_of(key_of(&entry)));
-            walk.object_at(entry[3]);
+        if self.container != Some(container.uuid) {
+            self.find(Fault::Checksum, format!("the record at offset {at} is of another container"));
+        }
+        self.attempt(|walk| walk.tables(at));
+        self.claim_marks(at);
+        self.tree(container.objects, &mut |walk, entry| {
+            walk.object = Some(entry.oid);
+            walk.attempt(|walk| walk.object_at(entry));
             walk.object = None;
+            Ok(())
         });
-        Some(record)
+        Ok(container.next_destroyed)
     }
 
-    fn transactions(&mut self, container: u64) {
-        let tail = match cont_tail(self.mem, container) {
-            Ok(tail) => tail,
-            Err(error) => return self.unreadable(&error),
-        };
-        self.tree::<4, 4>(tail.extra, Order::Words, &mut |_, _| {});
-        self.tree::<4, 4>(tail.punches, Order::Words, &mut |_, _| {});
-        self.tree::<4, 4>(tail.root, Order::Words, &mut |walk, entry| {
-            let Some(record) = walk.record(entry[3]) else { return };
-            if !walk.arena(entry[3], RECORD_BYTES + record.key_len()) {
-                return;
-            }
-            walk.count(|counts| &mut counts.transactions);
-            walk.see_epoch(record.punches);
-            let words = [record.head, record.punches, record.root];
-            match walk.mem.view(entry[3] + RECORD_BYTES, record.key_len()) {
-                Ok(rest) if checksum(words, rest) == record.extra => {}
-                Ok(_) => {
-                    let tx = Uuid::from_u64_pair(entry[0], entry[1]);
-                    walk.find(Fault::Checksum, format!("transaction {tx} at offset {}", entry[3]));
+    /// Damage to their tree is reported already.
+    fn claim_marks(&mut self, owner: Addr) {
+        for kind in MarkKind::ALL {
+            let own = Marks { owner, kind }.list(self.mem, Hlc::MIN..=Hlc::MAX, self.unowned_marks);
+            self.unowned_marks -= own.map_or(0, |own| own.len());
+        }
+    }
+
+    fn tables(&mut self, container: Addr) -> Result<()> {
+        let tables = Tables::read(self.mem, container)?;
+        self.tree(tables.resends, &mut |_, _| Ok(()));
+        self.tree(tables.rebuilt, &mut |_, _| Ok(()));
+        self.tree(tables.transactions, &mut |walk, entry| {
+            if walk.arena(entry.record, DtxRecord::stored_bytes(walk.mem, entry)?) {
+                match DtxRecord::all_in(walk.mem, entry) {
+                    Ok(all) => all.iter().for_each(|found| {
+                        walk.count(|counts| &mut counts.transactions);
+                        walk.see_epoch(found.epoch);
+                    }),
+                    Err(_) => {
+                        walk.find(Fault::Checksum, format!("transaction {} at offset {}", entry.uuid, entry.record))
+                    }
                 }
-                Err(error) => walk.unreadable(&error),
             }
+            Ok(())
         });
+        Ok(())
     }
 
-    fn object_at(&mut self, off: u64) {
-        let Some(record) = self.record(off) else { return };
-        if !self.arena(off, RECORD_BYTES) {
-            return;
+    fn object_at(&mut self, entry: ObjectEntry) -> Result<()> {
+        let object = Object::read(self.mem, entry)?;
+        if !self.arena(object.at, RECORD_BYTES) {
+            return Ok(());
         }
         self.count(|counts| &mut counts.objects);
-        self.punches(&record);
-        let Some(oid) = self.object.map(|object| object.oid) else { return };
-        self.keys(&record, oid.dkey_order(), &mut |walk, dkey| {
+        self.punches(object.punches);
+        if object.has_marks {
+            self.claim_marks(object.at);
+        }
+        if object.has_marks || object.stores_times {
+            self.require_format_9();
+        }
+        self.keys(&object.dkeys, &mut |walk, dkey| {
+            let dkey = object.dkey(walk.mem, dkey)?;
+            if !walk.arena(dkey.at, dkey.stored_bytes()) {
+                return Ok(());
+            }
             walk.count(|counts| &mut counts.dkeys);
-            walk.keys(dkey, oid.akey_order(), &mut |walk, akey| {
-                walk.count(|counts| &mut counts.akeys);
-                walk.values(akey);
-            });
-        });
+            walk.punches(dkey.punches);
+            walk.keys(&dkey.akeys, &mut |walk, akey| walk.akey(&dkey, akey))
+        })
     }
 
-    /// Walks the keys below a record and shows each.
-    fn keys(&mut self, parent: &Record, order: KeyOrder, each: &mut dyn FnMut(&mut Walk<'a>, &Record)) {
-        let by = if order == KeyOrder::Lexical { Order::Keys } else { Order::Words };
-        self.tree::<4, 4>(parent.root, by, &mut |walk, entry| {
-            let off = entry[3];
-            let Some(record) = walk.record(off) else { return };
-            if !walk.arena(off, RECORD_BYTES.saturating_add(record.key_len())) {
-                return;
-            }
-            walk.keys.push(off);
-            match key_bytes(walk.mem, off).and_then(|key| probe(order, key)) {
-                Ok(probe) if probe.words[..2] == entry[..2] => {}
-                Ok(_) => walk.find(Fault::Checksum, format!("the key at offset {off} is filed under another")),
+    fn require_format_9(&mut self) {
+        if self.mem.layout().format < Format::V9 {
+            self.find(Fault::Contradiction, "a record of format 9 in a store of format 8");
+        }
+    }
+
+    /// Verifies each key of a tree, and shows it.
+    fn keys(&mut self, tree: &KeyTree, each: Each<'_, 'a, KeyRef>) -> Result<()> {
+        let mut visit = |walk: &mut Walk<'a>, record: KeyRef, words: Option<Words>| {
+            walk.keys.push(record);
+            match record.key(walk.mem).and_then(|key| probe(tree.order, key)) {
+                Ok(probe) if words.is_none_or(|words| probe.words[..2] == words[..2]) => {}
+                Ok(_) => {
+                    walk.find(Fault::Checksum, format!("the key at offset {} is filed under another", record.addr()))
+                }
                 Err(error) => walk.find(Fault::Checksum, error.message()),
             }
-            walk.punches(&record);
-            each(walk, &record);
+            walk.attempt(|walk| each(walk, record));
             walk.keys.pop();
+            Ok(())
+        };
+        if let Some(sole) = tree.sole() {
+            self.require_format_9();
+            return visit(self, sole, None);
+        }
+        self.ordered_tree(tree.entries(self.mem)?, tree.order, &mut |walk, entry| {
+            visit(walk, entry.record, Some(entry.words))
+        });
+        Ok(())
+    }
+
+    fn punches(&mut self, punches: History) {
+        self.tree(punches, &mut |walk, punch| {
+            walk.see_epoch(punch.version.epoch);
+            Ok(())
         });
     }
 
-    fn punches(&mut self, record: &Record) {
-        self.tree::<4, 4>(record.punches, Order::Words, &mut |walk, entry| walk.see_epoch(entry[0]));
-    }
-
-    fn values(&mut self, akey: &Record) {
-        let record_bytes = akey.extra;
-        if akey.kind() == Some(IodKind::Array) {
-            return self.tree::<6, 7>(akey.root, Order::Words, &mut |walk, entry| {
+    fn akey(&mut self, dkey: &Dkey, record: KeyRef) -> Result<()> {
+        let akey = dkey.akey(self.mem, record)?;
+        if !dkey.is_packed() && !self.arena(record.addr(), RECORD_BYTES + record.unverified_key(self.mem)?.len() as u64)
+        {
+            return Ok(());
+        }
+        self.count(|counts| &mut counts.akeys);
+        self.punches(akey.punches);
+        match akey.values {
+            Values::None => {}
+            Values::Array(array) => self.tree(array.tree, &mut |walk, entry| {
+                let extent = array.extent(entry);
                 walk.count(|counts| &mut counts.extents);
-                walk.see_epoch(!entry[1]);
-                let records = entry[4].checked_sub(entry[0]).filter(|records| *records != 0);
-                match records.and_then(|records| records.checked_mul(record_bytes)) {
-                    Some(len) => {
-                        walk.data(entry[3], len);
-                        walk.sums(entry[5]);
-                    }
-                    None => walk.find(Fault::Contradiction, format!("an extent from {} to {}", entry[0], entry[4])),
-                }
-            });
+                walk.see_epoch(extent.version.epoch);
+                walk.data(extent.data, extent.bytes());
+                walk.sums(extent.sums)
+            }),
+            Values::Single(history) => self.tree(history, &mut |walk, revision| {
+                walk.count(|counts| &mut counts.singles);
+                walk.see_epoch(revision.version.epoch);
+                let Some(value) = revision.value.map(|at| Value::read(walk.mem, at)).transpose()? else {
+                    return Ok(());
+                };
+                walk.arena(value.at, value.arena_bytes());
+                value.blob.into_iter().for_each(|blob| walk.data(Data::Blob(blob), value.len));
+                walk.sums(value.sums)
+            }),
         }
-        self.tree::<4, 4>(akey.root, Order::Words, &mut |walk, entry| {
-            walk.count(|counts| &mut counts.singles);
-            walk.see_epoch(entry[0]);
-            if entry[3] != 0 {
-                walk.value(entry[3]);
-            }
-        });
+        Ok(())
     }
 
-    fn value(&mut self, off: u64) {
-        match Value::read(self.mem, off) {
-            Err(error) => self.unreadable(&error),
-            Ok(value) => {
-                self.arena(off, value.record_bytes());
-                self.sums(value.sums);
-                if let Some(blob) = value.blob {
-                    self.note(Tier::Blob, blob, value.len);
-                }
-            }
+    fn sums(&mut self, sums: SumsRef) -> Result<()> {
+        if let Some((at, bytes)) = sums.allocation(self.mem)? {
+            self.arena(at, bytes);
         }
+        Ok(())
     }
 
-    /// Checksums, as the word that stands for them.
-    fn sums(&mut self, stored: u64) {
-        match row_of(self.mem, stored) {
-            Ok(None) => {}
-            Ok(Some((off, bytes))) => drop(self.arena(off, bytes)),
-            Err(error) => self.unreadable(&error),
-        }
-    }
-
-    /// The data of an extent.
-    fn data(&mut self, place: u64, len: u64) {
-        match Data::decode(place) {
+    fn data(&mut self, data: Data, len: u64) {
+        match data {
             Data::Punched | Data::Elsewhere => {}
-            Data::Blob(off) => drop(self.note(Tier::Blob, off, len)),
-            Data::Arena(off) => drop(self.arena(off, len)),
+            Data::Arena(at) => _ = self.arena(at, len),
+            Data::Blob(at) if !is_scattered(at.run(len)) => _ = self.note(at.run(len)),
+            Data::Blob(at) => {
+                let fragments = self.fragments.release(at.run(len));
+                if fragments.iter().map(|fragment| fragment.stored.units).sum::<u64>() != at.run(len).units {
+                    self.find(Fault::OutOfRange, format!("{len} scattered bytes at {} lack fragments", at.0));
+                }
+                fragments.into_iter().for_each(|fragment| _ = self.note(fragment.stored));
+            }
         }
     }
 }

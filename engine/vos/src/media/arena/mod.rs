@@ -14,7 +14,7 @@ pub(crate) mod pmem;
 use super::bitmap::{LINE_BYTES, LINE_UNITS, flip};
 use super::bytes::Mem;
 use crate::media::record;
-use crate::types::{Durability, PoolConfig};
+use crate::types::{Durability, Format, PoolConfig};
 use daos_common::Result;
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
@@ -75,8 +75,8 @@ impl Arena {
     ///
     /// # Errors
     /// `EXIST`; `NOSPACE`; `INVAL`; `IO`.
-    pub(crate) fn create(config: &PoolConfig) -> Result<Arena> {
-        let layout = Layout::plan(config)?;
+    pub(crate) fn create(config: &PoolConfig, format: Format) -> Result<Arena> {
+        let layout = Layout::plan(config, format)?;
         let map = map::create_file(&config.path, layout.arena_bytes, config.durability)?;
         let mut arena = Arena::over(map, layout, None);
         arena.format_metadata()?;
@@ -113,6 +113,11 @@ impl Arena {
     /// Where things are.
     pub(crate) fn layout(&self) -> &Layout {
         &self.layout
+    }
+
+    /// Notes that the header has been upgraded.
+    pub(crate) fn set_format(&mut self, format: Format) {
+        self.layout.format = format;
     }
 
     /// Copies `bytes` to `off`.
@@ -222,7 +227,10 @@ impl Arena {
             flip(&mut bytes, 0, LINE_UNITS.min(used - line * LINE_UNITS), true)?;
             self.store(layout.map_off + line * LINE_BYTES, &bytes)?;
         }
-        self.store(layout.root_off(), &record::close([0; 4]))?;
+        self.store(layout.root_off(), &record::encode([0; 4]))?;
+        if layout.format >= Format::V9 {
+            self.store(format::ROOT_EXTENSION.get(), &record::encode([0, 0, format::MIGRATED, 0]))?;
+        }
         self.format_log()?;
         self.flush(0, layout.data_off)?;
         self.drain();

@@ -11,6 +11,7 @@ use super::map::Map;
 use super::{Arena, map};
 use crate::media::bytes::{Mem, damaged};
 use crate::media::wal::{Memory, PAGE_BYTES, Wal};
+use crate::types::Format;
 use crate::types::{Durability, PoolConfig};
 use daos_common::{Epoch, Error, Result};
 use std::path::Path;
@@ -102,8 +103,13 @@ impl Arena {
     ///
     /// # Errors
     /// As [`Arena::create`].
-    pub(crate) fn create_with_wal(config: &PoolConfig, memory: &Memory, wal: Rc<dyn Wal>) -> Result<Arena> {
-        let layout = Layout::plan(config)?;
+    pub(crate) fn create_with_wal(
+        config: &PoolConfig,
+        format: Format,
+        memory: &Memory,
+        wal: Rc<dyn Wal>,
+    ) -> Result<Arena> {
+        let layout = Layout::plan(config, format)?;
         let map = blank(memory, layout.arena_bytes)?;
         let pages = Pages::new(layout.arena_bytes);
         let mut arena = Arena::over(map, layout, Some(Logged { wal, pages }));
@@ -205,7 +211,7 @@ impl Recovering {
     pub(crate) fn replay(&mut self, changes: &[u8]) -> Result<()> {
         let mut read = 0;
         for (off, bytes) in Entries(changes) {
-            if off < HEADER_BYTES as u64 {
+            if off < HEADER_BYTES as u64 && !Layout::is_upgrade(off, bytes) {
                 return Err(damaged("its WAL would overwrite the header"));
             }
             self.put(off, bytes)?;

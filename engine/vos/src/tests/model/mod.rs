@@ -2,12 +2,14 @@
 //!
 //! `VOS_SEED` replays a run, `VOS_STEPS` lengthens it.
 
+mod background;
 mod removal;
 mod state;
 mod tx;
 mod versions;
 
 use crate::tests::audit;
+use crate::tests::blob::Blob;
 use crate::*;
 use daos_common::checksum::{Kind, Scheme, Sums};
 use daos_common::flags::*;
@@ -30,7 +32,7 @@ struct Run {
     cont_id: Uuid,
     model: Model,
     oids: Vec<UnitOid>,
-    blobs: Vec<u8>,
+    blobs: Blob,
     full: u64,
     /// Commits of prepared transactions that found no room.
     late_full: u64,
@@ -66,13 +68,15 @@ impl Run {
             blob_threshold_bytes: 600,
             durability: Durability::Process,
         };
-        let pool = VosPool::create_any_size(&config).unwrap();
+        let pool =
+            if seed.is_multiple_of(3) { super::old_store(&config) } else { VosPool::create_any_size(&config).unwrap() };
         let cont_id = Uuid::from_u128(9);
         let cont = pool.container(cont_id, true).unwrap();
         let mut rng = StdRng::seed_from_u64(seed);
         let scheme = random_scheme(&mut rng);
         let oids = [0, 4, 7, 6, 3, 5].into_iter().enumerate().map(|(index, kind)| oid(kind, index as u64)).collect();
         Run {
+            blobs: Blob::of(&pool),
             rng,
             path,
             pool,
@@ -80,7 +84,7 @@ impl Run {
             cont_id,
             model: Model::default(),
             oids,
-            blobs: vec![0; 2 << 20],
+
             full: 0,
             late_full: 0,
             entries: BTreeMap::new(),
@@ -209,10 +213,7 @@ impl Run {
             rest = behind;
             match place {
                 Place::Arena { .. } => update.bytes_mut(place).copy_from_slice(bytes),
-                Place::Blob { offset, .. } => {
-                    assert_eq!(offset % 4096, 0);
-                    self.blobs[offset as usize..][..bytes.len()].copy_from_slice(bytes);
-                }
+                Place::Blob { offset, .. } => self.blobs.write(&self.pool, offset, bytes),
                 Place::Hole { .. } => panic!("a hole reserved"),
             }
             data.push(bytes.to_vec());
@@ -239,15 +240,7 @@ impl Run {
     }
 
     fn read(&self, fetch: &Fetch, place: Place) -> Vec<u8> {
-        match place {
-            Place::Arena { len, .. } => {
-                let bytes = self.pool.bytes(fetch, place);
-                assert_eq!(bytes.len() as u64, len);
-                bytes.to_vec()
-            }
-            Place::Blob { offset, len } => self.blobs[offset as usize..][..len as usize].to_vec(),
-            Place::Hole { len } => vec![0; len as usize],
-        }
+        self.blobs.read(&self.pool, fetch, place)
     }
 
     /// That every stored chunk is what its checksum was made of, and that the chunks cover all data.
@@ -309,7 +302,7 @@ impl Run {
                             None => expected.resize(expected.len() + record as usize, 0),
                         }
                     }
-                    // The record size goes with the last record that aggregation drops.
+                    // An array without visible records has no record size.
                     assert!(bytes == expected || (present.is_empty() && bytes.iter().all(|byte| *byte == 0)));
                     let shown: Vec<u64> =
                         fetched.present.iter().flat_map(|recx| recx.idx..recx.idx + recx.nr).collect();
@@ -644,18 +637,17 @@ impl Run {
     fn aggregate_to(&mut self, asked: Epoch) {
         let stable = self.oldest_prepared().map_or(asked, |epoch| asked.min(epoch - 1));
         self.stable = stable;
-        for object in self.model.objects.values_mut() {
-            let floor = object.floor(stable);
-            for dkey in object.dkeys.values_mut() {
-                let floor = newest(&dkey.punches, stable, floor);
-                dkey.akeys.values_mut().for_each(|akey| akey.aggregate(stable, floor));
+        let mut pass = Aggregation::new(0..=asked);
+        loop {
+            let step = self.cont.aggregate_with_io(&mut pass, 3).unwrap();
+            self.fetch();
+            match step {
+                crate::Aggregated::Done => break,
+                crate::Aggregated::More => {}
+                crate::Aggregated::Rewrite(rewrite) => _ = self.blobs.rewrite(&self.pool, *rewrite),
             }
         }
-        let mut pass = Aggregation::new(0..=asked);
-        while !self.cont.aggregate(&mut pass, 3).unwrap() {
-            // Values stay as they are; whether a key with punched records exists changes during the pass.
-            self.fetch_if(0);
-        }
+        assert_eq!(self.cont.take_suspects(), []);
         assert_eq!(pass.last(), stable);
         audit::audit(&self.pool);
     }
@@ -673,6 +665,9 @@ impl Run {
                 92..94 => self.list_objects(),
                 94..96 => self.count(),
                 _ => self.query(),
+            }
+            if step == steps / 2 {
+                self.pool.upgrade().unwrap();
             }
             if step % 997 == 0 {
                 self.reopen();

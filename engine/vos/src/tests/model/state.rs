@@ -3,7 +3,7 @@
 use daos_common::flags::*;
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, UnitOid};
 use daos_wire::tx::ReadScope;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub(super) type Version = (Epoch, u64);
 pub(super) type Key = Vec<u8>;
@@ -86,19 +86,6 @@ impl Akey {
         let Write::Extent { lo, data: Some(data), .. } = write else { return None };
         let at = ((index - lo) * self.record) as usize;
         Some((version.0, &data[at..at + self.record as usize]))
-    }
-
-    /// Drops what cannot be seen at or after `stable`.
-    pub(super) fn aggregate(&mut self, stable: Epoch, floor: Version) {
-        let floor = newest(&self.punches, stable, floor);
-        let old: Vec<_> = self.seen(stable, floor).cloned().collect();
-        let hides = |write: &Write, index: u64| match write {
-            Write::Single(_) => true,
-            Write::Extent { lo, hi, .. } => (*lo..*hi).contains(&index),
-        };
-        let shown = |index| old.iter().filter(|(_, write)| hides(write, index)).map(|(version, _)| *version).max();
-        let visible: BTreeSet<Version> = (0..RECORDS).filter_map(shown).collect();
-        self.writes.retain(|(version, _)| version.0 > stable || visible.contains(version));
     }
 
     /// Drops extents that later ones of their own epoch hide: they are never seen.

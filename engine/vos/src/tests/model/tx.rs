@@ -98,11 +98,12 @@ impl Run {
             {
                 let mut staged = self.cont.stage(iods).map_err(|error| assert_eq!(error.code(), Der::NOSPACE)).ok()?;
                 for index in 0..staged.places().len() {
-                    let bytes = match staged.places()[index] {
-                        Place::Blob { offset, len } => &mut self.blobs[offset as usize..][..len as usize],
-                        place => staged.bytes_mut(place),
-                    };
-                    bytes.copy_from_slice(data.drain(..bytes.len()).as_slice());
+                    let place = staged.places()[index];
+                    let bytes = data.drain(..place.len() as usize);
+                    match place {
+                        Place::Blob { offset, .. } => self.blobs.write(&self.pool, offset, bytes.as_slice()),
+                        place => staged.bytes_mut(place).copy_from_slice(bytes.as_slice()),
+                    }
                 }
                 space.add(staged);
                 stored.push(TxWrite::Staged(0));
@@ -113,7 +114,7 @@ impl Run {
                 for (place, range) in moves.iter().rev() {
                     let Place::Blob { offset, .. } = *place else { panic!("{place:?}") };
                     let bytes: Vec<u8> = data.drain(range.clone()).collect();
-                    self.blobs[offset as usize..][..bytes.len()].copy_from_slice(&bytes);
+                    self.blobs.write(&self.pool, offset, &bytes);
                 }
                 if !moves.is_empty() {
                     stored.push(TxWrite::OutOfLine);
@@ -204,7 +205,8 @@ impl Run {
         match self.rng.random_range(0..23) {
             0..5 => self.apply(),
             5..8 => self.prepare(),
-            8..11 => self.commit_prepared(),
+            8..10 => self.commit_prepared(),
+            10 => self.commit_batch(),
             11 => self.abort_prepared(),
             12..15 => self.decide(),
             15 => self.forget(),
@@ -261,6 +263,32 @@ impl Run {
             // Nobody keeps others off its keys here, so that it may never succeed.
             assert!(self.cont.dtx().abort_prepared(tx).unwrap());
             self.entries.remove(&tx);
+        }
+    }
+
+    /// Commits some that are prepared in one step; unless it succeeds, nothing happens.
+    fn commit_batch(&mut self) {
+        (0..2).for_each(|_| self.prepare());
+        let chosen: Vec<Uuid> =
+            (0..self.rng.random_range(1..4)).filter_map(|_| self.entry(TxState::Prepared)).collect();
+        let mut batch: Vec<Kept> = chosen.iter().map(|tx| self.entries[tx].clone()).collect();
+        let mut expected = Some(self.model.clone());
+        for Kept { entry, writes, .. } in &mut batch {
+            (entry.state, entry.epoch) = (TxState::Committed, self.rng.random_range(entry.epoch..62));
+            entry.body.truncate(40);
+            expected = expected.and_then(|model| after(&model, entry.epoch, writes, false).ok());
+        }
+        // Nobody keeps them off each other's keys here, and at one epoch they would have no order.
+        let epochs = std::collections::BTreeSet::from_iter(batch.iter().map(|kept| kept.entry.epoch));
+        let decisions = batch.iter().map(|Kept { entry: TxEntry { tx, epoch, body, .. }, stored, .. }| {
+            (
+                Decision { tx: *tx, epoch: *epoch, operation: OperationId::NONE, body: Some(body), found_at: 0 },
+                &stored[..],
+            )
+        });
+        if epochs.len() == batch.len() && self.cont.dtx().commit_batch(&Vec::from_iter(decisions)).unwrap_or(false) {
+            self.model = expected.expect("the model accepts what the store does");
+            self.entries.extend(chosen.into_iter().zip(batch));
         }
     }
 

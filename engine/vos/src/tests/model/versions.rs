@@ -4,6 +4,7 @@ use super::*;
 use crate::Change;
 use crate::tests::audit::audit;
 use crate::tests::env;
+use daos_wire::tx::TxWrite;
 
 /// A random history, without what belongs to prepared transactions.
 fn history(dir: &std::path::Path, seed: u64, steps: u64) -> Run {
@@ -25,6 +26,20 @@ impl Run {
                 let (dkeys, akeys) = (dkey.as_deref(), akey.as_deref());
                 return self.cont.punch(oid, *epoch, dkeys.as_slice(), akeys.as_slice(), 0).unwrap();
             }
+            Change::Update { epoch, dkey, iod, elsewhere: true, .. } => {
+                let sums = self.scheme.map(|scheme| TxWrite::Sums(Sums { scheme, bytes: Default::default() }));
+                let update = TxWrite::Update {
+                    oid,
+                    dkey: dkey[..].into(),
+                    flags: 0,
+                    iods: vec![iod.clone()].into(),
+                    data: Vec::new(),
+                };
+                return self
+                    .cont
+                    .apply(*epoch, &Vec::from_iter(sums.into_iter().chain([TxWrite::Elsewhere, update])))
+                    .unwrap();
+            }
             Change::Update { epoch, dkey, iod, data, .. } => (epoch, dkey, iod, &changes.data.iods[*data]),
         };
         source.check_sums(&changes.data, data);
@@ -37,7 +52,7 @@ impl Run {
             let (bytes, behind) = rest.split_at(place.len() as usize);
             rest = behind;
             match place {
-                Place::Blob { offset, .. } => self.blobs[offset as usize..][..bytes.len()].copy_from_slice(bytes),
+                Place::Blob { offset, .. } => self.blobs.write(&self.pool, offset, bytes),
                 place => update.bytes_mut(place).copy_from_slice(bytes),
             }
         }

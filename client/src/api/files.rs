@@ -1,0 +1,218 @@
+//! Shortcuts for the small files of libdfs: a stat with the directory entry, many stats in one RPC, and an append in one update.
+
+use super::array::{Array, ArrayStat, END};
+use crate::object::handle::{Object, ShardRequest};
+use crate::object::route::{Route, pick_but};
+use crate::pool::targets::TargetRequest;
+use crate::read::fan_out::CONCURRENT_SHARDS;
+use crate::rpc::send::SILENCE;
+use crate::runtime::context::Context;
+use crate::runtime::memory::UserMemory;
+use crate::tx::view::View;
+use daos_common::head::{self, CELLS_AKEY, FIRST_DKEY};
+use daos_common::reach::Reach;
+use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
+use daos_wire::object::{ObjHeader, ObjQueryManyReply, ObjQueryManyRequest, Summary};
+use daos_wire::tx::TxTarget;
+use daos_wire::{Opcode, decode, encode};
+use futures_util::{StreamExt, stream};
+use smallvec::smallvec;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Attempts of an append at the end that it expects.
+const APPEND_TRIES: usize = 3;
+/// A longer append is not sent on a guess.
+const APPEND_MAX_BYTES: u64 = 128 << 10;
+
+impl Object {
+    /// Reads the inode of a directory entry, all of `inode`. Gives what [`Array::stat_stored`] would of its file, if the same RPC tells.
+    ///
+    /// # Errors
+    /// `NONEXIST`: there is no such entry; `TRUNC`: it has no whole inode; as [`Object::fetch`].
+    pub async fn fetch_entry(
+        &self,
+        context: &Rc<Context>,
+        name: Key,
+        akey: Key,
+        inode: &UserMemory,
+    ) -> Result<Option<ArrayStat>> {
+        let (container, all) = (&self.container, Recx { idx: 0, nr: inode.len() });
+        let flags = if container.has_heads() && container.times_class == 0 { flags::WITH_HEAD } else { 0 };
+        let (iods, version) = (
+            smallvec![Iod { akey, kind: IodKind::Array, size: 1, recxs: vec![all], flags: 0 }],
+            container.pool.map_version(),
+        );
+        let found = self
+            .fetch(context, View::Newest, flags, name, iods, std::slice::from_ref(inode))
+            .await?
+            .pop()
+            .unwrap_or_default();
+        if found.present.is_empty() {
+            return Err(Der::NONEXIST.into());
+        }
+        if found.present.iter().map(|recx| recx.nr).sum::<u64>() != all.nr {
+            return Err(Der::TRUNC.err("a directory entry without a whole inode"));
+        }
+        let Some(file) = head::named_by(&inode.bytes(0, all.nr)) else { return Ok(None) };
+        match found.summary {
+            Summary::Untold => {}
+            Summary::Moved => container.file_hints.note(file, |hint| hint.moved_by = Some(version)),
+            Summary::Found(end) => {
+                let size = end.recx.map_or(0, |last| last.idx.saturating_add(last.nr));
+                container.file_hints.note(file, |hint| hint.size = size);
+                return Ok(Some(ArrayStat { size, max_epoch: end.max_epoch, stored: end.records }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A shard that is asked about the array at some index.
+struct Asked<'a> {
+    index: usize,
+    part: &'a Object,
+    header: ObjHeader,
+}
+
+impl Array {
+    /// Writes behind the end of a file if one update does, and gives the offset. `None`: nothing is written, and it takes a transaction.
+    ///
+    /// # Errors
+    /// As [`Array::write`].
+    pub async fn try_append(&self, context: &Rc<Context>, memory: &UserMemory) -> Result<Option<u64>> {
+        let (object, nr) = (self.object(), memory.len());
+        if !object.knows_reach()
+            || object.container.is_framed
+            || self.cell_bytes() != 1
+            || !(1..=APPEND_MAX_BYTES).contains(&nr)
+        {
+            return Ok(None);
+        }
+        let flags = object.update_conditions() | flags::AT_END | Reach::Home.condition();
+        let mut idx = object.container.file_hints.get(object.oid).size;
+        for _ in 0..APPEND_TRIES {
+            if idx.saturating_add(nr) > self.chunk_cells() {
+                break;
+            }
+            let iods = smallvec![Iod {
+                akey: CELLS_AKEY.into(),
+                kind: IodKind::Array,
+                size: 1,
+                recxs: vec![Recx { idx, nr }],
+                flags: 0
+            }];
+            *self.last_end() = None;
+            match object
+                .update(context, View::Newest, flags, FIRST_DKEY[..].into(), iods, std::slice::from_ref(memory))
+                .await
+            {
+                Err(error) if error.code() == Der::UPDATE_AGAIN => idx = self.size(context, View::Newest).await?,
+                Err(error) if error.code() == Der::TGT_RETRY => break,
+                Err(error) => return Err(error),
+                Ok(()) => {
+                    object.container.file_hints.note(object.oid, |hint| hint.size = idx + nr);
+                    return Ok(Some(idx));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// As [`Array::stat_stored`], of several arrays. Outside transactions, small files take one RPC for each of their targets.
+    ///
+    /// # Errors
+    /// As [`Array::stat_stored`].
+    pub async fn stat_each(context: &Rc<Context>, view: &View, arrays: &[Arc<Array>]) -> Result<Vec<ArrayStat>> {
+        let mut stats = vec![None; arrays.len()];
+        let epoch = match view {
+            View::Newest => Some(0),
+            View::At(epoch) => Some(*epoch),
+            View::In(transaction) => transaction.fixed,
+        };
+        if let Some(epoch) = epoch {
+            let moved = stat_together(context, (view, epoch), arrays, (0..arrays.len()).collect(), &mut stats).await;
+            stat_together(context, (view, epoch), arrays, moved, &mut stats).await;
+        }
+        let rest = arrays.iter().zip(stats).map(async |(array, known)| match known {
+            Some(stat) => Ok(stat),
+            None => Box::pin(array.stat_stored(context, view)).await,
+        });
+        stream::iter(rest).buffered(CONCURRENT_SHARDS).collect::<Vec<_>>().await.into_iter().collect()
+    }
+}
+
+/// Asks the head or the home of some arrays, and fills in the stats that follow from that; those whose head has moved.
+async fn stat_together(
+    context: &Rc<Context>,
+    (view, epoch): (&View, Epoch),
+    arrays: &[Arc<Array>],
+    indexes: Vec<usize>,
+    stats: &mut [Option<ArrayStat>],
+) -> Vec<usize> {
+    let (mut by_target, mut moved) = (BTreeMap::<_, Vec<Asked>>::new(), Vec::new());
+    for index in indexes {
+        let object = arrays[index].object();
+        let part =
+            object.headed().map_or(object, |file| if file.is_moved_in(view) { file.body() } else { file.head() });
+        if let Some((to, header)) = home_shard(part, epoch).filter(|_| object.knows_reach()) {
+            by_target.entry((to, header.cont_handle, header.map_version)).or_default().push(Asked {
+                index,
+                part,
+                header,
+            });
+        }
+    }
+    let batches = by_target
+        .iter()
+        .flat_map(|((to, ..), all)| all.chunks(ObjQueryManyRequest::SHARDS_MAX).map(move |some| (*to, some)));
+    let asking = batches.map(async |(to, some)| (some, query_many(context, to, some).await.unwrap_or_default()));
+    for (some, summaries) in stream::iter(asking).buffer_unordered(CONCURRENT_SHARDS).collect::<Vec<_>>().await {
+        for (Asked { index, part, header }, summary) in some.iter().zip(summaries) {
+            match (summary, arrays[*index].object().headed()) {
+                (Summary::Found(end), _) if part.is_whole_answer(&end) => {
+                    stats[*index] = Some(arrays[*index].told(*end))
+                }
+                (Summary::Found(end), _) => part.note_reach(end.reach),
+                (Summary::Moved, Some(file)) => {
+                    file.note_moved_in(view, header.map_version);
+                    moved.push(*index);
+                }
+                _ => {}
+            }
+        }
+    }
+    moved
+}
+
+/// A shard of an object's home that can tell its size and time by itself.
+fn home_shard(object: &Object, epoch: Epoch) -> Option<(TxTarget, ObjHeader)> {
+    let layout = object.layout().ok().filter(|_| !object.container.is_framed && object.container.times_class == 0)?;
+    let (route, first) = (Route::Group(Reach::home(layout.groups)), object.container.leading_shard(&layout));
+    let place = pick_but(&layout, object.oid, route, first, &[])
+        .ok()
+        .filter(|it| (it.shard % layout.group_size) as usize >= first)?;
+    let header = object.header(&layout, &place, &ShardRequest::new(route, Opcode::ObjQueryMany, 0, epoch));
+    Some((TxTarget { rank: place.rank, target: place.index }, header))
+}
+
+/// One attempt: what fails is asked for file by file, with retries.
+async fn query_many(context: &Rc<Context>, to: TxTarget, some: &[Asked<'_>]) -> Result<Vec<Summary>> {
+    if context.silent_ranks().contains(&to.rank) {
+        return Ok(Vec::new());
+    }
+    let (header, shards) = (some[0].header.clone(), some.iter().map(|asked| asked.header.oid).collect());
+    let body = encode(&ObjQueryManyRequest { header, what: END, akey: CELLS_AKEY.to_vec(), count: true, shards })?;
+    let request = TargetRequest {
+        to,
+        others: &|| true,
+        writes_back: false,
+        opcode: Opcode::ObjQueryMany,
+        body,
+        payload: &[],
+        timeout: 2 * SILENCE,
+    };
+    let reply = context.send_to_target(&some[0].part.container.pool, request).await?;
+    Ok(decode::<ObjQueryManyReply>(reply.message.body())?.summaries)
+}

@@ -1,0 +1,131 @@
+//! The RPCs of operations on small files with default classes and `rd_fac` 1, and where data goes, by the engines' counters.
+
+use crate::{Place, create, open, open_folder, pool};
+use daos_api::{Anchor, PropList};
+use daos_common::placement::ObjectLayout;
+use daos_common::props::co;
+use daos_dfs::admin::cont;
+use daos_dfs::layout::superblock::Attributes;
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::{attr, dir, io, names};
+use std::collections::BTreeMap;
+use std::process::Command;
+
+const FILES: usize = 1000;
+const DATA: [u8; 3901] = [7; 3901];
+/// Each request of a client or a leader counts in one of these.
+const REQUESTS: [&str; 7] = ["updates", "fetches", "punches", "lists", "committed", "prepared", "errors"];
+/// RPCs for each file on top of a limit: a transaction may meet the locks of the one before.
+const RETRIES: f64 = 0.02;
+
+/// The numbers by which `daos_metrics` knows the engines.
+struct Engines<'a>(&'a [String]);
+
+impl Engines<'_> {
+    /// The requests that each target has answered.
+    fn requests(&self) -> Vec<u64> {
+        let mut by_target = BTreeMap::new();
+        for engine in self.0 {
+            let output = Command::new("daos_metrics").args(["-C", "-S", engine]).output().expect("it runs");
+            for line in String::from_utf8_lossy(&output.stdout).lines().filter_map(|line| line.split_once("/io/")) {
+                if let [name, target, value, ..] = line.1.split(['/', ',']).collect::<Vec<_>>()[..]
+                    && REQUESTS.contains(&name.trim_end_matches("_total"))
+                {
+                    *by_target.entry((engine, target.to_owned())).or_default() +=
+                        value.parse::<u64>().expect("a number");
+                }
+            }
+        }
+        by_target.into_values().collect()
+    }
+
+    /// Those during some work, in ascending order.
+    fn during(&self, work: impl FnOnce()) -> Vec<u64> {
+        let before = self.requests();
+        work();
+        let mut added: Vec<u64> = self.requests().iter().zip(before).map(|(after, before)| after - before).collect();
+        added.sort_unstable();
+        added
+    }
+}
+
+fn container(layout: Option<ObjectLayout>) -> Place {
+    let (pool, mut props) = (pool(), PropList::new());
+    props.set_number(co::REDUN_FAC, 1);
+    props.set_number(co::REDUN_LVL, 1);
+    layout.into_iter().for_each(|layout| props.set_number(co::OBJECT_LAYOUT, layout as u64));
+    let (uuid, cont) = cont::create(pool.as_ref(), props, &Attributes::default()).expect("a container");
+    Place { pool, cont, name: uuid.to_string() }
+}
+
+/// An operation, and its most RPCs in a new container and in a classic one.
+type Step = (&'static str, [f64; 2], fn(&Dfs, &Node, &str));
+
+const STEPS: [Step; 6] = [
+    ("create and write", [4.0, 5.0], |dfs, dir, name| {
+        io::write_at(dfs, &create(dfs, dir, name), 0, &DATA).expect("a write")
+    }),
+    ("stat", [1.0, 2.0], |dfs, dir, name| {
+        assert_eq!(attr::stat(dfs, dir, Some(name.as_bytes())).expect("a stat").size, DATA.len() as u64)
+    }),
+    ("open and read", [2.0, 2.0], |dfs, dir, name| {
+        let (file, mut buffer) = (open(dfs, dir, name, libc::O_RDONLY).expect("the file"), [0; 8192]);
+        let bytes = io::read_at(dfs, &file, 0, &mut buffer).expect("a read");
+        assert_eq!(buffer[..bytes], DATA);
+    }),
+    ("listing with attributes", [0.1, 0.25], |dfs, dir, name| {
+        if name == "0" {
+            let listed = dir::read_with_stats(dfs, dir, &mut Anchor::default(), FILES).expect("a listing");
+            assert_eq!(listed.iter().filter(|(_, stat)| stat.size == DATA.len() as u64).count(), FILES);
+        }
+    }),
+    // One of them is the open.
+    ("open and append", [3.0, 6.0], |dfs, dir, name| {
+        let file = open(dfs, dir, name, libc::O_WRONLY).expect("the file");
+        assert_eq!(io::append_bytes(dfs, &file, &[8; 4096]), Ok(DATA.len() as u64));
+    }),
+    ("unlink", [2.0, 6.0], |dfs, dir, name| names::unlink(dfs, dir, name.as_bytes(), false).expect("an unlink")),
+];
+
+/// Each step has a new handle and a new mount, which have seen no file.
+pub fn rpcs(engines: &[String]) {
+    let mut too_dear = Vec::new();
+    for (column, layout) in [None, Some(ObjectLayout::Classic)].into_iter().enumerate() {
+        let mut place = container(layout);
+        for (step, limits, operation) in STEPS {
+            place.cont =
+                daos_api::Container::open(place.pool.as_ref(), &place.name, daos_common::flags::OPEN_RW as u32)
+                    .expect("a handle");
+            let dfs = place.mount(false);
+            let dir = open_folder(&dfs, &dfs.root, "dir", 0);
+            let requests =
+                Engines(engines).during(|| (0..FILES).for_each(|name| operation(&dfs, &dir, &name.to_string())));
+            let each = requests.iter().sum::<u64>() as f64 / FILES as f64;
+            println!("{} targets, {layout:?}, {step}: {each}", requests.len());
+            too_dear.extend((each == 0.0 || each > limits[column] + RETRIES).then_some((layout, step)));
+        }
+    }
+    assert_eq!(too_dear, []);
+}
+
+/// A large file gets to all targets of its class, and the small files of a large directory get evenly to all of the pool.
+pub fn spread(engines: &[String]) {
+    let (place, engines) = (container(None), Engines(engines));
+    let dfs = place.mount(false);
+    let dir = open_folder(&dfs, &dfs.root, "dir", 0);
+    let large = create(&dfs, &dir, "large");
+    let requests =
+        engines.during(|| (0..300).for_each(|chunk| io::write_at(&dfs, &large, chunk << 20, &DATA).expect("a write")));
+    assert!(
+        requests.iter().filter(|count| **count > 0).count() >= 3 * large.oid.groups() as usize
+            && large.oid.groups() >= 10,
+        "{requests:?}"
+    );
+
+    let files: Vec<Node> = (0..6 * FILES).map(|name| create(&dfs, &dir, &name.to_string())).collect();
+    let requests = engines
+        .during(|| files[5 * FILES..].iter().for_each(|file| io::write_at(&dfs, file, 0, &DATA).expect("a write")));
+    let mean = (2 * FILES / requests.len()) as u64;
+    assert!(requests.iter().all(|count| (mean / 4..mean * 2).contains(count)), "{requests:?}");
+}

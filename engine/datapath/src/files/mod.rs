@@ -1,0 +1,6 @@
+//! The layout of files, as far as targets take part in it: heads (`daos_common::head`) and reach (`daos_common::reach`).
+
+pub(crate) mod conditions;
+pub(crate) mod crowding;
+pub(crate) mod registration;
+pub(crate) mod unlink;

@@ -1,0 +1,61 @@
+//! What a target remembers about the files of one container, in memory only; `crate::files` uses it.
+
+use daos_common::{Error, UnitOid};
+use rustc_hash::FxHashMap;
+use std::cell::RefCell;
+use std::time::Instant;
+
+/// Entries of one table; a full one is emptied.
+const ENTRIES_MAX: usize = 4096;
+
+/// Hints about the files of a container.
+#[derive(Default)]
+pub(crate) struct Hints {
+    /// Empty shards, and what came of their registration.
+    pub(crate) registered: Table<Registered>,
+    /// Directories, and how many more heads fit beside them.
+    pub(crate) vacancies: Table<Vacancies>,
+    /// Heads that take no updates until then, so that their move gets through.
+    pub(crate) moving: Table<Instant>,
+}
+
+#[derive(Clone)]
+pub(crate) enum Registered {
+    InProgress,
+    /// Under this version of the pool map. A rollback, which may undo it, makes a new one.
+    Done(u32),
+    Failed(Error),
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Vacancies {
+    pub(crate) left: usize,
+    pub(crate) counted_at: Instant,
+}
+
+/// A bounded map that may forget.
+pub(crate) struct Table<T>(RefCell<FxHashMap<UnitOid, T>>);
+
+impl<T> Default for Table<T> {
+    fn default() -> Self {
+        Table(RefCell::default())
+    }
+}
+
+impl<T: Clone> Table<T> {
+    pub(crate) fn get(&self, oid: UnitOid) -> Option<T> {
+        self.0.borrow().get(&oid).cloned()
+    }
+
+    pub(crate) fn set(&self, oid: UnitOid, value: T) {
+        let mut entries = self.0.borrow_mut();
+        if entries.len() == ENTRIES_MAX {
+            entries.clear();
+        }
+        entries.insert(oid, value);
+    }
+
+    pub(crate) fn remove(&self, oid: UnitOid) {
+        self.0.borrow_mut().remove(&oid);
+    }
+}
