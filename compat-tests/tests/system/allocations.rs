@@ -7,7 +7,7 @@ use std::process::Command;
 /// Most allocations of the client's thread for an update and for a fetch.
 const OF_CLIENT: [u64; 2] = [1, 2];
 
-/// Aim: updates and fetches of 4 KiB in memory, one at a time, need no malloc in the engine, but for what it does now and then, and
+/// Aim: updates and fetches of 4 KiB in memory, one at a time, allocate nothing in the engine, but for what it does now and then, and
 /// little in the client.
 #[test]
 fn values_take_next_to_no_allocations() {
@@ -37,8 +37,11 @@ fn values_take_next_to_no_allocations() {
     }
     let engine = bin.join("daos_engine");
     let (shown, real) = (engine_counts.display(), stage().join("bin/daos_engine"));
-    let script =
-        format!("#!/bin/sh\nALLOCATIONS={shown} LD_PRELOAD={} exec {} \"$@\"\n", count.display(), real.display());
+    let script = format!(
+        "#!/bin/sh\nDAOS_NO_ALLOC_CACHE=1 ALLOCATIONS={shown} LD_PRELOAD={} exec {} \"$@\"\n",
+        count.display(),
+        real.display()
+    );
     std::fs::write(&engine, script).expect("written");
     std::fs::set_permissions(&engine, PermissionsExt::from_mode(0o755)).expect("made executable");
 

@@ -2,6 +2,7 @@
 //!
 //! A transaction allocates some dozen blocks, always of the same sizes. Rust tells the size when it frees one, so that costs a fifth of
 //! what it does in malloc. All blocks come from malloc and return to it, so its tuning, trimming and tools still apply.
+//! With `DAOS_NO_ALLOC_CACHE` in the environment nothing is kept, so that such a tool sees every allocation.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -61,10 +62,7 @@ impl Cache {
             // SAFETY: it is from malloc, and was the cache's.
             unsafe { libc::free(block.cast()) };
         }
-        let mut new = 0;
-        // SAFETY: `new` is writable. Unlike a thread-local with a destructor, a key never calls this allocator.
-        let key =
-            KEY.get_or_init(|| (unsafe { libc::pthread_key_create(&mut new, Some(end_thread)) } == 0).then_some(new));
+        let key = KEY.get_or_init(create_key);
         // SAFETY: the key exists, and its value is never read.
         let goes_on =
             !self.has_ended.get() && key.is_some_and(|key| unsafe { libc::pthread_setspecific(key, dangling()) } == 0);
@@ -85,6 +83,18 @@ impl Cache {
             self.reset();
         }
     }
+}
+
+/// The key whose destructor empties a thread's cache; without one, no thread has a cache. Unlike a thread-local with a destructor, a key
+/// never calls this allocator.
+fn create_key() -> Option<libc::pthread_key_t> {
+    // SAFETY: a NUL-terminated name. The value is not read.
+    if !unsafe { libc::getenv(c"DAOS_NO_ALLOC_CACHE".as_ptr()) }.is_null() {
+        return None;
+    }
+    let mut key = 0;
+    // SAFETY: `key` is writable.
+    (unsafe { libc::pthread_key_create(&mut key, Some(end_thread)) } == 0).then_some(key)
 }
 
 extern "C" fn end_thread(_: *mut c_void) {
