@@ -91,7 +91,8 @@ fn orphans_are_adopted() {
     assert!(!run(&system, "dmg storage query list-pools").contains("no record"));
 }
 
-/// Aim: a running engine takes a new disk under a listed name, once the old one is faulty; the old one can be put back with its data.
+/// Aim: a running engine takes a new disk under a listed name, once the old one is faulty; the pool doesn't give up the last copy
+/// for it, and the old disk can be put back with its data.
 #[test]
 fn replaced_while_running() {
     let system = start("--md-on-ssd");
@@ -101,7 +102,8 @@ fn replaced_while_running() {
     let (old, new) = (uuid("NORMAL"), uuid("NEW"));
     assert!(replace(&old, &new).expect_err("it is in use").contains("nvme-faulty"));
     run(&system, &format!("dmg storage set nvme-faulty --force --uuid {old}"));
-    replace(&old, &new).expect("replaced");
+    let said = replace(&old, &new).expect("replaced");
+    assert!(said.contains("last copy") && said.contains("dmg pool reintegrate dev --ranks 0 --target-idx 0"), "{said}");
     assert_eq!(uuid("NORMAL"), new);
     restart(&system, || drop(run(&system, "mv pulled data0")));
     assert_eq!((&uuid("UNPLUGGED"), &uuid("UNKNOWN")), (&new, &old));

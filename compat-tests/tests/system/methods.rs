@@ -122,7 +122,7 @@ const TAKEN: &[(&str, &str)] = &[
     // An agent tells its log, not the program that ends.
     ("mgmt.PoolMonitorReq", "poolUUID poolHandleUUID jobid"),
     ("mgmt.PoolQueryReq", "query_mask"),
-    ("mgmt.PoolReintReq", "tier_bytes mem_ratio"),
+    ("mgmt.PoolReintReq", "tier_bytes mem_ratio keep_last_copy"),
     ("mgmt.PoolSelfHealEvalReq", "sys_prop_val"),
     ("mgmt.SystemCleanupReq", "machine"),
     ("mgmt.SystemQueryReq", "ranks hosts state_mask"),

@@ -3,6 +3,7 @@
 
 use super::pool_create::{known, tier_bytes, until_known};
 use crate::pool::service::PoolService;
+use crate::pool_map::reintegration::LastCopy;
 use crate::service::state::Service;
 use daos_common::props::po;
 use daos_common::{Rank, Result, props};
@@ -75,6 +76,7 @@ pub async fn reintegrate(
         sizes.service_ranks.retain(|other| *other != rank);
         Ok(sizes)
     };
-    pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx, sizes).await?;
+    let last_copy = if request.keep_last_copy { LastCopy::Keep } else { LastCopy::GiveUp };
+    pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx, last_copy, sizes).await?;
     Ok(mgmt::PoolReintResp::default())
 }

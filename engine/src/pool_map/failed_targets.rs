@@ -123,7 +123,7 @@ impl MapService {
     }
 
     /// Whether all data has enough shards on other targets that work.
-    fn can_spare(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
+    pub(super) fn can_spare(&self, map: &PoolMap, ids: &[u32]) -> Result<bool> {
         let (mut map, mut ids) = (map.clone(), ids.to_vec());
         ids.extend(
             self.shards().problems.iter().filter(|(_, it)| it.condition != Condition::Serving).map(|(id, _)| *id),

@@ -10,7 +10,7 @@ mod lost;
 mod partitions;
 pub(crate) mod publish;
 pub(crate) mod rebuild;
-mod reintegration;
+pub(crate) mod reintegration;
 pub(crate) mod scrub;
 pub(crate) mod self_heal;
 pub mod space;

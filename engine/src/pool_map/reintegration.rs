@@ -19,18 +19,28 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// What becomes of a lost or old store that may have the last copy of something.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LastCopy {
+    /// The administrator accepts its loss.
+    GiveUp,
+    /// The reintegration is refused.
+    Keep,
+}
+
 impl MapService {
     /// Takes targets of a rank back into service (none named: all). They get what they missed; those without a store get one of
     /// `sizes`, and all that others have.
     ///
     /// # Errors
     /// `NONEXIST`; `UNREACH`: the rank isn't there; `BUSY`: a target without a store isn't excluded; what is wrong with a device;
-    /// `NOTLEADER`; `NOSPACE`.
+    /// `RF`: a last copy is kept; `NOTLEADER`; `NOSPACE`.
     pub async fn reintegrate(
         &self,
         cluster: &Rc<Cluster>,
         rank: Rank,
         targets: &[u32],
+        last_copy: LastCopy,
         sizes: impl FnOnce() -> Result<TargetCreateRequest>,
     ) -> Result<()> {
         let mut ids = chosen(&self.db.map(), rank, targets)?;
@@ -40,7 +50,7 @@ impl MapService {
             let mut sizes = sizes()?;
             // A replica of the pool's service that has forgotten what it agreed to must not agree to something else.
             sizes.service_ranks.retain(|other| *other != rank);
-            self.accept_store_loss(cluster, &ids, StoreLoss::Replaced).await?;
+            self.accept_store_loss(cluster, &ids, StoreLoss::Replaced, last_copy).await?;
             let created = cluster.call_rank::<_, ()>(rank, Opcode::TargetCreate, &sizes).await;
             created.map_err(|error| error.at("its pool shards"))?;
         } else {
@@ -48,7 +58,7 @@ impl MapService {
             if !lost.is_empty() && !planted::is(Bug::StoreNotRenewed) {
                 let lost_ids = chosen(&self.db.map(), rank, &lost)?;
                 let request = TargetRenewRequest { sizes: sizes()?, targets: lost };
-                self.accept_store_loss(cluster, &lost_ids, StoreLoss::Replaced).await?;
+                self.accept_store_loss(cluster, &lost_ids, StoreLoss::Replaced, last_copy).await?;
                 // An empty store must not answer reads by an older map, in which the target is whole.
                 self.reach(cluster, rank).await?;
                 cluster.call_rank::<_, ()>(rank, Opcode::TargetRenew, &request).await?;
@@ -56,7 +66,7 @@ impl MapService {
             }
             let old = self.with_problem(&ids, Problem::is_rollback);
             if !old.is_empty() {
-                self.accept_store_loss(cluster, &old, StoreLoss::RolledBack).await?;
+                self.accept_store_loss(cluster, &old, StoreLoss::RolledBack, last_copy).await?;
             }
         }
         let mut map = self.db.map();
@@ -86,12 +96,23 @@ impl MapService {
         }
     }
 
-    async fn accept_store_loss(&self, cluster: &Rc<Cluster>, ids: &[u32], how: StoreLoss) -> Result<()> {
+    async fn accept_store_loss(
+        &self,
+        cluster: &Rc<Cluster>,
+        ids: &[u32],
+        how: StoreLoss,
+        last_copy: LastCopy,
+    ) -> Result<()> {
         let (runtime, began) = (&cluster.node.runtime, cluster.node.runtime.now());
         while self.db.map().leaving && runtime.now().duration_since(began) < TIMEOUT {
             runtime.sleep(PAUSE).await;
         }
         let map = self.db.map();
+        if last_copy == LastCopy::Keep && !self.can_spare(&map, ids)? {
+            return Err(
+                Der::RF.err("the old store may have the last copy of something, and reintegration accepts its loss")
+            );
+        }
         if let Some(target) = ids.iter().map(|id| &map.targets[*id as usize]).find(|target| !target.state.failed()) {
             return Err(Der::BUSY.err(format!(
                 "target {} of rank {} has lost its store, and the pool still counts on it; exclude it first (dmg pool exclude)",

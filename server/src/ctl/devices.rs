@@ -1,6 +1,7 @@
 //! What this host's engines tell of their block devices, and what is done with them: SmdQuery and SmdManage of CtlSvc.
 
 use super::Ctl;
+use super::reintegration::{self, Targets};
 use crate::base::reason;
 use crate::engine::instance::Instance;
 use daos_common::{Der, Error, Result};
@@ -141,7 +142,7 @@ impl Ctl {
                     let one = LedManageReq { ids: place.device.uuid.clone(), ..led.clone() };
                     manage(&place, Method::LedManage, &one).await?
                 }
-                Op::Replace(replace) => manage(&place, Method::DevReplace, replace).await?,
+                Op::Replace(replace) => self.replace(&place, replace).await?,
                 Op::Faulty(faulty) => manage(&place, Method::DevSetFaulty, faulty).await?,
             };
             match ranks.iter_mut().find(|known| known.rank == place.rank) {
@@ -151,11 +152,22 @@ impl Ctl {
         }
         Ok(SmdManageResp { ranks })
     }
+
+    /// Replaces a device, and has the pools reintegrate its targets.
+    async fn replace(&self, place: &Place, request: &DevReplaceReq) -> Result<Outcome> {
+        let mut outcome = manage(place, Method::DevReplace, request).await?;
+        let indices: Vec<u32> = place.device.tgt_ids.iter().map(|index| index.unsigned_abs()).collect();
+        if outcome.status == 0 && !indices.is_empty() {
+            outcome.warnings = reintegration::in_all_pools(&self.server, Targets { rank: place.rank, indices }).await;
+        }
+        Ok(outcome)
+    }
 }
 
 async fn manage(place: &Place, method: Method, request: &impl Message) -> Result<Outcome> {
     let answer: DevManageResp = place.instance.call(method, request, LIMIT).await?;
     let refusal = reason::of_status(answer.status, format!("device {}", place.device.uuid)).err();
     let reason = refusal.map(|error| error.message().to_owned()).unwrap_or_default();
-    Ok(Outcome { status: answer.status, reason, device: Some(answer.device.unwrap_or_else(|| place.device.clone())) })
+    let device = Some(answer.device.unwrap_or_else(|| place.device.clone()));
+    Ok(Outcome { status: answer.status, reason, device, warnings: Vec::new() })
 }

@@ -1,6 +1,7 @@
 //! What this host does on request: gRPC CtlSvc. Methods that aren't here answer UNIMPLEMENTED.
 
 pub(crate) mod devices;
+mod reintegration;
 
 use crate::base::network;
 use crate::config::BdevTier;

@@ -11,8 +11,7 @@ pub(super) async fn conditions(node: &Node) -> Vec<Condition> {
     let (rank, failing) = (node.rank(), &node.failing_devices());
     let judge = |device: DeviceInfo| async move {
         let replace = format!(
-            "put a blank device in, `dmg storage replace nvme -l HOST --old-uuid {} --new-uuid NEW`, and for each pool \
-             `dmg pool reintegrate POOL --ranks {rank}`",
+            "put a blank device in, and `dmg storage replace nvme -l HOST --old-uuid {} --new-uuid NEW`",
             device.uuid
         );
         let targets: Vec<String> = device.targets.iter().map(u32::to_string).collect();

@@ -93,7 +93,7 @@ pub struct SetFaulty {
 /// What can be replaced.
 #[derive(Subcommand)]
 pub enum Replace {
-    /// Put a new device in the place of a failed one, or a faulty one back into use
+    /// Put a new device in the place of a failed one, or a faulty one back into use, and reintegrate its targets
     Nvme(ReplaceNvme),
 }
 
@@ -410,7 +410,7 @@ async fn manage(context: &Context, op: Op) -> Result<Outcome> {
         hosts.errors.retain(|_, error| error.code() != Der::NONEXIST);
     }
     let mut table = Table::new(&["Host", "Rank", "UUID", "Device", "State", "LED", "Result"]);
-    let mut refused = Vec::new();
+    let (mut refused, mut warnings) = (Vec::new(), String::new());
     for (host, answer) in &hosts.answers {
         for (rank, result) in answer.ranks.iter().flat_map(|rank| rank.results.iter().map(move |r| (rank.rank, r))) {
             let device = result.device.clone().unwrap_or_default();
@@ -427,15 +427,19 @@ async fn manage(context: &Context, op: Op) -> Result<Outcome> {
                 outcome.as_ref().map_or_else(|error| error.code().to_string(), |()| "OK".to_owned()),
             ]);
             refused.extend(outcome.err().map(explain));
+            warnings.extend(result.warnings.iter().map(|warning| format!("WARNING: {warning}\n")));
         }
     }
     let text = error_lines(&hosts) + &if table.is_empty() { "No block devices\n".to_owned() } else { table.render() };
     let failure = refused.into_iter().next().or_else(|| hosts.failure());
-    Ok(Outcome::new(by_host_json(&hosts, DEVICES, manage_json), text).with_failure(failure))
+    Ok(Outcome::new(by_host_json(&hosts, DEVICES, manage_json), text + &warnings).with_failure(failure))
 }
 
 fn manage_json(answer: &SmdManageResp) -> Value {
     let results = answer.ranks.iter().flat_map(|rank| rank.results.iter().map(move |result| (rank.rank, result)));
-    let one = |(rank, result): (u32, &daos_proto::ctl::smd_manage_resp::Result)| json!({ "rank": rank, "status": result.status, "device": result.device.as_ref().map(device_json) });
+    let one = |(rank, result): (u32, &daos_proto::ctl::smd_manage_resp::Result)| {
+        let device = result.device.as_ref().map(device_json);
+        json!({ "rank": rank, "status": result.status, "device": device, "warnings": result.warnings })
+    };
     json!({ "results": results.map(one).collect::<Vec<_>>() })
 }
