@@ -5,7 +5,7 @@
 //! a thread does.
 
 use crate::dispatch::thread::{ServiceReady, ServiceSetup};
-use crate::dispatch::watchdog::{Watchdog, Watched};
+use crate::dispatch::watchdog::{TargetDevices, Watchdog, Watched};
 use crate::dispatch::{link, thread};
 use crate::mgmt::listener;
 use crate::node::server_client::ServerClient;
@@ -201,8 +201,8 @@ impl Engine {
             service.node.keep_clients_out(check);
             service.open_pools().await
         })?;
-        let (counters, threads) = (starter.counters, starter.threads);
-        let watchdog = start_watchdog(&service, &remotes, &counters)?;
+        let Starter { sender, counters, threads, .. } = starter;
+        let watchdog = Watchdog::start(service.clone(), watched(&service, &remotes, &counters, tier), sender)?;
         telemetry.serving();
         let drpc = listener::listen(&config.listener, service.clone())?;
         tell_server(&service, &config.listener, config.instance)?;
@@ -311,18 +311,17 @@ fn introduce(service: &Remote<Service>, targets: Vec<TargetReady>) -> Result<()>
 }
 
 /// `counters` has the service thread's first, and then the targets'.
-fn start_watchdog(
+fn watched(
     service: &Remote<Service>,
     targets: &[Remote<Target>],
     counters: &[(String, Arc<Counters>)],
-) -> Result<Watchdog> {
+    tiers: Option<Arc<Tiers>>,
+) -> Vec<Watched> {
     let first = counters.first().map(|(name, counters)| Watched::new(name, counters, service.clone()));
-    let others = counters
-        .iter()
-        .skip(1)
-        .zip(targets)
-        .map(|((name, counters), target)| Watched::new(name, counters, target.clone()));
-    Watchdog::start(service.clone(), first.into_iter().chain(others).collect())
+    let others = counters.iter().skip(1).zip(targets).zip(0..).map(|(((name, counters), remote), target)| {
+        Watched::new(name, counters, remote.clone()).on(tiers.clone().map(|tiers| TargetDevices { tiers, target }))
+    });
+    first.into_iter().chain(others).collect()
 }
 
 fn tell_server(service: &Remote<Service>, listener: &Path, instance: u32) -> Result<()> {

@@ -2,11 +2,17 @@
 //!
 //! It posts an empty job to each thread, and counts its own ticks until that has run. So the time in which the whole process is stopped
 //! is no stall. Cost: one wake-up of each thread every [`TICK`], and nothing for a request.
+//!
+//! Metadata that is larger than memory is mapped from its device, so a hung device can block a target in a page fault. Such a thread can
+//! neither close its stores nor release its transactions. The watchdog then stops the engine, which restarts without that device.
 
 use crate::node::conditions::{Condition, Kind, Severity};
+use crate::process::watch::Event;
 use crate::service::state::Service;
 use daos_common::{Error, Result};
 use daos_datapath::runtime::mailbox::Remote;
+use daos_datapath::storage::tier::Tiers;
+use daos_datapath::storage::tier::devices::FaultKind;
 use daos_datapath::telemetry::Counters;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,16 +33,32 @@ pub(crate) struct Watchdog {
 impl Watchdog {
     /// # Errors
     /// Its thread can't be started.
-    pub(crate) fn start(service: Remote<Service>, mut threads: Vec<Watched>) -> Result<Watchdog> {
+    pub(crate) fn start(
+        service: Remote<Service>,
+        mut threads: Vec<Watched>,
+        events: Sender<Event>,
+    ) -> Result<Watchdog> {
         let (stop, stopped) = channel();
         let run = move || {
             while stopped.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
                 threads.iter_mut().for_each(|thread| thread.tick(&service));
+                if let Some(why) = threads.iter().find_map(Watched::blocked_by_device) {
+                    tracing::error!("{why}");
+                    // The engine may be stopping already.
+                    let _ = events.send(Event::Stop(why));
+                    return;
+                }
             }
         };
         let started = std::thread::Builder::new().name("watchdog".into()).spawn(run);
         started.map(|_| Watchdog { _stop: stop }).map_err(|error| Error::from(error).at("starting the watchdog"))
     }
+}
+
+/// The block devices of one target.
+pub(crate) struct TargetDevices {
+    pub(crate) tiers: Arc<Tiers>,
+    pub(crate) target: u32,
 }
 
 /// A serving thread.
@@ -47,6 +69,7 @@ pub(crate) struct Watched {
     has_answered: Arc<AtomicBool>,
     silent_ticks: u32,
     linger_ticks: u32,
+    devices: Option<TargetDevices>,
 }
 
 impl Watched {
@@ -65,7 +88,20 @@ impl Watched {
             has_answered,
             silent_ticks: 0,
             linger_ticks: 0,
+            devices: None,
         }
+    }
+
+    pub(crate) fn on(self, devices: Option<TargetDevices>) -> Watched {
+        Watched { devices, ..self }
+    }
+
+    /// Why the engine has to stop, if the thread has stalled for the device timeout and one of its devices has failed.
+    fn blocked_by_device(&self) -> Option<String> {
+        let stalled = TICK * self.silent_ticks;
+        let TargetDevices { tiers, target } = self.devices.as_ref().filter(|it| stalled >= it.tiers.timeout())?;
+        let fault = tiers.fault_of(*target).filter(|fault| fault.kind != FaultKind::Faulty)?;
+        Some(format!("thread {} has been blocked for {stalled:?}, and {}", self.name, fault.error.message()))
     }
 
     fn tick(&mut self, service: &Remote<Service>) {

@@ -99,6 +99,14 @@ pub fn signal(pid: u32, signal: i32) -> bool {
     }
 }
 
+/// Whether the main thread of process `pid` is exiting, or has exited.
+pub fn is_exiting(pid: u32) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    // The flags are the seventh field after the name, which may contain anything.
+    let flags = stat.rsplit_once(')').and_then(|(_, fields)| fields.split_whitespace().nth(6)?.parse::<u32>().ok());
+    flags.is_some_and(|flags| flags & libc::PF_EXITING.unsigned_abs() != 0)
+}
+
 /// Collects one child that has ended, if there is one, other than those that someone waits for.
 pub fn reap(pid: u32) {
     if let Ok(pid) = i32::try_from(pid) {
@@ -110,6 +118,18 @@ pub fn reap(pid: u32) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Aim: a process counts as exiting from its end until it is waited for, and not while it runs.
+    #[test]
+    fn exiting_processes_are_recognised() {
+        let mut child = std::process::Command::new("sleep").arg("600").spawn().unwrap();
+        assert!(!is_exiting(child.id()));
+        child.kill().unwrap();
+        while !is_exiting(child.id()) {
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+        child.wait().unwrap();
+    }
 
     /// Aim: loopback is found with its address, and no interface twice.
     #[test]

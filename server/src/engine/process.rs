@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::process::{Child, Command};
+use tokio::task::JoinHandle;
 
 /// Has the engine keep the memory of messages instead of giving it back to the kernel and getting it anew, page by page, for
 /// the next one: 30 % more data a second when a rank is rebuilt.
@@ -123,12 +124,20 @@ pub fn environment(engine: &EngineConfig) -> Vec<(String, String)> {
     list
 }
 
+/// A started engine.
+pub struct Process {
+    /// It is killed when this is dropped.
+    pub child: Child,
+    /// Ends when the engine has closed its standard output.
+    pub output: JoinHandle<()>,
+}
+
 /// Starts engine `index`, `for_check`: for a check of the system. It dies with this process, is in a process group of its own (a Ctrl-C at the terminal is
 /// for the server), and its output goes to the log.
 ///
 /// # Errors
 /// `NONEXIST` when the program isn't found; otherwise what the system says.
-pub fn spawn(config: &ServerConfig, index: usize, nvme_conf: Option<&Path>, for_check: bool) -> Result<Child> {
+pub fn spawn(config: &ServerConfig, index: usize, nvme_conf: Option<&Path>, for_check: bool) -> Result<Process> {
     let Some(engine) = config.engines.get(index) else {
         return Err(Der::NONEXIST.err(format!("engine {index} isn't in the configuration")));
     };
@@ -152,13 +161,10 @@ pub fn spawn(config: &ServerConfig, index: usize, nvme_conf: Option<&Path>, for_
     command.kill_on_drop(true);
     let mut child =
         command.spawn().map_err(|error| Error::from(error).at(format!("starting {}", program.display())))?;
-    if let Some(output) = child.stdout.take() {
-        tokio::spawn(copy_lines(output, move |line| tracing::info!("engine {index}: {line}")));
-    }
-    if let Some(output) = child.stderr.take() {
-        tokio::spawn(copy_lines(output, move |line| tracing::error!("engine {index}: {line}")));
-    }
-    Ok(child)
+    let (output, errors) = child.stdout.take().zip(child.stderr.take()).expect("both are piped");
+    let output = tokio::spawn(copy_lines(output, move |line| tracing::info!("engine {index}: {line}")));
+    tokio::spawn(copy_lines(errors, move |line| tracing::error!("engine {index}: {line}")));
+    Ok(Process { child, output })
 }
 
 async fn copy_lines(output: impl AsyncRead + Unpin, log: impl Fn(&str)) {

@@ -3,7 +3,7 @@
 use crate::base::sys;
 use crate::base::version;
 use crate::engine::instance::{Instance, Wanted};
-use crate::engine::process;
+use crate::engine::process::{self, Process};
 use crate::node::server::Server;
 use crate::storage::format;
 use crate::storage::superblock::Superblock;
@@ -20,6 +20,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::process::Child;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
 /// Runs engine `instance` until [`Wanted::Exit`] or [`Wanted::ExitNow`].
 pub async fn supervise(server: Arc<Server>, instance: Arc<Instance>) {
@@ -151,12 +152,13 @@ async fn run_engine(
     }
     let nvme_conf = format::write_nvme_conf(config, instance.index)?;
     let for_check = instance.for_check.load(Ordering::Relaxed);
-    let mut child = process::spawn(config, instance.index, nvme_conf.as_deref(), for_check)?;
+    let Process { mut child, output } = process::spawn(config, instance.index, nvme_conf.as_deref(), for_check)?;
     let pid = child.id();
     // Whatever ends it: its metrics go with it.
     let _metrics = Metrics { instance: instance.index, pid };
     instance.set(|status| status.pid = pid);
     tracing::info!("engine {}: started, pid {}", instance.index, pid.unwrap_or(0));
+    let mut stuck_in_exit = std::pin::pin!(until_stuck_in_exit(pid, output));
     loop {
         let bring_up = async {
             match ready.recv().await {
@@ -168,6 +170,9 @@ async fn run_engine(
             status = child.wait() => {
                 let status = status.map_err(|error| Error::from(error).at("waiting for the engine"))?;
                 return Err(Der::IO.err(format!("daos_engine ended unasked: {status}")));
+            }
+            () = &mut stuck_in_exit => {
+                return Err(Der::IO.err("daos_engine ended unasked, and its process stays until a hung device answers"));
             }
             joined = bring_up => {
                 if let Err(error) = joined {
@@ -188,6 +193,17 @@ async fn run_engine(
 /// Resolves when the engine is to end. Another request to run must not resolve it: that would cancel a join in progress.
 async fn until_unwanted(wanted: &mut watch::Receiver<Wanted>) -> Wanted {
     wanted.wait_for(|now| *now != Wanted::Run).await.map_or(Wanted::Exit, |now| *now)
+}
+
+/// Resolves when an engine has closed its descriptors and exits, but is kept by a thread that waits for a device. The next one can have
+/// its ports and locks then.
+async fn until_stuck_in_exit(pid: Option<u32>, output: JoinHandle<()>) {
+    // Copying lines doesn't panic.
+    let _ = output.await;
+    while !pid.is_some_and(sys::is_exiting) {
+        tokio::time::sleep(EXIT_GRACE).await;
+    }
+    tokio::time::sleep(EXIT_GRACE).await;
 }
 
 async fn stop_process(instance: &Instance, child: &mut Child, at_once: bool) {
@@ -270,5 +286,7 @@ impl Drop for Metrics {
 
 /// How long an engine may take to end after SIGTERM before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an engine's exit may take once it has closed its descriptors.
+const EXIT_GRACE: Duration = Duration::from_secs(2);
 /// Least time between two starts, whatever the configuration says.
 const RESTART_FLOOR: Duration = Duration::from_millis(100);
