@@ -1,13 +1,17 @@
 """A site for a drill: hosts on loopback ports, each with two targets on two loop devices that hold WAL, metadata and data."""
 
+import ctypes
+import fcntl
 import json
 import os
 import shlex
 import shutil
 import signal
+import struct
 import subprocess
 import time
 from collections import namedtuple
+from contextlib import contextmanager
 from pathlib import Path
 
 LIMIT_S = 180
@@ -15,6 +19,11 @@ HEALTH_LIMIT_S = 30
 DISK_BYTES = 4 << 30
 COLD_FILES = 24
 HOT_FILES = 12
+PROCESS_MADVISE = 440
+MADV_PAGEOUT = 21
+LOOP_SET_STATUS64, LOOP_GET_STATUS64 = 0x4C04, 0x4C05
+# The size of struct loop_info64, and where it has the offset into the image.
+LOOP_INFO_BYTES, LOOP_INFO_OFFSET_AT = 232, 24
 
 Operation = namedtuple("Operation", "outcome file errno seconds")
 
@@ -58,8 +67,16 @@ class Disk:
         run(f"losetup --detach {self.device}")
 
     def die(self):
-        os.truncate(self.image, 0)
-        run(f"losetup --set-capacity {self.device}")
+        """Leaves it no capacity, in one step. A truncated image would grow again with a write in flight, into a small blank disk."""
+        info = bytearray(fcntl.ioctl(self.holder, LOOP_GET_STATUS64, bytes(LOOP_INFO_BYTES)))
+        struct.pack_into("Q", info, LOOP_INFO_OFFSET_AT, DISK_BYTES)
+        fcntl.ioctl(self.holder, LOOP_SET_STATUS64, bytes(info))
+
+    def block_queue(self):
+        """On a frozen file system only writes hang, but reads wait behind one. This one is to an unused block."""
+        subprocess.Popen(f"dd if=/dev/zero of={self.device} bs=4k count=1 seek={DISK_BYTES * 7 // 8 // 4096} oflag=direct status=none".split())
+        inflight = Path("/sys/block", Path(self.device).name, "inflight")
+        wait_for("a write hangs", lambda: int(inflight.read_text().split()[1]) > 0)
 
     def flip(self, text):
         """Flips a bit wherever a text stands; whether it does anywhere."""
@@ -136,9 +153,29 @@ engines:
         with open(self.home / "out.log", "a") as log:
             self.server = subprocess.Popen(line.split(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
-    def crash(self):
+    def engines(self):
         lists = Path(f"/proc/{self.server.pid}/task").glob("*/children")
-        engines = [int(pid) for children in lists for pid in children.read_text().split()]
+        return [int(pid) for children in lists for pid in children.read_text().split()]
+
+    @contextmanager
+    def paged_out(self):
+        """Pauses the engine, and evicts what it has mapped of the first disk, as a host that is short of memory does."""
+        (engine,) = self.engines()
+        os.kill(engine, signal.SIGSTOP)
+        os.fsync(self.disks[0].holder)
+        lines = Path(f"/proc/{engine}/maps").read_text().splitlines()
+        ranges = [line.split()[0].split("-") for line in lines if line.endswith(self.disks[0].device)]
+        assert ranges, "the disk is not mapped"
+        libc, process = ctypes.CDLL(None, use_errno=True), os.pidfd_open(engine)
+        for start, end in ranges:
+            vector = (ctypes.c_size_t * 2)(int(start, 16), int(end, 16) - int(start, 16))
+            assert libc.syscall(PROCESS_MADVISE, process, vector, 1, MADV_PAGEOUT, 0) >= 0, os.strerror(ctypes.get_errno())
+        os.close(process)
+        yield
+        os.kill(engine, signal.SIGCONT)
+
+    def crash(self):
+        engines = self.engines()
         for pid in [self.server.pid, *engines]:
             os.kill(pid, signal.SIGKILL)
         self.server.wait()

@@ -17,6 +17,7 @@ from cluster import Site, ask, attempt, run, wait_for
 
 Drill = namedtuple("Drill", "event outage play")
 DRILLS = {}
+MAPPED = "--scm-size 64MiB --nvme-size 2GiB --mem-ratio 50%"
 UUID = r"[0-9a-f]{8}-[0-9a-f-]{27}"
 
 
@@ -37,9 +38,18 @@ def device(row, host, states):
 
 def replace(site, row, host, old, slot):
     host.plug(slot, host.blank())
-    row.run("replace nvme", host=host.address, old=old, new=device(row, host, "NEW"))
-    row.run("reintegrate", rank=host.rank)
+    said = row.run("replace nvme", host=host.address, old=old, new=device(row, host, "NEW"))
+    assert "WARNING" not in said, said
     site.await_rebuild(0)
+
+
+def freezable_disks(site, number):
+    """Puts a host's disks on a file system of their own; its directory."""
+    slow = site.images[number] = site.top / "slow"
+    slow.mkdir()
+    for line in [f"truncate -s 2G {slow}.ext4", f"mkfs.ext4 -q {slow}.ext4", f"mount -o loop {slow}.ext4 {slow}"]:
+        run(line)
+    return slow
 
 
 @drill("a crash or a reboot")
@@ -75,19 +85,78 @@ def dead_disk(site, row):
     site.await_fault("device", f"rank {host.rank} ")
     site.await_rebuild(1)
     assert f"Rank {host.rank}, target 0:" in row.run("pool query")
-    assert row.attempt("reintegrate", rank=host.rank).returncode != 0, "a target on a dead disk is reintegrated"
+    assert attempt(f"dmg pool reintegrate tank --ranks {host.rank}").returncode != 0, "a target on a dead disk is reintegrated"
     assert site.files("check") == {}
     # Orders to all targets leave the failed one out.
     run("daos container create-snap tank files")
     replace(site, row, host, device(row, host, "EVICTED|UNPLUGGED"), 0)
 
 
+@drill("a device has failed")
+def dead_mapped_disk(site, row):
+    site.start(pool=MAPPED)
+    host = site.hosts[3]
+    engines = host.engines()
+    with host.paged_out():
+        host.disks[0].die()
+    site.await_fault("device", f"rank {host.rank} ")
+    assert host.engines() != engines, "the target has needed no page of the disk"
+    site.await_rebuild(1)
+    assert f"Rank {host.rank}, target 0:" in row.run("pool query")
+    replace(site, row, host, device(row, host, "EVICTED|UNPLUGGED"), 0)
+
+
+@drill("a device has failed")
+def last_copy_on_dead_disk(site, row):
+    site.start()
+    run("dmg pool create other --properties rd_fac:1 --scm-size 32MiB")
+    run("dmg pool create elsewhere --scm-size 32MiB --ranks " + str(site.hosts[0].rank))
+    run("daos container create tank scratch --type POSIX --properties rd_fac:0")
+    host = site.hosts[3]
+    host.disks[0].die()
+    site.await_fault("device", f"rank {host.rank} ")
+    site.await_rebuild(1)
+    assert f"Rank {host.rank}, target 0:" in row.run("pool query")
+    old = device(row, host, "EVICTED|UNPLUGGED")
+    host.plug(0, host.blank())
+    said = row.run("replace nvme", host=host.address, old=old, new=device(row, host, "NEW"))
+    (warning,) = re.findall("WARNING.*", said)
+    assert "pool tank" in warning and "last copy" in warning, said
+    wait_for("the other pool is whole", lambda: ask("pool query other").get("disabled_targets") == 0)
+    assert site.pool()["disabled_targets"] == 1
+    run(re.findall("`(.+?)`", warning)[-1])
+    site.await_rebuild(0)
+    run("daos container destroy tank scratch")
+
+
+@drill("a device hangs, or fails for a while")
+def hung_mapped_disk(site, row):
+    slow = freezable_disks(site, 3)
+    site.start(pool=MAPPED)
+    host = site.hosts[3]
+    # Only the first disk stays on that file system.
+    host.images = site.top
+    faulty = device(manual.rows()["a device has failed"], host, r"wal +1 ")
+    run(f"dmg storage set nvme-faulty -l {host.address} --uuid {faulty} --force")
+    replace(site, manual.rows()["a device has failed"], host, faulty, 1)
+    try:
+        with host.paged_out():
+            run(f"fsfreeze --freeze {slow}")
+            host.disks[0].block_queue()
+        site.await_fault("stall", f"target-0 of rank {host.rank}")
+        blocked = set(host.engines())
+        wait_for("the engine has restarted", lambda: set(host.engines()) - blocked)
+        site.await_fault("device", f"rank {host.rank} ")
+        site.await_rebuild(1)
+        site.await_progress()
+    finally:
+        run(f"fsfreeze --unfreeze {slow}")
+    site.await_rebuild(0)
+
+
 @drill("a device hangs, or fails for a while")
 def hung_disk(site, row):
-    slow = site.images[3] = site.top / "slow"
-    slow.mkdir()
-    for line in [f"truncate -s 2G {slow}.ext4", f"mkfs.ext4 -q {slow}.ext4", f"mount -o loop {slow}.ext4 {slow}"]:
-        run(line)
+    slow = freezable_disks(site, 3)
     site.start()
     run(f"fsfreeze --freeze {slow}")
     try:
@@ -481,5 +550,5 @@ def play(name, top):
 if len(sys.argv) > 1:
     play(sys.argv[1], Path(sys.argv[2]))
 else:
-    assert sorted(manual.rows()) == sorted(it.event for it in DRILLS.values()), "each row of the manual has one drill"
+    assert set(manual.rows()) == {it.event for it in DRILLS.values()}, "each row of the manual has a drill"
     print(*DRILLS)
