@@ -98,11 +98,11 @@ impl PoolService {
             match self.db.is_founded() {
                 true => Ok(()),
                 false => {
-                    self.db.change(vec![
-                        Change::Meta(Meta { format: FORMAT_WITHOUT_LOSSES, pool, service_ranks, created }),
-                        Change::Map(map),
-                        Change::Props(props),
-                    ])?;
+                    let watermarks = self.pool_map.first_watermarks(map.targets.iter().map(|target| target.id))?;
+                    let meta = Meta { format: FORMAT_WITHOUT_LOSSES, pool, service_ranks, created };
+                    let mut changes = vec![Change::Meta(meta), Change::Map(map), Change::Props(props)];
+                    changes.extend(watermarks);
+                    self.db.change(changes)?;
                     cluster.node.runtime.spawn(self.pool_map.clone().watch_ranks(cluster.clone())).detach();
                     Ok(())
                 }

@@ -190,7 +190,7 @@ impl MapService {
             StoreLoss::Replaced => format!("{} rebuilt from an empty store", named(&map, ids)),
             StoreLoss::RolledBack => format!("{} rebuilt whole: the store went back in time", named(&map, ids)),
         };
-        self.publish(cluster, map, losses, self.forget_watermarks(ids)?).await?;
+        self.publish(cluster, map, losses, self.reset_watermarks(ids)?).await?;
         self.shards().problems.retain(|id, problem| !(ids.contains(id) && problem.is_rollback()));
         cluster.node.report_target_failure(self.db.pool, &what);
         Ok(())

@@ -81,6 +81,7 @@ impl MapService {
         map.make_at(cluster.node.clock.now());
         changes.push(Change::Map(map.clone()));
         self.save_watermarks();
+        changes.extend(self.first_watermarks(map.targets.iter().skip(old_map.targets.len()).map(|target| target.id))?);
         self.db.change(changes)?;
         // Before the await: later changes may be proposed meanwhile, and those can still be taken back.
         let news = self.news();

@@ -8,6 +8,9 @@
 //!
 //! The leader collects them in memory. It stores them every [`SAVE_EVERY`], before a shard starts, and with each new pool map.
 //!
+//! A new or blank target starts with a watermark of 0, stored with the map that has it so: its first report may be lost with the leader.
+//! So only targets that an older version has added can be without one.
+//!
 //! Format 1: a record holds those of [`PAGE_TARGETS`] consecutive targets. It is kept as the attribute `watermarks/N` of the nil
 //! container, which doesn't exist, so that replicas of older versions can still lead the service.
 
@@ -64,13 +67,12 @@ impl MapService {
         Ok(())
     }
 
-    /// The records that set or remove the watermarks of some targets.
-    fn changed_pages(&self, changes: impl IntoIterator<Item = (u32, Option<Watermark>)>) -> Result<Vec<Change>> {
+    /// The records that set the watermarks of some targets.
+    fn changed_pages(&self, changes: impl IntoIterator<Item = (u32, Watermark)>) -> Result<Vec<Change>> {
         let mut pages = BTreeMap::<String, Page>::new();
         for (id, watermark) in changes {
             let mut page = pages.remove(&page_name(id)).map_or_else(|| self.page_of(id), Ok)?;
-            page.remove(&id);
-            page.extend(watermark.map(|watermark| (id, watermark)));
+            page.insert(id, watermark);
             pages.insert(page_name(id), page);
         }
         let record = |(name, page)| Ok(Change::ContAttr(Uuid::nil(), name, Some(stored::encode(&page)?)));
@@ -79,21 +81,29 @@ impl MapService {
 
     /// Proposes the watermarks that are only in memory. A service without room for them keeps them there, and goes on.
     pub(super) fn save_watermarks(&self) {
-        let unsaved: Vec<_> = self.shards().unsaved.iter().map(|(id, watermark)| (*id, Some(*watermark))).collect();
+        let unsaved: Vec<_> = self.shards().unsaved.iter().map(|(id, watermark)| (*id, *watermark)).collect();
         match self.changed_pages(unsaved).and_then(|changes| self.db.change(changes)) {
             Ok(()) => self.shards().unsaved.clear(),
             Err(error) => tracing::warn!("pool {}: the targets' watermarks are not stored: {error}", self.db.pool),
         }
     }
 
-    /// The changes that forget the watermarks of targets. They go with the map in which those are blank.
+    /// The changes that reset the watermarks of targets. They go with the map in which those are blank.
     ///
     /// # Errors
     /// As [`MapService::is_rolled_back`].
-    pub(super) fn forget_watermarks(&self, ids: &[u32]) -> Result<Vec<Change>> {
+    pub(super) fn reset_watermarks(&self, ids: &[u32]) -> Result<Vec<Change>> {
         self.save_watermarks();
         self.shards().unsaved.retain(|id, _| !ids.contains(id));
-        self.changed_pages(ids.iter().map(|id| (*id, None)))
+        self.first_watermarks(ids.iter().copied())
+    }
+
+    /// The changes that give targets the watermark of an empty store.
+    ///
+    /// # Errors
+    /// As [`MapService::is_rolled_back`].
+    pub(crate) fn first_watermarks(&self, ids: impl Iterator<Item = u32>) -> Result<Vec<Change>> {
+        self.changed_pages(ids.map(|id| (id, Watermark::default())))
     }
 
     /// As [`PoolMap::lose`], but the targets count as whole only up to their watermarks.

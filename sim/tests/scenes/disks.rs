@@ -215,3 +215,24 @@ fn an_old_data_device_does_not_undo_the_last_write() {
         }
     });
 }
+
+/// Aim: a rank that leads a new pool, and loses its last writes before any watermark was reported and saved, gets those writes again.
+#[test]
+fn a_cache_that_is_lost_in_a_new_pool_is_made_up_for() {
+    Scene::play_in(world, 3, "RP_3G1", async |scene| {
+        let leader = pool_after(scene, 0).await.svc_ldr;
+        assert!(operate(scene, What::Write(1)).await.is_some());
+        // Until all replicas have the commit on their devices.
+        scene.world.sleep(Duration::from_millis(500)).await;
+        let devices = scene.world.enclosure(leader).expect("devices").devices();
+        let images: Vec<_> = devices.iter().map(|device| device.image()).collect();
+        assert!(operate(scene, What::Write(2)).await.is_some());
+        scene.world.sleep(Duration::from_millis(500)).await;
+        scene.world.keep_down(leader, true);
+        scene.world.cut_power(leader, &mut StdRng::seed_from_u64(1)).expect("files");
+        devices.iter().zip(images).for_each(|(device, image)| device.restore(image));
+        assert_eq!(pool_after(scene, 20).await.disabled_targets, 2);
+        scene.world.keep_down(leader, false);
+        assert_whole_after(scene, 20, 2).await;
+    });
+}
