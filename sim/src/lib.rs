@@ -22,6 +22,7 @@
 //! | [`run`] | what happens to a world under a seed |
 //! | [`losses`] | the same with ranks that stay dead, and whether the pool heals |
 //! | [`returns`] | a group that loses too many shards, and gets them back |
+//! | [`skew`] | transactions beside an engine whose time is ahead |
 //! | [`disk_faults`] | disks that fail, hang, rot, change their names and go back in time |
 //! | [`service_faults`] | clocks that step, links that break, half of the ranks lost |
 //! | [`background`] | whether aggregation, rebuild, restarts and upgrades change anything that a client sees |
@@ -49,6 +50,7 @@ pub mod returns;
 pub mod run;
 pub mod service_faults;
 pub mod service_store;
+pub mod skew;
 mod ssd;
 pub mod verdict;
 pub mod world;

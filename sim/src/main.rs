@@ -8,7 +8,7 @@ use daos_failpoints::planted::Bug;
 use daos_sim::disk_faults;
 use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
-use daos_sim::{background, growth, losses, returns, run, service_faults};
+use daos_sim::{background, growth, losses, returns, run, service_faults, skew};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -189,9 +189,6 @@ fn find_planted(options: &Options, bugs: &[Bug]) -> ExitCode {
 /// How often the crossings of a bug are run, with other seeds: whether one shows it depends on timing.
 const CROSSING_ROUNDS: u32 = 8;
 
-/// Bugs that few seeds find, and one that did: it is tried first.
-const RARELY_FOUND: [(Bug, u64); 2] = [(Bug::SkippedResync, 28), (Bug::NoUncertaintyWindow, 118)];
-
 /// Bugs that only failing disks show.
 const OF_DISKS: [Bug; 7] = [
     Bug::DevicesTakenByName,
@@ -247,13 +244,13 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
     let (kind, run): (_, &dyn Fn(_, _) -> _) = match bug {
         Bug::OneFailureAtATime | Bug::DoubleFaultCountedOnce => ("--lasting, ", &losses::tell_alone),
         Bug::LastOneIsEnough => ("returns, ", &returns::tell_alone),
+        Bug::NoUncertaintyWindow => ("skew, ", &skew::tell_alone),
         _ if OF_DISKS.contains(&bug) => ("--disks, ", &disk_faults::tell_alone),
         _ if OF_SERVICES.contains(&bug) => ("--services, ", &service_faults::tell_alone),
         _ if OF_BACKGROUND.contains(&bug) => ("--background, ", &background::tell_alone),
         _ => ("", &|seed, bug| run::tell_alone(seed, options.lost, bug)),
     };
-    let known = RARELY_FOUND.iter().filter(|(rare, _)| *rare == bug).map(|(_, seed)| *seed);
-    let mut seeds = known.chain(options.first..options.first + options.seeds);
+    let mut seeds = options.first..options.first + options.seeds;
     seeds.find_map(|seed| Some((format!("{kind}seed {seed}"), found(run(seed, Some(bug)))?)))
 }
 

@@ -44,6 +44,15 @@ fn lost_shards_return() {
     }
 }
 
+/// Aim: a transaction sees what was committed before it began, also by an engine whose time is ahead.
+#[test]
+fn skewed_clocks() {
+    for seed in 1..=std::env::var("SEEDS").map_or(4, |seeds| seeds.parse().expect("a number")) {
+        let outcome = daos_sim::skew::tell_alone(seed, None).expect("a world");
+        assert!(outcome.violations.is_empty() && outcome.answered == 10, "seed {seed}: {outcome:?}");
+    }
+}
+
 /// Aim: the service of a new pool looks after its ranks from the start, not only when another replica has taken over.
 #[test]
 fn a_new_pool_goes_on_without_its_dead() {
