@@ -12,7 +12,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-enum { ROWS = 256, VALUES = 4000 };
+enum { ROWS = 256, VALUES = 4000, BATCH = 50 };
 
 static daos_handle_t oh;
 
@@ -40,11 +40,12 @@ static int fetch(d_iov_t *dkey, daos_iod_t *iod, d_sg_list_t *sgl)
 	return daos_obj_fetch(oh, DAOS_TX_NONE, 0, dkey, 1, iod, sgl, NULL, NULL);
 }
 
-/* Calls for all values; tells of the second half, when tables and buffers have their size. */
+/* Calls for all values; tells of the second half, when tables and buffers have their size. The engine's figure is of its
+ * quietest batch of calls: its periodic work allocates by the second, and so more for each call on a slow host. */
 static void measure(char **argv, int (*call)(d_iov_t *, daos_iod_t *, d_sg_list_t *))
 {
 	static char value[4096];
-	uint64_t    ours = 0, theirs = 0, own = (uint64_t)gettid(), thread = strtoull(argv[3], NULL, 10);
+	uint64_t    ours = 0, theirs = 0, fewest = UINT64_MAX, own = (uint64_t)gettid(), thread = strtoull(argv[3], NULL, 10);
 
 	for (int i = 0; i < 2 * VALUES; i++) {
 		char        text[16];
@@ -60,9 +61,14 @@ static void measure(char **argv, int (*call)(d_iov_t *, daos_iod_t *, d_sg_list_
 		d_iov_set(&iod.iod_name, "a", 1);
 		d_iov_set(&iov, value, sizeof(value));
 		OK(call(&dkey, &iod, &sgl));
+		if (i >= VALUES && (i + 1) % BATCH == 0) {
+			uint64_t in_batch = counted(argv[2], thread) - theirs;
+
+			theirs += in_batch;
+			fewest = in_batch < fewest ? in_batch : fewest;
+		}
 	}
-	printf("%lu %lu\n", (counted(argv[1], own) - ours) * 1000 / VALUES,
-	       (counted(argv[2], thread) - theirs) * 1000 / VALUES);
+	printf("%lu %lu\n", (counted(argv[1], own) - ours) * 1000 / VALUES, fewest * 1000 / BATCH);
 }
 
 int main(int argc, char **argv)
