@@ -131,7 +131,12 @@ fn flood(system: &Engines, what: &str, daemon: u32, words: &Words, open: impl Fn
         let began = Instant::now();
         loop {
             let is_whole = made.load(Ordering::Relaxed) == FLOOD;
-            timed("dmg system query", &|| drop(system.said("dmg", &["system", "query"])));
+            timed("dmg system query", &|| {
+                let output = system.tool("dmg", &["system", "query"]);
+                // While the flood arrives faster than a slow host accepts it, the kernel drops the SYNs of all.
+                let was_dropped = !is_whole && text(&output.stderr).contains("deadline has elapsed");
+                assert!(output.status.success() || was_dropped, "{}", text(&output.stderr));
+            });
             timed("a new client", &|| {
                 let output = system.command(&records).arg("verify").arg(&acked).output().expect("it runs");
                 assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
