@@ -88,6 +88,9 @@ impl PoolService {
     /// # Errors
     /// `NOSPACE`, `IO`.
     pub async fn evict(&self, cluster: &Rc<Cluster>, handles: &[Uuid], machine: &str) -> Result<PoolEvictReply> {
+        if handles.is_empty() && machine.is_empty() {
+            self.close_most_cont_handles(cluster).await?;
+        }
         let named: BTreeSet<Uuid> = handles.iter().copied().collect();
         // One pass in order of UUID: it ends, however many connect meanwhile.
         let (mut from, mut evicted) = (Bound::Unbounded, 0);
@@ -99,6 +102,18 @@ impl PoolService {
                 return self.db.change_and_revoke(cluster, changes).await.map(|()| PoolEvictReply { evicted });
             }
             self.db.step(cluster, changes).await?;
+        }
+    }
+
+    /// Closes container handles in full steps, in the order of their own UUIDs. A step then removes neighbours from the store and the
+    /// indexes. In the order of their pool handles they are scattered, and most of the time goes to cache misses.
+    async fn close_most_cont_handles(&self, cluster: &Rc<Cluster>) -> Result<()> {
+        let mut from = Bound::Unbounded;
+        loop {
+            let next = self.db.state.borrow().cont_handles_from(from);
+            let Some(last) = next.get(STEP_RECORDS - 1) else { return Ok(()) };
+            from = Bound::Excluded(*last);
+            self.db.step(cluster, next.into_iter().map(|uuid| Change::ContHandle(uuid, None)).collect()).await?;
         }
     }
 }

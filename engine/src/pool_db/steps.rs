@@ -8,7 +8,7 @@
 use super::records::{Change, Container, FORMAT_VERSION, Snapshot};
 use super::state::State;
 use daos_common::{Epoch, ObjectId};
-use std::ops::RangeInclusive;
+use std::ops::{Bound, RangeInclusive};
 use uuid::Uuid;
 
 /// Records that a step removes or moves. With the longest keys that is about 550 KiB.
@@ -46,6 +46,11 @@ impl State {
             step.closed.push(handle);
         }
         step
+    }
+
+    /// The container handles that one step can close, in order of UUID.
+    pub fn cont_handles_from(&self, first: Bound<Uuid>) -> Vec<Uuid> {
+        self.cont_handles.range((first, Bound::Unbounded)).map(|(uuid, _)| *uuid).take(STEP_RECORDS).collect()
     }
 
     /// The first step of a destroy. The container's record stays, out of sight, until nothing else is left of it.
