@@ -2,6 +2,7 @@
 
 use crate::world::World;
 use daos_common::pool_map::Wanted;
+use daos_common::props::{POOL_VERSION, po};
 use daos_common::{Der, Result};
 use daos_engine::mgmt::calls;
 use daos_proto::drpc::Method;
@@ -20,6 +21,16 @@ impl World {
     /// What the engine says.
     pub async fn create_pool(&self, label: &str, ranks: u32, replicas: u32) -> Result<()> {
         self.create_pool_with(label, ranks, replicas, Vec::new(), Vec::new()).await
+    }
+
+    /// As [`World::create_pool`], with the format before the newest.
+    ///
+    /// # Errors
+    /// What the engine says.
+    pub async fn create_old_pool(&self, label: &str, ranks: u32, replicas: u32) -> Result<()> {
+        let value = Some(mgmt::pool_property::Value::Numval(POOL_VERSION - 1));
+        let version = vec![mgmt::PoolProperty { number: po::GLOBAL_VERSION, value }];
+        self.create_pool_with(label, ranks, replicas, Vec::new(), version).await
     }
 
     /// As [`World::create_pool`], with the fault domains that daos_server would send, and more properties.

@@ -8,6 +8,7 @@ mod lost;
 mod management;
 mod overload;
 mod partitions;
+mod reach;
 mod reading;
 mod rebuild;
 mod repair;

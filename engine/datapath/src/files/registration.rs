@@ -199,7 +199,11 @@ pub(crate) async fn store(target: &Rc<Target>, shard: &Rc<PoolShard>, request: O
     let (_room, opened) = (shard.store()?.admit(0).await?, shard.opened(cont)?);
     target.lock_waiters.wait_while(&opened.dtx.locks, |locks| locks.blocks_change::<&[u8]>(oid, Some(&[]))).await?;
     shard.check_map_version(map_version)?;
-    shard.map.check_usable(cont, std::iter::once(oid))?;
+    match is_existing {
+        // A container stays unclean until its owner sets it healthy, which must not hold up the upgrade of the pool.
+        true => shard.map.check_unfrozen(cont, std::iter::once(oid))?,
+        false => shard.map.check_usable(cont, std::iter::once(oid))?,
+    }
     let epoch = target.clock.now();
     let _under_way = shard.history(cont).begin_write(epoch)?;
     let since = if is_existing { 1 } else { epoch };

@@ -169,10 +169,18 @@ impl KnownMap {
     ///
     /// # Errors
     /// `RF`: the container is unclean; `INPROGRESS`: one is of a frozen group.
-    pub fn check_usable(&self, cont: Uuid, mut shards: impl Iterator<Item = UnitOid>) -> Result<()> {
+    pub fn check_usable(&self, cont: Uuid, shards: impl Iterator<Item = UnitOid>) -> Result<()> {
         if self.health.borrow().is_unclean(cont) {
             return Err(health::unclean(cont));
         }
+        self.check_unfrozen(cont, shards)
+    }
+
+    /// That shards of a container are of no frozen group.
+    ///
+    /// # Errors
+    /// `INPROGRESS`.
+    pub(crate) fn check_unfrozen(&self, cont: Uuid, mut shards: impl Iterator<Item = UnitOid>) -> Result<()> {
         match self.frozen(cont)?.and_then(|frozen| shards.find(|oid| frozen.holds(*oid))) {
             None => Ok(()),
             Some(UnitOid { oid, .. }) => Err(Der::INPROGRESS.err(format!(
