@@ -306,3 +306,27 @@ fn a_batch_commits_all_or_nothing() {
     }
     audit(&pool);
 }
+
+/// Aim: transactions of two leaders may have one epoch. In a batch, each takes effect on its own dkey of a shared object.
+#[test]
+fn a_batch_commits_several_at_one_epoch() {
+    let dir = tempfile::tempdir().unwrap();
+    let pool = VosPool::create(&config(&dir.path().join("vos-0"), 16 << 20)).unwrap();
+    let cont = pool.container(Uuid::nil(), true).unwrap();
+    let set = |dkey: &[u8], value: &[u8]| update(1, dkey, vec![single(b"a", 1)], value);
+    cont.apply(3, &[set(b"punched", b"p")]).unwrap();
+    let writes = [[set(b"first", b"1")], [punch(&[b"punched"], &[], 0)], [set(b"second", b"2")]];
+    let batch = Vec::from_iter((1..).zip(&writes).map(|(number, writes)| (by(number, 9), &writes[..])));
+    for (decision, writes) in &batch {
+        cont.dtx().prepare(decision.tx, 5, b"prepared", writes).unwrap();
+    }
+    assert!(cont.dtx().commit_batch(&batch).unwrap());
+    let read = |epoch| {
+        let value = |dkey: &str| get(&pool, &cont, object(1), epoch, dkey.as_bytes(), single(b"a", 0)).unwrap();
+        ["first", "punched", "second"].map(value).concat()
+    };
+    assert_eq!((read(8), read(9)), (b"p".to_vec(), b"12".to_vec()));
+    while !cont.aggregate(&mut Aggregation::new(0..=50), 100).unwrap() {}
+    assert_eq!(read(50), b"12");
+    audit(&pool);
+}
