@@ -1,7 +1,7 @@
 //! Where the shards of an object are.
 
 use crate::{ContRef, check};
-use daos_common::{ObjectId, Result};
+use daos_common::{ObjectId, Result, head};
 use daos_sys as sys;
 use std::ffi::c_int;
 use std::ptr;
@@ -72,5 +72,13 @@ impl ContRef {
             daos_obj_layout_free(raw);
             Ok(layout)
         }
+    }
+
+    /// The id of a file's head, if it has one. That holds the file while it is small; [`ContRef::layout`] tells where.
+    ///
+    /// # Errors
+    /// `NO_HDL`.
+    pub fn head_of(self, oid: ObjectId) -> Result<Option<ObjectId>> {
+        Ok(if self.has_heads()? { head::of(oid) } else { None })
     }
 }

@@ -98,9 +98,10 @@ unsafe fn free_layout(layout: *mut ObjectLayout) {
     }
 }
 
-/// Puts an object's ranks into the caller's list, ascending.
-fn give_ranks(layout: &Layout, list: &Out<d_rank_list_t>) -> Result<()> {
-    let mut ranks: Vec<u32> = layout.shards.iter().map(|shard| shard.rank.0).collect();
+/// Puts the ranks of an object and its head into the caller's list, ascending.
+fn give_ranks(layout: &Layout, head: Option<&Layout>, list: &Out<d_rank_list_t>) -> Result<()> {
+    let shards = layout.shards.iter().chain(head.into_iter().flat_map(|head| &head.shards));
+    let mut ranks: Vec<u32> = shards.map(|shard| shard.rank.0).collect();
     ranks.sort_unstable();
     ranks.dedup();
     let room = list.get();
@@ -140,7 +141,7 @@ daos_export::export! { Der;
                     inner.set(give_attributes(object.container(), &ClassAttributes::of(class)));
                 }
             }
-            ranks.map_or(Ok(()), |list| give_ranks(&layout, &list))
+            ranks.map_or(Ok(()), |list| give_ranks(&layout, object.head_layout()?.as_deref(), &list))
         })
     }
 
@@ -183,8 +184,13 @@ daos_export::export_undeclared! { Der;
         let place = unsafe { Out::required(layout, "layout") };
         answer((|| {
             let (place, container) = (place?, CONTAINERS.get(coh.cookie)?);
-            let object = Object::open(&container, ObjectId { lo: oid.lo, hi: oid.hi }, handle::OPEN_RO)?;
-            place.set(give_layout(object.oid(), &*object.layout()?)?);
+            let oid = ObjectId { lo: oid.lo, hi: oid.hi };
+            let object = Object::open(&container, oid, handle::OPEN_RO)?;
+            let layout = match oid.is_head() {
+                true => object.head_layout()?.ok_or_else(|| Der::INVAL.err(format!("object {} has no head", object.oid())))?,
+                false => object.layout()?,
+            };
+            place.set(give_layout(oid, &layout)?);
             Ok(())
         })())
     }

@@ -7,6 +7,7 @@ use crate::runtime::context::Context;
 use crate::runtime::fork::get_or_init;
 use crate::tx::view::View;
 use daos_common::head::{CELLS_AKEY, FIRST_DKEY};
+use daos_common::placement::Layout;
 use daos_common::{Der, Epoch, Result};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -34,7 +35,15 @@ impl Object {
         self.headed.as_deref().map(|parts| File { object: self, parts })
     }
 
-    /// The same, if a dkey may be in that.
+    /// Where the shards of its head are now, if it has one.
+    ///
+    /// # Errors
+    /// As [`Object::layout`].
+    pub fn head_layout(&self) -> Result<Option<Arc<Layout>>> {
+        self.headed().map(|file| file.head().layout()).transpose()
+    }
+
+    /// Itself, if it has a head and a dkey may be in that.
     #[inline]
     pub(crate) fn headed_for(&self, dkey: &[u8]) -> Option<File<'_>> {
         self.headed().filter(|_| dkey == FIRST_DKEY)

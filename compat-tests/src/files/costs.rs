@@ -50,7 +50,8 @@ impl Engines<'_> {
     }
 }
 
-fn container(layout: Option<ObjectLayout>) -> Place {
+/// A container with `rd_fac` 1 over ranks.
+pub fn container(layout: Option<ObjectLayout>) -> Place {
     let (pool, mut props) = (pool(), PropList::new());
     props.set_number(co::REDUN_FAC, 1);
     props.set_number(co::REDUN_LVL, 1);

@@ -1,4 +1,4 @@
-//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|thin|space`, and
+//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|thin|space|head-classes|crowding`, and
 //! `damage WHAT` for tools to mend. `refusals|above-quota|full-pool CONTAINER...` run in the empty containers that they are given.
 //! `rpcs|spread ENGINE...` count requests at the engines that `daos_metrics` knows by these numbers.
 //!
@@ -12,6 +12,7 @@ mod damage;
 mod exhausted;
 mod fixture;
 mod follow;
+mod heads;
 mod links;
 mod listing;
 mod paths;
@@ -95,6 +96,8 @@ fn main() {
         Some("listing") => listing::run(),
         Some("thin") => listing::thin(),
         Some("space") => space::run(),
+        Some("head-classes") => heads::classes(),
+        Some("crowding") => heads::crowding(),
         Some("rpcs") => costs::rpcs(&arguments[2..]),
         Some("spread") => costs::spread(&arguments[2..]),
         Some("refusals") => refusals::run(&arguments[2..]),

@@ -85,3 +85,15 @@ fn small_files_cost_the_same_in_any_pool() {
 fn data_spreads() {
     counts_hold("spread", "16");
 }
+
+/// Aim: a file whose class was chosen has a head only if that is of the same class, and `daos object query` shows where it is.
+#[test]
+fn heads_keep_to_a_chosen_class() {
+    holds_on(&System::start_in_memory(&["--engines", "3", "--targets", "2"]), "head-classes");
+}
+
+/// Aim: targets that are short of space take few heads of one directory.
+#[test]
+fn heads_spread_early_when_space_is_short() {
+    holds_on(&System::start_in_memory(&["--targets", "4", "--size", "256M"]), "crowding");
+}

@@ -3,6 +3,7 @@
 use crate::{Open, Tool, lost};
 use daos_api::{Anchor, ContRef, ObjectTable};
 use daos_cli::{Meter, Outcome, Table};
+use daos_common::head::HEAD_BYTES;
 use daos_common::oclass;
 use daos_common::{Der, ObjectId, Result};
 use daos_dfs::admin::damage::Finding;
@@ -55,19 +56,12 @@ impl Tool {
     pub fn query_object(&self, which: &ContArgs, oid: Option<&str>) -> Result<Outcome> {
         let oid = options::oid(oid.ok_or_else(|| Der::INVAL.err("name an object: HI.LO"))?)?;
         self.on_cont(which, Open::Read, |cont, _| {
-            let layout = cont.layout(oid).map_err(|error| error.at(format!("object {oid}")))?;
-            let mut text = format!("oid: {oid} ver {} grp_nr: {}\n", layout.version, layout.groups.len());
-            let mut shards = Vec::new();
-            for (number, group) in layout.groups.iter().enumerate() {
-                text.push_str(&format!("grp: {number}\n"));
-                for (shard, place) in group.iter().enumerate() {
-                    text.push_str(&format!("replica {shard} {}:{}\n", place.rank, place.target));
-                }
-                let places = group.iter().map(|place| json!({ "rank": place.rank, "target": place.target }));
-                shards.push(json!({ "replicas": places.collect::<Vec<_>>() }));
+            let (mut json, mut text) = describe_layout(cont, oid)?;
+            if let Some(head) = cont.head_of(oid)? {
+                let (of_head, lines) = describe_layout(cont, head)?;
+                json["head"] = of_head;
+                text.push_str(&format!("head, which holds the file up to {} KiB:\n{lines}", HEAD_BYTES >> 10));
             }
-            let class = oclass::name(oid.class());
-            let json = json!({ "oid": oid.to_string(), "version": layout.version, "class": class, "shards": shards });
             Ok(Outcome::new(json, text))
         })
     }
@@ -104,6 +98,23 @@ impl Tool {
             Ok(Outcome::new(json, text).with_failure(incomplete.or(unnamed).or(failure)))
         })
     }
+}
+
+/// An object's layout as JSON and as text.
+fn describe_layout(cont: ContRef, oid: ObjectId) -> Result<(serde_json::Value, String)> {
+    let layout = cont.layout(oid).map_err(|error| error.at(format!("object {oid}")))?;
+    let mut text = format!("oid: {oid} ver {} grp_nr: {}\n", layout.version, layout.groups.len());
+    let mut shards = Vec::new();
+    for (number, group) in layout.groups.iter().enumerate() {
+        text.push_str(&format!("grp: {number}\n"));
+        for (shard, place) in group.iter().enumerate() {
+            text.push_str(&format!("replica {shard} {}:{}\n", place.rank, place.target));
+        }
+        let places = group.iter().map(|place| json!({ "rank": place.rank, "target": place.target }));
+        shards.push(json!({ "replicas": places.collect::<Vec<_>>() }));
+    }
+    let class = oclass::name(oid.class());
+    Ok((json!({ "oid": oid.to_string(), "version": layout.version, "class": class, "shards": shards }), text))
 }
 
 fn table(cont: ContRef, epoch: Option<u64>) -> Result<ObjectTable> {

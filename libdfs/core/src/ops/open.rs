@@ -86,8 +86,10 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
 /// Makes the entry of a new file or directory. A file's head goes beside it, if its targets take that.
 fn insert_new(dfs: &Dfs, parent: &Node, name: &[u8], inode: &mut Inode) -> Result<()> {
     let directory = &parent.directory()?.object;
+    // A class that was chosen is kept to: the file gets a head only if that is of this very class.
+    let may_have_head = head::of(inode.oid).is_some() || inode.oid.class() == parent.oid.class();
     let beside = Seed::of(parent.oid)
-        .filter(|_| dfs.has_heads && head::of(inode.oid).is_some())
+        .filter(|_| dfs.has_heads && inode.kind() == libc::S_IFREG && may_have_head)
         .map(|seed| seed.give_to(inode.oid));
     if let Some(oid) = beside
         && head::of(oid).is_some_and(|head| head::is_beside(head, parent.oid))
