@@ -1,4 +1,4 @@
-//! `file-checks damage superblock|root|type|chunk`: takes something out of the container that `DAOS_CONT` names, for
+//! `file-checks damage superblock|super-object|root|type|chunk`: takes something out of the container that `DAOS_CONT` names, for
 //! `daos filesystem fix-sb`, `fix-root` and `fix-entry` to mend. The entry is that of the file `/large`.
 
 use super::{NOW, pool};
@@ -19,6 +19,7 @@ pub fn run(what: &str) {
     let entry = |field: u64, bytes: &[u8]| entry::update_fields(root, NO_TX, b"large", &[(field, bytes)]);
     match what {
         "superblock" => superblock::remove(&dfs.super_object),
+        "super-object" => dfs.super_object.punch(NO_TX, 0).map_err(Into::into),
         "root" => dfs.super_object.punch_dkey(NO_TX, 0, b"/").map_err(Into::into),
         "type" => entry(offset::MODE, &(libc::S_IFDIR | 0o755).to_ne_bytes()),
         "chunk" => entry(offset::CHUNK, &4096u64.to_ne_bytes()),

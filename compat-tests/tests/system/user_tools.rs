@@ -71,6 +71,7 @@ fn mended_file_systems() {
     let entry = ["fix-entry", "dev", "dev", "-H", "/large"];
     for (damage, remedy) in [
         ("superblock", vec!["fix-sb", "dev", "dev", "-z", "1MiB"]),
+        ("super-object", vec!["fix-sb", "dev", "dev", "-z", "1MiB"]),
         ("root", vec!["fix-root", "dev", "dev"]),
         ("type", [&entry[..], &["--type"]].concat()),
         ("chunk", [&entry[..], &["--chunk-size", "1MiB"]].concat()),

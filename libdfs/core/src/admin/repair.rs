@@ -14,7 +14,7 @@ use crate::mount::dfs::{Dfs, Ids, new_inode};
 use crate::mount::node::Node;
 use crate::mount::transact::{in_container, in_transaction};
 use daos_api::{ContRef, FetchValue, NO_TX, Object, ObjectMode, PropList, TxMode, TxRef};
-use daos_common::{ObjectId, flags};
+use daos_common::ObjectId;
 
 /// Writes the superblock anew, with attributes as for a new container, and the root directory's entry if that is lost.
 ///
@@ -49,7 +49,7 @@ fn link_root(object: &Object, tx: TxRef, root: ObjectId) -> Result<bool> {
         return Ok(false);
     }
     let inode = new_inode(libc::S_IFDIR | 0o755, root, Ids::of_process());
-    entry::insert(object, tx, b"/", flags::COND_DKEY_INSERT | flags::WITH_PUNCH, &inode, b"", &[])?;
+    entry::restore_root(object, tx, &inode)?;
     Ok(true)
 }
 

@@ -402,6 +402,16 @@ pub fn insert(
     Ok(directory.update(tx, flags | flags::COND_NEVER_PUNCHED, name, &akeys)?)
 }
 
+/// Writes the root directory's entry again, also if the superblock's object was punched. That counts as cleanup.
+///
+/// # Errors
+/// EEXIST.
+pub fn restore_root(super_object: &Object, tx: TxRef, inode: &Inode) -> Result<()> {
+    let (bytes, flags) = (inode.pack(), flags::COND_DKEY_INSERT | flags::WITH_PUNCH);
+    let extents = [Extent { index: 0, bytes: &bytes[..] }];
+    Ok(super_object.update(tx, flags, b"/", &[(INODE, UpdateValue::Bytes(&extents))])?)
+}
+
 /// Changes fields of an existing inode: pairs of offset and bytes. That adds nothing for good, so it counts as cleanup.
 ///
 /// # Errors
