@@ -43,7 +43,7 @@ impl Object {
         self.headed().map(|file| file.head().layout()).transpose()
     }
 
-    /// Itself, if it has a head and a dkey may be in that.
+    /// As [`Object::headed`], but only for the dkey that a head can hold.
     #[inline]
     pub(crate) fn headed_for(&self, dkey: &[u8]) -> Option<File<'_>> {
         self.headed().filter(|_| dkey == FIRST_DKEY)

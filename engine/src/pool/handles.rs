@@ -105,8 +105,8 @@ impl PoolService {
         }
     }
 
-    /// Closes container handles in full steps, in the order of their own UUIDs. A step then removes neighbours from the store and the
-    /// indexes. In the order of their pool handles they are scattered, and most of the time goes to cache misses.
+    /// Closes container handles in UUID order, so that each step removes adjacent keys from the store and the indexes. Taken by pool
+    /// handle they are scattered, which is slower in a large pool. Fewer than a full step are left to the caller.
     async fn close_most_cont_handles(&self, cluster: &Rc<Cluster>) -> Result<()> {
         let mut from = Bound::Unbounded;
         loop {

@@ -176,7 +176,7 @@ impl KnownMap {
         self.check_unfrozen(cont, shards)
     }
 
-    /// That shards of a container are of no frozen group.
+    /// Checks that none of these shards belongs to a frozen group.
     ///
     /// # Errors
     /// `INPROGRESS`.

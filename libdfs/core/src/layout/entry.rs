@@ -402,7 +402,8 @@ pub fn insert(
     Ok(directory.update(tx, flags | flags::COND_NEVER_PUNCHED, name, &akeys)?)
 }
 
-/// Writes the root directory's entry again, also if the superblock's object was punched. That counts as cleanup.
+/// Writes the root directory's entry for a repair. Unlike [`insert`], it works after a punch of the superblock's object. It may use
+/// the space that is reserved for cleanup.
 ///
 /// # Errors
 /// EEXIST.

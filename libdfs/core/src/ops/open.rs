@@ -86,7 +86,7 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
 /// Makes the entry of a new file or directory. A file's head goes beside it, if its targets take that.
 fn insert_new(dfs: &Dfs, parent: &Node, name: &[u8], inode: &mut Inode) -> Result<()> {
     let directory = &parent.directory()?.object;
-    // A class that was chosen is kept to: the file gets a head only if that is of this very class.
+    // A file with an explicit class gets a head only if that class is the directory's. The head then has the same redundancy.
     let may_have_head = head::of(inode.oid).is_some() || inode.oid.class() == parent.oid.class();
     let beside = Seed::of(parent.oid)
         .filter(|_| dfs.has_heads && inode.kind() == libc::S_IFREG && may_have_head)
