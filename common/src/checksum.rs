@@ -17,7 +17,7 @@ use crate::types::error::{Der, Result};
 use crate::types::iod::{Iod, IodKind, Recx};
 use crate::{crc32c, props};
 use crc_fast::{CrcAlgorithm, Digest};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use sha1::Sha1;
 use sha2::{Digest as _, Sha256, Sha512};
 use simd_adler32::Adler32;
@@ -318,7 +318,13 @@ pub struct Sums {
     /// How they were made.
     pub scheme: Scheme,
     /// The checksums.
+    #[serde(serialize_with = "serialize_at_once")]
     pub bytes: SumBytes,
+}
+
+/// Gives the same encoding as a list of bytes, with one copy instead of a call for each.
+fn serialize_at_once<S: Serializer>(bytes: &SumBytes, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(bytes)
 }
 
 impl Sums {

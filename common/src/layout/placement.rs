@@ -325,7 +325,11 @@ impl Placer {
     /// # Errors
     /// `INVAL`: the object's class is unknown or larger than the pool. `NOTSUPPORTED`: a specified-rank class.
     pub fn geometry(&self, oid: ObjectId) -> Result<(u32, u32)> {
-        let class = ObjectClass::from_id(oid.class()).map_err(|error| error.at(format!("object {oid}")))?;
+        self.geometry_of(oid, class_of(oid)?)
+    }
+
+    #[inline]
+    fn geometry_of(&self, oid: ObjectId, class: ObjectClass) -> Result<(u32, u32)> {
         if class.is_private() {
             return Err(Error::new(
                 Der::NOTSUPPORTED,
@@ -366,15 +370,16 @@ impl Placer {
     }
 
     fn place(&self, oid: ObjectId, with_moves: bool) -> Result<Layout> {
-        let (groups, group_size) = self.geometry(oid)?;
+        let class = class_of(oid)?;
+        let (groups, group_size) = self.geometry_of(oid, class)?;
         let seed = (self.object_layout == ObjectLayout::Compact).then(|| Seed::of(oid)).flatten();
         let key = object_key(seed.map_or(oid, |Seed(lo)| ObjectId { lo, hi: 0 }));
         // The geometry left room for every shard; an object that finds none anyway is refused.
         let none = || Error::new(Der::INVAL, format!("object {oid}: not all of its shards find a target"));
         let homes = self.read.homes(key, groups, group_size).ok_or_else(none)?;
         let shards = homes.iter().zip(0..).map(|(target, shard)| self.shard_at(shard, *target)).collect();
-        let needed = match ObjectClass::from_id(oid.class()).map(ObjectClass::redundancy) {
-            Ok(Redundancy::Erasure { data, .. }) => data.into(),
+        let needed = match class.redundancy() {
+            Redundancy::Erasure { data, .. } => data.into(),
             _ => 1,
         };
         let mut layout = Layout { version: self.version, groups, group_size, needed, shards, moving: Vec::new() };
@@ -513,6 +518,12 @@ impl Grid {
     /// By shard: its target by the layers.
     fn by_layers(&self, key: u64, groups: u32, group_size: u32) -> Vec<Option<u32>> {
         let size = group_size as usize;
+        if groups == 1 {
+            // All are in the first layer, so the order is the answer, and needs no second allocation.
+            let mut homes = self.order(mix(key, 0), size);
+            homes.iter_mut().for_each(|home| *home = home.and_then(|domain| self.offer(key, domain, 0)));
+            return homes;
+        }
         let mut homes = vec![None; groups as usize * size];
         for layer in 0..self.layers.min(groups) {
             let groups = (layer..groups).step_by(self.layers as usize);
@@ -618,6 +629,11 @@ impl Spares<'_> {
         let by_hash = || present.iter().copied().filter(|&id| fits(id)).max_by_key(|&id| mix(!key, u64::from(id)));
         (0..PROBES).map(probed).find(|&id| fits(id)).or_else(by_hash)
     }
+}
+
+#[inline]
+fn class_of(oid: ObjectId) -> Result<ObjectClass> {
+    ObjectClass::from_id(oid.class()).map_err(|error| error.at(format!("object {oid}")))
 }
 
 /// The key by which a shard chooses the spare for failure `failure_seq`.
