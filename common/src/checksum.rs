@@ -322,7 +322,7 @@ pub struct Sums {
     pub bytes: SumBytes,
 }
 
-/// Gives the same encoding as a list of bytes, with one copy instead of a call for each.
+/// Serializes the checksums as one byte string. Postcard encodes that as it does a sequence of `u8`, but copies it in one step.
 fn serialize_at_once<S: Serializer>(bytes: &SumBytes, serializer: S) -> std::result::Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }

@@ -519,7 +519,7 @@ impl Grid {
     fn by_layers(&self, key: u64, groups: u32, group_size: u32) -> Vec<Option<u32>> {
         let size = group_size as usize;
         if groups == 1 {
-            // All are in the first layer, so the order is the answer, and needs no second allocation.
+            // The same result as the loop below, without its second allocation: a single group lies in layer 0.
             let mut homes = self.order(mix(key, 0), size);
             homes.iter_mut().for_each(|home| *home = home.and_then(|domain| self.offer(key, domain, 0)));
             return homes;
