@@ -38,7 +38,7 @@ SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 export PROPTEST_RNG_SEED ?= 1
 
 # What `make test-long` runs.
-LONG = consumers-long costs counts drills ageing sim sim-disks sim-services sim-background sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+LONG = consumers-long costs counts drills ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc trees guest refusals
 
 .PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
@@ -151,6 +151,10 @@ sim-services: setup
 sim-background: export DAOS_MD_CAP = 16
 sim-background: setup
 	$(call SIM_SEEDS,--background)
+
+sim-leases: export DAOS_MD_CAP = 16
+sim-leases: setup
+	$(call SIM_SEEDS,--leases)
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
 faults: harness

@@ -131,6 +131,7 @@ systemd-sysusers daos-s3.conf
 %{_bindir}/daos_agent
 %{_bindir}/daos_perf
 %{_bindir}/dfuse
+%{_sbindir}/mount.daos
 %{_bindir}/self_test
 %{_libdir}/libdaos.so.*
 %{_libdir}/libdfs.so

@@ -13,6 +13,9 @@ share=$root$prefix/share
 
 AS=$prefix LIBDIR=${LIBDIR:-lib} packaging/stage.sh "$root$prefix" "$1"
 rm -f "$root$prefix/bin/daos_bench"
+# mount(8) looks for it in /sbin.
+mkdir -p "$root$prefix/sbin"
+ln -sfn ../bin/dfuse "$root$prefix/sbin/mount.daos"
 
 declare -A completions=([bash]=bash-completion/completions/%s [zsh]=zsh/vendor-completions/_%s [fish]=fish/vendor_completions.d/%s.fish)
 export LD_LIBRARY_PATH=$root$prefix/${LIBDIR:-lib}

@@ -56,6 +56,47 @@ daos_tx_presume(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, cons
 int
 daos_tx_found(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, uint8_t *bytes, size_t len);
 
+/** Has a handle cache directory entries, sizes and times under leases. */
+int
+daos_cont_begin_cache(daos_handle_t coh);
+
+/** Ends daos_cont_serve_recalls() and daos_cont_next_due(). */
+int
+daos_cont_end_cache(daos_handle_t coh);
+
+/** Answers recalls until the cache ends, and then releases all leases. */
+int
+daos_cont_serve_recalls(daos_handle_t coh, daos_event_t *ev);
+
+/** Reads a cached entry, which no other client changes for a moment. `bytes` is 0 if there is none, and -1 if it isn't cached. */
+int
+daos_cont_promise_inode(daos_handle_t coh, daos_obj_id_t directory, const daos_key_t *name, d_sg_list_t *inode, int *bytes);
+
+/** The same of a size and time. `generation` is 0 if they aren't cached. */
+int
+daos_cont_promise_stat(daos_handle_t coh, daos_obj_id_t oid, daos_size_t chunk_size, daos_array_stbuf_t *stbuf,
+		       daos_size_t *stored, uint64_t *generation);
+
+/** Has the cache hold entries of a directory. */
+int
+daos_obj_prefetch_entries(daos_handle_t oh, uint32_t nr, const daos_key_t *names);
+
+/** Whether writes to a dkey may be held back until daos_cont_next_due() names the object. */
+int
+daos_cont_hold_exclusively(daos_handle_t coh, daos_obj_id_t oid, const daos_key_t *dkey, bool *is_held);
+
+/** Waits until the writes that are held back of an object have to be sent. */
+int
+daos_cont_next_due(daos_handle_t coh, daos_obj_id_t *oid, daos_event_t *ev);
+
+/** Says that they have been sent. */
+int
+daos_cont_return_due(daos_handle_t coh, daos_obj_id_t oid);
+
+/** Tells the cache that a file is empty: its ID is new. */
+int
+daos_cont_note_new_file(daos_handle_t coh, daos_obj_id_t oid);
+
 /** Whether the files of a container can have heads. */
 int
 daos_cont_has_heads(daos_handle_t coh, bool *has_heads);

@@ -7,6 +7,7 @@ pub mod aio;
 mod array;
 mod attrs;
 mod backup;
+mod cache;
 mod container;
 mod descriptors;
 mod dfs;
@@ -36,6 +37,8 @@ mod values;
 pub use acl::ContAccess;
 pub use array::{Array, ArrayStat};
 pub use backup::{ReceiveOptions, Selection, SnapshotName, StreamInfo, StreamProgress};
+#[doc(hidden)]
+pub use cache::{Generation, Promised};
 pub use container::{ContInfo, ContRef, Container, Quota};
 pub use daos_common::Keys;
 pub use daos_common::{Cause, Der, Error, ObjectId, Result};

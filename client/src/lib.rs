@@ -3,7 +3,7 @@
 //! One operation is one future. It runs on a [`crate::runtime::context::Context`] (one fabric endpoint, one executor) that the calling
 //! thread drives: a blocking call drives its thread's own, an event queue has one that whoever polls drives. There are
 //! no hidden threads. Pools, containers and objects belong to the process and serve every context; they cache nothing
-//! but the pool map and what follows from it, and swap that whole.
+//! but the pool map and what follows from it, unless a container handle asks for a [`cache`].
 //!
 //! Called by libdaos (the C ABI). Never imports the engine, never sees a C type.
 //!
@@ -12,9 +12,11 @@
 #![deny(unsafe_code)]
 
 pub mod api;
+pub mod cache;
 pub mod commit;
 pub mod container;
 mod frame;
+mod lease;
 pub mod object;
 pub mod pool;
 pub mod read;

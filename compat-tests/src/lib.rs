@@ -1,6 +1,7 @@
 //! Tests against the reference: the ABI check (`src/abi`) and builds of unmodified consumers (`consumers`).
 //!
-//! This library has what the fault harness (`src/faults`) judges by, which needs no running system: [`checks`].
+//! This library has what the fault harness (`src/faults`) judges by, which needs no running system: [`checks`]. And it counts [`requests`].
 #![forbid(unsafe_code)]
 
 pub mod checks;
+pub mod requests;

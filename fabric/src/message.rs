@@ -32,6 +32,11 @@ impl Content {
 }
 
 impl Message {
+    /// Empties it and returns its buffer, for a request that is answered much later.
+    pub fn discard(&mut self) {
+        *self = Message { content: Content::Owned(Vec::new()), body: 0..0, payload: 0..0 };
+    }
+
     /// A message in a receive buffer: `start..` is body, then payload. The caller has checked the lengths.
     pub(crate) fn received(content: Content, start: usize, body: usize, payload: usize) -> Message {
         let middle = start + body;

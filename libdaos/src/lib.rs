@@ -9,6 +9,7 @@ mod akeys;
 mod anchor;
 mod api_array;
 mod api_backup;
+mod api_cache;
 mod api_class;
 mod api_container;
 mod api_event;

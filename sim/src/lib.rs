@@ -26,6 +26,7 @@
 //! | [`disk_faults`] | disks that fail, hang, rot, change their names and go back in time |
 //! | [`service_faults`] | clocks that step, links that break, half of the ranks lost |
 //! | [`background`] | whether aggregation, rebuild, restarts and upgrades change anything that a client sees |
+//! | [`leases`] | whether caches stay right while their holders and the engines fail |
 //! | [`fault_matrix`] | each fault at each fail point |
 //! | [`verdict`] | whether all is in order afterwards |
 
@@ -40,6 +41,7 @@ pub mod fault_matrix;
 pub mod files;
 pub mod growth;
 mod host;
+pub mod leases;
 pub mod ledger;
 pub mod losses;
 pub mod management;

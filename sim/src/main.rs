@@ -8,7 +8,7 @@ use daos_failpoints::planted::Bug;
 use daos_sim::disk_faults;
 use daos_sim::fault_matrix::Case;
 use daos_sim::verdict::Outcome;
-use daos_sim::{background, growth, losses, returns, run, service_faults, skew};
+use daos_sim::{background, growth, leases, losses, returns, run, service_faults, skew};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -43,6 +43,9 @@ struct Options {
     /// Runs that compare all that a client sees before and after aggregation, rebuild, restarts and upgrades
     #[arg(long, conflicts_with_all = ["lost", "lasting", "disks", "services"])]
     background: bool,
+    /// Runs in which clients cache under leases, while holders pause and are cut off, and engines fail
+    #[arg(long, conflicts_with_all = ["lost", "lasting", "disks", "services", "background"])]
+    leases: bool,
     /// Plant one bug after another, or this one, and tell runs until it is found; at most `seeds` for each
     #[arg(long, value_name = "BUG", num_args = 0..=1, require_equals = true, default_missing_value = "")]
     planted: Option<String>,
@@ -227,6 +230,17 @@ const OF_BACKGROUND: &[Bug] = &[
     Bug::OneColumnRebuilt,
 ];
 
+/// Bugs that let a cache be out of date.
+const OF_LEASES: &[Bug] = &[
+    Bug::LeasesForgottenAtRestart,
+    Bug::LeasesOutliveRebuild,
+    Bug::HeadsNotRecalled,
+    Bug::TokenOutlivesWrite,
+    Bug::LeaseOnlyAtLeader,
+    Bug::LeaseOutlivesTerm,
+    Bug::ReachNotRecalled,
+];
+
 /// The first seed or crossing that finds a bug, and what it has found.
 fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
     let found = |told: Result<Outcome>| match told {
@@ -248,6 +262,7 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
         _ if OF_DISKS.contains(&bug) => ("--disks, ", &disk_faults::tell_alone),
         _ if OF_SERVICES.contains(&bug) => ("--services, ", &service_faults::tell_alone),
         _ if OF_BACKGROUND.contains(&bug) => ("--background, ", &background::tell_alone),
+        _ if OF_LEASES.contains(&bug) => ("--leases, ", &leases::tell_alone),
         _ => ("", &|seed, bug| run::tell_alone(seed, options.lost, bug)),
     };
     let mut seeds = options.first..options.first + options.seeds;
@@ -262,6 +277,8 @@ fn tell(seed: u64, options: &Options) -> bool {
         service_faults::tell_alone(seed, None)
     } else if options.background {
         background::tell_alone(seed, None)
+    } else if options.leases {
+        leases::tell_alone(seed, None)
     } else if options.lasting {
         losses::tell_alone(seed, None)
     } else {

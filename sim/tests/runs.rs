@@ -105,6 +105,15 @@ fn failing_services() {
     }
 }
 
+/// Aim: a client that caches under leases never reads anything older than the last acknowledged write.
+#[test]
+fn caches_stay_right() {
+    for seed in 1..=2 {
+        let outcome = daos_sim::leases::tell_alone(seed, None).expect("a world");
+        assert!(outcome.violations.is_empty() && outcome.answered > 1000, "seed {seed}: {outcome:?}");
+    }
+}
+
 /// Aim: aggregation, rebuild, restarts and an upgrade change nothing that a client sees, live or in a snapshot.
 #[test]
 fn background_work_is_invisible() {

@@ -39,6 +39,52 @@ impl Transfer {
     }
 }
 
+impl Queue {
+    /// As [`Array::read_bytes`], of an array that is open for blocking calls.
+    ///
+    /// # Errors
+    /// As [`Blocking::read_bytes`].
+    pub async fn read_bytes(
+        &self,
+        array: &Blocking,
+        tx: sys::daos_handle_t,
+        first: u64,
+        room: Vec<u8>,
+    ) -> Result<Vec<u8>> {
+        let (array, arguments) = (array.raw(), (room, Pointing(Transfer::new(first))));
+        // SAFETY: the pointers are to the arguments and into the room.
+        let mut read = unsafe {
+            self.call("daos_array_read", arguments, move |(room, transfer), event| {
+                let (iod, sgl) = transfer.0.over(iov_mut(room));
+                sys::daos_array_read(array, tx, iod, sgl, event)
+            })
+        }
+        .await?;
+        let (room, transfer) = &mut *read;
+        room.truncate(transfer.0.iod.arr_nr_read as usize);
+        Ok(std::mem::take(room))
+    }
+
+    /// As [`Array::write_bytes`], of an array that is open for blocking calls.
+    ///
+    /// # Errors
+    /// As [`Blocking::write_bytes`].
+    pub async fn write_bytes<B>(&self, array: &Blocking, tx: sys::daos_handle_t, first: u64, bytes: B) -> Result<()>
+    where
+        B: AsRef<[u8]> + Send + 'static,
+    {
+        let (array, arguments) = (array.raw(), (bytes, Pointing(Transfer::new(first))));
+        // SAFETY: the pointers are to the arguments and to the bytes, which are only read.
+        let written = unsafe {
+            self.call("daos_array_write", arguments, move |(bytes, transfer), event| {
+                let (iod, sgl) = transfer.0.over(iov((*bytes).as_ref()));
+                sys::daos_array_write(array, tx, iod, sgl, event)
+            })
+        };
+        written.await.map(drop)
+    }
+}
+
 impl Array {
     /// An open array whose calls go through a queue.
     pub fn new(queue: &Queue, array: Blocking) -> Array {
@@ -55,18 +101,7 @@ impl Array {
     /// # Errors
     /// As [`Blocking::read_bytes`].
     pub async fn read_bytes(&self, tx: sys::daos_handle_t, first: u64, room: Vec<u8>) -> Result<Vec<u8>> {
-        let (array, arguments) = (self.array.raw(), (room, Pointing(Transfer::new(first))));
-        // SAFETY: the pointers are to the arguments and into the room.
-        let mut read = unsafe {
-            self.queue.call("daos_array_read", arguments, move |(room, transfer), event| {
-                let (iod, sgl) = transfer.0.over(iov_mut(room));
-                sys::daos_array_read(array, tx, iod, sgl, event)
-            })
-        }
-        .await?;
-        let (room, transfer) = &mut *read;
-        room.truncate(transfer.0.iod.arr_nr_read as usize);
-        Ok(std::mem::take(room))
+        self.queue.read_bytes(&self.array, tx, first, room).await
     }
 
     /// Writes an array of bytes from `first` on.
@@ -77,15 +112,7 @@ impl Array {
     where
         B: AsRef<[u8]> + Send + 'static,
     {
-        let (array, arguments) = (self.array.raw(), (bytes, Pointing(Transfer::new(first))));
-        // SAFETY: the pointers are to the arguments and to the bytes, which are only read.
-        let written = unsafe {
-            self.queue.call("daos_array_write", arguments, move |(bytes, transfer), event| {
-                let (iod, sgl) = transfer.0.over(iov((*bytes).as_ref()));
-                sys::daos_array_write(array, tx, iod, sgl, event)
-            })
-        };
-        written.await.map(drop)
+        self.queue.write_bytes(&self.array, tx, first, bytes).await
     }
 
     /// Punches a range of cells.

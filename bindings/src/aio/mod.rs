@@ -19,6 +19,7 @@
 //! A forked child has no thread, so it needs queues of its own: calls on its parent's fail with `UNINIT`.
 
 mod array;
+mod cache;
 mod kv;
 mod listing;
 mod object;

@@ -437,8 +437,21 @@ impl Array {
     /// As [`Object::query_key`].
     pub async fn stat_stored(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<ArrayStat> {
         let view = view.into();
-        let query = || self.object.query_and_count(context, &view, END, AKEY.to_vec());
-        let (found, times) = self.object.with_times(context, &view, query).await?;
+        match self.cache_for(&view) {
+            Some(cache) => Ok(Box::pin(super::cached_stats::stat_each(context, cache, &[self])).await?[0]),
+            None => self.query_stat(context, &view).await,
+        }
+    }
+
+    /// The cache, if it can answer for this array in a view: that has to be a file of libdfs.
+    pub(super) fn cache_for(&self, view: &View) -> Option<&crate::cache::table::Cache> {
+        self.object.cache_for(view).filter(|_| self.object.knows_reach())
+    }
+
+    /// As [`Array::stat_stored`], from the engines.
+    pub(super) async fn query_stat(&self, context: &Rc<Context>, view: &View) -> Result<ArrayStat> {
+        let query = || self.object.query_and_count(context, view, END, AKEY.to_vec());
+        let (found, times) = self.object.with_times(context, view, query).await?;
         Ok(ArrayStat { max_epoch: times.written, ..self.told(found) })
     }
 

@@ -1,6 +1,7 @@
 //! Shortcuts for the small files of libdfs: a stat with the directory entry, many stats in one RPC, and an append in one update.
 
 use super::array::{Array, ArrayStat, END};
+use super::cached_stats;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::{Route, pick_but};
 use crate::pool::targets::TargetRequest;
@@ -39,7 +40,13 @@ impl Object {
         inode: &UserMemory,
     ) -> Result<Option<ArrayStat>> {
         let (container, all) = (&self.container, Recx { idx: 0, nr: inode.len() });
-        let flags = if container.has_heads() && container.times_class == 0 { flags::WITH_HEAD } else { 0 };
+        let is_leased = match self.cache_for(&View::Newest) {
+            Some(cache) => Box::pin(self.cached_entry(context, cache, &name)).await?.is_some(),
+            None => false,
+        };
+        // The cache has the head, too.
+        let flags =
+            if container.has_heads() && container.times_class == 0 && !is_leased { flags::WITH_HEAD } else { 0 };
         let (iods, version) = (
             smallvec![Iod { akey, kind: IodKind::Array, size: 1, recxs: vec![all], flags: 0 }],
             container.pool.map_version(),
@@ -125,6 +132,12 @@ impl Array {
     /// # Errors
     /// As [`Array::stat_stored`].
     pub async fn stat_each(context: &Rc<Context>, view: &View, arrays: &[Arc<Array>]) -> Result<Vec<ArrayStat>> {
+        let arrays = &arrays.iter().map(Arc::as_ref).collect::<Vec<_>>()[..];
+        if let Some(cache) = arrays.first().and_then(|first| first.cache_for(view))
+            && arrays.iter().all(|array| array.cache_for(view).is_some_and(|other| std::ptr::eq(cache, other)))
+        {
+            return Box::pin(cached_stats::stat_each(context, cache, arrays)).await;
+        }
         let mut stats = vec![None; arrays.len()];
         let epoch = match view {
             View::Newest => Some(0),
@@ -144,10 +157,10 @@ impl Array {
 }
 
 /// Asks the head or the home of some arrays, and fills in the stats that follow from that; those whose head has moved.
-async fn stat_together(
+pub(super) async fn stat_together(
     context: &Rc<Context>,
     (view, epoch): (&View, Epoch),
-    arrays: &[Arc<Array>],
+    arrays: &[&Array],
     indexes: Vec<usize>,
     stats: &mut [Option<ArrayStat>],
 ) -> Vec<usize> {

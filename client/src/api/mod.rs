@@ -2,6 +2,7 @@
 
 pub mod array;
 pub mod backup;
+mod cached_stats;
 pub mod enumerate;
 pub(crate) mod files;
 pub mod global;

@@ -17,7 +17,7 @@
 //! | the low byte of the akey's Murmur hash | an object ID: low half, high half | three u64: the newest epoch that a receive can have written; the two epochs of [`Times`] |
 
 use crate::container::handle::Container;
-use crate::object::handle::{OPEN_RO, OPEN_RW, Object};
+use crate::object::handle::{OPEN_KEYS_EPOCH, OPEN_RO, OPEN_RW, Object};
 use crate::object::split::Akeys;
 use crate::read::fan_out::CONCURRENT_SHARDS;
 use crate::runtime::context::Context;
@@ -99,7 +99,11 @@ impl Object {
     pub async fn times(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<Times> {
         let view = view.into();
         let query = || self.query_key(context, &view, 0, Vec::new(), Vec::new());
-        Ok(self.with_times(context, &view, query).await?.1)
+        let times = async || Ok(self.with_times(context, &view, query).await?.1);
+        match self.cache_for(&view).filter(|_| self.mode() & OPEN_KEYS_EPOCH != 0) {
+            Some(cache) => Box::pin(self.cached_times(context, cache, times)).await,
+            None => times().await,
+        }
     }
 
     /// The answer to a key query of this object, and the times that it stands for.

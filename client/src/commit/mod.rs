@@ -2,6 +2,7 @@
 
 pub(crate) mod column;
 pub(crate) mod frames;
+pub(crate) mod own_writes;
 pub(crate) mod parity;
 pub(crate) mod read_only;
 pub(crate) mod removal;

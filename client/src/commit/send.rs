@@ -9,6 +9,7 @@
 //! transaction is one of its own then ([`Object::change_replicas`]).
 
 use super::frames;
+use super::own_writes::OwnWrites;
 use super::parity::{ShardPart, Shortcuts};
 use super::staging::{Draft, Staging, UNSTAGED_MAX_BYTES, Update};
 use super::{column, removal};
@@ -203,7 +204,7 @@ fn check_size(bytes: u64) -> Result<()> {
 }
 
 impl Object {
-    /// Changes all replicas, or none, as this operation.
+    /// Changes all replicas, or none, as this operation; the epoch.
     ///
     /// # Errors
     /// As [`Object::update`]; `REC2BIG`: more than a transaction may hold.
@@ -213,7 +214,7 @@ impl Object {
         mut operation: Operation,
         route: Route,
         change: Change,
-    ) -> Result<()> {
+    ) -> Result<Epoch> {
         let mut writes = vec![Write { oid: self.oid(), route, change }];
         let (mut damaged, mut restarts, mut tried_column) = (0, 0, None);
         let mut shortcuts = Shortcuts {
@@ -271,7 +272,7 @@ impl Object {
             }
         };
         self.container().see_epoch(epoch);
-        Ok(())
+        Ok(epoch)
     }
 }
 
@@ -437,7 +438,13 @@ impl Transaction {
                     Err(error) => Err(error),
                 }
             }
-            Some(container) => commit_with_parity(context, &container, &mut committing).await,
+            Some(container) => {
+                let changes = committing.writes.iter().map(|write| (write.oid, &write.change));
+                let own = OwnWrites::begin(context, &container, changes, committing.unlink.is_some());
+                let outcome = commit_with_parity(context, &container, &mut committing).await;
+                own.into_iter().for_each(|own| own.end(&outcome));
+                outcome
+            }
             None => Err(Der::NO_HDL.err("the container was closed")),
         };
         self.state().end_commit(&outcome, committing.instead);

@@ -2,6 +2,7 @@
 
 use super::class::HIDDEN_PREFIX;
 use super::file_hints::FileHints;
+use crate::cache::table::Cache;
 use crate::container::{framing, oid};
 use crate::frame::format::Framer;
 use crate::pool::handle::Pool;
@@ -56,6 +57,8 @@ pub struct Container {
     /// Its values are stored in frames, whether this handle decodes them or not.
     pub(crate) has_frames: bool,
     pub(crate) file_hints: FileHints,
+    /// See [`Container::begin_cache`].
+    pub(super) cache: OnceLock<Box<Cache>>,
     /// Whether its handle was closed; objects of it may live on.
     closed: AtomicBool,
     /// The pool map prepared for placement at this container's redundancy level, once it was needed.
@@ -151,6 +154,7 @@ impl Container {
             is_posix: props::number(&props, co::LAYOUT_TYPE) == props::CONT_LAYOUT_POSIX,
             has_frames: props::has_frames(&props),
             file_hints: FileHints::default(),
+            cache: OnceLock::new(),
             framer: OnceLock::new(),
             times_class: props::number(&props, co::TIMES_CLASS) as u32,
             pool,
@@ -178,7 +182,8 @@ impl Container {
     /// # Errors
     /// `UNREACH`; `TIMEDOUT`.
     pub async fn close(&self, context: &Rc<Context>) -> Result<()> {
-        if self.owned_at == Some(fork::depth()) {
+        self.end_cache();
+        if self.is_owned() {
             match self.pool.call::<_, ()>(context, Opcode::ContClose, &self.handle_request()).await {
                 Err(error) if !matches!(error.code(), Der::NO_HDL | Der::NONEXIST | Der::CONT_NONEXIST) => {
                     return Err(error);
@@ -188,6 +193,11 @@ impl Container {
         }
         self.leave_pool();
         Ok(())
+    }
+
+    /// Whether this process has opened it.
+    pub(super) fn is_owned(&self) -> bool {
+        self.owned_at == Some(fork::depth())
     }
 
     /// Checks that it was not closed.

@@ -1,5 +1,6 @@
 //! Container handles, object classes and object IDs.
 
+pub mod caching;
 pub mod class;
 pub mod clocks;
 pub(crate) mod epochs;

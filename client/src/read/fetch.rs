@@ -81,6 +81,11 @@ impl Object {
             return Box::pin(file.read(context, &view, fetch)).await;
         }
         let mut akeys = Akeys::new(iods, memory, room_of)?;
+        if let Some(cache) = self.cache_for(&view).filter(|_| flags == 0)
+            && let Some(fetched) = Box::pin(self.fetch_cached(context, cache, &dkey, &akeys)).await?
+        {
+            return Ok(fetched);
+        }
         let _counted = self.counted(context, metrics::Operation::Fetch, &akeys);
         if self.container.is_framed {
             return Box::pin(self.fetch_framed(context, &view, flags, &dkey, &akeys)).await;

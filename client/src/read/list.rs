@@ -134,8 +134,18 @@ impl Object {
         if anchor.eof {
             return Ok(KeyList::Keys(Keys::default()));
         }
-        let route = self.route(&dkey)?;
-        let reply = self.list(context, &view.into(), route, ListKind::Akeys, dkey, anchor, limit, room_bytes).await?;
+        let (route, view) = (self.route(&dkey)?, view.into());
+        if let Some(cache) = self.cache_for(&view).filter(|_| anchor.position.is_empty())
+            && let Some(entry) = Box::pin(self.cached_entry(context, cache, &dkey[..].into())).await?
+            && entry.akeys.len() <= limit as usize
+            && entry.akeys.iter().map(|(akey, _)| akey.len() as u64).sum::<u64>() <= room_bytes
+        {
+            let mut akeys = Keys::default();
+            entry.akeys.iter().for_each(|(akey, _)| akeys.push(akey));
+            anchor.eof = true;
+            return Ok(KeyList::Keys(akeys));
+        }
+        let reply = self.list(context, &view, route, ListKind::Akeys, dkey, anchor, limit, room_bytes).await?;
         if reply.key_bytes_needed > 0 {
             return Ok(KeyList::TooBig(reply.key_bytes_needed));
         }

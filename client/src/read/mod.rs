@@ -2,6 +2,7 @@
 
 pub(crate) mod columns;
 pub(crate) mod ec;
+pub(crate) mod entries;
 pub(crate) mod fan_out;
 pub mod fetch;
 pub(crate) mod framed;

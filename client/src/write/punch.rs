@@ -3,6 +3,7 @@
 use super::head::Fit;
 use crate::tx::sets::Removal;
 
+use crate::commit::own_writes::OwnWrites;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::CONCURRENT_SHARDS;
@@ -12,7 +13,7 @@ use crate::tx::sets::Change;
 use crate::tx::transaction::Transaction;
 use crate::tx::view::View;
 use daos_common::lost::FORGET_DKEY;
-use daos_common::{Der, Key, Result, flags};
+use daos_common::{Der, Epoch, Key, Result, flags};
 use daos_wire::object::{ObjPunchRequest, ObjUpdateReply};
 use daos_wire::tx::{Precondition, ReadScope};
 use daos_wire::{Opcode, decode, encode};
@@ -197,6 +198,23 @@ impl Object {
         dkeys: &[Vec<u8>],
         akeys: &[Vec<u8>],
     ) -> Result<()> {
+        let own = self.container.cache().and_then(|_| {
+            let change = Change::Punch { dkeys: dkeys.to_vec(), akeys: akeys.to_vec(), flags };
+            OwnWrites::begin(context, &self.container, [(self.oid, &change)].into_iter(), false)
+        });
+        let outcome = self.send_punch(context, flags, route, dkeys, akeys).await;
+        own.into_iter().for_each(|own| own.end(&outcome));
+        outcome.map(drop)
+    }
+
+    async fn send_punch(
+        &self,
+        context: &Rc<Context>,
+        flags: u64,
+        route: Route,
+        dkeys: &[Vec<u8>],
+        akeys: &[Vec<u8>],
+    ) -> Result<Epoch> {
         let running = Operation::begin(context);
         let operation = running.id();
         let request = ShardRequest::new(route, Opcode::ObjPunch, flags, 0);
@@ -213,6 +231,6 @@ impl Object {
         };
         let reply: ObjUpdateReply = decode(reply.message.body())?;
         self.container().see_epoch(reply.epoch);
-        Ok(())
+        Ok(reply.epoch)
     }
 }

@@ -7,6 +7,7 @@
 //! before it runs, so rare paths are boxed to keep it small.
 
 use super::head::Fit;
+use crate::commit::own_writes::OwnWrites;
 use crate::object::flags::check_update_flags;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
@@ -20,7 +21,7 @@ use crate::tx::sets::{Change, Data};
 use crate::tx::transaction::Transaction;
 use crate::tx::view::View;
 use daos_common::checksum::Sums;
-use daos_common::{Der, Iod, Iods, Key, Result, flags};
+use daos_common::{Der, Epoch, Iod, Iods, Key, Result, flags};
 use daos_fabric::Access;
 use daos_wire::object::{DataPath, ObjHeader, ObjUpdateOf, ObjUpdateReply};
 use daos_wire::{INLINE_MAX_BYTES, Opcode, decode, encode};
@@ -98,24 +99,41 @@ impl Object {
         akeys: Akeys,
         is_alone: bool,
     ) -> Result<()> {
+        let own = self.container.cache().and_then(|_| {
+            let change = Change::Update {
+                dkey: dkey.into(),
+                flags,
+                iods: akeys.iods.clone(),
+                data: Data::Borrowed(akeys.data.clone()),
+            };
+            OwnWrites::begin(context, &self.container, [(self.oid, &change)].into_iter(), false)
+        });
+        let end = |own: Option<Box<OwnWrites<'_>>>, outcome: Result<Epoch>| {
+            own.into_iter().for_each(|own| own.end(&outcome));
+            outcome.map(drop)
+        };
         let mut running = Operation::begin(context);
         if is_alone {
             match self.update_shard(context, &mut running, route, flags, dkey, &akeys).await {
                 // Another target gets the shard meanwhile, so this is a transaction, and those hold less.
                 Err(error) if error.code() == Der::AGAIN => {
                     if !Limits::of_updates(self, route, &akeys.iods)?.hold(&akeys) {
+                        let _ = end(own, Err(Der::REC2BIG.into()));
                         return Box::pin(self.update_split(context, None, route, flags, dkey.into(), akeys)).await;
                     }
                 }
-                outcome => return outcome,
+                outcome => return end(own, outcome),
             }
         }
         let Akeys { iods, data, .. } = akeys;
         let (dkey, data) = (dkey.into(), Data::Borrowed(data));
-        Box::pin(self.change_replicas(context, running, route, Change::Update { dkey, flags, iods, data })).await
+        end(
+            own,
+            Box::pin(self.change_replicas(context, running, route, Change::Update { dkey, flags, iods, data })).await,
+        )
     }
 
-    /// Sends an update to the only target that has the shard.
+    /// Sends an update to the only target that has the shard; the epoch.
     async fn update_shard(
         &self,
         context: &Rc<Context>,
@@ -124,7 +142,7 @@ impl Object {
         flags: u64,
         dkey: &[u8],
         akeys: &Akeys,
-    ) -> Result<()> {
+    ) -> Result<Epoch> {
         let (iods, bytes) = (&akeys.iods, akeys.data.len());
         let inline = bytes <= INLINE_MAX_BYTES as u64;
         let sums = match self.container().scheme {
@@ -168,7 +186,7 @@ impl Object {
         drop(exposed);
         let reply: ObjUpdateReply = decode(reply?.message.body())?;
         self.container().see_epoch(reply.epoch);
-        Ok(())
+        Ok(reply.epoch)
     }
 
     /// Checks an update's conditions by reads of the transaction.

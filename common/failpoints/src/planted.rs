@@ -133,11 +133,25 @@ pub enum Bug {
     SnapshotTimesNotRebuilt,
     /// Aggregation drops the last hidden version of an akey, which then leaves the listings.
     WitnessDropped,
+    /// A target that restarts takes writes at once, though leases may last that it has forgotten.
+    LeasesForgottenAtRestart,
+    /// A rebuild doesn't wait for the leases of older pool maps.
+    LeasesOutliveRebuild,
+    /// A write to a head doesn't recall the leases on its family.
+    HeadsNotRecalled,
+    /// The renewal of an expired lease misses that others have written meanwhile.
+    TokenOutlivesWrite,
+    /// A client asks only the leader of a group for a lease.
+    LeaseOnlyAtLeader,
+    /// A holder uses its cache for longer than a term.
+    LeaseOutlivesTerm,
+    /// A registration doesn't recall the leases on the home of its file.
+    ReachNotRecalled,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 62] = [
+    pub const ALL: [Bug; 69] = [
         Bug::LostCommit,
         Bug::StaleMapAccepted,
         Bug::SkippedResync,
@@ -200,6 +214,13 @@ impl Bug {
         Bug::SnapshotTimesNotKept,
         Bug::SnapshotTimesNotRebuilt,
         Bug::WitnessDropped,
+        Bug::LeasesForgottenAtRestart,
+        Bug::LeasesOutliveRebuild,
+        Bug::HeadsNotRecalled,
+        Bug::TokenOutlivesWrite,
+        Bug::LeaseOnlyAtLeader,
+        Bug::LeaseOutlivesTerm,
+        Bug::ReachNotRecalled,
     ];
 
     /// Moments around which a fault shows it, where chance hardly finds it; none: any run may.

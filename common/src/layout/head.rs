@@ -75,6 +75,18 @@ pub fn is_beside(head: ObjectId, directory: ObjectId) -> bool {
     head.class() == directory.class() && Seed::of(head) == Seed::of(directory)
 }
 
+/// An ID that stands for all heads of one class and seed, and is placed as they are. No file has it.
+pub fn family(head: ObjectId) -> ObjectId {
+    const TYPE_BYTE: u64 = 0xff << 56;
+    ObjectId { lo: 0, hi: head.hi & (TYPE_BYTE | HAS_HEAD | ((SEEDS - 1) << FREE_BITS)) }
+}
+
+/// The [`family`] of the heads that are beside a directory, if any can be.
+pub fn family_beside(directory: ObjectId) -> Option<ObjectId> {
+    let head = Seed::of(directory)?.give_to(ObjectId::default()).head_of_ordinal(directory.redundancy())?;
+    is_beside(head, directory).then(|| family(head))
+}
+
 /// The object that a directory entry of libdfs names, by the first bytes of its inode.
 pub fn named_by(inode: &[u8]) -> Option<ObjectId> {
     let (lo, rest) = inode.get(ENTRY_ID_AT..)?.split_first_chunk()?;
@@ -98,6 +110,7 @@ mod tests {
             let head = of(file).unwrap();
             assert_eq!((of(plain), of(head), head.file(), file.class()), (None, None, file, plain.class()));
             assert!(is_beside(head, directory) && !is_beside(head, ObjectId { lo: 78, ..directory }));
+            assert_eq!(family_beside(directory), Some(family(head)));
         }
     }
 

@@ -13,8 +13,10 @@
 mod body;
 pub mod diff;
 pub mod direct;
+pub mod entries;
 mod failure;
 pub mod history;
+pub mod lease;
 pub mod lost;
 pub mod mgmt;
 mod named_bytes;
@@ -145,9 +147,13 @@ opcodes! {
     ContDiff = 74, "Context of a target: [`diff::ContDiffRequest`] → [`diff::ContDiffReply`]. Since version 21, as the next.";
     ObjDiff = 75, "Context of the target: [`diff::ObjDiffRequest`] → [`diff::ObjDiffReply`].";
 
-    ObjQueryMany = 76, "Context of the target: [`object::ObjQueryManyRequest`] → [`object::ObjQueryManyReply`]. Since version 23, as the next two.";
+    ObjQueryMany = 76, "Context of the target: [`object::ObjQueryManyRequest`] → [`object::ObjQueryManyReply`]. Since version 23, as the next.";
     ObjRegister = 77, "Target to target: [`object::ObjRegisterRequest`] → [`tx::TxEpochReply`].";
-    TxCommitColumn = 92, "Context of the data shard: [`tx::TxColumnRequest`] → [`tx::TxCommitReply`].";
+    ObjEntries = 78, "Context of the target: [`entries::ObjEntriesRequest`] → [`entries::ObjEntriesReply`]. Since version 24, as the next three.";
+    LeaseAcquire = 160, "Context of a target: [`lease::LeaseAcquireRequest`] → [`lease::LeaseAcquireReply`].";
+    LeaseWatch = 161, "Context of a target: [`lease::Holder`] → [`lease::LeaseWatchReply`].";
+    LeaseRelease = 162, "Context of a target: [`lease::LeaseReleaseRequest`] → ().";
+    TxCommitColumn = 92, "Context of the data shard: [`tx::TxColumnRequest`] → [`tx::TxCommitReply`]. Since version 23.";
     TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";
     TxCommit = 81, "Context of the leader: [`tx::TxCommitRequest`] → [`tx::TxCommitReply`].";
     TxPrepare = 82, "Leader to participant: [`tx::TxPrepareRequest`] → [`tx::TxEpochReply`].";

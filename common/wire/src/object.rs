@@ -367,6 +367,8 @@ pub struct ObjRegisterRequest {
     pub unless_punched: bool,
     /// The group is in use already, perhaps in all snapshots.
     pub is_existing: bool,
+    /// The container handle whose write causes it, so that this one's leases aren't recalled. Since version 24.
+    pub writer: Option<Uuid>,
 }
 
 /// Asks where a listing of dkeys (without `akey`), or of the akeys of `dkey`, is to begin so that it begins at a key.

@@ -32,6 +32,7 @@ impl Opcode {
                 Right::Handle
             }
             ObjQueryMany | TxCommitColumn | ContDiff | ObjDiff | ContLosses | ContForgetLosses => Right::Handle,
+            ObjEntries | LeaseAcquire | LeaseWatch | LeaseRelease => Right::Handle,
             TxEpoch | TxCommit | TxCommitDelta | TxValidate | TxStage => Right::Handle,
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate

@@ -452,6 +452,26 @@ late_failure(void)
 	CHECK_RC(result, -DER_STALE);
 }
 
+static void
+leases(void)
+{
+	daos_handle_t holder;
+	daos_obj_id_t oid     = {.lo = 1000};
+	bool          is_held = false;
+
+	OK(dfs_cont_create_with_label(pool, "leases", NULL, NULL, &holder, NULL));
+	OK(daos_obj_generate_oid(holder, &oid, DAOS_OT_MULTI_HASHED, OC_S1, 0, 0));
+	OK(daos_cont_begin_cache(holder));
+	while (!is_held)
+		OK(daos_cont_hold_exclusively(holder, oid, &dkey, &is_held));
+	SETS(daos_cont_next_due, holder, &out.oids[0]);
+	OK(daos_cont_return_due(holder, oid));
+	OK(daos_cont_end_cache(holder));
+	RUNS(daos_cont_serve_recalls, holder);
+	OK(daos_cont_close(holder, NULL));
+	OK(daos_cont_destroy(pool, "leases", 0, NULL));
+}
+
 int
 main(void)
 {
@@ -467,6 +487,7 @@ main(void)
 		snapshots();
 		buckets();
 		files();
+		leases();
 		late_failure();
 		RUNS(daos_cont_close, cont);
 		RUNS(daos_cont_destroy2, pool, "outputs", 0);

@@ -3,6 +3,7 @@
 import os
 import random
 import shutil
+import struct
 import time
 
 from clients import (
@@ -122,6 +123,29 @@ def test_owners_and_modes(s3, nobody, bucket, mount):
         lambda: nobody.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/closed"),
     ]:
         assert code_of(call) == "AccessDenied"
+
+
+def acl_for_nobody(nobody_may, others_may):
+    entries = [(1, 7, -1), (2, nobody_may, 65534), (4, 0, -1), (16, 5, -1), (32, others_may, -1)]
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
+def test_posix_acls(s3, nobody, bucket, mount):
+    """Aim: POSIX ACLs give and take access as on a mount, and objects inherit their directory's default ACL."""
+    run("daos", "container", "update-acl", POOL, bucket, "--entry", "A::nobody@:rw")
+    for key in ["given", "taken", "closed/k", "secret/before"]:
+        s3.put_object(Bucket=bucket, Key=key, Body=b"text")
+    os.setxattr(mount / "given", "system.posix_acl_access", acl_for_nobody(4, 0))
+    for name, which in [("taken", "access"), ("closed", "access"), ("secret", "default")]:
+        os.setxattr(mount / name, f"system.posix_acl_{which}", acl_for_nobody(0, 5))
+    for key in ["secret/after", "secret/below/k"]:
+        s3.put_object(Bucket=bucket, Key=key, Body=b"text")
+    eventually(lambda: code_of(lambda: read(nobody, bucket, "given")) == "OK")
+    assert read(nobody, bucket, "secret/before") == b"text"
+    for key in ["taken", "closed/k", "secret/after", "secret/below/k"]:
+        with refused("AccessDenied"):
+            read(nobody, bucket, key)
+    assert keys(nobody, bucket) == ["given", "secret/after", "secret/before", "taken"]
 
 
 def test_a_put_is_whole_or_nothing(s3, bucket, mount, tmp_path):

@@ -4,50 +4,21 @@ use crate::{Place, create, open, open_folder, pool};
 use daos_api::{Anchor, PropList};
 use daos_common::placement::ObjectLayout;
 use daos_common::props::co;
+use daos_compat_tests::requests::Engines;
 use daos_dfs::admin::cont;
 use daos_dfs::layout::superblock::Attributes;
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::{attr, dir, io, names};
-use std::collections::BTreeMap;
 use std::process::Command;
 
 const FILES: usize = 1000;
 const DATA: [u8; 3901] = [7; 3901];
-/// Each request of a client or a leader counts in one of these.
-const REQUESTS: [&str; 7] = ["updates", "fetches", "punches", "lists", "committed", "prepared", "errors"];
 /// RPCs for each file on top of a limit: a transaction may meet the locks of the one before.
 const RETRIES: f64 = 0.02;
 
-/// The numbers by which `daos_metrics` knows the engines.
-struct Engines<'a>(&'a [String]);
-
-impl Engines<'_> {
-    /// The requests that each target has answered.
-    fn requests(&self) -> Vec<u64> {
-        let mut by_target = BTreeMap::new();
-        for engine in self.0 {
-            let output = Command::new("daos_metrics").args(["-C", "-S", engine]).output().expect("it runs");
-            for line in String::from_utf8_lossy(&output.stdout).lines().filter_map(|line| line.split_once("/io/")) {
-                if let [name, target, value, ..] = line.1.split(['/', ',']).collect::<Vec<_>>()[..]
-                    && REQUESTS.contains(&name.trim_end_matches("_total"))
-                {
-                    *by_target.entry((engine, target.to_owned())).or_default() +=
-                        value.parse::<u64>().expect("a number");
-                }
-            }
-        }
-        by_target.into_values().collect()
-    }
-
-    /// Those during some work, in ascending order.
-    fn during(&self, work: impl FnOnce()) -> Vec<u64> {
-        let before = self.requests();
-        work();
-        let mut added: Vec<u64> = self.requests().iter().zip(before).map(|(after, before)| after - before).collect();
-        added.sort_unstable();
-        added
-    }
+fn engines_of(numbers: &[String]) -> Engines<'_> {
+    Engines { numbers, daos_metrics: &|| Command::new("daos_metrics") }
 }
 
 /// A container with `rd_fac` 1 over ranks.
@@ -101,7 +72,7 @@ pub fn rpcs(engines: &[String]) {
             let dfs = place.mount(false);
             let dir = open_folder(&dfs, &dfs.root, "dir", 0);
             let requests =
-                Engines(engines).during(|| (0..FILES).for_each(|name| operation(&dfs, &dir, &name.to_string())));
+                engines_of(engines).during(|| (0..FILES).for_each(|name| operation(&dfs, &dir, &name.to_string())));
             let each = requests.iter().sum::<u64>() as f64 / FILES as f64;
             println!("{} targets, {layout:?}, {step}: {each}", requests.len());
             too_dear.extend((each == 0.0 || each > limits[column] + RETRIES).then_some((layout, step)));
@@ -112,7 +83,7 @@ pub fn rpcs(engines: &[String]) {
 
 /// A large file gets to all targets of its class, and the small files of a large directory get evenly to all of the pool.
 pub fn spread(engines: &[String]) {
-    let (place, engines) = (container(None), Engines(engines));
+    let (place, engines) = (container(None), engines_of(engines));
     let dfs = place.mount(false);
     let dir = open_folder(&dfs, &dfs.root, "dir", 0);
     let large = create(&dfs, &dir, "large");

@@ -48,6 +48,13 @@ impl Mount {
         found[0]
     }
 
+    /// Unmounts it, and waits until its process has ended.
+    pub fn end(self) {
+        let process = self.process();
+        drop(self);
+        wait_until("the end of dfuse", || fs::read_link(format!("/proc/{process}/exe")).is_err());
+    }
+
     fn is_mounted(&self) -> bool {
         let mounts = fs::read_to_string("/proc/self/mounts").expect("/proc/self/mounts");
         mounts.contains(&*self.folder.to_string_lossy())

@@ -5,7 +5,9 @@ use daos_common::label::ContName;
 use daos_common::{Der, Iod, IodKind, ObjectId, OperationId, Rank, Result, UnitOid, flags};
 use daos_fabric::{Endpoint, FabricConfig, Request, Runtime, Trust};
 use daos_wire::diff::{ContDiffRequest, DiffAnchor, ObjDiffRequest};
+use daos_wire::entries::{ObjEntriesRequest, Selection};
 use daos_wire::history::*;
+use daos_wire::lease::{Holder, LeaseAcquireRequest, LeaseReleaseRequest, Mode};
 use daos_wire::mgmt::*;
 use daos_wire::object::*;
 use daos_wire::pipeline::ObjPipelineRequest;
@@ -39,6 +41,7 @@ impl Stranger {
         let iod = Iod { akey: b"a"[..].into(), kind: IodKind::Single, size: 0, recxs: Vec::new(), flags: 0 };
         let (dkey, operation, name) = (b"d".to_vec(), OperationId::NONE, ContName::Uuid(cont));
         let (key, iods, data) = (dkey[..].into(), [iod.clone()].into_iter().collect(), DataPath::Inline);
+        let holder = Holder { pool, cont_handle: header.cont_handle };
         match opcode {
             RankInfo => encode(&RankInfoRequest::default()),
             PoolFind => encode(&PoolFindRequest { pool: "tank".into() }),
@@ -106,6 +109,15 @@ impl Stranger {
             ObjQueryMany => {
                 encode(&ObjQueryManyRequest { header, what: 0, akey: Vec::new(), count: false, shards: vec![oid] })
             }
+            ObjEntries => encode(&ObjEntriesRequest { header, selection: Selection::From(Default::default()) }),
+            LeaseAcquire => encode(&LeaseAcquireRequest {
+                holder,
+                map_version: 1,
+                mode: Mode::Shared,
+                wanted: vec![(oid.oid, None)],
+            }),
+            LeaseWatch => encode(&holder),
+            LeaseRelease => encode(&LeaseReleaseRequest { holder, leases: Vec::new() }),
             ObjKeyAnchor => encode(&ObjKeyAnchorRequest { header, dkey, akey: None }),
             ObjVerify => encode(&ObjVerifyRequest { header, dkey, akeys_anchor: Vec::new(), record: 0 }),
             ObjPipeline => encode(&ObjPipelineRequest {

@@ -5,9 +5,11 @@ use crate::store::Store;
 use daos_api::{NO_TX, TxRef, UpdateValue};
 use daos_common::flags;
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs::layout::acl::Acl;
 use daos_dfs::layout::entry::{self, Time, offset};
 use daos_dfs::mount::dfs::{Dfs, Ids};
-use daos_dfs::mount::node::Node;
+use daos_dfs::mount::node::{DefaultAcl, Node};
+use daos_dfs::ops::acl::{self, Which};
 use daos_dfs::ops::{attr, open};
 
 /// An open directory.
@@ -26,7 +28,10 @@ impl Directory {
     pub fn root(dfs: &Dfs) -> Result<Directory> {
         let (inode, node) = (attr::root_inode(dfs)?, dfs.root.duplicate(dfs, dfs.root.flags)?);
         node.directory()?.inherit(Some(inode.class), Some(inode.chunk_bytes));
-        Ok(Directory { node, entry: Entry::new(inode, None) })
+        node.directory()?.note_default_acl(DefaultAcl::of(&inode));
+        let mut entry = Entry::new(inode, None);
+        entry.acl = entry.inode.may_have_xattrs().then(|| acl::get(dfs, &node, Which::Access)).transpose()?.flatten();
+        Ok(Directory { node, entry })
     }
 
     /// A directory in this one; no link is followed.
@@ -98,18 +103,20 @@ impl Directory {
     ) -> Result<Entry> {
         store.dfs().check_writable()?;
         let (directory, mode) = (self.node.directory()?, access.0 | self.entry.inode.mode & libc::S_ISGID);
-        let inode = open::new_directory_inode(store.dfs(), directory, libc::S_IFDIR | mode, 0, access.1)?;
-        let xattr = store.layout().record_akey.map(<[u8]>::to_vec).zip(record.clone());
-        entry::insert(
-            &directory.object,
-            tx,
-            name,
-            flags::COND_DKEY_INSERT | more_flags,
-            &inode,
-            b"",
-            xattr.as_slice(),
-        )?;
-        Ok(Entry::new(inode, record))
+        let (mut inode, mut xattrs) =
+            (open::new_directory_inode(store.dfs(), directory, libc::S_IFDIR | mode, 0, access.1)?, Vec::new());
+        // A default ACL takes the place of the store's permissions, as it does of a umask. The store's private directories have others.
+        if access.0 == store.layout().directory_mode && acl::default_of(store.dfs(), &self.node)?.is_some() {
+            inode.mode |= 0o777;
+            xattrs = acl::inherit(store.dfs(), &self.node, &mut inode)?;
+        }
+        let acl =
+            xattrs.iter().find(|(akey, _)| *akey == Which::Access.akey()).and_then(|(_, value)| Acl::unpack(value));
+        xattrs.extend(store.layout().record_akey.map(<[u8]>::to_vec).zip(record.clone()));
+        entry::insert(&directory.object, tx, name, flags::COND_DKEY_INSERT | more_flags, &inode, b"", &xattrs)?;
+        let mut entry = Entry::new(inode, record);
+        entry.acl = acl;
+        Ok(entry)
     }
 
     /// Replaces the record of a directory in this one, which `tx` has read as `found`. Its ctime changes, so a removal that is under
@@ -140,8 +147,9 @@ impl Directory {
     ) -> Result<()> {
         let (object, akey) = (&self.node.directory()?.object, store.layout().record_akey.ok_or(Errno(libc::ENOTSUP))?);
         object.update(tx, flags, name, &[(akey, UpdateValue::Single(record))])?;
-        let ctime = Time::now();
-        let mtime = if found.is_untouched() { ctime } else { found.inode.mtime };
+        let now = Time::now();
+        let mtime = if found.is_untouched() { now } else { found.inode.mtime };
+        let ctime = if found.inode.may_have_xattrs() { now.next() } else { now };
         let [seconds, nanos] =
             [[mtime.seconds, ctime.seconds], [mtime.nanos, ctime.nanos]].map(|it| it.map(u64::to_ne_bytes));
         let fields = [

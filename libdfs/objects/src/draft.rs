@@ -15,6 +15,7 @@ use daos_dfs::inode::links::{self, Home};
 use daos_dfs::layout::entry::{self, Inode, Xattr};
 use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
+use daos_dfs::ops::acl::{self, Which};
 use daos_dfs::ops::open::{self, OpenRequest};
 use daos_dfs::ops::{attr, names};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +23,7 @@ use std::time::Duration;
 
 /// Of a draft, which may be meant for a place that others can't read.
 const DRAFT_MODE: u32 = libc::S_IFREG | 0o600;
-/// Of an object that replaces none.
+/// Of an object that replaces none, in a directory without a default ACL.
 const FILE_MODE: u32 = libc::S_IFREG | 0o644;
 /// Xattrs that describe a file's contents or give them privileges, and so go with them.
 const OF_CONTENTS: [&[u8]; 4] = [S3_AKEY, RGW_AKEY, LINK_AKEY, b"x:security.capability"];
@@ -66,11 +67,15 @@ impl Draft {
         rename_if::<E>(dfs, (&self.staging, &self.name), (&parent.node, name), |tx, inode, xattrs, replaced| {
             check(tx, replaced)?;
             inode.mode = FILE_MODE;
+            xattrs.retain(|(akey, _)| *akey != Which::Access.akey());
             if let Some(replaced) = replaced.filter(|replaced| replaced.kind() == libc::S_IFREG) {
                 let (old, mut kept) = settings(dfs, tx, parent, name, replaced)?;
                 (inode.mode, inode.uid, inode.gid) = (old.mode & !(libc::S_ISUID | libc::S_ISGID), old.uid, old.gid);
                 kept.retain(|(akey, _)| !OF_CONTENTS.contains(&&akey[..]) && xattrs.iter().all(|own| own.0 != *akey));
                 xattrs.append(&mut kept);
+            } else if acl::default_of(dfs, &parent.node)?.is_some() {
+                inode.mode |= 0o666;
+                xattrs.append(&mut acl::inherit(dfs, &parent.node, inode)?);
             }
             Ok(())
         })?;

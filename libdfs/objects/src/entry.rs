@@ -4,8 +4,10 @@ use crate::store::Store;
 use daos_api::{FetchValue, Object, TxRef};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::inode::links::Home;
+use daos_dfs::layout::acl::Acl;
 use daos_dfs::layout::entry::{self, Inode, Time, XATTR_MAX};
 use daos_dfs::mount::node::Node;
+use daos_dfs::ops::acl::Which;
 use daos_dfs::ops::xattr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -23,12 +25,14 @@ pub struct Entry {
     pub inode: Inode,
     /// As the store has written it.
     pub record: Option<Vec<u8>>,
+    /// Its access ACL. Stores that follow links don't check permissions, and don't read it.
+    pub acl: Option<Acl>,
     is_container_link: bool,
 }
 
 impl Entry {
     pub(crate) fn new(inode: Inode, record: Option<Vec<u8>>) -> Entry {
-        Entry { inode, record, is_container_link: false }
+        Entry { inode, record, acl: None, is_container_link: false }
     }
 
     /// Reads an entry.
@@ -44,7 +48,8 @@ impl Entry {
     }
 
     fn fetch_at(store: &dyn Store, object: &Object, tx: TxRef, dkey: &[u8]) -> Result<Option<Entry>> {
-        let akeys = [store.layout().record_akey, (!store.layout().follows_links).then_some(LINK_AKEY)];
+        let (is_checked, acl_akey) = (!store.layout().follows_links, Which::Access.akey());
+        let akeys = [store.layout().record_akey, is_checked.then_some(LINK_AKEY), is_checked.then_some(&acl_akey[..])];
         let fetch = |bytes: usize| {
             let mut buffers = akeys.map(|akey| Some((akey?, vec![0; bytes])));
             let mut values: Vec<_> = buffers
@@ -53,12 +58,18 @@ impl Entry {
                 .map(|(akey, room)| (*akey, FetchValue::Single { room, size: 0 }))
                 .collect();
             let inode = entry::fetch_with(object, tx, dkey, &mut values)?;
-            let [record, link] = akeys.map(|wanted| match &values.iter().find(|(akey, _)| Some(*akey) == wanted)?.1 {
-                FetchValue::Single { room, size } if room[..*size] == xattr::EMPTY => Some(Vec::new()),
-                FetchValue::Single { room, size: size @ 1.. } => Some(room[..*size].to_vec()),
-                _ => None,
-            });
-            Ok(inode.map(|inode| Entry { inode, record, is_container_link: link.is_some() }))
+            let [record, link, acl] =
+                akeys.map(|wanted| match &values.iter().find(|(akey, _)| Some(*akey) == wanted)?.1 {
+                    FetchValue::Single { room, size } if room[..*size] == xattr::EMPTY => Some(Vec::new()),
+                    FetchValue::Single { room, size: size @ 1.. } => Some(room[..*size].to_vec()),
+                    _ => None,
+                });
+            Ok(inode.map(|inode| Entry {
+                inode,
+                record,
+                acl: acl.as_deref().and_then(Acl::unpack),
+                is_container_link: link.is_some(),
+            }))
         };
         match fetch(RECORD_BYTES_USUAL) {
             Err(Errno(libc::E2BIG)) => fetch(XATTR_MAX),
@@ -77,9 +88,9 @@ impl Entry {
     }
 
     /// Whether nothing was set on a directory since it was made. Every such change moves the ctime in its inode away from the mtime;
-    /// what happens inside it changes neither.
+    /// what happens inside it changes neither. One that has inherited ACLs begins a nanosecond apart.
     pub(crate) fn is_untouched(&self) -> bool {
-        self.inode.ctime == self.inode.mtime
+        [self.inode.mtime, self.inode.mtime.next()].contains(&self.inode.ctime)
     }
 }
 

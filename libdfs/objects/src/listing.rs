@@ -94,7 +94,7 @@ impl<'a> Listing<'a> {
         if (path.is_empty() || store.is_listed(path))
             && let Some(trail) = Trail::whole(store, path)?
         {
-            if !store.may(libc::R_OK, &trail.last.entry.inode) {
+            if !store.may(libc::R_OK, &trail.last.entry) {
                 return Errno::err(libc::EACCES);
             }
             listing.enter(trail.last, path.to_vec());
@@ -107,7 +107,7 @@ impl<'a> Listing<'a> {
         if key.starts_with(prefix) && *key > *after {
             self.entered = Some((key.clone(), Item::Directory(directory.clone())));
         }
-        if self.store.may(libc::R_OK | libc::X_OK, &directory.entry.inode) {
+        if self.store.may(libc::R_OK | libc::X_OK, &directory.entry) {
             let marked =
                 after.strip_prefix(&key[..]).and_then(|rest| rest.split_inclusive(|byte| *byte == b'/').next());
             let bound = prefix.strip_prefix(&key[..]).max(marked).unwrap_or_default().to_vec();

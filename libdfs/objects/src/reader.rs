@@ -65,7 +65,7 @@ impl Reader {
     pub fn open(store: &dyn Store, directory: &Node, name: &[u8]) -> Result<Option<Reader>> {
         let Some(version) = versions(store, directory, &[name])?.pop().flatten() else { return Ok(None) };
         let (dfs, inode) = (store.dfs(), &version.entry.inode);
-        if !store.may(libc::R_OK, inode) {
+        if !store.may(libc::R_OK, &version.entry) {
             return Errno::err(libc::EACCES);
         }
         let array =

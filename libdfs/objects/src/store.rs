@@ -1,5 +1,6 @@
 //! What the users of this crate differ in.
 
+use crate::entry::Entry;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::entry::Inode;
 use daos_dfs::mount::dfs::{Dfs, Ids};
@@ -58,8 +59,8 @@ pub trait Store {
         Ids::of_process()
     }
 
-    /// Whether the user has `R_OK` or `X_OK` on an inode.
-    fn may(&self, _access: i32, _inode: &Inode) -> bool {
+    /// Whether the user has `R_OK` or `X_OK` on an entry.
+    fn may(&self, _access: i32, _entry: &Entry) -> bool {
         true
     }
 }

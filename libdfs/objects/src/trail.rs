@@ -135,5 +135,5 @@ fn deepest(store: &dyn Store, names: &[&[u8]]) -> Result<(usize, Directory)> {
 }
 
 fn searchable(store: &dyn Store, directory: Directory) -> Result<Directory> {
-    if store.may(libc::X_OK, &directory.entry.inode) { Ok(directory) } else { Errno::err(libc::EACCES) }
+    if store.may(libc::X_OK, &directory.entry) { Ok(directory) } else { Errno::err(libc::EACCES) }
 }

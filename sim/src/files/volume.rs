@@ -7,14 +7,14 @@ use daos_common::head::Seed;
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::oclass::{GROUPS_MAX, ObjectClass, Redundancy};
 use daos_common::{Der, Iod, IodKind, Key, ObjectId, Recx, Result, flags};
+use daos_wire::entries::{INODE_AKEY, INODE_BYTES};
 use daos_wire::tx::{Precondition, Unlink};
 use std::rc::Rc;
 use std::sync::Arc;
 
 pub(crate) const CHUNK_BYTES: u64 = 16 << 10;
-const INODE_AKEY: &[u8] = b"inode";
-/// A mode and an ID.
-const INODE_BYTES: usize = 20;
+/// An inode is a mode, an ID, and here a number that stands for its other attributes.
+const VERSION: std::ops::Range<usize> = 20..28;
 /// The low half of the directory's ID; those of files follow.
 const DIRECTORY: u64 = 10_000;
 const RESTARTS_MAX: u32 = 100;
@@ -37,6 +37,10 @@ pub(crate) struct Volume<'a> {
 
 fn name_of(file: ObjectId) -> Key {
     file.lo.to_string().into_bytes().into()
+}
+
+fn version_of(inode: &[u8]) -> u64 {
+    inode.get(VERSION).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_le_bytes)
 }
 
 /// Runs an operation on some bytes.
@@ -74,15 +78,36 @@ impl<'a> Volume<'a> {
 
     /// Makes a file's entry.
     pub(crate) async fn create(&self, file: ObjectId) -> Result<()> {
-        let mut inode = [&[1; 4][..], &file.lo.to_le_bytes(), &file.hi.to_le_bytes()].concat();
-        let recxs = vec![Recx { idx: 0, nr: INODE_BYTES as u64 }];
+        let mut inode = [&[1; 4][..], &file.lo.to_le_bytes(), &file.hi.to_le_bytes(), &1u64.to_le_bytes()].concat();
+        inode.resize(INODE_BYTES, 0);
+        self.container.note_new_file(file, self.context.runtime().now());
+        self.write_inode(file, flags::COND_DKEY_INSERT, 0, &mut inode).await
+    }
+
+    /// Changes the attributes in a file's entry. A new one has version 1.
+    pub(crate) async fn set_version(&self, file: ObjectId, version: u64) -> Result<()> {
+        self.write_inode(file, flags::COND_DKEY_UPDATE, VERSION.start, &mut version.to_le_bytes()).await
+    }
+
+    async fn write_inode(&self, file: ObjectId, condition: u64, offset: usize, bytes: &mut [u8]) -> Result<()> {
+        let recxs = vec![Recx { idx: offset as u64, nr: bytes.len() as u64 }];
         let iods = vec![Iod { akey: INODE_AKEY.into(), kind: IodKind::Array, size: 1, recxs, flags: 0 }].into();
-        let insert = async |memory| {
-            self.directory
-                .update(self.context, View::Newest, flags::COND_DKEY_INSERT, name_of(file), iods, &[memory])
-                .await
+        let update = async |memory| {
+            self.directory.update(self.context, View::Newest, condition, name_of(file), iods, &[memory]).await
         };
-        with_memory(&mut inode, insert).await
+        with_memory(bytes, update).await
+    }
+
+    /// The version of a file's entry; 0 if it has none.
+    pub(crate) async fn version(&self, file: ObjectId) -> Result<u64> {
+        let mut inode = [0; INODE_BYTES];
+        self.read_inode(file, &mut inode).await.map(|_| version_of(&inode))
+    }
+
+    /// The same, if this client's cache promises it.
+    pub(crate) fn promised_version(&self, file: ObjectId) -> Option<u64> {
+        let now = self.context.runtime().now();
+        self.container.promise_inode(self.directory.oid(), &name_of(file), now).map(|inode| version_of(&inode))
     }
 
     pub(crate) fn open(&self, file: ObjectId) -> Result<Arc<Array>> {
@@ -91,9 +116,13 @@ impl<'a> Volume<'a> {
 
     /// Reads a file's entry; its stat, if that comes along.
     pub(crate) async fn look_up(&self, file: ObjectId) -> Result<Option<ArrayStat>> {
+        self.read_inode(file, &mut [0; INODE_BYTES]).await
+    }
+
+    async fn read_inode(&self, file: ObjectId, inode: &mut [u8; INODE_BYTES]) -> Result<Option<ArrayStat>> {
         let fetch =
             async |memory| self.directory.fetch_entry(self.context, name_of(file), INODE_AKEY.into(), &memory).await;
-        with_memory(&mut [0; INODE_BYTES], fetch).await
+        with_memory(inode, fetch).await
     }
 
     pub(crate) async fn stat(&self, file: ObjectId) -> Result<ArrayStat> {

@@ -8,14 +8,14 @@ use std::process::{Command, ExitCode, Stdio};
 pub const FLAG: &str = "--detached";
 const READY: &str = "ready";
 
-/// Starts the program again with the same arguments and waits until its mount is ready. If it fails, it has said why.
+/// Starts the program again with these arguments and waits until its mount is ready. If it fails, it has said why.
 ///
 /// # Errors
 /// What starting gives.
-pub fn launch() -> std::io::Result<ExitCode> {
+pub fn launch(arguments: &[std::ffi::OsString]) -> std::io::Result<ExitCode> {
     let mut child = Command::new(std::env::current_exe()?)
         .arg(FLAG)
-        .args(std::env::args_os().skip(1))
+        .args(arguments)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()?;

@@ -44,7 +44,10 @@ impl Caching {
         data_while_open: false,
     };
 
-    /// For containers without attributes. Missing names are not cached, so that a file can be opened as soon as another client has
+    /// For containers without attributes, under leases: see [`crate::coherence`].
+    pub const LEASED: Caching = Caching { data: Caching::DEFAULT.data, ..Caching::NONE };
+
+    /// For containers without attributes or leases. Missing names are not cached, so that a file can be opened as soon as another client has
     /// closed it.
     pub const DEFAULT: Caching = Caching {
         attributes: Duration::from_secs(1),
@@ -55,11 +58,11 @@ impl Caching {
         data_while_open: false,
     };
 
-    /// What the attributes of a container say.
+    /// What the attributes of a container say, if it has any.
     ///
     /// # Errors
     /// What reading them gives. A value that makes no sense is told on standard error and counts as off.
-    pub fn of_container(cont: ContRef) -> Result<Caching> {
+    pub fn of_container(cont: ContRef) -> Result<Option<Caching>> {
         let there = cont.list_attrs()?;
         let there: Vec<String> = there.into_iter().filter(|name| NAMES.contains(&name.as_str())).collect();
         let values = if there.is_empty() { Vec::new() } else { cont.get_attrs(&there)? };
@@ -74,13 +77,13 @@ impl Caching {
         self.data_while_open || !self.data.is_zero()
     }
 
-    fn read(values: &[Vec<u8>], mut complain: impl FnMut(&str, &str)) -> Caching {
+    fn read(values: &[Vec<u8>], mut complain: impl FnMut(&str, &str)) -> Option<Caching> {
         let text = |at: usize| {
             let bytes = values.get(at).map_or(&[][..], Vec::as_slice);
             String::from_utf8_lossy(bytes.strip_suffix(&[0]).unwrap_or(bytes)).trim().to_lowercase()
         };
         if (0..NAMES.len()).all(|at| text(at).is_empty()) {
-            return Caching::DEFAULT;
+            return None;
         }
         let mut time = |at: usize| match text(at) {
             value if value.is_empty() => None,
@@ -111,7 +114,7 @@ impl Caching {
             "on" | "true" => caching.data = FOREVER,
             value => complain(NAMES[5], value),
         }
-        caching
+        Some(caching)
     }
 }
 
@@ -134,7 +137,7 @@ mod tests {
     fn read(values: [&str; 6]) -> (Caching, usize) {
         let mut complaints = 0;
         let values = values.map(|value| value.as_bytes().to_vec());
-        (Caching::read(&values, |_, _| complaints += 1), complaints)
+        (Caching::read(&values, |_, _| complaints += 1).unwrap_or(Caching::DEFAULT), complaints)
     }
 
     /// Aim: without attributes the default; with one of them the others are off, but names of directories follow those of files.

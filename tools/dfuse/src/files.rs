@@ -1,5 +1,6 @@
 //! What requests about one inode mean: its attributes, opening it, and how the kernel may cache its contents.
 
+use crate::coherence::Pages;
 use crate::handles::Handle;
 use crate::inodes::{Inode, Standing};
 use crate::links;
@@ -9,7 +10,8 @@ use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::entry;
 use daos_dfs::layout::entry::Time;
 use daos_dfs::mount::dfs::Ids;
-use daos_dfs::mount::node::NodeKind;
+use daos_dfs::mount::node::{DefaultAcl, NodeKind};
+use daos_dfs::ops::acl::{self, Which};
 use daos_dfs::ops::attr;
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::removed;
@@ -21,8 +23,6 @@ use fuser::FopenFlags;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Prefix of attributes that the kernel would make access control lists of.
-const ACL_PREFIX: &[u8] = b"system.posix_acl_";
 /// Prefix of attributes that upstream's dfuse keeps for itself.
 const RESERVED_PREFIX: &[u8] = b"user.dfuse";
 /// The attribute that holds an SELinux label. A FUSE mount has one label for all its files, so a file without the attribute answers that
@@ -146,8 +146,23 @@ pub fn cache_flags(inode: &Inode, flags: i32) -> FopenFlags {
     if known.cached.is_some_and(|(epoch, since)| epoch == newest && since.elapsed() < caching.data) {
         return FopenFlags::FOPEN_KEEP_CACHE;
     }
-    known.cached = Some((newest, Instant::now()));
+    (known.cached, known.pages) = (Some((newest, Instant::now())), Pages::OfItsTime);
     FopenFlags::empty()
+}
+
+/// The mode of a new entry of a directory: the umask counts unless that has a default ACL, which libdfs then applies.
+///
+/// # Errors
+/// What reading the ACL gives.
+pub fn without_umask(parent: &Inode, mode: u32, umask: u32) -> Result<u32> {
+    let (dfs, directory) = (&parent.volume.dfs, parent.node.directory()?);
+    // Without leases it is read as often as the kernel may ask for the directory's mode.
+    let is_fresh = parent.known().default_acl_read.is_some_and(|at| at.elapsed() < parent.volume.caching().attributes);
+    if !is_fresh {
+        directory.note_default_acl(DefaultAcl::Unknown);
+        parent.known().default_acl_read = Some(Instant::now());
+    }
+    Ok(if acl::default_of(dfs, &parent.node)?.is_some() { mode } else { mode & !(umask & 0o777) })
 }
 
 /// Makes a file with a mode, or finds the one that another client has just made if the `O_*` flags allow. The kernel gets a reference.
@@ -198,7 +213,7 @@ pub fn open_unnamed(inode: Arc<Inode>, flags: i32) -> Handle {
 /// An extended attribute.
 ///
 /// # Errors
-/// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: an access control list, a missing SELinux label, or
+/// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: a missing SELinux label, or
 /// `user.daos` of a view.
 pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     if inode.is_container_root() && name == links::XATTR {
@@ -206,10 +221,13 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
         let is_view = inode.volume.is_view();
         return if is_view { Errno::err(libc::EOPNOTSUPP) } else { Ok(inode.volume.link_value().into_bytes()) };
     }
-    if name.starts_with(ACL_PREFIX) {
-        return Errno::err(libc::EOPNOTSUPP);
-    } else if inode.volume.is_snapshot_directory() {
+    if inode.volume.is_snapshot_directory() {
         return Errno::err(libc::ENODATA);
+    } else if let Some(which) = Which::of_xattr(name) {
+        return match acl::get(&inode.volume.dfs, &inode.node, which) {
+            Err(Errno(libc::ENOENT)) if is_removed_here(inode) => Errno::err(libc::ENODATA),
+            acl => Ok(acl.map_err(stale)?.ok_or(Errno(libc::ENODATA))?.pack()),
+        };
     }
     let mut value = vec![0; limit.min(entry::XATTR_MAX)];
     let size = match xattr::get(&inode.volume.dfs, &inode.node, name, &mut value) {
@@ -248,6 +266,8 @@ pub fn xattr_names(tree: &Tree, thread: u32, inode: &Inode) -> Result<Vec<u8>> {
 pub fn remove_xattr(inode: &Inode, name: &[u8]) -> Result<()> {
     if is_reserved(inode, name) {
         return Errno::err(libc::EPERM);
+    } else if let Some(which) = Which::of_xattr(name) {
+        return acl::set(&inode.volume.dfs, &inode.node, which, &[], 0).map_err(stale);
     }
     xattr::remove(&inode.volume.dfs, &inode.node, name).map_err(stale)
 }
@@ -264,10 +284,13 @@ fn no_xattr(inode: &Inode, error: Errno) -> Errno {
 ///
 /// # Errors
 /// As setxattr(2) and [`links::check_new`]; EPERM: a reserved name, or `user.daos` that is being copied from a root.
-pub fn set_xattr(thread: u32, inode: &Inode, name: &[u8], value: &[u8], how: i32) -> Result<()> {
+pub fn set_xattr(thread: u32, is_root: bool, inode: &Inode, name: &[u8], value: &[u8], how: i32) -> Result<()> {
     let is_link = name == links::XATTR && inode.is_directory();
-    if name.starts_with(ACL_PREFIX) {
-        return Errno::err(libc::EOPNOTSUPP);
+    if let Some(which) = Which::of_xattr(name) {
+        let is_outsider = !is_root && is_outside_group(thread, inode.stat().gid);
+        acl::set(&inode.volume.dfs, &inode.node, which, value, if is_outsider { libc::S_ISGID } else { 0 })
+            .map_err(stale)?;
+        return stat(inode).map(drop);
     } else if is_reserved(inode, name) {
         return Errno::err(libc::EPERM);
     } else if is_link && !value.ends_with(b"\0") && inode.known().listed_by == Some(thread) {

@@ -7,10 +7,10 @@
 //! | 17 | u64, little endian | length of the pool's global handle |
 //! | 25 | | that handle, then the container's |
 
+use crate::volume::Volume;
 use daos_api::{Container, Pool, PropList};
 use daos_common::props::{co, po};
 use daos_common::{Der, Result};
-use daos_dfs::mount::dfs::Dfs;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
@@ -34,13 +34,15 @@ pub struct Borrowed {
 ///
 /// # Errors
 /// `INVAL`: something else than a regular file has the name; what writing gives.
-pub fn write(path: &Path, dfs: &Dfs) -> Result<()> {
+pub fn write(path: &Path, volume: &Volume) -> Result<()> {
     if path.symlink_metadata().is_ok_and(|there| !there.is_file()) {
         return Err(Der::INVAL.err("it is not a regular file: name one, or a new path"));
     }
-    let (pool, container) = (dfs.pool.to_global()?, dfs.cont.to_global()?);
+    let (pool, container) = volume.lend_handles()?;
     let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
-    file.write_all(&[MAGIC, &[dfs.writable.into()], &(pool.len() as u64).to_le_bytes(), &pool, &container].concat())?;
+    file.write_all(
+        &[MAGIC, &[volume.dfs.writable.into()], &(pool.len() as u64).to_le_bytes(), &pool, &container].concat(),
+    )?;
     Ok(file.persist(path).map(drop).map_err(std::io::Error::from)?)
 }
 

@@ -24,6 +24,8 @@ pub struct Handle {
     pub is_writable: bool,
     /// It was opened after the lease of a lock on the file had run out.
     pub is_reopened: bool,
+    /// Failures of gathered writes that it has heard of, or that were before it.
+    pub failures_told: AtomicU64,
     role: Mutex<Role>,
 }
 
@@ -36,7 +38,17 @@ impl Handle {
         let is_writable = flags & libc::O_ACCMODE != libc::O_RDONLY;
         let (listing, snapshots) = Default::default();
         let is_reopened = inode.may_have_lost_locks();
-        Handle { hold, listing, snapshots, inode, is_writable, is_reopened, role: Mutex::new(Role::Watcher) }
+        let failures_told = inode.pending.failures().into();
+        Handle {
+            hold,
+            listing,
+            snapshots,
+            inode,
+            is_writable,
+            is_reopened,
+            failures_told,
+            role: Mutex::new(Role::Watcher),
+        }
     }
 
     /// What it has to do with leases.

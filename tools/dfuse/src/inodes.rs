@@ -4,13 +4,17 @@
 //! takes the next free one. An inode is kept as long as the kernel refers to it: it counts, we count down. A container stays open
 //! as long as one of its inodes is kept. A directory has an inode for each of its [`crate::routes`].
 
+use crate::caching::Caching;
+use crate::coherence::Pages;
 use crate::lease::Leases;
 use crate::routes::Route;
 use crate::volume::Volume;
+use crate::write_back::Pending;
 use daos_common::ObjectId;
 use daos_dfs::layout::location::Location;
 use daos_dfs::mount::node::{Node, NodeKind};
 use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::promise;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -35,6 +39,8 @@ pub struct Inode {
     pub volume: Arc<Volume>,
     /// Who writes to it without the kernel.
     pub leases: Leases,
+    /// Its gathered writes.
+    pub pending: Pending,
     known: Mutex<Known>,
 }
 
@@ -45,6 +51,8 @@ pub struct Known {
     pub stat: Stat,
     /// Last change of the contents when the kernel began to cache them, and when that was looked at.
     pub cached: Option<(u64, Instant)>,
+    /// Under leases, what the kernel's pages are known to be.
+    pub pages: Pages,
     /// The name under which the kernel has it, and whether it was known to have others.
     pub told: (Location, bool),
     /// The route on which the kernel was last told of it. A directory's never changes.
@@ -63,6 +71,8 @@ pub struct Known {
     pub standing: Standing,
     /// Somebody has asked for a lock on it, and has it open still.
     pub has_lockers: bool,
+    /// When a directory's default ACL was last read.
+    pub default_acl_read: Option<Instant>,
     /// The thread that last listed its extended attributes.
     pub listed_by: Option<u32>,
     /// Open handles.
@@ -134,14 +144,15 @@ impl Inode {
         !self.is_directory() && self.node.shared().is_none() && until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// How long the kernel may rely on its attributes.
+    /// How long the kernel may rely on its attributes; under leases, if they are promised.
     pub fn attribute_timeout(&self) -> Duration {
         let volume = &self.volume;
         let may_change_elsewhere = self.is_directory() && volume.is_live() && !volume.routes.is_only_used(self.route());
         if self.leases.has_writers() || may_change_elsewhere || self.may_have_lost_locks() {
             return Duration::ZERO;
         }
-        volume.caching().attributes.min(if self.known().has_lockers { LOCKED_ATTRIBUTE_TIME } else { Duration::MAX })
+        let time = if volume.is_leased() { promise::TIME } else { volume.caching().attributes };
+        time.min(if self.known().has_lockers { LOCKED_ATTRIBUTE_TIME } else { Duration::MAX })
     }
 
     /// Whether a lock on it is lost or in doubt.
@@ -150,17 +161,14 @@ impl Inode {
         has_lockers && !self.volume.locks.are_certain(self.node.oid)
     }
 
-    /// As [`Inode::attribute_timeout`], for attributes that come with a name. Those can't have another `st_ino` than its number.
-    pub fn entry_attribute_timeout(&self) -> Duration {
-        if self.number == self.shown_number { self.attribute_timeout() } else { Duration::ZERO }
-    }
-
     /// How long the kernel may rely on its name. Of a file with several, nothing would tell which of them has gone.
     pub fn name_timeout(&self) -> Duration {
-        let caching = self.volume.caching();
-        match self.known().standing {
+        let (caching, standing) = (self.volume.caching(), self.known().standing);
+        match standing {
             Standing::BrokenLink => Duration::ZERO,
             _ if self.node.shared().is_some() || self.is_snapshot_root() => Duration::ZERO,
+            _ if self.volume.is_leased() && self.is_container_root() => Caching::DEFAULT.directory_names,
+            _ if self.volume.is_leased() => self.volume.promise_name(&self.node.location(), Some(self.node.oid)),
             _ if self.is_directory() => caching.directory_names,
             _ => caching.names,
         }
@@ -292,6 +300,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
     let known = Known {
         stat,
         cached: None,
+        pages: Pages::default(),
         told,
         route,
         entered_at: None,
@@ -301,6 +310,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         sent_back: Vec::new(),
         standing: Standing::Named,
         has_lockers: false,
+        default_acl_read: None,
         listed_by: None,
         opens: 0,
     };
@@ -310,6 +320,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         node,
         volume: volume.clone(),
         leases: Leases::default(),
+        pending: Pending::default(),
         known: Mutex::new(known),
     })
 }

@@ -25,7 +25,7 @@ pub struct Ioctls {
     pub handles: Arc<Handles>,
     /// Its locks.
     pub desk: Arc<LockDesk>,
-    /// The kernel collects writes, and takes no size from anybody else.
+    /// The mount gathers writes, so the interception libraries leave theirs to it.
     pub write_back: bool,
 }
 

@@ -82,7 +82,7 @@ impl Links {
 
 /// Whether a directory with this inode can be a link at all: setting an attribute changes the ctime.
 pub fn may_be_link(inode: &Inode) -> bool {
-    inode.kind() == libc::S_IFDIR && inode.ctime != inode.mtime
+    inode.kind() == libc::S_IFDIR && inode.may_have_xattrs()
 }
 
 /// The POSIX container that a directory is a link to, if it is one.

@@ -1,13 +1,16 @@
 //! dfuse: mounts a POSIX container, a pool or a whole system as a file system of this machine.
 //!
-//! Requests come from the kernel through `fuser` ([`service`]) and are carried out by `daos_dfs` ([`tree`], [`files`]); nothing of a
-//! container is kept here but what the kernel was told for a time ([`caching`], [`revalidate`]). `docs/files.md` has the guarantees.
+//! Requests come from the kernel through `fuser` ([`service`]) and are carried out by `daos_dfs` ([`tree`], [`files`]); libdaos
+//! caches metadata under leases ([`recalls`], [`coherence`]); without those the kernel does for a time ([`caching`], [`revalidate`]).
+//! `docs/files.md` has the guarantees.
 #![forbid(unsafe_code)]
 
 mod background;
 mod caching;
 mod catalog;
+mod coherence;
 mod convert;
+mod data;
 mod files;
 mod handle_file;
 mod handles;
@@ -18,8 +21,12 @@ mod lease;
 mod links;
 mod lock_flags;
 mod locks;
+mod mount_helper;
 mod options;
+mod queues;
 mod readdir;
+mod recalls;
+mod reply;
 mod revalidate;
 mod rights;
 mod routes;
@@ -29,6 +36,7 @@ mod snapshot_list;
 mod snapshots;
 mod tree;
 mod volume;
+mod write_back;
 
 use catalog::Catalog;
 use daos_common::{Der, Error, Result};
@@ -41,6 +49,7 @@ use nix::sys::signal::{SigSet, Signal};
 use options::{Options, Wanted};
 use rustix::fs::{AtFlags, CWD, StatxFlags};
 use service::{Manner, Service};
+use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -48,6 +57,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tree::Tree;
 use volume::{Access, Volume};
+use write_back::WriteBack;
 
 /// Version of the library's interface that this is built for.
 const API_VERSION: &str = "2.8.0";
@@ -55,7 +65,19 @@ const API_VERSION: &str = "2.8.0";
 const GRACE: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
-    let options = match daos_cli::parse::<Options>(std::env::args_os()) {
+    let arguments: Vec<OsString> = std::env::args_os().collect();
+    if !arguments.first().is_some_and(mount_helper::is_called) {
+        return run(&arguments);
+    }
+    match mount_helper::translate(&arguments[1..]).inspect_err(|error| eprintln!("mount.daos: {error}")) {
+        Ok(None) => ExitCode::SUCCESS,
+        Ok(Some(translated)) if run(&translated) == ExitCode::SUCCESS => ExitCode::SUCCESS,
+        _ => mount_helper::FAILURE.into(),
+    }
+}
+
+fn run(arguments: &[OsString]) -> ExitCode {
+    let options = match daos_cli::parse::<Options>(arguments.iter().cloned()) {
         Ok(options) => options,
         Err(code) => return code,
     };
@@ -68,7 +90,7 @@ fn main() -> ExitCode {
     }
     let done = match options.foreground || options.detached {
         true => serve(&options).map(|()| ExitCode::SUCCESS),
-        false => background::launch().map_err(Error::from),
+        false => background::launch(&arguments[1..]).map_err(Error::from),
     };
     done.unwrap_or_else(|error| {
         eprintln!("dfuse: {error}");
@@ -113,8 +135,9 @@ fn wanted_at(options: &Options, mountpoint: &Path) -> Result<Wanted> {
 
 /// Connects to what is to be mounted; whether it can be changed.
 fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
-    let (system, read_only) = (options.sys_name.clone(), options.read_only());
-    let access = Access { system, read_only, disable_caching: options.disable_caching };
+    let (system, read_only) = (options.system(), options.read_only());
+    let (disable_caching, write_back) = (options.disables_caching(), options.write_back());
+    let access = Access { system, read_only, disable_caching, write_back, recalls: Arc::default() };
     let moment = match (options.snap_epoch, &options.snap) {
         (Some(epoch), _) => Moment::Epoch(epoch),
         (None, Some(name)) => Moment::Name(name),
@@ -132,7 +155,7 @@ fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
                 None => Volume::open(&access, (pool, container), moment, 0).map_err(failed)?,
             };
             if let Some(path) = &options.dump_handles {
-                handle_file::write(path, &volume.dfs)
+                handle_file::write(path, &volume)
                     .map_err(|error| error.at(format!("--dump-handles {}", path.display())))?;
             }
             let is_writable = volume.dfs.writable;
@@ -153,9 +176,11 @@ fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
 }
 
 fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: &Path, signals: SigSet) -> Result<()> {
-    let manner = Manner { write_back: options.write_back(), shared_locks: is_writable && !options.enable_local_flock };
+    let threads = options.threads()?;
+    let manner =
+        Manner { threads, queues: options.queues(threads), shared_locks: is_writable && !options.enable_local_flock };
     let (desk, kernel) = (Arc::new(LockDesk::default()), tree.kernel.clone());
-    let service = Service::new(tree, desk.clone(), manner);
+    let service = Service::new(tree, desk.clone(), WriteBack::start(options.write_back(), kernel.clone())?, manner);
     let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
         .map_err(|error| explain(&error, options, mountpoint))?;
     kernel.connect(session.notifier());

@@ -17,7 +17,7 @@ const THREADS_MIN: usize = 4;
 /// mount point or of --path. Without a container the mount shows the pool's containers, and without a pool all pools: each by its
 /// UUID, with its label as a symlink.
 ///
-/// Caching is controlled by attributes of the container (`daos container set-attr`): dfuse-attr-time, dfuse-dentry-time,
+/// What is cached is kept up to date by leases, unless attributes of the container (`daos container set-attr`) give times: dfuse-attr-time, dfuse-dentry-time,
 /// dfuse-dentry-dir-time, dfuse-ndentry-time (seconds, or a number with s, m, h or d), dfuse-data-cache (on, off, otoc or a
 /// time) and dfuse-direct-io-disable (on, off). With any of them set, the others are off.
 #[derive(Parser, Debug, Clone)]
@@ -40,13 +40,13 @@ pub struct Options {
     pub path: Option<PathBuf>,
     /// Name of the DAOS system
     #[arg(short = 'G', long, value_name = "NAME")]
-    pub sys_name: Option<String>,
+    sys_name: Option<String>,
     /// Threads that serve requests [default: one for each core, from 4 to 16]
     #[arg(short = 't', long, value_name = "COUNT")]
     thread_count: Option<usize>,
-    /// Taken for compatibility: requests need no threads beside those of --thread-count
+    /// Event queues, each with a thread, that complete reads and writes when many are under way [default: one for 4 threads]
     #[arg(short = 'e', long, value_name = "COUNT")]
-    pub eq_count: Option<usize>,
+    eq_count: Option<usize>,
     /// Stay in the foreground
     #[arg(short = 'f', long)]
     pub foreground: bool,
@@ -55,9 +55,9 @@ pub struct Options {
     pub enable_caching: bool,
     /// Cache nothing, whatever the container's attributes say
     #[arg(long, overrides_with = "enable_caching")]
-    pub disable_caching: bool,
-    /// Collect writes in this machine's memory: faster for small ones, but what other clients append to a file that is in use
-    /// here stays unseen
+    disable_caching: bool,
+    /// Gather small writes for up to a second: much faster, and other clients see them as before, but they are lost if this machine
+    /// fails before fsync or close
     #[arg(long, overrides_with = "disable_wb_cache")]
     enable_wb_cache: bool,
     /// Send every write at once (the default)
@@ -66,7 +66,7 @@ pub struct Options {
     /// Keep locks (flock, fcntl) on this machine: faster, but other mounts don't see them
     #[arg(long)]
     pub enable_local_flock: bool,
-    /// Options as mount(8) gives them: pool=, container=, fsname=, ro, noexec, multi_user; dfuse warns of others that would have an effect elsewhere
+    /// Options as mount(8) gives them: pool=, container=, sys_name=, fsname=, ro, noexec, multi_user, wb_cache, disable_caching; dfuse warns of others that would have an effect elsewhere
     #[arg(short = 'o', long = "options", value_name = "LIST")]
     mount_options: Vec<String>,
     /// Let all users in; what they make belongs to them
@@ -163,9 +163,21 @@ impl Options {
         self.read_only || self.snap.is_some() || self.snap_epoch.is_some() || self.has_mount_option("ro")
     }
 
-    /// Whether the kernel collects writes.
+    /// Whether small writes are gathered.
     pub fn write_back(&self) -> bool {
-        self.enable_wb_cache && !self.disable_caching
+        (self.enable_wb_cache || self.has_mount_option("wb_cache"))
+            && !self.disable_wb_cache
+            && !self.disables_caching()
+    }
+
+    /// Whether nothing is cached.
+    pub fn disables_caching(&self) -> bool {
+        self.disable_caching || self.has_mount_option("disable_caching")
+    }
+
+    /// The name of the system, unless it is the agent's.
+    pub fn system(&self) -> Option<String> {
+        self.sys_name.clone().or_else(|| self.mount_value("sys_name"))
     }
 
     /// Number of threads that serve requests.
@@ -180,13 +192,19 @@ impl Options {
         }
     }
 
+    /// Number of event queues beside so many threads.
+    pub fn queues(&self, threads: usize) -> usize {
+        self.eq_count.unwrap_or(threads / THREADS_MIN).clamp(1, threads)
+    }
+
     fn mount_items(&self) -> impl Iterator<Item = &str> {
         self.mount_options.iter().flat_map(|list| list.split(','))
     }
 
     /// The items of `-o` that ask for something that this mount doesn't do.
     pub fn unknown_mount_options(&self) -> impl Iterator<Item = &str> {
-        const KNOWN: [&str; 6] = ["pool", "container", "fsname", "ro", "noexec", "multi_user"];
+        const KNOWN: [&str; 9] =
+            ["pool", "container", "sys_name", "fsname", "ro", "noexec", "multi_user", "wb_cache", "disable_caching"];
         // What always holds here, and what is meant for mount(8) itself.
         const GIVEN: [&str; 12] =
             ["", "rw", "exec", "nosuid", "nodev", "noatime", "defaults", "auto", "noauto", "nofail", "user", "_netdev"];

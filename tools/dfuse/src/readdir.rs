@@ -30,7 +30,7 @@ pub struct Name<'a> {
     /// Its type.
     pub mode: u32,
     /// Its inode, if that was looked up: the kernel gets a reference if it takes the name.
-    pub inode: Option<&'a Inode>,
+    pub inode: Option<&'a Arc<Inode>>,
 }
 
 /// Takes a name into the answer; `false` when that is full.
@@ -77,6 +77,13 @@ pub fn names_with_inodes(tree: &Tree, handle: &Handle, position: u64, add: &mut 
     // An empty answer would end the listing, also where only some names in a row are gone.
     let there = loop {
         let listed = listing.from(&volume.dfs, &directory.node, position)?;
+        if volume.is_leased() {
+            directory
+                .node
+                .directory()?
+                .object
+                .prefetch_entries(&listed.iter().map(|(_, (name, _))| &name[..]).collect::<Vec<_>>())?;
+        }
         let (behind, names): (Vec<u64>, Vec<&[u8]>) =
             listed.into_iter().take(LOOKED_UP).map(|(behind, (name, _))| (behind, &name[..])).unzip();
         let found = lookup::lookup_each(&volume.dfs, &directory.node, &names, volume.open_flags() | libc::O_NOFOLLOW)?;
@@ -114,7 +121,7 @@ fn add_looked_up(
         inode => (inode, false),
     };
     let number = inode.as_ref().map_or(UNKNOWN, |inode| inode.number);
-    let is_added = add(Name { name, behind, number, mode, inode: inode.as_deref().filter(|_| !is_only_named) });
+    let is_added = add(Name { name, behind, number, mode, inode: inode.as_ref().filter(|_| !is_only_named) });
     if !is_added {
         inode.iter().for_each(|inode| tree.inodes.forget(inode.number, 1));
     }

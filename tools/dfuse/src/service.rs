@@ -1,10 +1,12 @@
 //! Requests of the kernel, taken apart and answered.
 //!
-//! Any number of threads answer at a time; each waits for its own messages. Data of writes goes from the kernel's buffer to
-//! the engines as it is; reads are made into a buffer that the thread keeps.
+//! Several threads answer at a time. What a request needs that isn't cached, its thread waits for; reads and writes are
+//! [`crate::data`]'s.
 
 use crate::catalog::{Catalog, Found, Item};
+use crate::coherence::{self, Occasion};
 use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
+use crate::data::{Data, Io};
 use crate::files::{self, without_privileges};
 use crate::handles::{Handle, Handles};
 use crate::inodes::{Inode, LOCKED_ATTRIBUTE_TIME};
@@ -12,27 +14,30 @@ use crate::ioctl::{Ioctls, Question};
 use crate::kernel::in_thread;
 use crate::lock_flags::is_flock;
 use crate::locks::{FLOCK_BYTE, LockDesk};
+use crate::queues::Transfers;
 use crate::readdir::{self, Name};
+use crate::reply::answered;
 use crate::revalidate::has_moved;
 use crate::snapshots;
 use crate::tree::{Content, Tree};
+use crate::write_back::WriteBack;
 use daos_dfs::errno;
 use daos_dfs::layout::entry;
 use daos_dfs::layout::entry::Time;
+use daos_dfs::layout::location::Location;
 use daos_dfs::mount::dfs::Ids;
 use daos_dfs::mount::node::NodeKind;
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::locks::Lock;
 use daos_dfs::ops::setattr::Change;
+use daos_dfs::ops::size;
 use daos_dfs::ops::space::PoolSpace;
-use daos_dfs::ops::{io, size};
 use fuser::{
     Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig,
     LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus,
     ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request,
     TimeOrNow, WriteFlags,
 };
-use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::io::Result as IoResult;
 use std::os::unix::ffi::OsStrExt;
@@ -48,16 +53,13 @@ const CATALOG_TIME: Duration = Duration::from_secs(5);
 const NO_HANDLE: FileHandle = FileHandle(0);
 const GENERATION: Generation = Generation(0);
 
-thread_local! {
-    /// Where reads go.
-    static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
-}
-
-/// How locks and writes are kept.
+/// How requests are served.
 #[derive(Clone, Copy, Debug)]
 pub struct Manner {
-    /// The kernel collects writes.
-    pub write_back: bool,
+    /// Serving threads.
+    pub threads: usize,
+    /// Event queues for reads and writes.
+    pub queues: usize,
     /// Other mounts see the locks.
     pub shared_locks: bool,
 }
@@ -68,29 +70,24 @@ pub struct Service {
     tree: Arc<Tree>,
     handles: Arc<Handles>,
     desk: Arc<LockDesk>,
+    write_back: Arc<WriteBack>,
+    data: Arc<Data>,
     ioctls: Ioctls,
     manner: Manner,
 }
 
-/// The value, or the error as the answer.
-macro_rules! answered {
-    ($reply:ident, $result:expr) => {
-        match $result {
-            Ok(value) => value,
-            // An epoch that the engines no longer keep: that of a destroyed snapshot.
-            Err(errno::Errno(libc::ERESTART)) => return $reply.error(Errno::ESTALE),
-            Err(errno::Errno(number)) => return $reply.error(Errno::from_i32(number)),
-        }
-    };
-}
-
 impl Service {
     /// A service of a tree.
-    pub fn new(tree: Tree, desk: Arc<LockDesk>, manner: Manner) -> Service {
+    pub fn new(tree: Tree, desk: Arc<LockDesk>, write_back: Arc<WriteBack>, manner: Manner) -> Service {
         let (tree, handles) = (Arc::new(tree), Arc::<Handles>::default());
-        let ioctls =
-            Ioctls { tree: tree.clone(), handles: handles.clone(), desk: desk.clone(), write_back: manner.write_back };
-        Service { tree, handles, desk, ioctls, manner }
+        let ioctls = Ioctls {
+            tree: tree.clone(),
+            handles: handles.clone(),
+            desk: desk.clone(),
+            write_back: write_back.is_enabled(),
+        };
+        let data = Arc::new(Data::new(Transfers::new(manner.threads, manner.queues), desk.clone(), write_back.clone()));
+        Service { tree, handles, desk, write_back, data, ioctls, manner }
     }
 
     /// The handle of a request for a file's contents; EIO as [`LockDesk::check`].
@@ -118,60 +115,45 @@ impl Service {
 
     fn reply_entry(&self, found: errno::Result<Arc<Inode>>, reply: ReplyEntry) {
         let inode = answered!(reply, found);
-        reply.entry_with_ttls(
-            &inode.entry_attribute_timeout(),
-            &self.tree.name_timeout(&inode),
-            &self.attributes(&inode),
-            GENERATION,
-        );
+        let (attributes, timeout) = self.entry_attributes(&inode);
+        reply.entry_with_ttls(&timeout, &self.tree.name_timeout(&inode), &attributes, GENERATION);
     }
 
     fn reply_created(&self, handle: Handle, flags: i32, reply: ReplyCreate) {
         let inode = handle.inode.clone();
-        let (handle, timeout) = (self.handles.insert(handle), inode.attribute_timeout().min(inode.name_timeout()));
-        reply.created(
-            &timeout,
-            &self.attributes(&inode),
-            GENERATION,
-            FileHandle(handle),
-            files::cache_flags(&inode, flags),
-        );
+        let (handle, (attributes, timeout)) = (self.handles.insert(handle), self.entry_attributes(&inode));
+        let timeout = if timeout.is_zero() { timeout } else { timeout.min(inode.name_timeout()) };
+        reply.created(&timeout, &attributes, GENERATION, FileHandle(handle), files::cache_flags(&inode, flags));
     }
 
-    /// What the kernel is told. Where it collects writes, files seem to have no holes: programs must not skip what has not come
-    /// here yet.
-    fn attributes(&self, inode: &Inode) -> FileAttr {
-        let mut told = convert::attributes(inode.number, &inode.stat());
-        if self.manner.write_back {
-            told.blocks = told.blocks.max(told.size.div_ceil(512));
+    /// The attributes that come with a name, and their timeout. They can't have another `st_ino` than the inode's number.
+    fn entry_attributes(&self, inode: &Arc<Inode>) -> (FileAttr, Duration) {
+        if inode.pending.is_used() {
+            self.write_back.flush(inode);
+            // A lookup can't fail any more. Attributes that aren't promised are asked for again.
+            let _ = files::stat(inode);
         }
-        if inode.volume.is_snapshot_directory() {
-            // The ACLs say who may make and destroy snapshots, so the kernel has to let everybody ask.
-            told.perm = 0o777;
-        }
-        told
+        let (attributes, timeout) = coherence::attributes(&self.tree.kernel, inode, Occasion::Look);
+        (attributes, if inode.number == inode.shown_number { timeout } else { Duration::ZERO })
     }
 
-    /// As [`Service::attributes`], for an answer without a name.
-    fn shown_attributes(&self, inode: &Inode) -> FileAttr {
-        FileAttr { ino: INodeNo(inode.shown_number), ..self.attributes(inode) }
+    /// Answers with attributes and without a name.
+    fn reply_attributes(&self, inode: &Inode, occasion: Occasion, timeout_max: Duration, reply: ReplyAttr) {
+        let (attributes, timeout) = coherence::attributes(&self.tree.kernel, inode, occasion);
+        let timeout = if timeout_max.is_zero() { timeout_max } else { timeout };
+        reply.attr(&timeout, &FileAttr { ino: INodeNo(inode.shown_number), ..attributes });
     }
 
     fn make(
         &self,
         (request, parent): (&Request, INodeNo),
         name: &OsStr,
-        mode: u32,
+        (mode, umask): (u32, u32),
         owner: Owner,
         content: Content<'_>,
     ) -> errno::Result<Arc<Inode>> {
-        self.tree.make(
-            &*self.tree.directory_to_fill(request.pid(), parent.0)?,
-            name.as_bytes(),
-            mode,
-            ids(owner),
-            content,
-        )
+        let parent = self.tree.directory_to_fill(request.pid(), parent.0)?;
+        self.tree.make(&parent, name.as_bytes(), files::without_umask(&parent, mode, umask)?, ids(owner), content)
     }
 }
 
@@ -184,11 +166,10 @@ impl Filesystem for Service {
             | InitFlags::FUSE_DO_READDIRPLUS
             | InitFlags::FUSE_READDIRPLUS_AUTO
             | InitFlags::FUSE_CACHE_SYMLINKS
+            | InitFlags::FUSE_POSIX_ACL
+            | InitFlags::FUSE_DONT_MASK
             | InitFlags::FUSE_HANDLE_KILLPRIV_V2
             | InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP;
-        if self.manner.write_back {
-            wanted |= InitFlags::FUSE_WRITEBACK_CACHE;
-        }
         if self.manner.shared_locks {
             wanted |= InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS;
         }
@@ -220,6 +201,7 @@ impl Filesystem for Service {
         if !has_moved(&parent) {
             self.tree.retries.finished(request.pid());
         }
+        let missing = missing.max(parent.volume.promise_name(&Location::new(parent.node.oid, name.as_bytes()), None));
         if missing.is_zero() {
             return reply.error(Errno::ENOENT);
         }
@@ -240,8 +222,9 @@ impl Filesystem for Service {
         answered!(reply, handle.map(|handle| self.handle_for_io(request, handle)).transpose());
         // Before the attributes are read: a writer that closes in between may have changed them.
         let timeout = inode.attribute_timeout();
+        self.write_back.flush(&inode);
         answered!(reply, files::stat(&inode));
-        reply.attr(&timeout.min(inode.attribute_timeout()), &self.shown_attributes(&inode));
+        self.reply_attributes(&inode, if handle.is_some() { Occasion::Read } else { Occasion::Look }, timeout, reply);
     }
 
     fn setattr(
@@ -270,6 +253,7 @@ impl Filesystem for Service {
             answered!(reply, files::revalidate(&self.tree, request.pid(), &inode));
         }
         self.tree.retries.finished(request.pid());
+        self.write_back.flush(&inode);
         let now = inode.stat().mode;
         let mut mode = mode.map(|mode| (now & libc::S_IFMT) | (mode & !libc::S_IFMT));
         if drop_privileges && without_privileges(mode.unwrap_or(now)) != mode.unwrap_or(now) {
@@ -280,7 +264,7 @@ impl Filesystem for Service {
             TimeOrNow::Now => Time::now(),
         });
         answered!(reply, files::change(&inode, Change { mode, mtime, size, uid, gid, touch: size.is_none() }));
-        reply.attr(&inode.attribute_timeout(), &self.shown_attributes(&inode));
+        self.reply_attributes(&inode, Occasion::Change, Duration::MAX, reply);
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
@@ -299,12 +283,12 @@ impl Filesystem for Service {
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
-        _: u32,
+        umask: u32,
         device: u32,
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        self.reply_entry(self.make((request, parent), name, mode, owner, Content::Device(device)), reply);
+        self.reply_entry(self.make((request, parent), name, (mode, umask), owner, Content::Device(device)), reply);
     }
 
     fn mkdir(
@@ -313,18 +297,21 @@ impl Filesystem for Service {
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
-        _: u32,
+        umask: u32,
         owner: Owner,
         reply: ReplyEntry,
     ) {
         if let Some(directory) = self.tree.snapshot_directory(parent.0) {
             let (own, name, caller) = (self.clone(), name.as_bytes().to_vec(), ids(owner));
             return in_thread(move || {
-                own.reply_entry(snapshots::create(&own.tree, &own.handles, (&directory, &name), caller), reply);
+                own.reply_entry(
+                    snapshots::create(&own.tree, &own.handles, &own.write_back, (&directory, &name), caller),
+                    reply,
+                );
             });
         }
         self.reply_entry(
-            self.make((request, parent), name, libc::S_IFDIR | (mode & !libc::S_IFMT), owner, Content::None),
+            self.make((request, parent), name, (libc::S_IFDIR | (mode & !libc::S_IFMT), umask), owner, Content::None),
             reply,
         );
     }
@@ -339,7 +326,7 @@ impl Filesystem for Service {
         reply: ReplyEntry,
     ) {
         let target = Content::Target(target.as_os_str().as_bytes());
-        self.reply_entry(self.make((request, parent), name, libc::S_IFLNK | 0o777, owner, target), reply);
+        self.reply_entry(self.make((request, parent), name, (libc::S_IFLNK | 0o777, 0), owner, target), reply);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -407,6 +394,7 @@ impl Filesystem for Service {
         }
         self.tree.retries.finished(request.pid());
         if flags.0 & libc::O_TRUNC != 0 {
+            self.write_back.flush(&inode);
             if drop_privileges && answered!(reply, files::drop_privileges(request.pid(), &inode)) {
                 self.tree.kernel.drop_attributes(&inode);
             }
@@ -421,13 +409,14 @@ impl Filesystem for Service {
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
-        _: u32,
+        umask: u32,
         flags: i32,
         _: bool,
         owner: Owner,
         reply: ReplyCreate,
     ) {
         let parent = answered!(reply, self.tree.directory_to_fill(request.pid(), parent.0));
+        let mode = answered!(reply, files::without_umask(&parent, mode, umask));
         let inode = answered!(
             reply,
             files::create(&self.tree, request.pid(), (&parent, name.as_bytes()), (mode, flags), ids(owner))
@@ -440,13 +429,14 @@ impl Filesystem for Service {
         _: &Request,
         parent: INodeNo,
         mode: u32,
-        _: u32,
+        umask: u32,
         flags: i32,
         _: bool,
         owner: Owner,
         reply: ReplyCreate,
     ) {
         let parent = answered!(reply, self.tree.directory(parent.0));
+        let mode = answered!(reply, files::without_umask(&parent, mode, umask));
         let inode = answered!(reply, self.tree.make_unnamed(&parent, mode, ids(owner)));
         // The kernel takes one link away itself.
         inode.known().stat.links = 1;
@@ -465,16 +455,7 @@ impl Filesystem for Service {
         reply: ReplyData,
     ) {
         let handle = answered!(reply, self.handle_for_io(request, opened));
-        let (inode, size) = (&handle.inode, size as usize);
-        let _io = inode.leases.begin_kernel_io(handle.role());
-        BUFFER.with_borrow_mut(|buffer| {
-            if buffer.len() < size {
-                buffer.resize(size, 0);
-            }
-            let got = answered!(reply, io::read_at(&inode.volume.dfs, &inode.node, offset, &mut buffer[..size]));
-            answered!(reply, self.desk.check(opened.0, &handle, request.pid()));
-            reply.data(&buffer[..got]);
-        });
+        self.data.read(Io { handle, number: opened.0, thread: request.pid(), offset }, size as usize, reply);
     }
 
     fn write(
@@ -490,34 +471,32 @@ impl Filesystem for Service {
         reply: ReplyWrite,
     ) {
         let handle = answered!(reply, self.handle_for_io(request, opened));
-        let (inode, dfs) = (&handle.inode, &handle.inode.volume.dfs);
-        let _io = inode.leases.begin_kernel_io(handle.role());
         if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID)
-            && answered!(reply, files::drop_privileges(request.pid(), inode))
+            && answered!(reply, files::drop_privileges(request.pid(), &handle.inode))
         {
-            self.tree.kernel.drop_attributes(inode);
+            self.tree.kernel.drop_attributes(&handle.inode);
         }
-        if flags.0 & libc::O_APPEND != 0 && !how.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            answered!(reply, io::append_bytes(dfs, &inode.node, data));
-        } else {
-            answered!(reply, io::write_at(dfs, &inode.node, offset, data));
-        }
-        // It may have been under way for longer than the lease.
-        answered!(reply, self.desk.check(opened.0, &handle, request.pid()));
-        reply.written(data.len() as u32);
+        // A page of a mapping is written back at its place, and its writer may be waiting in msync.
+        let flags = if how.contains(WriteFlags::FUSE_WRITE_CACHE) { libc::O_DSYNC } else { flags.0 };
+        self.data.write(Io { handle, number: opened.0, thread: request.pid(), offset }, data, flags, reply);
     }
 
-    fn flush(&self, _: &Request, _: INodeNo, handle: FileHandle, owner: LockOwner, reply: ReplyEmpty) {
-        // An update is durable when it is acknowledged: what a closing does is to give back locks.
-        let inode = answered!(reply, self.handles.get(handle.0)).inode.clone();
-        answered!(reply, self.desk.flush(&inode, handle.0, owner.0));
+    fn flush(&self, _: &Request, _: INodeNo, number: FileHandle, owner: LockOwner, reply: ReplyEmpty) {
+        let handle = answered!(reply, self.handles.get(number.0));
+        let written = self.write_back.sync(&handle);
+        answered!(reply, self.desk.flush(&handle.inode, number.0, owner.0));
+        answered!(reply, if handle.is_writable { written } else { Ok(()) });
         reply.ok();
     }
 
-    fn fsync(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        // There is nothing to do, and by this answer the kernel stops asking; programs see success. The interception libraries call
-        // fdatasync before each read, and rely on that being quick.
-        reply.error(Errno::ENOSYS);
+    fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        if !self.write_back.is_enabled() {
+            // An update is durable when it is acknowledged. By this answer the kernel stops asking, and programs see success. The
+            // interception libraries call fdatasync before each read, and rely on that being quick.
+            return reply.error(Errno::ENOSYS);
+        }
+        answered!(reply, self.handles.get(handle.0).and_then(|handle| self.write_back.sync(&handle)));
+        reply.ok();
     }
 
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
@@ -536,6 +515,7 @@ impl Filesystem for Service {
         reply: ReplyEmpty,
     ) {
         if let Some(closed) = self.handles.remove(handle.0) {
+            self.write_back.flush(&closed.inode);
             answered!(reply, self.desk.release(&closed.inode, handle.0));
         }
         reply.ok();
@@ -575,8 +555,9 @@ impl Filesystem for Service {
             // The kernel lists a name with an impossible size, but doesn't link it. (Number 0 would hide it from programs.)
             let impossible = Stat { mode: it.mode, size: u64::MAX, ..Stat::default() };
             let only_named = || (Duration::ZERO, convert::attributes(it.number, &impossible));
-            let looked_up = |inode: &Inode| {
-                (inode.entry_attribute_timeout().min(self.tree.name_timeout(inode)), self.attributes(inode))
+            let looked_up = |inode: &Arc<Inode>| {
+                let (attributes, timeout) = self.entry_attributes(inode);
+                (timeout.min(self.tree.name_timeout(inode)), attributes)
             };
             let (timeout, attributes) = it.inode.map_or_else(only_named, looked_up);
             !reply.add(INodeNo(it.number), it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, GENERATION)
@@ -642,7 +623,10 @@ impl Filesystem for Service {
         reply: ReplyEmpty,
     ) {
         let inode = answered!(reply, self.tree.inode_to_change(number.0));
-        answered!(reply, files::set_xattr(request.pid(), &inode, name.as_bytes(), value, how));
+        answered!(
+            reply,
+            files::set_xattr(request.pid(), request.uid() == Some(0), &inode, name.as_bytes(), value, how)
+        );
         reply.ok();
     }
 
@@ -721,6 +705,11 @@ impl Filesystem for Service {
         }
         let range = if is_flock(request, handle.0, owner.0) { (FLOCK_BYTE, FLOCK_BYTE) } else { (start, end) };
         let wanted = lock(owner, range, kind, pid);
+        // Who gets a lock next has to find what was written under it, even if this mount stops.
+        self.write_back.flush(&inode);
+        if self.write_back.serve(&inode.volume) {
+            inode.volume.locks.allow_delegation();
+        }
         if inode.attribute_timeout() > LOCKED_ATTRIBUTE_TIME {
             self.tree.kernel.drop_attributes(&inode);
         }
@@ -757,16 +746,15 @@ impl Filesystem for Service {
         if request.uid() != Some(0) && answered!(reply, files::drop_privileges(request.pid(), &inode)) {
             self.tree.kernel.drop_attributes(&inode);
         }
+        self.write_back.flush(&inode);
+        inode.known().pages.forget_generation();
         answered!(reply, size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length));
         reply.ok();
     }
 
     fn lseek(&self, _: &Request, number: INodeNo, _: FileHandle, offset: i64, whence: i32, reply: ReplyLseek) {
-        if self.manner.write_back {
-            // The kernel then takes files for ones without holes, as `attributes` does.
-            return reply.error(Errno::ENOSYS);
-        }
         let inode = answered!(reply, self.tree.inode(number.0));
+        self.write_back.flush(&inode);
         let Ok(offset) = u64::try_from(offset) else { return reply.error(Errno::ENXIO) };
         let found = answered!(reply, size::seek(&inode.volume.dfs, &inode.node, offset, whence));
         reply.offset(found as i64);

@@ -11,6 +11,7 @@ use crate::inodes::Inode;
 use crate::rights;
 use crate::tree::Tree;
 use crate::volume::Volume;
+use crate::write_back::WriteBack;
 use daos_api::NO_TX;
 use daos_common::ids::EPOCH_MAX;
 use daos_dfs::errno::{Errno, Result};
@@ -90,7 +91,13 @@ pub fn enter(tree: &Tree, directory: &Inode, name: &[u8], epoch: u64) -> Result<
 ///
 /// # Errors
 /// EPERM, EEXIST, ENAMETOOLONG; EILSEQ: the name isn't UTF-8; ENOSPC: the container has as many as it may.
-pub fn create(tree: &Tree, handles: &Handles, (directory, name): (&Inode, &[u8]), caller: Ids) -> Result<Arc<Inode>> {
+pub fn create(
+    tree: &Tree,
+    handles: &Handles,
+    write_back: &WriteBack,
+    (directory, name): (&Inode, &[u8]),
+    caller: Ids,
+) -> Result<Arc<Inode>> {
     let live = directory.volume.live();
     if name.len() > NAME_MAX_BYTES {
         return Errno::err(libc::ENAMETOOLONG);
@@ -104,6 +111,7 @@ pub fn create(tree: &Tree, handles: &Handles, (directory, name): (&Inode, &[u8])
             stored_bytes => tree.kernel.write_back(inode, stored_bytes?),
         }
     }
+    write_back.flush_all();
     let epoch = live.dfs.cont.create_snapshot(Some(text)).map_err(|error| refused("make", name, caller, error))?;
     enter(tree, directory, name, epoch)
 }

@@ -3,16 +3,21 @@
 
 use crate::caching::Caching;
 use crate::handle_file::Borrowed;
+use crate::queues::LazyQueue;
+use crate::recalls::Recalls;
 use crate::routes::Routes;
 use crate::snapshot_list::{Shown, SnapshotList};
+use daos_api::Container;
 use daos_common::ids::EPOCH_MAX;
+use daos_common::{ObjectId, flags};
 use daos_dfs::admin::cont;
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs::layout::location::Location;
 use daos_dfs::layout::superblock::{Attributes, MODE_BALANCED};
 use daos_dfs::mount::dfs::{Dfs, Moment};
 use daos_dfs::ops::locks::Locks;
-use daos_dfs::ops::space;
 use daos_dfs::ops::space::PoolSpace;
+use daos_dfs::ops::{promise, space};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -31,10 +36,18 @@ pub struct Access {
     pub read_only: bool,
     /// Nothing is cached, whatever a container's attributes say.
     pub disable_caching: bool,
+    /// Small writes are to be gathered.
+    pub write_back: bool,
+    /// The queue that answers recalls.
+    pub recalls: Arc<LazyQueue>,
 }
 
 /// An open container.
 pub struct Volume {
+    /// Its leases, if it has any. Released before the file system is closed.
+    pub recalls: Option<Recalls>,
+    /// The container handle that other processes get, if the mount's own has leases. Closed before its pool.
+    lent: Mutex<Option<Container>>,
     /// The file system.
     pub dfs: Connection,
     /// The locks that are held through this mount.
@@ -110,9 +123,19 @@ impl Volume {
     }
 
     fn of_connection(access: &Access, dfs: Connection, salt: u64) -> Result<Volume> {
-        let caching = if access.disable_caching { Caching::NONE } else { Caching::of_container(dfs.cont)? };
-        let pool = dfs.pool.query(0)?.uuid;
-        Ok(Volume::new(dfs, caching, pool, salt, None))
+        let wanted = if access.disable_caching { Some(Caching::NONE) } else { Caching::of_container(dfs.cont)? };
+        let (pool, is_live) = (dfs.pool.query(0)?.uuid, dfs.epoch == EPOCH_MAX);
+        let recalls = match wanted {
+            None if is_live => Recalls::begin(dfs.cont, &access.recalls)?.map_err(|error| error.message().to_owned()),
+            _ => Err(format!("container {} has no leases: its attributes set the times of caching", dfs.cont_uuid)),
+        };
+        if let Some(why) = recalls.as_ref().err().filter(|_| access.write_back && dfs.writable) {
+            eprintln!("dfuse: writes are not gathered: {why}");
+        }
+        let caching = if recalls.is_ok() { Caching::LEASED } else { wanted.unwrap_or(Caching::DEFAULT) };
+        let mut volume = Volume::new(dfs, caching, pool, salt, None);
+        volume.recalls = recalls.ok();
+        Ok(volume)
     }
 
     /// A read-only view of a live volume: its snapshot at an epoch, or for [`EPOCH_MAX`] its `.snap`.
@@ -122,11 +145,14 @@ impl Volume {
     pub fn view(live: &Arc<Volume>, epoch: u64) -> Result<Volume> {
         let dfs = Dfs::mount(live.dfs.pool, live.dfs.cont, libc::O_RDONLY | MODE_BALANCED as i32, epoch)?;
         let dfs = Connection::new(dfs, None);
-        Ok(Volume::new(dfs, live.caching, live.pool, live.salt_of_view(epoch), Some(live.clone())))
+        let caching = if live.is_leased() { Caching::DEFAULT } else { live.caching };
+        Ok(Volume::new(dfs, caching, live.pool, live.salt_of_view(epoch), Some(live.clone())))
     }
 
     fn new(dfs: Connection, caching: Caching, pool: Uuid, salt: u64, origin: Option<Arc<Volume>>) -> Volume {
         Volume {
+            recalls: None,
+            lent: Mutex::default(),
             dfs,
             caching,
             locks: Locks::default(),
@@ -152,6 +178,34 @@ impl Volume {
             missing_names: Duration::ZERO,
             ..self.caching
         }
+    }
+
+    /// Whether what it caches is kept coherent by leases.
+    pub fn is_leased(&self) -> bool {
+        self.recalls.is_some()
+    }
+
+    /// How long the kernel may rely on a name that leads to an object, or to nothing, under leases.
+    pub fn promise_name(&self, name: &Location, leads_to: Option<ObjectId>) -> Duration {
+        let is_promised =
+            self.is_leased() && !self.routes.are_several_used() && promise::name(&self.dfs, name, leads_to);
+        if is_promised { promise::TIME } else { Duration::ZERO }
+    }
+
+    /// The global handles of pool and container for other processes. The engines recall leases for the writes of those.
+    ///
+    /// # Errors
+    /// What opening the container again gives.
+    pub fn lend_handles(&self) -> daos_common::Result<(Vec<u8>, Vec<u8>)> {
+        if let Some(live) = &self.origin {
+            return live.lend_handles();
+        }
+        let mut lent = self.lent.lock().unwrap_or_else(PoisonError::into_inner);
+        if lent.is_none() && self.is_leased() {
+            let rights = if self.dfs.writable { flags::OPEN_RW } else { flags::OPEN_RO } as u32;
+            *lent = Some(Container::open(self.dfs.pool, &self.dfs.cont_uuid.to_string(), rights)?);
+        }
+        Ok((self.dfs.pool.to_global()?, lent.as_ref().map_or(self.dfs.cont, Container::as_ref).to_global()?))
     }
 
     /// The salt of its view at an epoch.
@@ -227,7 +281,7 @@ impl Volume {
         if let Some(handles) = self.handles.get() {
             return Ok(handles);
         }
-        let (pool, cont) = (self.dfs.pool.to_global()?, self.dfs.cont.to_global()?);
+        let (pool, cont) = self.lend_handles()?;
         Ok(self.handles.get_or_init(|| [&(pool.len() as u64).to_ne_bytes()[..], &pool, &cont].concat()))
     }
 }

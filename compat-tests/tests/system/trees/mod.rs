@@ -35,8 +35,10 @@ enum Setup {
     Preloaded(&'static str),
     /// libpil4dfs without a mount.
     Standalone,
-    /// Two mounts, by whether they cache.
-    TwoMounts(bool),
+    /// Two mounts with this option, on a redundant container.
+    TwoMounts(&'static str),
+    /// Two that cache for fixed times, as they do where there are no leases.
+    WithoutLeases,
 }
 
 /// A system, and the programs where every user can run them.
@@ -56,8 +58,9 @@ impl Drop for Bound {
 }
 
 impl Bench {
-    fn new() -> Bench {
-        let system = System::start_in_memory(&["--size", "512M"]);
+    fn new(setup: Setup) -> Bench {
+        let engines = if matches!(setup, Setup::TwoMounts(_)) { "3" } else { "1" };
+        let system = System::start_in_memory(&["--size", "512M", "--engines", engines]);
         let directory = tempfile::Builder::new().prefix("trees").tempdir_in("/tmp").expect("a directory");
         for path in [directory.path(), system.dir(), Path::new(&system.environment["DAOS_AGENT_DRPC_DIR"])] {
             fs::set_permissions(path, Permissions::from_mode(0o755)).expect("permissions");
@@ -94,7 +97,12 @@ impl Bench {
 
     fn run(&self, setup: Setup, user: u32, seed: u64) {
         let name = format!("run-{user}-{seed}");
-        self.tool("daos", &["container", "create", "dev", &name, "--type", "POSIX"]);
+        let properties = match setup {
+            Setup::TwoMounts(_) => "rd_fac:1,rd_lvl:rank",
+            Setup::WithoutLeases => "compression:lz4",
+            _ => "rd_fac:0",
+        };
+        self.tool("daos", &["container", "create", "dev", &name, "--type", "POSIX", "--properties", properties]);
         self.tool("daos", &["container", "update-acl", "dev", &name, "-e", "A::nobody@:rwdtTa"]);
         let run = self.directory.path().join(&name);
         // Names of one length: symlinks hold them.
@@ -109,8 +117,8 @@ impl Bench {
             rustix::mount::mount_bind(&plain, local.join(name)).expect("root can mount");
             Bound(local.join(name))
         });
-        let options: &[&str] = if setup == Setup::TwoMounts(false) { &["--disable-caching"] } else { &[] };
-        let (mut shell, twin) = (self.shell(user), matches!(setup, Setup::TwoMounts(_)));
+        let options: &[&str] = if let Setup::TwoMounts(option) = setup { &[option] } else { &[] };
+        let (mut shell, twin) = (self.shell(user), matches!(setup, Setup::TwoMounts(_) | Setup::WithoutLeases));
         let library = |name: &str| self.directory.path().join(name).display().to_string();
         let libraries = match setup {
             Setup::Preloaded(name) => vec![library(name), library(name), "-".to_owned()],
@@ -125,7 +133,7 @@ impl Bench {
             mounts.push(self.mount(daos.join("box"), &name, options));
             mounts.extend(twin.then(|| self.mount(daos.join("twin"), &name, options)));
         }
-        let (locks, whole_files) = (setup != Setup::Standalone, setup == Setup::TwoMounts(true));
+        let (locks, whole_files) = (setup != Setup::Standalone, setup == Setup::WithoutLeases);
         let mix = Mix { locks, mappings: !twin, stores: seed % 2 == 1, twin, whole_files };
         let generator = Generator { random: StdRng::seed_from_u64(seed), mix, libraries };
         let (reference, subject) = (World::start(&local, self.shell(user)), World::start(&daos, shell));
@@ -188,7 +196,8 @@ impl Pair {
     /// Leaves out what POSIX leaves to the file system, and what the consistency contract excepts.
     fn is_comparable(&mut self, worker: usize, operation: &Operation) -> bool {
         let Operation { name, numbers: [first, second, ..], paths } = operation;
-        if self.setup == Setup::TwoMounts(false) && *name == "rename" {
+        let is_shared = matches!(self.setup, Setup::TwoMounts(_));
+        if is_shared && *name == "rename" {
             // In a rename the kernel can't take note that another mount has moved a directory: ESTALE.
             paths.iter().for_each(|path| drop(self.both(worker, &Operation::new("stat", &[*first, 1], &[path]))));
         }
@@ -197,9 +206,7 @@ impl Pair {
             // Offsets in directories differ; their locks are the kernel's alone.
             "seek" | "flock" | "lock" | "testlock" => return ask("kind", &[]) != "directory",
             // After an append the offset is the end that this kernel last heard of.
-            "write" | "together" | "run"
-                if self.setup == Setup::TwoMounts(false) && ask("kind", &[]) == "appending" =>
-            {
+            "write" | "together" | "run" if is_shared && ask("kind", &[]) == "appending" => {
                 self.both(worker, &Operation::new("fstat", &[*first], &[]));
                 return true;
             }
@@ -209,7 +216,7 @@ impl Pair {
         };
         // What another client removes is gone, also for those who have it open.
         let inode = ask("inode", &[removed]).parse().expect("a number");
-        self.setup != Setup::TwoMounts(false) || !self.reference.holds(inode)
+        !is_shared || !self.reference.holds(inode)
     }
 
     /// Does something in both worlds; the answer that both give.
@@ -221,7 +228,7 @@ impl Pair {
         let Operation { name, numbers, paths } = operation;
         // The kernel tells of the last close behind the program's back: another mount sees its locks a moment longer.
         while got != expected
-            && self.setup == Setup::TwoMounts(false)
+            && matches!(self.setup, Setup::TwoMounts(_))
             && name.ends_with("lock")
             && asked.elapsed().as_secs() < 10
         {
@@ -279,7 +286,7 @@ fn setting(name: &str, default: u64) -> u64 {
 
 fn compare(setup: Setup) {
     if there_is_fuse() {
-        let (bench, first) = (Bench::new(), setting("TREES_FIRST", 1));
+        let (bench, first) = (Bench::new(setup), setting("TREES_FIRST", 1));
         for seed in first..first + setting("TREES_SEEDS", 2) {
             bench.run(setup, 0, seed);
             bench.run(setup, NOBODY, seed + 1000);
@@ -314,11 +321,23 @@ fn with_libpil4dfs_alone() {
 /// Aim: two mounts that cache nothing are one file system, with one set of locks.
 #[test]
 fn on_two_mounts() {
-    compare(Setup::TwoMounts(false));
+    compare(Setup::TwoMounts("--disable-caching"));
 }
 
-/// Aim: with default caching, whoever opens a file on one mount gets what was last closed or renamed on the other.
+/// Aim: so are two that cache under leases.
 #[test]
 fn on_two_caching_mounts() {
-    compare(Setup::TwoMounts(true));
+    compare(Setup::TwoMounts("--enable-caching"));
+}
+
+/// Aim: and two that gather writes.
+#[test]
+fn on_two_mounts_with_write_back() {
+    compare(Setup::TwoMounts("--enable-wb-cache"));
+}
+
+/// Aim: without leases, whoever opens a file on one mount gets what was last closed or renamed on the other.
+#[test]
+fn on_two_mounts_without_leases() {
+    compare(Setup::WithoutLeases);
 }

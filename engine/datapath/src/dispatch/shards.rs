@@ -72,6 +72,9 @@ async fn open_in_place_of(target: &Rc<Target>, closed: &Rc<PoolShard>, path: &Pa
     let error = match LogScope::task("open", pool).over(open_store(target, pool, path, blob_bytes)).await {
         Ok(_) if !target.shards.holds(closed) => return Ok(()),
         Ok(shard) => {
+            if !is_new {
+                shard.leases.note_restart(target.runtime.now());
+            }
             let shard = replace(target, closed, shard);
             return if is_new { start(target, &shard) } else { Ok(()) };
         }

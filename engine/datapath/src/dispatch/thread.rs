@@ -14,6 +14,7 @@ use crate::storage::media::{Media, WalStores};
 use crate::storage::tier::Tiers;
 use crate::telemetry::Counters;
 use crate::xstream::count_cache::Counts;
+use crate::xstream::lease_waiters::LeaseWaiters;
 use crate::xstream::load::Load;
 use crate::xstream::lock_waiters::LockWaiters;
 use crate::xstream::peers::Peers;
@@ -195,6 +196,7 @@ fn open(setup: TargetSetup, endpoint: Endpoint) -> Result<Parts> {
         codec: RefCell::default(),
         peers: Peers::new(&runtime, &service),
         lock_waiters: LockWaiters::new(&runtime),
+        lease_waiters: LeaseWaiters::new(&runtime),
         leading: slots::Slots::default(),
         rank: Cell::new(Rank::NONE),
         load: Load::new(IN_FLIGHT_REQUESTS, &runtime),

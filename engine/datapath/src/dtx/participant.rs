@@ -17,6 +17,7 @@ use super::{delta, resume, resync};
 use crate::io::reply::Answer;
 use crate::io::validate::check_part;
 use crate::runtime::log_scope::LogScope;
+use crate::shard::leases::Access;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::transactions::{Prepared, Promise};
 use crate::xstream::state::Target;
@@ -104,6 +105,10 @@ async fn prepare_part(
     let mut far = session.move_out_of_line(target, header, &mut part, Placing::AllTiers).await?;
     let _room = session.shard.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
     match rows_read {
+        Some(read) if session.shard.leases.concerns(Access::Write) => {
+            Box::pin(session.until_unleased(target, &part, async || read.check_unchanged(&session.opened, &part)))
+                .await?
+        }
         Some(read) => read.check_unchanged(&session.opened, &part)?,
         None => session.until_free(target, (header, &part), |locks| locks.blocks(&part)).await?,
     }

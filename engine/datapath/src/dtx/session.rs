@@ -5,6 +5,7 @@ use crate::background::relief;
 use crate::files::conditions::Files;
 use crate::shard::epochs::WriteGuard;
 use crate::shard::handles::Grant;
+use crate::shard::leases::{Access, User};
 use crate::shard::locks::Locks;
 use crate::shard::lost;
 use crate::shard::pool_shard::{Opened, PoolShard};
@@ -31,6 +32,7 @@ pub(crate) struct Session {
     pub(crate) grant: Grant,
     pub(crate) cont: Uuid,
     pub(crate) opened: Opened,
+    handle: Uuid,
     /// The store's count of refused allocations when the message came.
     refusals: u64,
     /// The [`Locks::generation`] in which nothing was in the way of the message's part.
@@ -126,6 +128,7 @@ impl Session {
             grant,
             cont: grant.cont,
             opened,
+            handle: header.cont_handle,
             free_in: Cell::new(None),
         })
     }
@@ -176,12 +179,49 @@ impl Session {
         Ok(())
     }
 
+    /// Waits as [`Session::until_unlocked`], and until other handles have no lease on what a part writes.
+    ///
+    /// # Errors
+    /// `TX_BUSY`: it takes too long.
+    pub(crate) async fn until_free(
+        &self,
+        target: &Target,
+        (header, part): (&TxHeader, &TxPart),
+        blocked: impl Fn(&Locks) -> bool,
+    ) -> Result<()> {
+        let wait = async || self.until_unlocked(target, (header, part), &blocked).await;
+        wait().await?;
+        if self.shard.leases.concerns(Access::Write) {
+            Box::pin(self.until_unleased(target, part, wait)).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs `wait` until other handles have no lease on what a part writes right afterwards.
+    ///
+    /// # Errors
+    /// `TX_BUSY`: it takes too long; those of `wait`.
+    pub(crate) async fn until_unleased(
+        &self,
+        target: &Target,
+        part: &TxPart,
+        wait: impl AsyncFnMut() -> Result<()>,
+    ) -> Result<()> {
+        let written = part.writes.iter().filter(|_| self.grant.has_leases()).filter_map(|write| match write {
+            TxWrite::Update { oid, .. } | TxWrite::Punch { oid, .. } => Some(oid.oid),
+            _ => None,
+        });
+        let (user, mut objects) = (User { cont: self.cont, handle: self.handle }, written.collect::<Vec<_>>());
+        objects.dedup();
+        target.lease_waiters.around(&self.shard.leases, (user, Access::Write), &objects, wait).await
+    }
+
     /// Waits while `blocked`, which includes [`Locks::blocks`], says so, if the transaction is one that waits. Any other waits only until
     /// deferred holders have asked their leaders, since it must not be restarted for an update that was acknowledged before it began.
     ///
     /// # Errors
     /// `TX_BUSY`: it takes too long.
-    pub(crate) async fn until_free(
+    async fn until_unlocked(
         &self,
         target: &Target,
         (header, part): (&TxHeader, &TxPart),
@@ -201,7 +241,14 @@ impl Session {
     }
 
     pub(crate) fn files<'a>(&'a self, target: &'a Rc<Target>) -> Files<'a> {
-        Files { target, shard: &self.shard, cont: self.cont, vos: &self.opened.vos, dtx: &self.opened.dtx }
+        Files {
+            target,
+            shard: &self.shard,
+            cont: self.cont,
+            handle: self.handle,
+            vos: &self.opened.vos,
+            dtx: &self.opened.dtx,
+        }
     }
 
     /// At a parity shard, waits a little for the column updates that hold the rows of a part. Others may be waiting for its data shard.

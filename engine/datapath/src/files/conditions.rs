@@ -26,6 +26,8 @@ pub(crate) struct Files<'a> {
     pub(crate) target: &'a Rc<Target>,
     pub(crate) shard: &'a Rc<PoolShard>,
     pub(crate) cont: Uuid,
+    /// The container handle of the request.
+    pub(crate) handle: Uuid,
     pub(crate) vos: &'a VosCont,
     pub(crate) dtx: &'a Rc<Transactions>,
 }

@@ -9,6 +9,7 @@ use super::conditions::Files;
 use crate::runtime::log_scope::LogScope;
 use crate::shard::files::Registered;
 use crate::shard::handles::Grant;
+use crate::shard::leases::{Access, User};
 use crate::shard::pool_shard::PoolShard;
 use crate::xstream::state::Target;
 use daos_common::ids::TYPE_BYTE_ARRAY;
@@ -40,6 +41,7 @@ pub(crate) struct Unregistered {
     oid: UnitOid,
     spread: Spread,
     unless_punched: bool,
+    writer: Uuid,
 }
 
 /// Whether a shard is of a byte array with several groups.
@@ -75,6 +77,7 @@ impl Files<'_> {
             oid,
             spread: layout.spread,
             unless_punched: flags & flags::COND_NEVER_PUNCHED != 0,
+            writer: self.handle,
         }))
     }
 
@@ -143,9 +146,10 @@ struct Home<'a> {
 
 impl Home<'_> {
     /// The version of the pool map by which it was done.
-    async fn register_new(&self, Unregistered { oid, spread, unless_punched }: Unregistered) -> Result<u32> {
+    async fn register_new(&self, Unregistered { oid, spread, unless_punched, writer }: Unregistered) -> Result<u32> {
         let layout = self.shard.map.placer(spread)?.layout(oid.oid)?;
-        let epoch = self.send(&layout, ObjRegisterRequest { unless_punched, ..self.request(&layout, oid) }).await?;
+        let request = ObjRegisterRequest { unless_punched, writer: Some(writer), ..self.request(&layout, oid) };
+        let epoch = self.send(&layout, request).await?;
         fail_point!(Registered, self.target.address().rank);
         // A snapshot that has the data has the registration.
         self.target.clock.merge(epoch).map(|()| layout.version)
@@ -161,6 +165,7 @@ impl Home<'_> {
             reach,
             unless_punched: false,
             is_existing: false,
+            writer: None,
         }
     }
 
@@ -194,10 +199,16 @@ impl Home<'_> {
 /// # Errors
 /// `STALE`; `TX_BUSY`; `INPROGRESS`: the container is being rolled back, or the group is frozen; as [`daos_vos::VosCont::register`].
 pub(crate) async fn store(target: &Rc<Target>, shard: &Rc<PoolShard>, request: ObjRegisterRequest) -> Result<Vec<u8>> {
-    let ObjRegisterRequest { cont, map_version, oid, reach, unless_punched, is_existing, .. } = request;
+    let ObjRegisterRequest { cont, map_version, oid, reach, unless_punched, is_existing, writer, .. } = request;
     target.ensure_map(shard, map_version).await?;
     let (_room, opened) = (shard.store()?.admit(0).await?, shard.opened(cont)?);
-    target.lock_waiters.wait_while(&opened.dtx.locks, |locks| locks.blocks_change::<&[u8]>(oid, Some(&[]))).await?;
+    let wait = async || {
+        target.lock_waiters.wait_while(&opened.dtx.locks, |locks| locks.blocks_change::<&[u8]>(oid, Some(&[]))).await
+    };
+    // Who has cached the file's size has leased only the groups within reach.
+    let (user, file) = (User { cont, handle: writer.unwrap_or_default() }, [oid.oid]);
+    let leased = if planted::is(Bug::ReachNotRecalled) { &[][..] } else { &file };
+    target.lease_waiters.around(&shard.leases, (user, Access::Write), leased, wait).await?;
     shard.check_map_version(map_version)?;
     match is_existing {
         // A container stays unclean until its owner sets it healthy, which must not hold up the upgrade of the pool.

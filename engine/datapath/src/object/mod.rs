@@ -5,7 +5,9 @@
 
 pub(crate) mod count;
 pub(crate) mod diff;
+mod entries;
 mod fetch;
+mod lease;
 mod pipeline;
 mod query;
 pub mod session;
@@ -14,7 +16,7 @@ mod uncertainty;
 pub(crate) mod update;
 mod verify;
 
-use crate::io::reply::{answer, fail};
+use crate::io::reply::{answer, fail, reply};
 use crate::xstream::state::Target;
 use daos_common::Der;
 use daos_fabric::Incoming;
@@ -52,6 +54,19 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
             let outcome = Box::pin(summary::query_many(target, &incoming)).await;
             answer(target, incoming, outcome).await;
         }
+        Opcode::ObjEntries => {
+            let outcome = Box::pin(entries::read(target, &incoming)).await;
+            answer(target, incoming, outcome).await;
+        }
+        Opcode::LeaseAcquire => {
+            let outcome = Box::pin(lease::acquire(target, &incoming)).await;
+            reply(target, incoming, outcome);
+        }
+        Opcode::LeaseRelease => {
+            let outcome = Box::pin(lease::release(target, &incoming)).await;
+            reply(target, incoming, outcome);
+        }
+        Opcode::LeaseWatch => Box::pin(lease::watch(target, incoming)).await,
         Opcode::ObjKeyAnchor => {
             let outcome = Box::pin(query::key_anchor(target, &incoming)).await;
             answer(target, incoming, outcome).await;

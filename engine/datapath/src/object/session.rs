@@ -5,6 +5,7 @@ use crate::io::read::Source;
 use crate::runtime::faults;
 use crate::shard::epochs::History;
 use crate::shard::handles::Grant;
+use crate::shard::leases::{Access, User};
 use crate::shard::locks::{Locks, Newest};
 use crate::shard::lost::LostShard;
 use crate::shard::pool_shard::{Opened, PoolShard};
@@ -17,6 +18,7 @@ use daos_vos::{Question, VosCont};
 use daos_wire::object::{ObjFetchRequest, ObjHeader};
 use daos_wire::tx::ReadScope;
 use std::rc::Rc;
+use uuid::Uuid;
 
 /// An epoch that is further ahead than this, an hour, is no clock's: a program has made it up to read the present, as upstream lets it.
 const FAR_FUTURE: Epoch = 3600 * daos_common::hlc::MAX_OFFSET;
@@ -29,6 +31,7 @@ pub(crate) struct Session {
     pub(crate) dtx: Rc<Transactions>,
     pub(crate) history: Rc<History>,
     pub(crate) oid: UnitOid,
+    handle: Uuid,
 }
 
 impl Session {
@@ -48,11 +51,26 @@ impl Session {
         if faults::strikes(faults::SHARD_FAIL) {
             return Err(Der::IO.err("an injected fault"));
         }
-        Ok(Session { shard, grant, cont, dtx, history, oid: header.oid })
+        Ok(Session { shard, grant, cont, dtx, history, oid: header.oid, handle: header.cont_handle })
     }
 
     pub(crate) fn files<'a>(&'a self, target: &'a Rc<Target>) -> Files<'a> {
-        Files { target, shard: &self.shard, cont: self.grant.cont, vos: &self.cont, dtx: &self.dtx }
+        Files {
+            target,
+            shard: &self.shard,
+            cont: self.grant.cont,
+            handle: self.handle,
+            vos: &self.cont,
+            dtx: &self.dtx,
+        }
+    }
+
+    pub(crate) fn user(&self) -> User {
+        User { cont: self.grant.cont, handle: self.handle }
+    }
+
+    fn may_meet_leases(&self, access: Access) -> bool {
+        self.shard.leases.concerns(access) && self.grant.has_leases()
     }
 
     /// Registers the shard at the home of its file, if a change of its dkeys needs that.
@@ -98,6 +116,9 @@ impl Session {
         header: &ObjHeader,
         scope: Scope<'_>,
     ) -> Result<(Epoch, Epoch)> {
+        if self.may_meet_leases(Access::Read) {
+            Box::pin(self.until_written_back(target, header)).await?;
+        }
         // Others may be written without this target.
         let has_others = || is_protected(self.oid) || self.shard.map.is_moving();
         if has_others() {
@@ -158,6 +179,25 @@ impl Session {
         Ok((epoch, told))
     }
 
+    /// Waits while another handle has an exclusive lease on the object.
+    ///
+    /// # Errors
+    /// `TX_RESTART`: the holder's writes come after the epoch of the reader's transaction; `TX_BUSY`.
+    async fn until_written_back(&self, target: &Target, header: &ObjHeader) -> Result<()> {
+        let (leases, user) = (&self.shard.leases, self.user());
+        if leases.clear_way(user, self.oid.oid, Access::Read, target.runtime.now()).is_none() {
+            return Ok(());
+        }
+        target.lease_waiters.around(leases, (user, Access::Read), &[self.oid.oid], async || Ok(())).await?;
+        match header.flags & flags::IN_TRANSACTION != 0
+            && header.epoch != 0
+            && leases.was_exclusive(user.cont, self.oid.oid)
+        {
+            true => Err(Der::TX_RESTART.err(format!("object {}: another client has held back writes", self.oid.oid))),
+            false => Ok(()),
+        }
+    }
+
     /// That a read doesn't depend on lost data.
     #[cold]
     fn check_not_lost(&self, scope: Scope<'_>, epoch: Epoch) -> Result<()> {
@@ -188,12 +228,20 @@ impl Session {
         LostShard::at(&self.shard.map, self.grant.cont, &self.cont, self.oid, epoch)
     }
 
-    /// Waits while a transaction holds one of the dkeys, or anything of the shard (`None`).
+    /// Waits while a transaction holds one of the dkeys, or anything of the shard (`None`), or another handle a lease on the object.
     ///
     /// # Errors
     /// `TX_BUSY`: it takes too long.
     pub(crate) async fn until_free<K: AsRef<[u8]>>(&self, target: &Target, dkeys: Option<&[K]>) -> Result<()> {
-        target.lock_waiters.wait_while(&self.dtx.locks, |locks| locks.blocks_change(self.oid, dkeys)).await
+        let wait = async || {
+            target.lock_waiters.wait_while(&self.dtx.locks, |locks| locks.blocks_change(self.oid, dkeys)).await
+        };
+        wait().await?;
+        if self.may_meet_leases(Access::Write) {
+            let (leases, objects) = (&self.shard.leases, [self.oid.oid]);
+            Box::pin(target.lease_waiters.around(leases, (self.user(), Access::Write), &objects, wait)).await?;
+        }
+        Ok(())
     }
 
     pub(crate) fn check_write(&self) -> Result<()> {

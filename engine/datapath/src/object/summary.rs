@@ -5,6 +5,7 @@
 use super::query;
 use super::session::Session;
 use crate::io::reply::decode;
+use crate::shard::leases::Access;
 use crate::xstream::state::Target;
 use daos_common::head::{self, CELLS_AKEY, FIRST_DKEY};
 use daos_common::{Der, Epoch, Recx, Result, UnitOid, flags};
@@ -45,8 +46,14 @@ pub(super) fn beside(
 }
 
 /// Of the array in a shard, as it is now.
-fn of_shard(target: &Rc<Target>, session: &Session, oid: UnitOid) -> Result<Summary> {
+pub(super) fn of_shard(target: &Rc<Target>, session: &Session, oid: UnitOid) -> Result<Summary> {
     if session.shard.map.has_losses() || session.dtx.locks.blocks_read(oid, None, Epoch::MAX) {
+        return Ok(Summary::Untold);
+    }
+    let leases = &session.shard.leases;
+    if leases.concerns(Access::Read)
+        && leases.clear_way(session.user(), oid.oid, Access::Read, target.runtime.now()).is_some()
+    {
         return Ok(Summary::Untold);
     }
     let (files, mut count) = (session.files(target), Count::default());

@@ -208,7 +208,8 @@ pub(super) async fn open(target: &Rc<Target>, pool: Uuid, cont: Uuid, version: u
     shard.store()?;
     target.ensure_map(&shard, version).await?;
     shard.check_map_version(version)?;
-    let is_past = || shard.check_map_version(version).map(|()| shard.is_past(cont, version));
+    let is_past = || shard.is_past(cont, version) && shard.leases.is_past(version, target.runtime.now());
+    let is_past = || shard.check_map_version(version).map(|()| is_past());
     if !planted::is(Bug::InFlightMissed) {
         await_older_transactions(target, &shard, cont, is_past).await?;
     }

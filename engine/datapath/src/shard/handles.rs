@@ -29,6 +29,11 @@ pub struct Grant {
 }
 
 impl Grant {
+    /// Whether the container's objects can be leased. Engines that don't enforce leases can't open such a pool.
+    pub fn has_leases(&self) -> bool {
+        self.layout.is_some_and(|layout| layout.is_posix && layout.is_upgraded)
+    }
+
     /// # Errors
     /// `NO_PERM`: without the right to read data.
     pub fn check_read(&self) -> Result<()> {

@@ -5,6 +5,7 @@ pub mod committed;
 pub mod epochs;
 pub(crate) mod files;
 pub mod handles;
+pub mod leases;
 pub mod locks;
 pub(crate) mod lost;
 pub mod offers;

@@ -2,6 +2,7 @@
 
 use super::epochs::History;
 use super::handles::Handles;
+use super::leases::Leases;
 use super::offers::Offers;
 use super::pool_map::KnownMap;
 use super::pull_cursors::PullCursors;
@@ -50,6 +51,8 @@ pub struct PoolShard {
     pub traffic: Traffic,
     /// Container handles known here.
     pub handles: Handles,
+    /// The leases of clients.
+    pub leases: Leases,
     /// What may be added to containers with a quota.
     pub allowances: Allowances,
     /// The pool's map.
@@ -119,6 +122,7 @@ impl PoolShard {
             pool,
             traffic,
             handles: Handles::default(),
+            leases: Leases::default(),
             allowances: Allowances::default(),
             map: KnownMap::default(),
             passes: PullCursors::default(),

@@ -196,6 +196,8 @@ counters! {
     committed,
     /// Parts of transactions that were prepared for other leaders.
     prepared,
+    /// Requests that ask for, watch or release leases.
+    lease_requests,
     /// Times that the thread served nothing for two seconds or more.
     stalls,
 }

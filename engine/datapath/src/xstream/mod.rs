@@ -2,6 +2,7 @@
 
 pub mod count_cache;
 pub(crate) mod failure;
+pub mod lease_waiters;
 pub(crate) mod lifetime;
 pub mod load;
 pub mod lock_waiters;

@@ -1,6 +1,7 @@
 //! [`Target`]: the parts that a target thread owns. Nothing in it is shared with another thread, except the clock, the lease and counters.
 
 use super::count_cache::Counts;
+use super::lease_waiters::LeaseWaiters;
 use super::load::Load;
 use super::lock_waiters::LockWaiters;
 use super::peers::Peers;
@@ -64,6 +65,8 @@ pub struct Target {
     pub peers: Peers,
     /// Requests that wait for the outcome of a transaction.
     pub lock_waiters: LockWaiters,
+    /// Requests that wait for the recall of a lease.
+    pub lease_waiters: LeaseWaiters,
     /// Transactions under way that this target leads.
     pub leading: slots::Slots,
     /// Requests so far and in progress.

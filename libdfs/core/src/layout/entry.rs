@@ -86,6 +86,14 @@ impl Time {
         Time { seconds: now.as_secs(), nanos: now.subsec_nanos().into() }
     }
 
+    /// A nanosecond later.
+    #[must_use]
+    pub fn next(self) -> Time {
+        const NANOS: u64 = 1_000_000_000;
+        let nanos = self.nanos % NANOS + 1;
+        Time { seconds: self.seconds.wrapping_add(nanos / NANOS), nanos: nanos % NANOS }
+    }
+
     /// Time of an HLC timestamp.
     pub fn from_hlc(hlc: u64) -> Time {
         let unix = daos_common::hlc::to_unix(hlc);
@@ -122,6 +130,11 @@ impl Inode {
     /// The file type bits of the mode.
     pub fn kind(&self) -> u32 {
         self.mode & libc::S_IFMT
+    }
+
+    /// Whether it can have ACLs or a link to a container. Setting an attribute moves the ctime away from the mtime, and so does inheriting.
+    pub fn may_have_xattrs(&self) -> bool {
+        self.ctime != self.mtime
     }
 
     /// A FIFO, a socket or a device.
@@ -356,17 +369,15 @@ pub(crate) fn fetch_with_head(directory: &Object, name: &[u8]) -> Result<Option<
 ///
 /// # Errors
 /// EEXIST; as [`insert`].
-pub(crate) fn insert_beside(directory: &Object, name: &[u8], inode: &Inode) -> Result<bool> {
+pub(crate) fn insert_beside(directory: &Object, name: &[u8], inode: &Inode, xattrs: &[Xattr]) -> Result<bool> {
     if matches!(name, b"." | b"..") {
         return Errno::err(libc::EEXIST);
     }
     let (bytes, flags) = (inode.pack(), flags::COND_DKEY_INSERT | flags::COND_NEVER_PUNCHED | flags::NOT_CROWDED);
-    match directory.update(
-        NO_TX,
-        flags,
-        name,
-        &[(INODE, UpdateValue::Bytes(&[Extent { index: 0, bytes: &bytes[..] }]))],
-    ) {
+    let extents = [Extent { index: 0, bytes: &bytes[..] }];
+    let mut akeys: SmallVec<[_; 2]> = smallvec![(INODE, UpdateValue::Bytes(&extents))];
+    akeys.extend(xattrs.iter().map(|(akey, value)| (&akey[..], UpdateValue::Single(value))));
+    match directory.update(NO_TX, flags, name, &akeys) {
         Err(error) if error.code() == Der::UPDATE_AGAIN => Ok(false),
         inserted => Ok(inserted.map(|()| true)?),
     }

@@ -1,5 +1,6 @@
 //! The stored format: superblock, directory entries and location records.
 
+pub mod acl;
 pub mod entry;
 pub mod filter;
 pub mod hints;

@@ -1,6 +1,6 @@
 //! A mounted file system: handles, attributes, the root, object numbers.
 
-use super::node::{Directory, Node, NodeKind};
+use super::node::{DefaultAcl, Directory, Node, NodeKind};
 use super::open_files::Held;
 use crate::cache::crowded::Crowded;
 use crate::cache::dentry::DentryCache;
@@ -172,6 +172,7 @@ impl Dfs {
         }
         dfs.root.mode = root.mode;
         dfs.root.directory()?.inherit(Some(root.class), Some(root.chunk_bytes));
+        dfs.root.directory()?.note_default_acl(DefaultAcl::of(&root));
         Ok(dfs)
     }
 

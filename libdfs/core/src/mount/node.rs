@@ -4,6 +4,7 @@ use super::dfs::{Dfs, access_mode};
 use super::liveness::Liveness;
 use super::open_files::Hold;
 use crate::errno::{Errno, Result};
+use crate::layout::acl::Acl;
 use crate::layout::entry::{Inode, NAME_MAX};
 use crate::layout::ids::TYPE_FILE;
 use crate::layout::location::Location;
@@ -19,6 +20,23 @@ pub struct Directory {
     pub object: Object,
     class: AtomicU32,
     chunk_bytes: AtomicU64,
+    default_acl: Mutex<DefaultAcl>,
+}
+
+/// What an open directory knows of its default ACL.
+#[derive(Clone, Debug)]
+pub enum DefaultAcl {
+    /// It has to be read.
+    Unknown,
+    /// It has this one, or none.
+    Known(Option<Acl>),
+}
+
+impl DefaultAcl {
+    /// As far as a directory's inode tells.
+    pub fn of(inode: &Inode) -> DefaultAcl {
+        if inode.may_have_xattrs() { DefaultAcl::Unknown } else { DefaultAcl::Known(None) }
+    }
 }
 
 impl Directory {
@@ -32,7 +50,28 @@ impl Directory {
 
     /// A directory over its open object.
     pub fn new(object: Object, class: u32, chunk_bytes: u64) -> Directory {
-        Directory { object, class: AtomicU32::new(class), chunk_bytes: AtomicU64::new(chunk_bytes) }
+        Directory {
+            object,
+            class: class.into(),
+            chunk_bytes: chunk_bytes.into(),
+            default_acl: Mutex::new(DefaultAcl::Unknown),
+        }
+    }
+
+    /// The same, with what is known of its default ACL.
+    #[must_use]
+    pub fn with_default_acl(self, known: DefaultAcl) -> Directory {
+        Directory { default_acl: Mutex::new(known), ..self }
+    }
+
+    /// What it knows of its default ACL.
+    pub fn default_acl(&self) -> DefaultAcl {
+        self.default_acl.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces that.
+    pub fn note_default_acl(&self, known: DefaultAcl) {
+        *self.default_acl.lock().unwrap_or_else(PoisonError::into_inner) = known;
     }
 
     /// Class that new entries take; 0 for the container's.
@@ -195,7 +234,10 @@ impl Node {
             libc::S_IFREG => NodeKind::File(Contents::new(dfs, mode, inode.chunk_bytes)),
             libc::S_IFDIR => {
                 dfs.parents.note(inode.oid, parent, name);
-                NodeKind::Directory(Directory::open(dfs, inode.oid, mode, inode.class, inode.chunk_bytes)?)
+                NodeKind::Directory(
+                    Directory::open(dfs, inode.oid, mode, inode.class, inode.chunk_bytes)?
+                        .with_default_acl(DefaultAcl::of(inode)),
+                )
             }
             libc::S_IFLNK => NodeKind::Symlink(target),
             _ if inode.is_special() => NodeKind::Special,
@@ -243,9 +285,10 @@ impl Node {
     pub fn duplicate(&self, dfs: &Dfs, open_flags: i32) -> Result<Node> {
         let mode = access_mode(open_flags)?;
         let kind = match &self.kind {
-            NodeKind::Directory(from) => {
-                NodeKind::Directory(Directory::open(dfs, self.oid, mode, from.class(), from.chunk_bytes())?)
-            }
+            NodeKind::Directory(from) => NodeKind::Directory(
+                Directory::open(dfs, self.oid, mode, from.class(), from.chunk_bytes())?
+                    .with_default_acl(from.default_acl()),
+            ),
             NodeKind::File(from) => NodeKind::File(Contents::new(dfs, mode, from.chunk_bytes()?)),
             NodeKind::Symlink(target) => NodeKind::Symlink(target.clone()),
             NodeKind::Special => NodeKind::Special,

@@ -259,7 +259,7 @@ fn open_file(dfs: &Dfs, inode: &Inode) -> Result<Array> {
     Ok(Array::open_file(dfs.cont, inode.oid, ObjectMode::ReadOnly, chunk_bytes)?)
 }
 
-fn of_directory(max_epoch: u64) -> ArrayStat {
+pub(crate) fn of_directory(max_epoch: u64) -> ArrayStat {
     ArrayStat { size: DIRECTORY_BYTES, max_epoch, stored: 0 }
 }
 

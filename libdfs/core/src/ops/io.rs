@@ -5,6 +5,7 @@ use super::removed::stale;
 use crate::errno::{Errno, Result};
 use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, Tracked};
+use daos_api::aio::Queue;
 use daos_api::{Array, Buffers, Event, NO_TX, ObjectMode, Transfer};
 use daos_common::Der;
 
@@ -57,6 +58,32 @@ fn found_nothing(dfs: &Dfs, file: &Tracked, chunk_bytes: u64, transfer: &mut Tra
 /// As [`read`].
 pub fn read_at(dfs: &Dfs, node: &Node, offset: u64, buffer: &mut [u8]) -> Result<usize> {
     Ok(read(dfs, node, Transfer::at(offset, Buffers::of_mut(buffer))?)? as usize)
+}
+
+/// As [`read_at`] through a queue; the buffer, cut where the file ends.
+///
+/// # Errors
+/// As [`read`].
+pub async fn read_queued(dfs: &Dfs, node: &Node, queue: &Queue, offset: u64, bytes: usize) -> Result<Vec<u8>> {
+    let past = node.tracked.liveness.past();
+    let read = queue.read_bytes(readable(node)?, past.unwrap_or(dfs.tx), offset, vec![0; bytes]).await;
+    let mut buffer = read.map_err(|error| if past.is_some() { stale(error.into()) } else { error.into() })?;
+    if buffer.is_empty() && past.is_none() {
+        buffer.resize(bytes, 0);
+        let mut transfer = Transfer::at(offset, Buffers::of_mut(&mut buffer))?;
+        let found = found_nothing(dfs, &node.tracked, node.file()?.chunk_cells()?, &mut transfer)?;
+        drop(transfer);
+        buffer.truncate(found as usize);
+    }
+    Ok(buffer)
+}
+
+/// As [`write_at`] through a queue.
+///
+/// # Errors
+/// As [`write()`].
+pub async fn write_queued(dfs: &Dfs, node: &Node, queue: &Queue, offset: u64, bytes: Vec<u8>) -> Result<()> {
+    queue.write_bytes(writable(dfs, node)?, NO_TX, offset, bytes).await.map_err(|error| stale(error.into()))
 }
 
 /// Writes; with an event it only starts to.

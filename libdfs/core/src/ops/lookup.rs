@@ -9,7 +9,7 @@ use crate::inode::links;
 use crate::layout::entry;
 use crate::layout::entry::{Inode, PATH_MAX, check_name};
 use crate::mount::dfs::Dfs;
-use crate::mount::node::{Node, NodeKind};
+use crate::mount::node::{DefaultAcl, Node, NodeKind};
 use daos_api::NO_TX;
 use daos_common::ObjectId;
 
@@ -215,6 +215,7 @@ fn walk(dfs: &Dfs, mut trail: Vec<Step>, path: &[u8], flags: i32, depth: usize, 
     let Step { mut node, mut inode } = step;
     if node.oid == dfs.root.oid {
         inode = attr::root_inode(dfs)?;
+        node.directory()?.note_default_acl(DefaultAcl::of(&inode));
         node.mode = inode.mode;
     }
     if node.flags != flags {

@@ -1,8 +1,10 @@
 //! The file system operations.
 
+pub mod acl;
 pub mod ancestry;
 pub mod attr;
 pub mod dir;
+pub mod gather;
 pub mod info;
 pub mod io;
 pub mod listing;
@@ -11,6 +13,7 @@ pub mod lookup;
 pub mod names;
 pub mod open;
 pub mod paths;
+pub mod promise;
 pub mod removed;
 pub mod setattr;
 pub mod size;

@@ -10,6 +10,7 @@
 //! that a new name which it has not seen is free. If it isn't so, the refusal mostly tells what is there, and the second round trip is the
 //! change.
 
+use super::acl;
 use super::ancestry::check_not_below;
 use super::open::new_directory_inode;
 use crate::cache::dentry::Known;
@@ -39,8 +40,9 @@ pub fn mkdir(dfs: &Dfs, parent: &Node, name: &[u8], mode: u32, class: u32, owner
     let directory = parent.directory()?;
     check_name(name)?;
     let mode = libc::S_IFDIR | (mode & !libc::S_IFMT);
-    let inode = new_directory_inode(dfs, directory, mode, class, owner)?;
-    match entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[]) {
+    let mut inode = new_directory_inode(dfs, directory, mode, class, owner)?;
+    let xattrs = acl::inherit(dfs, parent, &mut inode)?;
+    match entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &xattrs) {
         // Space is checked before the name, and who only makes sure that a directory exists needs none.
         Err(Errno(libc::ENOSPC | libc::EDQUOT)) if entry::fetch(&directory.object, NO_TX, name)?.is_some() => {
             return Errno::err(libc::EEXIST);

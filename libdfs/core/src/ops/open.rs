@@ -1,5 +1,6 @@
 //! Opening and creating entries.
 
+use super::acl;
 use crate::errno::{Errno, Result};
 use crate::inode::links;
 use crate::layout::entry;
@@ -85,7 +86,7 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
 
 /// Makes the entry of a new file or directory. A file's head goes beside it, if its targets take that.
 fn insert_new(dfs: &Dfs, parent: &Node, name: &[u8], inode: &mut Inode) -> Result<()> {
-    let directory = &parent.directory()?.object;
+    let (directory, xattrs) = (&parent.directory()?.object, acl::inherit(dfs, parent, inode)?);
     // A file with an explicit class gets a head only if that class is the directory's. The head then has the same redundancy.
     let may_have_head = head::of(inode.oid).is_some() || inode.oid.class() == parent.oid.class();
     let beside = Seed::of(parent.oid)
@@ -95,13 +96,14 @@ fn insert_new(dfs: &Dfs, parent: &Node, name: &[u8], inode: &mut Inode) -> Resul
         && head::of(oid).is_some_and(|head| head::is_beside(head, parent.oid))
         && !dfs.crowded.spreads_next(parent.oid)
     {
-        if entry::insert_beside(directory, name, &Inode { oid, ..inode.clone() })? {
+        dfs.cont.note_new_file(oid)?;
+        if entry::insert_beside(directory, name, &Inode { oid, ..inode.clone() }, &xattrs)? {
             inode.oid = oid;
             return Ok(());
         }
         dfs.crowded.note_refusal(parent.oid);
     }
-    entry::insert(directory, NO_TX, name, flags::COND_DKEY_INSERT, inode, b"", &[])
+    entry::insert(directory, NO_TX, name, flags::COND_DKEY_INSERT, inode, b"", &xattrs)
 }
 
 fn open_existing(dfs: &Dfs, parent: &Node, name: &[u8], kind: u32, open_flags: i32) -> Result<(Node, Inode)> {
@@ -135,7 +137,8 @@ fn open_existing(dfs: &Dfs, parent: &Node, name: &[u8], kind: u32, open_flags: i
 pub fn make_unnamed(dfs: &Dfs, parent: &Node, mode: u32, owner: Ids) -> Result<(Node, Inode)> {
     dfs.check_writable()?;
     let mut inode = new_file_inode(dfs, parent.directory()?, libc::S_IFREG | mode & !libc::S_IFMT, (0, 0), owner)?;
-    links::store_shared(dfs, NO_TX, 0, &mut inode, b"", &[])?;
+    let xattrs = acl::inherit(dfs, parent, &mut inode)?;
+    links::store_shared(dfs, NO_TX, 0, &mut inode, b"", &xattrs)?;
     dfs.note_made(inode.oid);
     let name = format!("#{}", inode.oid);
     Ok((Node::from_inode(dfs, parent.oid, name.as_bytes(), &inode, Vec::new(), libc::O_RDWR)?, inode))
@@ -174,7 +177,8 @@ pub fn make_special(
         return Errno::err(libc::EINVAL);
     }
     inode.chunk_bytes = device;
-    entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &[])?;
+    let xattrs = acl::inherit(dfs, parent, &mut inode)?;
+    entry::insert(&directory.object, NO_TX, name, flags::COND_DKEY_INSERT, &inode, b"", &xattrs)?;
     Ok((Node::from_inode(dfs, parent.oid, name, &inode, Vec::new(), libc::O_RDWR)?, inode))
 }
 

@@ -1,5 +1,6 @@
 //! Changing attributes: chmod, chown, times and size; and access checks.
 
+use super::acl::{self, Which};
 use super::attr::{Stat, ask_node_beside, complete, place};
 use super::{lookup, size};
 use crate::errno::{Errno, Result};
@@ -42,18 +43,29 @@ pub fn access(dfs: &Dfs, parent: &Node, name: Option<&[u8]>, mask: i32) -> Resul
     }
     let (object, name) = place(dfs, parent, name)?;
     let (inode, target) = entry::fetch_following(object, dfs.tx, name)?.ok_or(Errno(libc::ENOENT))?;
-    let (inode, mode) = if inode.kind() == libc::S_IFLNK {
+    let (inode, followed) = if inode.kind() == libc::S_IFLNK {
         let found = lookup::follow(dfs, parent, &target, libc::O_RDONLY)?;
-        (found.inode.clone(), found.node.mode)
+        (found.inode, Some(found.node))
     } else {
-        let inode = links::resolve(dfs, dfs.tx, inode)?.ok_or(Errno(libc::ENOENT))?;
-        let mode = inode.mode;
-        (inode, mode)
+        (links::resolve(dfs, dfs.tx, inode)?.ok_or(Errno(libc::ENOENT))?, None)
     };
+    let mode = followed.as_ref().map_or(inode.mode, |node| node.mode);
     if mask == libc::F_OK {
         return Ok(());
     }
     let (uid, gid) = daos_api::host::real_ids();
+    if uid != inode.uid && mode & libc::S_IRWXG != 0 && inode.may_have_xattrs() {
+        let above = if name == b"/" { dfs.super_oid } else { parent.oid };
+        let node =
+            followed.map_or_else(|| Node::from_inode(dfs, above, name, &inode, Vec::new(), libc::O_RDONLY), Ok)?;
+        if let Some(acl) = acl::get(dfs, &node, Which::Access)? {
+            return if acl.grants(mask, uid, inode.gid, |group| group == gid) {
+                Ok(())
+            } else {
+                Errno::err(libc::EACCES)
+            };
+        }
+    }
     check_access(&inode, mode, uid, gid, mask)
 }
 

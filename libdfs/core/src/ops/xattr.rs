@@ -8,7 +8,7 @@ use crate::inode::links::{Home, change_at_home};
 use crate::layout::entry;
 use crate::layout::entry::{NAME_MAX, Time, XATTR_MAX, XATTR_PREFIX};
 use crate::mount::dfs::Dfs;
-use crate::mount::node::Node;
+use crate::mount::node::{DefaultAcl, Node};
 use daos_api::{Anchor, FetchValue, NO_TX, ObjectMode, TxRef, UpdateValue};
 
 /// What stands for an empty value: random bytes, which are refused as a value of their own.
@@ -45,12 +45,14 @@ pub fn get(dfs: &Dfs, node: &Node, name: &[u8], room: &mut [u8]) -> Result<usize
     let akey = akey(name)?;
     let (mut short, capacity) = ([0; EMPTY.len()], room.len());
     if capacity == 0 {
-        let size = fetch(dfs, node, &akey, &mut [])?;
-        let is_empty = size == EMPTY.len() && fetch(dfs, node, &akey, &mut short) == Ok(size) && short == EMPTY;
+        let (size, _) = fetch(dfs, node, &akey, &mut [])?;
+        let is_empty = size == EMPTY.len()
+            && fetch(dfs, node, &akey, &mut short).is_ok_and(|(again, _)| again == size)
+            && short == EMPTY;
         return Ok(if is_empty { 0 } else { size });
     }
     let buffer = if capacity < EMPTY.len() { &mut short[..] } else { &mut *room };
-    let size = fetch(dfs, node, &akey, buffer)?;
+    let (size, _) = fetch(dfs, node, &akey, buffer)?;
     match size {
         _ if buffer[..size] == EMPTY => Ok(0),
         _ if size > capacity => Errno::err(libc::ERANGE),
@@ -98,8 +100,8 @@ pub fn list(dfs: &Dfs, node: &Node) -> Result<Vec<u8>> {
     }
 }
 
-/// Reads the stored value; its size.
-fn fetch(dfs: &Dfs, node: &Node, akey: &[u8], room: &mut [u8]) -> Result<usize> {
+/// Reads the stored value; its size, and the inode.
+pub(super) fn fetch(dfs: &Dfs, node: &Node, akey: &[u8], room: &mut [u8]) -> Result<(usize, entry::Inode)> {
     loop {
         let (shared, home) = (node.shared(), Home::known(dfs, node, ObjectMode::ReadOnly)?);
         let mut value = [(akey, FetchValue::Single { room: &mut *room, size: 0 })];
@@ -108,13 +110,13 @@ fn fetch(dfs: &Dfs, node: &Node, akey: &[u8], room: &mut [u8]) -> Result<usize> 
             Err(Errno(libc::E2BIG)) => return Errno::err(libc::ERANGE),
             other => other?,
         };
-        if !inode.is_some_and(|inode| inode.oid == node.oid && inode.shared() == shared) {
+        let Some(inode) = inode.filter(|inode| inode.oid == node.oid && inode.shared() == shared) else {
             Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly)?;
             continue;
-        }
+        };
         return match value[0].1 {
             FetchValue::Single { size: 0, .. } => Errno::err(libc::ENODATA),
-            FetchValue::Single { size, .. } => Ok(size),
+            FetchValue::Single { size, .. } => Ok((size, inode)),
             FetchValue::Bytes { .. } => Errno::err(libc::EIO),
         };
     }
@@ -130,6 +132,7 @@ fn exists(tx: TxRef, home: &Home, akey: &[u8]) -> Result<bool> {
 fn change(dfs: &Dfs, node: &Node, work: impl Fn(TxRef, &Home) -> Result<()>) -> Result<()> {
     change_at_home(dfs, node, Home::find(dfs, NO_TX, node, ObjectMode::ReadWrite)?, |tx, home, _| {
         work(tx, home)?;
+        node.directory().into_iter().for_each(|directory| directory.note_default_acl(DefaultAcl::Unknown));
         let now = Time::now();
         write_fields(
             tx,

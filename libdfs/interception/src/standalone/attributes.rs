@@ -12,6 +12,7 @@ use crate::hook::raw;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::entry::{NAME_MAX, Time, XATTR_MAX};
+use daos_dfs::ops::acl::{self, Which};
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::removed::stale;
 use daos_dfs::ops::setattr;
@@ -176,7 +177,7 @@ fn access(spot: &mut Spot, wanted: i32, user: User) -> Result<()> {
     if wanted & !0o7 != 0 {
         return Errno::err(libc::EINVAL);
     }
-    user.check(&spot.entry()?.0, wanted)?;
+    user.check_file(&spot.open_file()?, wanted)?;
     if wanted & libc::W_OK != 0 { spot.connection.check_writable() } else { Ok(()) }
 }
 
@@ -186,7 +187,7 @@ fn truncate(file: &OpenFile, size: u64) -> Result<()> {
         libc::S_IFDIR => Errno::err(libc::EISDIR),
         libc::S_IFREG => {
             file.connection.check_writable()?;
-            User::effective().check(&file.inode, libc::W_OK)?;
+            User::effective().check_file(file, libc::W_OK)?;
             data::truncate(file, size)
         }
         _ => Errno::err(libc::EINVAL),
@@ -248,7 +249,7 @@ fn change_times(file: &OpenFile, [[_, access_nanos], [seconds, nanos]]: [[i64; 2
     let user = User::effective();
     let is_allowed = match (access_nanos, nanos) {
         (libc::UTIME_OMIT, libc::UTIME_OMIT) => return Ok(()),
-        (libc::UTIME_NOW, libc::UTIME_NOW) if !user.owns(&file.inode) => user.check(&file.inode, libc::W_OK),
+        (libc::UTIME_NOW, libc::UTIME_NOW) if !user.owns(&file.inode) => user.check_file(file, libc::W_OK),
         _ => permitted(user.owns(&file.inode)),
     };
     let mtime = match nanos {
@@ -279,14 +280,27 @@ fn extended(number: i64, after: &[u64], file: &OpenFile) -> Result<i64> {
     let name = path_at(after[0]).ok_or(Errno(libc::EFAULT))?.to_bytes();
     let is_read = matches!(number, libc::SYS_getxattr | libc::SYS_lgetxattr | libc::SYS_fgetxattr);
     check_xattr(file, name, is_read)?;
-    if is_read {
+    let which = Which::of_xattr(name);
+    let set_acl = |which, value: &[u8]| {
+        let cleared = if user.is_in(file.inode.gid) { 0 } else { libc::S_ISGID };
+        acl::set(dfs, node, which, value, cleared).map(|()| permissions::note_change()).map(|()| 0).map_err(stale)
+    };
+    if let Some(which) = which.filter(|_| is_read) {
+        // Every `ls -l` asks for it. What a descriptor knows of its inode may be old.
+        let may_have_one = file.inode.may_have_xattrs() || number == libc::SYS_fgetxattr;
+        let acl = may_have_one.then(|| acl::get(dfs, node, which)).transpose().map_err(stale)?.flatten();
+        return give(&acl.ok_or(Errno(libc::ENODATA))?.pack(), after[1], after[2]);
+    } else if is_read {
         let mut value = vec![0; XATTR_MAX];
         let length = xattr::get(dfs, node, name, &mut value).map_err(stale)?;
         return give(&value[..length], after[1], after[2]);
     }
     let value = match (number, after[1], after[2] as usize) {
         (libc::SYS_removexattr | libc::SYS_lremovexattr | libc::SYS_fremovexattr, ..) => {
-            return xattr::remove(dfs, node, name).map(|()| 0).map_err(stale);
+            return which.map_or_else(
+                || xattr::remove(dfs, node, name).map(|()| 0).map_err(stale),
+                |which| set_acl(which, &[]),
+            );
         }
         (_, _, length) if length > XATTR_MAX => return Errno::err(libc::E2BIG),
         (_, _, 0) => &[][..],
@@ -296,7 +310,10 @@ fn extended(number: i64, after: &[u64], file: &OpenFile) -> Result<i64> {
             unsafe { std::slice::from_raw_parts(raw::pointer(address), length) }
         }
     };
-    xattr::set(dfs, node, name, value, after[3] as i32).map(|()| 0).map_err(stale)
+    which.map_or_else(
+        || xattr::set(dfs, node, name, value, after[3] as i32).map(|()| 0).map_err(stale),
+        |which| set_acl(which, value),
+    )
 }
 
 fn check_xattr(file: &OpenFile, name: &[u8], is_read: bool) -> Result<()> {
@@ -314,14 +331,16 @@ fn check_xattr(file: &OpenFile, name: &[u8], is_read: bool) -> Result<()> {
                 hidden
             }
         }
-        // ACLs and labels, which every `ls -l` asks for, are not there; nor are they to be made by a copy.
+        libc::S_IFLNK if Which::of_xattr(name).is_some() => Errno::err(libc::EOPNOTSUPP),
+        _ if Which::of_xattr(name).is_some() => permitted(is_read || user.owns(inode)),
+        // Labels, which every `ls -l` asks for, are not there; nor are they to be made by a copy.
         _ if !name.starts_with(b"user.") => Errno::err(libc::EOPNOTSUPP),
         _ if !is_read && name.starts_with(b"user.dfuse") => Errno::err(libc::EPERM),
         libc::S_IFDIR if !is_read && name == b"user.daos" => {
             crate::report::refuse(libc::EOPNOTSUPP, "linking a container")
         }
         libc::S_IFDIR if !is_read && inode.mode & libc::S_ISVTX != 0 && !user.owns(inode) => hidden,
-        libc::S_IFDIR | libc::S_IFREG => user.check(inode, if is_read { libc::R_OK } else { libc::W_OK }),
+        libc::S_IFDIR | libc::S_IFREG => user.check_file(file, if is_read { libc::R_OK } else { libc::W_OK }),
         _ => hidden,
     }
 }

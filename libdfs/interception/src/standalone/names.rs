@@ -4,7 +4,7 @@ use super::connection::Connection;
 use super::permissions::{self, User};
 use super::unlinked;
 use super::walk::Spot;
-use crate::{process, report};
+use crate::report;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::inode::links;
 use daos_dfs::layout::entry::{Inode, PATH_MAX};
@@ -24,10 +24,17 @@ pub fn new_entry(spot: &mut Spot, mode: u32) -> Result<(Vec<u8>, u32, Ids)> {
     let wants_directory = std::mem::take(&mut spot.wants_directory);
     let allowed = match wants_directory && mode & libc::S_IFMT != libc::S_IFDIR {
         true => Errno::err(libc::ENOENT),
-        false => spot.connection.check_writable().and_then(|()| user.check(&directory, libc::W_OK | libc::X_OK)),
+        false => spot
+            .connection
+            .check_writable()
+            .and_then(|()| user.check(&spot.connection.dfs, spot.parent(), &directory, libc::W_OK | libc::X_OK)),
     };
     allowed.map_err(|error| unless_taken(spot, error))?;
-    let umask = if mode & libc::S_IFMT == libc::S_IFLNK { 0 } else { process::with(|process| process.umask) };
+    let umask = if mode & libc::S_IFMT == libc::S_IFLNK {
+        0
+    } else {
+        permissions::umask_in(&spot.connection.dfs, spot.parent(), &directory)?
+    };
     let (mode, owner) = user.new_entry(&directory, mode, umask);
     Ok((name, mode, owner))
 }
@@ -132,7 +139,7 @@ fn check_removal(spot: &Spot, entry: &Inode) -> Result<()> {
     let directory = spot.parent_inode()?;
     let is_sticky = directory.mode & libc::S_ISVTX != 0;
     let shared = if is_sticky { links::resolve(dfs, dfs.tx, entry.clone())? } else { None };
-    user.check_removal(&directory, shared.as_ref().unwrap_or(entry))
+    user.check_removal(dfs, spot.parent(), &directory, shared.as_ref().unwrap_or(entry))
 }
 
 /// `link`, with the protection of hard links that distributions turn on.
@@ -144,7 +151,7 @@ pub fn link(mut old: Spot, mut new: Spot) -> Result<()> {
     let is_harmless = file.inode.kind() == libc::S_IFREG
         && file.inode.mode & libc::S_ISUID == 0
         && file.inode.mode & (libc::S_ISGID | libc::S_IXGRP) != libc::S_ISGID | libc::S_IXGRP
-        && user.check(&file.inode, libc::R_OK | libc::W_OK).is_ok();
+        && user.check_file(&file, libc::R_OK | libc::W_OK).is_ok();
     let is_protected = !user.owns(&file.inode) && !is_harmless;
     let name = match new_entry(&mut new, libc::S_IFREG) {
         Err(Errno(libc::EACCES)) if is_protected => return Errno::err(libc::EPERM),
@@ -202,7 +209,7 @@ fn check_move(old: &Spot, new: &Spot, moved: &Inode, replaced: Option<&Inode>, f
         check_removal(old, moved)?;
         match replaced {
             Some(replaced) => check_removal(new, replaced)?,
-            None => user.check(&new.parent_inode()?, libc::W_OK | libc::X_OK)?,
+            None => user.check(&new.connection.dfs, new.parent(), &new.parent_inode()?, libc::W_OK | libc::X_OK)?,
         }
         match replaced.filter(|_| !is_exchange).map(is_directory) {
             Some(true) if !is_directory(moved) => return Errno::err(libc::EISDIR),
@@ -210,9 +217,16 @@ fn check_move(old: &Spot, new: &Spot, moved: &Inode, replaced: Option<&Inode>, f
             _ => {}
         }
         // Its `..` changes.
-        let mut reparented = [Some(moved), replaced.filter(|_| is_exchange)].into_iter().flatten();
-        reparented.try_for_each(|inode| {
-            if changes_parent && is_directory(inode) { user.check(inode, libc::W_OK) } else { Ok(()) }
+        let mut reparented = [(old, Some(moved)), (new, replaced.filter(|_| is_exchange))].into_iter();
+        reparented.try_for_each(|(spot, inode)| {
+            let Some(inode) = inode.filter(|inode| changes_parent && is_directory(inode)) else { return Ok(()) };
+            let (dfs, name) = (&spot.connection.dfs, spot.name.as_deref().unwrap_or_default());
+            user.check(
+                dfs,
+                &Node::from_inode(dfs, spot.parent().oid, name, inode, Vec::new(), libc::O_RDONLY)?,
+                inode,
+                libc::W_OK,
+            )
         })
     };
     // That one is above the other comes first, but it is costly to ask, and libdfs refuses that by itself.

@@ -90,7 +90,7 @@ fn open_existing(spot: &mut Spot, flags: i32) -> Result<OpenFile> {
         libc::S_IFREG if wanted & libc::W_OK != 0 => spot.connection.check_writable()?,
         _ => {}
     }
-    User::effective().check(&file.inode, wanted)?;
+    User::effective().check_file(&file, wanted)?;
     match file.inode.kind() {
         libc::S_IFSOCK => return Errno::err(libc::ENXIO),
         _ if file.inode.is_special() => return report::refuse(libc::ENXIO, "opening a FIFO or a device"),
@@ -116,8 +116,8 @@ fn create_unnamed(spot: &mut Spot, flags: i32, mode: u32) -> Result<OpenFile> {
     let (directory, user) = (spot.open_file()?, User::effective());
     directory.node.directory()?;
     spot.connection.check_writable()?;
-    user.check(&directory.inode, libc::W_OK | libc::X_OK)?;
-    let umask = crate::process::with(|process| process.umask);
+    user.check_file(&directory, libc::W_OK | libc::X_OK)?;
+    let umask = super::permissions::umask_in(&spot.connection.dfs, &directory.node, &directory.inode)?;
     let (mode, owner) = user.new_entry(&directory.inode, libc::S_IFREG | mode & 0o7777, umask);
     let (node, inode) = open::make_unnamed(&spot.connection.dfs, &directory.node, mode, owner)?;
     Ok(OpenFile::new(spot.connection, Arc::new(node), inode))

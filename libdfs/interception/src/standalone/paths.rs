@@ -248,7 +248,7 @@ fn here(frame: &Frame, after: &[u64], spot: Spot) -> Result<i64> {
 fn directory_to_enter(spot: &mut Spot, changes: u32) -> Result<Vec<u8>> {
     let directory = spot.open_file()?;
     directory.node.directory()?;
-    User::effective().check(&directory.inode, libc::X_OK)?;
+    User::effective().check_file(&directory, libc::X_OK)?;
     if spot.name.is_some() {
         permissions::remember(&directory.inode, changes);
     }

@@ -4,6 +4,7 @@
 //! [`REMEMBERED_FOR`], as dfuse's are, or until a process of the session changes any.
 
 use super::connection::Connection;
+use super::open_file::OpenFile;
 use super::session;
 use crate::hook::raw;
 use crate::process::locked;
@@ -11,9 +12,11 @@ use daos_api::ObjectMode;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::inode::links::Home;
-use daos_dfs::layout::entry::Inode;
-use daos_dfs::mount::dfs::Ids;
-use daos_dfs::mount::node::Node;
+use daos_dfs::layout::acl::Acl;
+use daos_dfs::layout::entry::{Inode, Time};
+use daos_dfs::mount::dfs::{Dfs, Ids};
+use daos_dfs::mount::node::{DefaultAcl, Node};
+use daos_dfs::ops::acl::{self, Which};
 use rustc_hash::FxHashMap;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{LazyLock, Mutex};
@@ -27,6 +30,9 @@ const REMEMBERED_MAX: usize = 256;
 type Remembered = (Inode, Instant, u32);
 
 static DIRECTORIES: LazyLock<Mutex<FxHashMap<ObjectId, Remembered>>> = LazyLock::new(Mutex::default);
+/// By object, and whether it is the access ACL; with the ctime that it was read at.
+type Acls = FxHashMap<(ObjectId, bool), (Time, Option<Acl>)>;
+static ACLS: LazyLock<Mutex<Acls>> = LazyLock::new(Mutex::default);
 
 /// The inode of a directory that a path starts at.
 ///
@@ -50,6 +56,34 @@ pub fn remember(inode: &Inode, changes: u32) {
         directories.clear();
     }
     directories.insert(inode.oid, (inode.clone(), Instant::now(), changes));
+}
+
+/// An ACL of a node with this inode. It is remembered for as long as the inode's ctime stays.
+fn acl_of(dfs: &Dfs, node: &Node, inode: &Inode, which: Which) -> Result<Option<Acl>> {
+    let key = (inode.oid, which == Which::Access);
+    if let Some((_, acl)) = locked(&ACLS).get(&key).filter(|(ctime, _)| *ctime == inode.ctime) {
+        return Ok(acl.clone());
+    }
+    let acl = match inode.may_have_xattrs().then(|| acl::get(dfs, node, which)) {
+        None | Some(Err(Errno(libc::ENOENT))) => return Ok(None),
+        Some(acl) => acl?,
+    };
+    let mut acls = locked(&ACLS);
+    if acls.len() >= REMEMBERED_MAX {
+        acls.clear();
+    }
+    acls.insert(key, (inode.ctime, acl.clone()));
+    Ok(acl)
+}
+
+/// The umask for a new entry of a directory, which is told its default ACL.
+///
+/// # Errors
+/// ENOTDIR; what reading the ACL gives.
+pub fn umask_in(dfs: &Dfs, node: &Node, directory: &Inode) -> Result<u32> {
+    let default = acl_of(dfs, node, directory, Which::Default)?;
+    let umask = if default.is_some() { 0 } else { crate::process::with(|process| process.umask) };
+    node.directory().map(|it| it.note_default_acl(DefaultAcl::Known(default))).map(|()| umask)
 }
 
 /// Has every process of the session read the permissions of directories again.
@@ -100,22 +134,34 @@ impl User {
     ///
     /// # Errors
     /// EACCES.
-    pub fn check(self, inode: &Inode, wanted: i32) -> Result<()> {
-        let allowed = match () {
-            () if self.is_root() => 0o6 | u32::from(inode.mode & 0o111 != 0 || inode.kind() == libc::S_IFDIR),
-            () if self.0.uid == inode.uid => inode.mode >> 6,
-            () if self.is_in(inode.gid) => inode.mode >> 3,
-            () => inode.mode,
+    pub fn check(self, dfs: &Dfs, node: &Node, inode: &Inode, wanted: i32) -> Result<()> {
+        let is_allowed = match self.is_root() {
+            true => wanted & libc::X_OK == 0 || inode.mode & 0o111 != 0 || inode.kind() == libc::S_IFDIR,
+            false => acl::permits(
+                inode,
+                wanted,
+                self.0.uid,
+                |gid| self.is_in(gid),
+                || acl_of(dfs, node, inode, Which::Access),
+            )?,
         };
-        if wanted as u32 & !allowed & 0o7 == 0 { Ok(()) } else { Errno::err(libc::EACCES) }
+        if is_allowed { Ok(()) } else { Errno::err(libc::EACCES) }
+    }
+
+    /// As [`User::check`], of an open file.
+    ///
+    /// # Errors
+    /// EACCES.
+    pub fn check_file(self, file: &OpenFile, wanted: i32) -> Result<()> {
+        self.check(&file.connection.dfs, &file.node, &file.inode, wanted)
     }
 
     /// Checks that an entry may be taken out of a directory.
     ///
     /// # Errors
     /// EACCES; EPERM: the directory is sticky.
-    pub fn check_removal(self, directory: &Inode, entry: &Inode) -> Result<()> {
-        self.check(directory, libc::W_OK | libc::X_OK)?;
+    pub fn check_removal(self, dfs: &Dfs, node: &Node, directory: &Inode, entry: &Inode) -> Result<()> {
+        self.check(dfs, node, directory, libc::W_OK | libc::X_OK)?;
         let is_allowed = directory.mode & libc::S_ISVTX == 0 || self.owns(directory) || self.owns(entry);
         if is_allowed { Ok(()) } else { Errno::err(libc::EPERM) }
     }

@@ -79,7 +79,7 @@ fn read(from: i32, path: &[u8]) -> Result<Vec<u8>> {
     if file.inode.kind() != libc::S_IFREG {
         return Errno::err(libc::EACCES);
     }
-    User::effective().check(&file.inode, libc::X_OK)?;
+    User::effective().check_file(&file, libc::X_OK)?;
     cache::write_back_file(&file)?;
     let mut found = b"P".to_vec();
     loop {

@@ -194,7 +194,7 @@ impl Walk {
         match if self.user.is_root() { return Ok(()) } else { here.inode(self.connection) } {
             // There is nothing in a removed directory but its dots.
             Err(Errno(libc::ENOENT)) => Ok(()),
-            inode => self.user.check(&inode?, libc::X_OK),
+            inode => self.user.check(&self.connection.dfs, &here.node, &inode?, libc::X_OK),
         }
     }
 

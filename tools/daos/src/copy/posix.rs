@@ -222,7 +222,7 @@ fn times(mtime: Time) -> Timestamps {
 /// Longest list of names, and longest value, that Linux has (`XATTR_LIST_MAX`, `XATTR_SIZE_MAX`).
 const XATTR_MAX_BYTES: usize = 65536;
 
-/// The attributes of the `user` name space, by functions that list names and read values.
+/// The attributes of the `user` name space and the POSIX ACLs, by functions that list names and read values.
 fn xattrs(
     list: impl Fn(&mut [u8]) -> rustix::io::Result<usize>,
     get: impl Fn(&[u8], &mut [u8]) -> rustix::io::Result<usize>,
@@ -233,7 +233,10 @@ fn xattrs(
         size => names.truncate(size?),
     }
     let mut found = Vec::new();
-    for name in names.split(|byte| *byte == 0).filter(|name| name.starts_with(b"user.")) {
+    for name in names
+        .split(|byte| *byte == 0)
+        .filter(|name| name.starts_with(b"user.") || name.starts_with(b"system.posix_acl_"))
+    {
         let mut value = vec![0; XATTR_MAX_BYTES];
         match get(name, &mut value) {
             Err(rustix::io::Errno::NODATA) => continue,

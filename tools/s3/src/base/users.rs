@@ -2,8 +2,9 @@
 
 use super::locked;
 use daos_common::{Der, Error, Result, acl};
-use daos_dfs::layout::entry::Inode;
 use daos_dfs::mount::dfs::Ids;
+use daos_dfs::ops::acl::permits;
+use daos_dfs_objects::Entry;
 use daos_proto::users;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -45,15 +46,10 @@ impl User {
         Ok(User { principal: acl::User { name: format!("{}@", found.name), groups }, name: found.name, ids, gids })
     }
 
-    /// Whether a mount would grant `R_OK` or `X_OK` on an inode.
-    pub fn may(&self, access: i32, inode: &Inode) -> bool {
-        let shift = match () {
-            _ if self.ids.uid == 0 => return true,
-            _ if self.ids.uid == inode.uid => 6,
-            _ if self.gids.contains(&inode.gid) => 3,
-            _ => 0,
-        };
-        (inode.mode >> shift) & access as u32 == access as u32
+    /// Whether a mount would grant `R_OK` or `X_OK` on an entry.
+    pub fn may(&self, access: i32, entry: &Entry) -> bool {
+        let (uid, is_member) = (self.ids.uid, |gid| self.gids.contains(&gid));
+        uid == 0 || permits(&entry.inode, access, uid, is_member, || Ok(entry.acl.clone())) == Ok(true)
     }
 }
 

@@ -16,7 +16,7 @@ use daos_dfs::errno::Errno;
 use daos_dfs::layout::entry::Inode;
 use daos_dfs::layout::superblock::MODE_BALANCED;
 use daos_dfs::mount::dfs::{Dfs, Ids};
-use daos_dfs_objects::{Layout, S3_AKEY, Store};
+use daos_dfs_objects::{Entry, Layout, S3_AKEY, Store};
 use std::sync::Arc;
 
 /// No key leaves its bucket, by a symlink or a container link.
@@ -184,8 +184,8 @@ impl Store for Session {
         self.user.ids
     }
 
-    fn may(&self, access: i32, inode: &Inode) -> bool {
-        self.user.may(access, inode)
+    fn may(&self, access: i32, entry: &Entry) -> bool {
+        self.user.may(access, entry)
     }
 }
 

@@ -37,7 +37,7 @@ impl Info {
     /// Of a file. Its sums and metadata are only for those who may read it.
     pub fn of_file(session: &Session, entry: &Entry, stat: &Stat) -> Info {
         let stamp = record::stamp(entry.inode.oid, stat.object_epoch, stat.size);
-        let record = session.user.may(libc::R_OK, &entry.inode).then(|| Record::of(entry).valid_for(&stamp));
+        let record = session.user.may(libc::R_OK, entry).then(|| Record::of(entry).valid_for(&stamp));
         Info::new(stat, &stamp, record.unwrap_or_default())
     }
 

@@ -7,8 +7,10 @@
 //! locks ([`Lease::Lapsed`]). Engines know nothing of locks, so the holder has to ask [`Locks::check`] around its I/O.
 //!
 //! Cost: nothing for files that nobody locks here. Taking or giving back a lock is a transaction: three round trips, and
-//! one more when another session's lock is in the way. [`Locks::acquire`] never waits: who wants to wait asks again.
+//! one more when another session's lock is in the way; none while the table is delegated (`delegation`). [`Locks::acquire`] never
+//! waits: who wants to wait asks again.
 
+mod delegation;
 mod holdings;
 pub(crate) mod table;
 
@@ -17,6 +19,7 @@ use crate::mount::dfs::Dfs;
 use crate::mount::transact::in_transaction;
 use daos_api::{FetchValue, NO_TX, Object, ObjectMode, TxRef, UpdateValue};
 use daos_common::{ObjectId, hlc};
+use delegation::{COVER, Delegations};
 use holdings::{Holdings, Stamp};
 use std::collections::{HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -45,6 +48,8 @@ pub struct Locks {
     state: Mutex<State>,
     /// Never locked during a request.
     holdings: Mutex<Holdings>,
+    /// Never locked during a request. `None`: tables aren't delegated.
+    delegations: Mutex<Option<Delegations>>,
     /// A file's table and its holdings change together, under one of these.
     stripes: [Mutex<()>; STRIPES],
 }
@@ -92,8 +97,7 @@ impl Locks {
         // Noted first: if the answer is lost, the lock may be there.
         self.state().owners.entry(file).or_default().insert(lock.owner);
         let gaps = self.holdings().gaps();
-        let blocker = change(dfs, file, |tx, table| {
-            self.holdings().compare(file, session, table);
+        let blocker = self.change(dfs, file, session, |tx, table| {
             self.check_not_lost(file, lock.owner)?;
             let blocker = first_blocker(dfs, tx, table, session, &lock)?;
             if blocker.is_none() {
@@ -141,6 +145,7 @@ impl Locks {
     fn reclaim(&self, dfs: &Dfs, file: ObjectId) -> Result<()> {
         let (session, _stripe) = (self.session(dfs)?, self.stripe(file));
         let gaps = self.holdings().gaps();
+        self.undelegate(dfs, file, session)?;
         // Written even though it is the same, so that a client that has just taken the session for dead must start again.
         change_if(
             dfs,
@@ -161,6 +166,10 @@ impl Locks {
     /// What the object calls give.
     pub fn blocker(&self, dfs: &Dfs, file: ObjectId, lock: &Lock) -> Result<Option<Blocker>> {
         let session = self.state().session.as_ref().map(|session| session.oid).unwrap_or_default();
+        let _stripe = self.stripe(file);
+        if let Some(mut table) = self.delegated(dfs, file, session)? {
+            return first_blocker(dfs, NO_TX, &mut table, session, lock);
+        }
         let object = Object::open(dfs.cont, dfs.lock_table_oid(file), ObjectMode::ReadOnly)?;
         in_transaction(dfs, |tx| first_blocker(dfs, tx, &mut read(&object, tx)?, session, lock))
     }
@@ -182,7 +191,7 @@ impl Locks {
         }
         drop(state);
         self.holdings().released(file, session, owner, first, last);
-        let released = change(dfs, file, |_, table| {
+        let released = self.change(dfs, file, session, |_, table| {
             table.clear(session, owner, first, last);
             Ok(())
         });
@@ -200,11 +209,114 @@ impl Locks {
         self.release(dfs, file, owner, 0, u64::MAX)
     }
 
+    /// Lets tables be delegated. The mount has leases, and calls [`Locks::give_back`] for the objects that are due and no files.
+    pub fn allow_delegation(&self) {
+        self.delegations().get_or_insert_default();
+    }
+
+    /// Stores a delegated table, and returns the lease on its object.
+    ///
+    /// # Errors
+    /// What the object calls give. It is tried again with the next change or heartbeat.
+    pub fn give_back(&self, dfs: &Dfs, table_oid: ObjectId) -> Result<()> {
+        let session = self.state().session.as_ref().map(|session| session.oid).unwrap_or_default();
+        // The table has the file's number, and so its stripe.
+        let _stripe = self.stripe(table_oid);
+        let is_it = |file: &&ObjectId| dfs.lock_table_oid(**file) == table_oid;
+        let file = self.delegations().iter().flat_map(|it| it.tables.keys()).find(is_it).copied();
+        let stored = file.map_or(Ok(()), |file| self.undelegate(dfs, file, session));
+        stored.and(dfs.cont.return_due(table_oid).map_err(Errno::from))
+    }
+
+    /// Changes the table of a file, whose stripe is locked: in memory if it is delegated, else in a transaction.
+    fn change<T>(
+        &self,
+        dfs: &Dfs,
+        file: ObjectId,
+        session: ObjectId,
+        mut work: impl FnMut(TxRef, &mut Table) -> Result<T>,
+    ) -> Result<T> {
+        let is_frequent = self.delegations().as_mut().is_some_and(|it| it.note_change(file));
+        if let Some(mut table) = self.delegated(dfs, file, session)? {
+            let result = work(NO_TX, &mut table)?;
+            table.pack().ok_or(Errno(libc::ENOLCK))?;
+            self.delegations().get_or_insert_default().tables.insert(file, table);
+            return Ok(result);
+        }
+        let is_fresh = self.state().session.as_ref().is_some_and(|it| it.renewed.elapsed() < RENEW_EVERY);
+        let is_leased = is_frequent && is_fresh && dfs.cont.hold_exclusively(dfs.lock_table_oid(file), TABLE_DKEY)?;
+        let (mut before, mut kept) = (None, None);
+        let changed = change_if(dfs, file, Table::ne, |tx, table| {
+            self.holdings().compare(file, session, table);
+            (before, kept) = (Some(table.clone()), None);
+            let result = work(tx, table)?;
+            if is_leased && table.iter().all(|(holder, _)| holder == session) {
+                kept = Some(std::mem::take(table));
+                table.put(session, COVER);
+            }
+            Ok(result)
+        });
+        match (self.delegations().as_mut(), kept, &changed) {
+            (Some(delegations), Some(table), Ok(_)) => drop(delegations.tables.insert(file, table)),
+            // The cover may have been stored.
+            (Some(delegations), Some(_), Err(_)) => {
+                delegations.tables.insert(file, before.unwrap_or_default());
+                delegations.overdue.push(file);
+            }
+            (Some(delegations), None, _) if is_leased => delegations.note_sharing(file),
+            _ => {}
+        }
+        changed
+    }
+
+    /// The table of a file, if it is delegated and may stay so. Its stripe is locked.
+    fn delegated(&self, dfs: &Dfs, file: ObjectId, session: ObjectId) -> Result<Option<Table>> {
+        let found = self
+            .delegations()
+            .as_ref()
+            .and_then(|it| Some((it.tables.get(&file)?.clone(), it.overdue.contains(&file))));
+        match found {
+            Some((table, false)) if dfs.cont.hold_exclusively(dfs.lock_table_oid(file), TABLE_DKEY)? => Ok(Some(table)),
+            _ => self.undelegate(dfs, file, session).map(|()| None),
+        }
+    }
+
+    /// Stores a file's table in the place of its cover, if it is delegated. Its stripe is locked.
+    fn undelegate(&self, dfs: &Dfs, file: ObjectId, session: ObjectId) -> Result<()> {
+        let Some(kept) = self.delegations().as_ref().and_then(|it| it.tables.get(&file).cloned()) else {
+            return Ok(());
+        };
+        let stored = change_if(dfs, file, Table::ne, |_, table| {
+            self.holdings().compare(file, session, table);
+            // Else another client has taken the session for dead.
+            if table.iter().any(|held| held == (session, COVER)) {
+                table.drop_session(session);
+                kept.iter().for_each(|(_, lock)| table.put(session, lock));
+            }
+            Ok(())
+        });
+        if let Some(delegations) = self.delegations().as_mut() {
+            delegations.overdue.retain(|other| *other != file);
+            if stored.is_ok() { drop(delegations.tables.remove(&file)) } else { delegations.overdue.push(file) }
+        }
+        stored
+    }
+
+    fn delegations(&self) -> MutexGuard<'_, Option<Delegations>> {
+        self.delegations.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The heartbeat; to be called every [`RENEW_EVERY`]. Costs nothing without locks.
     ///
     /// # Errors
     /// What the update gives; the locks last until [`LEASE`] after the last that went well.
     pub fn renew(&self, dfs: &Dfs) -> Result<Lease> {
+        let lease = self.renew_session(dfs)?;
+        let overdue = self.delegations().iter().flat_map(|it| it.overdue.clone()).collect::<Vec<_>>();
+        overdue.into_iter().try_for_each(|file| self.give_back(dfs, dfs.lock_table_oid(file))).map(|()| lease)
+    }
+
+    fn renew_session(&self, dfs: &Dfs) -> Result<Lease> {
         let mut state = self.state();
         let State { session, owners } = &mut *state;
         match session {
@@ -227,10 +339,11 @@ impl Locks {
     /// # Errors
     /// What punching gives.
     pub fn end(&self, dfs: &Dfs) -> Result<()> {
-        match self.state().session.take() {
-            Some(session) => Ok(Object::open(dfs.cont, session.oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?),
-            None => Ok(()),
-        }
+        let Some(session) = self.state().session.take() else { return Ok(()) };
+        let delegated: Vec<_> = self.delegations().iter().flat_map(|it| it.tables.keys().copied()).collect();
+        let stored = delegated.into_iter().try_for_each(|file| self.undelegate(dfs, file, session.oid));
+        Object::open(dfs.cont, session.oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
+        stored
     }
 
     /// The session's object; made when the first lock is wanted, alive when this returns.
@@ -258,7 +371,9 @@ impl Locks {
     }
 
     fn stripe(&self, file: ObjectId) -> MutexGuard<'_, ()> {
-        self.stripes[(file.lo ^ file.hi) as usize % STRIPES].lock().unwrap_or_else(PoisonError::into_inner)
+        self.stripes[(file.lo ^ (file.hi & u64::from(u32::MAX))) as usize % STRIPES]
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -290,12 +405,7 @@ impl Session {
     }
 }
 
-/// Changes the table of a file in a transaction.
-fn change<T>(dfs: &Dfs, file: ObjectId, work: impl FnMut(TxRef, &mut Table) -> Result<T>) -> Result<T> {
-    change_if(dfs, file, Table::ne, work)
-}
-
-/// As [`change`]; `is_stored` says by the table before and after whether to write it.
+/// Changes the table of a file in a transaction; `is_stored` says by the table before and after whether to write it.
 fn change_if<T>(
     dfs: &Dfs,
     file: ObjectId,

@@ -1,0 +1,162 @@
+//! Sizes and times through a handle's cache ([`crate::cache`]).
+//!
+//! A file is leased where its size is read: at its head, or in the groups of its body that are within reach. Which of them that is may
+//! show only in the answer, which then counts for this call, and the file is leased and asked for anew.
+
+use super::array::{Array, ArrayStat};
+use super::files::stat_together;
+use crate::cache::contents::FileStat;
+use crate::cache::table::{Cache, Need, Ticket};
+use crate::object::handle::Object;
+use crate::read::fan_out::CONCURRENT_SHARDS;
+use crate::runtime::context::Context;
+use crate::tx::view::View;
+use daos_common::Result;
+use daos_common::reach::Reach;
+use daos_wire::lease::Mode;
+use daos_wire::stream::Times;
+use futures_util::{StreamExt, stream};
+use std::rc::Rc;
+
+/// A file is looked for at its head, at its home, and within its reach.
+const ROUNDS: usize = 3;
+
+/// Where the size of a file is, as far as its handle knows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Head,
+    Body(Reach),
+}
+
+impl Extent {
+    fn of(file: &Object) -> Extent {
+        match file.headed() {
+            Some(headed) if headed.is_known_moved() => Extent::Body(headed.body().known_reach()),
+            Some(_) => Extent::Head,
+            None => Extent::Body(file.known_reach()),
+        }
+    }
+
+    fn need(self, file: &Object) -> Option<Need> {
+        match self {
+            Extent::Head => file.headed()?.head().need([0]),
+            Extent::Body(reach) => file.need(reach.groups(file.groups())),
+        }
+    }
+}
+
+/// A file that isn't in the cache.
+struct Miss<'a> {
+    index: usize,
+    array: &'a Array,
+    extent: Extent,
+    ticket: Option<Ticket>,
+}
+
+impl Object {
+    /// As [`Object::times`], of a directory.
+    pub(super) async fn cached_times(
+        &self,
+        context: &Rc<Context>,
+        cache: &Cache,
+        query: impl AsyncFnOnce() -> Result<Times>,
+    ) -> Result<Times> {
+        let look = || cache.lock().valid(self.oid, context.runtime().now())?.times;
+        if let Some(times) = look() {
+            return Ok(times);
+        }
+        let tickets = self.lease_directory(context, cache).await;
+        if let Some(times) = look() {
+            return Ok(times);
+        }
+        let times = query().await?;
+        if let Some(tickets) = tickets {
+            cache.lock().store(tickets.directory, context.runtime().now(), |contents| contents.times = Some(times));
+        }
+        Ok(times)
+    }
+}
+
+/// As [`Array::stat_each`], of files in the container of the cache.
+pub(super) async fn stat_each(context: &Rc<Context>, cache: &Cache, arrays: &[&Array]) -> Result<Vec<ArrayStat>> {
+    let mut stats = vec![None; arrays.len()];
+    let mut left: Vec<usize> = (0..arrays.len()).collect();
+    for _ in 0..ROUNDS {
+        let misses = lease(context, cache, arrays, &left, &mut stats).await;
+        let is_narrow = |miss: &&Miss<'_>| matches!(miss.extent, Extent::Head | Extent::Body(Reach::Home));
+        let narrow = misses.iter().filter(is_narrow).map(|miss| miss.index).collect();
+        let mut read = vec![None; arrays.len()];
+        stat_together(context, (&View::Newest, 0), arrays, narrow, &mut read).await;
+        let has_moved = |miss: &Miss<'_>| Extent::of(miss.array.object()) != miss.extent;
+        let unanswered: Vec<_> = misses.iter().filter(|miss| read[miss.index].is_none() && !has_moved(miss)).collect();
+        let queries = unanswered.iter().map(|miss| Box::pin(miss.array.query_stat(context, &View::Newest)));
+        for (miss, stat) in
+            unanswered.iter().zip(stream::iter(queries).buffered(CONCURRENT_SHARDS).collect::<Vec<_>>().await)
+        {
+            read[miss.index] = Some(stat?);
+        }
+        left.clear();
+        for miss in &misses {
+            stats[miss.index] = read[miss.index].or(stats[miss.index]);
+            match (read[miss.index], miss.ticket) {
+                (Some(_), None) => {}
+                (Some(stat), Some(ticket)) if !has_moved(miss) => store(context, cache, miss, ticket, stat),
+                _ => left.push(miss.index),
+            }
+        }
+        if left.is_empty() {
+            break;
+        }
+    }
+    let mut all = Vec::with_capacity(stats.len());
+    for (array, stat) in arrays.iter().zip(stats) {
+        all.push(if let Some(stat) = stat { stat } else { Box::pin(array.query_stat(context, &View::Newest)).await? });
+    }
+    Ok(all)
+}
+
+/// Leases some files, and fills in the stats that are cached; the others.
+async fn lease<'a>(
+    context: &Rc<Context>,
+    cache: &Cache,
+    arrays: &[&'a Array],
+    indexes: &[usize],
+    stats: &mut [Option<ArrayStat>],
+) -> Vec<Miss<'a>> {
+    let mut is_cached = |index: usize| {
+        let (file, now): (&Object, _) = (arrays[index].object(), context.runtime().now());
+        let found = file.container.cached_file(&mut cache.lock(), file.oid, arrays[index].chunk_cells(), now);
+        found
+            .map(|FileStat { size, max_epoch, stored, .. }| stats[index] = Some(ArrayStat { size, max_epoch, stored }))
+            .is_some()
+    };
+    let with_need = |index: usize| {
+        let extent = Extent::of(arrays[index].object());
+        (index, extent, extent.need(arrays[index].object()))
+    };
+    let wanted: Vec<_> = indexes.iter().copied().filter(|index| !is_cached(*index)).map(with_need).collect();
+    let Some((first, ..)) = wanted.first() else { return Vec::new() };
+    let mut needs: Vec<&Need> = wanted.iter().filter_map(|(_, _, need)| need.as_ref()).collect();
+    needs.sort_by_key(|need| need.oid);
+    needs.dedup();
+    arrays[*first].object().container.acquire(context, cache, &needs, Mode::Shared).await;
+    let misses = wanted.iter().filter(|(index, ..)| !is_cached(*index)).map(|(index, extent, need)| {
+        let ticket = need.as_ref().and_then(|need| cache.lock().ticket(need, context.runtime().now()));
+        Miss { index: *index, array: arrays[*index], extent: *extent, ticket }
+    });
+    misses.collect()
+}
+
+fn store(
+    context: &Context,
+    cache: &Cache,
+    miss: &Miss<'_>,
+    ticket: Ticket,
+    ArrayStat { size, max_epoch, stored }: ArrayStat,
+) {
+    let (file, chunk_cells) =
+        (miss.array.object().oid, (miss.extent != Extent::Head).then(|| miss.array.chunk_cells()));
+    cache.lock().store(ticket, context.runtime().now(), |contents| {
+        contents.put_file(file, FileStat { size, max_epoch, stored, chunk_cells })
+    });
+}

@@ -1,0 +1,44 @@
+//! Counts the requests that the engines of a running system answer, by their metrics.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+/// Each request of a client or a leader counts in one of these.
+const COUNTERS: [&str; 8] =
+    ["updates", "fetches", "punches", "lists", "committed", "prepared", "errors", "lease_requests"];
+
+/// The engines of a system.
+pub struct Engines<'a> {
+    /// The numbers by which `daos_metrics` knows them.
+    pub numbers: &'a [String],
+    /// Makes a call of that tool.
+    pub daos_metrics: &'a dyn Fn() -> Command,
+}
+
+impl Engines<'_> {
+    /// The requests that each target has answered.
+    fn requests(&self) -> Vec<u64> {
+        let mut by_target = BTreeMap::new();
+        for engine in self.numbers {
+            let output = (self.daos_metrics)().args(["-C", "-S", engine]).output().expect("it runs");
+            for line in String::from_utf8_lossy(&output.stdout).lines().filter_map(|line| line.split_once("/io/")) {
+                if let [name, target, value, ..] = line.1.split(['/', ',']).collect::<Vec<_>>()[..]
+                    && COUNTERS.contains(&name.trim_end_matches("_total"))
+                {
+                    *by_target.entry((engine, target.to_owned())).or_default() +=
+                        value.parse::<u64>().expect("a number");
+                }
+            }
+        }
+        by_target.into_values().collect()
+    }
+
+    /// Those during some work, in ascending order.
+    pub fn during(&self, work: impl FnOnce()) -> Vec<u64> {
+        let before = self.requests();
+        work();
+        let mut added: Vec<u64> = self.requests().iter().zip(before).map(|(after, before)| after - before).collect();
+        added.sort_unstable();
+        added
+    }
+}

@@ -1,0 +1,89 @@
+//! What everyday commands on a mount cost in RPCs, those between engines and those for leases included.
+
+use crate::dfuse::{Mount, there_is_fuse};
+use crate::harness::{System, text};
+use crate::tools::ask;
+use daos_compat_tests::requests::Engines;
+use std::fs;
+use std::path::Path;
+
+const DIRECTORIES: usize = 10;
+const FILES_PER_DIRECTORY: usize = 100;
+const FILE_BYTES: usize = 3901;
+
+/// Whether a step has a new mount, which has cached nothing.
+#[derive(PartialEq)]
+enum Start {
+    Cold,
+    Warm,
+}
+
+/// Commands in the mount, and their most RPCs for each file. Git's own directory is on the mount, too.
+const STEPS: [(Start, &str, Option<f64>); 8] = [
+    (Start::Cold, "tar xf ../tree.tar", Some(12.0)),
+    (Start::Cold, "ls -lR tree", Some(0.2)),
+    (Start::Cold, "grep -rc value tree", Some(1.5)),
+    (Start::Warm, "sleep 2; grep -rc value tree", Some(0.2)),
+    (Start::Warm, "tar xf ../git.tar && cd tree && git status", None),
+    (Start::Cold, "cd tree && test -z \"$(git status -s || echo failed)\"", Some(0.3)),
+    (Start::Cold, "cd tree && python3 -B -m everything", Some(2.0)),
+    (Start::Cold, "rm -r tree/package*", Some(3.0)),
+];
+
+/// Python packages, and a module that imports all of them.
+fn make_tree(system: &System) {
+    let (tree, mut imports) = (system.dir().join("tree"), String::new());
+    for directory in 0..DIRECTORIES {
+        fs::create_dir_all(tree.join(format!("package{directory}"))).expect("a directory");
+        for file in 0..FILES_PER_DIRECTORY {
+            let source = format!("{:#<width$}\n", format!("value = {directory} + {file} "), width = FILE_BYTES - 1);
+            fs::write(tree.join(format!("package{directory}/module{file}.py")), source).expect("written");
+            imports += &format!("import package{directory}.module{file}\n");
+        }
+    }
+    fs::write(tree.join("everything.py"), imports).expect("written");
+    let commit = "git -c user.name=test -c user.email=test@localhost commit -qm first";
+    let repository = format!("cd tree && git init -q && git add . && {commit} && git gc -q");
+    run(system, system.dir(), &format!("tar cf tree.tar tree && ({repository}) && tar cf git.tar tree/.git"));
+}
+
+fn run(system: &System, directory: &Path, script: &str) {
+    let mut shell = system.command("sh");
+    let output = shell.args(["-c", script]).current_dir(directory).env("GIT_CONFIG_GLOBAL", "/dev/null").output();
+    let output = output.expect("it runs");
+    assert!(output.status.success(), "{script}: {}", text(&output.stderr));
+}
+
+fn counts_hold(targets: &str) {
+    let system = System::start_in_memory(&["--engines", "3", "--targets", targets, "--size", "768M"]);
+    ask(
+        &system,
+        "daos",
+        &["container", "create", "dev", "work", "--type", "POSIX", "--properties", "rd_fac:1,rd_lvl:rank"],
+    );
+    make_tree(&system);
+    let (numbers, point) = (system.metrics_numbers(), system.dir().join("mount"));
+    let engines = Engines { numbers: &numbers, daos_metrics: &|| system.command("daos_metrics") };
+    fs::create_dir(&point).expect("a directory");
+    let (mut mount, mut too_dear) = (None, Vec::new());
+    for (start, script, limit) in STEPS {
+        if start == Start::Cold {
+            mount.take().into_iter().for_each(Mount::end);
+            mount = Some(Mount::at(&system, point.clone(), &["dev", "work"]));
+        }
+        let requests = engines.during(|| run(&system, &point, script));
+        let each = requests.iter().sum::<u64>() as f64 / (DIRECTORIES * FILES_PER_DIRECTORY) as f64;
+        println!("{} targets, {script}: {each}", requests.len());
+        too_dear.extend(limit.filter(|limit| each > *limit).map(|_| (script, each)));
+    }
+    assert_eq!(too_dear, []);
+}
+
+/// Aim: everyday commands take few RPCs for each small file, and no more on 48 targets than on 3.
+#[test]
+fn everyday_commands() {
+    if there_is_fuse() {
+        counts_hold("1");
+        counts_hold("16");
+    }
+}

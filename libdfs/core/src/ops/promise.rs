@@ -1,0 +1,46 @@
+//! Promises of a mount that caches under leases: no other client changes what is promised for [`TIME`], so a kernel may cache it.
+//!
+//! Nothing is sent. What isn't in the cache is not promised.
+
+use super::attr::{self, Stat};
+use crate::layout::entry::{INODE_BYTES, Inode, SHARED_INODE};
+use crate::layout::location::Location;
+use crate::mount::dfs::Dfs;
+use crate::mount::node::Node;
+use daos_api::{ArrayStat, Generation, Promised};
+use daos_common::ObjectId;
+use std::time::Duration;
+
+/// Half of the time for which libdaos keeps a promise. The rest is for the kernel's tick, and for the way there.
+pub const TIME: Duration = Duration::from_millis(20);
+
+/// Whether a name leads to an object, or to nothing.
+pub fn name(dfs: &Dfs, Location { parent, name }: &Location, leads_to: Option<ObjectId>) -> bool {
+    inode(dfs, *parent, name).is_some_and(|found| found.map(|inode| inode.oid) == leads_to)
+}
+
+/// The attributes of a node; for a file or a directory with the generation of its contents.
+pub fn stat(dfs: &Dfs, node: &Node) -> Option<(Stat, Option<Generation>)> {
+    let Location { parent, name } =
+        node.shared().map_or_else(|| node.location(), |shared| Location::new(shared, SHARED_INODE));
+    let inode = inode(dfs, parent, &name)?.filter(|inode| inode.oid == node.oid && inode.shared() == node.shared())?;
+    let (told, generation) = match inode.kind() {
+        libc::S_IFREG => {
+            let chunk_bytes = if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes };
+            dfs.cont.promise_stat(node.oid, chunk_bytes).map(|(told, generation)| (told, Some(generation)))?
+        }
+        libc::S_IFDIR => dfs
+            .cont
+            .promise_stat(node.oid, 0)
+            .map(|(told, generation)| (attr::of_directory(told.max_epoch), Some(generation)))?,
+        _ => (ArrayStat::default(), None),
+    };
+    Some((attr::complete(dfs, &inode, told).ok()?, generation))
+}
+
+fn inode(dfs: &Dfs, directory: ObjectId, name: &[u8]) -> Option<Option<Inode>> {
+    match dfs.cont.promise_inode::<INODE_BYTES>(directory, name)? {
+        Promised::Inode(bytes) => Some(Some(Inode::unpack(&bytes))),
+        Promised::Missing => Some(None),
+    }
+}

@@ -1,0 +1,84 @@
+//! `mount.daos`: dfuse under the name by which mount(8), systemd and autofs start it for the type `daos`.
+//!
+//! `mount.daos SOURCE MOUNTPOINT [-sfnv] [-o OPTIONS]`, where the source is `POOL/CONTAINER` or `POOL`. Slashes and autofs's colon may
+//! stand before it.
+
+use daos_common::{Der, Result};
+use std::ffi::OsString;
+use std::path::Path;
+
+/// What mount(8) reports as a failure to mount.
+pub const FAILURE: u8 = 32;
+
+/// Whether the program was started by that name.
+pub fn is_called(program: &OsString) -> bool {
+    Path::new(program).file_name().is_some_and(|name| name == "mount.daos")
+}
+
+/// The arguments of dfuse for those of a mount helper; `None` if it is only to pretend (`-f`).
+///
+/// # Errors
+/// `INVAL`.
+pub fn translate(arguments: &[OsString]) -> Result<Option<Vec<OsString>>> {
+    let wrong =
+        |what: &str| Der::INVAL.err(format!("{what}; usage: mount -t daos [-o OPTIONS] POOL[/CONTAINER] MOUNTPOINT"));
+    let [source, mountpoint, flags @ ..] = arguments else { return Err(wrong("source or mount point is missing")) };
+    let source = source.to_str().ok_or_else(|| wrong("the source is no text"))?;
+    let mut translated: Vec<OsString> = vec!["dfuse".into(), "--mountpoint".into(), mountpoint.clone()];
+    let names: Vec<_> = source.trim_start_matches([':', '/']).trim_end_matches('/').split('/').collect();
+    if names.len() > 2 || names.contains(&"") || source.contains(',') {
+        return Err(wrong(&format!("{source:?} names no pool or container")));
+    }
+    translated
+        .extend(["--pool=", "--container="].iter().zip(names).map(|(option, name)| format!("{option}{name}").into()));
+    // What root mounts for the system is for all its users.
+    translated.extend(["-o".into(), format!("fsname={source},multi_user").into()]);
+    let (mut flags, mut is_fake) = (flags.iter(), false);
+    while let Some(flag) = flags.next() {
+        match flag.to_str().and_then(|flag| flag.strip_prefix('-')) {
+            Some("o") => {
+                translated.extend(["-o".into(), flags.next().ok_or_else(|| wrong("-o has no value"))?.clone()])
+            }
+            Some(letters) if !letters.is_empty() && letters.chars().all(|letter| "sfnv".contains(letter)) => {
+                is_fake |= letters.contains('f')
+            }
+            _ => return Err(wrong(&format!("{} is not supported", flag.display()))),
+        }
+    }
+    if translated.iter().any(|list| list.to_string_lossy().split(',').any(|item| item == "remount")) {
+        return Err(wrong("options can't be changed by remount: unmount it first"));
+    }
+    Ok((!is_fake).then_some(translated))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::{Options, Wanted};
+    use clap::Parser;
+
+    fn options(line: &str) -> Result<Option<Options>> {
+        Ok(translate(&line.split(' ').map(OsString::from).collect::<Vec<_>>())?.map(Options::parse_from))
+    }
+
+    /// Aim: the forms in which mount(8) and autofs call a helper.
+    #[test]
+    fn calls() {
+        for source in ["tank/home", ":/tank/home", ":tank/home/"] {
+            let found = options(&format!("{source} /mnt -sn -o ro,wb_cache,sys_name=other,_netdev")).unwrap().unwrap();
+            assert_eq!(found.wanted().unwrap(), Wanted::Container("tank".into(), "home".into()));
+            assert_eq!((found.source(), found.system()), (source.to_owned(), Some("other".to_owned())));
+            assert!(
+                found.multi_user()
+                    && found.read_only()
+                    && found.write_back()
+                    && found.unknown_mount_options().count() == 0
+            );
+        }
+        assert_eq!(options("tank /mnt").unwrap().unwrap().wanted().unwrap(), Wanted::Pool("tank".into()));
+        assert!(options("tank /mnt -f").unwrap().is_none());
+        for wrong in ["tank", "a/b/c /mnt", "/ /mnt", "tank /mnt -N 1", "tank /mnt -o", "tank /mnt -o rw,remount"] {
+            assert!(options(wrong).is_err(), "{wrong}");
+        }
+    }
+}

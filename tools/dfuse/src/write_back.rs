@@ -1,0 +1,203 @@
+//! `--enable-wb-cache`: which writes are gathered ([`daos_dfs::ops::gather`]), when they are sent, and who hears of an error.
+//!
+//! They are sent before any other use of the file through this mount, and by one thread when their lease is recalled or about to end.
+//! That thread also stores the lock tables that are due. An error is told once through each handle, by its next write, fsync or close.
+
+use crate::handles::{Handle, locked};
+use crate::inodes::Inode;
+use crate::kernel::{Kernel, in_thread};
+use crate::volume::Volume;
+use daos_common::ObjectId;
+use daos_dfs::errno::{Errno, Result};
+use daos_dfs::layout::ids::TYPE_FILE;
+use daos_dfs::mount::dfs::Dfs;
+use daos_dfs::mount::node::Node;
+use daos_dfs::ops::gather::{Gathered, Position};
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak, mpsc};
+
+/// A longer write gains little by it.
+const WRITE_MAX_BYTES: usize = 128 << 10;
+/// The first writes to a file are sent at once: a lease costs as much as they do.
+const FIRST_WRITES: u32 = 2;
+/// Files of which writes are gathered at a time, with at most 1 MiB each. All may be due at once.
+const FILES_MAX: usize = 64;
+
+/// What is held back of one file.
+#[derive(Default)]
+pub struct Pending {
+    state: Mutex<State>,
+    /// Writes have been gathered at some time.
+    is_used: AtomicBool,
+    /// Flushes that have failed.
+    failures: AtomicU64,
+}
+
+#[derive(Default)]
+struct State {
+    gathered: Gathered,
+    writes: u32,
+    last_error: Option<Errno>,
+}
+
+impl Pending {
+    /// Whether the stored size may have been behind what programs have written.
+    pub fn is_used(&self) -> bool {
+        self.is_used.load(Ordering::Acquire)
+    }
+
+    /// Flushes that have failed so far.
+    pub fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Acquire)
+    }
+}
+
+/// The write-back of a mount.
+pub struct WriteBack {
+    is_enabled: bool,
+    kernel: Kernel,
+    /// Those that may have an exclusive lease, by volume and object.
+    files: Mutex<HashMap<(u64, ObjectId), Weak<Inode>>>,
+    due: mpsc::Sender<(Weak<Volume>, ObjectId)>,
+}
+
+impl WriteBack {
+    /// Starts its thread, which ends with it.
+    ///
+    /// # Errors
+    /// What starting gives.
+    pub fn start(is_enabled: bool, kernel: Kernel) -> std::io::Result<Arc<WriteBack>> {
+        let (due, told) = mpsc::channel::<(Weak<Volume>, ObjectId)>();
+        let write_back = Arc::new(WriteBack { is_enabled, kernel, files: Mutex::default(), due });
+        let own = Arc::downgrade(&write_back);
+        std::thread::Builder::new().name("dfuse-flush".into()).spawn(move || {
+            for (volume, oid) in told {
+                own.upgrade().zip(volume.upgrade()).into_iter().for_each(|(own, volume)| own.give_back(&volume, oid));
+            }
+        })?;
+        Ok(write_back)
+    }
+
+    /// Whether writes may be gathered.
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled
+    }
+
+    /// Has the thread look after a volume's exclusive leases; `false` if that has no leases.
+    pub fn serve(&self, volume: &Arc<Volume>) -> bool {
+        let Some(recalls) = &volume.recalls else { return false };
+        recalls.watch_for_due(|| {
+            let (due, volume) = (self.due.clone(), Arc::downgrade(volume));
+            move |oid| drop(due.send((volume.clone(), oid)))
+        });
+        true
+    }
+
+    /// Gathers a write if it may and can. Otherwise it sends the earlier ones, and the caller has to send this one.
+    ///
+    /// # Errors
+    /// That of an earlier write; as [`Gathered::add`].
+    pub fn gather(&self, handle: &Handle, position: Position, data: &[u8], may_wait: bool) -> Result<bool> {
+        let (inode, volume) = (&handle.inode, &handle.inode.volume);
+        if !self.is_enabled {
+            return Ok(false);
+        }
+        let mut state = locked(&inode.pending.state);
+        state.writes = state.writes.saturating_add(1);
+        let is_wanted = may_wait
+            && data.len() <= WRITE_MAX_BYTES
+            && state.writes > FIRST_WRITES
+            && self.serve(volume)
+            && self.admit(inode);
+        if !is_wanted || !state.gathered.has_space_for(position, data.len()) {
+            self.send(inode, &mut state, Gathered::flush);
+        }
+        check(handle, &state)?;
+        inode.pending.is_used.fetch_or(is_wanted, Ordering::AcqRel);
+        if is_wanted && state.gathered.add(&volume.dfs, &inode.node, position, data)? {
+            return Ok(true);
+        }
+        self.send(inode, &mut state, Gathered::flush);
+        check(handle, &state).map(|()| false)
+    }
+
+    /// Sends what is gathered of a file.
+    pub fn flush(&self, inode: &Arc<Inode>) {
+        if inode.pending.is_used() {
+            self.send(inode, &mut locked(&inode.pending.state), Gathered::flush);
+        }
+    }
+
+    /// As [`WriteBack::flush`], for fsync and close.
+    ///
+    /// # Errors
+    /// That of a write which has failed since this handle last heard of one.
+    pub fn sync(&self, handle: &Handle) -> Result<()> {
+        self.flush(&handle.inode);
+        check(handle, &locked(&handle.inode.pending.state))
+    }
+
+    /// Sends what is gathered of all files.
+    pub fn flush_all(&self) {
+        let files: Vec<_> = locked(&self.files).values().filter_map(Weak::upgrade).collect();
+        files.iter().for_each(|inode| self.flush(inode));
+    }
+
+    /// Notes a file before it gets a lease, unless there are too many.
+    fn admit(&self, inode: &Arc<Inode>) -> bool {
+        let (key, mut files) = ((inode.volume.id, inode.node.oid), locked(&self.files));
+        if files.len() >= FILES_MAX && !files.contains_key(&key) {
+            let others: Vec<_> = files.iter().map(|(key, file)| (*key, file.upgrade())).collect();
+            for (key, file) in &others {
+                // A file whose lock is free has nothing under way, and is noted anew before its next write is gathered.
+                if file
+                    .as_ref()
+                    .is_none_or(|file| file.pending.state.try_lock().is_ok_and(|state| state.gathered.is_empty()))
+                {
+                    files.remove(key);
+                }
+            }
+            let has_space = files.len() < FILES_MAX;
+            drop(files);
+            return has_space && self.admit(inode);
+        }
+        files.insert(key, Arc::downgrade(inode));
+        true
+    }
+
+    fn give_back(&self, volume: &Volume, oid: ObjectId) {
+        let files = locked(&self.files);
+        let outcome = match files.get(&(volume.id, oid)).and_then(Weak::upgrade) {
+            Some(inode) => {
+                drop(files);
+                return self.send(&inode, &mut locked(&inode.pending.state), Gathered::give_back);
+            }
+            // Meanwhile it can't be noted, and so not be written.
+            None if oid.type_byte() == TYPE_FILE => volume.dfs.cont.return_due(oid).map_err(Errno::from),
+            None => {
+                drop(files);
+                volume.locks.give_back(&volume.dfs, oid)
+            }
+        };
+        if let Err(Errno(errno)) = outcome {
+            eprintln!("dfuse: returning the lease on object {oid}: {}", std::io::Error::from_raw_os_error(errno));
+        }
+    }
+
+    fn send(&self, inode: &Arc<Inode>, state: &mut State, how: fn(&mut Gathered, &Dfs, &Node) -> Result<()>) {
+        let Err(error) = how(&mut state.gathered, &inode.volume.dfs, &inode.node) else { return };
+        let (name, cause) = (inode.node.location().name, std::io::Error::from_raw_os_error(error.0));
+        eprintln!("dfuse: gathered writes to \"{}\" are lost: {cause}", name.escape_ascii());
+        state.last_error = Some(error);
+        inode.pending.failures.fetch_add(1, Ordering::AcqRel);
+        // The kernel's pages have what the file hasn't.
+        let (kernel, inode) = (self.kernel.clone(), inode.clone());
+        in_thread(move || _ = kernel.drop_pages(&inode));
+    }
+}
+
+fn check(handle: &Handle, state: &State) -> Result<()> {
+    let failures = handle.inode.pending.failures();
+    state.last_error.filter(|_| handle.failures_told.swap(failures, Ordering::AcqRel) != failures).map_or(Ok(()), Err)
+}
