@@ -3,11 +3,12 @@
 use crate::dfuse::{Mount, there_is_fuse, wait_until};
 use crate::harness::{System, stage, text};
 use crate::pil4dfs::preloaded;
+use crate::tools::ask;
 use daos_compat_tests::requests::Engines;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::Write;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::time::Duration;
 
 /// After this, what another client has used can be leased again.
@@ -79,6 +80,27 @@ fn changes_of_libdfs_show_at_once() {
     assert!(other.wait().expect("python ends").success());
 }
 
+/// Aim: an ordinary user's write takes away the set-id bits that another mount has set since the file was opened.
+#[test]
+fn writes_drop_set_id_bits_of_other_mounts() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let [one, other] = ["one", "other"].map(|name| Mount::new(&system, name, &["--multi-user"]));
+    let file = File::create(one.path("file")).expect("made");
+    fs::set_permissions(other.path("file"), fs::Permissions::from_mode(0o6777)).expect("set");
+    let written = std::thread::scope(|scope| {
+        let as_nobody = || {
+            rustix::thread::set_thread_uid(rustix::process::Uid::from_raw(65_534)).expect("root can change its user");
+            file.write_all_at(b"new", 0)
+        };
+        scope.spawn(as_nobody).join()
+    });
+    assert!(matches!(written, Ok(Ok(()))), "{written:?}");
+    assert_eq!(fs::metadata(other.path("file")).expect("a stat").mode(), 0o100_777);
+}
+
 /// Aim: a holder that doesn't answer keeps nobody from writing, and uses nothing out of date when it comes back.
 #[test]
 fn a_stopped_holder_is_passed() {
@@ -140,10 +162,10 @@ fn own_writes_give_the_stored_attributes() {
     }
 }
 
-/// Aim: 32 readers have 32 requests under way, on a mount with four threads.
+/// Aim: 32 programs that read, append, or get or set attributes have 32 requests under way, on a mount with four threads.
 #[test]
-fn readers_do_not_wait_for_each_other() {
-    const READERS: usize = 32;
+fn programs_do_not_wait_for_each_other() {
+    const PROGRAMS: usize = 32;
     if !there_is_fuse() {
         return;
     }
@@ -153,9 +175,9 @@ fn readers_do_not_wait_for_each_other() {
         .environment
         .extend([("D_LOG_MASK".into(), "DEBUG".into()), ("D_LOG_FILE".into(), log.display().to_string())]);
     let mount = Mount::new(&system, "mount", &["--disable-caching", "--thread-count", "4"]);
-    let files = (0..READERS).map(|number| {
+    let files = (0..PROGRAMS).map(|number| {
         fs::write(mount.path(&number.to_string()), [number as u8; 4096]).expect("written");
-        File::open(mount.path(&number.to_string())).expect("open")
+        File::options().read(true).append(true).open(mount.path(&number.to_string())).expect("open")
     });
     let files: Vec<File> = files.collect();
     let read = |number: usize| {
@@ -163,17 +185,23 @@ fn readers_do_not_wait_for_each_other() {
         files[number].read_exact_at(&mut page, 0).expect("read");
         assert_eq!(page, [number as u8; 4096]);
     };
-    let sent =
-        || fs::read_to_string(&log).expect("the log").lines().filter(|line| line.contains("ObjFetch to rank ")).count();
-    // Threads and queues learn the engine's addresses at their first use.
-    std::thread::scope(|scope| {
-        (0..READERS).for_each(|number| drop(scope.spawn(move || (0..20).for_each(|_| read(number)))))
-    });
-    std::thread::scope(|scope| {
-        let (before, _stopped) = (sent(), Stopped::new(system.engines()[0]));
-        (0..READERS).for_each(|number| drop(scope.spawn(move || read(number))));
-        wait_until("a request of each reader", || sent() >= before + READERS);
-    });
+    let append = |number: usize| (&files[number]).write_all(b"more").expect("written");
+    let stat = |number: usize| assert!(files[number].metadata().expect("a stat").len() >= 4096);
+    let set_mode = |number: usize| files[number].set_permissions(fs::Permissions::from_mode(0o600)).expect("set");
+    let sent = |kind: &str| fs::read_to_string(&log).expect("the log").lines().filter(|it| it.contains(kind)).count();
+    let calls: [(&(dyn Fn(usize) + Sync), &str); 4] =
+        [(&read, "ObjFetch to "), (&append, " to rank "), (&stat, "ObjFetch to "), (&set_mode, "ObjFetch to ")];
+    for (call, kind) in calls {
+        // Threads and queues learn the engine's addresses at their first use.
+        std::thread::scope(|scope| {
+            (0..PROGRAMS).for_each(|number| drop(scope.spawn(move || (0..20).for_each(|_| call(number)))))
+        });
+        std::thread::scope(|scope| {
+            let (before, _stopped) = (sent(kind), Stopped::new(system.engines()[0]));
+            (0..PROGRAMS).for_each(|number| drop(scope.spawn(move || call(number))));
+            wait_until("a request of each program", || sent(kind) >= before + PROGRAMS);
+        });
+    }
 }
 
 /// Aim: gathered appends take few requests, and another mount sees each at once, without a close.
@@ -218,7 +246,7 @@ fn gathered_writes_go_out_by_themselves() {
     assert_eq!(fs::metadata(other.path("log")).expect("a stat").len(), 500);
 }
 
-/// Aim: when gathered writes find the pool full, the writer gets ENOSPC.
+/// Aim: when gathered writes find the pool full or the quota used up, the writer gets that errno.
 #[test]
 fn gathered_writes_report_their_errno() {
     if !there_is_fuse() {
@@ -226,36 +254,43 @@ fn gathered_writes_report_their_errno() {
     }
     let system = System::start_in_memory(&["--targets", "1", "--size", "64M"]);
     let mount = Mount::new(&system, "mount", &["--enable-wb-cache"]);
-    let mut file = File::create(mount.path("file")).expect("made");
-    let written = (0..2048).try_for_each(|_| file.write_all(&[7; 64 << 10])).and_then(|()| file.sync_all());
-    assert_eq!(written.map_err(|error| error.raw_os_error()), Err(Some(libc::ENOSPC)));
+    for (quota, errno) in [("quota_bytes:8MiB", libc::EDQUOT), ("quota_bytes:0", libc::ENOSPC)] {
+        ask(&system, "daos", &["container", "set-prop", "dev", "dev", quota]);
+        let mut file = File::create(mount.path("file")).expect("made");
+        let written = (0..2048).try_for_each(|_| file.write_all(&[7; 64 << 10])).and_then(|()| file.sync_all());
+        assert_eq!(written.map_err(|error| error.raw_os_error()), Err(Some(errno)));
+    }
 }
 
-/// Aim: started as mount(8) and autofs start it, dfuse mounts a container for all users, with the options of an fstab line.
+/// Aim: mount(8) mounts a container for all users by a line of an fstab, and by the arguments that autofs gives it.
 #[test]
-fn the_mount_helper() {
+fn mounts_by_fstab() {
+    // The helper is installed in a mount namespace.
+    const SCRIPT: &str = r#"
+        mkdir -p point sbin && ln -s "$0" sbin/mount.daos && mount --bind sbin /usr/sbin
+        trap 'umount -l point' EXIT
+        echo "dev/missing $PWD/point daos _netdev 0 0" >wrong
+        mount -T wrong point 2>&1 || echo "status $?"
+        echo "dev/dev $PWD/point daos _netdev,nofail,x-systemd.requires=daos_agent.service 0 0" >fstab
+        mount -T fstab -a && mount -T fstab -a && echo stored >point/file && grep "$PWD/point" /proc/self/mounts
+        umount point
+        mount -n -t daos -s -o ro dev/dev point && cat point/file && grep "$PWD/point" /proc/self/mounts
+    "#;
     if !there_is_fuse() {
         return;
     }
     let system = System::start_in_memory(&[]);
-    let (helper, point) = (system.dir().join("mount.daos"), system.dir().join("point"));
-    std::os::unix::fs::symlink(stage().join("bin/dfuse"), &helper).expect("a symlink");
-    fs::create_dir(&point).expect("a directory");
-    let call = |source: &str| {
-        system
-            .command(&helper)
-            .arg(source)
-            .arg(&point)
-            .args(["-n", "-o", "ro,_netdev,nofail"])
-            .output()
-            .expect("it runs")
+    let mut shell = system.command("unshare");
+    shell.args(["--mount", "sh", "-ec", SCRIPT]).arg(stage().join("bin/dfuse")).current_dir(system.dir());
+    let output = shell.output().expect("it runs");
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    let printed = text(&output.stdout);
+    let [.., refusal, "status 32", writable, "stored", read_only] = printed.lines().collect::<Vec<_>>()[..] else {
+        panic!("{printed}");
     };
-    let refused = call("dev/missing");
-    assert!(refused.status.code() == Some(32) && text(&refused.stderr).contains("missing"), "{refused:?}");
-    let mounted = call("dev/dev");
-    let table = fs::read_to_string("/proc/self/mounts").expect("the mount table");
-    let _ = rustix::mount::unmount(&point, rustix::mount::UnmountFlags::DETACH);
-    assert!(mounted.status.success() && mounted.stderr.is_empty(), "{mounted:?}");
-    let line = table.lines().find(|line| line.starts_with(&format!("dev/dev {} fuse.daos ro,", point.display())));
-    assert!(line.is_some_and(|line| line.contains("allow_other")), "{table}");
+    assert!(refusal.contains("missing") && printed.matches("fuse.daos").count() == 2, "{printed}");
+    for (line, access) in [(writable, "rw"), (read_only, "ro")] {
+        let start = format!("dev/dev {}/point fuse.daos {access},", system.dir().display());
+        assert!(line.starts_with(&start) && line.contains("allow_other"), "{line}");
+    }
 }

@@ -33,7 +33,8 @@ fn start() -> (System, PathBuf, String) {
     (system, local, changes)
 }
 
-/// Aim: on a mount, ACLs are set, inherited, changed by chmod and enforced as locally. Another mount sees the same, and so it is in a copy.
+/// Aim: on a mount, ACLs are set, inherited, changed by chmod and enforced as locally. Another mount sees the same, and so it is in
+/// a copy, a snapshot and a backup.
 #[test]
 fn on_mounts_and_in_copies() {
     if !there_is_fuse() {
@@ -53,6 +54,16 @@ fn on_mounts_and_in_copies() {
         ask(&system, "daos", &["filesystem", "copy", "--src", from, "--dst", to]);
     }
     assert_same(&run(python(), &back, "access"), &access, "a copy of a copy");
+
+    let stream = system.dir().join("stream").display().to_string();
+    ask(&system, "daos", &["container", "create-snap", "dev", "dev", "--snap", "kept"]);
+    fs::remove_dir_all(one.path("tree")).expect("removed");
+    assert_same(&run(python(), &two.path(".snap/kept/tree"), "access"), &access, "a snapshot");
+    ask(&system, "daos", &["container", "send", "dev", "dev", "--snap", "kept", "--output", &stream]);
+    ask(&system, "daos", &["container", "receive", "dev", "restored", "--input", &stream]);
+    fs::create_dir(system.dir().join("restored")).expect("a directory");
+    let restored = Mount::at(&system, system.dir().join("restored"), &["dev", "restored", "--multi-user"]);
+    assert_same(&run(python(), &restored.path("tree"), "access"), &access, "a backup");
 }
 
 /// Aim: libpil4dfs without a mount sets and inherits them alike.

@@ -14,6 +14,7 @@ use daos_dfs::mount::node::{DefaultAcl, NodeKind};
 use daos_dfs::ops::acl::{self, Which};
 use daos_dfs::ops::attr;
 use daos_dfs::ops::attr::Stat;
+use daos_dfs::ops::promise;
 use daos_dfs::ops::removed;
 use daos_dfs::ops::removed::stale;
 use daos_dfs::ops::setattr;
@@ -21,13 +22,15 @@ use daos_dfs::ops::setattr::Change;
 use daos_dfs::ops::xattr;
 use fuser::FopenFlags;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Prefix of attributes that upstream's dfuse keeps for itself.
 const RESERVED_PREFIX: &[u8] = b"user.dfuse";
 /// The attribute that holds an SELinux label. A FUSE mount has one label for all its files, so a file without the attribute answers that
 /// labels aren't supported; `ls -l` then stops asking for each.
 const SELINUX: &[u8] = b"security.selinux";
+/// See [`refresh_mode`].
+const MODE_TIME: Duration = Duration::from_secs(1);
 
 /// The attributes as they are now. What this mount has removed keeps its last ones, and so does a file that another client has
 /// replaced, while it can be read.
@@ -68,6 +71,27 @@ pub fn change(inode: &Inode, change: Change) -> Result<Stat> {
     };
     inode.known().stat = stat.clone();
     Ok(stat)
+}
+
+/// Brings the mode up to date before a write. Without a lease on the directory it does so once in [`MODE_TIME`]: all writers of its
+/// files would otherwise queue at its target.
+///
+/// # Errors
+/// What reading the entry gives.
+pub fn refresh_mode(inode: &Inode) -> Result<()> {
+    let (dfs, node) = (&inode.volume.dfs, &inode.node);
+    if inode.known().mode_read.is_some_and(|at| at.elapsed() < MODE_TIME) {
+        return Ok(());
+    }
+    let found = match attr::inode_of(dfs, node) {
+        // The write finds out what has become of it.
+        Err(Errno(libc::ENOENT)) => return Ok(()),
+        found => found?,
+    };
+    let mut known = inode.known();
+    (known.stat.mode, known.stat.gid) = (found.mode, found.gid);
+    known.mode_read = (!promise::is_cached(dfs, node)).then(Instant::now);
+    Ok(())
 }
 
 /// Takes the set-user-id and set-group-id bits away, as a write by a thread of another user does; whether it had any.

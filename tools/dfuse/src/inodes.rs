@@ -73,6 +73,8 @@ pub struct Known {
     pub has_lockers: bool,
     /// When a directory's default ACL was last read.
     pub default_acl_read: Option<Instant>,
+    /// When a write last had to ask the engines for its mode, and got no lease.
+    pub mode_read: Option<Instant>,
     /// The thread that last listed its extended attributes.
     pub listed_by: Option<u32>,
     /// Open handles.
@@ -311,6 +313,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         standing: Standing::Named,
         has_lockers: false,
         default_acl_read: None,
+        mode_read: None,
         listed_by: None,
         opens: 0,
     };

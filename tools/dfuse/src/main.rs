@@ -5,6 +5,7 @@
 //! `docs/files.md` has the guarantees.
 #![forbid(unsafe_code)]
 
+mod answers;
 mod background;
 mod caching;
 mod catalog;
@@ -34,10 +35,12 @@ mod service;
 mod signals;
 mod snapshot_list;
 mod snapshots;
+mod threads;
 mod tree;
 mod volume;
 mod write_back;
 
+use answers::{Answers, Manner};
 use catalog::Catalog;
 use daos_common::{Der, Error, Result};
 use daos_dfs::errno::Errno;
@@ -48,13 +51,14 @@ use locks::LockDesk;
 use nix::sys::signal::{SigSet, Signal};
 use options::{Options, Wanted};
 use rustix::fs::{AtFlags, CWD, StatxFlags};
-use service::{Manner, Service};
+use service::Service;
 use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
+use threads::Threads;
 use tree::Tree;
 use volume::{Access, Volume};
 use write_back::WriteBack;
@@ -177,10 +181,11 @@ fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
 
 fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: &Path, signals: SigSet) -> Result<()> {
     let threads = options.threads()?;
-    let manner =
-        Manner { threads, queues: options.queues(threads), shared_locks: is_writable && !options.enable_local_flock };
+    let manner = Manner { queues: options.queues(threads), shared_locks: is_writable && !options.enable_local_flock };
     let (desk, kernel) = (Arc::new(LockDesk::default()), tree.kernel.clone());
-    let service = Service::new(tree, desk.clone(), WriteBack::start(options.write_back(), kernel.clone())?, manner);
+    let (threads, write_back) = (Threads::new(threads), WriteBack::start(options.write_back(), kernel.clone())?);
+    let answers = Arc::new(Answers::new(tree, desk.clone(), write_back, threads.clone(), manner));
+    let service = Service { answers, threads: threads.clone() };
     let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
         .map_err(|error| explain(&error, options, mountpoint))?;
     kernel.connect(session.notifier());
@@ -197,6 +202,7 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     }
     // The containers are closed when the session drops the service.
     let ran = session.run();
+    threads.close();
     desk.close();
     let _ = keeper.join();
     Ok(ran?)

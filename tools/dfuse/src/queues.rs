@@ -1,6 +1,7 @@
 //! Event queues: calls that are answered from their completions, on a queue's thread, while the serving threads go on.
 
 use crate::handles::locked;
+use crate::threads::{Blocked, Threads};
 use daos_api::aio::Queue;
 use daos_dfs::errno::Result;
 use std::pin::Pin;
@@ -26,9 +27,7 @@ impl LazyQueue {
 
 /// Decides where reads and writes wait. Waiting on the serving thread is quicker and saves a copy, so some of them may.
 pub struct Transfers {
-    /// Serving threads that wait for one.
-    blocked: AtomicUsize,
-    blocked_max: usize,
+    threads: Arc<Threads>,
     queues: Vec<LazyQueue>,
     next: AtomicUsize,
 }
@@ -36,36 +35,25 @@ pub struct Transfers {
 /// Where a read or write waits.
 pub enum Lane<'a> {
     /// On the serving thread, while this lives.
-    Here(Blocked<'a>),
+    Here(Option<Blocked<'a>>),
     /// In a queue.
     Queued(Queue),
 }
 
-/// Counts a serving thread as waiting.
-pub struct Blocked<'a>(&'a AtomicUsize);
-
-impl Drop for Blocked<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 impl Transfers {
-    /// For so many serving threads, half of which are kept for other requests, and queues.
-    pub fn new(threads: usize, queues: usize) -> Transfers {
+    /// With so many queues.
+    pub fn new(threads: Arc<Threads>, queues: usize) -> Transfers {
         let queues = (0..queues).map(|_| LazyQueue::default()).collect();
-        Transfers { blocked: AtomicUsize::new(0), blocked_max: threads / 2, queues, next: AtomicUsize::new(0) }
+        Transfers { threads, queues, next: AtomicUsize::new(0) }
     }
 
-    /// Where the next one waits. Without a queue, that is the serving thread.
+    /// Where the next one waits. Without a queue, that is the calling thread.
     pub fn lane(&self) -> Lane<'_> {
-        let (before, here) = (self.blocked.fetch_add(1, Ordering::Relaxed), Blocked(&self.blocked));
-        if before < self.blocked_max {
-            return Lane::Here(here);
+        if let Some(blocked) = self.threads.block_for_transfer() {
+            return Lane::Here(Some(blocked));
         }
-        self.queues[self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len()]
-            .get()
-            .map_or(Lane::Here(here), Lane::Queued)
+        let next = self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len();
+        self.queues[next].get().map_or(Lane::Here(None), Lane::Queued)
     }
 }
 

@@ -1,26 +1,25 @@
 //! Requests of the kernel, taken apart and answered.
 //!
-//! Several threads answer at a time. What a request needs that isn't cached, its thread waits for; reads and writes are
-//! [`crate::data`]'s.
+//! Several threads answer at a time. [`crate::threads`] decides where a request waits for the engines.
 
-use crate::catalog::{Catalog, Found, Item};
-use crate::coherence::{self, Occasion};
+use crate::answers::{Answers, CATALOG_TIME, Caller, GENERATION, ids};
+use crate::catalog::Item;
+use crate::coherence::Occasion;
 use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
-use crate::data::{Data, Io};
+use crate::data::Io;
 use crate::files::{self, without_privileges};
-use crate::handles::{Handle, Handles};
+use crate::handles::Handle;
 use crate::inodes::{Inode, LOCKED_ATTRIBUTE_TIME};
-use crate::ioctl::{Ioctls, Question};
+use crate::ioctl::Question;
 use crate::kernel::in_thread;
 use crate::lock_flags::is_flock;
-use crate::locks::{FLOCK_BYTE, LockDesk};
-use crate::queues::Transfers;
+use crate::locks::FLOCK_BYTE;
 use crate::readdir::{self, Name};
 use crate::reply::answered;
 use crate::revalidate::has_moved;
 use crate::snapshots;
-use crate::tree::{Content, Tree};
-use crate::write_back::WriteBack;
+use crate::threads::Threads;
+use crate::tree::Content;
 use daos_dfs::errno;
 use daos_dfs::layout::entry;
 use daos_dfs::layout::entry::Time;
@@ -33,10 +32,9 @@ use daos_dfs::ops::setattr::Change;
 use daos_dfs::ops::size;
 use daos_dfs::ops::space::PoolSpace;
 use fuser::{
-    Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, IoctlFlags, KernelConfig,
-    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus,
-    ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request,
-    TimeOrNow, WriteFlags,
+    Errno, FileHandle, Filesystem, FopenFlags, INodeNo, InitFlags, IoctlFlags, KernelConfig, LockOwner, OpenFlags,
+    Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry,
+    ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
 };
 use std::ffi::OsStr;
 use std::io::Result as IoResult;
@@ -47,113 +45,32 @@ use std::time::{Duration, SystemTime};
 
 /// Requests that the kernel sends ahead of programs.
 const BACKGROUND: u16 = 64;
-/// How long the kernel may rely on pools and their labels.
-const CATALOG_TIME: Duration = Duration::from_secs(5);
 /// Handle of the catalog's directories, which need none.
 const NO_HANDLE: FileHandle = FileHandle(0);
-const GENERATION: Generation = Generation(0);
-
-/// How requests are served.
-#[derive(Clone, Copy, Debug)]
-pub struct Manner {
-    /// Serving threads.
-    pub threads: usize,
-    /// Event queues for reads and writes.
-    pub queues: usize,
-    /// Other mounts see the locks.
-    pub shared_locks: bool,
-}
 
 /// The file system as `fuser` calls it.
-#[derive(Clone)]
 pub struct Service {
-    tree: Arc<Tree>,
-    handles: Arc<Handles>,
-    desk: Arc<LockDesk>,
-    write_back: Arc<WriteBack>,
-    data: Arc<Data>,
-    ioctls: Ioctls,
-    manner: Manner,
+    pub answers: Arc<Answers>,
+    pub threads: Arc<Threads>,
 }
 
 impl Service {
-    /// A service of a tree.
-    pub fn new(tree: Tree, desk: Arc<LockDesk>, write_back: Arc<WriteBack>, manner: Manner) -> Service {
-        let (tree, handles) = (Arc::new(tree), Arc::<Handles>::default());
-        let ioctls = Ioctls {
-            tree: tree.clone(),
-            handles: handles.clone(),
-            desk: desk.clone(),
-            write_back: write_back.is_enabled(),
-        };
-        let data = Arc::new(Data::new(Transfers::new(manner.threads, manner.queues), desk.clone(), write_back.clone()));
-        Service { tree, handles, desk, write_back, data, ioctls, manner }
-    }
-
-    /// The handle of a request for a file's contents; EIO as [`LockDesk::check`].
-    fn handle_for_io(&self, request: &Request, number: FileHandle) -> errno::Result<Arc<Handle>> {
-        let handle = self.handles.get(number.0)?;
-        self.desk.check(number.0, &handle, request.pid()).map(|()| handle)
-    }
-
-    fn in_catalog(&self, number: INodeNo) -> Option<(&Catalog, Item)> {
-        self.tree.catalog.as_ref().and_then(|catalog| Some((catalog, catalog.item(number.0)?)))
-    }
-
-    fn lookup_in_catalog(&self, catalog: &Catalog, parent: INodeNo, name: &[u8], reply: ReplyEntry) {
-        match answered!(reply, catalog.lookup(parent.0, name)) {
-            Found::Container(pool, container) => {
-                let uuids = (&pool.to_string()[..], &container.to_string()[..]);
-                self.reply_entry(self.tree.enter((parent.0, name), Default::default(), uuids), reply);
-            }
-            Found::Item(number) => {
-                let stat = catalog.item(number).map(|item| catalog.stat(&item)).unwrap_or_default();
-                reply.entry(&CATALOG_TIME, &convert::attributes(number, &stat), GENERATION);
+    /// Answers a request that may have to wait for the engines.
+    fn serve(&self, request: &Request, answer: impl FnOnce(&Arc<Answers>, Caller) + Send + 'static) {
+        let caller = Caller::from(request);
+        match self.threads.block() {
+            Some(_blocked) => answer(&self.answers, caller),
+            None => {
+                let answers = self.answers.clone();
+                self.threads.hand_over(move || answer(&answers, caller));
             }
         }
     }
+}
 
-    fn reply_entry(&self, found: errno::Result<Arc<Inode>>, reply: ReplyEntry) {
-        let inode = answered!(reply, found);
-        let (attributes, timeout) = self.entry_attributes(&inode);
-        reply.entry_with_ttls(&timeout, &self.tree.name_timeout(&inode), &attributes, GENERATION);
-    }
-
-    fn reply_created(&self, handle: Handle, flags: i32, reply: ReplyCreate) {
-        let inode = handle.inode.clone();
-        let (handle, (attributes, timeout)) = (self.handles.insert(handle), self.entry_attributes(&inode));
-        let timeout = if timeout.is_zero() { timeout } else { timeout.min(inode.name_timeout()) };
-        reply.created(&timeout, &attributes, GENERATION, FileHandle(handle), files::cache_flags(&inode, flags));
-    }
-
-    /// The attributes that come with a name, and their timeout. They can't have another `st_ino` than the inode's number.
-    fn entry_attributes(&self, inode: &Arc<Inode>) -> (FileAttr, Duration) {
-        if inode.pending.is_used() {
-            self.write_back.flush(inode);
-            // A lookup can't fail any more. Attributes that aren't promised are asked for again.
-            let _ = files::stat(inode);
-        }
-        let (attributes, timeout) = coherence::attributes(&self.tree.kernel, inode, Occasion::Look);
-        (attributes, if inode.number == inode.shown_number { timeout } else { Duration::ZERO })
-    }
-
-    /// Answers with attributes and without a name.
-    fn reply_attributes(&self, inode: &Inode, occasion: Occasion, timeout_max: Duration, reply: ReplyAttr) {
-        let (attributes, timeout) = coherence::attributes(&self.tree.kernel, inode, occasion);
-        let timeout = if timeout_max.is_zero() { timeout_max } else { timeout };
-        reply.attr(&timeout, &FileAttr { ino: INodeNo(inode.shown_number), ..attributes });
-    }
-
-    fn make(
-        &self,
-        (request, parent): (&Request, INodeNo),
-        name: &OsStr,
-        (mode, umask): (u32, u32),
-        owner: Owner,
-        content: Content<'_>,
-    ) -> errno::Result<Arc<Inode>> {
-        let parent = self.tree.directory_to_fill(request.pid(), parent.0)?;
-        self.tree.make(&parent, name.as_bytes(), files::without_umask(&parent, mode, umask)?, ids(owner), content)
+impl From<&Request> for Caller {
+    fn from(request: &Request) -> Caller {
+        Caller { thread: request.pid(), uid: request.uid(), gid: request.gid() }
     }
 }
 
@@ -170,7 +87,7 @@ impl Filesystem for Service {
             | InitFlags::FUSE_DONT_MASK
             | InitFlags::FUSE_HANDLE_KILLPRIV_V2
             | InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP;
-        if self.manner.shared_locks {
+        if self.answers.manner.shared_locks {
             wanted |= InitFlags::FUSE_POSIX_LOCKS | InitFlags::FUSE_FLOCK_LOCKS;
         }
         // What an older kernel lacks, it does without.
@@ -183,48 +100,58 @@ impl Filesystem for Service {
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        if let Some((catalog, _)) = self.in_catalog(parent) {
-            return self.lookup_in_catalog(catalog, parent, name.as_bytes(), reply);
-        }
-        let parent = answered!(reply, self.tree.directory(parent.0));
-        if parent.volume.is_snapshot_directory() {
-            return self.reply_entry(snapshots::lookup(&self.tree, &parent, name.as_bytes()), reply);
-        }
-        let (found, missing) =
-            (self.tree.lookup(request.pid(), &parent, name.as_bytes()), parent.volume.caching().missing_names);
-        if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
-            return self.reply_entry(found, reply);
-        } else if snapshots::is_reserved(&parent, name.as_bytes()) {
-            return self.reply_entry(snapshots::enter_directory(&self.tree, &parent), reply);
-        }
-        // In a directory that has moved, the call may have been sent back and may go on to make the name.
-        if !has_moved(&parent) {
-            self.tree.retries.finished(request.pid());
-        }
-        let missing = missing.max(parent.volume.promise_name(&Location::new(parent.node.oid, name.as_bytes()), None));
-        if missing.is_zero() {
-            return reply.error(Errno::ENOENT);
-        }
-        // An entry without a number: the kernel remembers that there is nothing.
-        reply.entry_with_ttls(&missing, &missing, &convert::attributes(0, &Stat::default()), GENERATION);
+        let name = name.as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            if let Some((catalog, _)) = own.in_catalog(parent) {
+                return own.lookup_in_catalog(catalog, parent, &name, reply);
+            }
+            let parent = answered!(reply, own.tree.directory(parent.0));
+            if parent.volume.is_snapshot_directory() {
+                return own.reply_entry(snapshots::lookup(&own.tree, &parent, &name), reply);
+            }
+            let (found, missing) =
+                (own.tree.lookup(caller.thread, &parent, &name), parent.volume.caching().missing_names);
+            if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
+                return own.reply_entry(found, reply);
+            } else if snapshots::is_reserved(&parent, &name) {
+                return own.reply_entry(snapshots::enter_directory(&own.tree, &parent), reply);
+            }
+            // In a directory that has moved, the call may have been sent back and may go on to make the name.
+            if !has_moved(&parent) {
+                own.tree.retries.finished(caller.thread);
+            }
+            let missing = missing.max(parent.volume.promise_name(&Location::new(parent.node.oid, &name), None));
+            if missing.is_zero() {
+                return reply.error(Errno::ENOENT);
+            }
+            // An entry without a number: the kernel remembers that there is nothing.
+            reply.entry_with_ttls(&missing, &missing, &convert::attributes(0, &Stat::default()), GENERATION);
+        });
     }
 
     fn forget(&self, _: &Request, number: INodeNo, references: u64) {
-        self.tree.inodes.forget(number.0, references);
+        self.answers.tree.inodes.forget(number.0, references);
     }
 
     fn getattr(&self, request: &Request, number: INodeNo, handle: Option<FileHandle>, reply: ReplyAttr) {
-        if let Some((catalog, item)) = self.in_catalog(number) {
-            return reply.attr(&CATALOG_TIME, &convert::attributes(number.0, &catalog.stat(&item)));
-        }
-        let inode = answered!(reply, self.tree.inode(number.0));
-        // A handle comes along before reads and writes of cached pages, and not for fstat(2).
-        answered!(reply, handle.map(|handle| self.handle_for_io(request, handle)).transpose());
-        // Before the attributes are read: a writer that closes in between may have changed them.
-        let timeout = inode.attribute_timeout();
-        self.write_back.flush(&inode);
-        answered!(reply, files::stat(&inode));
-        self.reply_attributes(&inode, if handle.is_some() { Occasion::Read } else { Occasion::Look }, timeout, reply);
+        self.serve(request, move |own, caller| {
+            if let Some((catalog, item)) = own.in_catalog(number) {
+                return reply.attr(&CATALOG_TIME, &convert::attributes(number.0, &catalog.stat(&item)));
+            }
+            let inode = answered!(reply, own.tree.inode(number.0));
+            // A handle comes along before reads and writes of cached pages, and not for fstat(2).
+            answered!(reply, handle.map(|handle| own.handle_for_io(caller, handle)).transpose());
+            // Before the attributes are read: a writer that closes in between may have changed them.
+            let timeout = inode.attribute_timeout();
+            own.write_back.flush(&inode);
+            answered!(reply, files::stat(&inode));
+            own.reply_attributes(
+                &inode,
+                if handle.is_some() { Occasion::Read } else { Occasion::Look },
+                timeout,
+                reply,
+            );
+        });
     }
 
     fn setattr(
@@ -246,32 +173,34 @@ impl Filesystem for Service {
         drop_privileges: bool,
         reply: ReplyAttr,
     ) {
-        let inode = answered!(reply, self.tree.inode_to_change(number.0));
-        answered!(reply, size.and(handle).map(|handle| self.handle_for_io(request, handle)).transpose());
-        if size.is_some() && handle.is_none() {
-            // truncate(2), by a name.
-            answered!(reply, files::revalidate(&self.tree, request.pid(), &inode));
-        }
-        self.tree.retries.finished(request.pid());
-        self.write_back.flush(&inode);
-        let now = inode.stat().mode;
-        let mut mode = mode.map(|mode| (now & libc::S_IFMT) | (mode & !libc::S_IFMT));
-        if drop_privileges && without_privileges(mode.unwrap_or(now)) != mode.unwrap_or(now) {
-            mode = Some(without_privileges(mode.unwrap_or(now)));
-        }
-        let mtime = mtime.map(|time| match time {
-            TimeOrNow::SpecificTime(time) => stored_time(time),
-            TimeOrNow::Now => Time::now(),
+        self.serve(request, move |own, caller| {
+            let inode = answered!(reply, own.tree.inode_to_change(number.0));
+            answered!(reply, size.and(handle).map(|handle| own.handle_for_io(caller, handle)).transpose());
+            if size.is_some() && handle.is_none() {
+                // truncate(2), by a name.
+                answered!(reply, files::revalidate(&own.tree, caller.thread, &inode));
+            }
+            own.tree.retries.finished(caller.thread);
+            own.write_back.flush(&inode);
+            let now = inode.stat().mode;
+            let mut mode = mode.map(|mode| (now & libc::S_IFMT) | (mode & !libc::S_IFMT));
+            if drop_privileges && without_privileges(mode.unwrap_or(now)) != mode.unwrap_or(now) {
+                mode = Some(without_privileges(mode.unwrap_or(now)));
+            }
+            let mtime = mtime.map(|time| match time {
+                TimeOrNow::SpecificTime(time) => stored_time(time),
+                TimeOrNow::Now => Time::now(),
+            });
+            answered!(reply, files::change(&inode, Change { mode, mtime, size, uid, gid, touch: size.is_none() }));
+            own.reply_attributes(&inode, Occasion::Change, Duration::MAX, reply);
         });
-        answered!(reply, files::change(&inode, Change { mode, mtime, size, uid, gid, touch: size.is_none() }));
-        self.reply_attributes(&inode, Occasion::Change, Duration::MAX, reply);
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
-        if let Some((_, Item::Label(_, _, uuid))) = self.in_catalog(number) {
+        if let Some((_, Item::Label(_, _, uuid))) = self.answers.in_catalog(number) {
             return reply.data(uuid.to_string().as_bytes());
         }
-        match &answered!(reply, self.tree.inode(number.0)).node.kind {
+        match &answered!(reply, self.answers.tree.inode(number.0)).node.kind {
             NodeKind::Symlink(target) => reply.data(target),
             _ => reply.error(Errno::EINVAL),
         }
@@ -288,7 +217,10 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        self.reply_entry(self.make((request, parent), name, (mode, umask), owner, Content::Device(device)), reply);
+        let name = name.as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            own.reply_entry(own.make((caller, parent), &name, (mode, umask), owner, Content::Device(device)), reply);
+        });
     }
 
     fn mkdir(
@@ -301,19 +233,28 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        if let Some(directory) = self.tree.snapshot_directory(parent.0) {
-            let (own, name, caller) = (self.clone(), name.as_bytes().to_vec(), ids(owner));
-            return in_thread(move || {
-                own.reply_entry(
-                    snapshots::create(&own.tree, &own.handles, &own.write_back, (&directory, &name), caller),
-                    reply,
-                );
-            });
-        }
-        self.reply_entry(
-            self.make((request, parent), name, (libc::S_IFDIR | (mode & !libc::S_IFMT), umask), owner, Content::None),
-            reply,
-        );
+        let name = name.as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            if let Some(directory) = own.tree.snapshot_directory(parent.0) {
+                let own = own.clone();
+                return in_thread(move || {
+                    own.reply_entry(
+                        snapshots::create(&own.tree, &own.handles, &own.write_back, (&directory, &name), ids(owner)),
+                        reply,
+                    );
+                });
+            }
+            own.reply_entry(
+                own.make(
+                    (caller, parent),
+                    &name,
+                    (libc::S_IFDIR | (mode & !libc::S_IFMT), umask),
+                    owner,
+                    Content::None,
+                ),
+                reply,
+            );
+        });
     }
 
     fn symlink(
@@ -325,29 +266,39 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let target = Content::Target(target.as_os_str().as_bytes());
-        self.reply_entry(self.make((request, parent), name, (libc::S_IFLNK | 0o777, 0), owner, target), reply);
+        let name = name.as_bytes().to_vec();
+        let target = target.as_os_str().as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            let target = Content::Target(&target);
+            own.reply_entry(own.make((caller, parent), &name, (libc::S_IFLNK | 0o777, 0), owner, target), reply);
+        });
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let parent = answered!(reply, self.tree.directory(parent.0));
-        answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
-        self.tree.retries.finished(request.pid());
-        answered!(reply, self.tree.remove(&parent, name.as_bytes(), false));
-        reply.ok();
+        let name = name.as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            let parent = answered!(reply, own.tree.directory(parent.0));
+            answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));
+            own.tree.retries.finished(caller.thread);
+            answered!(reply, own.tree.remove(&parent, &name, false));
+            reply.ok();
+        });
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let parent = answered!(reply, self.tree.directory(parent.0));
-        if parent.volume.is_snapshot_directory() {
-            let Some((uid, gid)) = request.uid().zip(request.gid()) else { return reply.error(Errno::EPERM) };
-            answered!(reply, snapshots::destroy(&parent, name.as_bytes(), Ids { uid, gid }));
-            return reply.ok();
-        }
-        answered!(reply, self.tree.checking_directory(request.pid(), &parent, || Ok(())));
-        self.tree.retries.finished(request.pid());
-        answered!(reply, self.tree.remove(&parent, name.as_bytes(), true));
-        reply.ok();
+        let name = name.as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            let parent = answered!(reply, own.tree.directory(parent.0));
+            if parent.volume.is_snapshot_directory() {
+                let Some((uid, gid)) = caller.uid.zip(caller.gid) else { return reply.error(Errno::EPERM) };
+                answered!(reply, snapshots::destroy(&parent, &name, Ids { uid, gid }));
+                return reply.ok();
+            }
+            answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));
+            own.tree.retries.finished(caller.thread);
+            answered!(reply, own.tree.remove(&parent, &name, true));
+            reply.ok();
+        });
     }
 
     fn rename(
@@ -361,46 +312,54 @@ impl Filesystem for Service {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let parent = answered!(reply, self.tree.directory(parent.0));
-        let new_parent = answered!(reply, self.tree.directory(new_parent.0));
-        let check_new_parent = || match parent.number == new_parent.number {
-            true => Ok(()),
-            false => self.tree.checking_directory(request.pid(), &new_parent, || Ok(())),
-        };
-        answered!(reply, self.tree.checking_directory(request.pid(), &parent, check_new_parent));
-        let renamed =
-            self.tree.rename(request.pid(), (&parent, name.as_bytes()), (&new_parent, new_name.as_bytes()), flags);
-        if renamed != errno::Errno::err(libc::ESTALE) {
-            self.tree.retries.finished(request.pid());
-        }
-        answered!(reply, renamed);
-        reply.ok();
+        let name = name.as_bytes().to_vec();
+        let new_name = new_name.as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            let parent = answered!(reply, own.tree.directory(parent.0));
+            let new_parent = answered!(reply, own.tree.directory(new_parent.0));
+            let check_new_parent = || match parent.number == new_parent.number {
+                true => Ok(()),
+                false => own.tree.checking_directory(caller.thread, &new_parent, || Ok(())),
+            };
+            answered!(reply, own.tree.checking_directory(caller.thread, &parent, check_new_parent));
+            let renamed = own.tree.rename(caller.thread, (&parent, &name), (&new_parent, &new_name), flags);
+            if renamed != errno::Errno::err(libc::ESTALE) {
+                own.tree.retries.finished(caller.thread);
+            }
+            answered!(reply, renamed);
+            reply.ok();
+        });
     }
 
     fn link(&self, request: &Request, number: INodeNo, new_parent: INodeNo, new_name: &OsStr, reply: ReplyEntry) {
-        let inode = answered!(reply, self.tree.inode(number.0));
-        let new_parent = answered!(reply, self.tree.directory_to_fill(request.pid(), new_parent.0));
-        self.reply_entry(self.tree.link(&inode, &new_parent, new_name.as_bytes()), reply);
+        let new_name = new_name.as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            let inode = answered!(reply, own.tree.inode(number.0));
+            let new_parent = answered!(reply, own.tree.directory_to_fill(caller.thread, new_parent.0));
+            own.reply_entry(own.tree.link(&inode, &new_parent, &new_name), reply);
+        });
     }
 
     fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, drop_privileges: bool, reply: ReplyOpen) {
-        let handle = Handle::new(answered!(reply, self.tree.inode(number.0)), flags.0);
-        let inode = handle.inode.clone();
-        if handle.is_writable || flags.0 & libc::O_TRUNC != 0 {
-            answered!(reply, inode.volume.check_changeable());
-        }
-        if answered!(reply, files::revalidate(&self.tree, request.pid(), &inode)) {
-            self.tree.kernel.drop_attributes(&inode);
-        }
-        self.tree.retries.finished(request.pid());
-        if flags.0 & libc::O_TRUNC != 0 {
-            self.write_back.flush(&inode);
-            if drop_privileges && answered!(reply, files::drop_privileges(request.pid(), &inode)) {
-                self.tree.kernel.drop_attributes(&inode);
+        self.serve(request, move |own, caller| {
+            let handle = Handle::new(answered!(reply, own.tree.inode(number.0)), flags.0);
+            let inode = handle.inode.clone();
+            if handle.is_writable || flags.0 & libc::O_TRUNC != 0 {
+                answered!(reply, inode.volume.check_changeable());
             }
-            answered!(reply, files::change(&inode, Change { size: Some(0), ..Change::default() }));
-        }
-        reply.opened(FileHandle(self.handles.insert(handle)), files::cache_flags(&inode, flags.0));
+            if answered!(reply, files::revalidate(&own.tree, caller.thread, &inode)) {
+                own.tree.kernel.drop_attributes(&inode);
+            }
+            own.tree.retries.finished(caller.thread);
+            if flags.0 & libc::O_TRUNC != 0 {
+                own.write_back.flush(&inode);
+                if drop_privileges && answered!(reply, files::drop_privileges(caller.thread, &inode)) {
+                    own.tree.kernel.drop_attributes(&inode);
+                }
+                answered!(reply, files::change(&inode, Change { size: Some(0), ..Change::default() }));
+            }
+            reply.opened(FileHandle(own.handles.insert(handle)), files::cache_flags(&inode, flags.0));
+        });
     }
 
     fn create(
@@ -415,18 +374,19 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let parent = answered!(reply, self.tree.directory_to_fill(request.pid(), parent.0));
-        let mode = answered!(reply, files::without_umask(&parent, mode, umask));
-        let inode = answered!(
-            reply,
-            files::create(&self.tree, request.pid(), (&parent, name.as_bytes()), (mode, flags), ids(owner))
-        );
-        self.reply_created(Handle::new(inode, flags), flags, reply);
+        let name = name.as_bytes().to_vec();
+        self.serve(request, move |own, caller| {
+            let parent = answered!(reply, own.tree.directory_to_fill(caller.thread, parent.0));
+            let mode = answered!(reply, files::without_umask(&parent, mode, umask));
+            let inode =
+                answered!(reply, files::create(&own.tree, caller.thread, (&parent, &name), (mode, flags), ids(owner)));
+            own.reply_created(Handle::new(inode, flags), flags, reply);
+        });
     }
 
     fn tmpfile(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         mode: u32,
         umask: u32,
@@ -435,12 +395,14 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let parent = answered!(reply, self.tree.directory(parent.0));
-        let mode = answered!(reply, files::without_umask(&parent, mode, umask));
-        let inode = answered!(reply, self.tree.make_unnamed(&parent, mode, ids(owner)));
-        // The kernel takes one link away itself.
-        inode.known().stat.links = 1;
-        self.reply_created(files::open_unnamed(inode, flags), flags, reply);
+        self.serve(request, move |own, _| {
+            let parent = answered!(reply, own.tree.directory(parent.0));
+            let mode = answered!(reply, files::without_umask(&parent, mode, umask));
+            let inode = answered!(reply, own.tree.make_unnamed(&parent, mode, ids(owner)));
+            // The kernel takes one link away itself.
+            inode.known().stat.links = 1;
+            own.reply_created(files::open_unnamed(inode, flags), flags, reply);
+        });
     }
 
     fn read(
@@ -454,8 +416,8 @@ impl Filesystem for Service {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let handle = answered!(reply, self.handle_for_io(request, opened));
-        self.data.read(Io { handle, number: opened.0, thread: request.pid(), offset }, size as usize, reply);
+        let handle = answered!(reply, self.answers.handle_for_io(request.into(), opened));
+        self.answers.data.read(Io { handle, number: opened.0, thread: request.pid(), offset }, size as usize, reply);
     }
 
     fn write(
@@ -470,33 +432,49 @@ impl Filesystem for Service {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let handle = answered!(reply, self.handle_for_io(request, opened));
-        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID)
-            && answered!(reply, files::drop_privileges(request.pid(), &handle.inode))
-        {
-            self.tree.kernel.drop_attributes(&handle.inode);
-        }
+        let handle = answered!(reply, self.answers.handle_for_io(request.into(), opened));
+        let io = Io { handle, number: opened.0, thread: request.pid(), offset };
         // A page of a mapping is written back at its place, and its writer may be waiting in msync.
         let flags = if how.contains(WriteFlags::FUSE_WRITE_CACHE) { libc::O_DSYNC } else { flags.0 };
-        self.data.write(Io { handle, number: opened.0, thread: request.pid(), offset }, data, flags, reply);
-    }
-
-    fn flush(&self, _: &Request, _: INodeNo, number: FileHandle, owner: LockOwner, reply: ReplyEmpty) {
-        let handle = answered!(reply, self.handles.get(number.0));
-        let written = self.write_back.sync(&handle);
-        answered!(reply, self.desk.flush(&handle.inode, number.0, owner.0));
-        answered!(reply, if handle.is_writable { written } else { Ok(()) });
-        reply.ok();
-    }
-
-    fn fsync(&self, _: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
-        if !self.write_back.is_enabled() {
-            // An update is durable when it is acknowledged. By this answer the kernel stops asking, and programs see success. The
-            // interception libraries call fdatasync before each read, and rely on that being quick.
-            return reply.error(Errno::ENOSYS);
+        let write = move |own: &Answers, data: &[u8]| {
+            if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+                answered!(reply, files::refresh_mode(&io.handle.inode));
+                if answered!(reply, files::drop_privileges(io.thread, &io.handle.inode)) {
+                    own.tree.kernel.drop_attributes(&io.handle.inode);
+                }
+            }
+            own.data.write(io, data, flags, reply);
+        };
+        // Appends and gathered writes can't wait in an event queue.
+        let blocked =
+            (flags & libc::O_APPEND != 0 || self.answers.write_back.is_enabled()).then(|| self.threads.block());
+        if let Some(None) = blocked {
+            let (answers, data) = (self.answers.clone(), data.to_vec());
+            return self.threads.hand_over(move || write(&answers, &data));
         }
-        answered!(reply, self.handles.get(handle.0).and_then(|handle| self.write_back.sync(&handle)));
-        reply.ok();
+        write(&self.answers, data);
+    }
+
+    fn flush(&self, request: &Request, _: INodeNo, number: FileHandle, owner: LockOwner, reply: ReplyEmpty) {
+        self.serve(request, move |own, _| {
+            let handle = answered!(reply, own.handles.get(number.0));
+            let written = own.write_back.sync(&handle);
+            answered!(reply, own.desk.flush(&handle.inode, number.0, owner.0));
+            answered!(reply, if handle.is_writable { written } else { Ok(()) });
+            reply.ok();
+        });
+    }
+
+    fn fsync(&self, request: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.serve(request, move |own, _| {
+            if !own.write_back.is_enabled() {
+                // An update is durable when it is acknowledged. By this answer the kernel stops asking, and programs see success. The
+                // interception libraries call fdatasync before each read, and rely on that being quick.
+                return reply.error(Errno::ENOSYS);
+            }
+            answered!(reply, own.handles.get(handle.0).and_then(|handle| own.write_back.sync(&handle)));
+            reply.ok();
+        });
     }
 
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
@@ -506,7 +484,7 @@ impl Filesystem for Service {
 
     fn release(
         &self,
-        _: &Request,
+        request: &Request,
         _: INodeNo,
         handle: FileHandle,
         _: OpenFlags,
@@ -514,64 +492,74 @@ impl Filesystem for Service {
         _: bool,
         reply: ReplyEmpty,
     ) {
-        if let Some(closed) = self.handles.remove(handle.0) {
-            self.write_back.flush(&closed.inode);
-            answered!(reply, self.desk.release(&closed.inode, handle.0));
-        }
-        reply.ok();
+        self.serve(request, move |own, _| {
+            if let Some(closed) = own.handles.remove(handle.0) {
+                own.write_back.flush(&closed.inode);
+                answered!(reply, own.desk.release(&closed.inode, handle.0));
+            }
+            reply.ok();
+        });
     }
 
     fn opendir(&self, request: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
-        if self.in_catalog(number).is_some() {
-            return reply.opened(NO_HANDLE, FopenFlags::empty());
-        }
-        let inode = answered!(reply, self.tree.directory(number.0));
-        answered!(reply, self.tree.checking_directory(request.pid(), &inode, || Ok(())));
-        self.tree.retries.finished(request.pid());
-        reply.opened(FileHandle(self.handles.insert(Handle::new(inode, flags.0))), FopenFlags::empty());
+        self.serve(request, move |own, caller| {
+            if own.in_catalog(number).is_some() {
+                return reply.opened(NO_HANDLE, FopenFlags::empty());
+            }
+            let inode = answered!(reply, own.tree.directory(number.0));
+            answered!(reply, own.tree.checking_directory(caller.thread, &inode, || Ok(())));
+            own.tree.retries.finished(caller.thread);
+            reply.opened(FileHandle(own.handles.insert(Handle::new(inode, flags.0))), FopenFlags::empty());
+        });
     }
 
-    fn readdir(&self, _: &Request, number: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
-        let add = &mut |it: Name<'_>| {
-            !reply.add(INodeNo(it.number), it.behind, file_type(it.mode), OsStr::from_bytes(it.name))
-        };
-        let listed = match self.in_catalog(number) {
-            Some((catalog, _)) => readdir::of_catalog(catalog, number.0, offset, add),
-            None => self.handles.get(handle.0).and_then(|handle| readdir::names(&self.tree, &handle, offset, add)),
-        };
-        answered!(reply, listed);
-        reply.ok();
+    fn readdir(&self, request: &Request, number: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {
+        self.serve(request, move |own, _| {
+            let add = &mut |it: Name<'_>| {
+                !reply.add(INodeNo(it.number), it.behind, file_type(it.mode), OsStr::from_bytes(it.name))
+            };
+            let listed = match own.in_catalog(number) {
+                Some((catalog, _)) => readdir::of_catalog(catalog, number.0, offset, add),
+                None => own.handles.get(handle.0).and_then(|handle| readdir::names(&own.tree, &handle, offset, add)),
+            };
+            answered!(reply, listed);
+            reply.ok();
+        });
     }
 
     fn readdirplus(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         handle: FileHandle,
         offset: u64,
         mut reply: ReplyDirectoryPlus,
     ) {
-        let add = &mut |it: Name<'_>| {
-            // The kernel lists a name with an impossible size, but doesn't link it. (Number 0 would hide it from programs.)
-            let impossible = Stat { mode: it.mode, size: u64::MAX, ..Stat::default() };
-            let only_named = || (Duration::ZERO, convert::attributes(it.number, &impossible));
-            let looked_up = |inode: &Arc<Inode>| {
-                let (attributes, timeout) = self.entry_attributes(inode);
-                (timeout.min(self.tree.name_timeout(inode)), attributes)
+        self.serve(request, move |own, _| {
+            let add = &mut |it: Name<'_>| {
+                // The kernel lists a name with an impossible size, but doesn't link it. (Number 0 would hide it from programs.)
+                let impossible = Stat { mode: it.mode, size: u64::MAX, ..Stat::default() };
+                let only_named = || (Duration::ZERO, convert::attributes(it.number, &impossible));
+                let looked_up = |inode: &Arc<Inode>| {
+                    let (attributes, timeout) = own.entry_attributes(inode);
+                    (timeout.min(own.tree.name_timeout(inode)), attributes)
+                };
+                let (timeout, attributes) = it.inode.map_or_else(only_named, looked_up);
+                !reply.add(INodeNo(it.number), it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, GENERATION)
             };
-            let (timeout, attributes) = it.inode.map_or_else(only_named, looked_up);
-            !reply.add(INodeNo(it.number), it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, GENERATION)
-        };
-        let listed = match self.in_catalog(number) {
-            Some((catalog, _)) => readdir::of_catalog(catalog, number.0, offset, add),
-            None => self.handles.get(handle.0).and_then(|it| readdir::names_with_inodes(&self.tree, &it, offset, add)),
-        };
-        answered!(reply, listed);
-        reply.ok();
+            let listed = match own.in_catalog(number) {
+                Some((catalog, _)) => readdir::of_catalog(catalog, number.0, offset, add),
+                None => {
+                    own.handles.get(handle.0).and_then(|it| readdir::names_with_inodes(&own.tree, &it, offset, add))
+                }
+            };
+            answered!(reply, listed);
+            reply.ok();
+        });
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.handles.remove(handle.0);
+        self.answers.handles.remove(handle.0);
         reply.ok();
     }
 
@@ -586,30 +574,32 @@ impl Filesystem for Service {
         _: u32,
         reply: ReplyIoctl,
     ) {
-        self.ioctls.answer(
+        self.answers.ioctls.answer(
             &Question { number: number.0, handle: handle.0, uid: request.uid(), thread: request.pid(), command, data },
             reply,
         );
     }
 
-    fn statfs(&self, _: &Request, number: INodeNo, reply: ReplyStatfs) {
-        let space = match self.in_catalog(number) {
-            Some(_) => PoolSpace::default(),
-            None => answered!(reply, self.tree.inode(number.0).and_then(|inode| inode.volume.space())),
-        };
-        let (total, free) = (space.total / SPACE_UNIT, space.free / SPACE_UNIT);
-        let available = space.available / SPACE_UNIT;
-        let (files, free_files) = space.files.unwrap_or_default();
-        reply.statfs(
-            total,
-            free,
-            available,
-            files,
-            free_files,
-            SPACE_UNIT as u32,
-            entry::NAME_MAX as u32,
-            SPACE_UNIT as u32,
-        );
+    fn statfs(&self, request: &Request, number: INodeNo, reply: ReplyStatfs) {
+        self.serve(request, move |own, _| {
+            let space = match own.in_catalog(number) {
+                Some(_) => PoolSpace::default(),
+                None => answered!(reply, own.tree.inode(number.0).and_then(|inode| inode.volume.space())),
+            };
+            let (total, free) = (space.total / SPACE_UNIT, space.free / SPACE_UNIT);
+            let available = space.available / SPACE_UNIT;
+            let (files, free_files) = space.files.unwrap_or_default();
+            reply.statfs(
+                total,
+                free,
+                available,
+                files,
+                free_files,
+                SPACE_UNIT as u32,
+                entry::NAME_MAX as u32,
+                SPACE_UNIT as u32,
+            );
+        });
     }
 
     fn setxattr(
@@ -622,45 +612,54 @@ impl Filesystem for Service {
         _: u32,
         reply: ReplyEmpty,
     ) {
-        let inode = answered!(reply, self.tree.inode_to_change(number.0));
-        answered!(
-            reply,
-            files::set_xattr(request.pid(), request.uid() == Some(0), &inode, name.as_bytes(), value, how)
-        );
-        reply.ok();
+        let name = name.as_bytes().to_vec();
+        let value = value.to_vec();
+        self.serve(request, move |own, caller| {
+            let inode = answered!(reply, own.tree.inode_to_change(number.0));
+            answered!(reply, files::set_xattr(caller.thread, caller.uid == Some(0), &inode, &name, &value, how));
+            reply.ok();
+        });
     }
 
-    fn getxattr(&self, _: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
-        if self.in_catalog(number).is_some() {
-            return reply.error(Errno::NO_XATTR);
-        }
-        let inode = answered!(reply, self.tree.inode(number.0));
-        // Without a buffer the caller asks for the size alone.
-        let limit = if size == 0 { entry::XATTR_MAX } else { size as usize };
-        let value = answered!(reply, files::xattr(&inode, name.as_bytes(), limit));
-        reply_bytes(&value, size, reply);
+    fn getxattr(&self, request: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        let name = name.as_bytes().to_vec();
+        self.serve(request, move |own, _| {
+            if own.in_catalog(number).is_some() {
+                return reply.error(Errno::NO_XATTR);
+            }
+            let inode = answered!(reply, own.tree.inode(number.0));
+            // Without a buffer the caller asks for the size alone.
+            let limit = if size == 0 { entry::XATTR_MAX } else { size as usize };
+            let value = answered!(reply, files::xattr(&inode, &name, limit));
+            reply_bytes(&value, size, reply);
+        });
     }
 
     fn listxattr(&self, request: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
-        let names = match self.in_catalog(number) {
-            Some(_) => Vec::new(),
-            None => answered!(
-                reply,
-                self.tree.inode(number.0).and_then(|inode| files::xattr_names(&self.tree, request.pid(), &inode))
-            ),
-        };
-        reply_bytes(&names, size, reply);
+        self.serve(request, move |own, caller| {
+            let names = match own.in_catalog(number) {
+                Some(_) => Vec::new(),
+                None => answered!(
+                    reply,
+                    own.tree.inode(number.0).and_then(|inode| files::xattr_names(&own.tree, caller.thread, &inode))
+                ),
+            };
+            reply_bytes(&names, size, reply);
+        });
     }
 
-    fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let inode = answered!(reply, self.tree.inode_to_change(number.0));
-        answered!(reply, files::remove_xattr(&inode, name.as_bytes()));
-        reply.ok();
+    fn removexattr(&self, request: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let name = name.as_bytes().to_vec();
+        self.serve(request, move |own, _| {
+            let inode = answered!(reply, own.tree.inode_to_change(number.0));
+            answered!(reply, files::remove_xattr(&inode, &name));
+            reply.ok();
+        });
     }
 
     fn getlk(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         _: FileHandle,
         owner: LockOwner,
@@ -670,19 +669,21 @@ impl Filesystem for Service {
         pid: u32,
         reply: ReplyLock,
     ) {
-        let inode = answered!(reply, self.tree.inode(number.0));
-        if inode.volume.is_view() {
-            return reply.locked(start, end, libc::F_UNLCK, 0);
-        }
-        match answered!(reply, self.desk.blocker(&inode, &lock(owner, (start, end), kind, pid))) {
-            Some(found) => {
-                let kind = if found.lock.exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
-                // The number of a process elsewhere would name another one here.
-                let pid = if found.ours { found.lock.pid } else { 0 };
-                reply.locked(found.lock.first, found.lock.last.min(i64::MAX as u64), kind, pid);
+        self.serve(request, move |own, _| {
+            let inode = answered!(reply, own.tree.inode(number.0));
+            if inode.volume.is_view() {
+                return reply.locked(start, end, libc::F_UNLCK, 0);
             }
-            None => reply.locked(start, end, libc::F_UNLCK, 0),
-        }
+            match answered!(reply, own.desk.blocker(&inode, &lock(owner, (start, end), kind, pid))) {
+                Some(found) => {
+                    let kind = if found.lock.exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
+                    // The number of a process elsewhere would name another one here.
+                    let pid = if found.ours { found.lock.pid } else { 0 };
+                    reply.locked(found.lock.first, found.lock.last.min(i64::MAX as u64), kind, pid);
+                }
+                None => reply.locked(start, end, libc::F_UNLCK, 0),
+            }
+        });
     }
 
     fn setlk(
@@ -698,37 +699,39 @@ impl Filesystem for Service {
         wait: bool,
         reply: ReplyEmpty,
     ) {
-        let inode = answered!(reply, self.tree.inode(number.0));
-        if inode.volume.is_view() {
-            // Nothing can be stored for it. Where nobody gets an exclusive lock, shared ones need no record.
-            return if kind == libc::F_WRLCK { reply.error(Errno::EROFS) } else { reply.ok() };
-        }
         let range = if is_flock(request, handle.0, owner.0) { (FLOCK_BYTE, FLOCK_BYTE) } else { (start, end) };
-        let wanted = lock(owner, range, kind, pid);
-        // Who gets a lock next has to find what was written under it, even if this mount stops.
-        self.write_back.flush(&inode);
-        if self.write_back.serve(&inode.volume) {
-            inode.volume.locks.allow_delegation();
-        }
-        if inode.attribute_timeout() > LOCKED_ATTRIBUTE_TIME {
-            self.tree.kernel.drop_attributes(&inode);
-        }
-        if kind == libc::F_UNLCK && inode.may_have_lost_locks() {
-            let own = self.clone();
-            return in_thread(move || {
-                // What was stored in pages under a lost lock is refused now, rather than written later.
-                own.tree.kernel.drop_pages(&inode);
+        self.serve(request, move |own, caller| {
+            let inode = answered!(reply, own.tree.inode(number.0));
+            if inode.volume.is_view() {
+                // Nothing can be stored for it. Where nobody gets an exclusive lock, shared ones need no record.
+                return if kind == libc::F_WRLCK { reply.error(Errno::EROFS) } else { reply.ok() };
+            }
+            let wanted = lock(owner, range, kind, pid);
+            // Who gets a lock next has to find what was written under it, even if this mount stops.
+            own.write_back.flush(&inode);
+            if own.write_back.serve(&inode.volume) {
+                inode.volume.locks.allow_delegation();
+            }
+            if inode.attribute_timeout() > LOCKED_ATTRIBUTE_TIME {
+                own.tree.kernel.drop_attributes(&inode);
+            }
+            if kind == libc::F_UNLCK && inode.may_have_lost_locks() {
+                let own = own.clone();
+                return in_thread(move || {
+                    // What was stored in pages under a lost lock is refused now, rather than written later.
+                    own.tree.kernel.drop_pages(&inode);
+                    answered!(reply, own.desk.unlock(&inode, owner.0, wanted.first, wanted.last));
+                    reply.ok();
+                });
+            } else if kind == libc::F_UNLCK {
                 answered!(reply, own.desk.unlock(&inode, owner.0, wanted.first, wanted.last));
-                reply.ok();
-            });
-        } else if kind == libc::F_UNLCK {
-            answered!(reply, self.desk.unlock(&inode, owner.0, wanted.first, wanted.last));
-        } else if wait {
-            return self.desk.lock(inode, handle.0, wanted, request.pid(), reply);
-        } else {
-            answered!(reply, self.desk.try_lock(&inode, handle.0, wanted));
-        }
-        reply.ok();
+            } else if wait {
+                return own.desk.lock(inode, handle.0, wanted, caller.thread, reply);
+            } else {
+                answered!(reply, own.desk.try_lock(&inode, handle.0, wanted));
+            }
+            reply.ok();
+        });
     }
 
     fn fallocate(
@@ -741,28 +744,28 @@ impl Filesystem for Service {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let inode = answered!(reply, self.handle_for_io(request, handle)).inode.clone();
-        // The kernel leaves this to us, and doesn't say who may keep the bits.
-        if request.uid() != Some(0) && answered!(reply, files::drop_privileges(request.pid(), &inode)) {
-            self.tree.kernel.drop_attributes(&inode);
-        }
-        self.write_back.flush(&inode);
-        inode.known().pages.forget_generation();
-        answered!(reply, size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length));
-        reply.ok();
+        self.serve(request, move |own, caller| {
+            let inode = answered!(reply, own.handle_for_io(caller, handle)).inode.clone();
+            // The kernel leaves this to us, and doesn't say who may keep the bits.
+            if caller.uid != Some(0) && answered!(reply, files::drop_privileges(caller.thread, &inode)) {
+                own.tree.kernel.drop_attributes(&inode);
+            }
+            own.write_back.flush(&inode);
+            inode.known().pages.forget_generation();
+            answered!(reply, size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length));
+            reply.ok();
+        });
     }
 
-    fn lseek(&self, _: &Request, number: INodeNo, _: FileHandle, offset: i64, whence: i32, reply: ReplyLseek) {
-        let inode = answered!(reply, self.tree.inode(number.0));
-        self.write_back.flush(&inode);
-        let Ok(offset) = u64::try_from(offset) else { return reply.error(Errno::ENXIO) };
-        let found = answered!(reply, size::seek(&inode.volume.dfs, &inode.node, offset, whence));
-        reply.offset(found as i64);
+    fn lseek(&self, request: &Request, number: INodeNo, _: FileHandle, offset: i64, whence: i32, reply: ReplyLseek) {
+        self.serve(request, move |own, _| {
+            let inode = answered!(reply, own.tree.inode(number.0));
+            own.write_back.flush(&inode);
+            let Ok(offset) = u64::try_from(offset) else { return reply.error(Errno::ENXIO) };
+            let found = answered!(reply, size::seek(&inode.volume.dfs, &inode.node, offset, whence));
+            reply.offset(found as i64);
+        });
     }
-}
-
-fn ids(owner: Owner) -> Ids {
-    Ids { uid: owner.uid, gid: owner.gid }
 }
 
 fn lock(owner: LockOwner, (first, last): (u64, u64), kind: i32, pid: u32) -> Lock {

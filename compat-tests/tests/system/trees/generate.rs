@@ -19,7 +19,7 @@ pub struct Mix {
     pub mappings: bool,
     /// Stores through mappings; or else times are set, since POSIX leaves open when a store changes them.
     pub stores: bool,
-    /// The container is in `twin`, too. Paths then have no `..` and no symlinks: each kernel remembers its own way to a directory.
+    /// The container is in `twin`, too. Paths then have no `..`: each kernel remembers its own way to a directory.
     pub twin: bool,
     /// Only what close-to-open consistency promises between caching clients: whole files, by absolute paths.
     pub whole_files: bool,
@@ -79,7 +79,7 @@ impl Generator {
     }
 
     fn mode(&mut self) -> i64 {
-        // A write drops only the set-id bits that its own mount has seen.
+        // A write can keep set-id bits that another client has just set.
         let [set_user, set_group] = if self.mix.twin { [0o755; 2] } else { [0o6755, 0o2775] };
         self.of(&[0o755, 0o755, 0o755, 0o777, 0o777, 0o700, 0o644, 0o555, 0o311, set_user, set_group, 0o1777])
     }
@@ -126,7 +126,9 @@ impl Generator {
             24..29 => Operation::new("rename", &[from, self.of(&[0, 0, 0, 1, 2])], &[&path, &self.path()]),
             29 => Operation::new("rename", &[from], &[&directory, &self.directory()]),
             30 => Operation::new("link", &[from], &[&path, &self.path()]),
-            31 if !self.mix.twin => Operation::new("symlink", &[from], &[&path, &self.path()]),
+            // The clients have the container at different paths.
+            31 if self.mix.twin => Operation::new("symlink", &[from], &[&path, self.of(&["a", "b", "d", "d/a", "e/"])]),
+            31 => Operation::new("symlink", &[from], &[&path, &self.path()]),
             32 => on_path("readlink", &[]),
             33 => on_path("chmod", &[self.mode()]),
             34 => on_path("chown", &[self.of(&[-1, 0, 65_534]), self.of(&[-1, 1, 65_534]), either]),

@@ -4,14 +4,16 @@
 //! directory. `TREES_SEEDS` (2), `TREES_FIRST` (1) and `TREES_STEPS` (700) set the runs. `TREES_WORKER` and `TREES_LIBRARIES` name
 //! another build of the worker and of the libraries (`consumers/glibc.sh`).
 
+mod compare;
 mod generate;
 mod world;
 
 use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::{System, compile, stage, text, tree};
-use generate::{Generator, Mix, STRANGER};
+use compare::{Comparison, Pair};
+use generate::{Generator, Mix};
+use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -19,13 +21,10 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
-use world::{Operation, World};
+use world::World;
 
 /// The user and group `nobody`.
 const NOBODY: u32 = 65_534;
-/// Operations that a failure shows.
-const SHOWN: usize = 60;
 
 /// How the workers reach the container.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,7 +34,7 @@ enum Setup {
     Preloaded(&'static str),
     /// libpil4dfs without a mount.
     Standalone,
-    /// Two mounts with this option, on a redundant container.
+    /// Two mounts with this option, on a redundant container. A second tree of processes has it by libdfs: libpil4dfs without a mount.
     TwoMounts(&'static str),
     /// Two that cache for fixed times, as they do where there are no leases.
     WithoutLeases,
@@ -107,15 +106,17 @@ impl Bench {
         let run = self.directory.path().join(&name);
         // Names of one length: symlinks hold them.
         let (local, daos, plain, check) = (run.join("ext4"), run.join("daos"), run.join("plain"), run.join("check"));
-        let below = [&local, &daos].map(|top| ["box", "twin", "local"].map(|name| top.join(name)));
+        let (local_beside, daos_beside) = (run.join("ext4-beside"), run.join("daos-beside"));
+        let below =
+            [&local, &daos, &local_beside, &daos_beside].map(|top| ["box", "twin", "local"].map(|name| top.join(name)));
         below.iter().flatten().chain([&plain, &check]).for_each(|path| fs::create_dir_all(path).expect("a directory"));
         let _check = self.mount(check.clone(), &name, &["--disable-caching"]);
         for path in [&plain, &check, &local.join("local"), &daos.join("local")] {
             fs::set_permissions(path, Permissions::from_mode(0o777)).expect("permissions");
         }
-        let _bound = ["box", "twin"].map(|name| {
-            rustix::mount::mount_bind(&plain, local.join(name)).expect("root can mount");
-            Bound(local.join(name))
+        let _bound = [local.join("box"), local.join("twin"), local_beside.join("box")].map(|point| {
+            rustix::mount::mount_bind(&plain, &point).expect("root can mount");
+            Bound(point)
         });
         let options: &[&str] = if let Setup::TwoMounts(option) = setup { &[option] } else { &[] };
         let (mut shell, twin) = (self.shell(user), matches!(setup, Setup::TwoMounts(_) | Setup::WithoutLeases));
@@ -128,7 +129,7 @@ impl Bench {
         shell.envs(libraries.first().filter(|first| *first != "-").map(|first| ("LD_PRELOAD", first)));
         let mut mounts = Vec::new();
         if setup == Setup::Standalone {
-            shell.env("D_IL_MOUNT_POINT", daos.join("box")).env("D_IL_POOL", "dev").env("D_IL_CONTAINER", &name);
+            without_mount(&mut shell, &daos, &name);
         } else {
             mounts.push(self.mount(daos.join("box"), &name, options));
             mounts.extend(twin.then(|| self.mount(daos.join("twin"), &name, options)));
@@ -137,8 +138,23 @@ impl Bench {
         let mix = Mix { locks, mappings: !twin, stores: seed % 2 == 1, twin, whole_files };
         let generator = Generator { random: StdRng::seed_from_u64(seed), mix, libraries };
         let (reference, subject) = (World::start(&local, self.shell(user)), World::start(&daos, shell));
+        let mut pairs = vec![Pair { reference, subject, setup, generator }];
+        if let Setup::TwoMounts(_) = setup {
+            let (mut shell, libraries) = (self.shell(user), vec![library("libpil4dfs.so")]);
+            without_mount(shell.env("LD_PRELOAD", &libraries[0]), &daos_beside, &name);
+            pairs.push(Pair {
+                reference: World::start(&local_beside, self.shell(user)),
+                subject: World::start(&daos_beside, shell),
+                setup: Setup::Standalone,
+                generator: Generator {
+                    random: StdRng::seed_from_u64(!seed),
+                    mix: Mix { locks: false, ..mix },
+                    libraries,
+                },
+            });
+        }
         let title = format!("{setup:?}, user {user}, seed {seed}");
-        Pair { reference, subject, setup, title: title.clone(), history: Vec::new() }.play(generator);
+        Comparison { pairs, title: title.clone(), history: Vec::new() }.play();
         let hidden = fs::read_dir(daos.join("box")).expect("a directory").count();
         assert!(setup != Setup::Standalone || hidden == 0, "{title}: files went to the directory itself");
         assert_eq!(files(&check, &daos), files(&plain, &local), "{title}: the container in the end");
@@ -150,108 +166,9 @@ impl Bench {
     }
 }
 
-/// The two worlds of a run.
-struct Pair {
-    reference: World,
-    subject: World,
-    setup: Setup,
-    title: String,
-    history: Vec<String>,
-}
-
-impl Pair {
-    fn play(mut self, mut generator: Generator) {
-        let enter = Operation::new("chdir", &[], &["$/box"]);
-        self.both(0, &enter);
-        self.both(0, &Operation::new("put", &[0, 100], &["$/box/first"]));
-        let has_libdaos = self.subject.ask(0, &Operation::new("attached", &[], &[])) == "1";
-        assert_eq!(
-            has_libdaos,
-            matches!(self.setup, Setup::Preloaded(_) | Setup::Standalone),
-            "{}: {}",
-            self.title,
-            self.subject.errors()
-        );
-        for _ in 0..setting("TREES_STEPS", 700) {
-            let worker = generator.random.random_range(0..self.reference.workers());
-            let operation = generator.next(self.reference.workers());
-            if self.is_comparable(worker, &operation) {
-                self.both(worker, &operation);
-            }
-            if matches!(operation.name, "chdir" | "fchdir" | "rename") && !generator.mix.twin {
-                let directory = self.both(worker, &Operation::new("getcwd", &[], &[]));
-                if !directory.starts_with("0 $/box") && !directory.starts_with("0 $/local") {
-                    self.both(worker, &enter);
-                }
-            }
-        }
-        while self.reference.workers() > 0 {
-            self.both(0, &Operation::new("exit", &[1], &[]));
-        }
-        // A directory that another mount has renamed has no path until it is looked up again.
-        let is_told = |line: &&str| !(generator.mix.twin && line.contains("getcwd"));
-        assert_eq!(self.subject.errors().lines().find(is_told), None, "{}", self.title);
-    }
-
-    /// Leaves out what POSIX leaves to the file system, and what the consistency contract excepts.
-    fn is_comparable(&mut self, worker: usize, operation: &Operation) -> bool {
-        let Operation { name, numbers: [first, second, ..], paths } = operation;
-        let is_shared = matches!(self.setup, Setup::TwoMounts(_));
-        if is_shared && *name == "rename" {
-            // In a rename the kernel can't take note that another mount has moved a directory: ESTALE.
-            paths.iter().for_each(|path| drop(self.both(worker, &Operation::new("stat", &[*first, 1], &[path]))));
-        }
-        let mut ask = |name, paths: &[&str]| self.reference.ask(worker, &Operation::new(name, &[*first], paths));
-        let removed = match *name {
-            // Offsets in directories differ; their locks are the kernel's alone.
-            "seek" | "flock" | "lock" | "testlock" => return ask("kind", &[]) != "directory",
-            // After an append the offset is the end that this kernel last heard of.
-            "write" | "together" | "run" if is_shared && ask("kind", &[]) == "appending" => {
-                self.both(worker, &Operation::new("fstat", &[*first], &[]));
-                return true;
-            }
-            "unlink" => &paths[0],
-            "rename" if *second == 0 => &paths[1],
-            _ => return true,
-        };
-        // What another client removes is gone, also for those who have it open.
-        let inode = ask("inode", &[removed]).parse().expect("a number");
-        !is_shared || !self.reference.holds(inode)
-    }
-
-    /// Does something in both worlds; the answer that both give.
-    fn both(&mut self, worker: usize, operation: &Operation) -> String {
-        let without_library = || Operation::new("exec", &[], &[]);
-        let expected =
-            self.reference.ask(worker, &if operation.name == "exec" { without_library() } else { operation.clone() });
-        let (mut got, asked) = (self.subject.ask(worker, operation), Instant::now());
-        let Operation { name, numbers, paths } = operation;
-        // The kernel tells of the last close behind the program's back: another mount sees its locks a moment longer.
-        while got != expected
-            && matches!(self.setup, Setup::TwoMounts(_))
-            && name.ends_with("lock")
-            && asked.elapsed().as_secs() < 10
-        {
-            got = self.subject.ask(worker, operation);
-        }
-        self.history.push(format!("{worker}: {name} {numbers:?} {} -> {expected}", paths.join(" ")));
-        // Without a mount, a program that isn't intercepted gets errors in the place of the container's files.
-        let is_refused = self.setup == Setup::Standalone
-            && (*name, numbers[1]) == ("run", STRANGER)
-            && got.matches('|').count() == 1
-            && got.split('|').zip(expected.split('|')).all(|(got, expected)| got == expected || got.contains("errno"));
-        if got != expected && !is_refused {
-            let shown = setting("TREES_SHOWN", SHOWN as u64) as usize;
-            let last = self.history[self.history.len().saturating_sub(shown)..].join("\n");
-            panic!(
-                "{}, step {}:\n{last}\nbut on DAOS: {got}\n{}",
-                self.title,
-                self.history.len(),
-                self.subject.errors()
-            );
-        }
-        expected
-    }
+/// Has libpil4dfs serve `box` of the world at `top` from a container.
+fn without_mount(shell: &mut Command, top: &Path, container: &str) {
+    shell.env("D_IL_MOUNT_POINT", top.join("box")).env("D_IL_POOL", "dev").env("D_IL_CONTAINER", container);
 }
 
 /// Everything below a directory of the world at `top`, by path.
@@ -318,19 +235,19 @@ fn with_libpil4dfs_alone() {
     compare(Setup::Standalone);
 }
 
-/// Aim: two mounts that cache nothing are one file system, with one set of locks.
+/// Aim: two mounts that cache nothing and a libdfs client are one file system, and the mounts have one set of locks.
 #[test]
 fn on_two_mounts() {
     compare(Setup::TwoMounts("--disable-caching"));
 }
 
-/// Aim: so are two that cache under leases.
+/// Aim: so it is if the mounts cache under leases.
 #[test]
 fn on_two_caching_mounts() {
     compare(Setup::TwoMounts("--enable-caching"));
 }
 
-/// Aim: and two that gather writes.
+/// Aim: and if they gather writes.
 #[test]
 fn on_two_mounts_with_write_back() {
     compare(Setup::TwoMounts("--enable-wb-cache"));

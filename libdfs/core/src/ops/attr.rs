@@ -161,6 +161,14 @@ pub fn stat_node(dfs: &Dfs, node: &Node) -> Result<Stat> {
     Ok(stat)
 }
 
+/// The inode of an open node, wherever its entry is now.
+///
+/// # Errors
+/// As [`stat_node`].
+pub fn inode_of(dfs: &Dfs, node: &Node) -> Result<Inode> {
+    Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly).map(|(_, inode)| inode)
+}
+
 /// Finds an open node's inode by `work`, and meanwhile asks the node for its size and time.
 pub(crate) fn ask_node_beside(
     dfs: &Dfs,

@@ -21,9 +21,7 @@ pub fn name(dfs: &Dfs, Location { parent, name }: &Location, leads_to: Option<Ob
 
 /// The attributes of a node; for a file or a directory with the generation of its contents.
 pub fn stat(dfs: &Dfs, node: &Node) -> Option<(Stat, Option<Generation>)> {
-    let Location { parent, name } =
-        node.shared().map_or_else(|| node.location(), |shared| Location::new(shared, SHARED_INODE));
-    let inode = inode(dfs, parent, &name)?.filter(|inode| inode.oid == node.oid && inode.shared() == node.shared())?;
+    let inode = inode_of(dfs, node)?;
     let (told, generation) = match inode.kind() {
         libc::S_IFREG => {
             let chunk_bytes = if inode.chunk_bytes == 0 { dfs.attributes.chunk_bytes } else { inode.chunk_bytes };
@@ -36,6 +34,17 @@ pub fn stat(dfs: &Dfs, node: &Node) -> Option<(Stat, Option<Generation>)> {
         _ => (ArrayStat::default(), None),
     };
     Some((attr::complete(dfs, &inode, told).ok()?, generation))
+}
+
+/// Whether the inode of a node is cached.
+pub fn is_cached(dfs: &Dfs, node: &Node) -> bool {
+    inode_of(dfs, node).is_some()
+}
+
+fn inode_of(dfs: &Dfs, node: &Node) -> Option<Inode> {
+    let Location { parent, name } =
+        node.shared().map_or_else(|| node.location(), |shared| Location::new(shared, SHARED_INODE));
+    inode(dfs, parent, &name)?.filter(|inode| inode.oid == node.oid && inode.shared() == node.shared())
 }
 
 fn inode(dfs: &Dfs, directory: ObjectId, name: &[u8]) -> Option<Option<Inode>> {

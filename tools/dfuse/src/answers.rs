@@ -1,0 +1,151 @@
+//! The state of a mount, and the replies that several kinds of requests share.
+
+use crate::catalog::{Catalog, Found, Item};
+use crate::coherence::{self, Occasion};
+use crate::convert;
+use crate::data::Data;
+use crate::files;
+use crate::handles::{Handle, Handles};
+use crate::inodes::Inode;
+use crate::ioctl::Ioctls;
+use crate::locks::LockDesk;
+use crate::queues::Transfers;
+use crate::reply::answered;
+use crate::threads::Threads;
+use crate::tree::{Content, Tree};
+use crate::write_back::WriteBack;
+use daos_dfs::errno;
+use daos_dfs::mount::dfs::Ids;
+use fuser::{FileAttr, FileHandle, Generation, INodeNo, Owner, ReplyAttr, ReplyCreate, ReplyEntry};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the kernel may rely on pools and their labels.
+pub const CATALOG_TIME: Duration = Duration::from_secs(5);
+/// That of all inodes.
+pub const GENERATION: Generation = Generation(0);
+
+/// How requests are served.
+#[derive(Clone, Copy, Debug)]
+pub struct Manner {
+    /// Event queues for reads and writes.
+    pub queues: usize,
+    /// Other mounts see the locks.
+    pub shared_locks: bool,
+}
+
+/// Who has made a request.
+#[derive(Clone, Copy)]
+pub struct Caller {
+    pub thread: u32,
+    pub uid: Option<u32>,
+    pub gid: Option<u32>,
+}
+
+/// What requests are answered from.
+pub struct Answers {
+    pub tree: Arc<Tree>,
+    pub handles: Arc<Handles>,
+    pub desk: Arc<LockDesk>,
+    pub write_back: Arc<WriteBack>,
+    pub data: Data,
+    pub ioctls: Ioctls,
+    pub manner: Manner,
+}
+
+impl Answers {
+    /// Of a tree.
+    pub fn new(
+        tree: Tree,
+        desk: Arc<LockDesk>,
+        write_back: Arc<WriteBack>,
+        threads: Arc<Threads>,
+        manner: Manner,
+    ) -> Answers {
+        let (tree, handles) = (Arc::new(tree), Arc::<Handles>::default());
+        let ioctls = Ioctls {
+            tree: tree.clone(),
+            handles: handles.clone(),
+            desk: desk.clone(),
+            write_back: write_back.is_enabled(),
+        };
+        let data = Data::new(Transfers::new(threads, manner.queues), desk.clone(), write_back.clone());
+        Answers { tree, handles, desk, write_back, data, ioctls, manner }
+    }
+
+    /// The handle of a request for a file's contents; EIO as [`LockDesk::check`].
+    pub fn handle_for_io(&self, caller: Caller, number: FileHandle) -> errno::Result<Arc<Handle>> {
+        let handle = self.handles.get(number.0)?;
+        self.desk.check(number.0, &handle, caller.thread).map(|()| handle)
+    }
+
+    /// The pool or label that a number stands for.
+    pub fn in_catalog(&self, number: INodeNo) -> Option<(&Catalog, Item)> {
+        self.tree.catalog.as_ref().and_then(|catalog| Some((catalog, catalog.item(number.0)?)))
+    }
+
+    /// Answers a lookup above the containers.
+    pub fn lookup_in_catalog(&self, catalog: &Catalog, parent: INodeNo, name: &[u8], reply: ReplyEntry) {
+        match answered!(reply, catalog.lookup(parent.0, name)) {
+            Found::Container(pool, container) => {
+                let uuids = (&pool.to_string()[..], &container.to_string()[..]);
+                self.reply_entry(self.tree.enter((parent.0, name), Default::default(), uuids), reply);
+            }
+            Found::Item(number) => {
+                let stat = catalog.item(number).map(|item| catalog.stat(&item)).unwrap_or_default();
+                reply.entry(&CATALOG_TIME, &convert::attributes(number, &stat), GENERATION);
+            }
+        }
+    }
+
+    /// Answers with an inode and its name.
+    pub fn reply_entry(&self, found: errno::Result<Arc<Inode>>, reply: ReplyEntry) {
+        let inode = answered!(reply, found);
+        let (attributes, timeout) = self.entry_attributes(&inode);
+        reply.entry_with_ttls(&timeout, &self.tree.name_timeout(&inode), &attributes, GENERATION);
+    }
+
+    /// Answers with a new file, opened with `O_*` flags.
+    pub fn reply_created(&self, handle: Handle, flags: i32, reply: ReplyCreate) {
+        let inode = handle.inode.clone();
+        let (handle, (attributes, timeout)) = (self.handles.insert(handle), self.entry_attributes(&inode));
+        let timeout = if timeout.is_zero() { timeout } else { timeout.min(inode.name_timeout()) };
+        reply.created(&timeout, &attributes, GENERATION, FileHandle(handle), files::cache_flags(&inode, flags));
+    }
+
+    /// The attributes that come with a name, and their timeout. They can't have another `st_ino` than the inode's number.
+    pub fn entry_attributes(&self, inode: &Arc<Inode>) -> (FileAttr, Duration) {
+        if inode.pending.is_used() {
+            self.write_back.flush(inode);
+            // A lookup can't fail any more. Attributes that aren't promised are asked for again.
+            let _ = files::stat(inode);
+        }
+        let (attributes, timeout) = coherence::attributes(&self.tree.kernel, inode, Occasion::Look);
+        (attributes, if inode.number == inode.shown_number { timeout } else { Duration::ZERO })
+    }
+
+    /// Answers with attributes and without a name.
+    pub fn reply_attributes(&self, inode: &Inode, occasion: Occasion, timeout_max: Duration, reply: ReplyAttr) {
+        let (attributes, timeout) = coherence::attributes(&self.tree.kernel, inode, occasion);
+        let timeout = if timeout_max.is_zero() { timeout_max } else { timeout };
+        reply.attr(&timeout, &FileAttr { ino: INodeNo(inode.shown_number), ..attributes });
+    }
+
+    /// Makes an entry in a directory.
+    pub fn make(
+        &self,
+        (caller, parent): (Caller, INodeNo),
+        name: &[u8],
+        (mode, umask): (u32, u32),
+        owner: Owner,
+        content: Content<'_>,
+    ) -> errno::Result<Arc<Inode>> {
+        let parent = self.tree.directory_to_fill(caller.thread, parent.0)?;
+        self.tree.make(&parent, name, files::without_umask(&parent, mode, umask)?, ids(owner), content)
+    }
+}
+
+/// The owner of something new.
+pub fn ids(owner: Owner) -> Ids {
+    Ids { uid: owner.uid, gid: owner.gid }
+}
