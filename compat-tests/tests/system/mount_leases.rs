@@ -273,6 +273,8 @@ fn mounts_by_fstab() {
         mount -T wrong point 2>&1 || echo "status $?"
         echo "dev/dev $PWD/point daos _netdev,nofail,x-systemd.requires=daos_agent.service 0 0" >fstab
         mount -T fstab -a && mount -T fstab -a && echo stored >point/file && grep "$PWD/point" /proc/self/mounts
+        mount -T fstab -o remount,ro point && test ! -w point/file
+        mount -T fstab -o remount,rw point && test -w point/file
         umount point
         mount -n -t daos -s -o ro dev/dev point && cat point/file && grep "$PWD/point" /proc/self/mounts
     "#;

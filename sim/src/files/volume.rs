@@ -59,6 +59,11 @@ impl<'a> Volume<'a> {
         Ok(Volume { context, container, directory: Object::open(container, oid, OPEN_RW)?, file_class })
     }
 
+    /// The ranks that have the directory, by this client's pool map.
+    pub(crate) fn directory_ranks(&self) -> Result<Vec<u32>> {
+        Ok(self.directory.layout()?.places(0).map(|place| place.rank.0).collect())
+    }
+
     /// The ID of the file with a number.
     pub(crate) fn new_id(&self, number: u64, head: HeadPlace) -> Result<ObjectId> {
         let number = ObjectId { lo: DIRECTORY + 1 + number, hi: 0 };

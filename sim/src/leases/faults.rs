@@ -12,6 +12,8 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
+const MOVE_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// Stops all that a client does, as SIGSTOP would. For the others it is dead meanwhile.
 #[derive(Default)]
 pub(super) struct Pause {
@@ -50,18 +52,37 @@ pub(super) async fn of_holder(world: &World, pauses: &[Pause], random: &mut StdR
     world.sleep(millis(random, 500..3000)).await;
 }
 
+/// Restarts engines at once, so that leases of the old processes are still in use.
+pub(super) async fn restart(world: &World, ranks: &[u32]) -> Result<()> {
+    for &rank in ranks {
+        world.kill(rank);
+        world.keep_down(rank, true);
+    }
+    for &rank in ranks {
+        world.start(rank).await?;
+        world.keep_down(rank, false);
+    }
+    Ok(())
+}
+
+/// Drains or reintegrates ranks, and returns as soon as their shards have moved.
+pub(super) async fn move_shards(world: &World, ranks: &[u32], wanted: Wanted) {
+    let before = world.oldest_map(POOL);
+    for &rank in ranks {
+        world.want(POOL, rank, wanted).await;
+    }
+    let end = world.network.elapsed() + MOVE_TIMEOUT;
+    while (world.oldest_map(POOL) == before || world.is_moving(POOL)) && world.network.elapsed() < end {
+        world.sleep(Duration::from_millis(10)).await;
+    }
+}
+
 /// Restarts engines, changes the leaders of groups, moves shards, or steps a clock.
 pub(super) async fn of_engine(world: &World, is_redundant: bool, random: &mut StdRng) -> Result<()> {
     let rank = random.random_range(0..world.engines());
     match random.random_range(0..6) {
         0 => world.cut_power(rank, random)?,
-        // At once, so that leases of the old process are still in use.
-        1 => {
-            world.kill(rank);
-            world.keep_down(rank, true);
-            world.start(rank).await?;
-            world.keep_down(rank, false);
-        }
+        1 => restart(world, &[rank]).await?,
         2 => {
             world.stand_still(rank, true);
             world.sleep(millis(random, 200..8000)).await;

@@ -1,10 +1,11 @@
 //! Simulation runs in which clients cache under leases, and must never read anything older than the last acknowledged write.
 //!
 //! Two holders read the entries and sizes of a few files all the time. They and a client without a cache make the files, change their
-//! entries and extend them, seldom enough for leases to be granted in between. A run has three phases:
+//! entries and extend them, seldom enough for leases to be granted in between. A run has four phases:
 //! 1. No faults. A holder keeps writes back under exclusive leases, and they count as acknowledged at once.
-//! 2. Holders pause and are cut off. No write of the third client takes much longer than a term.
-//! 3. Engines restart, pause and leave the pool, and their clocks step.
+//! 2. All shards of the directory restart, and later move, while a lease on it lasts. A write follows at once.
+//! 3. Holders pause and are cut off. No write of the third client takes much longer than a term.
+//! 4. Engines restart, pause and leave the pool, and their clocks step.
 
 mod faults;
 mod history;
@@ -14,9 +15,10 @@ use crate::files::volume::{CHUNK_BYTES, HeadPlace, Volume};
 use crate::verdict::Outcome;
 use crate::world::World;
 use daos_client::View;
+use daos_common::pool_map::Wanted;
 use daos_common::{Der, ObjectId, Result};
 use daos_failpoints::planted::Bug;
-use daos_wire::lease::TERM;
+use daos_wire::lease::{QUIET, TERM};
 use faults::Pause;
 use futures_util::future::{FutureExt, join_all, select, try_join_all};
 use history::History;
@@ -37,6 +39,8 @@ const FILES: u64 = 64;
 /// Faults of each of the later phases.
 const FAULTS: u32 = 6;
 const GATHERED_WRITES: u32 = 4;
+/// After this, engines that have restarted or got shards work as usual.
+const SETTLING_TIME: Duration = Duration::from_secs(3);
 /// A write may meet one lease at its file's head, and then one at its body.
 const LONGEST_WRITE: Duration = Duration::from_millis(2 * TERM.as_millis() as u64 + 200);
 
@@ -135,6 +139,7 @@ impl<'a> Run<'a> {
         };
         let phases = async {
             self.gather().await?;
+            self.lose_leases().await?;
             let writers = writers.map(|_| Ok(()));
             select(pin!(faults), pin!(writers)).await.factor_first().0
         };
@@ -256,6 +261,37 @@ impl<'a> Run<'a> {
             flushed?;
         }
         self.note(if gathered > 0 { Ok(()) } else { Err(Der::MISMATCH.err("no exclusive lease was granted")) });
+        Ok(())
+    }
+
+    /// Has all targets forget the directory's leases: by a restart, and by handing their shards to others.
+    async fn lose_leases(&self) -> Result<()> {
+        let (writer, file) = (&self.volumes[HOLDERS as usize], &self.files[self.files.len() - 2]);
+        let history = file.history(Attribute::Version);
+        let read = || join_all((0..HOLDERS).map(|holder| self.read(holder, file, Attribute::Version)));
+        let write_and_read = async || {
+            history.borrow_mut().attempted += 1;
+            let version = history.borrow().attempted;
+            if version == 1 { writer.create(file.oid).await } else { writer.set_version(file.oid, version).await }?;
+            history.borrow_mut().acknowledge(HOLDERS, self.now());
+            read().await.into_iter().for_each(|outcome| self.note(outcome));
+            // The holders get new leases.
+            self.world.sleep(QUIET + QUIET / 4).await;
+            read().await.into_iter().for_each(|outcome| self.note(outcome));
+            Result::<()>::Ok(())
+        };
+        file.is_busy.set(true);
+        write_and_read().await?;
+        let ranks = writer.directory_ranks()?;
+        faults::restart(self.world, &ranks).await?;
+        write_and_read().await?;
+        self.world.sleep(SETTLING_TIME).await;
+        write_and_read().await?;
+        for wanted in [Wanted::Drained, Wanted::In] {
+            faults::move_shards(self.world, &ranks, wanted).await;
+            write_and_read().await?;
+        }
+        self.world.sleep(SETTLING_TIME).await;
         Ok(())
     }
 

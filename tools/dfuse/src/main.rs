@@ -48,6 +48,7 @@ use daos_dfs::mount::dfs::Moment;
 use daos_dfs::uns;
 use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
 use locks::LockDesk;
+use mount_helper::Call;
 use nix::sys::signal::{SigSet, Signal};
 use options::{Options, Wanted};
 use rustix::fs::{AtFlags, CWD, StatxFlags};
@@ -73,9 +74,13 @@ fn main() -> ExitCode {
     if !arguments.first().is_some_and(mount_helper::is_called) {
         return run(&arguments);
     }
-    match mount_helper::translate(&arguments[1..]).inspect_err(|error| eprintln!("mount.daos: {error}")) {
-        Ok(None) => ExitCode::SUCCESS,
-        Ok(Some(translated)) if run(&translated) == ExitCode::SUCCESS => ExitCode::SUCCESS,
+    let is_done = mount_helper::translate(&arguments[1..]).and_then(|call| match call {
+        Call::Mount(translated) => Ok(run(&translated) == ExitCode::SUCCESS),
+        Call::Remount(mountpoint, flags) => mount_helper::remount(&mountpoint, flags).map(|()| true),
+        Call::Nothing => Ok(true),
+    });
+    match is_done.inspect_err(|error| eprintln!("mount.daos: {error}")) {
+        Ok(true) => ExitCode::SUCCESS,
         _ => mount_helper::FAILURE.into(),
     }
 }

@@ -3,9 +3,10 @@
 //! `mount.daos SOURCE MOUNTPOINT [-sfnv] [-o OPTIONS]`, where the source is `POOL/CONTAINER` or `POOL`. Slashes and autofs's colon may
 //! stand before it.
 
-use daos_common::{Der, Result};
+use daos_common::{Der, Error, Result};
+use rustix::mount::MountFlags;
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// What mount(8) reports as a failure to mount.
 pub const FAILURE: u8 = 32;
@@ -15,11 +16,31 @@ pub fn is_called(program: &OsString) -> bool {
     Path::new(program).file_name().is_some_and(|name| name == "mount.daos")
 }
 
-/// The arguments of dfuse for those of a mount helper; `None` if it is only to pretend (`-f`).
+/// What a call of the helper asks for.
+#[derive(PartialEq, Eq, Debug)]
+pub enum Call {
+    /// A mount, by dfuse with these arguments.
+    Mount(Vec<OsString>),
+    /// Other flags for a mount point.
+    Remount(PathBuf, MountFlags),
+    /// Nothing: it is only to pretend (`-f`).
+    Nothing,
+}
+
+/// Changes the flags that the kernel keeps of a mount.
+///
+/// # Errors
+/// What the kernel says.
+pub fn remount(mountpoint: &Path, flags: MountFlags) -> Result<()> {
+    rustix::mount::mount_remount(mountpoint, flags, "")
+        .map_err(|errno| Error::from(std::io::Error::from(errno)).at(format!("remounting {}", mountpoint.display())))
+}
+
+/// Reads the arguments of a mount helper.
 ///
 /// # Errors
 /// `INVAL`.
-pub fn translate(arguments: &[OsString]) -> Result<Option<Vec<OsString>>> {
+pub fn translate(arguments: &[OsString]) -> Result<Call> {
     let wrong =
         |what: &str| Der::INVAL.err(format!("{what}; usage: mount -t daos [-o OPTIONS] POOL[/CONTAINER] MOUNTPOINT"));
     let [source, mountpoint, flags @ ..] = arguments else { return Err(wrong("source or mount point is missing")) };
@@ -45,10 +66,17 @@ pub fn translate(arguments: &[OsString]) -> Result<Option<Vec<OsString>>> {
             _ => return Err(wrong(&format!("{} is not supported", flag.display()))),
         }
     }
-    if translated.iter().any(|list| list.to_string_lossy().split(',').any(|item| item == "remount")) {
-        return Err(wrong("options can't be changed by remount: unmount it first"));
+    let lists = || translated.windows(2).filter(|pair| pair[0] == "-o").map(|pair| pair[1].to_string_lossy());
+    let has = |option: &str| lists().any(|list| list.split(',').any(|item| item == option));
+    if is_fake {
+        return Ok(Call::Nothing);
+    } else if !has("remount") {
+        return Ok(Call::Mount(translated));
     }
-    Ok((!is_fake).then_some(translated))
+    let mut flags = MountFlags::NOSUID | MountFlags::NODEV;
+    flags.set(MountFlags::RDONLY, has("ro"));
+    flags.set(MountFlags::NOEXEC, has("noexec"));
+    Ok(Call::Remount(mountpoint.into(), flags))
 }
 
 #[cfg(test)]
@@ -58,7 +86,10 @@ mod tests {
     use clap::Parser;
 
     fn options(line: &str) -> Result<Option<Options>> {
-        Ok(translate(&line.split(' ').map(OsString::from).collect::<Vec<_>>())?.map(Options::parse_from))
+        match translate(&line.split(' ').map(OsString::from).collect::<Vec<_>>())? {
+            Call::Mount(arguments) => Ok(Some(Options::parse_from(arguments))),
+            Call::Remount(..) | Call::Nothing => Ok(None),
+        }
     }
 
     /// Aim: the forms in which mount(8) and autofs call a helper.
@@ -77,7 +108,7 @@ mod tests {
         }
         assert_eq!(options("tank /mnt").unwrap().unwrap().wanted().unwrap(), Wanted::Pool("tank".into()));
         assert!(options("tank /mnt -f").unwrap().is_none());
-        for wrong in ["tank", "a/b/c /mnt", "/ /mnt", "tank /mnt -N 1", "tank /mnt -o", "tank /mnt -o rw,remount"] {
+        for wrong in ["tank", "a/b/c /mnt", "/ /mnt", "tank /mnt -N 1", "tank /mnt -o"] {
             assert!(options(wrong).is_err(), "{wrong}");
         }
     }
