@@ -240,27 +240,36 @@ impl<'a> Run<'a> {
     /// Has the first holder keep writes back until they are due, while the others ask for the size.
     async fn gather(&self) -> Result<()> {
         let (volume, file) = (&self.volumes[0], &self.files[self.files.len() - 1]);
-        let (history, mut gathered) = (file.history(Attribute::Size), 0);
+        let history = file.history(Attribute::Size);
+        let next_size = || {
+            history.borrow_mut().attempted += 1;
+            history.borrow().attempted
+        };
         file.is_busy.set(true);
         volume.create(file.oid).await?;
-        for _ in 0..GATHERED_WRITES {
+        for round in 0..GATHERED_WRITES {
             self.world.sleep(TERM).await;
-            if !volume.container.hold_exclusively(volume.context, file.oid, &1u64.to_le_bytes()).await? {
-                continue;
+            let end = self.now() + 2 * TERM;
+            // As a mount does, it sends its writes until the other holder has given up its lease on the files of the directory.
+            while !volume.container.hold_exclusively(volume.context, file.oid, &1u64.to_le_bytes()).await? {
+                if self.now() > end {
+                    return Err(Der::MISMATCH.err("no exclusive lease is granted"));
+                }
+                volume.write(file.oid, &View::Newest, next_size() - 1, &mut [1]).await?;
+                history.borrow_mut().acknowledge(0, self.now());
+                self.world.sleep(QUIET / 2).await;
             }
-            gathered += 1;
-            history.borrow_mut().attempted = gathered;
+            let size = next_size();
             history.borrow_mut().acknowledge(0, self.now());
             let flush = async {
                 let due = volume.container.next_due(volume.context).await?;
-                volume.write(due, &View::Newest, gathered - 1, &mut [1]).await?;
+                volume.write(due, &View::Newest, size - 1, &mut [1]).await?;
                 volume.container.return_due(due)
             };
-            let (flushed, read) = futures_util::join!(flush, self.read(1 + gathered as u32 % 2, file, Attribute::Size));
+            let (flushed, read) = futures_util::join!(flush, self.read(1 + round % 2, file, Attribute::Size));
             self.note(read);
             flushed?;
         }
-        self.note(if gathered > 0 { Ok(()) } else { Err(Der::MISMATCH.err("no exclusive lease was granted")) });
         Ok(())
     }
 

@@ -105,16 +105,19 @@ impl Answers {
         reply.entry_with_ttls(&timeout, &self.tree.name_timeout(&inode), &attributes, GENERATION);
     }
 
-    /// Answers with a new file, opened with `O_*` flags.
-    pub fn reply_created(&self, handle: Handle, flags: i32, reply: ReplyCreate) {
+    /// Answers with a new file, opened with `O_*` flags. `creator` is the thread, if the file has a name.
+    pub fn reply_created(&self, creator: Option<u32>, handle: Handle, flags: i32, reply: ReplyCreate) {
         let inode = handle.inode.clone();
         let (handle, (attributes, timeout)) = (self.handles.insert(handle), self.entry_attributes(&inode));
         let timeout = if timeout.is_zero() { timeout } else { timeout.min(inode.name_timeout()) };
+        // Without a timeout, the kernel asks for the attributes again before the open returns. These are good enough for that.
+        inode.known().created_by = creator.filter(|thread| timeout.is_zero() && *thread != 0);
         reply.created(&timeout, &attributes, GENERATION, FileHandle(handle), files::cache_flags(&inode, flags));
     }
 
     /// The attributes that come with a name, and their timeout. They can't have another `st_ino` than the inode's number.
     pub fn entry_attributes(&self, inode: &Arc<Inode>) -> (FileAttr, Duration) {
+        inode.known().created_by = None;
         if inode.pending.is_used() {
             self.write_back.flush(inode);
             // A lookup can't fail any more. Attributes that aren't promised are asked for again.

@@ -64,6 +64,8 @@ pub fn attributes(kernel: &Kernel, inode: &Inode, occasion: Occasion) -> (FileAt
         let promised = promised.filter(|(promised, _)| *promised == stat).map(|(_, generation)| generation);
         timeout = match promised {
             Some(_) => timeout,
+            // The kernel checks a directory's permissions at each use. Only its times may be behind then.
+            None if inode.is_directory() && promise::permissions(&inode.volume.dfs, &inode.node, &stat) => timeout,
             None if occasion == Occasion::Read && !timeout.is_zero() && is_wide(inode, &stat) => WIDE_TIME,
             None => Duration::ZERO,
         };

@@ -89,8 +89,8 @@ pub fn refresh_mode(inode: &Inode) -> Result<()> {
         found => found?,
     };
     let mut known = inode.known();
-    (known.stat.mode, known.stat.gid) = (found.mode, found.gid);
-    known.mode_read = (!promise::is_cached(dfs, node)).then(Instant::now);
+    (known.stat.mode, known.stat.uid, known.stat.gid) = (found.mode, found.uid, found.gid);
+    known.mode_read = (!promise::permissions(dfs, node, &known.stat)).then(Instant::now);
     Ok(())
 }
 

@@ -75,6 +75,8 @@ pub struct Known {
     pub default_acl_read: Option<Instant>,
     /// When a write last had to ask the engines for its mode, and got no lease.
     pub mode_read: Option<Instant>,
+    /// The thread that is creating it, and is about to ask for its attributes.
+    pub created_by: Option<u32>,
     /// The thread that last listed its extended attributes.
     pub listed_by: Option<u32>,
     /// Open handles.
@@ -314,6 +316,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         has_lockers: false,
         default_acl_read: None,
         mode_read: None,
+        created_by: None,
         listed_by: None,
         opens: 0,
     };

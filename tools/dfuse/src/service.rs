@@ -139,6 +139,9 @@ impl Filesystem for Service {
                 return reply.attr(&CATALOG_TIME, &convert::attributes(number.0, &catalog.stat(&item)));
             }
             let inode = answered!(reply, own.tree.inode(number.0));
+            if inode.known().created_by.take() == Some(caller.thread) {
+                return own.reply_attributes(&inode, Occasion::Look, Duration::ZERO, reply);
+            }
             // A handle comes along before reads and writes of cached pages, and not for fstat(2).
             answered!(reply, handle.map(|handle| own.handle_for_io(caller, handle)).transpose());
             // Before the attributes are read: a writer that closes in between may have changed them.
@@ -380,7 +383,7 @@ impl Filesystem for Service {
             let mode = answered!(reply, files::without_umask(&parent, mode, umask));
             let inode =
                 answered!(reply, files::create(&own.tree, caller.thread, (&parent, &name), (mode, flags), ids(owner)));
-            own.reply_created(Handle::new(inode, flags), flags, reply);
+            own.reply_created(Some(caller.thread), Handle::new(inode, flags), flags, reply);
         });
     }
 
@@ -401,7 +404,7 @@ impl Filesystem for Service {
             let inode = answered!(reply, own.tree.make_unnamed(&parent, mode, ids(owner)));
             // The kernel takes one link away itself.
             inode.known().stat.links = 1;
-            own.reply_created(files::open_unnamed(inode, flags), flags, reply);
+            own.reply_created(None, files::open_unnamed(inode, flags), flags, reply);
         });
     }
 

@@ -36,9 +36,9 @@ pub fn stat(dfs: &Dfs, node: &Node) -> Option<(Stat, Option<Generation>)> {
     Some((attr::complete(dfs, &inode, told).ok()?, generation))
 }
 
-/// Whether the inode of a node is cached.
-pub fn is_cached(dfs: &Dfs, node: &Node) -> bool {
-    inode_of(dfs, node).is_some()
+/// Whether the mode and the owner of a node are those in some attributes.
+pub fn permissions(dfs: &Dfs, node: &Node, stat: &Stat) -> bool {
+    inode_of(dfs, node).is_some_and(|inode| (inode.mode, inode.uid, inode.gid) == (stat.mode, stat.uid, stat.gid))
 }
 
 fn inode_of(dfs: &Dfs, node: &Node) -> Option<Inode> {
