@@ -108,7 +108,8 @@ fn failing_services() {
 /// Aim: a client that caches under leases never reads anything older than the last acknowledged write.
 #[test]
 fn caches_stay_right() {
-    for seed in 1..=2 {
+    // In seed 3 the pool map changes while a holder reads the size of a file whose head has moved.
+    for seed in [1, 3] {
         let outcome = daos_sim::leases::tell_alone(seed, None).expect("a world");
         assert!(outcome.violations.is_empty() && outcome.answered > 1000, "seed {seed}: {outcome:?}");
     }

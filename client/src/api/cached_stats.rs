@@ -50,7 +50,17 @@ struct Miss<'a> {
     index: usize,
     array: &'a Array,
     extent: Extent,
+    /// The version of the pool map before the extent was found.
+    map_version: u32,
     ticket: Option<Ticket>,
+}
+
+impl Miss<'_> {
+    /// Whether a read may have gone beyond the extent. With a new pool map the handle forgets that the head has moved.
+    fn has_moved(&self) -> bool {
+        let file = self.array.object();
+        Extent::of(file) != self.extent || file.container.pool.map_version() != self.map_version
+    }
 }
 
 impl Object {
@@ -87,8 +97,7 @@ pub(super) async fn stat_each(context: &Rc<Context>, cache: &Cache, arrays: &[&A
         let narrow = misses.iter().filter(is_narrow).map(|miss| miss.index).collect();
         let mut read = vec![None; arrays.len()];
         stat_together(context, (&View::Newest, 0), arrays, narrow, &mut read).await;
-        let has_moved = |miss: &Miss<'_>| Extent::of(miss.array.object()) != miss.extent;
-        let unanswered: Vec<_> = misses.iter().filter(|miss| read[miss.index].is_none() && !has_moved(miss)).collect();
+        let unanswered: Vec<_> = misses.iter().filter(|miss| read[miss.index].is_none() && !miss.has_moved()).collect();
         let queries = unanswered.iter().map(|miss| Box::pin(miss.array.query_stat(context, &View::Newest)));
         for (miss, stat) in
             unanswered.iter().zip(stream::iter(queries).buffered(CONCURRENT_SHARDS).collect::<Vec<_>>().await)
@@ -100,7 +109,7 @@ pub(super) async fn stat_each(context: &Rc<Context>, cache: &Cache, arrays: &[&A
             stats[miss.index] = read[miss.index].or(stats[miss.index]);
             match (read[miss.index], miss.ticket) {
                 (Some(_), None) => {}
-                (Some(stat), Some(ticket)) if !has_moved(miss) => store(context, cache, miss, ticket, stat),
+                (Some(stat), Some(ticket)) if !miss.has_moved() => store(context, cache, miss, ticket, stat),
                 _ => left.push(miss.index),
             }
         }
@@ -130,19 +139,23 @@ async fn lease<'a>(
             .map(|FileStat { size, max_epoch, stored, .. }| stats[index] = Some(ArrayStat { size, max_epoch, stored }))
             .is_some()
     };
+    let Some(container) = arrays.first().map(|first| &first.object().container) else { return Vec::new() };
+    let map_version = container.pool.map_version();
     let with_need = |index: usize| {
         let extent = Extent::of(arrays[index].object());
         (index, extent, extent.need(arrays[index].object()))
     };
     let wanted: Vec<_> = indexes.iter().copied().filter(|index| !is_cached(*index)).map(with_need).collect();
-    let Some((first, ..)) = wanted.first() else { return Vec::new() };
+    if wanted.is_empty() {
+        return Vec::new();
+    }
     let mut needs: Vec<&Need> = wanted.iter().filter_map(|(_, _, need)| need.as_ref()).collect();
     needs.sort_by_key(|need| need.oid);
     needs.dedup();
-    arrays[*first].object().container.acquire(context, cache, &needs, Mode::Shared).await;
+    container.acquire(context, cache, &needs, Mode::Shared).await;
     let misses = wanted.iter().filter(|(index, ..)| !is_cached(*index)).map(|(index, extent, need)| {
         let ticket = need.as_ref().and_then(|need| cache.lock().ticket(need, context.runtime().now()));
-        Miss { index: *index, array: arrays[*index], extent: *extent, ticket }
+        Miss { index: *index, array: arrays[*index], extent: *extent, map_version, ticket }
     });
     misses.collect()
 }

@@ -67,9 +67,14 @@ impl<'a> File<'a> {
     pub(crate) fn is_known_moved(self) -> bool {
         let Object { container, oid, .. } = self.object;
         let version = container.pool.map_version();
-        self.object.mode() & OPEN_NEVER_PUNCHED != 0
-            && (self.parts.moved_by.load(Relaxed) == version
-                || container.file_hints.get(*oid).moved_by == Some(version))
+        if self.object.mode() & OPEN_NEVER_PUNCHED == 0 {
+            return false;
+        }
+        if self.parts.moved_by.load(Relaxed) != version && container.file_hints.get(*oid).moved_by == Some(version) {
+            // The hint may be evicted, but the answer stays for as long as the pool map.
+            self.parts.moved_by.store(version, Relaxed);
+        }
+        self.parts.moved_by.load(Relaxed) == version
     }
 
     /// Notes the answer to a request that was begun under a version of the pool map.

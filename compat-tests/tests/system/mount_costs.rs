@@ -2,6 +2,7 @@
 
 use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::{System, text};
+use crate::mount_leases::QUIET;
 use crate::tools::ask;
 use daos_compat_tests::requests::Engines;
 use std::fs;
@@ -69,6 +70,8 @@ fn counts_hold(targets: &str) {
     for (start, script, limit) in STEPS {
         if start == Start::Cold {
             mount.take().into_iter().for_each(Mount::end);
+            // What the last mount has just written would get no lease.
+            std::thread::sleep(QUIET);
             mount = Some(Mount::at(&system, point.clone(), &["dev", "work"]));
         }
         let requests = engines.during(|| run(&system, &point, script));
