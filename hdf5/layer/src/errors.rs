@@ -1,0 +1,141 @@
+//! The connector's errors on HDF5's error stack, from which h5py makes its exceptions.
+//!
+//! The connector records errors only while automatic printing is on, on a stack of its own, which it prints and clears before
+//! it returns. h5py turns printing off, so its exceptions would have no cause. Here the connector is told that printing is
+//! on, and what it would print becomes the innermost record of the thread's stack.
+
+use crate::hdf5;
+use crate::types::{DEFAULT, ErrorHandler, ErrorRecord, FAILED, Id, Status};
+use std::cell::Cell;
+use std::ffi::{CStr, CString, c_char, c_uint, c_void};
+use std::ptr::null_mut;
+
+/// The kinds of errors that are raised here; h5py chooses an exception by them.
+#[derive(Clone, Copy)]
+pub enum Kind {
+    /// `OSError`, with the errno that the text has as `errno = N`.
+    File,
+    /// `NotImplementedError`.
+    Unsupported,
+    /// `KeyError`.
+    Missing,
+    /// `RuntimeError`.
+    Connector,
+}
+
+thread_local! {
+    /// The cause that the connector has printed, until it clears its stack.
+    static PRINTED: Cell<Option<String>> = const { Cell::new(None) };
+}
+
+/// Adds a record to the thread's error stack.
+pub fn push(kind: Kind, text: &str) {
+    type Push =
+        unsafe extern "C" fn(Id, *const c_char, *const c_char, c_uint, Id, Id, Id, *const c_char, ...) -> Status;
+    let minor = match kind {
+        Kind::File => c"H5E_CANTOPENFILE_g",
+        Kind::Unsupported => c"H5E_UNSUPPORTED_g",
+        Kind::Missing => c"H5E_NOTFOUND_g",
+        Kind::Connector => c"H5E_CANTOPERATE_g",
+    };
+    let [class, major, minor] = [c"H5E_ERR_CLS_g", c"H5E_VOL_g", minor].map(hdf5::global);
+    let (place, text) = (c"daos_hdf5".as_ptr(), CString::new(text).unwrap_or_default());
+    // SAFETY: `H5Epush2` has this signature; the format takes one string.
+    unsafe {
+        let push = std::mem::transmute::<*mut c_void, Push>(hdf5::required(c"H5Epush2").as_ptr());
+        push(DEFAULT, place, place, 0, class, major, minor, c"%s".as_ptr(), text.as_ptr());
+    }
+}
+
+/// Fails a call of HDF5's API as HDF5 does: with what was tried, its cause, and a call of the program's handler.
+pub fn fail(kind: Kind, what: &str, cause: &str) -> Status {
+    // SAFETY: the thread's stack.
+    unsafe { hdf5::H5Eclear2(DEFAULT) };
+    push(kind, cause);
+    push(kind, what);
+    if let (Some(handler), data) = handler() {
+        // SAFETY: the program's handler with its own data.
+        unsafe { handler(DEFAULT, data) };
+    }
+    FAILED
+}
+
+/// The text of the innermost record of a stack.
+pub fn cause(stack: Id) -> Option<String> {
+    unsafe extern "C" fn first(_: c_uint, record: *const ErrorRecord, found: *mut c_void) -> Status {
+        // SAFETY: HDF5's record, and `found` below.
+        unsafe {
+            if !(*record).text.is_null() {
+                let text = || CStr::from_ptr((*record).text).to_string_lossy().into_owned();
+                (*found.cast::<Option<String>>()).get_or_insert_with(text);
+            }
+        }
+        0
+    }
+    const H5E_WALK_UPWARD: i32 = 0;
+    let mut found: Option<String> = None;
+    // SAFETY: `first` takes `found`.
+    unsafe { hdf5::H5Ewalk2(stack, H5E_WALK_UPWARD, first, (&raw mut found).cast()) };
+    found
+}
+
+/// Makes calls whose failure is no error of the program.
+pub fn silently<T>(calls: impl FnOnce() -> T) -> T {
+    let (handler, data) = handler();
+    // SAFETY: the handler is put back with its own data.
+    unsafe {
+        hdf5::H5Eset_auto2(DEFAULT, None, null_mut());
+        let result = calls();
+        hdf5::H5Eset_auto2(DEFAULT, handler, data);
+        result
+    }
+}
+
+fn handler() -> (Option<ErrorHandler>, *mut c_void) {
+    let (mut handler, mut data) = (None, null_mut());
+    // SAFETY: places for both.
+    unsafe { hdf5::H5Eget_auto2(DEFAULT, &mut handler, &mut data) };
+    (handler, data)
+}
+
+/// What the connector is shown for no handler; it never calls it.
+static SILENT: ErrorHandler = {
+    unsafe extern "C" fn silent(_: Id, _: *mut c_void) -> Status {
+        0
+    }
+    silent
+};
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn H5Eget_auto2(stack: Id, handler: *mut Option<ErrorHandler>, data: *mut *mut c_void) -> Status {
+    // SAFETY: the contract.
+    unsafe {
+        let status = hdf5::H5Eget_auto2(stack, handler, data);
+        // The connector asks without `data`; whoever saves the handler asks for both.
+        if status >= 0 && data.is_null() && !handler.is_null() {
+            (*handler).get_or_insert(SILENT);
+        }
+        status
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn H5Eprint2(stack: Id, stream: *mut c_void) -> Status {
+    if stack != DEFAULT && stream.is_null() && handler().0.is_none() {
+        let cause = cause(stack);
+        let _ = PRINTED.try_with(|printed| printed.set(cause));
+        return 0;
+    }
+    // SAFETY: the contract.
+    unsafe { hdf5::H5Eprint2(stack, stream) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn H5Eclear2(stack: Id) -> Status {
+    // SAFETY: HDF5 checks the ID. This clears the thread's stack too, so the cause is pushed afterwards.
+    let status = unsafe { hdf5::H5Eclear2(stack) };
+    if let Ok(Some(cause)) = PRINTED.try_with(Cell::take) {
+        push(Kind::Connector, &cause);
+    }
+    status
+}
