@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# build.sh fio|mpich|hdf5|adios2|pydaos|pjdfstest|speedtest STAGE: builds an unmodified consumer from Debian's source package against our headers
+# build.sh fio|mpich|hdf5|h5py|adios2|pydaos|pjdfstest|speedtest STAGE: builds an unmodified consumer from Debian's source package against our headers
 # and libraries, in a cache outside the tree (DAOS_CONSUMERS, by default ~/.cache/daos-consumers); prints its folder.
 # hdf5 and adios2 are built with mpich, which must be there; hdf5 brings h5py in a Python environment of its own.
+# h5py is conda-forge's environment of docs/hdf5.md, which micromamba installs.
 # pydaos is ours: an environment with it and what it is tested with.
 #
 # The consumers see a copy of STAGE at a fixed place, changed only where files differ: a new build of the libraries
@@ -125,6 +126,17 @@ hdf5)
         touch "$dir/python/.done"
     fi
     ;;
+h5py)
+    dir=$cache/h5py
+    create=$(grep '^micromamba create' "$here/../../docs/hdf5.md")
+    if [ "$(cat "$dir/.created" 2>/dev/null)" != "$create" ]; then
+        command -v micromamba >/dev/null ||
+            { echo "build.sh: h5py comes from conda-forge: install micromamba (https://mamba.readthedocs.io)" >&2 && exit 1; }
+        rm -rf "$dir"
+        bash -c "${create/\/opt\/h5py/$dir}" >"$log" 2>&1 || fail
+        echo "$create" >"$dir/.created"
+    fi
+    ;;
 adios2)
     # The archive's tarball comes without the third-party sources that Debian has as packages. Everything that ADIOS2
     # can leave out is off; its core uses MPI for the DAOS engine, which its own CMake files forget to say.
@@ -172,7 +184,7 @@ pydaos)
     "$dir/bin/pip" install --no-build-isolation --no-deps --force-reinstall "$copy" >>"$log" 2>&1 || fail
     ;;
 *)
-    echo "build.sh: no consumer named $name (fio, mpich, hdf5, adios2, pydaos, pjdfstest, speedtest)" >&2
+    echo "build.sh: no consumer named $name (fio, mpich, hdf5, h5py, adios2, pydaos, pjdfstest, speedtest)" >&2
     exit 1
     ;;
 esac

@@ -15,8 +15,8 @@ if [ -z "$connector" ]; then
     cat <<'TXT'
 vol: no connector given, so HDF5 runs on its own file. To test HDF5's DAOS connector:
 vol:     make vol VOL_DAOS=/path/to/built/connector
-vol: It must be built for the HDF5 and the MPI in the folders that `compat-tests/consumers/build.sh hdf5 STAGE` and
-vol: `... mpich STAGE` print, and for the headers and libraries in STAGE, which `make stage` lays out (target/stage).
+vol: Build it as docs/hdf5.md says, for the directory that `compat-tests/consumers/build.sh h5py STAGE` prints and for
+vol: STAGE, which `make stage` lays out (target/stage).
 TXT
 elif [ -f "$connector" ]; then
     connector=$(dirname "$(realpath "$connector")")
@@ -76,9 +76,9 @@ program() {
     fi
 }
 
-python_checks() { # python_checks FOLDER
+python_checks() { # python_checks FOLDER [LAUNCHER...]
     picked h5py || return 0
-    "$hdf5/python/bin/python" "$here/vol_h5py.py" "$1" ${VOL_WORDS:-} || failed=$((failed + 1))
+    "${@:2}" "$hdf5/python/bin/python" "$here/vol_h5py.py" "$1" ${VOL_WORDS:-} || failed=$((failed + 1))
 }
 
 two() { # two COMMAND...: on two ranks
@@ -103,10 +103,11 @@ if [ -z "$connector" ]; then
     DAOS_BYPASS_DUNS=1 HDF5_PARAPREFIX=daos:/ \
         program "HDF5 testphdf5 on ROMIO's DAOS driver, 2 ranks" bash -c 'two "$@"' - "$hdf5/bin/testphdf5" "${left_out[@]}"
 else
-    # Each HDF5 file is a container; without a unified name space its identity is made from the file's name.
-    export HDF5_PLUGIN_PATH=$connector HDF5_VOL_CONNECTOR=daos HDF5_DAOS_BYPASS_DUNS=1
     unset DAOS_CONT
-    python_checks "h5py"
+    mkdir h5py
+    python_checks "$work/h5py" daos_hdf5 --connector "$connector"
+    # The connector alone. Without a unified name space, a file's container is known by the file's name.
+    export HDF5_PLUGIN_PATH=$connector HDF5_VOL_CONNECTOR=daos HDF5_DAOS_BYPASS_DUNS=1
     # As the connector's own build runs them: no chunking behind a test's back.
     export HDF5_DAOS_CHUNK_TARGET_SIZE=1073741824
     program "HDF5 API tests" "$hdf5/bin/h5_api_test"

@@ -184,9 +184,8 @@ def attributes_changed_and_deleted(path):
         expect("d" in f.attrs, False)
 
 
-@check(only=["native", "pass_through"])
+@check
 def attributes_replaced_by_another_type(path):
-    """HDF5's DAOS connector writes the new value under the old key, whose records keep their size in DAOS."""
     with h5py.File(path, "w") as f:
         f.attrs["a"] = 1
         f.attrs["a"] = "now text"
@@ -317,9 +316,8 @@ def objects_copied(path):
         expect(f["c/x"].attrs["unit"], "m")
 
 
-@check(only=["native", "pass_through"])
+@check
 def objects_copied_with_strings(path):
-    """HDF5's DAOS connector (1.2.0) frees what is no pointer: it reads such a data set as it is stored."""
     with h5py.File(path, "w") as f:
         f["text"] = ["one", "two"]
         f.copy("text", "copy")
@@ -336,8 +334,7 @@ def objects_copied_to_another_file(path):
         f.copy("a", g, name="a")
     with h5py.File(other, "r") as g:
         assert_array_equal(g["a/x"][:], np.arange(10))
-        # Its value is 0 with HDF5's DAOS connector (1.2.0), which copies attributes without reading or writing them.
-        expect("k" in g["a"].attrs, True)
+        expect(g["a"].attrs["k"], 5)
 
 
 # Walking

@@ -184,7 +184,7 @@ def dimension_scales(path):
 # Maps
 
 
-@check(only=["daos"])
+@check(only=["daos" if hasattr(hdf5_library(), "H5Mcreate") else "an HDF5 with the map API"])
 def maps(path):
     """HDF5's map objects, which h5py has no name for: through the C library that it has loaded."""
     c = hdf5_library()

@@ -34,8 +34,6 @@ pub fn run(connector: &Path, pool: Option<&str>) -> Result<ExitCode, String> {
     let [major, minor, release] = version;
     let reached = pool.map(|pool| format!(", and reaches pool {pool}")).unwrap_or_default();
     println!("{} starts with HDF5 {major}.{minor}.{release}{reached}", connector.display());
-    // HDF5's exit handler calls the connector.
-    std::mem::forget(library);
     Ok(ExitCode::SUCCESS)
 }
 

@@ -60,20 +60,29 @@ pub fn fail(kind: Kind, what: &str, cause: &str) -> Status {
     FAILED
 }
 
-/// The text of the innermost record of a stack.
-pub fn cause(stack: Id) -> Option<String> {
+/// The innermost record of a stack.
+pub struct Cause {
+    pub text: String,
+    /// Whether it was made in a source file of the connector.
+    is_connectors: bool,
+}
+
+/// What a stack's errors began with, if it has any.
+pub fn cause(stack: Id) -> Option<Cause> {
     unsafe extern "C" fn first(_: c_uint, record: *const ErrorRecord, found: *mut c_void) -> Status {
-        // SAFETY: HDF5's record, and `found` below.
+        // SAFETY: HDF5's record, whose strings may be null, and `found` below.
         unsafe {
-            if !(*record).text.is_null() {
-                let text = || CStr::from_ptr((*record).text).to_string_lossy().into_owned();
-                (*found.cast::<Option<String>>()).get_or_insert_with(text);
-            }
+            let string =
+                |text: *const c_char| if text.is_null() { c"" } else { CStr::from_ptr(text) }.to_string_lossy();
+            (*found.cast::<Option<Cause>>()).get_or_insert_with(|| Cause {
+                text: string((*record).text).into_owned(),
+                is_connectors: string((*record).file).contains("daos_vol"),
+            });
         }
         0
     }
     const H5E_WALK_UPWARD: i32 = 0;
-    let mut found: Option<String> = None;
+    let mut found: Option<Cause> = None;
     // SAFETY: `first` takes `found`.
     unsafe { hdf5::H5Ewalk2(stack, H5E_WALK_UPWARD, first, (&raw mut found).cast()) };
     found
@@ -121,9 +130,11 @@ unsafe extern "C" fn H5Eget_auto2(stack: Id, handler: *mut Option<ErrorHandler>,
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn H5Eprint2(stack: Id, stream: *mut c_void) -> Status {
-    if stack != DEFAULT && stream.is_null() && handler().0.is_none() {
-        let cause = cause(stack);
-        let _ = PRINTED.try_with(|printed| printed.set(cause));
+    if stack != DEFAULT
+        && handler().0.is_none()
+        && let Some(Cause { text, is_connectors: true }) = cause(stack)
+    {
+        let _ = PRINTED.try_with(|printed| printed.set(Some(text)));
         return 0;
     }
     // SAFETY: the contract.

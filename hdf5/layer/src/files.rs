@@ -120,7 +120,7 @@ fn is_bypassing() -> bool {
 }
 
 fn cause_has(words: &[&str]) -> bool {
-    errors::cause(DEFAULT).is_some_and(|cause| words.iter().all(|word| cause.contains(word)))
+    errors::cause(DEFAULT).is_some_and(|cause| words.iter().all(|word| cause.text.contains(word)))
 }
 
 fn fail(what: &str, name: &CStr, error: &io::Error) -> Id {

@@ -19,7 +19,7 @@ fn library() -> Library {
         let Some((library, path)) = path.and_then(|path| Library::loaded(&path).zip(Some(path))) else {
             fatal("this program has no shared library named libhdf5: link it with the HDF5 of the connector")
         };
-        if library.symbol(c"H5VLstart_lib_state").is_none() {
+        if library.symbol(c"H5EScreate").is_none() {
             fatal(&format!("{path:?} is older than HDF5 1.14 and would use local files: use the HDF5 of the connector"))
         }
         library
