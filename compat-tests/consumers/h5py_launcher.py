@@ -85,7 +85,7 @@ class Launcher(unittest.TestCase):
         wheel = self.directory / "wheel"
         install = ["install", "--quiet", "--no-deps", "--only-binary", "h5py", "--target", wheel, "h5py==3.16.0"]
         subprocess.run([sys.executable, "-m", "pip", *install], check=True, capture_output=True)
-        self.assert_refused(self.launch("env", f"PYTHONPATH={wheel}", *WRITE), "two HDF5 libraries", "wheel/h5py.libs")
+        self.assert_refused(self.launch("env", f"PYTHONPATH={wheel}", *WRITE), "two HDF5 libraries", "h5py.libs")
 
     def test_hdf5_without_connectors(self) -> None:
         old = self.library(

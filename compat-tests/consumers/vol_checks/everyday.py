@@ -59,6 +59,20 @@ def groups_as_mappings(path: str) -> None:
 
 
 @check
+def cycles_walked(path: str) -> None:
+    with h5py.File(path, "w") as f:
+        f["a/b/x"] = 1
+        f["a/b/up"] = f["a"]
+        f["z"] = f["a/b/x"]
+        objects: list[str] = []
+        links: list[str] = []
+        f.visit(objects.append)
+        f.visit_links(links.append)
+        expect((objects, links), (["a", "a/b", "a/b/x"], ["a", "a/b", "a/b/up", "a/b/x", "z"]))
+        raises(ZeroDivisionError, f.visit, lambda _: 1 / 0)
+
+
+@check
 def objects_compared(path: str) -> None:
     with h5py.File(path, "w") as f, h5py.File(path + "-other", "w") as other:
         for file in (f, other):

@@ -7,7 +7,7 @@
 use crate::errors::{self, Kind};
 use crate::hdf5::{Open, done};
 use crate::objects::basic_info;
-use crate::types::{DEFAULT, H5_INDEX_CRT_ORDER, H5_INDEX_NAME, Id, LinkInfo, Status, Token};
+use crate::types::{DEFAULT, H5_INDEX_CRT_ORDER, H5_INDEX_NAME, H5O_TYPE_GROUP, Id, LinkInfo, Status, Token};
 use crate::{contents, hdf5, links};
 use std::collections::BTreeMap;
 use std::ffi::{CStr, c_char, c_int, c_uint, c_ulong};
@@ -58,7 +58,6 @@ unsafe extern "C" fn H5Ocopy(
 impl Copier {
     /// The copy of an object. Here and below, `None` leaves the cause on the error stack.
     fn object(&mut self, at: Id, name: &CStr, depth: usize) -> Option<Open> {
-        const GROUP: c_int = 0;
         const DATASET: c_int = 1;
         const DATATYPE: c_int = 2;
         // SAFETY: a string.
@@ -69,10 +68,10 @@ impl Copier {
             return Some(copy.clone());
         }
         let (copy, properties) = match info.kind {
-            GROUP if depth > DEPTH_MAX => {
+            H5O_TYPE_GROUP if depth > DEPTH_MAX => {
                 return contents::refuse(&format!("groups are nested deeper than {DEPTH_MAX}"));
             }
-            GROUP => contents::empty_group(&original, self.target)?,
+            H5O_TYPE_GROUP => contents::empty_group(&original, self.target)?,
             DATASET => contents::dataset(&original, self.target)?,
             DATATYPE => contents::datatype(&original, self.target)?,
             _ => return contents::refuse("maps can't be copied"),
@@ -83,7 +82,7 @@ impl Copier {
         if self.flags & WITHOUT_ATTRIBUTES == 0 {
             contents::attributes(&original, &properties, &copy)?;
         }
-        if info.kind == GROUP && (depth == 0 || self.flags & SHALLOW == 0) {
+        if info.kind == H5O_TYPE_GROUP && (depth == 0 || self.flags & SHALLOW == 0) {
             let mut is_ordered = 0;
             // SAFETY: a place for the flags.
             done(unsafe { hdf5::H5Pget_link_creation_order(properties.0, &mut is_ordered) })?;

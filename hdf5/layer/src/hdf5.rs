@@ -184,8 +184,6 @@ functions! {
         Status;
     fn H5Lvisit_by_name1(at: Id, name: Name, index: c_int, order: c_int, visitor: Option<Visitor<LinkInfo<u64>>>, data:
         *mut c_void, lapl: Id) -> Status;
-    fn H5Lvisit_by_name2(at: Id, name: Name, index: c_int, order: c_int, visitor: Visitor<LinkInfo<Token>>, data: *mut
-        c_void, lapl: Id) -> Status;
     fn H5Ocopy(source: Id, source_name: Name, target: Id, target_name: Name, options: Id, lcpl: Id) -> Status;
     fn H5Oexists_by_name(at: Id, name: Name, lapl: Id) -> c_int;
     fn H5Oget_info1(id: Id, info: *mut OldObjectInfo) -> Status;
@@ -200,8 +198,6 @@ functions! {
     fn H5Oopen(at: Id, name: Name, lapl: Id) -> Id;
     fn H5Ovisit_by_name1(at: Id, name: Name, index: c_int, order: c_int, visitor: Option<Visitor<OldObjectInfo>>, data:
         *mut c_void, lapl: Id) -> Status;
-    fn H5Ovisit_by_name3(at: Id, name: Name, index: c_int, order: c_int, visitor: Visitor<ObjectInfo>, data: *mut
-        c_void, fields: c_uint, lapl: Id) -> Status;
     fn H5Pcopy(list: Id) -> Id;
     fn H5Pcreate(class: Id) -> Id;
     fn H5Pget(list: Id, name: Name, value: *mut c_void) -> Status;

@@ -13,7 +13,7 @@
 //! | `file_ids` | `H5Iget_file_id` after the file's ID was closed; `H5F_OBJ_LOCAL` |
 //! | `plugin` | the class that HDF5 registers |
 //! | `files` | which files go to the connector; errno |
-//! | `links`, `objects` | deprecated calls that HDF5 serves only for native files |
+//! | `links`, `objects`, `visits` | deprecated calls that HDF5 serves only for native files |
 //! | `names` | `H5Iget_name` |
 //! | `references`, `datasets`, `attributes` | what the connector lacks, refused with a reason |
 //! | `selections` | the offsets of selections |
@@ -44,3 +44,4 @@ mod plugin;
 mod references;
 mod selections;
 mod types;
+mod visits;

@@ -10,7 +10,6 @@ pub const HARD: c_int = 0;
 /// `H5L_TYPE_SOFT`.
 pub const SOFT: c_int = 1;
 
-type OldVisitor = Visitor<LinkInfo<u64>>;
 type Listing = Vec<(CString, LinkInfo<u64>)>;
 
 fn old(info: &LinkInfo<Token>) -> LinkInfo<u64> {
@@ -42,7 +41,7 @@ unsafe extern "C" fn H5Literate_by_name1(
     index: c_int,
     order: c_int,
     position: *mut u64,
-    visitor: Option<OldVisitor>,
+    visitor: Option<Visitor<LinkInfo<u64>>>,
     data: *mut c_void,
     lapl: Id,
 ) -> Status {
@@ -87,29 +86,3 @@ pub fn listing(group: Id, index: c_int) -> Option<Listing> {
     Some(links)
 }
 
-#[unsafe(no_mangle)]
-unsafe extern "C" fn H5Lvisit_by_name1(
-    at: Id,
-    name: *const c_char,
-    index: c_int,
-    order: c_int,
-    visitor: Option<OldVisitor>,
-    data: *mut c_void,
-    lapl: Id,
-) -> Status {
-    unsafe extern "C" fn convert(at: Id, name: *const c_char, info: *const LinkInfo<Token>, to: *mut c_void) -> Status {
-        // SAFETY: HDF5's record, and the pair below.
-        unsafe {
-            let (visit, data) = *to.cast::<(OldVisitor, *mut c_void)>();
-            visit(at, name, &old(&*info), data)
-        }
-    }
-    // SAFETY: the contract; `convert` takes the pair.
-    unsafe {
-        let Some(visit) = visitor.filter(|_| hdf5::is_daos(at)) else {
-            return hdf5::H5Lvisit_by_name1(at, name, index, order, visitor, data, lapl);
-        };
-        let mut pair = (visit, data);
-        hdf5::H5Lvisit_by_name2(at, name, index, order, convert, (&raw mut pair).cast(), lapl)
-    }
-}

@@ -4,11 +4,11 @@
 //! now, or there is none, the file is searched for the object, as HDF5 does for objects that were opened by reference.
 
 use crate::errors;
-use crate::hdf5;
+use crate::{hdf5, visits};
 use crate::objects::basic_info;
-use crate::types::{DEFAULT, H5_INDEX_NAME, H5_ITER_INC, H5O_INFO_BASIC, Id, ObjectInfo, Status, Token, id_type};
+use crate::types::{DEFAULT, H5_INDEX_NAME, H5_ITER_INC, Id, Status, id_type};
 use std::collections::BTreeMap;
-use std::ffi::{CStr, CString, c_char, c_void};
+use std::ffi::{CStr, CString, c_char};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 struct Paths {
@@ -80,37 +80,24 @@ fn name_of(id: Id) -> Option<CString> {
         let found = errors::silently(|| basic_info(id, path));
         found.is_some_and(|found| (found.file_number, found.token) == (object.file_number, object.token))
     };
-    if let Some(path) = path_of(id).filter(leads_here) {
+    if let Some(path) = path_of(id).into_iter().chain([c"/".into()]).find(leads_here) {
         return Some(path);
     }
     if object.links == 0 {
-        return Some(Some(c"/".into()).filter(leads_here).unwrap_or_default());
+        return Some(CString::default());
     }
-    let mut search = Search { token: object.token, path: CString::default() };
-    let data = (&raw mut search).cast();
-    // SAFETY: `compare` takes the search.
-    let status = unsafe {
-        hdf5::H5Ovisit_by_name3(id, c"/".as_ptr(), H5_INDEX_NAME, H5_ITER_INC, compare, data, H5O_INFO_BASIC, DEFAULT)
-    };
-    if status > 0 {
-        insert(id, search.path.clone());
-    }
-    (status >= 0).then_some(search.path)
-}
-
-struct Search {
-    token: Token,
-    path: CString,
-}
-
-unsafe extern "C" fn compare(_: Id, name: *const c_char, info: *const ObjectInfo, search: *mut c_void) -> Status {
-    // SAFETY: HDF5's name and record, and the search of `name_of`.
-    let (name, info, search) = unsafe { (CStr::from_ptr(name), &*info, &mut *search.cast::<Search>()) };
-    if info.token != search.token {
-        return 0;
-    }
-    search.path = join(b"", name.to_bytes());
-    1
+    // SAFETY: a string.
+    let root = hdf5::Open::new(unsafe { hdf5::H5Oopen(id, c"/".as_ptr(), DEFAULT) })?;
+    let mut found = CString::default();
+    visits::walk(&root, H5_INDEX_NAME, H5_ITER_INC, |step| {
+        if step.object.is_none_or(|other| other.token != object.token) {
+            return 0;
+        }
+        found = join(b"", step.path.to_bytes());
+        insert(id, found.clone());
+        1
+    })?;
+    Some(found)
 }
 
 #[unsafe(no_mangle)]

@@ -2,14 +2,15 @@
 //! address. Times and the fields of the native format are 0: the connector stores none.
 
 use crate::types::{
-    DEFAULT, GroupStat, H5O_INFO_BASIC, H5O_INFO_NUM_ATTRS, Id, LinkInfo, ObjectInfo, OldObjectInfo, Status, Visitor,
+    DEFAULT, GroupStat, H5O_INFO_BASIC, H5O_INFO_NUM_ATTRS, Id, LinkInfo, ObjectInfo, OldObjectInfo, Status,
 };
 use crate::{hdf5, links};
-use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
+use std::ffi::{CStr, c_char, c_int, c_uint};
 
 const FIELDS: c_uint = H5O_INFO_BASIC | H5O_INFO_NUM_ATTRS;
 
-fn old(info: &ObjectInfo) -> OldObjectInfo {
+/// The info as HDF5 1.10 has it.
+pub fn old(info: &ObjectInfo) -> OldObjectInfo {
     let ObjectInfo { file_number, token: [address, _], kind, links, times, attributes } = *info;
     OldObjectInfo { file_number, address, kind, links, times, attributes, ..OldObjectInfo::default() }
 }
@@ -66,33 +67,6 @@ unsafe extern "C" fn H5Oget_info_by_idx1(
             return hdf5::H5Oget_info_by_idx1(at, name, index, order, position, info, lapl);
         }
         store(info, |new| hdf5::H5Oget_info_by_idx3(at, name, index, order, position, new, FIELDS, lapl))
-    }
-}
-
-#[unsafe(no_mangle)]
-unsafe extern "C" fn H5Ovisit_by_name1(
-    at: Id,
-    name: *const c_char,
-    index: c_int,
-    order: c_int,
-    visitor: Option<Visitor<OldObjectInfo>>,
-    data: *mut c_void,
-    lapl: Id,
-) -> Status {
-    unsafe extern "C" fn convert(at: Id, name: *const c_char, info: *const ObjectInfo, to: *mut c_void) -> Status {
-        // SAFETY: HDF5's record, and the pair below.
-        unsafe {
-            let (visit, data) = *to.cast::<(Visitor<OldObjectInfo>, *mut c_void)>();
-            visit(at, name, &old(&*info), data)
-        }
-    }
-    // SAFETY: the contract; `convert` takes the pair.
-    unsafe {
-        let Some(visit) = visitor.filter(|_| hdf5::is_daos(at)) else {
-            return hdf5::H5Ovisit_by_name1(at, name, index, order, visitor, data, lapl);
-        };
-        let mut pair = (visit, data);
-        hdf5::H5Ovisit_by_name3(at, name, index, order, convert, (&raw mut pair).cast(), FIELDS, lapl)
     }
 }
 
@@ -158,12 +132,21 @@ fn object_stat(at: Id, name: &CStr) -> Option<GroupStat> {
 
 /// The identity, type and link count of an object; `None` leaves the cause on the error stack.
 pub fn basic_info(at: Id, name: &CStr) -> Option<ObjectInfo> {
+    info_with(at, name, H5O_INFO_BASIC)
+}
+
+/// As [`basic_info`], with the number of attributes.
+pub fn full_info(at: Id, name: &CStr) -> Option<ObjectInfo> {
+    info_with(at, name, FIELDS)
+}
+
+fn info_with(at: Id, name: &CStr, fields: c_uint) -> Option<ObjectInfo> {
     let mut info = ObjectInfo::default();
     // SAFETY: a string and a place.
     let status = unsafe {
         match name.to_bytes() {
-            b"." => hdf5::H5Oget_info3(at, &mut info, H5O_INFO_BASIC),
-            _ => hdf5::H5Oget_info_by_name3(at, name.as_ptr(), &mut info, H5O_INFO_BASIC, DEFAULT),
+            b"." => hdf5::H5Oget_info3(at, &mut info, fields),
+            _ => hdf5::H5Oget_info_by_name3(at, name.as_ptr(), &mut info, fields, DEFAULT),
         }
     };
     (status >= 0).then_some(info)

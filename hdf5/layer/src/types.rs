@@ -31,6 +31,7 @@ pub const H5_INDEX_CRT_ORDER: c_int = 1;
 pub const H5_ITER_INC: c_int = 0;
 pub const H5_ITER_DEC: c_int = 1;
 pub const H5_ITER_NATIVE: c_int = 2;
+pub const H5O_TYPE_GROUP: c_int = 0;
 pub const H5O_INFO_BASIC: c_uint = 1;
 pub const H5O_INFO_NUM_ATTRS: c_uint = 4;
 
