@@ -21,7 +21,7 @@ class Launcher(unittest.TestCase):
         return self.start("daos_hdf5", *arguments)
 
     def start(self, *command: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=300)
+        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=300, check=False)
 
     def assert_refused(self, result: subprocess.CompletedProcess[str], *words: str) -> None:
         self.assertIn(result.returncode, (1, 2), result.stderr)

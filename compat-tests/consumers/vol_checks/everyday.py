@@ -229,7 +229,7 @@ def in_child(work: Callable[[], None]) -> None:
     if (child := os.fork()) == 0:
         try:
             work()
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001  the child must not go on as its parent
             print(f"FAILED\nin a child: {error!r}", flush=True)
             os._exit(1)
         sys.exit(0)

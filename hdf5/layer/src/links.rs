@@ -85,4 +85,3 @@ pub fn listing(group: Id, index: c_int) -> Option<Listing> {
     hdf5::done(unsafe { hdf5::H5Literate2(group, index, H5_ITER_INC, &mut 0, list, (&raw mut links).cast()) })?;
     Some(links)
 }
-

@@ -4,9 +4,9 @@
 //! now, or there is none, the file is searched for the object, as HDF5 does for objects that were opened by reference.
 
 use crate::errors;
-use crate::{hdf5, visits};
 use crate::objects::basic_info;
 use crate::types::{DEFAULT, H5_INDEX_NAME, H5_ITER_INC, Id, Status, id_type};
+use crate::{hdf5, visits};
 use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, c_char};
 use std::sync::{Mutex, MutexGuard, PoisonError};

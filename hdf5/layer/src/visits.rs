@@ -2,7 +2,9 @@
 //! and never ends on a cycle of hard links.
 
 use crate::hdf5::{self, Open};
-use crate::types::{DEFAULT, FAILED, H5_ITER_DEC, H5O_TYPE_GROUP, Id, LinkInfo, ObjectInfo, OldObjectInfo, Status, Visitor};
+use crate::types::{
+    DEFAULT, FAILED, H5_ITER_DEC, H5O_TYPE_GROUP, Id, LinkInfo, ObjectInfo, OldObjectInfo, Status, Visitor,
+};
 use crate::{links, objects};
 use std::collections::BTreeSet;
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
