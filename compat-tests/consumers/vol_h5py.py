@@ -32,6 +32,10 @@ LIMIT_S = int(os.environ.get("VOL_LIMIT_S", 300))
 def run_one(folder, wanted):
     """Runs one check; prints what it ended with, a remark, and the trace of a failure."""
     name, function, _ = next(check for check in CHECKS if check[0] == wanted)
+    if CONNECTOR == "pass_through":
+        # With HDF5's printing of errors off, h5py may find no text in a connector's errors, and raise another kind.
+        h5py._errors.unsilence_errors()
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
     try:
         function(os.path.join(folder, name.replace(" ", "-") + ".h5"))
         print("passed\n")

@@ -60,6 +60,15 @@ def native_files_stay_native(path: str) -> None:
 
 
 @daos_check
+def names_follow_moves(path: str) -> None:
+    with h5py.File(path, "w") as f:
+        x = f.create_dataset("a/b/x", data=[1])
+        f.move("a", "c")
+        f["a/b/x"] = 2
+        expect(x.name, "/c/b/x")
+
+
+@daos_check
 def errors_have_causes(path: str) -> None:
     with h5py.File(path, "w") as f:
         f.create_group("g")
