@@ -139,6 +139,8 @@ systemd-sysusers daos-s3.conf
 %{_libdir}/libduns.so
 %{_libdir}/libioil.so
 %{_libdir}/libpil4dfs.so
+%{_bindir}/daos_hdf5
+%{_libdir}/daos/hdf5/
 %{_libdir}/daos/API_VERSION
 %{_prefix}/lib/systemd/system/daos_agent.service
 %{_prefix}/lib/sysusers.d/daos-client.conf

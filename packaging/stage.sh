@@ -1,7 +1,8 @@
 #!/bin/sh
 # Lays out what cargo has built as an installation: stage.sh PREFIX PROFILE [TARGET_DIR]
-#   PREFIX/bin          daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_metrics daos_perf self_test daos_bench (those built)
-#   PREFIX/lib          the libraries, under their file names and sonames; daos/API_VERSION, daos/VERSION
+#   PREFIX/bin          daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_hdf5 daos_metrics daos_perf self_test daos_bench
+#                       (those built)
+#   PREFIX/lib          the libraries, under their file names and sonames; daos/API_VERSION, daos/VERSION, daos/hdf5/libdaos_hdf5.so
 #   PREFIX/lib64 (a link to lib), PREFIX/lib/pkgconfig, PREFIX/include
 # LIBDIR names another folder than lib, AS the place that PREFIX is installed as, where that is another.
 # PROFILE is the folder of cargo's output: debug, release or dist. Files are replaced, not written over: a running program keeps what
@@ -40,7 +41,7 @@ library() { # library NAME [VERSION]: libNAME.so, or libNAME.so.VERSION with its
 }
 
 mkdir -p "$prefix/bin" "$prefix/$lib/pkgconfig" "$prefix/$lib/daos" "$prefix/include"
-for program in daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_metrics daos_perf self_test daos_bench; do
+for program in daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_hdf5 daos_metrics daos_perf self_test daos_bench; do
     [ ! -f "$built/$program" ] || put 755 "$built/$program" "$prefix/bin/$program"
 done
 
@@ -53,6 +54,11 @@ library ds3
 library duns
 library ioil
 library pil4dfs
+# HDF5 loads every library in a plugin's directory.
+if [ -f "$built/daos_hdf5" ]; then
+    mkdir -p "$prefix/$lib/daos/hdf5"
+    put 755 "$built/libdaos_hdf5.so" "$prefix/$lib/daos/hdf5/libdaos_hdf5.so"
+fi
 # Consumers link with libcart and call nothing of it but what libgurt has. It is no CaRT.
 rm -f "$prefix/$lib/libcart.so.$gurt_version"
 # shellcheck disable=SC2016 # the loader expands it
