@@ -15,6 +15,7 @@ mod commands;
 mod completion;
 mod contract;
 mod copy;
+mod csi;
 mod devices;
 mod dfuse;
 mod disks;

@@ -1,0 +1,277 @@
+//! CSI's Controller service: creates, expands and deletes containers.
+//!
+//! A container is the driver's if its attribute `daos_csi.volume` holds its own ID. So a clone or a restored backup is not, and only
+//! the driver's are expanded or destroyed. As attributes can't be set with the creation, a volume is made in three steps:
+//!
+//! 1. A container `NAME.unfinished` is created. Its owning group, `daos_csi@`, is set with it and says whose it is.
+//! 2. It gets the attribute.
+//! 3. It gets the label `NAME`.
+//!
+//! Nobody learns the ID before the last step, so a retry may destroy what has the first label and that group, and start again.
+//!
+//! Cost: four `daos` commands to create a volume, three to expand and two to delete it. None lists the pool's containers.
+
+mod daos;
+pub(crate) mod parameters;
+
+use crate::base::calls::{Answer, InFlight, call};
+use crate::base::identity::Driver;
+use crate::base::socket::Socket;
+use crate::base::volume::{Access, VolumeId};
+use crate::csi::controller_server::{self, ControllerServer};
+use crate::csi::identity_server::IdentityServer;
+use crate::csi::{
+    Capability, Confirmed, ControllerCapabilities, ControllerRpc, CreateVolumeRequest, CreateVolumeResponse,
+    DeleteVolumeRequest, Empty, ExpandRequest, ExpandResponse, RpcCapability, ValidateRequest, ValidateResponse,
+    Volume,
+};
+use daos::Daos;
+use daos_common::label::{LABEL_BYTES_MAX, check_label};
+use parameters::{Capacity, Parameters};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::service::Routes;
+use tonic::{Code, Request, Response, Status};
+
+const VOLUME_ATTRIBUTE: &str = "daos_csi.volume";
+const PARAMETERS_ATTRIBUTE: &str = "daos_csi.parameters";
+const CLAIM_ATTRIBUTE: &str = "daos_csi.claim";
+const UNFINISHED: &str = ".unfinished";
+const GROUP: &str = "daos_csi@";
+const QUOTA: &str = "quota_bytes";
+
+/// The service.
+pub struct Controller {
+    daos: Daos,
+    in_flight: InFlight,
+    timeout: Duration,
+}
+
+impl Controller {
+    /// One whose calls end after `timeout`.
+    pub fn new(timeout: Duration) -> Controller {
+        Controller { daos: Daos::new(), in_flight: InFlight::default(), timeout }
+    }
+
+    /// Serves until SIGTERM or SIGINT.
+    ///
+    /// # Errors
+    /// The socket can't be made.
+    pub async fn serve(self: Arc<Self>, endpoint: &Path) -> daos_common::Result<()> {
+        let routes = Routes::new(IdentityServer::new(Driver)).add_service(ControllerServer::from_arc(self));
+        Socket::bind(endpoint).await?.serve(routes).await
+    }
+
+    async fn create(&self, request: &CreateVolumeRequest) -> Answer<CreateVolumeResponse> {
+        check_name(&request.name)?;
+        check_features(request)?;
+        Access::check_all(&request.volume_capabilities)?;
+        let parameters = Parameters::parse(&request.parameters)?;
+        let capacity = Capacity::of(request.capacity_range.unwrap_or_default())?;
+        let _guard = self.in_flight.take(&request.name)?;
+        let labelled = VolumeId { pool: parameters.pool.clone(), container: request.name.clone() };
+        let volume = match self.daos.attributes(&labelled).await? {
+            Some(attributes) => self.existing(&labelled, &attributes, &parameters, capacity).await?,
+            None => self.make(&labelled, &parameters, capacity.bytes()).await?,
+        };
+        Ok(CreateVolumeResponse { volume: Some(volume) })
+    }
+
+    /// The answer to a request for a label that is taken.
+    async fn existing(
+        &self,
+        labelled: &VolumeId,
+        attributes: &BTreeMap<String, String>,
+        parameters: &Parameters,
+        capacity: Capacity,
+    ) -> Answer<Volume> {
+        let id = self.daos.resolve(labelled).await?;
+        if !is_own(&id, attributes) {
+            return Err(in_the_way(labelled));
+        }
+        if attributes.get(PARAMETERS_ATTRIBUTE) != Some(&attribute_text(&parameters.summary())) {
+            return Err(Status::already_exists("it exists with other parameters"));
+        }
+        let capacity_bytes = self.quota(&id).await?.unwrap_or(capacity.bytes());
+        if !capacity.holds(capacity_bytes) {
+            return Err(Status::already_exists(format!("it exists with another size, {capacity_bytes} bytes")));
+        }
+        Ok(Volume { capacity_bytes, volume_id: id.to_string() })
+    }
+
+    async fn make(&self, labelled: &VolumeId, parameters: &Parameters, capacity_bytes: i64) -> Answer<Volume> {
+        let unfinished = VolumeId { container: format!("{}{UNFINISHED}", labelled.container), ..labelled.clone() };
+        let mut attributes = format!("--attrs={PARAMETERS_ATTRIBUTE}:{}", attribute_text(&parameters.summary()));
+        if let Some(claim) = &parameters.claim {
+            attributes += &format!(",{CLAIM_ATTRIBUTE}:{}", attribute_text(claim));
+        }
+        let options = [parameters.options(capacity_bytes), vec![attributes, format!("--group={GROUP}")]].concat();
+        let id = match self.daos.create(&unfinished, &options).await {
+            Err(status) if status.code() == Code::AlreadyExists => {
+                self.discard(&unfinished).await?;
+                self.daos.create(&unfinished, &options).await?
+            }
+            Err(status) if status.code() == Code::NotFound => {
+                let why = format!("there is no pool {}: create it, or mend the storage class", labelled.pool);
+                return Err(Status::invalid_argument(why));
+            }
+            created => created?,
+        };
+        self.daos.set_attribute(&id, VOLUME_ATTRIBUTE, &id.to_string()).await?;
+        match self.daos.set_property(&id, "label", &labelled.container).await {
+            Err(status) if status.code() == Code::AlreadyExists => {
+                self.discard(&unfinished).await?;
+                return Err(Status::aborted("another call has made it meanwhile; try again"));
+            }
+            renamed => renamed?,
+        }
+        tracing::info!(volume = %id, label = labelled.container, capacity_bytes, "created");
+        Ok(Volume { capacity_bytes, volume_id: id.to_string() })
+    }
+
+    /// Destroys an unfinished container. By its label, so that one that has been finished meanwhile stays.
+    async fn discard(&self, unfinished: &VolumeId) -> Answer<()> {
+        if self.daos.property::<String>(unfinished, "group").await? != GROUP {
+            return Err(in_the_way(unfinished));
+        }
+        self.daos.destroy(unfinished).await
+    }
+
+    async fn validate(&self, request: &ValidateRequest) -> Answer<ValidateResponse> {
+        if request.volume_capabilities.is_empty() {
+            return Err(Status::invalid_argument("the volume capabilities are missing"));
+        }
+        self.daos.attributes(&VolumeId::parse(&request.volume_id)?).await?.ok_or_else(not_found)?;
+        let confirmed = Some(Confirmed { volume_capabilities: request.volume_capabilities.clone() });
+        Ok(match Access::check_all(&request.volume_capabilities) {
+            Ok(()) => ValidateResponse { confirmed, message: String::new() },
+            Err(status) => ValidateResponse { confirmed: None, message: status.message().into() },
+        })
+    }
+
+    async fn expand(&self, request: &ExpandRequest) -> Answer<ExpandResponse> {
+        let range = request.capacity_range.filter(|range| *range != Default::default());
+        let capacity = Capacity::of(range.ok_or_else(|| Status::invalid_argument("the capacity range is missing"))?)?;
+        let id = VolumeId::parse(&request.volume_id)?;
+        let _guard = self.in_flight.take(&request.volume_id)?;
+        if !is_own(&id, &self.daos.attributes(&id).await?.ok_or_else(not_found)?) {
+            return Err(not_own("set its quota with `daos container set-prop`"));
+        }
+        let wanted_bytes = capacity.bytes();
+        let capacity_bytes = match self.quota(&id).await? {
+            // An administrator has lifted it.
+            None => wanted_bytes,
+            Some(bytes) if capacity.holds(bytes) => bytes,
+            Some(bytes) if bytes > wanted_bytes => {
+                return Err(Status::out_of_range(format!("it has {bytes} bytes, and volumes don't shrink")));
+            }
+            Some(_) => {
+                self.daos.set_property(&id, QUOTA, &wanted_bytes.to_string()).await?;
+                tracing::info!(volume = %id, capacity_bytes = wanted_bytes, "expanded");
+                wanted_bytes
+            }
+        };
+        Ok(ExpandResponse { capacity_bytes })
+    }
+
+    async fn delete(&self, request: &DeleteVolumeRequest) -> Answer<Empty> {
+        let id = match VolumeId::parse(&request.volume_id) {
+            Err(status) if status.code() == Code::NotFound => return Ok(Empty {}),
+            id => id?,
+        };
+        let _guard = self.in_flight.take(&request.volume_id)?;
+        let Some(attributes) = self.daos.attributes(&id).await? else { return Ok(Empty {}) };
+        if !is_own(&id, &attributes) {
+            return Err(not_own("give its volume the reclaim policy Retain, or destroy it yourself"));
+        }
+        self.daos.destroy(&id).await?;
+        tracing::info!(volume = %id, "deleted");
+        Ok(Empty {})
+    }
+
+    async fn quota(&self, id: &VolumeId) -> Answer<Option<i64>> {
+        let bytes: u64 = self.daos.property(id, QUOTA).await?;
+        Ok((bytes > 0).then(|| i64::try_from(bytes).unwrap_or(i64::MAX)))
+    }
+}
+
+#[tonic::async_trait]
+impl controller_server::Controller for Controller {
+    async fn controller_get_capabilities(&self, _: Request<Empty>) -> Answer<Response<ControllerCapabilities>> {
+        let all = [ControllerRpc::CreateDeleteVolume, ControllerRpc::ExpandVolume];
+        let capabilities = all.map(|rpc| RpcCapability { rpc: Some(Capability { r#type: rpc.into() }) }).into();
+        Ok(Response::new(ControllerCapabilities { capabilities }))
+    }
+
+    async fn create_volume(&self, request: Request<CreateVolumeRequest>) -> Answer<Response<CreateVolumeResponse>> {
+        let request = request.get_ref();
+        call(&format!("creating volume {:.200}", request.name), self.timeout, self.create(request)).await
+    }
+
+    async fn validate_volume_capabilities(
+        &self,
+        request: Request<ValidateRequest>,
+    ) -> Answer<Response<ValidateResponse>> {
+        let request = request.get_ref();
+        call(&format!("checking volume {:.300}", request.volume_id), self.timeout, self.validate(request)).await
+    }
+
+    async fn controller_expand_volume(&self, request: Request<ExpandRequest>) -> Answer<Response<ExpandResponse>> {
+        let request = request.get_ref();
+        call(&format!("expanding volume {:.300}", request.volume_id), self.timeout, self.expand(request)).await
+    }
+
+    async fn delete_volume(&self, request: Request<DeleteVolumeRequest>) -> Answer<Response<Empty>> {
+        let request = request.get_ref();
+        call(&format!("deleting volume {:.300}", request.volume_id), self.timeout, self.delete(request)).await
+    }
+}
+
+fn check_name(name: &str) -> Answer<()> {
+    let bytes_max = LABEL_BYTES_MAX - UNFINISHED.len();
+    let why = match check_label(name) {
+        Err(error) => error.message().to_owned(),
+        Ok(()) if name.len() > bytes_max => format!("it may have {bytes_max} bytes"),
+        Ok(()) if name.ends_with(UNFINISHED) => format!("it may not end in {UNFINISHED}"),
+        Ok(()) => return Ok(()),
+    };
+    Err(Status::invalid_argument(format!("the name becomes a container's label: {why}")))
+}
+
+fn check_features(request: &CreateVolumeRequest) -> Answer<()> {
+    let why = if request.volume_content_source.is_some() {
+        "a volume can't be made from a snapshot or another volume: leave the data source out"
+    } else if request.accessibility_requirements.is_some() {
+        "volumes have no topology, all nodes reach them: leave allowedTopologies out"
+    } else if !request.mutable_parameters.is_empty() {
+        "volumes have no mutable parameters: leave the volume attributes class out"
+    } else {
+        return Ok(());
+    };
+    Err(Status::invalid_argument(why))
+}
+
+fn is_own(id: &VolumeId, attributes: &BTreeMap<String, String>) -> bool {
+    attributes.get(VOLUME_ATTRIBUTE) == Some(&id.to_string())
+}
+
+/// `daos` takes a comma for the end of a value.
+fn attribute_text(text: &str) -> String {
+    text.replace(',', ";")
+}
+
+fn not_found() -> Status {
+    Status::not_found("there is no such container")
+}
+
+fn not_own(remedy: &str) -> Status {
+    Status::failed_precondition(format!(
+        "the driver did not make this container (its attribute {VOLUME_ATTRIBUTE} isn't this ID) and leaves it alone; {remedy}"
+    ))
+}
+
+fn in_the_way(labelled: &VolumeId) -> Status {
+    Status::already_exists(format!("the driver did not make the container {labelled}: give that another label"))
+}
