@@ -25,6 +25,10 @@ fn container(system: &System, arguments: &[&str]) -> serde_json::Value {
     ask(system, "daos", &[&["container"], arguments].concat())
 }
 
+fn id_of(container: &serde_json::Value) -> String {
+    ["pool_uuid", "container_uuid"].map(|key| container[key].as_str().expect("a UUID")).join("/")
+}
+
 fn labels(system: &System) -> Vec<String> {
     let listed = container(system, &["list", "dev"]);
     let label = |entry: &serde_json::Value| entry["label"].as_str().expect("a label").to_owned();
@@ -118,8 +122,7 @@ fn controller_refuses() {
     let own = controller.create(&request("own", MIB)).expect("a volume");
     // A clone has the attributes of its original.
     let mark = format!("--attrs=daos_csi.volume:{}", own.volume_id);
-    let copy = container(&system, &["create", "dev", "copy", "--type=POSIX", "--group=daos_csi@", &mark]);
-    let copy = ["pool_uuid", "container_uuid"].map(|key| copy[key].as_str().expect("a UUID")).join("/");
+    let copy = id_of(&container(&system, &["create", "dev", "copy", "--type=POSIX", "--group=daos_csi@", &mark]));
     container(&system, &["create", "dev", "mine.unfinished"]);
     for name in ["dev", "copy", "mine"] {
         refused(controller.create(&request(name, MIB)), Code::AlreadyExists, "did not make");
@@ -183,7 +186,9 @@ fn pods_mount_volumes() {
     refused(controller.delete(id), Code::FailedPrecondition, "still open");
 
     fs::create_dir(first.join("link")).expect("a directory");
-    container(&system, &["link", "dev", "dev", "--path", &first.join("link").to_string_lossy()]);
+    let link = format!("DAOS.POSIX://{}\0", id_of(&container(&system, &["query", "dev", "dev"])));
+    rustix::fs::setxattr(first.join("link"), "user.daos", link.as_bytes(), rustix::fs::XattrFlags::empty())
+        .expect("set");
     assert_eq!(fs::read_dir(second.join("link")).expect_err("no way out").raw_os_error(), Some(libc::ENOLINK));
 
     drop(log);

@@ -1,5 +1,6 @@
 //! gRPC on Unix sockets.
 
+use super::authority;
 use daos_common::{Der, Error, Result};
 use std::fs::Permissions;
 use std::io::ErrorKind;
@@ -7,6 +8,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnixListenerStream;
 use tonic::service::Routes;
 use tonic::transport::{Channel, Endpoint, Server};
@@ -54,7 +56,8 @@ impl Socket {
     pub async fn serve(self, routes: Routes) -> Result<()> {
         let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         tracing::info!(socket = %self.file.path.display(), "ready");
-        let serving = Server::builder().add_routes(routes).serve_with_incoming(UnixListenerStream::new(self.listener));
+        let connections = UnixListenerStream::new(self.listener).map(|accepted| accepted.map(authority::filter));
+        let serving = Server::builder().add_routes(routes).serve_with_incoming(connections);
         tokio::select! {
             served = serving => served.map_err(|error| Der::MISC.err(format!("serving on {}: {error}", self.file.path.display()))),
             _ = terminate.recv() => Ok(()),
