@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# containers.sh PACKAGES: runs the commands of docs/containers.md as they stand: those up to the first kubectl with podman, the others on a
-# Kubernetes of one node that has the image. Debian's own image is made here, under its name. Needs root.
+# containers.sh PACKAGES: runs the commands of docs/kubernetes.md as they stand: those up to the first kubectl with podman, the others on a
+# Kubernetes of one node that has the image; then claims.sh, for what the page says without a command. Debian's own image is made here,
+# under its name. Needs root.
 set -euo pipefail
 packages=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
@@ -35,11 +36,12 @@ cd "$work/sources"
 awk -v work="$work" '
     /^```/ { inside = $0 == "```sh"; next }
     inside && /^kubectl/ { on_cluster = 1 }
-    inside { print > (work (on_cluster ? "/cluster.sh" : "/image.sh")) }' "$top/docs/containers.md"
+    inside { print > (work (on_cluster ? "/cluster.sh" : "/image.sh")) }' "$top/docs/kubernetes.md"
 
 mmdebstrap --quiet --variant=minbase bookworm "$work/debian.tar"
 podman import --quiet "$work/debian.tar" docker.io/library/debian:bookworm-slim
 bash -euxo pipefail "$work/image.sh"
 podman build --quiet --tag localhost/pause - <<< $'FROM localhost/daos\nCMD ["sleep", "infinity"]'
 podman save --quiet --multi-image-archive --output "$work/images.tar" localhost/daos localhost/pause
-"$here/kubernetes.sh" "$work/images.tar" timeout 300 bash -euxo pipefail "$work/cluster.sh"
+printf '%q\n' "$here/claims.sh" >> "$work/cluster.sh"
+"$here/kubernetes.sh" "$work/images.tar" timeout 1500 bash -euxo pipefail "$work/cluster.sh"

@@ -1,5 +1,4 @@
-# A DAOS system for trying things out: three storage hosts, and a client that administers it, too. All data is in the memory of the nodes:
-# what a pod held is lost with the pod. docs/containers.md says what it needs.
+# A DAOS system: three storage hosts with a volume each, and a client that administers it, too. docs/kubernetes.md says what it needs.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -9,16 +8,23 @@ data:
     mgmt_svc_replicas: [daos-0.daos, daos-1.daos, daos-2.daos]
     provider: ofi+tcp
     telemetry_port: 9191
+    control_metadata:
+      path: /var/daos
     engines:
     - targets: 2
       fabric_iface: eth0
       fabric_iface_port: 31316
       storage:
-      - class: ram
+      - class: ram                 # working copy of the metadata
         scm_mount: /mnt/daos0
-        scm_size: 4
+        scm_size: 4                # GiB, as the volume `memory`
+      - class: file
+        bdev_list: [/var/daos/data0]
+        bdev_size: 4               # GB; leave 1 GiB of the volume `storage` free
+        bdev_roles: [wal, meta, data]
   daos_agent.yml: |
     access_points: [daos-0.daos, daos-1.daos, daos-2.daos]
+    disable_caching: true          # a storage pod comes back at another address
   daos_control.yml: |
     hostlist: [daos-0.daos, daos-1.daos, daos-2.daos]
 ---
@@ -46,6 +52,18 @@ spec:
   serviceName: daos
   replicas: 3
   podManagementPolicy: Parallel
+  # A pod is ready long before its pools have been rebuilt, so a rolling update would go too fast.
+  updateStrategy:
+    type: OnDelete
+  volumeClaimTemplates:
+  - metadata:
+      name: storage
+    spec:
+      # Of the default storage class. Name one of local SSDs here, and never that of daos_csi.
+      accessModes: [ReadWriteOnce]
+      resources:
+        requests:
+          storage: 5Gi
   selector:
     matchLabels:
       app: daos
@@ -77,6 +95,8 @@ spec:
           mountPath: /etc/daos
         - name: memory
           mountPath: /mnt/daos0
+        - name: storage
+          mountPath: /var/daos
       volumes:
       - name: memory
         emptyDir:
@@ -97,6 +117,16 @@ spec:
               - {key: server.key, path: certs/server.key, mode: 0400}
               - {key: agent.crt, path: certs/clients/agent.crt}
               - {key: admin.crt, path: certs/clients/admin.crt}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: daos
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: daos
 ---
 apiVersion: v1
 kind: Pod
