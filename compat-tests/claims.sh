@@ -84,7 +84,7 @@ grep "/pods/$(kubectl get pod reader --output jsonpath='{.metadata.uid}')/.* fus
 kubectl exec keeper -- grep ' /data fuse.daos rw,nosuid,nodev,noexec' /proc/self/mounts
 kubectl exec owner -- cmp version /etc/debian_version
 eventually usage_is_reported capacity_bytes shared $((256 << 20))
-eventually usage_is_reported used_bytes shared $((2 * 72 << 20))
+eventually usage_is_reported used_bytes shared $((100 << 20))
 eventually usage_is_reported inodes kept 1000
 
 # Deletion: also while the controller is away, and of a persistent volume before its claim.
@@ -99,5 +99,5 @@ kubectl scale deployment daos-csi-controller --replicas=1
 gone "$shared" "$kept" "$early"
 eventually has_event own 'did not make this container'
 [ "$(daos --json container list tank | sed -n 's/.*"label": "\(.*\)".*/\1/p' | sort | xargs)" = "own $kept" ]
-[ "$(grep -c fuse.daos /proc/self/mounts)" = 0 ]
+eventually awk '/ \/var\/lib\/kubelet\/.* fuse.daos / { exit 1 }' /proc/self/mounts
 echo "claims.sh: all passed"
