@@ -24,7 +24,9 @@ spec: {storageClassName: "$2", accessModes: [ReadWriteMany], resources: {request
 END
 }
 class() { # class NAME MORE
-    kubectl create --filename - <<< "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: $1}, provisioner: csi.daos.io, $2}"
+    kubectl create --filename - <<END
+{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: $1}, provisioner: csi.daos.io, $2}
+END
 }
 pod() { # pod NAME VOLUME
     kubectl create --filename - <<END
