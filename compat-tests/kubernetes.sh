@@ -16,7 +16,7 @@ if [ -z "${KUBERNETES_NODE:-}" ]; then
     export KUBERNETES_NODE
     result=0
     unshare --net --mount --pid --uts --ipc --cgroup --fork --kill-child --mount-proc "$0" "$(realpath "$1")" "${@:2}" || result=$?
-    [ $result = 0 ] || tail -n 5 "$KUBERNETES_NODE"/*.log
+    [ $result = 0 ] || tail -n 5 "$KUBERNETES_NODE"/*.log || true
     # Groups of processes that were killed with their namespace.
     find /sys/fs/cgroup -depth -type d -path '*/kubepods*' -exec rmdir {} + 2> /dev/null || true
     rm -rf --one-file-system "$KUBERNETES_NODE"
