@@ -29,8 +29,10 @@ CARGO_PROFILE = $(PROFILE:dist=optimised)
 # Crates that only serve tests. Where tests follow, all is built at once: with another selection, dependencies have other features,
 # and half of the workspace is compiled twice.
 TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-object-store daos-sim
+# More crates that a build without tests does without.
+LEFT_OUT =
 WITH_TESTS = --workspace --lib --bins --tests
-WORKSPACE = $(if $(filter dev,$(PROFILE)),$(WITH_TESTS),--workspace $(TEST_CRATES:%=--exclude %))
+WORKSPACE = $(if $(filter dev,$(PROFILE)),$(WITH_TESTS),--workspace $(addprefix --exclude ,$(TEST_CRATES) $(LEFT_OUT)))
 NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CARGO_PROFILE)
 SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 

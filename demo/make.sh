@@ -14,7 +14,7 @@ step() { printf '\n[%s/4, %d:%02d] %s\n' "$1" $((SECONDS / 60)) $((SECONDS % 60)
 step 1 "Debian packages"
 scripts/setup.sh build
 step 2 "DAOS: libfabric, then about 300 crates"
-make --no-print-directory stage PROFILE=release
+make --no-print-directory stage PROFILE=release LEFT_OUT=daos-csi
 step 3 "fio with its DFS engine"
 compat-tests/consumers/build.sh fio "$stage" >/dev/null
 step 4 "the demo"

@@ -129,6 +129,7 @@ systemd-sysusers daos-s3.conf
 %config(noreplace) %{_sysconfdir}/logrotate.d/daos-client
 %{_bindir}/daos
 %{_bindir}/daos_agent
+%{_bindir}/daos_csi
 %{_bindir}/daos_perf
 %{_bindir}/dfuse
 %{_sbindir}/mount.daos
@@ -172,6 +173,7 @@ systemd-sysusers daos-s3.conf
 %{_bindir}/dmg
 %{_datadir}/daos/alerts.yml
 %{_datadir}/daos/grafana.json
+%{_datadir}/daos/csi.yaml
 %{_datadir}/daos/kubernetes.yaml
 %{_datadir}/bash-completion/completions/dmg
 %{_datadir}/fish/vendor_completions.d/dmg.fish

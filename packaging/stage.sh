@@ -1,6 +1,6 @@
 #!/bin/sh
 # Lays out what cargo has built as an installation: stage.sh PREFIX PROFILE [TARGET_DIR]
-#   PREFIX/bin          daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_hdf5 daos_metrics daos_perf self_test daos_bench
+#   PREFIX/bin          daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_csi daos_hdf5 daos_metrics daos_perf self_test daos_bench
 #                       (those built)
 #   PREFIX/lib          the libraries, under their file names and sonames; daos/API_VERSION, daos/VERSION, daos/hdf5/libdaos_hdf5.so
 #   PREFIX/lib64 (a link to lib), PREFIX/lib/pkgconfig, PREFIX/include
@@ -41,7 +41,7 @@ library() { # library NAME [VERSION]: libNAME.so, or libNAME.so.VERSION with its
 }
 
 mkdir -p "$prefix/bin" "$prefix/$lib/pkgconfig" "$prefix/$lib/daos" "$prefix/include"
-for program in daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_hdf5 daos_metrics daos_perf self_test daos_bench; do
+for program in daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_csi daos_hdf5 daos_metrics daos_perf self_test daos_bench; do
     [ ! -f "$built/$program" ] || put 755 "$built/$program" "$prefix/bin/$program"
 done
 

@@ -76,6 +76,7 @@ impl Ioctls {
             direct::DESCRIBE => self.describe(&handle?.inode)?.to_bytes().to_vec(),
             direct::MAPPED => handle.map(|handle| handle.take_role(Role::Mapper)).map(|_| Vec::new())?,
             direct::HANDLES if question.uid != Some(own.uid) => return Errno::err(libc::EPERM),
+            direct::HANDLES if self.tree.links.is_isolated() => return Errno::err(libc::EPERM),
             direct::HANDLES => {
                 let (offset, handle) = (u64::from_ne_bytes(*question.data.first_chunk().ok_or(invalid)?), handle?);
                 let rest = handle.inode.volume.global_handles()?.get(offset as usize..).ok_or(invalid)?;

@@ -45,11 +45,19 @@ impl Links {
         self.access.system.as_deref().unwrap_or_default()
     }
 
+    /// Whether the mount gives no way to other containers.
+    pub fn is_isolated(&self) -> bool {
+        self.access.isolated
+    }
+
     /// The container with these UUIDs, opened unless it is open.
     ///
     /// # Errors
-    /// As [`Volume::open`].
+    /// As [`Volume::open`]; EPERM: the mount is isolated.
     pub fn open(&self, way: Way, pool: &str, container: &str) -> Result<Arc<Volume>> {
+        if self.is_isolated() {
+            return Errno::err(libc::EPERM);
+        }
         let wanted = (pool.to_ascii_lowercase(), container.to_ascii_lowercase());
         let is_it = |volume: &Arc<Volume>| (volume.pool.to_string(), volume.dfs.cont_uuid.to_string()) == wanted;
         if let Some(volume) = self.reached_by(way).into_iter().find(is_it) {

@@ -146,7 +146,11 @@ fn wanted_at(options: &Options, mountpoint: &Path) -> Result<Wanted> {
 fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
     let (system, read_only) = (options.system(), options.read_only());
     let (disable_caching, write_back) = (options.disables_caching(), options.write_back());
-    let access = Access { system, read_only, disable_caching, write_back, recalls: Arc::default() };
+    let isolated = options.isolated;
+    if isolated && !matches!(wanted, Wanted::Container(..)) {
+        return Err(Der::INVAL.err("--isolated keeps a mount to one container: name the pool and the container"));
+    }
+    let access = Access { system, read_only, disable_caching, write_back, isolated, recalls: Arc::default() };
     let moment = match (options.snap_epoch, &options.snap) {
         (Some(epoch), _) => Moment::Epoch(epoch),
         (None, Some(name)) => Moment::Name(name),

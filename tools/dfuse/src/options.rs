@@ -76,6 +76,9 @@ pub struct Options {
     // The abbreviations that it shares with --read-handles are its own.
     #[arg(short = 'r', long, aliases = ["r", "re", "rea", "read", "read-"])]
     read_only: bool,
+    /// Give no way to other containers: follow no container links, and lend no handles to the interception libraries
+    #[arg(long)]
+    pub isolated: bool,
     /// Write the handles of pool and container to a file, for --read-handles; this mount must outlast those that use them
     #[arg(long, value_name = "FILE", conflicts_with = "read_handles")]
     pub dump_handles: Option<PathBuf>,

@@ -38,6 +38,8 @@ pub struct Access {
     pub disable_caching: bool,
     /// Small writes are to be gathered.
     pub write_back: bool,
+    /// Users of the mount get no way to other containers.
+    pub isolated: bool,
     /// The queue that answers recalls.
     pub recalls: Arc<LazyQueue>,
 }
