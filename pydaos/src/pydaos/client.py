@@ -1,7 +1,9 @@
 """The library's life in this process: begun with the first object, ended with the process."""
 
+import ctypes
 import weakref
 
+from . import library
 from .errors import Der, check
 from .library import daos
 
@@ -38,6 +40,23 @@ class DaosClient:
             cls._instance.connected = False
             cls._instance._end()
             cls._instance = None
+
+
+def is_attached() -> bool:
+    """Whether anything in this process has initialised the library."""
+    queue = ctypes.c_uint64()
+    code = daos.daos_eq_create(ctypes.byref(queue))
+    if code == 0:
+        daos.daos_eq_destroy(queue.value, 1)
+    return code != -Der.UNINIT
+
+
+def detach() -> None:
+    """Leaves the system, whoever has initialised the library, so that the next call can attach to another."""
+    DaosClient.cleanup()
+    library.detachments += 1
+    while daos.daos_fini() == 0:
+        pass
 
 
 def close_with(owner, function, *arguments):

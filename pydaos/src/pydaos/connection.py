@@ -33,6 +33,7 @@ class Connection:
         self.handle: int | None = mount.value
         self.coh: int = coh.cookie
         self.forks = library.forks
+        self._detachments = library.detachments
         # One entry for each reference: whether it is the last. A list needs no lock, which a fork might leave taken.
         self._references = [True]
 
@@ -40,6 +41,11 @@ class Connection:
     def uuid(self) -> str:
         """The container's UUID."""
         return container_uuid(self.coh)
+
+    @property
+    def is_detached(self) -> bool:
+        """Whether this process has left its system."""
+        return self._detachments != library.detachments
 
     def acquire(self) -> Connection:
         """Adds a reference."""
@@ -52,7 +58,9 @@ class Connection:
             handle, self.handle = self.handle, None
             dfs.dfs_cont_put(handle, self.coh)
             dfs.dfs_disconnect(handle)
-            dfs.dfs_fini()
+            # Else it would end a reference to the next system.
+            if not self.is_detached:
+                dfs.dfs_fini()
 
     def is_usable(self) -> bool:
         """False once the handle was evicted or the container destroyed."""

@@ -63,7 +63,7 @@ class Dfs:
     @property
     def handle(self):
         """The mount. A forked child connects anew, or its files would take the object numbers of its parent's."""
-        if self._connection.forks != library.forks or self._connection.handle is None:
+        if self._connection.forks != library.forks or self._connection.handle is None or self._connection.is_detached:
             self._connect()
         return self._connection.handle
 
@@ -359,6 +359,8 @@ class DfsFile(io.RawIOBase):
         """(mount, object) for libdfs."""
         if self.node is None:
             raise ValueError(f"I/O operation on closed file {self.name}")
+        if self._connection.is_detached:
+            raise OSError(errno.ENOTCONN, "the system of this file was stopped", self.name)
         return self._connection.handle, self.node
 
     def close(self):

@@ -1,6 +1,6 @@
-"""The C libraries: found as any library is, opened on first use, with the types of each function that is called.
+"""The C libraries: opened on first use, with the types of each function that is called.
 
-PYDAOS_LIBRARIES names a folder to take them from instead.
+They are those in the folder that PYDAOS_LIBRARIES names, else those of the wheel, else found as any library is.
 
 Handles pass as numbers: a daos_handle_t is one 64-bit number and travels as one. A forked child attaches to the system
 anew, after which what it inherited works on; only queues of events are its own (see `flight`).
@@ -11,6 +11,7 @@ import os
 import warnings
 from ctypes import c_bool, c_char_p, c_int, c_int64, c_size_t, c_uint, c_uint32, c_uint64, c_void_p
 
+from . import bundle
 from .structs import DaosObjId, EpochRange
 
 #: Types by letter, as signatures spell them: parameters, then "->" and the result unless that is an int.
@@ -61,7 +62,7 @@ def open_library(file, folder=None):
 
     Raises OSError, which says what to do.
     """
-    folder = folder or os.environ.get("PYDAOS_LIBRARIES")
+    folder = folder or os.environ.get("PYDAOS_LIBRARIES") or (bundle.PREFIX and bundle.PREFIX / "lib")
     try:
         if folder:
             # Those that it needs are found by name once they are open.
@@ -161,6 +162,8 @@ duns = Library("libduns.so", duns_destroy_attr="p->v", duns_resolve_path="sp")
 
 #: Forks between the process that imported this module and the running one.
 forks = 0
+#: Systems that this process has left (`client.detach`).
+detachments = 0
 
 
 def _after_fork():

@@ -20,7 +20,8 @@ def flush_at_exit(stream: io.IOBase) -> None:
 
 
 @atexit.register
-def _flush_all() -> None:
+def flush_all() -> None:
+    """Flushes those that are still open."""
     with contextlib.ExitStack() as each:
         for stream in list(_unclosed.values()):
             # A stream that was detached raises ValueError.
