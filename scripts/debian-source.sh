@@ -1,9 +1,15 @@
 #!/usr/bin/env bash
 # debian-source.sh NAME DIR [SUITE]: unpacks the source package NAME of SUITE (bookworm), without a changed line, into DIR.
 # Where the archive serves the upstream tarball but not the packaging around it, the tarball alone is unpacked.
+# Without apt, it takes the release that sources.tsv pins.
 set -euo pipefail
 name=$1 dir=$(realpath -m "$2") suite=${3:-bookworm}
 [ -d "$dir" ] && exit 0
+if ! command -v apt-get >/dev/null; then
+    "$(dirname "$0")/source.sh" "$name" "$dir" && exit 0
+    echo "debian-source.sh: this host has no apt: unpack the release of $name that Debian $suite has into $dir" >&2
+    exit 1
+fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

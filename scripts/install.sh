@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# install.sh PACKAGE...: installs those of Debian's packages that are missing.
+# install.sh PACKAGE...: installs those of Debian's packages that are missing. Without apt, it only says what is missing.
 set -euo pipefail
+[ -n "$(command -v apt-get)" ] && [ -n "$(command -v dpkg-query)" ] || exec "$(dirname "$0")/missing.sh" "$@"
 missing=()
 for package in "$@"; do
     dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing+=("$package")

@@ -1,17 +1,23 @@
 #!/usr/bin/env bash
 # libfabric.sh FOLDER: puts libdaos_fabric.so there, the libfabric of `ofi+tcp`; why there is one: fabric/src/ofi/library.rs.
-# It is Debian 13's source package, or the release in the folder LIBFABRIC_SOURCES (2.0 or later), with the provider tcp alone and one
-# line changed. It is built once, in target/libfabric (LIBFABRIC_WORK): a minute.
+# It is the release that sources.tsv pins, or what LIBFABRIC_SOURCES names (source.sh; 2.0 or later), with the provider tcp alone and the
+# changes in patches/. It is built once, in target/libfabric (LIBFABRIC_WORK): a minute.
 set -euo pipefail
 folder=$(realpath -m "$1")
 cd "$(dirname "$0")/.."
-work=${LIBFABRIC_WORK:-$PWD/target/libfabric}
-of=$({ cat scripts/libfabric.sh; echo "${LIBFABRIC_SOURCES:-}"; } | sha256sum)
+work=${LIBFABRIC_WORK:-$(realpath -m "${CARGO_TARGET_DIR:-target}")/libfabric}
+of=$({ cat scripts/libfabric.sh scripts/patches/libfabric-*; grep ^libfabric scripts/sources.tsv; echo "${LIBFABRIC_SOURCES:-}"; } | sha256sum)
+
+apply() { # apply PATCH: exactly, unless the sources have it already
+    local patch=(patch --directory "$work/sources" --strip 1 --fuzz 0 --force --quiet --input "$PWD/$1")
+    "${patch[@]}" --reverse --dry-run >/dev/null || "${patch[@]}" >&2 || {
+        echo "libfabric: $1 does not apply to ${LIBFABRIC_SOURCES:-the pinned release}: adapt it, or take another release" >&2
+        exit 1
+    }
+}
 
 build() {
     cd "$work/sources"
-    # Before 2.2, a connection that is closed without a word is kept for ever: after the end of its stream an older EAGAIN is in errno.
-    sed -i '/^xnet_recv_cm_msg(/,/^}/s/^\tret = ofi_recv_socket(/\terrno = 0;\n&/' prov/tcp/src/xnet_cm.c
     [ -x configure ] || ./autogen.sh
     # Nothing that needs another library, hooks into the program's allocator, or looks for plug-ins.
     # With sh instead of bash, configure and libtool take a fifth less time.
@@ -30,10 +36,9 @@ if [ "$of" != "$(cat "$work/built.of" 2>/dev/null)" ]; then
     echo "libfabric: building, a minute" >&2
     rm -rf "$work"
     mkdir -p "$work"
-    if [ -n "${LIBFABRIC_SOURCES:-}" ]; then
-        cp -a "$LIBFABRIC_SOURCES/." "$work/sources"
-    else
-        scripts/debian-source.sh libfabric "$work/sources" trixie
+    scripts/source.sh libfabric "$work/sources"
+    if grep -qs '^AC_INIT(\[libfabric\], *\[2\.[01]\.' "$work/sources/configure.ac"; then
+        apply scripts/patches/libfabric-closed-connection.patch
     fi
     # Not in a condition, where a failed step wouldn't end it.
     trap 'tail -40 "$work/log" >&2; echo "libfabric did not build: see $work/log" >&2' EXIT

@@ -4,6 +4,7 @@ set -euo pipefail
 home=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/promtool
 PATH=$PATH:$home
 if ! command -v promtool >/dev/null; then
+    command -v apt-get >/dev/null || exec "$(dirname "$0")/missing.sh" promtool
     work=$(mktemp -d)
     # From Debian 13 on it has a package of its own.
     download() { (cd "$work" && { apt-get -qq download promtool || apt-get -qq download prometheus; }); }
