@@ -3,6 +3,7 @@
 #                 PROFILE=release: the data path optimised, in target/stage-release. PROFILE=dist: what is installed and measured
 # make packages   Debian packages in target/packages; PROFILE=dist for those that are installed
 # make install    all that the packages have, to PREFIX=/usr/local, with DESTDIR before it; PROFILE=dist
+# make wheel, make tarball, make rpms  the same for any Linux with glibc 2.28, in target/packages; PROFILE=dist. They need micromamba
 #
 # make check      format, lints, unit tests: some minutes
 # make test       that, system tests, short simulator runs, the ABI, compatibility with releases, the main consumers
@@ -32,7 +33,10 @@ TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-object-store daos-
 # More crates that a build without tests does without.
 LEFT_OUT =
 WITH_TESTS = --workspace --lib --bins --tests
-WORKSPACE = $(if $(filter dev,$(PROFILE)),$(WITH_TESTS),--workspace $(addprefix --exclude ,$(TEST_CRATES) $(LEFT_OUT)))
+WITHOUT_TESTS = --workspace $(addprefix --exclude ,$(TEST_CRATES) $(LEFT_OUT))
+WORKSPACE = $(if $(filter dev,$(PROFILE)),$(WITH_TESTS),$(WITHOUT_TESTS))
+# Runs a command that builds for glibc 2.28, in target/portable.
+PORTABLE = packaging/portable/toolchain.sh
 NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CARGO_PROFILE)
 SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
@@ -41,10 +45,10 @@ export PROPTEST_RNG_SEED ?= 1
 
 # What `make test-long` runs.
 LONG = consumers-long costs counts drills ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx glibc trees guest refusals
+	crates parquet vol adios2 fsx glibc installs trees guest refusals
 
 .PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
-	packages bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
+	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
 
 # Each step keeps all cores busy by itself.
 .NOTPARALLEL:
@@ -57,7 +61,7 @@ setup:
 
 build:
 	@scripts/setup.sh build
-	@scripts/libfabric.sh target/$(BUILT:dist=optimised)
+	@scripts/libfabric.sh $(or $(CARGO_TARGET_DIR),target)/$(BUILT:dist=optimised)
 	cargo build $(WORKSPACE) --profile $(CARGO_PROFILE)
 	$(if $(filter dist,$(PROFILE)),packaging/dist/build.sh)
 
@@ -207,8 +211,8 @@ guest: harness
 	@$(MAKE) --no-print-directory stage PROFILE=release
 	API_MODELS=target/debug/api-models compat-tests/guest/run.sh $(CURDIR)/target/stage-release $(PARTS)
 
-glibc: harness
-	compat-tests/consumers/glibc.sh $(STAGE)
+glibc: harness portable
+	compat-tests/consumers/glibc.sh $(STAGE) $(BUILT)
 
 trees: harness
 	TREES_SEEDS=$(or $(SEEDS),50) TREES_FIRST=$(or $(FIRST),1) $(NEXTEST) --profile soak -E 'test(/^trees::/) & binary(system)'
@@ -247,6 +251,15 @@ packages: build
 	mkdir -p $(PACKAGES)
 	rm -f $(PACKAGES)/*.deb
 	$(if $(filter dist,$(PROFILE)),,DEB_BUILD_OPTIONS=noautodbgsym) BUILT=$(BUILT) PACKAGES=$(PACKAGES) debian/rules binary
+
+portable:
+	@$(PORTABLE) $(MAKE) --no-print-directory build WORKSPACE="$(WITHOUT_TESTS)"
+
+wheel tarball rpms: portable
+	$(PORTABLE) packaging/portable/$@.sh $(BUILT) $(PACKAGES)
+
+installs: wheel tarball rpms
+	compat-tests/installs/run.sh $(PACKAGES) $(PARTS)
 
 quickstart: packages
 	packaging/quickstart.sh $(PACKAGES) $(PAGES:%=docs/%.md)

@@ -1,16 +1,18 @@
-# RPM packages, as upstream divides them: rpmbuild -bb packaging/daos.spec --build-in-place, after `make build PROFILE=dist`.
-# `--define "built debug"` packs another build.
+# RPM packages, as upstream divides and names them. `make rpms` builds them for glibc 2.28. For the distribution that it runs on:
+# rpmbuild -bb packaging/daos.spec --build-in-place, after `make build PROFILE=dist`. `--define "built debug"` packs another build.
 %{!?built: %global built dist}
 %global debug_package %{nil}
+# Not systemd's macros: they expand to what only the distribution of the build host has.
+%define disable_unit() [ $1 != 0 ] || systemctl --no-reload disable --now %1 >/dev/null 2>&1 || :
+%define reload_units systemctl daemon-reload >/dev/null 2>&1 || :
 
 Name:           daos
 Version:        2.9.100
 Release:        1%{?dist}
 Summary:        DAOS object storage: what servers and clients share
 License:        BSD-2-Clause-Patent
-BuildRequires:  systemd-rpm-macros
 Recommends:     libfabric
-%{?systemd_requires}
+Requires(post): systemd
 
 %description
 DAOS is distributed object storage for high-performance computing and machine learning. This package has the libraries that its other
@@ -64,43 +66,45 @@ systemd-tmpfiles --create daos.conf || :
 %post server
 systemd-sysusers daos-server.conf
 systemd-tmpfiles --create daos-server.conf || :
-%systemd_post daos_server.service
+%{reload_units}
 
 %preun server
-%systemd_preun daos_server.service
+%disable_unit daos_server.service
 
 %postun server
-%systemd_postun daos_server.service
+%{reload_units}
 
 %post client
 systemd-sysusers daos-client.conf
-%systemd_post daos_agent.service
+%{reload_units}
 
 %preun client
-%systemd_preun daos_agent.service
+%disable_unit daos_agent.service
 
 %postun client
-%systemd_postun daos_agent.service
+%{reload_units}
 
 %post s3
 systemd-sysusers daos-s3.conf
-%systemd_post daos_s3.service
+%{reload_units}
 
 %preun s3
-%systemd_preun daos_s3.service
+%disable_unit daos_s3.service
 
 %postun s3
-%systemd_postun daos_s3.service
+%{reload_units}
 
 %files
 %license LICENSE
 %dir %{_sysconfdir}/daos
 %dir %{_sysconfdir}/daos/certs
-%license %{_datadir}/doc/daos/COPYING.libfabric
+%dir %{_datadir}/doc/daos
+%license %{_datadir}/doc/daos/COPYING.*
 %{_libdir}/libdaos_common.so
 %{_libdir}/libdaos_fabric.so
 %{_libdir}/libcart.so.*
 %{_libdir}/libgurt.so.*
+%dir %{_libdir}/daos
 %{_libdir}/daos/VERSION
 %{_prefix}/lib/sysusers.d/daos.conf
 %{_prefix}/lib/tmpfiles.d/daos.conf
@@ -171,6 +175,7 @@ systemd-sysusers daos-s3.conf
 %files admin
 %config(noreplace) %{_sysconfdir}/daos/daos_control.yml
 %{_bindir}/dmg
+%dir %{_datadir}/daos
 %{_datadir}/daos/alerts.yml
 %{_datadir}/daos/grafana.json
 %{_datadir}/daos/csi.yaml

@@ -40,5 +40,5 @@ install -D -m 644 -t "$etc/daos" packaging/etc/*.yml
 install -D -m 644 -t "$etc/logrotate.d" packaging/logrotate/*
 install -D -m 644 packaging/grafana/daos.json "$share/daos/grafana.json"
 install -m 644 packaging/containers/*.yaml packaging/prometheus/alerts.yml "$share/daos"
-install -D -m 644 target/libfabric/sources/COPYING "$share/doc/daos/COPYING.libfabric"
+packaging/licences.sh "$share/doc/daos"
 install -d "$etc/daos/certs"

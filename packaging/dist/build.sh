@@ -4,7 +4,8 @@
 # It takes the llvm-profdata of the compiler's LLVM: rustup's (component llvm-tools), or Debian's, which is installed.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-work=$PWD/target/tuning
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+work=$target/tuning
 host=$(rustc --print host-tuple)
 
 profdata=$(rustc --print target-libdir)/../bin/llvm-profdata
@@ -28,7 +29,7 @@ build() {
     RUSTFLAGS="${RUSTFLAGS:-} $flag" cargo build --profile dist --target "$host" --target-dir "$cargo" \
         -p daos-engine -p libdaos -p libdfs -p daos-bench "$@"
     mkdir -p "$folder"
-    find target/optimised "$cargo/$host/dist" -maxdepth 1 -type f -executable -exec ln -f {} "$folder" \;
+    find "$target/optimised" "$cargo/$host/dist" -maxdepth 1 -type f -executable -exec ln -f {} "$folder" \;
 }
 
 build "$work/counting" "-Cprofile-generate=$work/counts" --lib --bin daos_engine
@@ -39,7 +40,7 @@ if [ "$of" != "$(cat "$work/profile.of" 2>/dev/null)" ]; then
     echo "dist: training, a minute" >&2
     stage=$work/stage
     packaging/stage.sh "$stage" counting "$work"
-    cc -O2 -Wall -Werror -o "$work/training" packaging/dist/training.c -I"$stage/include" -L"$stage/lib" -ldfs -ldaos -lgurt
+    "${CC:-cc}" -O2 -Wall -Werror -o "$work/training" packaging/dist/training.c -I"$stage/include" -L"$stage/lib" -ldfs -ldaos -lgurt
     system=$(mktemp -d)
     trap 'rm -rf "$system"' EXIT
     # In a folder of its own: the engine of a throw-away system is killed before it tells its counts.
@@ -61,4 +62,4 @@ if [ "$of" != "$(cat "$work/profile.of" 2>/dev/null)" ]; then
 fi
 
 # Hot is what has 99.9 % of the counts, not 99: most are those of threads that wait actively.
-build target/dist "-Cprofile-use=$work/profile.profdata -Cllvm-args=-profile-summary-cutoff-hot=999000"
+build "$target/dist" "-Cprofile-use=$work/profile.profdata -Cllvm-args=-profile-summary-cutoff-hot=999000"

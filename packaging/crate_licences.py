@@ -1,0 +1,44 @@
+"""Reads the output of `cargo metadata`, and prints the licences of the crates that the workspace depends on.
+
+A text that several crates have is printed once. It runs with EL8's Python 3.6, too.
+"""
+
+import json
+import re
+import sys
+from pathlib import Path
+
+LICENCE_FILE = re.compile(r"(licen[cs]e|copying|copyright|notice|unlicense)", re.IGNORECASE)
+
+
+def dependencies(metadata: dict) -> list:
+    """The packages of others that the workspace's members need, except for their tests and build scripts."""
+    edges = {node["id"]: node["deps"] for node in metadata["resolve"]["nodes"]}
+    reached, pending = set(), list(metadata["workspace_members"])
+    while pending:
+        package = pending.pop()
+        if package not in reached:
+            reached.add(package)
+            pending += [edge["pkg"] for edge in edges[package] if any(not use["kind"] for use in edge["dep_kinds"])]
+    return [package for package in metadata["packages"] if package["id"] in reached and package["source"]]
+
+
+def texts(package: dict) -> list:
+    """Its licence files, also those of code that it bundles. Some crates are published without any."""
+    files = sorted(Path(package["manifest_path"]).parent.rglob("*"))
+    licences = [file for file in files if LICENCE_FILE.match(file.name) and file.suffix != ".rs" and file.is_file()]
+    found = [file.read_text("utf-8", "replace").strip() for file in licences]
+    return found or ["Published without a licence file. Authors: " + (", ".join(package["authors"]) or "not named")]
+
+
+def main() -> None:
+    crates: dict = {}
+    for package in dependencies(json.loads(sys.stdin.buffer.read())):
+        for text in texts(package):
+            crates.setdefault(text, []).append(f"{package['name']} {package['version']} ({package['license']})")
+    for text, names in crates.items():
+        sys.stdout.buffer.write("\n".join(["=" * 80, *names, "", text, "", ""]).encode())
+
+
+if __name__ == "__main__":
+    main()
