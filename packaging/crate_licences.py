@@ -4,11 +4,12 @@ A text that several crates have is printed once. It runs with EL8's Python 3.6, 
 """
 
 import json
+import os
 import re
 import sys
 from pathlib import Path
 
-LICENCE_FILE = re.compile(r"(licen[cs]e|copying|copyright|notice|unlicense)", re.IGNORECASE)
+LICENCE_FILE = re.compile(r"(licen[cs]e|copying|copyright|notice|unlicense)(?!.*\.rs$)", re.IGNORECASE)
 
 
 def dependencies(metadata: dict) -> list:
@@ -25,8 +26,8 @@ def dependencies(metadata: dict) -> list:
 
 def texts(package: dict) -> list:
     """Its licence files, also those of code that it bundles. Some crates are published without any."""
-    files = sorted(Path(package["manifest_path"]).parent.rglob("*"))
-    licences = [file for file in files if LICENCE_FILE.match(file.name) and file.suffix != ".rs" and file.is_file()]
+    folders = os.walk(Path(package["manifest_path"]).parent)
+    licences = sorted(Path(folder, name) for folder, _, names in folders for name in names if LICENCE_FILE.match(name))
     found = [file.read_text("utf-8", "replace").strip() for file in licences]
     return found or ["Published without a licence file. Authors: " + (", ".join(package["authors"]) or "not named")]
 

@@ -52,7 +52,7 @@ check_prefix() {
         cmp --silent --bytes 4 "$file" <(printf '\177ELF') || continue
         as_user "$root" /load "${file#"$root"}"
         # Nothing is looked for where it was built.
-        if readelf --dynamic "$file" | grep -E 'R(UN)?PATH.*[[:]/'; then return 1; fi
+        if readelf --dynamic "$file" | grep -E 'R(UN)?PATH.*(\[|:)/'; then return 1; fi
     done
     # A link, since the shell splits what pkg-config says at spaces.
     ln -sfn "$root$prefix" "$root.prefix"
