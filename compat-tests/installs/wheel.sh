@@ -9,7 +9,8 @@ scripts/conda.sh target/portable/python python=3.9 pip
 # numpy's wheels take these two from the host, as manylinux allows.
 make_root "$root" libstdc++.so.6 libz.so.1
 cp -a target/portable/python "$root/python"
-cp "$packages"/pydaos-*.whl "$root/home/user"
+wheel=$(echo "$packages"/pydaos-*manylinux*.whl)
+cp "$wheel" "$root/home/user"
 target/portable/python/bin/python -m pip download --quiet --only-binary :all: --platform manylinux_2_28_x86_64 --platform manylinux2014_x86_64 \
     --dest "$root/wheels" pandas fsspec pytest
 awk -v dir="$root/home/user/" '/^```/ { file = /^```python ./ ? dir $2 : ""; next } file { print > file }' docs/install.md
@@ -17,7 +18,7 @@ as_user "$root" /python/bin/python -m venv venv
 in_venv() { as_user "$root" PATH=/home/user/venv/bin "$@"; }
 
 began=$SECONDS
-in_venv pip install --quiet --no-index --find-links . --find-links /wheels pydaos pandas
+in_venv pip install --quiet --no-index --find-links /wheels "./${wheel##*/}" pandas
 in_venv python frame.py | grep Bergen
 took=$((SECONDS - began))
 echo "from pip install to the frame: $took s"
