@@ -24,6 +24,8 @@ pub const EVICT: u32 = number(READ, 0xcc, USAGE_BYTES);
 pub const NO_STATISTICS: u32 = number(READ, 0xcd, 0);
 /// Asks for the user and group that run dfuse: two u32.
 pub const USER: u32 = number(READ, 0xca, 8);
+/// Asks whether dfuse refuses all changes, whatever the kernel's flags are; the result is 1 or 0. Upstream has no such ioctl.
+pub const READ_ONLY: u32 = number(0, 0xe5, 0);
 
 /// Direction of an ioctl: the caller writes.
 pub const WRITE: u32 = 1;
@@ -87,6 +89,18 @@ pub fn query(file: BorrowedFd<'_>, inode: u64) -> Result<Usage> {
 /// As [`query`].
 pub fn evict(file: BorrowedFd<'_>) -> Result<Usage> {
     ask(file, EVICT, Usage::default())
+}
+
+/// Whether the mount of an open file or directory was made read-only. A remount can't change that.
+///
+/// # Errors
+/// As [`query`].
+pub fn is_read_only(file: BorrowedFd<'_>) -> Result<bool> {
+    // SAFETY: the descriptor is open, and the command has no argument.
+    match unsafe { libc::ioctl(file.as_raw_fd(), READ_ONLY as _, 0) } {
+        result @ 0.. => Ok(result != 0),
+        _ => Err(Error::last_os_error()),
+    }
 }
 
 fn ask(file: BorrowedFd<'_>, command: u32, usage: Usage) -> Result<Usage> {

@@ -13,6 +13,7 @@ from collections import namedtuple
 from pathlib import Path
 
 import manual
+import mounts
 from cluster import Site, ask, attempt, run, wait_for
 
 Drill = namedtuple("Drill", "event outage play")
@@ -90,6 +91,20 @@ def dead_disk(site, row):
     # Orders to all targets leave the failed one out.
     run("daos container create-snap tank files")
     replace(site, row, host, device(row, host, "EVICTED|UNPLUGGED"), 0)
+
+
+@drill("a device has failed")
+def dead_disk_under_mounts(site, row):
+    site.start(hosts=3)
+    host = site.hosts[1]
+    with mounts.taking_turns(site.top) as await_turns:
+        host.disks[0].die()
+        site.await_fault("device", f"rank {host.rank} ")
+        site.await_rebuild(1)
+        await_turns()
+        assert f"Rank {host.rank}, target 0:" in row.run("pool query")
+        replace(site, row, host, device(row, host, "EVICTED|UNPLUGGED"), 0)
+        await_turns()
 
 
 @drill("a device has failed")

@@ -12,6 +12,7 @@ import os
 import random
 import signal
 import stat
+import struct
 import subprocess
 import sys
 import tempfile
@@ -37,6 +38,9 @@ POSIX_CONTAINERS = {
 }
 #: Empty, in the arena, on the data tier, over several chunks and stripes.
 FILE_SIZES = [0, 1, 3901, 4096, 70_000, (2 << 20) + 17]
+ACL_NAMES = ["system.posix_acl_access", "system.posix_acl_default"]
+#: u::rwx,u:1234:rw-,g::r-x,m::rwx,o::r-x in Linux's form: version 2, then the tag, rights and id of each entry.
+ACL = struct.pack("<I" + 5 * "HHi", 2, 0x01, 7, -1, 0x02, 6, 1234, 0x04, 5, -1, 0x10, 7, -1, 0x20, 5, -1)
 #: Updates that are under way when a system is killed. Each engine leads some of them.
 INTERRUPTED = 24
 #: Time for running engines to do their part of those. Both pauses together must be too short for an exclusion.
@@ -91,6 +95,10 @@ def before_snapshot(top: Path) -> None:
     os.setxattr(top / "a/1", "user.key", b"value")
     os.setxattr(top / "a/1", "user.empty", b"")
     os.link(top / "symlink", top / "a/symlink", follow_symlinks=False)
+    (top / "shared").mkdir()
+    for name in ACL_NAMES:
+        os.setxattr(top / "shared", name, ACL)
+    put(top / "shared/inherits", b"text")
 
 
 def after_snapshot(top: Path) -> None:
@@ -113,7 +121,8 @@ def describe(top: Path) -> dict[str, str]:
         else:
             attributes = {name: os.getxattr(path, name).hex() for name in os.listxattr(path) if name.startswith("user.")}
             what = f"{status.st_mode:o} {status.st_nlink} {status.st_mtime_ns} {digest(path.read_bytes())} {attributes}"
-        found[str(path.relative_to(top))] = what
+        acls = sorted(name for name in os.listxattr(path, follow_symlinks=False) if name in ACL_NAMES)
+        found[str(path.relative_to(top))] = what + "".join(f" {name}={os.getxattr(path, name).hex()}" for name in acls)
     return found
 
 

@@ -1,6 +1,7 @@
 //! A throw-away system and C programs to run on it.
 
 use daos_common::telemetry::ID_STEP;
+use rustix::process::{Pid, Signal, kill_process};
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -68,6 +69,23 @@ pub fn processes(name: &str, path: &str) -> Vec<i32> {
 pub fn kill(pid: i32) {
     // SAFETY: a plain system call.
     unsafe { libc::kill(pid, libc::SIGKILL) };
+}
+
+/// A process that is stopped until this drops.
+pub struct Stopped(Pid);
+
+impl Stopped {
+    pub fn new(process: i32) -> Stopped {
+        let process = Pid::from_raw(process).expect("a process");
+        kill_process(process, Signal::STOP).expect("stopped");
+        Stopped(process)
+    }
+}
+
+impl Drop for Stopped {
+    fn drop(&mut self) {
+        let _ = kill_process(self.0, Signal::CONT);
+    }
 }
 
 /// A system of its own, in a folder of its own; both are gone when this drops.

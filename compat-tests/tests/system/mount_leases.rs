@@ -1,11 +1,10 @@
 //! Mounts that cache under leases: what other clients see, what a stopped holder costs them, and write-back.
 
 use crate::dfuse::{Mount, there_is_fuse, wait_until};
-use crate::harness::{System, stage, text};
+use crate::harness::{Stopped, System, stage, text};
 use crate::pil4dfs::preloaded;
 use crate::tools::ask;
 use daos_compat_tests::requests::Engines;
-use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
@@ -13,23 +12,6 @@ use std::time::Duration;
 
 /// After this, what another client has used can be leased again.
 pub const QUIET: Duration = Duration::from_millis(400);
-
-/// A process that is stopped while this lives.
-struct Stopped(Pid);
-
-impl Stopped {
-    fn new(process: i32) -> Stopped {
-        let pid = Pid::from_raw(process).expect("a process");
-        kill_process(pid, Signal::STOP).expect("a signal");
-        Stopped(pid)
-    }
-}
-
-impl Drop for Stopped {
-    fn drop(&mut self) {
-        let _ = kill_process(self.0, Signal::CONT);
-    }
-}
 
 fn requests_during(system: &System, work: impl FnOnce()) -> u64 {
     let engines = Engines { numbers: &system.metrics_numbers(), daos_metrics: &|| system.command("daos_metrics") };
@@ -99,6 +81,26 @@ fn writes_drop_set_id_bits_of_other_mounts() {
     });
     assert!(matches!(written, Ok(Ok(()))), "{written:?}");
     assert_eq!(fs::metadata(other.path("file")).expect("a stat").mode(), 0o100_777);
+}
+
+/// Aim: the times of a directory that another mount keeps changing are not kept beyond the stated bound.
+#[test]
+fn times_of_a_busy_directory() {
+    /// The bound, and the kernel's tick.
+    const STALE: Duration = Duration::from_millis(40);
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let (writer, reader) = (Mount::new(&system, "writer", &["--disable-caching"]), Mount::new(&system, "reader", &[]));
+    fs::create_dir(writer.path("busy")).expect("made");
+    let modified = |mount: &Mount| fs::metadata(mount.path("busy")).and_then(|it| it.modified()).expect("a stat");
+    for number in 0..20 {
+        let before = modified(&reader);
+        File::create(writer.path(&format!("busy/{number}"))).expect("made");
+        std::thread::sleep(STALE);
+        assert!(modified(&reader) > before && modified(&reader) == modified(&writer), "after file {number}");
+    }
 }
 
 /// Aim: a holder that doesn't answer keeps nobody from writing, and uses nothing out of date when it comes back.
@@ -275,8 +277,11 @@ fn mounts_by_fstab() {
         mount -T fstab -a && mount -T fstab -a && echo stored >point/file && grep "$PWD/point" /proc/self/mounts
         mount -T fstab -o remount,ro point && test ! -w point/file
         mount -T fstab -o remount,rw point && test -w point/file
+        chmod +x point/file && test -x point/file && mount -T fstab -o remount,noexec point && test ! -x point/file
         umount point
-        mount -n -t daos -s -o ro dev/dev point && cat point/file && grep "$PWD/point" /proc/self/mounts
+        mount -n -t daos -s -o ro dev/dev point && cat point/file
+        mount -T fstab -o remount,rw point 2>&1 || echo "status $?"
+        grep "$PWD/point" /proc/self/mounts
     "#;
     if !there_is_fuse() {
         return;
@@ -287,9 +292,11 @@ fn mounts_by_fstab() {
     let output = shell.output().expect("it runs");
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     let printed = text(&output.stdout);
-    let [.., refusal, "status 32", writable, "stored", read_only] = printed.lines().collect::<Vec<_>>()[..] else {
+    let lines: Vec<_> = printed.lines().collect();
+    let [.., refusal, "status 32", writable, "stored", no_remount, "status 32", read_only] = lines[..] else {
         panic!("{printed}");
     };
+    assert!(no_remount.contains("was mounted read-only"), "{printed}");
     assert!(refusal.contains("missing") && printed.matches("fuse.daos").count() == 2, "{printed}");
     for (line, access) in [(writable, "rw"), (read_only, "ro")] {
         let start = format!("dev/dev {}/point fuse.daos {access},", system.dir().display());

@@ -1,29 +1,11 @@
 //! Locks on dfuse mounts when things go wrong: signals during a wait, and leases that run out.
 
 use crate::dfuse::{Mount, there_is_fuse};
-use crate::harness::{System, compile, stage, text, tree};
+use crate::harness::{Stopped, System, compile, stage, text, tree};
 use rustix::fs::{FlockOperation, fcntl_lock};
-use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::process::Stdio;
-
-/// A process that is stopped until this drops.
-struct Stopped(Pid);
-
-impl Stopped {
-    fn new(process: i32) -> Stopped {
-        let process = Pid::from_raw(process).expect("a process");
-        kill_process(process, Signal::STOP).expect("stopped");
-        Stopped(process)
-    }
-}
-
-impl Drop for Stopped {
-    fn drop(&mut self) {
-        let _ = kill_process(self.0, Signal::CONT);
-    }
-}
 
 /// Aim: a signal ends the wait of the thread that handles it, and of no other (`c/locks/lock_signals.c`).
 #[test]

@@ -32,6 +32,8 @@ pub struct Manner {
     pub queues: usize,
     /// Other mounts see the locks.
     pub shared_locks: bool,
+    /// Changes are refused.
+    pub is_read_only: bool,
 }
 
 /// Who has made a request.
@@ -68,6 +70,7 @@ impl Answers {
             handles: handles.clone(),
             desk: desk.clone(),
             write_back: write_back.is_enabled(),
+            is_read_only: manner.is_read_only,
         };
         let data = Data::new(Transfers::new(threads, manner.queues), desk.clone(), write_back.clone());
         Answers { tree, handles, desk, write_back, data, ioctls, manner }

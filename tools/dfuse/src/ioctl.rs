@@ -7,7 +7,7 @@ use crate::kernel::in_thread;
 use crate::lease::Role;
 use crate::locks::LockDesk;
 use crate::tree::Tree;
-use daos_api::dfuse::{EVICT, NO_STATISTICS, QUERY, USER, Usage};
+use daos_api::dfuse::{EVICT, NO_STATISTICS, QUERY, READ_ONLY, USER, Usage};
 use daos_dfs::direct::{self, Description, Lease};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::mount::dfs::Ids;
@@ -27,6 +27,8 @@ pub struct Ioctls {
     pub desk: Arc<LockDesk>,
     /// The mount gathers writes, so the interception libraries leave theirs to it.
     pub write_back: bool,
+    /// The mount refuses all changes.
+    pub is_read_only: bool,
 }
 
 /// An ioctl.
@@ -72,6 +74,7 @@ impl Ioctls {
         let data = match question.command {
             QUERY => self.usage(Usage::from_bytes(question.data.try_into().map_err(|_| invalid)?).inode),
             NO_STATISTICS => Vec::new(),
+            READ_ONLY => return Ok((self.is_read_only.into(), Vec::new())),
             USER => [own.uid, own.gid].map(u32::to_ne_bytes).concat(),
             direct::DESCRIBE => self.describe(&handle?.inode)?.to_bytes().to_vec(),
             direct::MAPPED => handle.map(|handle| handle.take_role(Role::Mapper)).map(|_| Vec::new())?,

@@ -190,7 +190,8 @@ fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
 
 fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: &Path, signals: SigSet) -> Result<()> {
     let threads = options.threads()?;
-    let manner = Manner { queues: options.queues(threads), shared_locks: is_writable && !options.enable_local_flock };
+    let shared_locks = is_writable && !options.enable_local_flock;
+    let manner = Manner { queues: options.queues(threads), shared_locks, is_read_only: !is_writable };
     let (desk, kernel) = (Arc::new(LockDesk::default()), tree.kernel.clone());
     let (threads, write_back) = (Threads::new(threads), WriteBack::start(options.write_back(), kernel.clone())?);
     let answers = Arc::new(Answers::new(tree, desk.clone(), write_back, threads.clone(), manner));

@@ -6,6 +6,8 @@
 use daos_common::{Der, Error, Result};
 use rustix::mount::MountFlags;
 use std::ffi::OsString;
+use std::fs::File;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 /// What mount(8) reports as a failure to mount.
@@ -30,10 +32,15 @@ pub enum Call {
 /// Changes the flags that the kernel keeps of a mount.
 ///
 /// # Errors
-/// What the kernel says.
+/// `NO_PERM`: it is to be writable, and was mounted read-only; what the kernel says.
 pub fn remount(mountpoint: &Path, flags: MountFlags) -> Result<()> {
-    rustix::mount::mount_remount(mountpoint, flags, "")
-        .map_err(|errno| Error::from(std::io::Error::from(errno)).at(format!("remounting {}", mountpoint.display())))
+    let change = || {
+        if !flags.contains(MountFlags::RDONLY) && daos_api::dfuse::is_read_only(File::open(mountpoint)?.as_fd())? {
+            return Err(Der::NO_PERM.err("it was mounted read-only: unmount it, and mount it again with rw"));
+        }
+        Ok(rustix::mount::mount_remount(mountpoint, flags, "").map_err(std::io::Error::from)?)
+    };
+    change().map_err(|error: Error| error.at(format!("remounting {}", mountpoint.display())))
 }
 
 /// Reads the arguments of a mount helper.

@@ -6,6 +6,7 @@
 
 use crate::handles::locked;
 use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -108,7 +109,49 @@ impl Threads {
             spare.idle -= 1;
             let Some(work) = spare.work.pop_front() else { return spare.running -= 1 };
             drop(spare);
-            work();
+            // The request gets EIO as its reply is dropped. The thread is counted as running, so it has to go on.
+            let _ = catch_unwind(AssertUnwindSafe(work));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::{RwLock, mpsc};
+
+    const LIMIT: Duration = Duration::from_secs(60);
+
+    /// Aim: work that blocks gets no more than the limit of threads, the rest is done later, and no thread outlives the mount.
+    #[test]
+    fn spare_threads_are_limited() {
+        let (threads, gate) = (Threads::new(2), Arc::new(RwLock::new(())));
+        let ((started, starts), closed) = (mpsc::channel(), gate.write().unwrap());
+        for _ in 0..2 * SPARE_MAX {
+            let (started, gate) = (started.clone(), gate.clone());
+            threads.hand_over(move || {
+                started.send(()).unwrap();
+                drop(gate.read());
+            });
+        }
+        (0..SPARE_MAX).for_each(|_| starts.recv_timeout(LIMIT).unwrap());
+        let counts = || {
+            let spare = locked(&threads.spare);
+            (spare.running, spare.work.len())
+        };
+        assert_eq!(counts(), (SPARE_MAX, SPARE_MAX));
+        drop(closed);
+        threads.close();
+        assert_eq!((counts(), starts.try_iter().count()), ((0, 0), SPARE_MAX));
+    }
+
+    /// Aim: requests that panic don't use up the spare threads.
+    #[test]
+    fn panics_cost_no_threads() {
+        let (threads, (done, ends)) = (Threads::new(2), mpsc::channel());
+        (0..2 * SPARE_MAX).for_each(|_| threads.hand_over(|| std::panic::resume_unwind(Box::new(()))));
+        threads.hand_over(move || done.send(()).unwrap());
+        ends.recv_timeout(LIMIT).unwrap();
+        threads.close();
     }
 }
