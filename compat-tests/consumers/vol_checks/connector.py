@@ -133,12 +133,3 @@ def filters_are_not_applied(path: str) -> None:
         f.create_dataset("x", data=values, compression="gzip", scaleoffset=1)
     with h5py.File(path) as f:
         assert_array_equal(f["x"], values)
-
-
-@daos_check
-def shrinking_keeps_values(path: str) -> None:
-    with h5py.File(path, "w") as f:
-        x = f.create_dataset("x", data=[1, 2, 3, 4], maxshape=(None,), chunks=(2,))
-        x.resize((1,))
-        x.resize((4,))
-        assert_array_equal(x, [1, 2, 3, 4])

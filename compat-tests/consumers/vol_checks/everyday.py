@@ -11,7 +11,7 @@ import h5py
 import numpy as np
 from numpy.testing import assert_array_equal
 
-from vol_checks import check, expect, raises
+from vol_checks import SEED, check, expect, raises
 
 
 @check
@@ -270,3 +270,23 @@ def threads_share_a_file(path: str) -> None:
     with h5py.File(path, "w") as f, ThreadPoolExecutor(4) as threads:
         names = list(threads.map(lambda i: f.create_dataset(f"x{i}", data=i).name, range(20)))
         expect(list(threads.map(lambda name: f[name][()], names)), list(range(20)))
+
+
+@check
+def shrinking_erases(path: str) -> None:
+    random = np.random.default_rng(SEED)
+    with h5py.File(path, "w") as f:
+        for fill in (0, -1):
+            model = np.full((6, 6, 6), fill)
+            x = f.create_dataset(str(fill), model.shape, "i8", maxshape=(12, 12, 12), chunks=(4, 3, 5), fillvalue=fill)
+            for _ in range(20):
+                x[...] = model[...] = random.integers(1, 100, model.shape)
+                raises((ValueError, RuntimeError, OSError), x.resize, (1, 13, 1))
+                for shape in random.integers(1, 13, (2, 3)).tolist():
+                    x.resize(shape)
+                    model = np.pad(model, (0, 12), constant_values=fill)[tuple(map(slice, shape))]
+                    assert_array_equal(x, model)
+        texts = f.create_dataset("texts", data=["a", "bb", "ccc"], maxshape=(None,), chunks=(2,))
+        texts.resize((1,))
+        texts.resize((3,))
+        expect(texts[:].tolist(), [b"a", b"", b""])

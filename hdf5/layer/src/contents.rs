@@ -8,7 +8,7 @@ use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
 
 /// Bytes of a dataset that are in memory at a time, not counting what has variable length.
-const BLOCK_BYTES: u64 = 16 << 20;
+pub const BLOCK_BYTES: u64 = 16 << 20;
 
 /// Fails the copy.
 pub fn refuse<T>(cause: &str) -> Option<T> {
@@ -109,7 +109,7 @@ pub fn dataset(original: &Open, target: Id) -> Option<(Open, Open)> {
 }
 
 /// Start and extent of blocks of at most so many elements, or of one, that cover a shape in row-major order.
-fn blocks(shape: &[u64], elements: u64) -> impl Iterator<Item = (Vec<u64>, Vec<u64>)> {
+pub fn blocks(shape: &[u64], elements: u64) -> impl Iterator<Item = (Vec<u64>, Vec<u64>)> {
     let mut left = elements;
     let mut block = shape.to_vec();
     for extent in block.iter_mut().rev() {

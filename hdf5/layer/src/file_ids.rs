@@ -17,7 +17,7 @@ const H5F_OBJ_LOCAL: c_uint = 0x20;
 static HOLDERS: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn H5Iget_file_id(id: Id) -> Id {
+pub unsafe extern "C" fn H5Iget_file_id(id: Id) -> Id {
     // SAFETY: HDF5 checks IDs. The file is open as long as the object `id` is.
     unsafe {
         let file_id = hdf5::H5Iget_file_id(id);

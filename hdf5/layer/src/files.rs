@@ -155,13 +155,19 @@ fn access(fapl: Id) -> Access {
         if chosen != daos {
             return Access::OtherConnector;
         }
-        let (driver, mut features) = (hdf5::H5Pget_driver(fapl), 0);
-        if driver == hdf5::H5Pget_driver(or_default(DEFAULT)) {
+        if hdf5::H5Pget_driver(fapl) == hdf5::H5Pget_driver(or_default(DEFAULT)) {
             return Access::Daos;
         }
-        errors::silently(|| hdf5::H5FDdriver_query(driver, &mut features));
-        if features & H5FD_FEAT_HAS_MPI != 0 { Access::Collective } else { Access::NativeDriver }
+        if has_mpi_driver(fapl) { Access::Collective } else { Access::NativeDriver }
     }
+}
+
+/// Whether a file access property list has a driver such as `mpio`.
+pub fn has_mpi_driver(fapl: Id) -> bool {
+    let mut features = 0;
+    // SAFETY: HDF5 checks IDs; a place for the flags.
+    errors::silently(|| unsafe { hdf5::H5FDdriver_query(hdf5::H5Pget_driver(fapl), &mut features) });
+    features & H5FD_FEAT_HAS_MPI != 0
 }
 
 /// Calls a function with a copy of a property list that names the native connector.

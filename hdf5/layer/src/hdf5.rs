@@ -143,6 +143,7 @@ functions! {
     fn H5Dget_type(dataset: Id) -> Id;
     fn H5Dopen2(at: Id, name: Name, dapl: Id) -> Id;
     fn H5Dread(dataset: Id, datatype: Id, memory: Id, space: Id, dxpl: Id, buffer: *mut c_void) -> Status;
+    fn H5Dset_extent(dataset: Id, extent: *const u64) -> Status;
     fn H5Dwrite(dataset: Id, datatype: Id, memory: Id, space: Id, dxpl: Id, buffer: *mut c_void) -> Status;
     fn H5Eclear2(stack: Id) -> Status;
     fn H5Eget_auto2(stack: Id, handler: *mut Option<ErrorHandler>, data: *mut *mut c_void) -> Status;
@@ -153,6 +154,7 @@ functions! {
     fn H5Ewalk2(stack: Id, direction: c_int, visitor: ErrorVisitor, data: *mut c_void) -> Status;
     fn H5FDdriver_query(driver: Id, features: *mut c_ulong) -> Status;
     fn H5Fcreate(name: Name, flags: c_uint, fcpl: Id, fapl: Id) -> Id;
+    fn H5Fget_access_plist(file: Id) -> Id;
     fn H5Fget_obj_count(file: Id, types: c_uint) -> isize;
     fn H5Fget_obj_ids(file: Id, types: c_uint, capacity: usize, ids: *mut Id) -> isize;
     fn H5Fis_accessible(name: Name, fapl: Id) -> c_int;
@@ -200,11 +202,13 @@ functions! {
         *mut c_void, lapl: Id) -> Status;
     fn H5Pcopy(list: Id) -> Id;
     fn H5Pcreate(class: Id) -> Id;
+    fn H5Pfill_value_defined(dcpl: Id, kind: *mut c_int) -> Status;
     fn H5Pget(list: Id, name: Name, value: *mut c_void) -> Status;
     fn H5Pget_attr_creation_order(list: Id, flags: *mut c_uint) -> Status;
     fn H5Pget_copy_object(options: Id, flags: *mut c_uint) -> Status;
     fn H5Pget_driver(fapl: Id) -> Id;
     fn H5Pget_external_count(dcpl: Id) -> c_int;
+    fn H5Pget_fill_value(dcpl: Id, datatype: Id, value: *mut c_void) -> Status;
     fn H5Pget_layout(dcpl: Id) -> c_int;
     fn H5Pget_link_creation_order(gcpl: Id, flags: *mut c_uint) -> Status;
     fn H5Pget_vol_id(fapl: Id, connector: *mut Id) -> Status;

@@ -17,6 +17,7 @@
 //! | `names` | `H5Iget_name` |
 //! | `references`, `datasets`, `attributes` | what the connector lacks, refused with a reason |
 //! | `selections` | the offsets of selections |
+//! | `extents` | erasing what shrinking cuts off |
 //! | `copy`, `contents` | `H5Ocopy`: the hierarchy; the values |
 //! | `maps` | the one function of the map API that the connector calls |
 //!
@@ -31,6 +32,7 @@ mod contents;
 mod copy;
 mod datasets;
 mod errors;
+mod extents;
 mod file_ids;
 mod files;
 mod fork;
