@@ -45,7 +45,7 @@ export PROPTEST_RNG_SEED ?= 1
 
 # What `make test-long` runs.
 LONG = consumers-long costs counts drills ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx glibc installs trees guest refusals
+	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals
 
 .PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
@@ -260,6 +260,10 @@ wheel tarball rpms: portable
 
 installs: wheel tarball rpms
 	compat-tests/installs/run.sh $(PACKAGES) $(PARTS)
+
+aarch64:
+	@scripts/setup.sh build
+	scripts/aarch64.sh $(WITHOUT_TESTS)
 
 quickstart: packages
 	packaging/quickstart.sh $(PACKAGES) $(PAGES:%=docs/%.md)

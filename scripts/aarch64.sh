@@ -1,0 +1,18 @@
+#!/usr/bin/env bash
+# aarch64.sh CARGO_ARGUMENT...: `cargo check` for aarch64, with the C parts compiled; nothing is linked or run. Rust and the C compiler are
+# conda-forge's, in target/aarch64. The standard library is checked from its source, as not every release has one for that target there.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+work=$PWD/target/aarch64
+tools=$work/toolchain
+rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+scripts/conda.sh "$tools" --no-deps "rust=$rust" "rust-std-x86_64-unknown-linux-gnu=$rust" "rust-src=$rust"
+scripts/conda.sh "$work/c" gcc_impl_linux-aarch64=14 sysroot_linux-aarch64=2.28
+
+mkdir -p "$work/include"
+ln -sfn "$(pkg-config --variable=includedir libfabric)/rdma" "$(pkg-config --variable=includedir uuid)/uuid" "$work/include"
+export CC_aarch64_unknown_linux_gnu=$work/c/bin/aarch64-conda-linux-gnu-gcc AR_aarch64_unknown_linux_gnu=$work/c/bin/aarch64-conda-linux-gnu-ar
+export CFLAGS_aarch64_unknown_linux_gnu=-I$work/include
+export BINDGEN_EXTRA_CLANG_ARGS_aarch64_unknown_linux_gnu="--sysroot=$work/c/aarch64-conda-linux-gnu/sysroot -I$work/include"
+PATH=$tools/bin:$PATH RUSTC_BOOTSTRAP=1 cargo check -Zbuild-std --target aarch64-unknown-linux-gnu --target-dir "$work" --keep-going "$@"
+echo "aarch64: the workspace compiles"
