@@ -25,8 +25,11 @@ impl Pool {
         Ok(self.map_version() > version)
     }
 
-    /// As [`Retry::after`], for the error of a target: one that doesn't answer may have left the pool.
+    /// As [`Retry::after`], for the error of a target: one that doesn't answer may have left the pool, or moved.
     pub(crate) async fn back_off(&self, context: &Rc<Context>, retry: &mut Retry, error: Error) -> Result<()> {
+        if matches!(error.code(), Der::UNREACH | Der::TIMEDOUT) {
+            context.look_for_moves();
+        }
         if is_passing(error.code()) {
             self.look_for_map(context).await;
         }
@@ -49,7 +52,7 @@ pub(crate) struct TargetRequest<'a> {
 
 impl Context {
     /// As [`Context::send`], to a target of a pool. It isn't waited for any longer when it is silent and others can answer
-    /// instead, or the pool's newest map is without it; nothing of it comes to the caller's memory afterwards.
+    /// instead, a rank has moved, or the pool's newest map is without it; nothing of it comes to the caller's memory afterwards.
     ///
     /// # Errors
     /// `TIMEDOUT`: so it is.
@@ -57,7 +60,7 @@ impl Context {
         let TargetRequest { to, others, writes_back, opcode, body, payload, timeout } = request;
         let (request, asked) = (Request { opcode: opcode as u16, body, payload, timeout }, Asked::default());
         let silence = || asked.0.borrow().as_ref().map_or(Duration::ZERO, |peer| self.endpoint().silence(peer));
-        let addressee = (to.rank, to.target + 1, opcode);
+        let (addressee, moves) = ((to.rank, to.target + 1, opcode), self.system().moves());
         let mut sending = pin!(match self.known_peer(to.rank, to.target + 1) {
             Some(peer) => Either::Left(self.ask(peer, request, addressee, &asked)),
             None => Either::Right(Box::pin(self.send_watched(addressee, request, &asked))),
@@ -73,7 +76,8 @@ impl Context {
             if let Some(answer) = answer.await {
                 break Some(answer);
             }
-            if others() {
+            self.look_for_moves();
+            if others() || self.system().moves() != moves {
                 break None;
             }
             if let Either::Left((answer, _)) = select(sending.as_mut(), Box::pin(pool.look_for_map(self))).await {

@@ -12,6 +12,8 @@
 //! A target that falls silent may be cut off: after [`SILENCE`] another replica is asked, where one can answer, or the pool's
 //! service whether the pool goes on without it ([`Context::send_to_target`]).
 //!
+//! After a silence or UNREACH the agent is asked whether ranks have moved to other addresses, at most once a second.
+//!
 //! A resend carries the same operation number, so that an update whose reply was lost is not applied twice.
 
 use super::retry::{Retry, TIMEOUT, is_elsewhere, may_repeat};
@@ -135,6 +137,23 @@ impl Context {
         Ok(info)
     }
 
+    /// As [`Context::send`], but `UNREACH` as soon as the rank is silent and found at another address.
+    async fn send_to_service(&self, to: Addressee, request: Request<'_>) -> Result<Reply> {
+        let (asked, rank) = (Asked::default(), to.0);
+        let uri = self.system().service_uri(rank)?;
+        let is_silent = || asked.0.borrow().as_ref().is_some_and(|peer| self.endpoint().silence(peer) >= SILENCE);
+        let moved = async {
+            while self.system().service_uri(rank)? == uri {
+                self.runtime().sleep(SILENCE).await;
+                if is_silent() {
+                    self.look_for_moves();
+                }
+            }
+            Err(Der::UNREACH.err(format!("rank {rank} has moved from {uri}")))
+        };
+        select(pin!(self.send_watched(to, request, &asked)), pin!(moved)).await.factor_first().0
+    }
+
     /// Calls a service that one of `ranks` leads, until one answers for good; which one did. They are asked in order, and
     /// again after a pause.
     pub(crate) async fn call_service<Q: Serialize, R: DeserializeOwned>(
@@ -169,7 +188,9 @@ impl Context {
             let (later, first): (Vec<Rank>, Vec<Rank>) = ranks.iter().partition(|rank| silent.contains(rank));
             for rank in first.into_iter().chain(later) {
                 let limit = retry.remaining().min(patience);
-                match self.send(rank, 0, opcode, body.clone(), &[&credential], limit).await {
+                let request =
+                    Request { opcode: opcode as u16, body: body.clone(), payload: &[&credential], timeout: limit };
+                match self.send_to_service((rank, 0, opcode), request).await {
                     Ok(reply) => return Ok((decode(reply.message.body())?, rank)),
                     Err(error) if is_elsewhere(error.code()) => {
                         match error.code() {

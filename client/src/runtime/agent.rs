@@ -1,8 +1,8 @@
 //! Calls to daos_agent over its dRPC socket.
 //!
 //! Each call opens a connection of its own, as the agent takes the caller's identity from it. Calls block, which is
-//! short (one local round trip) and only happens when attaching, connecting, disconnecting and leaving, and for the key of
-//! an encrypted container.
+//! short (one local round trip) and only happens when attaching, connecting, disconnecting and leaving, for the key of
+//! an encrypted container, and for the addresses of ranks that don't answer.
 
 use daos_common::data_format::{KEY_BYTES, WrappedKey};
 use daos_common::{Der, Error, Rank, Result};
@@ -23,6 +23,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 pub struct Agent {
     socket: PathBuf,
+    timeout: Duration,
 }
 
 /// What the agent says about its system.
@@ -68,7 +69,12 @@ impl Agent {
 
     /// The agent whose socket is in this directory.
     pub fn at(directory: &Path) -> Agent {
-        Agent { socket: directory.join(SOCKET_NAME) }
+        Agent { socket: directory.join(SOCKET_NAME), timeout: CALL_TIMEOUT }
+    }
+
+    /// The same agent, whose calls are given up sooner.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Agent {
+        Agent { timeout, ..self.clone() }
     }
 
     /// Its socket.
@@ -213,7 +219,7 @@ impl Agent {
                 error.message()
             )),
         })?;
-        client.set_timeout(Some(CALL_TIMEOUT))?;
+        client.set_timeout(Some(self.timeout))?;
         tracing::debug!("{method:?} to the agent");
         let answer = client.call(method, body);
         tracing::debug!("answer to {method:?} from the agent");

@@ -98,6 +98,12 @@ impl Context {
     /// Takes note that a rank is silent.
     pub(crate) fn note_silence(&self, rank: Rank) {
         self.silent.borrow_mut().insert(rank, self.runtime.now());
+        self.look_for_moves();
+    }
+
+    /// Asks the agent, now and then, whether ranks that don't answer have other addresses.
+    pub(crate) fn look_for_moves(&self) {
+        self.system.look_for_moves(|| self.runtime.now());
     }
 
     /// Ranks that were silent a moment ago: others are better asked.

@@ -10,10 +10,14 @@ use daos_wire::mgmt::RankInfoReply;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long an operation is tried at most, unless `CRT_TIMEOUT` or the system says otherwise.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the agent may take to say whether ranks have moved: without its cache it asks the management service, which may be down too.
+const MOVES_TIMEOUT: Duration = Duration::from_secs(1);
+/// The least time between two such questions.
+const MOVES_INTERVAL: Duration = Duration::from_secs(1);
 /// Tiny ranges that one array call may have, unless `DAOS_ARRAY_LIST_IO_LIMIT` says otherwise.
 const LIST_IO_LIMIT: usize = 16 * 1024;
 
@@ -46,6 +50,10 @@ pub struct System {
     ranks: Shared<HashMap<Rank, Arc<RankInfoReply>>>,
     /// Raised whenever an address is forgotten, so that contexts drop the peers they resolved.
     addresses_version: AtomicU64,
+    /// How often the agent has told another address for a rank.
+    moves: AtomicU64,
+    /// Until then the agent isn't asked for moves again.
+    moves_known_until: Shared<Option<Instant>>,
 }
 
 impl System {
@@ -88,6 +96,8 @@ impl System {
             uris: Shared::new(info.uris),
             ranks: Shared::new(HashMap::new()),
             addresses_version: AtomicU64::new(0),
+            moves: AtomicU64::new(0),
+            moves_known_until: Shared::new(None),
         }
     }
 
@@ -178,9 +188,40 @@ impl System {
 
     /// Asks the agent for the ranks' addresses again.
     pub(crate) fn refresh_uris(&self) -> Result<()> {
-        let info = self.agent.attach(&self.name)?;
-        *self.uris.write() = info.uris;
+        self.learn_uris(self.agent.attach(&self.name)?.uris);
         Ok(())
+    }
+
+    /// The same after a rank has not answered: it may be back at another address, while nothing refuses connections at the old one.
+    /// Takes at most a fifth of the caller's time.
+    pub(crate) fn look_for_moves(&self, now: impl Fn() -> Instant) {
+        let began = now();
+        {
+            let mut known_until = self.moves_known_until.write();
+            if known_until.is_some_and(|until| began < until) {
+                return;
+            }
+            *known_until = Some(began + MOVES_TIMEOUT);
+        }
+        match self.agent.with_timeout(MOVES_TIMEOUT).attach(&self.name) {
+            Ok(info) => self.learn_uris(info.uris),
+            Err(error) => tracing::debug!("asking for the addresses of ranks: {error}"),
+        }
+        let ended = now();
+        *self.moves_known_until.write() = Some(ended + MOVES_INTERVAL.max(4 * ended.duration_since(began)));
+    }
+
+    /// Changes whenever a rank is found at another address.
+    pub(crate) fn moves(&self) -> u64 {
+        self.moves.load(Ordering::Acquire)
+    }
+
+    fn learn_uris(&self, uris: HashMap<Rank, String>) {
+        let before = std::mem::replace(&mut *self.uris.write(), uris.clone());
+        for (rank, _) in before.iter().filter(|(rank, uri)| uris.get(rank).is_some_and(|now| now != *uri)) {
+            self.forget_rank(*rank);
+            self.moves.fetch_add(1, Ordering::AcqRel);
+        }
     }
 
     pub(crate) fn known_rank(&self, rank: Rank) -> Option<Arc<RankInfoReply>> {

@@ -87,6 +87,10 @@ impl World {
 
     /// With a container whose data has checksums.
     pub(super) fn with_scheme(network: MemoryNetwork, scheme: Option<Scheme>) -> World {
+        World::with_agent(network, scheme, Agent::from_environment())
+    }
+
+    pub(super) fn with_agent(network: MemoryNetwork, scheme: Option<Scheme>, agent: Agent) -> World {
         let fake = Rc::new(Fake::default());
         fake.kind.set(scheme.map(|scheme| scheme.kind));
         fake.map_version.set(1);
@@ -98,7 +102,7 @@ impl World {
             provider: "memory".into(),
             ..AttachInfo::default()
         };
-        let system = Arc::new(System::new(Agent::from_environment(), info, 77));
+        let system = Arc::new(System::new(agent, info, 77));
         let client = Context::over(system, network.open("client").expect("a client")).expect("a context");
         let parts = PoolParts { uuid: Uuid::from_u128(1), handle: Uuid::from_u128(2), flags: 2, props: vec![] };
         let pool = Arc::new(Pool::assemble(parts, map(1), vec![RANK], None));

@@ -1,10 +1,15 @@
 //! What the client does with answers that are not final.
 
-use super::fake::{World, start};
+use super::fake::{RANK, TARGETS, World, start};
 use crate::object::handle::{OPEN_RO, OPEN_RW, Object};
+use crate::runtime::agent::Agent;
 use crate::runtime::memory::UserMemory;
 use daos_common::{Der, Iod, IodKind, Result};
 use daos_fabric::{MemoryConfig, MemoryNetwork};
+use daos_proto::Message;
+use daos_proto::drpc::{Handler, Listener, Method, Module, Peer, Reply, Server};
+use daos_proto::mgmt::get_attach_info_resp::RankUri;
+use daos_proto::mgmt::{ClientNetHint, GetAttachInfoResp};
 use daos_wire::Opcode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -121,6 +126,42 @@ fn restarted_engine_is_found() {
     let operations = world.fake.operations.borrow();
     assert!(operations.windows(2).all(|pair| pair[0] == pair[1]));
     assert!(world.fake.seen.borrow()[&(Opcode::RankInfo as u16)] >= 2);
+}
+
+/// An agent that knows the engine by the addresses of its second life.
+struct AgentAfterMove;
+
+impl Handler for AgentAfterMove {
+    fn modules(&self) -> &[Module] {
+        &[Module::Mgmt]
+    }
+
+    fn call(&self, _: Peer, _: Method, _: &[u8]) -> Reply {
+        let rank_uris = vec![RankUri { rank: RANK.0, uri: "memory://engine-2-0".into(), ..Default::default() }];
+        let client_net_hint = Some(ClientNetHint { provider: "memory".into(), ..Default::default() });
+        Ok(GetAttachInfoResp { rank_uris, client_net_hint, ..Default::default() }.encode_to_vec())
+    }
+}
+
+/// Aim: an engine whose host has another address is found, by requests to targets and to services, though the old address only
+/// swallows what is sent there.
+#[test]
+fn moved_engine_is_found() {
+    let directory = tempfile::tempdir().unwrap();
+    let agent = Agent::at(directory.path());
+    let _server =
+        Server::start(Listener::bind(agent.socket(), 0o600).unwrap(), Arc::new(AgentAfterMove), "agent").unwrap();
+    for is_to_service in [false, true] {
+        let mut world = World::with_agent(MemoryNetwork::new(MemoryConfig::default()), None, agent.clone());
+        let object = open(&world);
+        world.run(put(&world, &object, &mut [1])).unwrap();
+        (0..=TARGETS).for_each(|context| world.network.cut("client", &format!("engine-1-{context}")).unwrap());
+        world.engine.extend(start(&world.network, &world.fake, 2));
+        match is_to_service {
+            true => world.run(world.container.pool().refresh_map(&world.client, 1)).unwrap(),
+            false => world.run(put(&world, &object, &mut [7])).unwrap(),
+        }
+    }
 }
 
 /// Aim: checks that need no engine send nothing.
