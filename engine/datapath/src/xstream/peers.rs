@@ -6,21 +6,26 @@ use daos_fabric::{Peer, Reply, Request, Runtime};
 use daos_wire::Opcode;
 use daos_wire::tx::TxTarget;
 use futures_util::future::{Either, select};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
+
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Addresses of ranks' contexts, asked for when they are needed.
 pub struct Peers {
     runtime: Runtime,
     service: Rc<ServiceSlot>,
     contexts: RefCell<FxHashMap<Rank, Vec<Peer>>>,
+    /// Ranks whose addresses are being asked for again.
+    rechecked: RefCell<FxHashSet<Rank>>,
 }
 
 impl Peers {
-    pub(crate) fn new(runtime: &Runtime, service: &Rc<ServiceSlot>) -> Peers {
-        Peers { runtime: runtime.clone(), service: service.clone(), contexts: RefCell::default() }
+    pub(crate) fn new(runtime: &Runtime, service: &Rc<ServiceSlot>) -> Rc<Peers> {
+        let (runtime, service) = (runtime.clone(), service.clone());
+        Rc::new(Peers { runtime, service, contexts: RefCell::default(), rechecked: RefCell::default() })
     }
 
     /// Sends a request to a target. A rank that was restarted since it was last called is looked for once. `timeout` is for
@@ -29,7 +34,7 @@ impl Peers {
     /// # Errors
     /// What the target answers; `UNREACH`, `TIMEDOUT`; `OOG`: the rank is not in the group map; `BAD_TARGET`.
     pub async fn call(
-        &self,
+        self: &Rc<Self>,
         to: TxTarget,
         opcode: Opcode,
         body: &[u8],
@@ -55,11 +60,29 @@ impl Peers {
                     }
                 }
                 answer => {
+                    if answer.as_ref().is_err_and(|error| error.code() == Der::TIMEDOUT) {
+                        self.recheck(to);
+                    }
                     return answer.map_err(|error| error.at(format_args!("rank {}, target {}", to.rank, to.target)));
                 }
             }
         }
         Err(Der::UNREACH.into())
+    }
+
+    /// Asks for the addresses of a silent target again, in the background. Its host may be back at another address, while nothing
+    /// refuses connections at the old one.
+    fn recheck(self: &Rc<Self>, to: TxTarget) {
+        if !self.rechecked.borrow_mut().insert(to.rank) {
+            return;
+        }
+        let own = self.clone();
+        let task = async move {
+            // After a failure the next timeout asks again.
+            let _ = own.peer_within(to, RECHECK_TIMEOUT).await;
+            own.rechecked.borrow_mut().remove(&to.rank);
+        };
+        self.runtime.spawn(task).detach();
     }
 
     async fn peer_within(&self, to: TxTarget, timeout: Duration) -> Result<Peer> {

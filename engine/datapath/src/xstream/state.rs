@@ -62,7 +62,7 @@ pub struct Target {
     /// The erasure code that was used last.
     pub(crate) codec: RefCell<Option<Rc<Codec>>>,
     /// Ways to other targets.
-    pub peers: Peers,
+    pub peers: Rc<Peers>,
     /// Requests that wait for the outcome of a transaction.
     pub lock_waiters: LockWaiters,
     /// Requests that wait for the recall of a lease.
