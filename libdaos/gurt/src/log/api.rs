@@ -11,15 +11,21 @@ use std::ffi::CStr;
 use std::ptr;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// A `va_list` as a parameter. On x86-64 it is an array, which decays to a pointer.
+#[cfg(target_arch = "x86_64")]
+type VaList = *mut sys::__va_list_tag;
+#[cfg(not(target_arch = "x86_64"))]
+type VaList = sys::va_list;
+
 unsafe extern "C" {
-    fn vsnprintf(buffer: *mut c_char, size: usize, format: *const c_char, arguments: *mut sys::__va_list_tag) -> c_int;
+    fn vsnprintf(buffer: *mut c_char, size: usize, format: *const c_char, arguments: VaList) -> c_int;
 }
 
 /// Longest message.
 const MESSAGE_MAX: usize = 4096;
 
 export! { Der;
-    fn d_vlog(flags: c_int, fmt: *const c_char, ap: *mut sys::__va_list_tag) {
+    fn d_vlog(flags: c_int, fmt: *const c_char, ap: VaList) {
         if flags == 0 || fmt.is_null() {
             return;
         }
