@@ -44,4 +44,4 @@ bash -euxo pipefail "$work/image.sh"
 podman build --quiet --tag localhost/pause - <<< $'FROM localhost/daos\nCMD ["sleep", "infinity"]'
 podman save --quiet --multi-image-archive --output "$work/images.tar" localhost/daos localhost/pause
 printf '%q\n' "$here/claims.sh" >> "$work/cluster.sh"
-"$here/kubernetes.sh" "$work/images.tar" timeout 1500 bash -euxo pipefail "$work/cluster.sh"
+"$here/kubernetes.sh" "$work/images.tar" timeout 900 bash -euxo pipefail "$work/cluster.sh"
