@@ -257,6 +257,9 @@ def new_hardware(site, row):
     site.await_fault("rank_down", "awaitformat")
     row.run("format", host=host.address)
     host.await_join()
+    # The pool sees the rank again, but claims no rebuild: there is none without the command.
+    wait_for("the health asks for it", lambda: "WARNING targets_out" in attempt("dmg system health").stdout)
+    site.await_rebuild(2)
     row.run("reintegrate", rank=host.rank)
     site.await_rebuild(0)
 

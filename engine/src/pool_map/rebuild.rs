@@ -252,8 +252,9 @@ impl MapService {
         let heals =
             !absent.is_rebuild_off && map.targets.iter().any(Target::awaits_rebuild) && self.is_within_limit(&map);
         let is_broken = |it: &Target| self.shards().problems.get(&it.id).is_some_and(|problem| problem.is_failure());
+        let can_return = |it: &Target| is_up(it.rank) && !is_broken(it) && !absent.bare.contains(&it.rank);
         let is_pending = |it: &Target| match it.wanted {
-            Wanted::In => (it.awaits_rebuild() && heals) || (it.state.failed() && is_up(it.rank) && !is_broken(it)),
+            Wanted::In => (it.awaits_rebuild() && heals) || (it.state.failed() && can_return(it)),
             Wanted::Drained => it.state == ComponentState::UpIn || (it.awaits_rebuild() && heals),
             Wanted::Excluded => it.state != ComponentState::DownOut,
         };

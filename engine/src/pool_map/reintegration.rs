@@ -53,6 +53,7 @@ impl MapService {
             self.accept_store_loss(cluster, &ids, StoreLoss::Replaced, last_copy).await?;
             let created = cluster.call_rank::<_, ()>(rank, Opcode::TargetCreate, &sizes).await;
             created.map_err(|error| error.at("its pool shards"))?;
+            self.absent.borrow_mut().bare.remove(&rank);
         } else {
             let lost = self.inspect(cluster, rank, &ids).await?;
             if !lost.is_empty() && !planted::is(Bug::StoreNotRenewed) {

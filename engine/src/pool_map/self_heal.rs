@@ -172,10 +172,14 @@ impl MapService {
                             &reply.unreachable,
                             cluster.node.runtime.now(),
                         );
+                        self.absent.borrow_mut().bare.remove(&rank);
                         answers.known.insert(rank, map.version);
                         answers.unready.insert(rank, reply.unready);
                     }
-                    Err(error) if error.code() == Der::NONEXIST => drop(answers.bare.insert(rank)),
+                    Err(error) if error.code() == Der::NONEXIST => {
+                        self.absent.borrow_mut().bare.insert(rank);
+                        answers.bare.insert(rank);
+                    }
                     Err(_) => {}
                 }
             }

@@ -83,6 +83,8 @@ pub(crate) struct Absent {
     down: BTreeMap<Rank, Instant>,
     /// Those that have been so for [`REBUILD_DELAY_S`].
     overdue: BTreeSet<Rank>,
+    /// Those that are back with nothing of the pool. They wait for an administrator's reintegration.
+    pub(super) bare: BTreeSet<Rank>,
     /// When the last target was excluded by an administrator.
     pub(crate) excluded_at: Option<Instant>,
     /// Whether `self_heal` forbade rebuilds at the last look.
