@@ -138,7 +138,7 @@ def types_committed(path):
 # References
 
 
-@check
+@check(only=["native", "pass_through"])
 def references_to_objects(path):
     with h5py.File(path, "w") as f:
         g = f.create_group("a/b")
@@ -154,7 +154,7 @@ def references_to_objects(path):
         expect(f[f["refs"][1]] == f["x"], True)
 
 
-@check
+@check(only=["native", "pass_through"])
 def references_to_regions(path):
     with h5py.File(path, "w") as f:
         x = f.create_dataset("x", data=np.arange(100).reshape(10, 10))
