@@ -26,7 +26,7 @@ env -u DAOS_POOL timeout 900 bash -euxo pipefail page.sh
 
 export DAOS_HDF5_CONNECTOR=$connector PATH=$python/bin:$PATH
 checks=(daos_hdf5 python3 "$here/vol_h5py.py")
-mkdir local
+mkdir local box
 "${checks[@]}" local
 HDF5_DAOS_BYPASS_DUNS=1 "${checks[@]}" nowhere "mode a" "objects compared" "workers open"
 dfuse box tank box
