@@ -64,7 +64,9 @@ def staying(ours, cont, pool, posix, name):
     files += [ours.mount.open(f"{name}/written"), Checkpoint(pool, posix, f"/{name}").writer("written")]
     shallow = [container, raw.DaosPool(context), raw.DaosSnapshot(context), raw.IORequest(context, container, obj)]
     shallow += [raw.DaosHandle(5), raw.CallbackEvent(None, raw.DaosEvent())]
-    return [*files, iter(cont), context, obj, raw.DaosEvent()], shallow
+    # This process has a system already, so none can be started.
+    system = object.__new__(pydaos.DevSystem)
+    return [*files, iter(cont), context, obj, raw.DaosEvent(), system], shallow
 
 
 def observe(things):

@@ -16,8 +16,10 @@ import tempfile
 import uuid
 import warnings
 from pathlib import Path
+from typing import NoReturn
 
 from . import bundle, client, library, streams
+from .pickling import refuse
 
 _KEEPER = "import json, os; print(json.dumps(dict(os.environ)), flush=True); os.read(0, 1)"
 
@@ -125,6 +127,9 @@ class DevSystem:
                     os.environ[name] = value
             # A byte, since forked children keep the pipe open.
             self._server.communicate(b"\n")
+
+    def __reduce__(self) -> NoReturn:
+        refuse(self, "send its url: child processes use the system too")
 
     def __enter__(self) -> DevSystem:  # noqa: PYI034 (Self needs Python 3.11)
         return self
