@@ -180,7 +180,7 @@ pydaos)
     # From a copy: building leaves files where it runs.
     copy=$(mktemp -d)
     trap 'rm -rf "$copy"' EXIT
-    cp -r "$here/../../pydaos/." "$copy"
+    cp -r "$here"/../../pydaos/{pyproject.toml,README.md,src} "$copy"
     "$dir/bin/pip" install --no-build-isolation --no-deps --force-reinstall "$copy" >>"$log" 2>&1 || fail
     ;;
 *)
