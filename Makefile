@@ -218,7 +218,7 @@ trees: harness
 	TREES_SEEDS=$(or $(SEEDS),50) TREES_FIRST=$(or $(FIRST),1) $(NEXTEST) --profile soak -E 'test(/^trees::/) & binary(system)'
 
 vol: stage
-	$(if $(VOL_DAOS),compat-tests/consumers/h5py.sh $(STAGE) $(VOL_DAOS))
+	$(if $(VOL_DAOS), compat-tests/consumers/h5py.sh $(STAGE) $(VOL_DAOS))
 	compat-tests/consumers/mpi.sh $(STAGE) HDF5
 	compat-tests/consumers/hdf5.sh $(STAGE) $(VOL_DAOS)
 

@@ -8,6 +8,7 @@ here=$(realpath "$(dirname "$0")")
 [ "$(id -u)" = 0 ] || exec "$here/../../scripts/cannot-run.sh" installs "it needs root"
 [ $# -gt 0 ] || set -- wheel tarball rpms git sources without-apt
 cd "$here/../.."
+export INSTALL_PAGE="$PWD/docs/install.md"
 scripts/install.sh iproute2
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

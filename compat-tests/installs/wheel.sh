@@ -13,7 +13,7 @@ wheel=$(echo "$packages"/pydaos-*manylinux*.whl)
 cp "$wheel" "$root/home/user"
 target/portable/python/bin/python -m pip download --quiet --only-binary :all: --platform manylinux_2_28_x86_64 --platform manylinux2014_x86_64 \
     --dest "$root/wheels" pandas fsspec pytest
-awk -v dir="$root/home/user/" '/^```/ { file = /^```python ./ ? dir $2 : ""; next } file { print > file }' docs/install.md
+awk -v dir="$root/home/user/" '/^```/ { file = /^```python ./ ? dir $2 : ""; next } file { print > file }' "${INSTALL_PAGE:?}"
 as_user "$root" /python/bin/python -m venv venv
 in_venv() { as_user "$root" PATH=/home/user/venv/bin "$@"; }
 
