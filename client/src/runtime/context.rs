@@ -95,7 +95,7 @@ impl Context {
         &self.slots
     }
 
-    /// Takes note that a rank is silent.
+    /// Takes note that a rank is silent, and checks whether it has moved to another address.
     pub(crate) fn note_silence(&self, rank: Rank) {
         self.silent.borrow_mut().insert(rank, self.runtime.now());
         self.look_for_moves();

@@ -192,8 +192,8 @@ impl System {
         Ok(())
     }
 
-    /// The same after a rank has not answered: it may be back at another address, while nothing refuses connections at the old one.
-    /// Takes at most a fifth of the caller's time.
+    /// Refreshes the addresses after a rank has timed out: it may have moved, with its old address dropping packets. Blocks for up to
+    /// [`MOVES_TIMEOUT`], and is rate-limited to a fifth of the caller's time.
     pub(crate) fn look_for_moves(&self, now: impl Fn() -> Instant) {
         let began = now();
         {

@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
 
-/// `H5VL_VERSION` of the layout below.
+/// `H5VL_VERSION`: the version of HDF5's in-memory connector interface that [`Class`] mirrors. Nothing stored depends on it.
 const CLASS_VERSION: c_uint = 3;
 
 /// A file, group or other item in the connector's memory.
