@@ -23,8 +23,8 @@ use smallvec::SmallVec;
 /// Version of the data-plane protocol.
 pub const VERSION: u16 = 24 + cfg!(feature = "next") as u16;
 
-/// The oldest version of which peers are understood; others are refused with PROTO.
-pub const OLDEST: u16 = 12;
+/// The oldest version of which peers are understood, that of the first release. Older ones are refused with PROTO.
+pub const OLDEST: u16 = 15;
 
 /// Most bodies are shorter: they take one allocation.
 pub(crate) const USUAL_BYTES: usize = 256;

@@ -383,7 +383,7 @@ pub struct TxCommitRequest {
     pub header: TxHeader,
     /// Where the parts lie in the payload.
     pub parts: Vec<TxPartPlace>,
-    /// What to tell instead of `TX_RESTART`. Since version 15.
+    /// What to tell instead of `TX_RESTART`.
     pub peek: Option<Peek>,
     /// It removes a directory entry that the client hasn't read. Since version 23.
     pub unlink: Option<Unlink>,

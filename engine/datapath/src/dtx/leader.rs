@@ -50,8 +50,6 @@ const PREPARE_TIMEOUT: Duration = Duration::from_secs(4);
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(8);
 /// Transactions with participants that a target leads at once: others' messages must still get in.
 const LEADING_MAX: usize = 256;
-/// The version of the protocol since which transactions hold a dkey together. At older participants they could wait in a circle.
-const JOINS_SINCE: u16 = 14;
 /// The version of the protocol that has parallel and deferred commits.
 const PARALLEL_SINCE: u16 = 19;
 /// Most parts of a parallel commit: their redundancy groups are compared pair by pair.
@@ -169,8 +167,7 @@ async fn lead(target: &Rc<Target>, request: &TxCommitRequest, payload: &[u8], ki
         far => far?,
     };
     let room = store.admit((payload.len() + encoded.len()) as u64 + far.arena_bytes()).await?;
-    let may_join = || others.iter().all(|(to, _)| target.peers.knows_to_speak(*to, JOINS_SINCE));
-    session.until_free(target, (header, &own), |locks| locks.must_queue(&own, may_join)).await?;
+    session.until_free(target, (header, &own), |locks| locks.must_queue(&own)).await?;
     files.require_registered(files.unregistered_of(&session.grant, &own)?)?;
     let decided = if others.is_empty() {
         alone(target, &session, header, (&own, &mut far))

@@ -20,7 +20,7 @@ use daos_wire::tx::{ReadScope, TxPart, TxWrite};
 use futures_channel::oneshot;
 use rustc_hash::{FxHashMap as HashMap, FxHashSet as HashSet};
 use smallvec::SmallVec;
-use std::cell::{Cell, LazyCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::hash::{BuildHasher, RandomState};
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -196,13 +196,12 @@ impl Locks {
     }
 
     /// As [`Locks::blocks`], or it would keep a key held for which others have to wait; it is one of those then. For leaders only:
-    /// who waits there holds nothing. Unless it `may_join`, it waits for all who hold one of its dkeys.
-    pub fn must_queue(&self, part: &TxPart, may_join: impl Fn() -> bool) -> bool {
+    /// who waits there holds nothing.
+    pub fn must_queue(&self, part: &TxPart) -> bool {
         let (table, mut must) = (self.table.borrow(), false);
-        let may_join = LazyCell::new(may_join);
         for claim in &claims(part) {
             table.find_near::<()>(claim, |lock| {
-                if lock.is_awaited.get() || lock.refuses(claim) || !(lock.holders.is_empty() || *may_join) {
+                if lock.is_awaited.get() || lock.refuses(claim) {
                     lock.is_awaited.set(true);
                     must = true;
                 }
@@ -706,13 +705,12 @@ mod tests {
     fn who_waits_gets_a_turn() {
         let locks = Locks::default();
         locks.take(Uuid::from_u128(1), 1, &of_record(0)).unwrap();
-        assert!(!locks.must_queue(&of_record(1), || true));
-        assert!(locks.must_queue(&part(&[], &[(0, Some(0))]), || true));
-        assert!(locks.must_queue(&of_record(1), || true) && !locks.blocks(&of_record(1)));
+        assert!(!locks.must_queue(&of_record(1)));
+        assert!(locks.must_queue(&part(&[], &[(0, Some(0))])));
+        assert!(locks.must_queue(&of_record(1)) && !locks.blocks(&of_record(1)));
         locks.give_back(Uuid::from_u128(1));
         locks.take(Uuid::from_u128(2), 2, &of_record(0)).unwrap();
-        assert!(!locks.must_queue(&of_record(1), || true));
-        assert!(locks.must_queue(&of_record(1), || false), "beside older engines");
+        assert!(!locks.must_queue(&of_record(1)));
     }
 
     /// Aim: a reader gets past writers that never end, at an epoch after the commit of those that it met first, and before all
