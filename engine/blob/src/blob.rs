@@ -1,10 +1,12 @@
 //! One blob on one thread: addresses, widening, one request for each run of clusters.
 
 use crate::BLOCK;
-use crate::device::{Extents, FAULTY, Shared};
+use crate::command::Action;
+use crate::discard::Discarding;
 use crate::header::SUPERBLOCKS;
 use crate::memory::Buffer;
-use crate::ring::{Action, Part, RegisteredFile, Ring};
+use crate::ring::{Part, RegisteredFile, Ring};
+use crate::shared::{Extents, FAULTY, Shared};
 use crate::table::Run;
 use daos_common::{Der, Error, Result};
 use std::future::Future;
@@ -40,11 +42,6 @@ impl Blob {
     /// See [`crate::Device::mark_rolled_back`].
     pub fn is_rolled_back(&self) -> bool {
         self.inner.shared.health.is_rolled_back.load(std::sync::atomic::Ordering::Relaxed)
-    }
-
-    /// Its device, and where it is there.
-    pub(crate) fn parts(&self) -> (&Arc<Shared>, &Arc<Extents>) {
-        (&self.inner.shared, &self.inner.extents)
     }
 
     /// Its bytes, a multiple of the device's cluster.
@@ -132,6 +129,16 @@ impl Blob {
     /// Counts a stored chunk that was read whole and is not what was written.
     pub fn note_damaged(&self) {
         self.inner.shared.health.damaged();
+    }
+
+    /// Whether its device takes discards.
+    pub fn can_discard(&self) -> bool {
+        self.inner.shared.discards.load(Ordering::Relaxed)
+    }
+
+    /// Begins to discard ranges of it, each of whole blocks. Dropping the result waits for the end.
+    pub fn discard(&self, ranges: Vec<Range<u64>>) -> Discarding {
+        Discarding::start(&self.inner.shared, &self.inner.extents, ranges)
     }
 
     fn write_as(

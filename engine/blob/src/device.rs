@@ -3,23 +3,21 @@
 use crate::blob::Blob;
 use crate::format::{BLOBS_MAX, Superblock};
 use crate::header::{self, read_superblock, read_tables};
-use crate::health::{Class, Errors, Health, RETRIES, RETRY_PAUSE};
+use crate::health::{Class, Errors, RETRIES, RETRY_PAUSE};
 use crate::label::Label;
 use crate::medium::{Access, Medium};
 use crate::memory::aligned;
 use crate::ring::Ring;
-use crate::table::{BlobId, Run, Table, allocate, clusters_of, mark};
+use crate::shared::{Extents, FAULTY, Shared};
+use crate::table::{BlobId, Run, Table, allocate, clusters_of};
 use crate::{BLOCK, Smart, discard, ioctl};
 use daos_common::{Der, Error, Result};
 use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use uuid::Uuid;
-
-/// Why a write is refused.
-pub(crate) const FAULTY: &str = "it is marked faulty and takes no more writes; `dmg storage replace nvme` ends that";
 
 /// A formatted device: superblock, table of blobs, clusters. `Send + Sync`; shared by the engine's threads.
 ///
@@ -32,73 +30,6 @@ pub struct Device {
 
 /// A device's file, and places (offset, bytes) in it.
 pub type Places = (File, Vec<(u64, u64)>);
-
-/// What blobs keep alive.
-pub(crate) struct Shared {
-    pub(crate) medium: Medium,
-    pub(crate) path: PathBuf,
-    pub(crate) superblock: Superblock,
-    pub(crate) health: Health,
-    /// Parts of it are memory: a flush of the whole would write that too.
-    pub(crate) is_mapped: AtomicBool,
-    /// Completed writes that need a flush, and how many of them have had one.
-    pub(crate) written_behind: AtomicU64,
-    pub(crate) flushed: AtomicU64,
-    /// It is a block device, and has not refused a discard.
-    pub(crate) discards: AtomicBool,
-    /// A durable write needs a flush behind it.
-    pub(crate) ignores_fua: bool,
-    /// Never held over I/O.
-    state: Mutex<State>,
-    /// Held while the table is changed or free clusters are discarded; taken before `state`.
-    changing: Mutex<()>,
-}
-
-/// The table in force, and what it does not say.
-#[derive(Default)]
-pub(crate) struct State {
-    pub(crate) table: Table,
-    /// Clusters of deleted blobs that someone may still write to; not reused before they are let go.
-    dying: Vec<Weak<Extents>>,
-    /// Extents of the blobs that are open.
-    open: Vec<(BlobId, Weak<Extents>)>,
-}
-
-/// Where a blob is. Kept by its handles and by every request in flight.
-pub(crate) struct Extents {
-    pub(crate) id: BlobId,
-    pub(crate) runs: Vec<Run>,
-    /// The blob was deleted: no new requests.
-    pub(crate) deleted: AtomicBool,
-}
-
-impl Shared {
-    pub(crate) fn changing(&self) -> MutexGuard<'_, ()> {
-        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Runs blocking I/O under the watchdog, unless the device is offline.
-    pub(crate) fn watched<T>(&self, class: Class, io: impl FnOnce(&Medium) -> Result<T>) -> Result<T> {
-        self.health.begin(class).map_err(|offline| Der::IO.err(offline.to_string()))?;
-        let outcome = io(&self.medium);
-        self.health.end(class);
-        outcome
-    }
-
-    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        // The state is changed only by assignments that cannot panic halfway.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Drop for Shared {
-    fn drop(&mut self) {
-        // A ring that is being torn down may hold the file a little longer than we do.
-        if let Err(error) = self.medium.unlock() {
-            tracing::warn!("{}: unlocking failed: {error}", self.path.display());
-        }
-    }
-}
 
 impl Device {
     /// The UUID in its superblock.
@@ -253,25 +184,7 @@ impl Device {
         // What an earlier process wrote without a flush is about to be read, and relied on.
         medium.sync().map_err(place)?;
         let table = read_tables(&medium, &superblock).map_err(place)?;
-        let state = Mutex::new(State { table, ..State::default() });
-        let discards = AtomicBool::new(medium.is_block_device());
-        let (path, health, is_mapped) = (path.to_owned(), Health::default(), AtomicBool::new(false));
-        let ignores_fua = medium.ignores_fua();
-        let (written_behind, flushed) = (AtomicU64::new(0), AtomicU64::new(0));
-        let shared = Arc::new(Shared {
-            ignores_fua,
-            medium,
-            path,
-            superblock,
-            health,
-            is_mapped,
-            written_behind,
-            flushed,
-            discards,
-            state,
-            changing: Mutex::default(),
-        });
-        Ok(Device { shared })
+        Ok(Device { shared: Arc::new(Shared::new(medium, path, superblock, table)) })
     }
 
     /// Makes a blob of `bytes` (rounded up to clusters), durably. A blob of that id and size that exists is no
@@ -450,17 +363,6 @@ impl Device {
 
     fn error(&self, code: Der, text: String) -> Error {
         Error::new(code, text).at(format!("data device {}", self.name()))
-    }
-}
-
-impl State {
-    fn used(&mut self, clusters: u64) -> Vec<bool> {
-        let mut used = self.table.used(clusters);
-        self.dying.retain(|extents| extents.strong_count() > 0);
-        for extents in self.dying.iter().filter_map(Weak::upgrade) {
-            extents.runs.iter().for_each(|run| mark(&mut used, run));
-        }
-        used
     }
 }
 

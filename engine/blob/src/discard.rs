@@ -1,11 +1,11 @@
 //! Discards (TRIM) of free space on block devices. Files keep their space, since it is allocated for good.
 //!
 //! A discard blocks, so each batch has a thread of its own. Clusters in no blob are discarded when a device is activated and when a blob is
-//! deleted, a step at a time while the table is fixed. Free space within a blob is discarded when its owner says so ([`Blob::discard`]).
+//! deleted, a step at a time while the table is fixed. Free space within a blob is discarded when its owner says so ([`crate::Blob::discard`]).
 
-use crate::device::Shared;
 use crate::health::Class;
-use crate::{Blob, ioctl};
+use crate::ioctl;
+use crate::shared::{Extents, Shared};
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -23,30 +23,9 @@ pub struct Discarding {
 }
 
 impl Discarding {
-    /// Whether the device has done it, has refused it, or is offline and so takes no writes before it has.
-    pub fn is_finished(&self) -> bool {
-        self.thread.as_ref().is_none_or(JoinHandle::is_finished) || self.device.health.offline().is_some()
-    }
-}
-
-impl Drop for Discarding {
-    fn drop(&mut self) {
-        while !self.is_finished() {
-            std::thread::sleep(PAUSE);
-        }
-    }
-}
-
-impl Blob {
-    /// Whether its device takes discards.
-    pub fn can_discard(&self) -> bool {
-        self.parts().0.discards.load(Ordering::Relaxed)
-    }
-
-    /// Begins to discard ranges of it, each of whole blocks. Dropping the result waits for the end.
-    pub fn discard(&self, ranges: Vec<Range<u64>>) -> Discarding {
-        let (shared, extents) = self.parts();
-        let (shared, extents) = (shared.clone(), extents.clone());
+    /// Begins to discard byte ranges of the blob with these extents.
+    pub(crate) fn start(device: &Arc<Shared>, extents: &Arc<Extents>, ranges: Vec<Range<u64>>) -> Discarding {
+        let (shared, extents) = (device.clone(), extents.clone());
         let thread = spawn(move || {
             let (cluster, mut start) = (shared.superblock.cluster_bytes, 0);
             for run in &extents.runs {
@@ -59,7 +38,20 @@ impl Blob {
                 start = end;
             }
         });
-        Discarding { thread, device: self.parts().0.clone() }
+        Discarding { thread, device: device.clone() }
+    }
+
+    /// Whether the device has done it, has refused it, or is offline and so takes no writes before it has.
+    pub fn is_finished(&self) -> bool {
+        self.thread.as_ref().is_none_or(JoinHandle::is_finished) || self.device.health.offline().is_some()
+    }
+}
+
+impl Drop for Discarding {
+    fn drop(&mut self) {
+        while !self.is_finished() {
+            std::thread::sleep(PAUSE);
+        }
     }
 }
 

@@ -21,6 +21,7 @@
 //! | 72 | 8 | CRC-64/NVME of bytes 0..72 |
 
 use crate::BLOCK;
+use crate::table::{bytes_needed, u64_at};
 use crc_fast::{CrcAlgorithm, checksum};
 use daos_common::{Der, Error, Result};
 use uuid::Uuid;
@@ -73,7 +74,7 @@ impl Superblock {
         // Enough for the most blobs and every cluster a run of its own.
         let upper = device_bytes / cluster_bytes;
         let blobs = BLOBS_MAX.min(upper);
-        let table_bytes = crate::table::bytes_needed(blobs, upper).next_multiple_of(BLOCK);
+        let table_bytes = bytes_needed(blobs, upper).next_multiple_of(BLOCK);
         let data_offset = (TABLES + 2 * table_bytes).next_multiple_of(CLUSTER_MIN);
         let clusters = (device_bytes - data_offset) / cluster_bytes;
         let uuid = Uuid::new_v4();
@@ -143,11 +144,6 @@ impl Superblock {
             && tables_end.is_some_and(|end| end <= self.data_offset)
             && data_end.is_some_and(|end| end <= self.device_bytes)
     }
-}
-
-/// A little-endian word; 0 beyond the end.
-pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    bytes.get(at..at + 8).and_then(|slice| slice.try_into().ok()).map_or(0, u64::from_le_bytes)
 }
 
 #[cfg(test)]

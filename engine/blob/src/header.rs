@@ -140,7 +140,7 @@ pub(crate) fn read_superblock(medium: &Medium) -> Result<Superblock> {
 pub(crate) fn read_table(medium: &Medium, superblock: &Superblock, copy: usize) -> Result<Table> {
     let mut bytes = aligned(superblock.table_bytes as usize);
     let got = medium.read(&mut bytes, superblock.table_offset(copy))?;
-    Table::decode(&bytes[..got], superblock)
+    Table::decode(&bytes[..got], superblock.uuid, superblock.clusters)
 }
 
 /// The newer of the valid table copies.
@@ -159,7 +159,7 @@ pub(crate) fn encode_table(superblock: &Superblock, table: &Table) -> Result<Buf
         return Err(Error::new(Der::NOSPACE, format!("blob table of {} bytes is full", superblock.table_bytes)));
     }
     assert!(
-        Table::decode(&encoded, superblock).as_ref() == Ok(table),
+        Table::decode(&encoded, superblock.uuid, superblock.clusters).as_ref() == Ok(table),
         "a written table passes the checks of a read one"
     );
     let mut blocks = aligned(encoded.len());

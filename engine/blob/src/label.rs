@@ -12,8 +12,7 @@
 //! | 336 | 8 | CRC-64/NVME of bytes 0..336 |
 
 use crate::BLOCK;
-use crate::format::u64_at;
-use crate::table::Kind;
+use crate::table::{Kind, u64_at};
 use crc_fast::{CrcAlgorithm, checksum};
 use daos_common::{Der, Result};
 use uuid::Uuid;

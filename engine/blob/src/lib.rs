@@ -25,6 +25,8 @@
 #![deny(unsafe_code)]
 
 mod blob;
+#[allow(unsafe_code)]
+mod command;
 mod device;
 mod discard;
 pub mod emulated;
@@ -39,6 +41,7 @@ mod medium;
 mod memory;
 #[allow(unsafe_code)]
 mod ring;
+mod shared;
 mod smart;
 #[cfg(feature = "spdk")]
 #[allow(unsafe_code)]

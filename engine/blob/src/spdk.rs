@@ -16,7 +16,7 @@ mod sys {
 }
 
 use crate::BLOCK;
-use crate::ring::{Action, Part};
+use crate::command::{Action, Command};
 use daos_common::{Der, Error, Result};
 use std::cell::{Cell, RefCell};
 use std::ffi::{CString, c_int, c_void};
@@ -444,8 +444,9 @@ impl Lane {
     }
 
     /// Begins what is left of a transfer; `false` if SPDK has no room for it now.
-    pub(crate) fn submit(&self, disk: &Disk, part: &Part, done: u32, slot: usize) -> bool {
-        if part.action == Action::Flush && !disk.has_cache {
+    pub(crate) fn submit(&self, disk: &Disk, command: &Command) -> bool {
+        let Command { slot, action, offset, address, len, .. } = *command;
+        if action == Action::Flush && !disk.has_cache {
             self.done.results.borrow_mut().push((slot, 0));
             return true;
         }
@@ -460,15 +461,13 @@ impl Lane {
             self.channels.borrow_mut().push((desc, channel));
             channel
         });
-        let len = part.len - done;
-        let flush = (part.action == Action::Write && disk.has_cache).then_some((desc, channel, disk.bytes));
+        let flush = (action == Action::Write && disk.has_cache).then_some((desc, channel, disk.bytes));
         let request = Box::new(Request { done: self.done.clone(), slot, len: len as i32, flush });
         let context = Box::into_raw(request).cast();
-        let memory = part.buffer.address().wrapping_add(part.at + done as usize).cast();
-        let (offset, size) = (part.device_offset + u64::from(done), u64::from(len));
+        let (memory, size) = (address.cast(), u64::from(len));
         // SAFETY: the slot keeps the buffer, the file and the blob until the completion; the channel is of this thread.
         let rc = unsafe {
-            match part.action {
+            match action {
                 Action::Read => sys::spdk_bdev_read(desc, channel, memory, offset, size, Some(completed), context),
                 Action::Write | Action::WriteBehind => {
                     sys::spdk_bdev_write(desc, channel, memory, offset, size, Some(completed), context)

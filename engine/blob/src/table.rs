@@ -13,7 +13,6 @@
 //! | 48 | 8 | CRC-64/NVME of bytes 0..48 and the entries |
 //! | 56 | ... | entries: pool UUID (16), target (3), kind (1), number of runs (4), then runs: first cluster (4), clusters (4) |
 
-use crate::format::{Superblock, u64_at};
 use crc_fast::{CrcAlgorithm, Digest};
 use daos_common::{Der, Error, Result};
 use std::collections::BTreeMap;
@@ -105,11 +104,11 @@ impl Table {
         out
     }
 
-    /// Reads a stored copy.
+    /// Reads a stored copy from a device with this UUID and number of clusters.
     ///
     /// # Errors
     /// `DF_INVAL`: torn, damaged, of another device, or with clusters that do not exist or belong to two.
-    pub(crate) fn decode(bytes: &[u8], superblock: &Superblock) -> Result<Table> {
+    pub(crate) fn decode(bytes: &[u8], device: Uuid, clusters: u64) -> Result<Table> {
         let damaged = |what: &str| Error::new(Der::DF_INVAL, format!("blob table {what}"));
         if bytes.len() < HEADER || !bytes.starts_with(MAGIC) {
             return Err(damaged("is missing"));
@@ -119,11 +118,11 @@ impl Table {
         if u64_at(bytes, 48) != sum_of(&bytes[..48], body) {
             return Err(damaged("has a wrong checksum"));
         }
-        if bytes[32..48] != *superblock.uuid.as_bytes() {
+        if bytes[32..48] != *device.as_bytes() {
             return Err(damaged("belongs to another device"));
         }
         let mut table = Table { sequence: u64_at(bytes, 8), blobs: BTreeMap::new() };
-        let mut used = vec![false; superblock.clusters as usize];
+        let mut used = vec![false; clusters as usize];
         let mut rest = body;
         for _ in 0..u64_at(bytes, 24) {
             let (entry, after) = rest.split_first_chunk::<ENTRY>().ok_or_else(|| damaged("is cut short"))?;
@@ -219,9 +218,15 @@ pub(crate) fn allocate(used: &[bool], wanted: u64) -> Option<Vec<Run>> {
     (left == 0).then_some(runs)
 }
 
+/// A little-endian word; 0 beyond the end.
+pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
+    bytes.get(at..at + 8).and_then(|slice| slice.try_into().ok()).map_or(0, u64::from_le_bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::Superblock;
 
     fn superblock() -> Superblock {
         Superblock::plan(64 << 20).unwrap()
@@ -237,18 +242,18 @@ mod tests {
         table.blobs.insert(id(1, 0, Kind::Image), vec![Run { first: 3, count: 4 }]);
         let bytes = table.encode(superblock.uuid);
         assert_eq!(bytes.len() as u64, bytes_needed(2, 3));
-        assert_eq!(Table::decode(&bytes, &superblock).unwrap(), table);
+        assert_eq!(Table::decode(&bytes, superblock.uuid, superblock.clusters).unwrap(), table);
         for bit in 0..bytes.len() * 8 {
             let mut torn = bytes.clone();
             torn[bit / 8] ^= 1 << (bit % 8);
-            assert!(Table::decode(&torn, &superblock).is_err(), "bit {bit}");
+            assert!(Table::decode(&torn, superblock.uuid, superblock.clusters).is_err(), "bit {bit}");
         }
         for cut in 0..bytes.len() {
-            assert!(Table::decode(&bytes[..cut], &superblock).is_err());
+            assert!(Table::decode(&bytes[..cut], superblock.uuid, superblock.clusters).is_err());
         }
         table.blobs.insert(id(2, 1, Kind::Log), vec![Run { first: 6, count: 1 }]);
-        assert!(Table::decode(&table.encode(superblock.uuid), &superblock).is_err());
-        assert!(Table::decode(&bytes, &Superblock::plan(64 << 20).unwrap()).is_err());
+        assert!(Table::decode(&table.encode(superblock.uuid), superblock.uuid, superblock.clusters).is_err());
+        assert!(Table::decode(&bytes, Uuid::new_v4(), superblock.clusters).is_err());
     }
 
     /// Aim: one gap if one suffices, several if not, none if there is not enough.

@@ -6,17 +6,15 @@
 //! Devices see at most `depth` requests at a time, not counting those abandoned on offline devices; more wait in a queue. Short
 //! transfers go on where they stopped. With a timer ([`Ring::drive`]), failed reads and writes are retried with back-off.
 
-mod command;
 mod threads;
 mod uring;
 
 use crate::BLOCK;
-use crate::device::{Extents, Shared};
+use crate::command::{Action, Command, Completion};
 use crate::health::{Class, Health, RETRIES, RETRY_PAUSE};
 use crate::medium::Medium;
 use crate::memory::{Buffer, Pool};
-pub(crate) use command::Action;
-use command::{Command, Completion};
+use crate::shared::{Extents, Shared};
 use daos_common::{Error, Result};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use std::cell::{Cell, RefCell};
@@ -482,7 +480,7 @@ impl Inner {
             (Medium::File { .. }, Backend::Uring(uring)) => return uring.push(&transfer.command(index)),
             (Medium::File { .. }, Backend::Threads(threads)) => threads.push(transfer.command(index)),
             #[cfg(feature = "spdk")]
-            (Medium::Spdk(disk), _) => return self.lane.submit(disk, &transfer.part, transfer.done_bytes, index),
+            (Medium::Spdk(disk), _) => return self.lane.submit(disk, &transfer.command(index)),
             (Medium::Emulated(handle), _) => {
                 let Some(now) = self.now() else { return false };
                 let due = now + handle.disk.latency(transfer.class() == Class::Durable);

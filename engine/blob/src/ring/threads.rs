@@ -3,7 +3,7 @@
 //! Linux AIO is not used since `io_submit` blocks, on a full device queue and on a file system's locks. Threads are started on demand,
 //! one for each command in flight, so those that hang on one device delay no other. A request costs two thread switches.
 
-use super::command::{Action, Command, Completion};
+use crate::command::{Action, Command, Completion};
 use rustix::event::{EventfdFlags, eventfd};
 use std::cell::Cell;
 use std::io;

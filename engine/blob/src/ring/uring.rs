@@ -1,6 +1,6 @@
 //! The io_uring backend, with registered files and buffers.
 
-use super::command::{Action, Command, Completion};
+use crate::command::{Action, Command, Completion};
 use io_uring::{IoUring, Probe, opcode, squeue, types};
 use std::cell::{Cell, RefCell};
 use std::io;

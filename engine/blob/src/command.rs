@@ -1,4 +1,4 @@
-//! A request as the backends of a ring get it.
+//! Device commands and their completions, as the backends of a ring see them: io_uring, threads and SPDK.
 
 use std::os::fd::RawFd;
 
@@ -15,24 +15,24 @@ pub(crate) enum Action {
 }
 
 /// One system call's worth. Its slot keeps the memory and the descriptor until its [`Completion`].
-pub(super) struct Command {
-    pub(super) slot: usize,
-    pub(super) action: Action,
-    pub(super) fd: RawFd,
-    pub(super) offset: u64,
-    pub(super) address: *mut u8,
-    pub(super) len: u32,
+pub(crate) struct Command {
+    pub(crate) slot: usize,
+    pub(crate) action: Action,
+    pub(crate) fd: RawFd,
+    pub(crate) offset: u64,
+    pub(crate) address: *mut u8,
+    pub(crate) len: u32,
     /// Places of file and buffer among those registered with io_uring.
-    pub(super) file_place: Option<u32>,
-    pub(super) buffer_place: Option<u16>,
+    pub(crate) file_place: Option<u32>,
+    pub(crate) buffer_place: Option<u16>,
 }
 
 // SAFETY: nobody else touches the memory until the completion.
 unsafe impl Send for Command {}
 
 #[derive(Clone, Copy, Default)]
-pub(super) struct Completion {
-    pub(super) slot: usize,
+pub(crate) struct Completion {
+    pub(crate) slot: usize,
     /// Bytes, or a negative errno.
-    pub(super) result: i32,
+    pub(crate) result: i32,
 }
