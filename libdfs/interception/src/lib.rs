@@ -19,13 +19,34 @@
 //! At the instruction there are some hundred calls with one meaning each. One about a descriptor that isn't ours costs some
 //! nanoseconds. libdaos and the fabric library run through the same gate (`own`), and are loaded by the first call that needs them
 //! (`library`). The file system itself is `daos_dfs`.
+//!
+//! # Layers
+//! Each uses only those in the rows below it.
+//!
+//! | modules | what |
+//! |---|---|
+//! | `gate`, `dispatch` | the entry from the patched code, and who answers which call |
+//! | `exec`, `exit` | child processes, other programs, and the end of this one |
+//! | `standalone`, `mounted` | the calls, without and with a mount |
+//! | `work`, `library`, `own` | the critical section of a call; loading libdaos, and its own system calls |
+//! | `memory`, `transfer`, `program` | arguments in the caller's memory |
+//! | `settings`, `process`, `teardown`, `report` | state of the process |
+//! | `hook` | patching, the filter's tables, and a call's registers |
 
 #[cfg(target_arch = "x86_64")]
-mod calls;
+mod dispatch;
+#[cfg(target_arch = "x86_64")]
+mod exec;
+#[cfg(target_arch = "x86_64")]
+mod exit;
+#[cfg(target_arch = "x86_64")]
+mod gate;
 #[cfg(target_arch = "x86_64")]
 mod hook;
 #[cfg(target_arch = "x86_64")]
 mod library;
+#[cfg(target_arch = "x86_64")]
+mod memory;
 #[cfg(target_arch = "x86_64")]
 mod mounted;
 #[cfg(target_arch = "x86_64")]
@@ -33,13 +54,19 @@ mod own;
 #[cfg(target_arch = "x86_64")]
 mod process;
 #[cfg(target_arch = "x86_64")]
-mod programs;
+mod program;
 #[cfg(target_arch = "x86_64")]
 mod report;
 #[cfg(target_arch = "x86_64")]
 mod settings;
 #[cfg(target_arch = "x86_64")]
 mod standalone;
+#[cfg(target_arch = "x86_64")]
+mod teardown;
+#[cfg(target_arch = "x86_64")]
+mod transfer;
+#[cfg(target_arch = "x86_64")]
+mod work;
 
 use std::ffi::{CStr, c_char, c_int};
 use std::io::Write;
@@ -77,17 +104,18 @@ pub unsafe fn start(library: Library, count: c_int, arguments: *const *const c_c
 #[cfg(target_arch = "x86_64")]
 fn intercept(library: Library, program: &[u8], first_argument: Option<&[u8]>) -> Result<(), String> {
     let Some(settings) = settings::read(library, program, first_argument)? else { return Ok(()) };
-    let looks = calls::looks(settings);
-    let patches = hook::patch::plan(|number| looks.iter().any(|(wanted, _)| *wanted == i64::from(number)))?;
+    let looks = dispatch::looks(settings);
+    let patches = hook::patch::plan(gate::gate, |number| looks.iter().any(|(wanted, _)| *wanted == i64::from(number)))?;
+    teardown::at_thread_end(exit::end_of_thread);
     if settings.standalone.is_some() {
         standalone::start()?;
     }
     patches.apply()?;
     process::watch_forks();
     if settings.report.is_some() {
-        programs::summarise_at_exit();
+        exit::summarise_at_exit();
     }
-    looks.into_iter().for_each(|(number, how)| hook::gate::look(number, how));
+    looks.into_iter().for_each(|(number, how)| hook::filter::look(number, how));
     Ok(())
 }
 

@@ -37,7 +37,10 @@ pub fn attach() -> Result<()> {
     if ATTACHED.load(Ordering::Acquire) == generation {
         return Ok(());
     }
-    let _loading = process::begin_loading()?;
+    let Some(_loading) = process::begin_loading() else {
+        report::say_once("this process was forked while another thread loaded libdaos, and can't use it".into());
+        return Errno::err(libc::EIO);
+    };
     let _one_thread = process::locked(&ATTACHING);
     if ATTACHED.load(Ordering::Acquire) != generation {
         load()?;

@@ -6,9 +6,9 @@
 //! - The verbs provider reads all of the kernel's symbols when it is loaded, to learn whether it may transfer to and from
 //!   GPUs. That takes tens of milliseconds, in every process, for something that isn't asked for here.
 
-use crate::calls::Outcome;
 use crate::hook::bitmap::{Bitmap, DESCRIPTORS};
-use crate::hook::gate::{FOREIGN, Frame};
+use crate::hook::filter::FOREIGN;
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
 use std::cell::RefCell;
 use std::ffi::CStr;

@@ -5,7 +5,7 @@
 //! that, too. It may not talk to DAOS: connections opened now would be closed, for the parent, when the child is gone. [`in_helper`]
 //! has a forked process do it.
 
-use crate::hook::gate::BORROWERS;
+use crate::hook::filter::{BORROWERS, FOREIGN};
 use crate::hook::raw;
 use daos_dfs::errno::{Errno, Result};
 use std::any::Any;
@@ -116,6 +116,19 @@ pub fn take_back() {
     borrowed();
 }
 
+/// Notes that a descriptor is neither of the container without a mount nor a file of a mount, if it is open.
+pub fn note_foreign(fd: i32) {
+    if BORROWERS.load(Ordering::Relaxed) != 0 {
+        if is_borrower() {
+            return;
+        }
+        take_back();
+    }
+    if raw::fcntl(fd, libc::F_GETFD, 0) >= 0 {
+        FOREIGN.insert(fd);
+    }
+}
+
 /// Called right before a child is made that will run in this memory.
 pub fn lend() {
     if borrowed().is_none() && BORROWED.get().is_null() {
@@ -150,17 +163,13 @@ impl Drop for Loading {
     }
 }
 
-/// Notes that this thread loads libdaos.
-///
-/// # Errors
-/// EIO: this process was forked while a thread did.
-pub fn begin_loading() -> Result<Loading> {
+/// Notes that this thread loads libdaos; `None` if this process was forked while a thread did.
+pub fn begin_loading() -> Option<Loading> {
     if IS_HALF_LOADED.load(Ordering::Relaxed) {
-        crate::report::say_once("this process was forked while another thread loaded libdaos, and can't use it".into());
-        return Errno::err(libc::EIO);
+        return None;
     }
     LOADING.fetch_add(1, Ordering::SeqCst);
-    Ok(Loading(()))
+    Some(Loading(()))
 }
 
 /// What the forking thread holds from before the fork until after it.

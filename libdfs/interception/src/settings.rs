@@ -6,6 +6,11 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Component, Path, PathBuf};
 use std::sync::OnceLock;
 
+/// The variable that hands the descriptor of the session's file to the next program.
+pub const SESSION_VARIABLE: &str = "D_IL_SESSION";
+/// The variable that hands a working directory in the container to the next program.
+pub const DIRECTORY_VARIABLE: &str = "D_IL_DIRECTORY";
+
 /// Programs that gain nothing on a dfuse mount, which serves them, too: they are over before a connection is up.
 /// (`D_IL_NO_BYPASS=1` takes them in.) Where there is no dfuse, they need us.
 const LEFT_TO_DFUSE: &str = "arch as awk basename bc cal cat chmod chown clang clear cmake cmake3 cp cpp daos daos_agent \
@@ -172,7 +177,7 @@ fn runs_script(program: &[u8]) -> bool {
 fn environment_to_keep() -> Vec<CString> {
     const ALSO: [&str; 6] = ["LD_PRELOAD", "DAOS_AGENT_DRPC_DIR", "D_LOG_FILE", "D_LOG_MASK", "DD_MASK", "DD_SUBSYS"];
     let kept = |name: &OsStr| {
-        !crate::standalone::VARIABLES.iter().any(|own| name == *own)
+        ![SESSION_VARIABLE, DIRECTORY_VARIABLE].iter().any(|own| name == *own)
             && (name.as_bytes().starts_with(b"D_IL_") || ALSO.iter().any(|one| name == *one))
     };
     let pairs = std::env::vars_os().filter(|(name, _)| kept(name));

@@ -4,8 +4,8 @@
 //! Everything is worked out before the first byte is changed. Patching happens once, before `main`; the pages touched are this
 //! process's own from then on.
 
+use super::raw;
 use super::sites::{self, Code, STUB_BYTES, Site};
-use super::{gate, raw};
 use libc::{c_int, c_void};
 use std::ffi::CStr;
 use std::ops::Range;
@@ -26,17 +26,20 @@ pub struct Library {
     functions: (usize, &'static [[i32; 2]]),
 }
 
+/// The routine that stubs jump to.
+pub type Gate = unsafe extern "C" fn();
+
 /// Jumps to stubs, each with its address.
 type Jumps = Vec<(usize, Vec<u8>)>;
 
 /// What is to be written.
 pub struct Patches(Vec<(Code<'static>, Jumps)>);
 
-/// Makes stubs for the system calls that may be `wanted`. Changes no code yet.
+/// Makes stubs for the system calls that may be `wanted`; each ends in a jump to `gate`. Changes no code yet.
 ///
 /// # Errors
 /// Why not all of them can be hooked.
-pub fn plan(wanted: impl Fn(u32) -> bool) -> Result<Patches, String> {
+pub fn plan(gate: Gate, wanted: impl Fn(u32) -> bool) -> Result<Patches, String> {
     let (mut patches, mut numbers) = (Vec::new(), Vec::new());
     for library in loaded() {
         let sites = library.sites(&wanted).map_err(|address| {
@@ -45,7 +48,7 @@ pub fn plan(wanted: impl Fn(u32) -> bool) -> Result<Patches, String> {
         })?;
         numbers.extend(sites.iter().filter_map(|site| site.number));
         let jumps =
-            make_stubs(library.code, &sites).ok_or_else(|| format!("no memory is free near {}", library.name))?;
+            make_stubs(gate, library.code, &sites).ok_or_else(|| format!("no memory is free near {}", library.name))?;
         patches.push((library.code, jumps));
     }
     match NEEDED.into_iter().find(|number| !numbers.contains(&(*number as u32))) {
@@ -147,10 +150,10 @@ unsafe fn function_table(header: usize) -> &'static [[i32; 2]] {
 }
 
 /// Writes the stubs of some sites to new memory.
-fn make_stubs(code: Code<'_>, sites: &[Site]) -> Option<Jumps> {
+fn make_stubs(gate: Gate, code: Code<'_>, sites: &[Site]) -> Option<Jumps> {
     let bytes = (GATE_BYTES + sites.len() * STUB_BYTES).next_multiple_of(PAGE);
     let stubs = memory_near(code, bytes)?;
-    write(stubs, &(gate::gate as unsafe extern "C" fn() as usize).to_le_bytes());
+    write(stubs, &(gate as usize).to_le_bytes());
     let (mut next, mut jumps) = (stubs + GATE_BYTES, Vec::with_capacity(sites.len()));
     for site in sites {
         let stub = sites::stub(code, site, next, stubs)?;

@@ -1,9 +1,9 @@
 //! The containers behind the files of mounts. dfuse lends its own handles to its own user, which costs the pool service nothing; anybody
 //! else connects with their own rights, or is left to the kernel.
 
-use crate::calls::Transfer;
 use crate::hook::raw;
 use crate::process::{self, locked};
+use crate::transfer::Transfer;
 use crate::{report, settings};
 use daos_api::NO_TX;
 use daos_api::{Array, Container, ObjectMode, Pool};

@@ -10,12 +10,13 @@
 
 mod connection;
 
-use crate::calls::{Outcome, Transfer, at_work};
 use crate::hook::bitmap::Bitmap;
-use crate::hook::gate::Frame;
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
 use crate::process::{self, locked};
-use crate::{programs, report, settings};
+use crate::transfer::Transfer;
+use crate::work::at_work;
+use crate::{report, settings, teardown};
 use connection::Connection;
 use daos_api::Array;
 use daos_dfs::direct::{self, LEASE_TIME, Lease};
@@ -104,7 +105,7 @@ pub fn transfer(frame: &mut Frame, fd: i32, stat: &libc::statx) -> Outcome {
     if flags & (libc::O_APPEND | libc::O_PATH) != 0
         || fd == libc::STDERR_FILENO
         || process::is_borrower()
-        || programs::is_ending()
+        || teardown::is_ending()
     {
         if flags & libc::O_APPEND != 0 {
             refresh_size(fd);
@@ -114,7 +115,7 @@ pub fn transfer(frame: &mut Frame, fd: i32, stat: &libc::statx) -> Outcome {
     at_work(frame, |frame| {
         let done = Transfer::of(frame).ok().filter(|transfer| is_plain(transfer, flags, stat)).and_then(|transfer| {
             let done = direct(fd, stat, &transfer);
-            programs::watch_thread();
+            teardown::watch_thread();
             let bytes = done.ok().filter(|bytes| *bytes > 0)?;
             report::count(frame.call(), transfer.bytes);
             Some(bytes)

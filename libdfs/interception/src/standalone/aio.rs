@@ -2,14 +2,15 @@
 //! buffered files. Then a write of as many bytes to `/dev/null` is submitted in its place, so that the kernel delivers its completion:
 //! with the request's own address, data and eventfd, and in the ring that libaio reads by itself.
 
-use super::attributes::{get, put};
 use super::open_file::Descriptor;
 use super::placeholder::{self, Name};
 use super::{cache, data};
-use crate::calls::{Outcome, Transfer, at_work};
-use crate::hook::gate::Frame;
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
+use crate::memory::{get, put};
 use crate::report;
+use crate::transfer::Transfer;
+use crate::work::at_work;
 use daos_dfs::errno::{Errno, Result};
 
 /// `IOCB_CMD_*`

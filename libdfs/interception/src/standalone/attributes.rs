@@ -7,8 +7,8 @@ use super::outside::path_at;
 use super::permissions::{self, User};
 use super::walk::Spot;
 use super::{cwd, data, session};
-use crate::calls::check_memory;
 use crate::hook::raw;
+use crate::memory::{check_memory, get, put, put_bytes};
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::entry::{NAME_MAX, Time, XATTR_MAX};
@@ -131,40 +131,6 @@ fn to_statx(from: &libc::stat) -> libc::statx {
     (to.stx_mtime.tv_sec, to.stx_mtime.tv_nsec) = (from.st_mtime, from.st_mtime_nsec as u32);
     (to.stx_ctime.tv_sec, to.stx_ctime.tv_nsec) = (from.st_ctime, from.st_ctime_nsec as u32);
     to
-}
-
-/// Writes a result to where the caller wants it.
-///
-/// # Errors
-/// EFAULT.
-pub fn put<T>(to: u64, value: T) -> Result<()> {
-    check_memory(to, size_of::<T>(), true)?;
-    // SAFETY: the caller's memory for this call's result.
-    unsafe { raw::pointer::<T>(to).write_unaligned(value) };
-    Ok(())
-}
-
-/// Reads an argument from the caller's memory; `T` is made of numbers.
-///
-/// # Errors
-/// EFAULT.
-pub fn get<T>(from: u64) -> Result<T> {
-    check_memory(from, size_of::<T>(), false)?;
-    // SAFETY: the caller's memory, which is there.
-    Ok(unsafe { raw::pointer::<T>(from).read_unaligned() })
-}
-
-/// Copies bytes to the caller's buffer, which is large enough; how many.
-///
-/// # Errors
-/// EFAULT.
-pub fn put_bytes(bytes: &[u8], to: u64) -> Result<i64> {
-    if !bytes.is_empty() {
-        check_memory(to, bytes.len(), true)?;
-        // SAFETY: the caller's buffer, within its length.
-        unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), raw::pointer(to), bytes.len()) };
-    }
-    Ok(bytes.len() as i64)
 }
 
 /// Gives as much of a text as fits into the buffer that the first two arguments describe.

@@ -12,9 +12,9 @@
 
 use super::open_file::OpenFile;
 use super::session::{self, CACHES, Cache, CacheGuard, REGION_BYTES};
-use crate::calls::Transfer;
 use crate::hook::raw;
 use crate::report;
+use crate::transfer::Transfer;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::ops::{io, size};

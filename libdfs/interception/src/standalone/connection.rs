@@ -3,7 +3,7 @@
 use super::unlinked;
 use crate::process::{self, locked};
 use crate::settings::{self, Standalone};
-use crate::{library, programs, report};
+use crate::{library, report, teardown};
 use daos_dfs::admin::cont;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::superblock::{Attributes, MODE_BALANCED};
@@ -55,7 +55,7 @@ pub fn get() -> Result<&'static Connection> {
     })?;
     dfs.share_open_files(unlinked::keep);
     let root = Arc::new(dfs.root.duplicate(&dfs, dfs.root.flags)?);
-    programs::watch_thread();
+    teardown::watch_thread();
     Ok(known.insert(Box::leak(Box::new(Connection { dfs, root, generation }))))
 }
 

@@ -6,19 +6,19 @@
 
 use super::connection::served;
 use super::open_file::OpenFile;
-use crate::calls::{Outcome, at_work, check_memory};
-use crate::hook::gate::{BORROWERS, Frame};
+use crate::hook::filter::BORROWERS;
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
+use crate::memory::check_memory;
 use crate::process::{self, locked};
+use crate::settings::DIRECTORY_VARIABLE;
+use crate::work::at_work;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::ops::ancestry;
 use std::arch::asm;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-
-/// The variable by which the next program gets the directory's description, in hexadecimal.
-pub const VARIABLE: &str = "D_IL_DIRECTORY";
 
 /// Whether the process has one, for those who must not wait for a lock.
 static IS_OURS: AtomicBool = AtomicBool::new(false);
@@ -84,9 +84,9 @@ pub fn leave(result: i64) -> Outcome {
 
 /// Takes over the working directory of the program before, if that was of this session.
 pub fn take_over(is_of_this_session: bool) {
-    let Some(text) = std::env::var_os(VARIABLE) else { return };
+    let Some(text) = std::env::var_os(DIRECTORY_VARIABLE) else { return };
     // SAFETY: before `main`, with no other thread about.
-    unsafe { std::env::remove_var(VARIABLE) };
+    unsafe { std::env::remove_var(DIRECTORY_VARIABLE) };
     let byte = |digits: &[u8]| u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok();
     let is_parked = std::fs::read_link("/proc/self/cwd").is_ok_and(|path| path.starts_with("/proc"))
         && std::fs::metadata(".").is_err();
@@ -95,7 +95,7 @@ pub fn take_over(is_of_this_session: bool) {
     }
 }
 
-/// The value of [`VARIABLE`] for the next program.
+/// The value of [`DIRECTORY_VARIABLE`] for the next program.
 pub fn hand_on() -> Option<Vec<u8>> {
     Some(description()?.iter().flat_map(|byte| format!("{byte:02x}").into_bytes()).collect())
 }

@@ -1,13 +1,14 @@
 //! Reading, writing and the size of open files. The offset is the session's, and is moved atomically: processes that share it never
 //! read or write the same bytes.
 
-use super::attributes::{get, put};
 use super::open_file::{Descriptor, OpenFile};
 use super::permissions::User;
 use super::{cache, placeholder, session};
-use crate::calls::{Outcome, Transfer, at_work};
-use crate::hook::gate::Frame;
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
+use crate::memory::{get, put};
+use crate::transfer::Transfer;
+use crate::work::at_work;
 use crate::{process, report};
 use daos_api::ObjectMode;
 use daos_dfs::errno::{Errno, Result};

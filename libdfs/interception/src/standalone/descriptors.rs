@@ -1,14 +1,17 @@
 //! Calls whose first argument is a descriptor of ours: who answers them, and those about the descriptor itself.
 
-use super::attributes::{self, inode_number, put, put_bytes};
+use super::attributes::{self, inode_number};
 use super::open_file::{self, Descriptor};
 use super::placeholder::{self, Name};
 use super::walk::Spot;
 use super::{cache, data, unlinked};
-use crate::calls::{Outcome, TRANSFERS, Transfer, at_work, note_foreign};
-use crate::hook::gate::{FOREIGN, Frame};
+use crate::hook::filter::FOREIGN;
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
-use crate::process::{self, locked};
+use crate::memory::{put, put_bytes};
+use crate::process::{self, locked, note_foreign};
+use crate::transfer::{TRANSFERS, Transfer};
+use crate::work::at_work;
 use crate::{library, mounted, report};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::ops::listing::Listing;

@@ -6,11 +6,11 @@
 use super::cache::{self, Pages, Source};
 use super::open_file::Descriptor;
 use super::{placeholder, unlinked};
-use crate::calls::{Outcome, at_work};
-use crate::hook::gate::Frame;
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
 use crate::process::{self, locked};
 use crate::report;
+use crate::work::at_work;
 use daos_dfs::errno::{Errno, Result};
 use std::ops::Range;
 use std::sync::Mutex;

@@ -28,8 +28,8 @@ mod session;
 mod unlinked;
 mod walk;
 
-use crate::calls::Outcome;
-use crate::hook::gate::{Frame, Look};
+use crate::hook::filter::Look;
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
 use crate::process;
 
@@ -39,9 +39,6 @@ pub use maps::write_back_all as write_back_mappings;
 pub use outside::path_at;
 pub use placeholder::name_of;
 pub use programs::prepare as prepare_program;
-
-/// The variables by which a program hands its state to the next.
-pub const VARIABLES: [&str; 2] = [session::VARIABLE, cwd::VARIABLE];
 
 /// Calls that are looked at for other reasons than a path or a first descriptor.
 const OTHERS: [i64; 7] = [

@@ -4,12 +4,12 @@
 
 use super::outside::{self, Start, path_at};
 use super::permissions::{self, User};
-use super::placeholder;
 use super::walk::{self, Last, Place, Spot};
-use super::{attributes, cwd, names, open, session};
-use crate::calls::{Outcome, at_work};
-use crate::hook::gate::Frame;
+use super::{attributes, cwd, names, open, placeholder, session};
+use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
+use crate::memory::check_memory;
+use crate::work::at_work;
 use crate::{process, report};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::ops::walk::Reader;
@@ -353,9 +353,7 @@ fn check_outside(from: i32, path: &[u8], last: Last) -> Result<()> {
 fn bind(frame: &mut Frame) -> Outcome {
     let [_, address, length, ..] = frame.arguments;
     let length = length as u32 as usize;
-    if !(3..=size_of::<libc::sockaddr_un>()).contains(&length)
-        || crate::calls::check_memory(address, length, false).is_err()
-    {
+    if !(3..=size_of::<libc::sockaddr_un>()).contains(&length) || check_memory(address, length, false).is_err() {
         return Outcome::Pass;
     }
     // SAFETY: the caller's address, with its length.

@@ -8,7 +8,7 @@
 //! A slot's state is its serial number times four, plus [`FREE`], [`CLAIMED`] or [`OPEN`].
 
 use super::session::{self, SLOTS, Slot};
-use crate::hook::gate::FOREIGN;
+use crate::hook::filter::FOREIGN;
 use crate::hook::raw;
 use crate::report;
 use daos_common::ObjectId;

@@ -1,11 +1,11 @@
 //! Starting a program: it gets the session and the working directory, and may lie in the container itself.
 
-use super::outside;
 use super::permissions::User;
 use super::walk::{self, Last, Place};
-use super::{cache, cwd, maps, session};
+use super::{cache, cwd, maps, outside, session};
 use crate::process;
-use crate::programs::Program;
+use crate::program::Program;
+use crate::settings::{DIRECTORY_VARIABLE, SESSION_VARIABLE};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::entry::PATH_MAX;
 use daos_dfs::ops::io;
@@ -26,8 +26,8 @@ const PART_BYTES: usize = 4 << 20;
 /// As execve(2).
 pub fn prepare(program: &mut Program) -> Result<()> {
     let fd = session::get().map(|session| session.fd.to_string());
-    program.set_variable(session::VARIABLE.as_bytes(), fd.as_ref().map(String::as_bytes))?;
-    program.set_variable(cwd::VARIABLE.as_bytes(), cwd::hand_on().as_deref())?;
+    program.set_variable(SESSION_VARIABLE.as_bytes(), fd.as_ref().map(String::as_bytes))?;
+    program.set_variable(DIRECTORY_VARIABLE.as_bytes(), cwd::hand_on().as_deref())?;
     if !process::is_borrower() {
         maps::write_back_all();
     }

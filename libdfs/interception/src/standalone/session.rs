@@ -4,7 +4,7 @@
 //! ([`super::cache`]). It ends with the last process. Everything is changed by atomic operations, but caches, which have a robust
 //! mutex: any process may be killed at any time.
 
-use crate::hook::gate::FOREIGN;
+use crate::hook::filter::FOREIGN;
 use crate::hook::raw;
 use crate::own::HIDDEN;
 use crate::settings;
@@ -17,8 +17,6 @@ use std::sync::OnceLock;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, AtomicU32, AtomicU64};
 
-/// The variable that names the file's descriptor.
-pub const VARIABLE: &str = "D_IL_SESSION";
 /// Open file descriptions of a session at a time.
 pub const SLOTS: usize = 16 * 1024;
 /// Mapped files of a session at a time.
@@ -131,7 +129,7 @@ pub fn tables() -> &'static Tables {
 pub fn start() -> Result<bool, String> {
     let mut key = DefaultHasher::new();
     (VERSION, &settings::get().standalone).hash(&mut key);
-    let inherited = std::env::var(VARIABLE).ok().and_then(|fd| join(fd.parse().ok()?, key.finish()));
+    let inherited = std::env::var(settings::SESSION_VARIABLE).ok().and_then(|fd| join(fd.parse().ok()?, key.finish()));
     let is_inherited = inherited.is_some();
     let session = inherited.map_or_else(|| create(key.finish()), Ok)?;
     HIDDEN.insert(session.fd);
