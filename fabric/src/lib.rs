@@ -21,22 +21,17 @@
 //! libfabric's messages about what goes wrong go to stderr only if `FI_LOG_LEVEL` is set (to `warn`, `info` or
 //! `debug`; it knows no `none`).
 
-mod auth;
-mod batching;
 pub mod bench;
 mod buffer;
-mod calls;
 mod endpoint;
 mod launched;
-mod liveness;
-mod long;
 mod memory;
 mod message;
 mod ofi;
-mod peer;
-mod peers;
-mod rma;
+mod random;
+mod rpc;
 mod runtime;
+mod state;
 mod timers;
 mod transport;
 mod types;
@@ -44,26 +39,14 @@ mod wake;
 mod wire;
 
 pub use async_executor::Task;
-pub use auth::Trust;
-pub use endpoint::Endpoint;
+pub use endpoint::{Endpoint, Exposed};
 pub use memory::{MemoryConfig, MemoryNetwork, Traffic};
 pub use message::Message;
 pub use ofi::names::canonical_provider;
 pub use ofi::provider::{Offer, offers};
-pub use peer::Peer;
+pub use rpc::incoming::Incoming;
 pub use runtime::Runtime;
-pub use types::{Access, Exposed, FabricConfig, Incoming, Poller, Reply, Request, Statistics};
+pub use state::auth::Trust;
+pub use state::peer::Peer;
+pub use types::{Access, FabricConfig, Poller, Reply, Request, Statistics};
 pub use wake::RemoteWaker;
-
-/// Random bits from the kernel: new in a forked process too.
-pub(crate) fn random_u64() -> u64 {
-    let mut bytes = [0u8; 8];
-    // SAFETY: room for 8 bytes; so few are never delivered in part once the kernel's pool is up.
-    let got = unsafe { libc::getrandom(bytes.as_mut_ptr().cast(), bytes.len(), 0) };
-    if got == 8 {
-        return u64::from_ne_bytes(bytes);
-    }
-    // No entropy call (a seccomp filter): time and process tell processes apart.
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    (since.as_nanos() as u64) ^ (u64::from(std::process::id()) << 40)
-}

@@ -5,6 +5,7 @@
 
 use super::provider::Info;
 use super::{Opened, rc_error};
+use crate::random::random_u64;
 use crate::wire::{RAW_KEY_BYTES, raw_key_descriptors, raw_key_of};
 use daos_common::{Der, Result};
 use daos_wire::object::BulkDesc;
@@ -40,7 +41,7 @@ impl Domain {
             unsafe { lf::lf_domain(fabric.as_ptr(), info.as_ptr(), domain) }
         })?;
         let key_bits = (info.domain().mr_key_size.min(8) * 8) as u32;
-        let seed = [(); 4].map(|()| crate::random_u64().to_ne_bytes());
+        let seed = [(); 4].map(|()| random_u64().to_ne_bytes());
         Ok(Rc::new(Domain {
             mr_mode: info.domain().mr_mode,
             key_mask: 1u64.checked_shl(key_bits).map_or(u64::MAX, |keys| keys - 1),

@@ -2,104 +2,19 @@
 //!
 //! The operations live in a table of the endpoint, which posts their segments as room appears; the future only waits.
 
-use crate::endpoint::{Core, WRITTEN_PER_TURN};
-use crate::peer::{PeerEntry, Waiting};
+use crate::state::peer::{PeerEntry, Waiting};
+use crate::state::transfers::{AtEnd, Direction, RmaOp, RmaRequest};
+use crate::state::{Core, WRITTEN_PER_TURN};
 use crate::transport::{Post, Segment};
-use crate::wire::Header;
 use daos_common::{Der, Error, Result};
 use daos_wire::object::BulkDesc;
-use std::future::Future;
-use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
 
 /// Longest segment: long enough to cost no bandwidth, short enough that messages get between two of them on a shared
 /// connection.
 pub(crate) const SEGMENT_BYTES: usize = 1 << 20;
 /// Segments of one operation in flight.
 const IN_FLIGHT: usize = 16;
-
-/// What an operation's end does.
-pub(crate) enum AtEnd {
-    /// Wakes the future.
-    Wake(Option<Waker>),
-    /// Delivers a message that was too long for a buffer.
-    Deliver(Box<Pulled>),
-}
-
-/// A long message being pulled.
-pub(crate) struct Pulled {
-    pub(crate) header: Header,
-    pub(crate) content: Vec<u8>,
-    pub(crate) release: u64,
-}
-
-/// One operation.
-pub(crate) struct RmaOp {
-    peer: Rc<PeerEntry>,
-    write: bool,
-    remote: Vec<BulkDesc>,
-    /// The next byte to post: a region and an offset in it.
-    region: usize,
-    region_offset: u64,
-    local: *mut u8,
-    /// Bytes not posted yet.
-    left: usize,
-    in_flight: usize,
-    error: Option<Error>,
-    /// In the peer's queue.
-    waiting: bool,
-    /// Its future is gone; it only waits for its segments.
-    abandoned: bool,
-    done: bool,
-    at_end: AtEnd,
-}
-
-/// The operations of an endpoint.
-#[derive(Default)]
-pub(crate) struct RmaTable {
-    ops: Vec<Option<RmaOp>>,
-    free: Vec<usize>,
-}
-
-impl RmaTable {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.ops.len() == self.free.len()
-    }
-
-    fn insert(&mut self, op: RmaOp) -> usize {
-        match self.free.pop() {
-            Some(index) => {
-                self.ops[index] = Some(op);
-                index
-            }
-            None => {
-                self.ops.push(Some(op));
-                self.ops.len() - 1
-            }
-        }
-    }
-
-    fn get(&mut self, index: usize) -> Option<&mut RmaOp> {
-        self.ops.get_mut(index)?.as_mut()
-    }
-
-    fn remove(&mut self, index: usize) -> Option<RmaOp> {
-        let op = self.ops.get_mut(index)?.take();
-        if let Some(op) = &op {
-            op.peer.transfers.set(op.peer.transfers.get() - 1);
-            self.free.push(index);
-        }
-        op
-    }
-}
-
-/// Which way data goes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Direction {
-    Read,
-    Write,
-}
 
 impl Core {
     /// Starts an operation; its number.
@@ -109,13 +24,10 @@ impl Core {
     pub(crate) unsafe fn start_rma(
         self: &Rc<Core>,
         peer: &Rc<PeerEntry>,
-        remote: &[BulkDesc],
-        offset: u64,
-        local: (*mut u8, usize),
-        direction: Direction,
+        request: RmaRequest<'_>,
         at_end: AtEnd,
     ) -> Result<usize> {
-        let (local, len) = local;
+        let RmaRequest { direction, remote, offset, local, len } = request;
         let total = remote.iter().try_fold(0u64, |sum, region| sum.checked_add(region.len));
         let fits = total.zip(offset.checked_add(len as u64)).is_some_and(|(total, end)| end <= total);
         if !fits {
@@ -273,82 +185,4 @@ fn locate(remote: &[BulkDesc], mut offset: u64) -> (usize, u64) {
         offset -= region.len;
     }
     (remote.len(), 0)
-}
-
-/// A read or write under way.
-pub(crate) struct Rma {
-    core: Rc<Core>,
-    started: Result<usize>,
-}
-
-impl Rma {
-    pub(crate) fn new(core: Rc<Core>, started: Result<usize>) -> Rma {
-        Rma { core, started }
-    }
-}
-
-impl Future for Rma {
-    type Output = Result<()>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<()>> {
-        let index = match &self.started {
-            Ok(index) => *index,
-            Err(error) => return Poll::Ready(Err(error.clone())),
-        };
-        let mut table = self.core.rma.borrow_mut();
-        match table.get(index) {
-            Some(op) if !op.done => {
-                op.at_end = AtEnd::Wake(Some(context.waker().clone()));
-                return Poll::Pending;
-            }
-            _ => {}
-        }
-        let op = table.remove(index);
-        drop(table);
-        self.started = Err(Error::new(Der::INVAL, "a finished transfer was polled again"));
-        Poll::Ready(match op.and_then(|op| op.error) {
-            Some(error) => Err(error),
-            None => Ok(()),
-        })
-    }
-}
-
-impl Drop for Rma {
-    fn drop(&mut self) {
-        let Ok(index) = self.started else { return };
-        let mut table = self.core.rma.borrow_mut();
-        match table.get(index) {
-            Some(op) if !op.done => op.abandoned = true,
-            _ => {}
-        }
-        let over = table.get(index).is_some_and(|op| op.done || (op.in_flight == 0 && !op.waiting));
-        if over {
-            let op = table.remove(index);
-            drop(table);
-            drop(op);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::memory::{MemoryConfig, MemoryNetwork};
-    use crate::runtime::Runtime;
-    use crate::types::Access;
-
-    /// Aim: a transfer counts as an answer that is awaited, for as long as it lasts.
-    #[test]
-    fn transfers_are_awaited() {
-        let network = MemoryNetwork::new(MemoryConfig::default());
-        let [reader, owner] = ["reader", "owner"].map(|name| Runtime::new(network.open(name).unwrap()).unwrap());
-        let (endpoint, mut there, mut here) = (reader.endpoint(), [1u8; 8], [0u8; 8]);
-        let peer = endpoint.peer("memory://owner").unwrap();
-        // SAFETY: `there` outlives the registration.
-        let exposed = unsafe { owner.endpoint().expose(&[(there.as_mut_ptr(), 8)], Access::RemoteRead) }.unwrap();
-        // SAFETY: `here` outlives the transfer.
-        let read = unsafe { endpoint.rma_read(&peer, &exposed.descriptors(), 0, here.as_mut_ptr(), 8) };
-        assert!(endpoint.awaits_answer());
-        network.block_on(&[&reader, &owner], read).unwrap().unwrap();
-        assert!(!endpoint.awaits_answer());
-    }
 }

@@ -1,7 +1,7 @@
 //! Peers: who they are, how they are reached, and what waits to be sent to them.
 
-use crate::auth::Session;
-use crate::batching::Batch;
+use crate::buffer::Buffer;
+use crate::state::auth::Session;
 use crate::transport::Route;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -45,6 +45,14 @@ impl fmt::Debug for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Peer({})", self.entry.uri)
     }
+}
+
+/// Messages, one behind the other.
+pub(crate) struct Batch {
+    pub(crate) buffer: Buffer,
+    pub(crate) messages: u32,
+    /// There are requests among them: who waits for an answer must hear that they didn't go out.
+    pub(crate) has_requests: bool,
 }
 
 /// Something that waits for room or a connection.

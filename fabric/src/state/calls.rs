@@ -7,14 +7,11 @@
 //! A call that takes long is asked about ([`Calls::overdue`]); one that its peer doesn't know twice ([`Calls::doubt`]) was
 //! lost on its way, or its answer was. Once is not enough: they may still be coming.
 
-use crate::endpoint::Core;
-use crate::peer::PeerEntry;
+use crate::state::peer::PeerEntry;
 use crate::types::Reply;
 use daos_common::{Der, Error, Result};
-use std::future::Future;
-use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 /// A call is looked at after this time, and again after as long; sooner once its peer has said that it doesn't know it.
@@ -140,8 +137,19 @@ impl Calls {
         waker
     }
 
+    /// Takes the result of a call and frees its slot, or registers `waker` while it waits.
+    pub(crate) fn poll(&mut self, id: u64, waker: &Waker) -> Poll<Option<Result<Reply>>> {
+        let Some(Slot { state: State::Waiting(waiting), .. }) = self.slot(id) else {
+            return Poll::Ready(self.forget(id));
+        };
+        if !waiting.waker.as_ref().is_some_and(|old| old.will_wake(waker)) {
+            waiting.waker = Some(waker.clone());
+        }
+        Poll::Pending
+    }
+
     /// Frees a call's slot, in whatever state; what it held is for the caller to drop.
-    fn forget(&mut self, id: u64) -> Option<Result<Reply>> {
+    pub(crate) fn forget(&mut self, id: u64) -> Option<Result<Reply>> {
         let slot = self.slot(id)?;
         let state = std::mem::replace(&mut slot.state, State::Free);
         slot.generation = slot.generation.wrapping_add(1).max(1);
@@ -250,64 +258,5 @@ impl Calls {
             .map(|(index, slot)| slot.id(index, self.mask))
             .collect();
         ids.into_iter().filter_map(|id| self.finish(id, Err(error.clone()))).collect()
-    }
-}
-
-/// A call under way.
-pub(crate) struct Call {
-    core: Rc<Core>,
-    state: Progress,
-}
-
-/// Where a call stands.
-enum Progress {
-    /// It has this id.
-    Started(u64),
-    /// It couldn't start.
-    Failed(Error),
-    /// Its outcome was told.
-    Over,
-}
-
-impl Call {
-    pub(crate) fn new(core: Rc<Core>, started: Result<u64>) -> Call {
-        Call { core, state: started.map_or_else(Progress::Failed, Progress::Started) }
-    }
-}
-
-impl Future for Call {
-    type Output = Result<Reply>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        if let Progress::Started(id) = self.state {
-            let mut calls = self.core.calls.borrow_mut();
-            if let Some(Slot { state: State::Waiting(Waiting { waker, .. }), .. }) = calls.slot(id) {
-                match waker {
-                    Some(old) if old.will_wake(context.waker()) => {}
-                    _ => *waker = Some(context.waker().clone()),
-                }
-                return Poll::Pending;
-            }
-            let result = calls.forget(id);
-            drop(calls);
-            self.state = Progress::Over;
-            if let Some(result) = result {
-                return Poll::Ready(result);
-            }
-        }
-        match std::mem::replace(&mut self.state, Progress::Over) {
-            Progress::Failed(error) => Poll::Ready(Err(error)),
-            _ => Poll::Ready(Err(Error::new(Der::INVAL, "a finished call was polled again"))),
-        }
-    }
-}
-
-impl Drop for Call {
-    fn drop(&mut self) {
-        if let Progress::Started(id) = self.state {
-            // A reply that came gives its buffer back outside of the table's borrow.
-            let result = self.core.calls.borrow_mut().forget(id);
-            drop(result);
-        }
     }
 }

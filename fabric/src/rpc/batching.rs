@@ -2,28 +2,19 @@
 //!
 //! A message joins the peer's open batch, which is sent at once unless more is about to follow: while requests wait to be accepted (most
 //! are answered at once), after a batch has arrived, and while the caller says so ([`crate::Runtime::start`]). All batches are sent when one
-//! is full, or at the end of a turn of the executor. Only peers known to speak [`BATCHES_SINCE`] get more than one message in a batch.
+//! is full, or at the end of a turn of the executor. A peer gets single messages until it has been heard with a supported version.
 
 use crate::buffer::{BUFFER_BYTES, Buffer};
-use crate::endpoint::Core;
-use crate::peer::{PeerEntry, Waiting};
+use crate::state::Core;
+use crate::state::peer::{Batch, PeerEntry, Waiting};
 use crate::transport::Post;
 use crate::wire::{Header, MessageKind};
 use daos_common::Error;
+use daos_wire::OLDEST;
 use std::rc::Rc;
 
-/// The version of the protocol since which several messages may come in one buffer.
-const BATCHES_SINCE: u16 = 13;
 /// Most messages in a batch: its first one waits for the others to be made.
 const MESSAGES_MAX: u32 = 16;
-
-/// Messages, one behind the other.
-pub(crate) struct Batch {
-    buffer: Buffer,
-    messages: u32,
-    /// There are requests among them: who waits for an answer must hear that they didn't go out.
-    has_requests: bool,
-}
 
 impl Core {
     /// Makes a message of at most a buffer's length the next in its peer's batch.
@@ -43,7 +34,7 @@ impl Core {
         payload.iter().for_each(|part| batch.buffer.append(part));
         batch.messages += 1;
         batch.has_requests |= header.kind == MessageKind::Request;
-        let is_full = batch.messages >= MESSAGES_MAX || peer.protocol.get() < BATCHES_SINCE;
+        let is_full = batch.messages >= MESSAGES_MAX || peer.protocol.get() < OLDEST;
         drop(open);
         if is_full || !(self.gathers.get() || self.has_incoming()) {
             self.flush();

@@ -9,29 +9,23 @@
 //!    HMAC-SHA256 of opcode, body, challenge, sequence number and the payload's length.
 //! 3. Each sequence number is accepted once. A proof that is genuine but stale is answered `EP_OLD`, and the sender starts again at 1.
 //!
-//! Replies have no proof: they are matched by call ids that only the called peer learns ([`crate::calls`]). Payloads and RMA are neither
+//! Replies have no proof: they are matched by call ids that only the called peer learns ([`super::calls`]). Payloads and RMA are neither
 //! authenticated nor encrypted. Cost: one HMAC of the body on each side, and 32 bytes; nothing where there is no secret.
 
-use crate::endpoint::{Core, Endpoint};
 use crate::message::Message;
-use crate::peer::{Peer, PeerEntry};
-use crate::types::{Reply, Request};
+use crate::random::random_u64;
+use crate::types::Request;
 use daos_common::{Der, Result};
-use futures_util::future::Either;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use std::cell::{Cell, RefCell};
 
 /// The bit of an opcode that says that the request has a proof.
 pub(crate) const AUTHENTICATED: u16 = 0x8000;
-/// The version of the protocol since which proofs are understood.
-const SINCE: u16 = 18;
 const TAG_BYTES: usize = 16;
 const PROOF_BYTES: usize = 16 + TAG_BYTES;
 /// A request may be overtaken by fewer than this many.
 const WINDOW: u64 = 1024;
-/// How often a request is sent while its proof turns out stale.
-const ATTEMPTS: usize = 4;
 
 /// Whom an endpoint trusts.
 #[derive(Clone, Copy, Default)]
@@ -95,67 +89,49 @@ fn numbers(bytes: &[u8]) -> Option<(u64, u64)> {
     Some((u64::from_le_bytes(*first), u64::from_le_bytes(*second.first_chunk()?)))
 }
 
-impl Endpoint {
-    /// Says whom [`crate::Incoming::is_trusted`] is true of from now on, and what [`Endpoint::call_authenticated`] proves.
-    pub fn set_trust(&self, trust: Trust) {
-        self.core.keys.mac.replace(trust.secret.and_then(|secret| Hmac::new_from_slice(&secret).ok()));
-        self.core.keys.is_enforced.set(trust.is_enforced);
+impl Session {
+    /// Whether the peer's challenge is known.
+    pub(crate) fn is_established(&self) -> bool {
+        self.theirs.get() != 0
     }
 
-    /// As [`Endpoint::call`], with a proof of the secret if there is one and the peer understands proofs.
-    ///
-    /// # Errors
-    /// As [`Endpoint::call`].
-    pub fn call_authenticated<'a>(
-        &'a self,
-        peer: &'a Peer,
-        request: Request<'a>,
-    ) -> impl Future<Output = Result<Reply>> + 'a {
-        match self.core.keys.mac.borrow().is_some() {
-            false => Either::Left(self.call(peer, request)),
-            true => Either::Right(Box::pin(self.call_with_proof(peer, request))),
+    /// Forgets the peer's challenge, which has turned out stale.
+    pub(crate) fn reset(&self) {
+        self.theirs.set(0);
+    }
+
+    /// The answer to a handshake.
+    pub(crate) fn challenge(&self) -> Vec<u8> {
+        if self.ours.get() == 0 {
+            self.ours.set(random_u64().max(1));
         }
+        let highest = self.accepted.borrow().as_ref().map_or(0, |window| window.highest);
+        [self.ours.get().to_le_bytes(), highest.to_le_bytes()].concat()
     }
 
-    async fn call_with_proof(&self, peer: &Peer, request: Request<'_>) -> Result<Reply> {
-        let (session, understands) = (&peer.entry.session, || peer.protocol() >= SINCE);
-        for _ in 0..ATTEMPTS {
-            if session.theirs.get() == 0 && (understands() || peer.protocol() == 0) {
-                self.shake_hands(peer, &request).await?;
-            }
-            let (proves, mut attempt) = (understands(), Request { body: request.body.clone(), ..request });
-            if proves {
-                self.core.prove(session, &mut attempt);
-            }
-            match self.call(peer, attempt).await {
-                Err(error) if proves && error.code() == Der::EP_OLD => session.theirs.set(0),
-                // Another version has taken the address, and has refused the request unread.
-                Err(error) if proves != understands() && matches!(error.code(), Der::NO_PERM | Der::UNREG) => {}
-                answer => return answer,
-            }
-        }
-        Err(Der::NOREPLY.err(format!("{} finds every proof of a request stale", peer.uri())))
-    }
-
-    async fn shake_hands(&self, peer: &Peer, request: &Request<'_>) -> Result<()> {
-        let hello = Request { opcode: AUTHENTICATED, body: Vec::new(), payload: &[], timeout: request.timeout };
-        let reply = match self.call(peer, hello).await {
-            Err(error) if error.code() == Der::UNREG => return Ok(()),
-            reply => reply?,
-        };
-        let malformed = || Der::PROTO.err(format!("{} has sent a malformed challenge", peer.uri()));
-        let (challenge, highest) = numbers(reply.body()).ok_or_else(malformed)?;
-        let session = &peer.entry.session;
-        session.theirs.set(challenge);
+    /// Takes in the peer's answer to a handshake; `None` if it is malformed.
+    pub(crate) fn establish(&self, answer: &[u8]) -> Option<()> {
+        let (challenge, highest) = numbers(answer)?;
+        self.theirs.set(challenge);
         // A former process at our address may have used higher numbers.
-        session.sent.set(session.sent.get().max(highest));
-        Ok(())
+        self.sent.set(self.sent.get().max(highest));
+        Some(())
     }
 }
 
-impl Core {
-    fn prove(&self, session: &Session, request: &mut Request<'_>) {
-        let Some(mac) = &*self.keys.mac.borrow() else { return };
+impl Keys {
+    pub(crate) fn set(&self, trust: Trust) {
+        self.mac.replace(trust.secret.and_then(|secret| Hmac::new_from_slice(&secret).ok()));
+        self.is_enforced.set(trust.is_enforced);
+    }
+
+    pub(crate) fn has_secret(&self) -> bool {
+        self.mac.borrow().is_some()
+    }
+
+    /// Appends a proof to a request, if there is a secret.
+    pub(crate) fn prove(&self, session: &Session, request: &mut Request<'_>) {
+        let Some(mac) = &*self.mac.borrow() else { return };
         session.sent.set(session.sent.get().wrapping_add(1));
         request.opcode |= AUTHENTICATED;
         request.body.extend([session.theirs.get(), session.sent.get()].into_iter().flat_map(u64::to_le_bytes));
@@ -164,30 +140,18 @@ impl Core {
         request.body.extend(&tag[..TAG_BYTES]);
     }
 
-    /// The answer to a handshake.
-    pub(crate) fn challenge(&self, peer: &PeerEntry) -> Vec<u8> {
-        let session = &peer.session;
-        if session.ours.get() == 0 {
-            session.ours.set(crate::random_u64().max(1));
-        }
-        let highest = session.accepted.borrow().as_ref().map_or(0, |window| window.highest);
-        [session.ours.get().to_le_bytes(), highest.to_le_bytes()].concat()
-    }
-
     /// Checks the proof of a request, and takes it off its body; whether the sender is trusted.
     ///
     /// # Errors
     /// `EP_OLD`: the proof is stale, or replayed; `INPROGRESS`: there is no secret yet.
-    pub(crate) fn verify(&self, peer: &PeerEntry, opcode: u16, message: &mut Message) -> Result<bool> {
+    pub(crate) fn verify(&self, session: &Session, opcode: u16, message: &mut Message) -> Result<bool> {
         let Some(body_len) = message.body().len().checked_sub(PROOF_BYTES) else { return Ok(false) };
         let (signed, tag) = message.body().split_at(body_len + PROOF_BYTES - TAG_BYTES);
         let is_genuine = self
-            .keys
             .mac
             .borrow()
             .as_ref()
             .map(|mac| digest(mac, opcode, signed, message.payload().len()).verify_truncated_left(tag).is_ok());
-        let session = &peer.session;
         let is_fresh = is_genuine == Some(true)
             && numbers(&signed[body_len..]).is_some_and(|(challenge, sequence)| {
                 challenge != 0
@@ -196,7 +160,7 @@ impl Core {
             });
         message.truncate_body(body_len);
         match is_genuine {
-            _ if is_fresh || !self.keys.is_enforced.get() => Ok(true),
+            _ if is_fresh || !self.is_enforced.get() => Ok(true),
             Some(true) => Err(Der::EP_OLD.err("the proof of a request is stale")),
             Some(false) => Ok(false),
             None => Err(Der::INPROGRESS.err("the engine has not joined the system yet")),
@@ -205,5 +169,23 @@ impl Core {
 }
 
 #[cfg(test)]
-#[path = "auth_tests.rs"]
-mod tests;
+mod tests {
+    use super::*;
+    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use std::collections::BTreeSet;
+
+    /// Aim: the window accepts exactly the numbers that are new and not too old, as a set of all numbers does.
+    #[test]
+    fn window_is_a_set() {
+        let (mut rng, mut window, mut seen) = (StdRng::seed_from_u64(1), ReplayWindow::default(), BTreeSet::new());
+        for _ in 0..50_000 {
+            let highest = seen.last().copied().unwrap_or(0u64);
+            let sequence = match rng.random_range(0..100) {
+                0 => highest + rng.random_range(1..3 * WINDOW),
+                1..40 => highest + rng.random_range(1..4),
+                _ => highest.saturating_sub(rng.random_range(0..WINDOW + 50)),
+            };
+            assert_eq!(window.accept(sequence), sequence + WINDOW > highest && seen.insert(sequence), "{sequence}");
+        }
+    }
+}

@@ -7,16 +7,17 @@
 //! A peer that is silent for [`HOLD_AFTER`] is *held*: nothing more is sent to it until its address is found to be there. A new
 //! connection that is begun before that would be tried ever more seldom.
 
-use crate::calls::Overdue;
-use crate::endpoint::{Core, RETRY_EVERY};
-use crate::peer::{PeerEntry, Waiting};
+use crate::state::Core;
+use crate::state::calls::Overdue;
+use crate::state::peer::{PeerEntry, Waiting};
 use crate::transport::Reach;
-use crate::wire::MessageKind;
 use daos_common::{Der, Error};
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
+/// How often sending to a stuck peer is tried.
+pub(crate) const RETRY_EVERY: Duration = Duration::from_millis(1);
 /// A peer that owes an answer, has been asked about it and has been silent for this long may be cut off.
 const HOLD_AFTER: Duration = Duration::from_secs(1);
 /// So much of a time in which nobody looked at the endpoint counts as silence of its peers.
@@ -100,25 +101,14 @@ impl Core {
         late.into_iter().for_each(Waker::wake);
         if *self.next_check.borrow() <= now {
             happened += self.check_peers(now);
-            self.drop_old_offers(now);
+            self.offers.borrow_mut().expire(now);
             self.transport.check_liveness();
             *self.next_check.borrow_mut() = now + CHECK_AFTER;
         }
-        if self.next_forgetting.get().is_some_and(|at| at <= now) {
-            self.forget_peers(now);
+        if self.peers.next_expiry().is_some_and(|at| at <= now) {
+            self.peers.expire(&*self.transport, now);
         }
         happened
-    }
-
-    /// Takes note of the first call that waits for a peer: its silence counts from now.
-    pub(crate) fn begin_waiting(&self, peer: &Rc<PeerEntry>, now: Instant) {
-        peer.heard_at.set(now);
-        if !peer.is_called.replace(true) {
-            self.called.borrow_mut().push(peer.clone());
-        }
-        if self.calls.borrow().waiting() == 1 {
-            self.waiting_since.set(now);
-        }
     }
 
     /// A program may compute for long while its operations are under way. Nobody asks about them then, and their data may not move: so
@@ -130,7 +120,7 @@ impl Core {
         }
         self.absence.set(self.absence.get() + absence);
         self.calls.borrow_mut().extend(absence, now);
-        self.extend_offers(absence);
+        self.offers.borrow_mut().extend(absence);
         for peer in self.called.borrow().iter() {
             peer.heard_at.set(now.min(peer.heard_at.get() + absence));
             peer.stuck_since.set(peer.stuck_since.get().map(|since| now.min(since + absence)));
@@ -160,7 +150,7 @@ impl Core {
         let late = self.calls.borrow_mut().overdue(now);
         for Overdue { ask, peer, waker } in late {
             if let Some(id) = ask {
-                self.send_bare(&peer, MessageKind::Probe, (id, 0));
+                self.send_probe(&peer, id);
             }
             waker.into_iter().for_each(Waker::wake);
         }

@@ -2,8 +2,6 @@
 
 use super::*;
 use crate::{MemoryConfig, MemoryNetwork, Runtime};
-use rand::{Rng, SeedableRng, rngs::StdRng};
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 const MEMBER: Trust = Trust { secret: Some([7; 32]), is_enforced: true };
@@ -84,7 +82,7 @@ fn recorded_requests_are_worthless() {
     let (member, other) = (world.caller("member", MEMBER), world.caller("other", Trust::default()));
     assert!(world.is_trusted(&member, request(), true).unwrap());
     let (mut recorded, peer) = (request(), member.endpoint().peer("memory://server").unwrap());
-    member.endpoint().core.prove(&peer.entry.session, &mut recorded);
+    member.endpoint().core.keys.prove(&peer.entry.session, &mut recorded);
     let copy = || Request { body: recorded.body.clone(), ..recorded };
     for at in 0..recorded.body.len() {
         let mut changed = copy();
@@ -106,19 +104,4 @@ fn recorded_requests_are_worthless() {
     world.server = World::server(&world.network);
     member.endpoint().expect_another("memory://server");
     assert!(is_stale(&world, &member) && world.is_trusted(&member, request(), true).unwrap());
-}
-
-/// Aim: the window accepts exactly the numbers that are new and not too old, as a set of all numbers does.
-#[test]
-fn window_is_a_set() {
-    let (mut rng, mut window, mut seen) = (StdRng::seed_from_u64(1), ReplayWindow::default(), BTreeSet::new());
-    for _ in 0..50_000 {
-        let highest = seen.last().copied().unwrap_or(0u64);
-        let sequence = match rng.random_range(0..100) {
-            0 => highest + rng.random_range(1..3 * WINDOW),
-            1..40 => highest + rng.random_range(1..4),
-            _ => highest.saturating_sub(rng.random_range(0..WINDOW + 50)),
-        };
-        assert_eq!(window.accept(sequence), sequence + WINDOW > highest && seen.insert(sequence), "{sequence}");
-    }
 }
