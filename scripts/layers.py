@@ -69,10 +69,17 @@ class Crate:
 
     def __init__(self, root: Path) -> None:
         self.code: dict[Module, str] = {}
+        self.lines = 0
+        top = "lib" if (root / "lib.rs").exists() else "main"
+        programs = {main.parent for main in root.glob("*/main.rs")}
         for file in sorted(root.rglob("*.rs")):
-            module = tuple(part for part in file.relative_to(root).with_suffix("").parts if part not in ("mod", "lib"))
+            if programs.intersection(file.parents):
+                continue
+            text = file.read_text()
+            self.lines += text.count("\n")
+            module = tuple(part for part in file.relative_to(root).with_suffix("").parts if part not in ("mod", top))
             if module != ("main",) and not any(part.endswith(("tests", "_model")) for part in module):
-                self.code[module] = TEST_MODULE.split(NOT_CODE.sub(" ", file.read_text()))[0]
+                self.code[module] = TEST_MODULE.split(NOT_CODE.sub(" ", text))[0]
         self.names = {
             module: dict(named for use in USE.finditer(code) for named in expand(use[3])) for module, code in self.code.items()
         }
