@@ -162,24 +162,29 @@ async fn lead(target: &Rc<Target>, request: &TxCommitRequest, payload: &[u8], ki
     session.make_space_for_removal(target, header, &own).await;
     let store = session.shard.store()?;
     let placing = if !others.is_empty() && store.kept.is_some() { Placing::AllTiers } else { Placing::DataTier };
-    let mut far = match session.move_out_of_line(target, header, &mut own, placing).await {
+    let mut out_of_line = match session.move_out_of_line(target, header, &mut own, placing).await {
         Err(error) => return Err(Box::pin(session.relieve(target, header, encoded, error)).await),
-        far => far?,
+        out_of_line => out_of_line?,
     };
-    let room = store.admit((payload.len() + encoded.len()) as u64 + far.arena_bytes()).await?;
+    let room = store.admit((payload.len() + encoded.len()) as u64 + out_of_line.arena_bytes()).await?;
     session.until_free(target, (header, &own), |locks| locks.must_queue(&own)).await?;
     files.require_registered(files.unregistered_of(&session.grant, &own)?)?;
     let decided = if others.is_empty() {
-        alone(target, &session, header, (&own, &mut far))
+        commit_one_phase(target, &session, header, LocalPart { part: &own, out_of_line: &mut out_of_line })
     } else {
         let is_given = matches!(parity, Parity::Given);
-        let parts =
-            Parts { own: (is_given && far.is_empty()).then_some(*encoded), others, places: &request.parts, parity };
+        let parts = Parts {
+            own: (is_given && out_of_line.is_empty()).then_some(*encoded),
+            others,
+            places: &request.parts,
+            parity,
+        };
         // The old data is read under the locks, which are taken at once.
         let header = &TxHeader { read_epoch: if is_given { header.read_epoch } else { target.clock.now() }, ..*header };
-        together(target, &session, header, (&own, &mut far), &parts, running).await
+        let local = LocalPart { part: &own, out_of_line: &mut out_of_line };
+        commit_two_phase(target, &session, header, local, &parts, running).await
     };
-    drop((room, far));
+    drop((room, out_of_line));
     match decided {
         Ok(epoch) => reply(epoch).map(if others.is_empty() { Answer::Settled } else { Answer::Now }),
         Err(error) if error.code() == Der::TX_RESTART => {
@@ -301,12 +306,18 @@ async fn begin(session: &Session, header: &TxHeader) -> Result<Begun> {
     }
 }
 
-/// The one step of a transaction that has no other participant.
-fn alone(
+/// The leader's part of a transaction, and those of its values that are stored out of line.
+struct LocalPart<'a> {
+    part: &'a TxPart,
+    out_of_line: &'a mut OutOfLine,
+}
+
+/// One-phase commit of a transaction that has no other participant.
+fn commit_one_phase(
     target: &Rc<Target>,
     session: &Session,
     header: &TxHeader,
-    (part, far): (&TxPart, &mut OutOfLine),
+    LocalPart { part, out_of_line }: LocalPart<'_>,
 ) -> Result<Epoch> {
     target.clock.merge(header.read_epoch)?;
     let Opened { vos, dtx } = &session.opened;
@@ -316,7 +327,7 @@ fn alone(
     let (epoch, reads) = (target.clock.now(), (header.read_epoch, checked));
     let _under_way = session.shard.history(session.cont).begin_write(epoch)?;
     let decision = Decision { tx: header.tx, epoch, operation: header.operation, body: None, found_at: 0 };
-    let epoch = vos.dtx().validate_and_decide(&decision, reads, &part.writes, far)?;
+    let epoch = vos.dtx().validate_and_decide(&decision, reads, &part.writes, out_of_line)?;
     target.counters.committed.add(1);
     session.shard.traffic.took_part(part, true);
     Ok(epoch)
@@ -370,12 +381,12 @@ fn promise_of(request: &TxPrepareOf<'_>) -> Promise {
     Promise { leader, participants, map_version: request.header.map_version, operation: request.header.operation }
 }
 
-/// Both phases. When it succeeds, no crash can undo the commit.
-async fn together(
+/// Two-phase commit. When it succeeds, no crash can undo the commit.
+async fn commit_two_phase(
     target: &Rc<Target>,
     session: &Session,
     header: &TxHeader,
-    (own, far): (&TxPart, &mut OutOfLine),
+    LocalPart { part: own, out_of_line }: LocalPart<'_>,
     parts: &Parts<'_>,
     running: Running,
 ) -> Result<Epoch> {
@@ -405,7 +416,7 @@ async fn together(
     if is_parallel {
         let part = parts.own.map_or_else(|| Cow::Owned(direct::encode(own)), Cow::Borrowed);
         let body = promise_of(&request).encode_with(&part);
-        vos.dtx().prepare_with(header.tx, attempt, &body, &own.writes, far)?;
+        vos.dtx().prepare_with(header.tx, attempt, &body, &own.writes, out_of_line)?;
     }
     let encoded = SharedPrepare::new(&request);
     let answers = join_all(parts.others.iter().enumerate().map(|(index, (to, part))| {
@@ -417,7 +428,8 @@ async fn together(
     }));
     let (answers, flushed) = join(answers, async { if is_parallel { store.settled().await } else { Ok(()) } }).await;
     fail_point!(AllPrepared, target.address().rank, targets[0].rank);
-    let decided = flushed.and_then(|()| decide(target, session, &request, (own, far), &answers));
+    let decided =
+        flushed.and_then(|()| decide(target, session, &request, LocalPart { part: own, out_of_line }, &answers));
     if decided.is_err()
         && is_parallel
         && let Err(error) = vos.dtx().abort_prepared(header.tx)
@@ -522,7 +534,7 @@ fn decide(
     target: &Target,
     session: &Session,
     request: &TxPrepareOf<'_>,
-    (own, far): (&TxPart, &mut OutOfLine),
+    LocalPart { part: own, out_of_line }: LocalPart<'_>,
     answers: &[Result<Epoch>],
 ) -> Result<Epoch> {
     let (header, mut epoch, dtx) = (request.header, request.attempt, &session.opened.dtx);
@@ -546,7 +558,7 @@ fn decide(
         assert!(table.commit_decided(&decision, &own.writes)?, "the leader's part stays prepared until it has decided");
         return Ok(epoch);
     }
-    table.validate_and_decide(&decision, (0, &[]), &own.writes, far)
+    table.validate_and_decide(&decision, (0, &[]), &own.writes, out_of_line)
 }
 
 /// Of several refusals the one that tells the client most: what lets it do better, else that somebody is silent, for
