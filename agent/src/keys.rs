@@ -4,8 +4,8 @@
 //! hexadecimal digits; `#` begins a comment. The last key wraps; any unwraps what has its name.
 
 use crate::config::KeySource;
-use daos_common::data_format::{KEY_BYTES, check_key_name, from_hex};
-use daos_common::{Der, Error, Result};
+use daos_common::data_format::{KEY_BYTES, check_key_name};
+use daos_common::{Der, Error, Result, hex};
 use daos_proto::auth::DataKey;
 use daos_proto::drpc::Peer;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
@@ -142,7 +142,7 @@ impl MasterKeys {
                     _ => return Err(form()),
                 };
             check_key_name(name).map_err(|error| wrong(error.message()))?;
-            let key = from_hex(digits).map(Zeroizing::new).ok_or_else(form)?;
+            let key = hex::decode(digits).map(Zeroizing::new).ok_or_else(form)?;
             let key = UnboundKey::new(&AES_256_GCM, &key).map_err(|_| form())?;
             if keys.iter().any(|(other, _)| other == name) {
                 return Err(wrong("an earlier key has this name: give each its own"));
@@ -187,7 +187,7 @@ mod tests {
     async fn a_stored_key_is_unwrapped() {
         let digits = "000000000000000000000000cdc3176ee8a694900813b40cd2fbd386f8698697f1ad57e570ec4a920d54995772662d5a258d\
                  b2fe784bd062917b1724";
-        let stored = DataKey { master: "a".to_owned(), wrapped: from_hex(digits).unwrap(), ..DataKey::default() };
+        let stored = DataKey { master: "a".to_owned(), wrapped: hex::decode(digits).unwrap(), ..DataKey::default() };
         assert_eq!(script(&format!("echo a {}", "1".repeat(64))).unwrap(PEER, stored).await.unwrap(), clear());
     }
 

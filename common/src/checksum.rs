@@ -434,11 +434,10 @@ mod tests {
             (Kind::Sha1, "f7c3bc1d808e04732adf679965ccc34ca7ae3441"),
             (Kind::Adler32, "de011e09"),
         ];
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         for (kind, text) in expected {
             let mut sum = Vec::new();
             kind.sum(b"123456789", &mut sum);
-            assert_eq!(hex(&sum), text, "{kind:?}");
+            assert_eq!(crate::hex::encode(&sum), text, "{kind:?}");
         }
         for kind in Kind::ALL {
             let (mut whole, mut parts) = (Vec::new(), Vec::new());

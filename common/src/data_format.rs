@@ -6,6 +6,7 @@
 //! | `1` | in frames of version 1, not encrypted |
 //! | `1:NAME:HEX` | in encrypted frames; `HEX` is the container's data key, wrapped by the master key `NAME` |
 
+use crate::hex;
 use crate::types::error::{Der, Result};
 use std::fmt;
 
@@ -47,7 +48,7 @@ impl DataFormat {
             ["1"] => Ok(DataFormat { version: 1, key: None }),
             ["1", master, digits] => {
                 check_key_name(master)?;
-                let bytes = from_hex(digits).filter(|bytes| bytes.len() == WRAPPED_BYTES);
+                let bytes = hex::decode(digits).filter(|bytes| bytes.len() == WRAPPED_BYTES);
                 let bytes = bytes.ok_or_else(|| Der::INVAL.err("the wrapped data key is malformed"))?;
                 Ok(DataFormat { version: 1, key: Some(WrappedKey { master: master.to_owned(), bytes }) })
             }
@@ -69,8 +70,7 @@ impl fmt::Display for DataFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.version)?;
         let Some(key) = &self.key else { return Ok(()) };
-        write!(f, ":{}:", key.master)?;
-        key.bytes.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, ":{}:{}", key.master, hex::encode(&key.bytes))
     }
 }
 
@@ -86,13 +86,6 @@ pub fn check_key_name(name: &str) -> Result<()> {
             Err(Der::INVAL.err(format!("a key's name has 1 to {NAME_BYTES_MAX} letters, digits, '.', '_' or '-'")))
         }
     }
-}
-
-/// The bytes that pairs of hexadecimal digits stand for.
-pub fn from_hex(digits: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = digits.as_bytes().as_chunks::<2>() else { return None };
-    let digit = |byte: u8| char::from(byte).to_digit(16).map(|value| value as u8);
-    pairs.iter().map(|[high, low]| Some(digit(*high)? << 4 | digit(*low)?)).collect()
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub mod wire;
 
 pub use layout::{head, health, lost, oclass, oclass_registered, placement, pool_map, reach};
 pub use security::acl;
-pub use types::{error, flags, hash, hlc, ids, iod, key, label, size, stored};
+pub use types::{error, flags, hash, hex, hlc, ids, iod, key, label, size, stored};
 
 /// MiB of a pool service's store where the engine's environment variable `DAOS_MD_CAP` says nothing.
 pub const POOL_SERVICE_MIB: u64 = 128;

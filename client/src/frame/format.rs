@@ -335,7 +335,7 @@ mod tests {
             ),
         ] {
             let own = Framer::new(Some(codec), Some(Cipher::new(Cipher::algorithm(cipher).unwrap(), &[7; KEY_BYTES])));
-            let frame = daos_common::data_format::from_hex(digits).unwrap();
+            let frame = daos_common::hex::decode(digits).unwrap();
             assert_eq!(opened(&own, PLACE, &frame).unwrap(), b"a line of text that repeats; ".repeat(9));
         }
     }

@@ -3,6 +3,7 @@
 pub mod error;
 pub mod flags;
 pub mod hash;
+pub mod hex;
 pub mod hlc;
 pub mod ids;
 pub mod iod;

@@ -35,9 +35,9 @@
 use crate::diff::{DiffAnchor, Entry, order};
 use crate::object::KEY_MAX_BYTES;
 use daos_common::props::Prop;
-use daos_common::{Der, Epoch, Error, ObjectId, Result};
+use daos_common::{Der, Epoch, Error, ObjectId, Result, hex};
 use serde::{Deserialize, Serialize};
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::io::{ErrorKind, Read, Write};
 use uuid::Uuid;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -448,10 +448,7 @@ impl Token {
     pub fn to_text(&self) -> Result<String> {
         let mut bytes = postcard::to_stdvec(self).map_err(|error| Der::MISC.err(format!("token: {error}")))?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
-        Ok(bytes.iter().fold(format!("{VERSION}-"), |mut text, byte| {
-            let _ = write!(text, "{byte:02x}");
-            text
-        }))
+        Ok(format!("{VERSION}-{}", hex::encode(&bytes)))
     }
 
     /// Reads such a word.
@@ -461,8 +458,7 @@ impl Token {
     pub fn parse(text: &str) -> Result<Token> {
         let read = || {
             let digits = text.trim().strip_prefix(&format!("{VERSION}-"))?;
-            let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-            let bytes: Vec<u8> = (0..digits.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+            let bytes = hex::decode(digits)?;
             let (value, sum) = bytes.split_last_chunk::<8>()?;
             (xxh3_64(value).to_le_bytes() == *sum).then(|| postcard::from_bytes(value).ok())?
         };

@@ -7,7 +7,7 @@ use daos_api::NO_TX;
 use daos_api::{ContRef, Container, FetchValue, Object, ObjectMode, Pool, PropList, UpdateValue, generate_oid};
 use daos_common::acl::{Acl, OPEN_EVICT_ALL};
 use daos_common::props::co;
-use daos_common::{Der, ObjectId, Result, flags};
+use daos_common::{Der, ObjectId, Result, flags, hex};
 use std::io::{BufRead, Write};
 
 /// What is open; the container is closed first.
@@ -60,8 +60,8 @@ impl Open {
             ["close"] => self.close(),
             ["create"] => return Ok(Container::create(self.pool()?.as_ref(), &mut PropList::new())?.to_string()),
             ["destroy", name] => Container::destroy(self.pool()?.as_ref(), name, true)?,
-            ["give-pool"] => return Ok(hex(&self.pool()?.as_ref().to_global()?)),
-            ["give-cont"] => return Ok(hex(&self.cont()?.to_global()?)),
+            ["give-pool"] => return Ok(hex::encode(&self.pool()?.as_ref().to_global()?)),
+            ["give-cont"] => return Ok(hex::encode(&self.cont()?.to_global()?)),
             ["take-pool", bytes] => {
                 self.close();
                 self.pool = Some(Pool::from_global(&unhex(bytes)?)?);
@@ -143,11 +143,6 @@ fn pair() -> Vec<(String, Vec<u8>)> {
     vec![("colour".to_owned(), b"red".to_vec())]
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn unhex(text: &str) -> Result<Vec<u8>> {
-    let byte = |at| text.get(at..at + 2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-    (0..text.len()).step_by(2).map(byte).collect::<Option<_>>().ok_or_else(|| Der::INVAL.err("no hexadecimal digits"))
+    hex::decode(text).ok_or_else(|| Der::INVAL.err("no hexadecimal digits"))
 }

@@ -4,6 +4,7 @@
 //! Each user is a process of its own with a user id of its own, which daos_agent vouches for by `client_user_map`.
 
 use crate::harness::{System, stage, text};
+use daos_common::hex;
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -369,9 +370,8 @@ impl Blob {
     /// Bytes of a UUID in the body: its length, and itself.
     const UUID: usize = 17;
 
-    fn new(hex: &str) -> Blob {
-        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("digits");
-        Blob((0..hex.len()).step_by(2).map(byte).collect())
+    fn new(digits: &str) -> Blob {
+        Blob(hex::decode(digits).expect("digits"))
     }
 
     fn body(&self) -> &[u8] {
@@ -395,7 +395,7 @@ impl Blob {
     }
 
     fn take(&self, action: &str) -> String {
-        format!("{action} {}", self.0.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+        format!("{action} {}", hex::encode(&self.0))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Addresses: interface names, sockaddrs as libfabric has them, and URIs.
 
 use crate::wire::{ADDRESS_MAX_BYTES, padded_address_len};
-use daos_common::{Der, Error, Result};
+use daos_common::{Der, Error, Result, hex};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// The first address of a network interface, IPv4 before IPv6.
@@ -116,10 +116,7 @@ pub(crate) fn shortened(native: &[u8]) -> Vec<u8> {
 pub(crate) fn format_uri(provider: &str, address: &[u8]) -> String {
     match socket_address(address) {
         Some(socket) => format!("{provider}://{socket}"),
-        None => {
-            let hex: String = address.iter().map(|byte| format!("{byte:02x}")).collect();
-            format!("{provider}://hex:{hex}")
-        }
+        None => format!("{provider}://hex:{}", hex::encode(address)),
     }
 }
 
@@ -138,17 +135,10 @@ pub(crate) fn parse_uri(provider: &str, uri: &str) -> Result<Vec<u8>> {
         ));
     }
     let address = match place.strip_prefix("hex:") {
-        Some(hex) => parse_hex(hex),
+        Some(digits) => hex::decode(digits).filter(|address| (1..=ADDRESS_MAX_BYTES).contains(&address.len())),
         None => place.parse::<SocketAddr>().ok().map(sockaddr_bytes),
     };
     address.ok_or_else(|| Error::new(Der::INVAL, format!("{uri}: {place:?} is not an IP address and port")))
-}
-
-fn parse_hex(hex: &str) -> Option<Vec<u8>> {
-    if hex.is_empty() || hex.len() > 2 * ADDRESS_MAX_BYTES || !hex.is_ascii() {
-        return None;
-    }
-    hex.as_bytes().chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()).collect()
 }
 
 #[cfg(test)]

@@ -4,9 +4,8 @@
 //! `{uint64:0x...}` or `{bin:0x...}`.
 
 use daos_common::ids::KeyOrder;
-use daos_common::{Der, ObjectId, Recx, Result, UnitOid};
+use daos_common::{Der, ObjectId, Recx, Result, UnitOid, hex};
 use daos_vos::{Item, TreePlace, VosPool};
-use std::fmt::Write;
 
 /// A place that exists, and what is named below its akey.
 #[derive(Clone, Debug, Default)]
@@ -41,13 +40,7 @@ pub fn key_text(order: KeyOrder, key: &[u8]) -> String {
             let plain = text.chars().flat_map(|it| r"\/{[".contains(it).then_some('\\').into_iter().chain([it]));
             plain.collect()
         }
-        _ => {
-            key.iter().fold("{bin:0x".to_owned(), |mut text, byte| {
-                // Writing to a string can't fail.
-                let _ = write!(text, "{byte:02x}");
-                text
-            }) + "}"
-        }
+        _ => format!("{{bin:0x{}}}", hex::encode(key)),
     }
 }
 
@@ -113,11 +106,7 @@ fn typed_key(kind: &str, value: &str) -> Option<Vec<u8>> {
         "uint16" => u16::try_from(number(value)?).ok()?.to_le_bytes().to_vec(),
         "uint32" => u32::try_from(number(value)?).ok()?.to_le_bytes().to_vec(),
         "uint64" => number(value)?.to_le_bytes().to_vec(),
-        "bin" => {
-            let digits = value.strip_prefix("0x")?;
-            let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-            (0..digits.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>().filter(|key| !key.is_empty())?
-        }
+        "bin" => hex::decode(value.strip_prefix("0x")?).filter(|key| !key.is_empty())?,
         _ => return None,
     })
 }

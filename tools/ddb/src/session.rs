@@ -5,7 +5,7 @@ use crate::listing::Listing;
 use crate::path::{Named, Target, parse};
 use crate::values::{self, DataTier};
 use daos_cli::{Outcome, Table};
-use daos_common::{Der, Error, Result};
+use daos_common::{Der, Error, Result, hex};
 use daos_vos::{Durability, TxState, VosCont, VosPool};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -188,8 +188,7 @@ impl<'a> Session<'a> {
         if shown.len() < data.len() {
             text += &format!("\n... {} of {} bytes; name a file for all", shown.len(), data.len());
         }
-        let hex: String = data.iter().map(|byte| format!("{byte:02x}")).collect();
-        Ok(Outcome::new(json!({ "bytes": data.len(), "hex": hex }), text))
+        Ok(Outcome::new(json!({ "bytes": data.len(), "hex": hex::encode(&data) }), text))
     }
 
     fn ilog_dump(&self, path: &str) -> Result<Outcome> {

@@ -13,6 +13,7 @@ use crate::memory::check_memory;
 use crate::process::{self, locked};
 use crate::settings::DIRECTORY_VARIABLE;
 use crate::work::at_work;
+use daos_common::hex;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::ops::ancestry;
 use std::arch::asm;
@@ -87,17 +88,16 @@ pub fn take_over(is_of_this_session: bool) {
     let Some(text) = std::env::var_os(DIRECTORY_VARIABLE) else { return };
     // SAFETY: before `main`, with no other thread about.
     unsafe { std::env::remove_var(DIRECTORY_VARIABLE) };
-    let byte = |digits: &[u8]| u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok();
     let is_parked = std::fs::read_link("/proc/self/cwd").is_ok_and(|path| path.starts_with("/proc"))
         && std::fs::metadata(".").is_err();
     if is_of_this_session && is_parked {
-        set(text.as_bytes().chunks(2).map(byte).collect());
+        set(hex::decode(text.as_bytes()).map(Arc::from));
     }
 }
 
 /// The value of [`DIRECTORY_VARIABLE`] for the next program.
 pub fn hand_on() -> Option<Vec<u8>> {
-    Some(description()?.iter().flat_map(|byte| format!("{byte:02x}").into_bytes()).collect())
+    Some(hex::encode(&description()?).into_bytes())
 }
 
 /// `getcwd`

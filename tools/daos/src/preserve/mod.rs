@@ -10,7 +10,7 @@ use daos_api::{Container, PropList};
 use daos_common::acl::Acl;
 use daos_common::props::{self, CONTAINER, Settable, co};
 use daos_common::props::{Prop, PropValue};
-use daos_common::{Der, Error, Result};
+use daos_common::{Der, Error, Result, hex};
 use serde_json::Value;
 use std::io::Read;
 use std::path::Path;
@@ -111,10 +111,8 @@ fn parse(text: &str) -> Result<Character> {
         found.props.push(Prop { number: info.number, value });
     }
     for (name, value) in map("attributes")? {
-        let digits = value.as_str().filter(|digits| digits.is_ascii() && digits.len() % 2 == 0);
-        let digits = digits.ok_or_else(|| bad(&name))?;
-        let bytes = (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16));
-        found.attributes.push((name.clone(), bytes.collect::<Result<_, _>>().map_err(|_| bad(&name))?));
+        let bytes = value.as_str().and_then(hex::decode).ok_or_else(|| bad(&name))?;
+        found.attributes.push((name.clone(), bytes));
     }
     Ok(found)
 }

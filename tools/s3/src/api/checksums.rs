@@ -2,10 +2,10 @@
 
 use crate::auth::payload::Trailer;
 use crate::base::request::{parameter, text};
-use crate::base::{hex, unhex};
 use crate::store::record::{Algorithm, Checksum, Content};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use daos_common::hex;
 use http::{HeaderMap, HeaderValue, Uri};
 use s3s::checksum::ChecksumHasher;
 use s3s::crypto::{Checksum as _, Md5};
@@ -102,7 +102,8 @@ impl Claims {
         let mut claims = Claims::default();
         if let Some(md5) = headers.get("content-md5") {
             let md5 = BASE64_STANDARD.decode(md5).ok().filter(|md5| md5.len() == 16);
-            claims.md5 = Some(hex(&md5.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is no MD5 in base64."))?));
+            claims.md5 =
+                Some(hex::encode(&md5.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 is no MD5 in base64."))?));
         }
         for naming in ["x-amz-checksum-algorithm", "x-amz-sdk-checksum-algorithm", "x-amz-trailer"] {
             let Some(named) = headers.get(naming).map(text) else { continue };
@@ -189,15 +190,15 @@ impl Hasher {
     pub fn finish(self) -> Content {
         let mut sums = self.checksum.finalize();
         let checksum = |algorithm| Some(Checksum { algorithm, value: field!(sums, algorithm).take()? });
-        let (etag, checksum) = (self.md5.map(|md5| hex(&md5.finalize())), self.algorithm.and_then(checksum));
+        let (etag, checksum) = (self.md5.map(|md5| hex::encode(&md5.finalize())), self.algorithm.and_then(checksum));
         Content { etag, checksum, ..Content::default() }
     }
 }
 
 /// The ETag of an object with these parts: the MD5 of their MD5s, if all have one.
 pub fn multipart_etag(parts: &[&Content]) -> Option<String> {
-    let sums = parts.iter().map(|part| unhex(part.etag.as_ref()?)).collect::<Option<Vec<_>>>()?;
-    Some(format!("{}-{}", hex(&Md5::checksum(&sums.concat())), parts.len()))
+    let sums = parts.iter().map(|part| hex::decode(part.etag.as_ref()?)).collect::<Option<Vec<_>>>()?;
+    Some(format!("{}-{}", hex::encode(&Md5::checksum(&sums.concat())), parts.len()))
 }
 
 /// The checksum of the parts' checksums, if all have one of this algorithm.

@@ -5,10 +5,10 @@ use super::presigned::UNSIGNED;
 use super::v4::{CONTENT_SHA256, Chain, EMPTY_SHA256};
 use crate::base::error::custom;
 use crate::base::request::joined;
-use crate::base::unhex;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use daos_common::hex;
 use http::{HeaderMap, StatusCode, header};
 use ring::digest;
 use s3s::{S3Result, s3_error};
@@ -53,7 +53,7 @@ impl Payload {
     }
 
     fn plain(hash: &str) -> S3Result<Payload> {
-        match unhex(hash).or_else(|| BASE64_STANDARD.decode(hash).ok()) {
+        match hex::decode(hash).or_else(|| BASE64_STANDARD.decode(hash).ok()) {
             _ if hash == UNSIGNED => Ok(Payload::Unsigned),
             Some(sent) if sent.len() == digest::SHA256_OUTPUT_LEN => {
                 Ok(Payload::Hashed(Box::new(digest::Context::new(&digest::SHA256)), sent))

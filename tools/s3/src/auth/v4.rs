@@ -2,7 +2,7 @@
 
 use super::presigned::{LIFETIME_MAX, UNSIGNED, required};
 use crate::base::request::{canonical_query, joined, parameters};
-use crate::base::{hex, unhex};
+use daos_common::hex;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Uri};
 use ring::{digest, hmac};
@@ -151,7 +151,11 @@ impl Chain {
     /// # Errors
     /// SignatureDoesNotMatch.
     pub fn verify_chunk(&mut self, data: digest::Digest, signature: &str) -> S3Result<()> {
-        self.advance("-PAYLOAD", &format!("{}\n{EMPTY_SHA256}\n{}", self.previous, hex(data.as_ref())), signature)
+        self.advance(
+            "-PAYLOAD",
+            &format!("{}\n{EMPTY_SHA256}\n{}", self.previous, hex::encode(data.as_ref())),
+            signature,
+        )
     }
 
     /// Verifies the lines of the trailer.
@@ -164,7 +168,7 @@ impl Chain {
 
     fn advance(&mut self, kind: &str, hashes: &str, signature: &str) -> S3Result<()> {
         let text = format!("{ALGORITHM}{kind}\n{}\n{hashes}", self.timestamp_and_scope);
-        hmac::verify(&self.key, text.as_bytes(), &unhex(signature).unwrap_or_default())
+        hmac::verify(&self.key, text.as_bytes(), &hex::decode(signature).unwrap_or_default())
             .map_err(|_| s3_error!(SignatureDoesNotMatch, "The secret key is wrong, or the request was changed."))?;
         signature.clone_into(&mut self.previous);
         Ok(())
@@ -172,7 +176,7 @@ impl Chain {
 }
 
 fn sha256(text: &str) -> String {
-    hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
+    hex::encode(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
 }
 
 fn check_algorithm(algorithm: &str) -> S3Result<()> {

@@ -2,9 +2,8 @@
 //!
 //! Signature V4 needs the secrets themselves, so the file must be closed to other users. No message quotes a line.
 
-use super::hex;
 use super::users::User;
-use daos_common::{Der, Error, Result};
+use daos_common::{Der, Error, Result, hex};
 use daos_proto::yaml::error_at;
 use ring::rand::{SecureRandom, SystemRandom};
 use s3s::auth::SecretKey;
@@ -93,7 +92,7 @@ pub fn add(path: &Path, user: &str) -> Result<(String, String)> {
     let user = User::find(user)?.name;
     let mut random = [0; 30];
     SystemRandom::new().fill(&mut random).map_err(|_| Der::IO.err("the kernel gives no random numbers"))?;
-    let (access, secret) = (hex(&random[..10]).to_uppercase(), hex(&random[10..]));
+    let (access, secret) = (hex::encode(&random[..10]).to_uppercase(), hex::encode(&random[10..]));
     rewrite(path, |lines| {
         lines.push(format!("{access} {secret} {user}"));
         Ok(())

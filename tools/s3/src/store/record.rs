@@ -12,8 +12,7 @@
 //! Other clients write files without knowing of the record, and copy it to other files. So `content` counts only while the stamp is
 //! the file's; else the ETag is made of the stamp itself.
 
-use crate::base::hex;
-use daos_common::ObjectId;
+use daos_common::{ObjectId, hex};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs_objects::Entry;
 use s3s::crypto::{Checksum as _, Md5};
@@ -140,7 +139,7 @@ pub fn stamp(oid: ObjectId, epoch: u64, size: u64) -> String {
 
 /// The ETag of bytes whose MD5 isn't known. It has the form of a multipart upload's, which clients don't take for an MD5.
 pub fn opaque_etag(stamp: &str) -> String {
-    format!("{}-1", hex(&Md5::checksum(stamp.as_bytes())))
+    format!("{}-1", hex::encode(&Md5::checksum(stamp.as_bytes())))
 }
 
 #[cfg(test)]
