@@ -6,10 +6,10 @@
 
 use crate::config::{AgentConfig, MappedUser};
 use daos_common::{Der, Error, Result};
+use daos_os::users;
 use daos_proto::Message;
 use daos_proto::auth::{Credential, Flavor, Sys, Token};
 use daos_proto::drpc::Peer;
-use daos_proto::users;
 use sha2::{Digest, Sha512};
 use std::collections::HashMap;
 use std::sync::Mutex;

@@ -5,7 +5,6 @@ use crate::config::AgentConfig;
 use daos_cli::rdma::{RdmaDevice, needs_rdma};
 use daos_common::{Der, Result};
 use daos_proto::mgmt;
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -165,18 +164,10 @@ fn fits(interface: &Interface, wanted: Wanted<'_>) -> bool {
     class && interface.supports(wanted.provider)
 }
 
-/// The interfaces without an IP address, such as the ports of a bridge or a bond. A link-local IPv6 address is none: URIs have no scope.
+/// The interfaces without an address for a URI, such as the ports of a bridge or a bond.
 fn unaddressed() -> Vec<String> {
-    let entries =
-        nix::ifaddrs::getifaddrs().inspect_err(|error| tracing::warn!("addresses of the interfaces: {error}"));
-    let mut has_address = BTreeMap::<String, bool>::new();
-    for entry in entries.into_iter().flatten() {
-        *has_address.entry(entry.interface_name).or_default() |= entry.address.is_some_and(|address| {
-            address.as_sockaddr_in().is_some()
-                || address.as_sockaddr_in6().is_some_and(|it| !it.ip().is_unicast_link_local())
-        });
-    }
-    has_address.into_iter().filter_map(|(name, has)| (!has).then_some(name)).collect()
+    let all = daos_os::interfaces::list().inspect_err(|error| tracing::warn!("addresses of the interfaces: {error}"));
+    all.into_iter().flatten().filter(|it| it.uri_address().is_none()).map(|it| it.name).collect()
 }
 
 fn scan(sysfs: &Path) -> Vec<Interface> {

@@ -11,7 +11,7 @@ use daos_common::acl::{Acl, perm};
 use daos_common::props::{Prop, PropValue};
 use daos_common::props::{co, pack_status};
 use daos_common::{Der, Epoch, Result, label};
-use daos_proto::users;
+use daos_os::users;
 use daos_sys::{d_iov_t, d_string_t, daos_acl, daos_acl_principal_type, daos_cont_info_t, daos_event_t};
 use daos_sys::{daos_handle_t, daos_prop_t, daos_size_t, uuid_t};
 use daos_wire::pool::AclChange;

@@ -7,7 +7,7 @@ use daos_common::acl::{Acl, Ownership, User, perm};
 use daos_common::props::PropValue;
 use daos_common::props::{co, get, po};
 use daos_common::{Der, Error, Result};
-use daos_proto::users::{group_name, user_name};
+use daos_os::users::{group_name, user_name};
 use daos_sys::{daos_prop_t, gid_t, uid_t};
 use std::ffi::c_int;
 

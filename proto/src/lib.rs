@@ -7,8 +7,8 @@
 //!
 //! Beside the protocol stand the things that all its users do alike: reaching a control plane ([`control`]), holding
 //! connections ([`connections`], feature `async-drpc`), reading
-//! configuration files strictly ([`yaml`], feature `config`), names of users and groups ([`users`]).
-#![deny(unsafe_code)] // fences: `users`; SO_PEERCRED in `drpc::socket`; registration in `drpc::aio`; memory in `connections`
+//! configuration files strictly ([`yaml`], feature `config`).
+#![deny(unsafe_code)] // fences: SO_PEERCRED in `drpc::socket`; registration in `drpc::aio`; memory in `connections`
 
 #[cfg(feature = "async-drpc")]
 pub mod connections;
@@ -17,7 +17,6 @@ pub mod control;
 pub mod drpc;
 pub mod health;
 pub mod text_file;
-pub mod users;
 #[cfg(feature = "config")]
 pub mod yaml;
 

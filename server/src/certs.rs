@@ -10,8 +10,8 @@
 //! | `certs/admin.crt`, `.key` | whoever runs dmg |
 
 use daos_common::{Der, Error, Result};
+use daos_os::users;
 use daos_proto::control::Component;
-use daos_proto::users;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose,

@@ -2,68 +2,19 @@
 
 use crate::wire::{ADDRESS_MAX_BYTES, padded_address_len};
 use daos_common::{Der, Error, Result, hex};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 
 /// The first address of a network interface, IPv4 before IPv6.
 ///
 /// # Errors
 /// `INVAL`: no such interface, or it has no address.
 pub(crate) fn interface_address(name: &str) -> Result<IpAddr> {
-    let mut list: *mut libc::ifaddrs = std::ptr::null_mut();
-    // SAFETY: `list` receives a list that is freed below.
-    if unsafe { libc::getifaddrs(&mut list) } != 0 {
-        return Err(Error::from(std::io::Error::last_os_error()).at("list of network interfaces"));
-    }
-    let (mut known, mut v4, mut v6) = (Vec::new(), None, None);
-    let mut entry = list;
-    while !entry.is_null() {
-        // SAFETY: an entry of the list, with a NUL-terminated name and an address or null.
-        let (entry_name, address, next) = unsafe {
-            let e = &*entry;
-            (std::ffi::CStr::from_ptr(e.ifa_name).to_string_lossy().into_owned(), sockaddr_ip(e.ifa_addr), e.ifa_next)
-        };
-        if entry_name == name {
-            match address {
-                Some(IpAddr::V4(a)) => v4 = v4.or(Some(a)),
-                // Link-local addresses need a scope that a URI doesn't carry.
-                Some(IpAddr::V6(a)) if !a.is_unicast_link_local() => v6 = v6.or(Some(a)),
-                _ => {}
-            }
-        }
-        if !known.contains(&entry_name) {
-            known.push(entry_name);
-        }
-        entry = next;
-    }
-    // SAFETY: the list of `getifaddrs`.
-    unsafe { libc::freeifaddrs(list) };
-    let found = v4.map(IpAddr::V4).or(v6.map(IpAddr::V6));
-    found.ok_or_else(|| match known.iter().any(|k| k == name) {
-        true => Error::new(Der::INVAL, format!("network interface {name} has no IP address")),
-        false => Error::new(Der::INVAL, format!("no network interface {name}; this machine has {}", known.join(", "))),
-    })
-}
-
-/// # Safety
-/// `address` is null or points to a whole sockaddr of its family.
-unsafe fn sockaddr_ip(address: *const libc::sockaddr) -> Option<IpAddr> {
-    if address.is_null() {
-        return None;
-    }
-    // SAFETY: the caller's promise; the family tells the type.
-    unsafe {
-        match i32::from((*address).sa_family) {
-            libc::AF_INET => {
-                let v4 = address.cast::<libc::sockaddr_in>().read_unaligned();
-                Some(IpAddr::V4(Ipv4Addr::from(u32::from_be(v4.sin_addr.s_addr))))
-            }
-            libc::AF_INET6 => {
-                let v6 = address.cast::<libc::sockaddr_in6>().read_unaligned();
-                Some(IpAddr::V6(Ipv6Addr::from(v6.sin6_addr.s6_addr)))
-            }
-            _ => None,
-        }
-    }
+    let all = daos_os::interfaces::list().map_err(|error| Error::from(error).at("list of network interfaces"))?;
+    let Some(interface) = all.iter().find(|interface| interface.name == name) else {
+        let known: Vec<&str> = all.iter().map(|interface| interface.name.as_str()).collect();
+        return Err(Der::INVAL.err(format!("no network interface {name}; this machine has {}", known.join(", "))));
+    };
+    interface.uri_address().ok_or_else(|| Der::INVAL.err(format!("network interface {name} has no IP address")))
 }
 
 /// The bytes of a `sockaddr_in` or `sockaddr_in6`.
@@ -161,7 +112,7 @@ mod tests {
     /// Aim: `lo` is 127.0.0.1; an unknown interface is an error that lists the known ones.
     #[test]
     fn interfaces() {
-        assert_eq!(interface_address("lo").unwrap(), IpAddr::V4(Ipv4Addr::LOCALHOST));
+        assert_eq!(interface_address("lo").unwrap(), IpAddr::from([127, 0, 0, 1]));
         let error = interface_address("nosuch0").unwrap_err();
         assert_eq!(error.code(), Der::INVAL);
         assert!(error.message().contains("nosuch0") && error.message().contains("lo"));

@@ -4,71 +4,40 @@ use crate::{der, memory};
 use daos_common::Der;
 use daos_common::acl::{self, Principal};
 use daos_export::export;
+use daos_os::users;
 use daos_sys as sys;
 use libc::{c_char, c_int, gid_t, uid_t};
-use std::ffi::{CStr, CString};
-use std::ptr;
+use std::ffi::CString;
+use std::{io, ptr};
 
-/// Answers of the user database are at most this long.
-const BUFFER_MAX: usize = 1 << 20;
-
-/// Asks the user database with growing buffers: `ask(buffer, size)` answers an errno value, or the wanted value.
-fn query<T>(mut ask: impl FnMut(*mut c_char, usize) -> Result<Option<T>, c_int>) -> Result<T, Der> {
-    let mut buffer: Vec<c_char> = vec![0; 1024];
-    loop {
-        match ask(buffer.as_mut_ptr(), buffer.len()) {
-            Err(libc::ERANGE) if buffer.len() < BUFFER_MAX => buffer.resize(buffer.len() * 2, 0),
-            // "Not found" comes in several shapes.
-            Ok(None) | Err(0 | libc::ENOENT | libc::ESRCH) => return Err(Der::NONEXIST),
-            Ok(Some(value)) => return Ok(value),
-            Err(libc::ENOMEM) => return Err(Der::NOMEM),
-            Err(_) => return Err(Der::MISC),
-        }
+/// The answer of the user database, with the code of its failure.
+fn found<T>(answer: io::Result<Option<T>>) -> Result<T, Der> {
+    match answer {
+        Ok(entry) => entry.ok_or(Der::NONEXIST),
+        Err(error) if error.raw_os_error() == Some(libc::ENOMEM) => Err(Der::NOMEM),
+        Err(_) => Err(Der::MISC),
     }
-}
-
-macro_rules! lookup {
-    ($record:ty, $call:expr, $field:expr) => {
-        query(|buffer, size| {
-            // SAFETY: zeroed records of plain C, a buffer with its size; the answer points into both.
-            unsafe {
-                let mut record: $record = std::mem::zeroed();
-                let mut found: *mut $record = ptr::null_mut();
-                match $call(&mut record, buffer, size, &mut found) {
-                    0 => Ok(found.as_ref().map($field)),
-                    errno => Err(errno),
-                }
-            }
-        })
-    };
-}
-
-/// # Safety
-/// A C string of the user database.
-unsafe fn owned(name: *const c_char) -> Vec<u8> {
-    // SAFETY: as the caller says.
-    unsafe { CStr::from_ptr(name) }.to_bytes().to_vec()
 }
 
 /// The local name of a principal: what stands before `@`.
 ///
 /// # Safety
 /// NULL or a C string.
-unsafe fn local_name(principal: *const c_char) -> Option<CString> {
+unsafe fn local_name(principal: *const c_char) -> Option<String> {
     // SAFETY: as the caller says.
     let principal = unsafe { memory::text(principal) }?;
     acl::check_principal(principal).ok()?;
-    CString::new(principal.split('@').next()?).ok()
+    principal.split('@').next().map(str::to_owned)
 }
 
 /// # Safety
 /// `name` is writable.
-unsafe fn put_principal(local: Result<Vec<u8>, Der>, name: *mut *mut c_char) -> c_int {
+unsafe fn put_principal(local: Result<CString, Der>, name: *mut *mut c_char) -> c_int {
     let local = match local {
         Ok(local) => local,
         Err(code) => return der(code),
     };
-    let principal = memory::c_string(&[&local[..], b"@"].concat());
+    let principal = memory::c_string(&[local.as_bytes(), b"@"].concat());
     // SAFETY: as the caller says.
     unsafe { name.write(principal) };
     if principal.is_null() { der(Der::NOMEM) } else { 0 }
@@ -97,11 +66,7 @@ export! { Der;
         if name.is_null() {
             return der(Der::INVAL);
         }
-        let local = lookup!(
-            libc::passwd,
-            |record, buffer, size, found| libc::getpwuid_r(uid, record, buffer, size, found),
-            |user: &libc::passwd| owned(user.pw_name)
-        );
+        let local = found(users::raw_user_name(uid));
         // SAFETY: not NULL.
         unsafe { put_principal(local, name) }
     }
@@ -110,11 +75,7 @@ export! { Der;
         if name.is_null() {
             return der(Der::INVAL);
         }
-        let local = lookup!(
-            libc::group,
-            |record, buffer, size, found| libc::getgrgid_r(gid, record, buffer, size, found),
-            |group: &libc::group| owned(group.gr_name)
-        );
+        let local = found(users::raw_group_name(gid));
         // SAFETY: not NULL.
         unsafe { put_principal(local, name) }
     }
@@ -122,11 +83,7 @@ export! { Der;
     fn daos_acl_principal_to_uid(principal: *const c_char, uid: *mut uid_t) -> c_int {
         // SAFETY: NULL or a C string.
         let (Some(name), false) = (unsafe { local_name(principal) }, uid.is_null()) else { return der(Der::INVAL) };
-        let id = lookup!(
-            libc::passwd,
-            |record, buffer, size, found| libc::getpwnam_r(name.as_ptr(), record, buffer, size, found),
-            |user: &libc::passwd| user.pw_uid
-        );
+        let id = found(users::user_id(&name));
         // SAFETY: not NULL.
         unsafe { put_id(id, uid) }
     }
@@ -134,11 +91,7 @@ export! { Der;
     fn daos_acl_principal_to_gid(principal: *const c_char, gid: *mut gid_t) -> c_int {
         // SAFETY: NULL or a C string.
         let (Some(name), false) = (unsafe { local_name(principal) }, gid.is_null()) else { return der(Der::INVAL) };
-        let id = lookup!(
-            libc::group,
-            |record, buffer, size, found| libc::getgrnam_r(name.as_ptr(), record, buffer, size, found),
-            |group: &libc::group| group.gr_gid
-        );
+        let id = found(users::group_id(&name));
         // SAFETY: not NULL.
         unsafe { put_id(id, gid) }
     }

@@ -3,7 +3,6 @@
 //! Everything else in this crate is safe Rust.
 #![allow(unsafe_code)]
 
-use std::ffi::CStr;
 use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt;
 
@@ -31,35 +30,8 @@ pub struct Interface {
 /// # Errors
 /// What `getifaddrs` says.
 pub fn interfaces() -> std::io::Result<Vec<Interface>> {
-    let mut list: *mut libc::ifaddrs = std::ptr::null_mut();
-    // SAFETY: `list` is a valid place for the result; it is freed below on every path.
-    if unsafe { libc::getifaddrs(&raw mut list) } != 0 {
-        return Err(std::io::Error::last_os_error());
-    }
-    let mut found: Vec<Interface> = Vec::new();
-    let mut next = list;
-    while !next.is_null() {
-        // SAFETY: `next` is a non-null element of the list that getifaddrs gave, which is freed only below.
-        let entry = unsafe { &*next };
-        next = entry.ifa_next;
-        if entry.ifa_addr.is_null() || entry.ifa_flags & libc::IFF_UP as u32 == 0 {
-            continue;
-        }
-        // SAFETY: the address is non-null and at least as long as its family field.
-        if i32::from(unsafe { (*entry.ifa_addr).sa_family }) != libc::AF_INET {
-            continue;
-        }
-        // SAFETY: the family is AF_INET, so the address is a sockaddr_in; it may be unaligned, hence the read.
-        let address = unsafe { entry.ifa_addr.cast::<libc::sockaddr_in>().read_unaligned() };
-        // SAFETY: the name is a NUL-terminated string that lives as long as the list.
-        let name = unsafe { CStr::from_ptr(entry.ifa_name) }.to_string_lossy().into_owned();
-        if found.iter().all(|interface| interface.name != name) {
-            found.push(Interface { name, address: Ipv4Addr::from(u32::from_be(address.sin_addr.s_addr)) });
-        }
-    }
-    // SAFETY: `list` came from getifaddrs and nothing refers to it any more.
-    unsafe { libc::freeifaddrs(list) };
-    Ok(found)
+    let up = daos_os::interfaces::list()?.into_iter().filter(|interface| interface.is_up);
+    Ok(up.filter_map(|interface| Some(Interface { address: interface.ipv4()?, name: interface.name })).collect())
 }
 
 /// Makes the kernel kill the child with SIGKILL when this process dies.

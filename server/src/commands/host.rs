@@ -15,9 +15,9 @@ use daos_cli::support::{Collect, LogKinds, archive};
 use daos_cli::{Outcome, Spinner, Table, generate};
 use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
+use daos_os::users;
 use daos_proto::control::daos_version;
 use daos_proto::ctl::{CollectLogReq, NetworkScanResp};
-use daos_proto::users;
 use serde_json::{Value, json};
 use std::path::Path;
 

@@ -433,12 +433,12 @@ fn user_map() -> &'static str {
 
 /// Name of the user that runs this process.
 fn user_name() -> Option<String> {
-    daos_proto::users::user_name(rustix::process::geteuid().as_raw()).ok().flatten()
+    daos_os::users::user_name(rustix::process::geteuid().as_raw()).ok().flatten()
 }
 
 /// Name of that user's group.
 fn group_name() -> Option<String> {
-    daos_proto::users::group_name(rustix::process::getegid().as_raw()).ok().flatten()
+    daos_os::users::group_name(rustix::process::getegid().as_raw()).ok().flatten()
 }
 
 /// From started processes to a pool and a container.

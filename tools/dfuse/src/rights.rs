@@ -9,7 +9,7 @@ use daos_common::acl::{self, Ownership, User, perm};
 use daos_common::props::po;
 use daos_common::{Der, Result, flags};
 use daos_dfs::mount::dfs::Ids;
-use daos_proto::users;
+use daos_os::users;
 
 /// Checks that a user may write to a container.
 ///

@@ -22,7 +22,7 @@ pub mod telemetry;
 
 pub use daos_cli::ranks_text;
 use daos_common::{Der, Error, Result};
-use daos_proto::users;
+use daos_os::users;
 
 /// A principal from the command line: a bare name gets its `@`.
 pub fn principal(name: &str) -> String {

@@ -92,7 +92,7 @@ async fn page(
                 page.prefixes.push(CommonPrefix { prefix: key });
                 continue;
             };
-            let find = |uid: &u32| daos_proto::users::user_name(*uid).ok().flatten().unwrap_or_else(|| uid.to_string());
+            let find = |uid: &u32| daos_os::users::user_name(*uid).ok().flatten().unwrap_or_else(|| uid.to_string());
             page.objects.push(Object {
                 key,
                 size: Some(info.size.cast_signed()),

@@ -5,7 +5,7 @@ use daos_common::{Der, Error, Result, acl};
 use daos_dfs::mount::dfs::Ids;
 use daos_dfs::ops::acl::permits;
 use daos_dfs_objects::Entry;
-use daos_proto::users;
+use daos_os::users;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};

@@ -1,8 +1,5 @@
 //! User and group names from the system's user database (files, LDAP, ...), by the C library. Lookups
 //! block, possibly on a network.
-//!
-//! A fence around unsafe code; agent and tools have none of their own for this.
-#![allow(unsafe_code)]
 
 use std::ffi::{CStr, CString, c_char, c_int};
 use std::io;
@@ -17,6 +14,14 @@ const GROUPS_MAX: usize = 1 << 17;
 /// # Errors
 /// What the database says when it can't answer.
 pub fn user_name(uid: u32) -> io::Result<Option<String>> {
+    Ok(raw_user_name(uid)?.map(|name| name.to_string_lossy().into_owned()))
+}
+
+/// As [`user_name`], but keeps bytes that aren't UTF-8.
+///
+/// # Errors
+/// As [`user_name`].
+pub fn raw_user_name(uid: u32) -> io::Result<Option<CString>> {
     with_buffer(|buffer| {
         // SAFETY: a passwd is plain data that getpwuid_r fills in; null pointers are valid until then.
         let mut entry: libc::passwd = unsafe { std::mem::zeroed() };
@@ -24,7 +29,7 @@ pub fn user_name(uid: u32) -> io::Result<Option<String>> {
         // SAFETY: `entry`, `found` and `buffer` with its length are live for the call.
         let rc = unsafe { libc::getpwuid_r(uid, &raw mut entry, buffer.as_mut_ptr(), buffer.len(), &raw mut found) };
         // SAFETY: when something was found, the name is a NUL-terminated string in `buffer`.
-        (rc, (!found.is_null()).then(|| unsafe { text(entry.pw_name) }))
+        (rc, (!found.is_null()).then(|| unsafe { CStr::from_ptr(entry.pw_name) }.to_owned()))
     })
 }
 
@@ -33,6 +38,14 @@ pub fn user_name(uid: u32) -> io::Result<Option<String>> {
 /// # Errors
 /// What the database says when it can't answer.
 pub fn group_name(gid: u32) -> io::Result<Option<String>> {
+    Ok(raw_group_name(gid)?.map(|name| name.to_string_lossy().into_owned()))
+}
+
+/// As [`group_name`], but keeps bytes that aren't UTF-8.
+///
+/// # Errors
+/// As [`group_name`].
+pub fn raw_group_name(gid: u32) -> io::Result<Option<CString>> {
     with_buffer(|buffer| {
         // SAFETY: a group is plain data that getgrgid_r fills in; null pointers are valid until then.
         let mut entry: libc::group = unsafe { std::mem::zeroed() };
@@ -40,7 +53,7 @@ pub fn group_name(gid: u32) -> io::Result<Option<String>> {
         // SAFETY: `entry`, `found` and `buffer` with its length are live for the call.
         let rc = unsafe { libc::getgrgid_r(gid, &raw mut entry, buffer.as_mut_ptr(), buffer.len(), &raw mut found) };
         // SAFETY: when something was found, the name is a NUL-terminated string in `buffer`.
-        (rc, (!found.is_null()).then(|| unsafe { text(entry.gr_name) }))
+        (rc, (!found.is_null()).then(|| unsafe { CStr::from_ptr(entry.gr_name) }.to_owned()))
     })
 }
 
@@ -113,13 +126,6 @@ fn with_buffer<T>(look_up: impl Fn(&mut [c_char]) -> (c_int, Option<T>)) -> io::
         }
     }
     Err(io::ErrorKind::OutOfMemory.into())
-}
-
-/// # Safety
-/// `pointer` is a NUL-terminated string.
-unsafe fn text(pointer: *const c_char) -> String {
-    // SAFETY: by this function's contract.
-    unsafe { CStr::from_ptr(pointer) }.to_string_lossy().into_owned()
 }
 
 #[cfg(test)]
