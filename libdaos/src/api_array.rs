@@ -2,7 +2,8 @@
 
 use crate::api_object::view;
 use crate::c::{Length, Out, SgList, elements, give_global, take_global};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::{ARRAYS, CONTAINERS, close_object};
 use daos_client::api::array::{Range, TYPE_ARRAY};
 use daos_client::object::handle;

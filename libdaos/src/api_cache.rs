@@ -1,7 +1,8 @@
 //! Not upstream's: the metadata cache of a container handle, and its leases (`daos_client::cache`).
 
 use crate::c::{Length, Out, SgList, key, null};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::{CONTAINERS, OBJECTS};
 use daos_common::{Key, ObjectId};
 use daos_sys::{d_sg_list_t, daos_array_stbuf_t, daos_event_t, daos_handle_t, daos_key_t, daos_obj_id_t, daos_size_t};

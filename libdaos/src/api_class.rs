@@ -2,7 +2,8 @@
 
 use crate::anchor;
 use crate::c::{Out, OutArray, text};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::CONTAINERS;
 use daos_client::Container;
 use daos_common::oclass::{self, GROUPS_MAX, ObjectClass, Redundancy};

@@ -1,11 +1,11 @@
 //! Containers.
 
 use crate::api_pool::name;
-use crate::attrs;
 use crate::c::{Out, give_global, take_global, text};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::{CONTAINERS, POOLS};
-use crate::props;
+use crate::{attrs, props};
 use daos_client::Container;
 use daos_common::acl::{Acl, perm};
 use daos_common::props::{Prop, PropValue};

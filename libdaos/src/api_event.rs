@@ -1,10 +1,10 @@
 //! Events and event queues.
 
 use crate::c::{Out, OutArray};
-use crate::call::{Call, answer};
+use crate::call::Call;
 use crate::event;
-use crate::handles::QUEUES;
-use crate::queue::Queue;
+use crate::failure::answer;
+use crate::queue::{self, QUEUES, Queue};
 use daos_common::{Der, Result};
 use daos_sys::{DAOS_EQ_DESTROY_FORCE, DAOS_EQR_COMPLETED, DAOS_EQR_WAITING};
 use daos_sys::{daos_eq_query_t, daos_event_comp_cb_t, daos_event_t, daos_handle_t};
@@ -93,7 +93,9 @@ daos_export::export! { Der;
             }
             if !parent.is_null() {
                 // SAFETY: the contract of `c`.
-                return unsafe { event::init_child(ev, event::check(parent)?) };
+                let parent = unsafe { event::check(parent) }?;
+                // SAFETY: likewise.
+                return queue::of(parent)?.enter(|_| unsafe { event::init_child(ev, parent) })?;
             }
             let handle = match eqh.cookie {
                 0 => Queue::hidden()?,
@@ -113,7 +115,7 @@ daos_export::export! { Der;
         // SAFETY: the contract of `c`.
         let event = unsafe { event::check(ev) };
         answer(event.and_then(|event| {
-            match event::queue_of(event).and_then(|queue| queue.enter(|lists| lists.fini(event))) {
+            match queue::of(event).and_then(|queue| queue.enter(|lists| lists.fini(event))) {
                 Ok(ended) => ended,
                 // Its queue was destroyed, the library finalised, or this is a forked child: nothing is under way here.
                 Err(error) if matches!(error.code(), Der::NONEXIST | Der::UNINIT) => {
@@ -142,7 +144,7 @@ daos_export::export! { Der;
             if event::is_child(event) {
                 return Err(Der::NO_PERM.err("a child event cannot be tested; test its parent"));
             }
-            flag.set(event::queue_of(event)?.test(event, timeout(timeout_us))?);
+            flag.set(queue::of(event)?.test(event, timeout(timeout_us))?);
             Ok(())
         })())
     }
@@ -150,19 +152,19 @@ daos_export::export! { Der;
     fn daos_event_abort(ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
         let event = unsafe { event::check(ev) };
-        answer(event.and_then(|event| event::queue_of(event)?.enter(|_| event::abort(event))?))
+        answer(event.and_then(|event| queue::of(event)?.enter(|_| event::abort(event))?))
     }
 
     fn daos_event_parent_barrier(ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
         let event = unsafe { event::check(ev) };
-        answer(event.and_then(|event| event::queue_of(event)?.launch_barrier(event)))
+        answer(event.and_then(|event| queue::of(event)?.launch_barrier(event)))
     }
 
     fn daos_event_register_comp_cb(ev: *mut daos_event_t, cb: daos_event_comp_cb_t, arg: *mut c_void) -> c_int {
         // SAFETY: the contract of `c`.
         let event = unsafe { event::check(ev) };
-        answer(event.and_then(|event| event::queue_of(event)?.enter(|_| event::register(event, cb, arg))?))
+        answer(event.and_then(|event| queue::of(event)?.enter(|_| event::register(event, cb, arg))?))
     }
 }
 
@@ -182,7 +184,7 @@ daos_export::export! { Der;
             event::revive(ev);
             event::check(ev)
         };
-        answer(event.and_then(|event| event::queue_of(event)?.enter(|_| event::set_finisher(event, cb, arg))?))
+        answer(event.and_then(|event| queue::of(event)?.enter(|_| event::set_finisher(event, cb, arg))?))
     }
 
     /// Not upstream's: launches and completes an event for work that is done already.

@@ -2,7 +2,8 @@
 
 use crate::api_object::view;
 use crate::c::{Length, Out, OutArray, SgList, elements, key, null};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::{ARRAYS, CONTAINERS, OBJECTS, TRANSACTIONS};
 use daos_client::api::array::{Array, ArrayStat};
 use daos_common::{Der, ObjectId, Result};

@@ -1,6 +1,6 @@
 //! `daos_init`, `daos_fini`, `daos_reinit`.
 
-use crate::call::answer;
+use crate::failure::answer;
 use crate::{handles, log, queue};
 use daos_client::runtime::{context, process};
 use std::ffi::c_int;

@@ -1,7 +1,7 @@
 //! Lost data: functions for libdfs and the tools.
 
 use crate::c::Out;
-use crate::call::answer;
+use crate::failure::answer;
 use crate::handles::CONTAINERS;
 use daos_client::object::handle::{OPEN_RW, OPEN_SALVAGE};
 use daos_client::{Object, View, block_on};

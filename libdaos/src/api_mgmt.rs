@@ -1,7 +1,8 @@
 //! What the API has of management: the system's pools, and the system itself.
 
 use crate::c::{Out, OutArray, elements, give_memory, give_text, null, text, text_array};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::props;
 use daos_client::block_on;
 use daos_client::pool::handle;

@@ -3,7 +3,8 @@
 use crate::akeys::{Akeys, Direction};
 use crate::anchor;
 use crate::c::{Length, Out, OutArray, SgList, elements, key};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS, close_object};
 use daos_client::object::anchor::Anchor;
 use daos_client::object::handle::OPEN_KEYS_EPOCH;

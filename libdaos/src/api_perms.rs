@@ -1,7 +1,7 @@
 //! What a user may do, from the ACL and the owners in a list of properties.
 
 use crate::c::{Out, elements};
-use crate::call::answer;
+use crate::failure::answer;
 use crate::props;
 use daos_common::acl::{Acl, Ownership, User, perm};
 use daos_common::props::PropValue;

@@ -2,7 +2,8 @@
 
 use crate::attrs;
 use crate::c::{Out, OutArray, give_global, take_global, text, text_array};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::POOLS;
 use crate::props;
 use daos_client::{Context, Pool};

@@ -1,7 +1,8 @@
 //! Lists of a pool's containers by conditions, and its service (`daos_pool.h`, `daos_mgmt.h`).
 
 use crate::c::{Out, OutArray, elements, null, text_array};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::POOLS;
 use daos_common::{Der, Result};
 use daos_sys::{PCF_COMBINE_LOGICAL_AND, PCF_COMBINE_LOGICAL_OR, PCF_FUNC_EQ, PCF_FUNC_GE, PCF_FUNC_GT, PCF_FUNC_LE};

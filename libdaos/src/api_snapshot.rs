@@ -1,7 +1,8 @@
 //! Snapshots and history of containers (`daos_cont.h`), tables of their objects (`daos_obj.h`).
 
 use crate::c::{Out, OutArray, null, text};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::{CONTAINERS, OBJECTS};
 use daos_client::api::oit::{MARK_MAX_BYTES, OitAnchor, OitEntry};
 use daos_client::block_on;

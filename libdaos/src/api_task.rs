@@ -1,7 +1,7 @@
 //! Tasks for API calls, and their progress.
 
 use crate::c::Out;
-use crate::call::answer;
+use crate::failure::answer;
 use crate::task::{self, progress};
 use daos_common::{Der, Result};
 use daos_sys::{daos_opc_t, tse_sched_t, tse_task_t};

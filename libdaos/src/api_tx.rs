@@ -1,7 +1,8 @@
 //! Transactions (`daos_api.h`).
 
 use crate::c::{Out, OutArray, key, null};
-use crate::call::{Call, answer};
+use crate::call::Call;
+use crate::failure::answer;
 use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS};
 use daos_client::Transaction;
 use daos_client::object::handle::OPEN_KEYS_EPOCH;

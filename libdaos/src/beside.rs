@@ -9,8 +9,8 @@
 //! | 0 | 4 | magic |
 //! | 8 | 8 | the call under way, or NULL |
 
-use crate::call::answer;
 use crate::event::Event;
+use crate::failure::answer;
 use daos_client::runtime::context;
 use daos_client::runtime::context::{Context, Spawned};
 use daos_common::{Der, Result};

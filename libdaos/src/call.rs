@@ -4,10 +4,11 @@
 //! the result, also that of checks before anything was sent, goes to the event; only an event that cannot be launched
 //! is the function's own error.
 
-use crate::beside;
 use crate::event::{self, Event};
+use crate::failure::answer;
+use crate::{beside, queue};
 use daos_client::{Context, block_on};
-use daos_common::{Cause, Der, Error, Result};
+use daos_common::Result;
 use daos_sys::daos_event_t;
 use std::ffi::c_int;
 use std::future::Future;
@@ -48,9 +49,7 @@ impl Call {
         // SAFETY: the contract of `on`.
         unsafe { event::revive(self.0) };
         // SAFETY: the contract of `on`.
-        answer(
-            unsafe { event::check(self.0) }.and_then(event::queue_of).and_then(|queue| queue.launch(self.0, prepare)),
-        )
+        answer(unsafe { event::check(self.0) }.and_then(queue::of).and_then(|queue| queue.launch(self.0, prepare)))
     }
 
     /// As [`Call::run`], for two more allocations and far less code.
@@ -75,38 +74,5 @@ impl Call {
             return answer(work());
         }
         self.run_boxed(|| work().map(|()| |_| async { Ok(()) }))
-    }
-}
-
-/// The C answer for a result.
-pub(crate) fn answer(result: Result<()>) -> c_int {
-    let Err(mut error) = result else { return 0 };
-    // Upstream defines this code but never returns it. The cause lets the bindings tell it from other invalid arguments.
-    if error.code() == Der::REC_SIZE {
-        error = Der::INVAL.err(error.message()).with_cause(Cause::Underlying(Der::REC_SIZE));
-    }
-    tell(&error);
-    error.rc()
-}
-
-/// Logs a failure: loudly when it says something about the system rather than about the data.
-pub(crate) fn tell(error: &Error) {
-    crate::failure::note(error);
-    match error.code() {
-        Der::AGENT_COMM
-        | Der::UNREACH
-        | Der::TIMEDOUT
-        | Der::HG
-        | Der::PROTO
-        | Der::NO_SERVICE
-        | Der::NO_CERT
-        | Der::BAD_CERT
-        | Der::CONTROL_INCOMPAT
-        | Der::AGENT_INCOMPAT
-        | Der::NOTSUPPORTED
-        | Der::IO
-        | Der::CSUM => tracing::error!("{error}"),
-        Der::INVAL | Der::NO_PERM | Der::NOSPACE | Der::RF | Der::DATA_LOSS => tracing::warn!("{error}"),
-        _ => tracing::debug!("{error}"),
     }
 }

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | 0 | 4 | magic; anything else is an event that was not initialised |
 //! | 4 | 4 | status, `DAOS_EVS_*` |
-//! | 8 | 8 | handle of its [`Queue`], which may be gone |
+//! | 8 | 8 | handle of its queue, which may be gone |
 //! | 16 | 40 | parent, first and last child, next and previous in the list it is in |
 //! | 56 | 12 | children: all, running, completed |
 //! | 68 | 4 | flags: barrier, errno |
@@ -17,14 +17,10 @@
 //! Everything but the status is touched only under the lock of the event's queue. An event is in one list at a time:
 //! a child in its parent's, another in the running or completed list of its queue.
 
-use crate::handles::QUEUES;
-use crate::queue::Queue;
-use daos_client::runtime::process;
 use daos_common::{Der, Result};
 use daos_sys::{DAOS_EVS_ABORTED, DAOS_EVS_COMPLETED, DAOS_EVS_READY, DAOS_EVS_RUNNING};
 use daos_sys::{daos_event_comp_cb_t, daos_event_t};
 use std::ffi::c_void;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 const MAGIC: u32 = 0xda05_e7e4;
@@ -142,15 +138,9 @@ pub(crate) unsafe fn check(event: Event) -> Result<Event> {
     }
 }
 
-/// The queue of an event.
-///
-/// # Errors
-/// `UNINIT`: the library was finalised; `NONEXIST`: the queue was destroyed.
-pub(crate) fn queue_of(event: Event) -> Result<Arc<Queue>> {
-    QUEUES.get(private(event).queue).or_else(|_| {
-        process::system()?;
-        Err(Der::NONEXIST.err("the event's queue was destroyed"))
-    })
+/// The handle of an event's queue, which may be gone.
+pub(crate) fn queue_handle(event: Event) -> u64 {
+    private(event).queue
 }
 
 /// Makes the caller's memory an event of the queue with this handle.
@@ -164,28 +154,26 @@ pub(crate) unsafe fn init(event: Event, queue: u64) {
     (inside.queue, inside.magic, inside.finisher) = (queue, MAGIC, None);
 }
 
-/// Makes the caller's memory a child of `parent`, on that one's queue.
+/// Makes the caller's memory a child of `parent`, on that one's queue; under the queue's lock.
 ///
 /// # Errors
-/// `INVAL`: the parent is running; `NO_PERM`: the parent is a child itself; as [`queue_of`].
+/// `INVAL`: the parent is running; `NO_PERM`: the parent is a child itself.
 ///
 /// # Safety
 /// The contract of [`crate::c`].
 pub(crate) unsafe fn init_child(event: Event, parent: Event) -> Result<()> {
-    queue_of(parent)?.enter(|_| {
-        if status(parent) != DAOS_EVS_READY {
-            return Err(Der::INVAL.err("the parent event is running"));
-        }
-        if !private(parent).parent.is_null() {
-            return Err(Der::NO_PERM.err("the parent event is a child itself"));
-        }
-        // SAFETY: the contract.
-        unsafe { init(event, private(parent).queue) };
-        private(event).parent = parent;
-        with_children(parent, |children| children.push(event));
-        private(parent).children += 1;
-        Ok(())
-    })?
+    if status(parent) != DAOS_EVS_READY {
+        return Err(Der::INVAL.err("the parent event is running"));
+    }
+    if !private(parent).parent.is_null() {
+        return Err(Der::NO_PERM.err("the parent event is a child itself"));
+    }
+    // SAFETY: the contract.
+    unsafe { init(event, private(parent).queue) };
+    private(event).parent = parent;
+    with_children(parent, |children| children.push(event));
+    private(parent).children += 1;
+    Ok(())
 }
 
 fn with_children<R>(parent: Event, work: impl FnOnce(&mut EventList) -> R) -> R {

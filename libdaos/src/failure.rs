@@ -1,6 +1,8 @@
-//! The reason for a thread's last failure. The C API returns only a code; libdfs and the tools ask for the message behind it.
+//! Failures at the C boundary: the return code, the log line, and the reason for a thread's last one.
+//!
+//! The C API returns only a code; libdfs and the tools ask for the message behind it.
 
-use daos_common::{Cause, Error};
+use daos_common::{Cause, Der, Error, Result};
 use std::cell::Cell;
 use std::ffi::{CStr, CString, c_char, c_int};
 
@@ -17,8 +19,41 @@ thread_local! {
     static TOLD: Cell<Option<CString>> = const { Cell::new(None) };
 }
 
+/// The C answer for a result.
+pub(crate) fn answer(result: Result<()>) -> c_int {
+    let Err(mut error) = result else { return 0 };
+    // Upstream defines this code but never returns it. The cause lets the bindings tell it from other invalid arguments.
+    if error.code() == Der::REC_SIZE {
+        error = Der::INVAL.err(error.message()).with_cause(Cause::Underlying(Der::REC_SIZE));
+    }
+    tell(&error);
+    error.rc()
+}
+
+/// Logs a failure: loudly when it says something about the system rather than about the data.
+fn tell(error: &Error) {
+    note(error);
+    match error.code() {
+        Der::AGENT_COMM
+        | Der::UNREACH
+        | Der::TIMEDOUT
+        | Der::HG
+        | Der::PROTO
+        | Der::NO_SERVICE
+        | Der::NO_CERT
+        | Der::BAD_CERT
+        | Der::CONTROL_INCOMPAT
+        | Der::AGENT_INCOMPAT
+        | Der::NOTSUPPORTED
+        | Der::IO
+        | Der::CSUM => tracing::error!("{error}"),
+        Der::INVAL | Der::NO_PERM | Der::NOSPACE | Der::RF | Der::DATA_LOSS => tracing::warn!("{error}"),
+        _ => tracing::debug!("{error}"),
+    }
+}
+
 /// Notes a failure that is no routine answer.
-pub(crate) fn note(error: &Error) {
+fn note(error: &Error) {
     if !error.code().is_routine() {
         keep(error);
     }

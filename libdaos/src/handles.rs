@@ -1,6 +1,6 @@
-//! The handle tables of the process.
+//! The handle tables of the process. That of event queues, kind 6, is [`QUEUES`].
 
-use crate::queue::Queue;
+use crate::queue::QUEUES;
 use daos_client::runtime::handle::HandleTable;
 use daos_client::{Array, Container, Object, Pool, Transaction};
 use daos_common::Result;
@@ -10,7 +10,6 @@ pub(crate) static CONTAINERS: HandleTable<Container> = HandleTable::new(2, "cont
 pub(crate) static OBJECTS: HandleTable<Object> = HandleTable::new(3, "object");
 pub(crate) static ARRAYS: HandleTable<Array> = HandleTable::new(4, "array");
 pub(crate) static KEY_VALUES: HandleTable<Object> = HandleTable::new(5, "key-value");
-pub(crate) static QUEUES: HandleTable<Queue> = HandleTable::new(6, "event queue");
 pub(crate) static TRANSACTIONS: HandleTable<Transaction> = HandleTable::new(7, "transaction");
 
 /// Closes a handle of an object, array or key-value store. Upstream doesn't check the kind, and programs rely on that.

@@ -13,7 +13,9 @@
 //! Events name their queue by its handle and hold nothing of it: a program may destroy a queue and forget its events.
 
 use crate::event::{self, Completion, Event, EventList};
-use crate::handles::QUEUES;
+use crate::failure::answer;
+use daos_client::runtime::handle::HandleTable;
+use daos_client::runtime::process;
 use daos_client::{Context, SharedContext};
 use daos_common::{Der, Error, Result};
 use smallvec::SmallVec;
@@ -23,6 +25,9 @@ use std::future::Future;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
+
+/// The queues by handle.
+pub(crate) static QUEUES: HandleTable<Queue> = HandleTable::new(6, "event queue");
 
 /// Events that a look at a queue brings.
 pub(crate) type Events = SmallVec<[Event; 16]>;
@@ -115,6 +120,17 @@ pub(crate) fn watch_forks() {
     static ONCE: Once = Once::new();
     // SAFETY: plain functions.
     ONCE.call_once(|| _ = unsafe { libc::pthread_atfork(Some(before_fork), Some(after_fork), Some(after_fork)) });
+}
+
+/// The queue of an event.
+///
+/// # Errors
+/// `UNINIT`: the library was finalised; `NONEXIST`: the queue was destroyed.
+pub(crate) fn of(event: Event) -> Result<Arc<Queue>> {
+    QUEUES.get(event::queue_handle(event)).or_else(|_| {
+        process::system()?;
+        Err(Der::NONEXIST.err("the event's queue was destroyed"))
+    })
 }
 
 impl Queue {
@@ -334,7 +350,7 @@ impl Lists {
 
     /// An operation has ended: its event completes, at once or, if there are callbacks, after them.
     fn complete(&self, event: Event, result: Result<()>) {
-        self.end(Completion::new(event, crate::call::answer(result)));
+        self.end(Completion::new(event, answer(result)));
     }
 
     fn end(&self, completion: Completion) {

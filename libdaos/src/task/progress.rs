@@ -5,8 +5,7 @@
 //! one stays behind the new one until the scheduler ends, for others may be looking at it.
 
 use crate::event;
-use crate::handles::QUEUES;
-use crate::queue::Queue;
+use crate::queue::{QUEUES, Queue};
 use crate::task::{arguments, opcodes};
 use daos_common::{Der, Result};
 use daos_sys::{daos_event_t, tse_sched_t, tse_task_t};
@@ -113,7 +112,7 @@ unsafe fn of<'a>(sched: *mut tse_sched_t) -> Result<&'a Operations> {
 pub(crate) unsafe fn start(task: *mut tse_task_t) -> c_int {
     // SAFETY: the contract.
     let launched = unsafe { launch(task) };
-    let rc = crate::call::answer(launched);
+    let rc = crate::failure::answer(launched);
     if rc != 0 {
         // SAFETY: the task runs.
         unsafe { daos_sys::tse_task_complete(task, rc) };
