@@ -4,6 +4,7 @@
 
 mod acl;
 pub mod aio;
+mod akey_values;
 mod array;
 mod attrs;
 mod backup;
@@ -35,6 +36,7 @@ mod transfer;
 mod values;
 
 pub use acl::ContAccess;
+pub use akey_values::{Extent, FetchValue, UpdateValue};
 pub use array::{Array, ArrayStat};
 pub use backup::{ReceiveOptions, Selection, SnapshotName, StreamInfo, StreamProgress};
 #[doc(hidden)]
@@ -51,7 +53,7 @@ pub use info::{PoolEntry, PoolInfo, Rebuild, SystemInfo, TargetInfo, TierSpace, 
 pub use kv::KeyValue;
 pub use layout::{ObjectLayout, ShardPlace};
 pub use lost::Losses;
-pub use object::{Anchor, Extent, FetchValue, Object, ObjectMode, Presumed, UpdateValue, generate_oid};
+pub use object::{Anchor, Object, ObjectMode, Presumed, generate_oid};
 pub use object_table::ObjectTable;
 pub use pool::{Pool, PoolRef};
 pub use prop::PropList;

@@ -1,7 +1,7 @@
 //! Stands in for the `daos_server` and `daos_agent` beside engines and clients: believes every credential, answers from the system
 //! database, and queues RAS events for it.
 
-use crate::management::Replicas;
+use crate::management::{Replicas, SYSTEM};
 use daos_common::Der;
 use daos_proto::drpc::{Handler, Method, Module, Peer, Reply, Status, decode_body};
 use daos_proto::shared::RasEvent;
@@ -85,7 +85,7 @@ impl Handler for Host {
                     rank_uris: state.group().map(uri).collect(),
                     ms_ranks: state.group().map(|member| member.rank).collect(),
                     client_net_hint: Some(hint),
-                    sys: crate::world::SYSTEM.into(),
+                    sys: SYSTEM.into(),
                     ..Default::default()
                 }
                 .encode_to_vec()

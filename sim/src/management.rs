@@ -1,7 +1,6 @@
 //! The management service: `daos_server`'s own system database, replicated over the simulated network, with its own rules for joins and
 //! RAS events. Its gRPC front and its orchestration of pool operations don't run here.
 
-use crate::world::SYSTEM;
 use daos_common::{Der, Result};
 use daos_fabric::{MemoryNetwork, Request, Runtime};
 use daos_proto::control::{Caller, Component};
@@ -16,6 +15,9 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+/// Name of the system.
+pub const SYSTEM: &str = "simulated";
 
 /// Between looks for a leader.
 const RETRY: Duration = Duration::from_millis(50);

@@ -2,7 +2,7 @@
 
 use crate::enclosure::{Enclosure, Tier};
 use crate::host::Host;
-use crate::management::Management;
+use crate::management::{Management, SYSTEM};
 use crate::os;
 use crate::service_store::ServiceStore;
 use crate::ssd::Ssd;
@@ -44,8 +44,6 @@ use std::time::Duration;
 use tempfile::TempDir;
 use uuid::Uuid;
 
-/// Name of the system.
-pub const SYSTEM: &str = "simulated";
 /// Targets of each engine.
 pub const TARGETS: u32 = 2;
 /// Replicas of the management service.

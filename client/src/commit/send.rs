@@ -30,9 +30,10 @@ use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace};
 use daos_common::{Der, Epoch, Error, ObjectId, Result, UnitOid, flags};
 use daos_erasure::Cell;
 use daos_erasure::Stripes;
+use daos_wire::direct::encode_parts;
 use daos_wire::tx::{
     PARTS_MAX_BYTES, Peek, Precondition, ReadScope, TxCommitReply, TxCommitRequest, TxDeltaRequest, TxGroup, TxHeader,
-    TxRead, TxTarget, TxWrite, encode_parts,
+    TxRead, TxTarget, TxWrite,
 };
 use daos_wire::{Opcode, decode, encode};
 use rustc_hash::FxHashMap;

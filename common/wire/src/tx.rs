@@ -277,20 +277,6 @@ impl TxParty {
     }
 }
 
-/// Encodes the parts of a transaction one after another, each with its [`TxParty::groups`], and says where each lies.
-pub fn encode_parts(parts: impl ExactSizeIterator<Item = (TxPart, TxGroups)>) -> (Vec<TxPartPlace>, Vec<u8>) {
-    // Room for a change of names in a directory.
-    let mut payload = Vec::with_capacity(512);
-    let mut places = Vec::with_capacity(parts.len());
-    for (part, groups) in parts {
-        let before = payload.len();
-        payload = super::direct::encode_behind(payload, &part);
-        let (target, len) = (part.target, (payload.len() - before) as u64);
-        places.push(TxPartPlace { target, len, groups });
-    }
-    (places, payload)
-}
-
 /// Cuts a payload into the parts of targets, still encoded.
 ///
 /// # Errors

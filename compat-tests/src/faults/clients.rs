@@ -2,7 +2,7 @@
 
 use crate::Run;
 use crate::class::Class;
-use crate::client::{Kind, Message, Setup};
+use crate::client::protocol::{Kind, Message, Setup};
 use crate::system::System;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;

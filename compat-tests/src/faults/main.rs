@@ -41,7 +41,7 @@ struct Arguments {
 enum Mode {
     /// One of the clients; the harness starts them.
     #[command(hide = true)]
-    Client(client::Setup),
+    Client(client::protocol::Setup),
     /// A load; `measure` starts them.
     #[command(hide = true)]
     Load(client::load::Load),
@@ -83,7 +83,7 @@ struct Run {
     classes: Vec<Class>,
     /// What the clients do.
     #[arg(long, value_delimiter = ',', default_value = "objects,files,accounts,registers,lists")]
-    work: Vec<client::Kind>,
+    work: Vec<client::protocol::Kind>,
     /// Faults to choose from.
     #[arg(long, value_delimiter = ',', default_value = "kill,stop,restart,partition")]
     only: Vec<Kind>,

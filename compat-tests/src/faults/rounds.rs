@@ -1,7 +1,7 @@
 //! The rounds of a run: a fault, the wait until the system is whole, everything read back; in the end the verdict.
 
 use crate::Run;
-use crate::client::{Kind, now_ns};
+use crate::client::protocol::{Kind, now_ns};
 use crate::clients::{Clients, Told};
 use crate::fault::Fault;
 use crate::report::{Report, Round};

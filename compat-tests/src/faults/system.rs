@@ -3,6 +3,7 @@
 use crate::Run;
 use crate::class::Class;
 use crate::client::load::{Action, Measured};
+use crate::client::session::POOL;
 use crate::network::{INTERFACE, address, build, on_host};
 use crate::sandbox::mount;
 use clap::ValueEnum;
@@ -12,8 +13,6 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-/// Label of the pool.
-pub const POOL: &str = "tank";
 /// How long the system may take to start, and a tool to succeed, on a loaded machine.
 const START_LIMIT: Duration = Duration::from_secs(120);
 const PORT: u16 = 10001;

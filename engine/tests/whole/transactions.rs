@@ -12,12 +12,13 @@ use daos_fabric::Access;
 use daos_vos::{Aggregation, Durability, VosPool};
 use daos_wire as wire;
 use daos_wire::Opcode;
+use daos_wire::direct::encode_parts;
 use daos_wire::object::{DataPath, ObjFetchReply, ObjFetchRequest, ObjUpdateReply, ObjUpdateRequest};
 use daos_wire::pool::{TargetSpaceReply, TargetSpaceRequest};
 use daos_wire::tx::{
     ReadScope, TxCommitReply, TxCommitRequest, TxDecideRequest, TxEpochReply, TxEpochRequest, TxGroup, TxHeader,
     TxOutcome, TxPart, TxPartPlace, TxParty, TxPrepareRequest, TxRead, TxStageRequest, TxStatusReply, TxStatusRequest,
-    TxTarget, TxWrite, encode_parts,
+    TxTarget, TxWrite,
 };
 use uuid::Uuid;
 

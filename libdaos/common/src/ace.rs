@@ -1,7 +1,7 @@
 //! Entries of access control lists: `struct daos_ace`, a header of 32 bytes and, for users and groups, a name with its
 //! NUL, padded to 8.
 
-use crate::{acl, der, memory};
+use crate::{der, memory};
 use daos_common::Der;
 use daos_common::acl::{Acl, Entry};
 use daos_export::export;
@@ -230,6 +230,3 @@ export! { Der;
         }
     }
 }
-
-/// The list module's C view and this one agree on the list header.
-const _: fn(&Acl) -> *mut sys::daos_acl = acl::to_c;

@@ -53,7 +53,7 @@ fn list_of(entries: &[&[u8]]) -> *mut daos_acl {
 }
 
 /// A list on the C heap.
-pub(crate) fn to_c(acl: &Acl) -> *mut daos_acl {
+fn to_c(acl: &Acl) -> *mut daos_acl {
     memory::copy_of(&acl.to_bytes()).cast()
 }
 

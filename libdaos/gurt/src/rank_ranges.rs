@@ -9,7 +9,7 @@ use libc::{c_char, c_int};
 use std::ptr;
 
 /// The ranges of sorted ranks.
-pub(crate) fn ranges_of(sorted: &[u32]) -> Vec<(u32, u32)> {
+fn ranges_of(sorted: &[u32]) -> Vec<(u32, u32)> {
     let mut ranges: Vec<(u32, u32)> = Vec::new();
     for &rank in sorted {
         match ranges.last_mut() {
@@ -21,7 +21,7 @@ pub(crate) fn ranges_of(sorted: &[u32]) -> Vec<(u32, u32)> {
 }
 
 /// `[0-3,7]`
-pub(crate) fn text(ranges: &[(u32, u32)]) -> String {
+fn text(ranges: &[(u32, u32)]) -> String {
     let one = |&(low, high): &(u32, u32)| if low == high { low.to_string() } else { format!("{low}-{high}") };
     format!("[{}]", ranges.iter().map(one).collect::<Vec<_>>().join(","))
 }
@@ -53,6 +53,24 @@ unsafe fn discard(list: *mut d_rank_range_list_t) {
 }
 
 export! { Der;
+    fn d_rank_list_to_str(rank_list: *mut d_rank_list_t, rank_str: *mut *mut c_char) -> c_int {
+        if rank_str.is_null() {
+            return der(Der::INVAL);
+        }
+        // SAFETY: not NULL; a list of the caller's, which the reference sorts too.
+        unsafe {
+            rank_str.write(ptr::null_mut());
+            if rank_list.is_null() {
+                return 0;
+            }
+            let ranks = ranks::slice_mut(rank_list);
+            ranks.sort_unstable();
+            let string = c_string(&text(&ranges_of(ranks)));
+            rank_str.write(string);
+            if string.is_null() { der(Der::NOMEM) } else { 0 }
+        }
+    }
+
     fn d_rank_range_list_alloc(size: u32) -> *mut d_rank_range_list_t {
         new_list(size)
     }

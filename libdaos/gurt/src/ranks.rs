@@ -1,7 +1,7 @@
 //! Lists of ranks: `d_rank_list_t`, whose array is on the C heap.
 
-use crate::alloc::{c_string, free, zeroed_array};
-use crate::{der, rank_ranges};
+use crate::alloc::{free, zeroed_array};
+use crate::der;
 use daos_common::Der;
 use daos_export::export;
 use daos_sys::{d_rank_list_t, d_rank_t};
@@ -25,7 +25,7 @@ pub(crate) unsafe fn slice<'a>(list: *const d_rank_list_t) -> &'a [d_rank_t] {
 
 /// # Safety
 /// As [`slice`], and nobody reads it either.
-unsafe fn slice_mut<'a>(list: *mut d_rank_list_t) -> &'a mut [d_rank_t] {
+pub(crate) unsafe fn slice_mut<'a>(list: *mut d_rank_list_t) -> &'a mut [d_rank_t] {
     // SAFETY: as the caller says.
     match unsafe { list.as_ref() } {
         Some(list) if !list.rl_ranks.is_null() && list.rl_nr > 0 => {
@@ -298,24 +298,6 @@ export! { Der;
             crate::log::debug(&format!("{name}, {} ranks: {ranks:?}", ranks.len()));
         }
         0
-    }
-
-    fn d_rank_list_to_str(rank_list: *mut d_rank_list_t, rank_str: *mut *mut c_char) -> c_int {
-        if rank_str.is_null() {
-            return der(Der::INVAL);
-        }
-        // SAFETY: not NULL; a list of the caller's, which the reference sorts too.
-        unsafe {
-            rank_str.write(ptr::null_mut());
-            if rank_list.is_null() {
-                return 0;
-            }
-            let ranks = slice_mut(rank_list);
-            ranks.sort_unstable();
-            let text = c_string(&rank_ranges::text(&rank_ranges::ranges_of(ranks)));
-            rank_str.write(text);
-            if text.is_null() { der(Der::NOMEM) } else { 0 }
-        }
     }
 
     fn uint32_array_to_rank_list(ints: *mut u32, len: size_t) -> *mut d_rank_list_t {

@@ -1,6 +1,6 @@
 //! `daos container list-lost` and `forget-lost`.
 
-use crate::objects::each_object;
+use crate::object_table::each_object;
 use crate::{Open, Tool, files};
 use daos_api::{ContRef, NO_TX, ObjectTable, PoolRef, PropList};
 use daos_cli::Outcome;

@@ -14,6 +14,8 @@ mod filesystem;
 mod health;
 mod interrupt;
 mod lost;
+mod mounted;
+mod object_table;
 mod objects;
 mod pool;
 mod preserve;

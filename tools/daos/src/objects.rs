@@ -1,7 +1,8 @@
 //! `daos container list-objects`, `stat` and `check`, and `daos object query`.
 
+use crate::object_table::each_object;
 use crate::{Open, Tool, lost};
-use daos_api::{Anchor, ContRef, ObjectTable};
+use daos_api::{ContRef, ObjectTable};
 use daos_cli::{Meter, Outcome, Table};
 use daos_common::head::HEAD_BYTES;
 use daos_common::oclass;
@@ -12,9 +13,6 @@ use daos_tool::options;
 use serde_json::json;
 use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
-
-/// Objects listed at once.
-const LISTED: u32 = 512;
 
 impl Tool {
     /// Lists the objects of a snapshot, or of a container as it is now.
@@ -119,13 +117,4 @@ fn describe_layout(cont: ContRef, oid: ObjectId) -> Result<(serde_json::Value, S
 
 fn table(cont: ContRef, epoch: Option<u64>) -> Result<ObjectTable> {
     epoch.map_or_else(|| ObjectTable::new(cont), |epoch| ObjectTable::of_snapshot(cont, epoch))
-}
-
-/// Visits the objects of a table.
-pub fn each_object(table: &ObjectTable, mut visit: impl FnMut(ObjectId) -> Result<()>) -> Result<()> {
-    let mut anchor = Anchor::default();
-    while !anchor.is_eof() {
-        table.list(&mut anchor, LISTED)?.into_iter().try_for_each(&mut visit)?;
-    }
-    Ok(())
 }

@@ -1,6 +1,6 @@
 //! `daos filesystem fix-sb`, `fix-root`, `fix-entry`: for containers that are open nowhere else.
 
-use crate::filesystem::{mount, place};
+use crate::mounted::{mount, place};
 use crate::{Open, Tool, files, names, open_exclusively};
 use daos_api::{Container, Pool};
 use daos_cli::Outcome;

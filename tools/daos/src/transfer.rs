@@ -4,7 +4,7 @@
 //! cp(1), a copy goes into a destination that is a directory, and becomes a destination that isn't there yet.
 
 use crate::files::{self, Open};
-use crate::filesystem::{Mounted, mount};
+use crate::mounted::{Mounted, mount};
 use crate::preserve::Character;
 use crate::{Open as How, Tool, open_cont};
 use daos_api::{Container, DfsAttributes, PropList, create_posix};

@@ -355,7 +355,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<Outcome> {
         Command::ServerVersion => server::version(context).await,
         Command::Config(command) => command.run(context).await,
         Command::Network(command) => command.run(context).await,
-        Command::Support(command) => command.run(context).await,
+        Command::Support(command) => command.run(context, async |line| answer(context, line).await).await,
         Command::Telemetry(command) => command.run(context).await,
         Command::System(System::Erase) => maintain::erase(context).await,
         Command::System(System::SelfHeal(command)) => command.run(context).await,

@@ -7,8 +7,8 @@
 
 use crate::body::{self, GROWN, USUAL_BYTES, VERSION};
 use crate::tx::{
-    Peek, ReadScope, TxColumnRequest, TxCommitRequest, TxEpochReply, TxGroup, TxHeader, TxPart, TxPartPlace, TxParty,
-    TxPrepareOf, TxPrepareRequest, TxRead, TxTarget, TxWrite, Unlink,
+    Peek, ReadScope, TxColumnRequest, TxCommitRequest, TxEpochReply, TxGroup, TxGroups, TxHeader, TxPart, TxPartPlace,
+    TxParty, TxPrepareOf, TxPrepareRequest, TxRead, TxTarget, TxWrite, Unlink,
 };
 use daos_common::checksum::{Kind, Scheme, SumBytes, Sums};
 use daos_common::{Epoch, Iod, IodKind, Key, ObjectId, OperationId, Rank, Recx, Result, UnitOid};
@@ -53,6 +53,20 @@ pub fn encode_behind(mut out: Vec<u8>, body: &impl Put) -> Vec<u8> {
     body.put(&mut out);
     out.extend_from_slice(GROWN);
     out
+}
+
+/// Encodes the parts of a transaction one after another, each with its [`TxParty::groups`], and says where each lies.
+pub fn encode_parts(parts: impl ExactSizeIterator<Item = (TxPart, TxGroups)>) -> (Vec<TxPartPlace>, Vec<u8>) {
+    // Room for a change of names in a directory.
+    let mut payload = Vec::with_capacity(512);
+    let mut places = Vec::with_capacity(parts.len());
+    for (part, groups) in parts {
+        let before = payload.len();
+        payload = encode_behind(payload, &part);
+        let (target, len) = (part.target, (payload.len() - before) as u64);
+        places.push(TxPartPlace { target, len, groups });
+    }
+    (places, payload)
 }
 
 /// As [`crate::decode`].

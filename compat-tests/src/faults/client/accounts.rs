@@ -3,8 +3,9 @@
 //! An account holds its balance and, for each client, the number of the last transfer by it that touched the account. Nobody
 //! ever has money that another lacks, so all balances add up to 0; and no acknowledged transfer may be missing, half or whole.
 
+use super::protocol::{Kind, Setup, wrong};
+use super::session::{Session, Workload};
 use super::transaction::{attempt, is_conflict};
-use super::{Kind, Session, Setup, Workload, wrong};
 use daos_api::{FetchValue, Object, UpdateValue};
 use daos_common::Result;
 use daos_compat_tests::checks::ledger::{Change, Ledger, Outcome};

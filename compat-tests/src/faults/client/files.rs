@@ -5,7 +5,8 @@
 //! A name whose state a fault has left open isn't used for changes any more; another takes its turn.
 
 use super::objects::state_of;
-use super::{Session, Setup, Workload, wrong};
+use super::protocol::{Setup, wrong};
+use super::session::{Session, Workload};
 use daos_api::{Anchor, PoolRef};
 use daos_compat_tests::checks::content::content;
 use daos_compat_tests::checks::ledger::{Change, Ledger, Outcome, State};

@@ -2,9 +2,10 @@
 //!
 //! A list is a single value. Lists that have become long are left for new ones: a history holds every list that was read.
 
+use super::protocol::{Kind, Setup};
 use super::recorder::Recorder;
+use super::session::{Session, Workload};
 use super::transaction::{attempt, is_conflict};
-use super::{Kind, Session, Setup, Workload};
 use daos_api::{FetchValue, Object, UpdateValue};
 use daos_common::Result;
 use daos_compat_tests::checks::history::{Operation, Step, What};

@@ -1,6 +1,6 @@
 //! Plain loads that are measured: 1 MiB writes and reads of arrays by several threads, and small updates one after another.
 
-use super::{OID_HIGH, Session};
+use super::session::{OID_HIGH, Session};
 use crate::class::Class;
 use crate::client::transaction::NONE;
 use clap::{Args, ValueEnum};

@@ -3,7 +3,8 @@
 //! Places of the ledger: `OBJECT/DKEY/value`, and `OBJECT/DKEY/cell/N` for each piece of the array, so that a write of several
 //! pieces must be there piece by piece.
 
-use super::{Kind, Session, Setup, Workload, wrong};
+use super::protocol::{Kind, Setup, wrong};
+use super::session::{Session, Workload};
 use crate::client::transaction::NONE;
 use daos_api::{Extent, FetchValue, Object, UpdateValue};
 use daos_common::{ObjectId, Result};

@@ -1,6 +1,6 @@
 //! Writes a history: each operation when it is called, and again when it has ended.
 
-use super::{Setup, now_ns};
+use super::protocol::{Setup, now_ns};
 use daos_compat_tests::checks::history::{Event, Operation, What};
 use std::fs::File;
 use std::io::Write;

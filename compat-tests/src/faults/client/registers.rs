@@ -4,9 +4,10 @@
 //! A value says how many stand before it in its register, more or less; after some hundred its clients go on with another
 //! register, so that the judge has many short histories.
 
+use super::protocol::{Kind, Setup};
 use super::recorder::Recorder;
+use super::session::{Session, Workload};
 use super::transaction::{NONE, attempt, is_conflict};
-use super::{Kind, Session, Setup, Workload};
 use daos_api::{FetchValue, Object, UpdateValue};
 use daos_common::Result;
 use daos_compat_tests::checks::history::{Operation, What};

@@ -6,9 +6,8 @@
 use super::conditions::Files;
 use daos_common::{Epoch, ObjectId, Result, UnitOid, flags, head};
 use daos_wire as wire;
-use daos_wire::tx::{
-    Peek, Precondition, ReadScope, TxPart, TxPartPlace, TxRead, TxWrite, Unlink, encode_parts, split_parts,
-};
+use daos_wire::direct::encode_parts;
+use daos_wire::tx::{Peek, Precondition, ReadScope, TxPart, TxPartPlace, TxRead, TxWrite, Unlink, split_parts};
 
 impl Files<'_> {
     /// The completed parts, encoded; `None` if the entry doesn't match, or its file isn't in a head beside it.

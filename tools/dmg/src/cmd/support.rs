@@ -2,7 +2,6 @@
 //! itself can tell of the system goes into the same folder here.
 
 use super::storage::error_lines;
-use crate::cli;
 use crate::context::{ByHost, Context, LONG_TIMEOUT};
 use clap::{Args, Subcommand};
 use daos_cli::support::{Collect, LogKinds, Part, archive, keep};
@@ -41,8 +40,8 @@ pub struct CollectLog {
 }
 
 impl Support {
-    /// Runs it.
-    pub async fn run(self, context: &Context) -> Result<Outcome> {
+    /// Runs it. `answer` carries out another command line of dmg.
+    pub async fn run(self, context: &Context, answer: impl AsyncFn(&str) -> Result<Outcome>) -> Result<Outcome> {
         let Support::CollectLog(CollectLog { collect, kinds }) = self;
         // Wrong dates are better told before anything is made.
         collect.period()?;
@@ -51,7 +50,7 @@ impl Support {
         let request = collect.request(&folder);
         if kinds.is_none() {
             for question in QUESTIONS {
-                let said = match Box::pin(cli::answer(context, question)).await {
+                let said = match Box::pin(answer(question)).await {
                     Ok(outcome) => outcome.text,
                     Err(error) => format!("{error}\n"),
                 };
