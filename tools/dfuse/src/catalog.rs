@@ -3,8 +3,8 @@
 //! Each is a directory named by its UUID, as upstream has it, with its label beside it as a symlink. Nothing can be changed here. The
 //! lists are asked for anew for each lookup and listing; the inodes of pools and labels are few, and are kept for good.
 
-use crate::handles::locked;
 use crate::inodes::{FIRST_OF_CONTAINERS, ROOT};
+use crate::sync::locked;
 use daos_api::Pool;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::layout::entry::Time;

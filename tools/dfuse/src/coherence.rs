@@ -9,10 +9,9 @@
 //! keeps the old mtime: it is given that one before reads, and other answers are marked as overtaken, so that they reach only the program.
 
 use crate::convert;
-use crate::inodes::Inode;
+use crate::inodes::{Inode, Pages};
 use crate::kernel::Kernel;
 use daos_api::Generation;
-use daos_dfs::layout::entry::Time;
 use daos_dfs::mount::node::NodeKind;
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::promise;
@@ -33,27 +32,6 @@ pub enum Occasion {
     Read,
     /// It has changed them, and takes the mtime without a look at its pages.
     Change,
-}
-
-/// What the kernel's pages of a file are known to be.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Pages {
-    /// As the file was at the mtime that the kernel has.
-    #[default]
-    OfItsTime,
-    /// Up to date as long as this generation lasts; the kernel has this mtime.
-    Current(Generation, Time),
-    /// Perhaps older than its mtime.
-    Suspect,
-}
-
-impl Pages {
-    /// Notes a change of this mount that has not gone through them.
-    pub fn forget_generation(&mut self) {
-        if let Pages::Current(..) = self {
-            *self = Pages::OfItsTime;
-        }
-    }
 }
 
 /// The attributes that were last read of an inode as the kernel gets them, and their timeout.

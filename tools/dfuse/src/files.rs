@@ -1,8 +1,7 @@
 //! What requests about one inode mean: its attributes, opening it, and how the kernel may cache its contents.
 
-use crate::coherence::Pages;
 use crate::handles::Handle;
-use crate::inodes::{Inode, Standing};
+use crate::inodes::{Inode, Pages, Standing};
 use crate::links;
 use crate::revalidate::has_moved;
 use crate::tree::{Content, Tree};

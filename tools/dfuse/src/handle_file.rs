@@ -7,28 +7,17 @@
 //! | 17 | u64, little endian | length of the pool's global handle |
 //! | 25 | | that handle, then the container's |
 
+use crate::borrowed::Borrowed;
 use crate::volume::Volume;
-use daos_api::{Container, Pool, PropList};
-use daos_common::props::{co, po};
+use daos_api::{Container, Pool};
 use daos_common::{Der, Result};
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::Path;
-use uuid::Uuid;
 
 const MAGIC: &[u8] = b"dfuse handles 1\n";
 /// More than the handles of the largest pool take.
 const BYTES_MAX: u64 = 64 << 20;
-
-/// Another mount's handles. Dropping them leaves them open there.
-pub struct Borrowed {
-    /// The container; dropped before its pool.
-    pub container: Container,
-    /// The pool.
-    pub pool: Pool,
-    /// They allow writing.
-    pub is_writable: bool,
-}
 
 /// Replaces a file by one with a mount's handles. Only its owner can read it: whoever has them has the mount's rights.
 ///
@@ -62,25 +51,4 @@ pub fn read(path: &Path) -> Result<Borrowed> {
         parts.ok_or_else(|| Der::INVAL.err("it holds no handles: dfuse --dump-handles writes them"))?;
     let pool = Pool::from_global(pool)?;
     Ok(Borrowed { container: Container::from_global(pool.as_ref(), container)?, pool, is_writable })
-}
-
-impl Borrowed {
-    /// Checks that they are open, and those of the pool and container with these labels or UUIDs.
-    ///
-    /// # Errors
-    /// `INVAL`: they are another's; `NO_HDL`: they were closed.
-    pub fn check(&self, pool: &str, container: &str) -> Result<()> {
-        let (mut of_pool, mut of_container) = (PropList::query(&[po::LABEL]), PropList::query(&[co::LABEL]));
-        let hint = "using the handles, which last only as long as the mount that dumped them";
-        let pool_uuid = self.pool.as_ref().query(0).map_err(|error| error.at(hint))?.uuid;
-        self.pool.as_ref().query_props(&mut of_pool)?;
-        let uuid = self.container.as_ref().query(&mut of_container).map_err(|error| error.at(hint))?.uuid;
-        let is = |name: &str, uuid, label: Option<String>| {
-            Uuid::parse_str(name) == Ok(uuid) || label.as_deref() == Some(name)
-        };
-        if is(pool, pool_uuid, of_pool.text(po::LABEL)) && is(container, uuid, of_container.text(co::LABEL)) {
-            return Ok(());
-        }
-        Err(Der::INVAL.err(format!("it is for container {uuid} of pool {pool_uuid}, not for {container} of {pool}")))
-    }
 }

@@ -3,12 +3,13 @@
 use crate::inodes::Inode;
 use crate::lease::Role;
 use crate::snapshot_list::Shown;
+use crate::sync::locked;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::mount::open_files::Hold;
 use daos_dfs::ops::listing::Listing;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// One opening of a file or directory.
 pub struct Handle {
@@ -112,9 +113,4 @@ impl Handles {
     pub fn count(&self) -> u64 {
         locked(&self.open).len() as u64
     }
-}
-
-/// A lock, whatever a panic left.
-pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

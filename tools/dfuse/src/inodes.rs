@@ -5,12 +5,13 @@
 //! as long as one of its inodes is kept. A directory has an inode for each of its [`crate::routes`].
 
 use crate::caching::Caching;
-use crate::coherence::Pages;
 use crate::lease::Leases;
+use crate::pending::Pending;
 use crate::routes::Route;
 use crate::volume::Volume;
-use crate::write_back::Pending;
+use daos_api::Generation;
 use daos_common::ObjectId;
+use daos_dfs::layout::entry::Time;
 use daos_dfs::layout::location::Location;
 use daos_dfs::mount::node::{Node, NodeKind};
 use daos_dfs::ops::attr::Stat;
@@ -94,6 +95,27 @@ pub enum Standing {
     Superseded,
     /// The directory is a link to a container that can't be opened. It can only be removed.
     BrokenLink,
+}
+
+/// What the kernel's pages of a file are known to be.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Pages {
+    /// As the file was at the mtime that the kernel has.
+    #[default]
+    OfItsTime,
+    /// Up to date as long as this generation lasts; the kernel has this mtime.
+    Current(Generation, Time),
+    /// Perhaps older than its mtime.
+    Suspect,
+}
+
+impl Pages {
+    /// Notes a change of this mount that has not gone through them.
+    pub fn forget_generation(&mut self) {
+        if let Pages::Current(..) = self {
+            *self = Pages::OfItsTime;
+        }
+    }
 }
 
 impl Inode {

@@ -5,7 +5,7 @@
 //!
 //! Cost: one more round trip to look up a directory whose inode was changed since it was made.
 
-use crate::handles::locked;
+use crate::sync::locked;
 use crate::volume::{Access, Volume};
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};

@@ -7,6 +7,7 @@
 
 mod answers;
 mod background;
+mod borrowed;
 mod caching;
 mod catalog;
 mod coherence;
@@ -24,6 +25,7 @@ mod lock_flags;
 mod locks;
 mod mount_helper;
 mod options;
+mod pending;
 mod queues;
 mod readdir;
 mod recalls;
@@ -35,8 +37,10 @@ mod service;
 mod signals;
 mod snapshot_list;
 mod snapshots;
+mod sync;
 mod threads;
 mod tree;
+mod views;
 mod volume;
 mod write_back;
 

@@ -1,6 +1,6 @@
 //! Event queues: calls that are answered from their completions, on a queue's thread, while the serving threads go on.
 
-use crate::handles::locked;
+use crate::sync::locked;
 use crate::threads::{Blocked, Threads};
 use daos_api::aio::Queue;
 use daos_dfs::errno::Result;

@@ -1,10 +1,11 @@
 //! Reading a directory for the kernel: `.` and `..`, then the entries from a position on ([`daos_dfs::ops::listing`]).
 
 use crate::catalog::{Catalog, Found};
-use crate::handles::{Handle, locked};
+use crate::handles::Handle;
 use crate::inodes::{FIRST_OF_CONTAINERS, Inode, ROOT};
 use crate::routes::Route;
 use crate::snapshots;
+use crate::sync::locked;
 use crate::tree::Tree;
 use daos_api::Snapshot;
 use daos_dfs::errno::Result;

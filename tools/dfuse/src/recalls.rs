@@ -1,7 +1,7 @@
 //! The leases that the engines grant a mount (`daos_wire::lease`): one queue answers the recalls of all its containers.
 
-use crate::handles::locked;
 use crate::queues::{self, LazyQueue};
+use crate::sync::locked;
 use daos_api::ContRef;
 use daos_api::aio::Queue;
 use daos_common::{Der, ObjectId};

@@ -4,8 +4,8 @@
 //! call. The request doesn't say whether it came by a name, or by a descriptor or working directory, which stay good. So a thread is
 //! never sent back twice in one call; for a directory only once at all, and for a file in every call.
 
-use crate::handles::locked;
 use crate::inodes::Inode;
+use crate::sync::locked;
 use daos_dfs::errno::{Errno, Result};
 use std::collections::HashMap;
 use std::sync::Mutex;

@@ -20,6 +20,7 @@ use crate::revalidate::has_moved;
 use crate::snapshots;
 use crate::threads::Threads;
 use crate::tree::Content;
+use crate::views;
 use daos_dfs::errno;
 use daos_dfs::layout::entry;
 use daos_dfs::layout::entry::Time;
@@ -113,7 +114,7 @@ impl Filesystem for Service {
                 (own.tree.lookup(caller.thread, &parent, &name), parent.volume.caching().missing_names);
             if !matches!(found, Err(errno::Errno(libc::ENOENT))) {
                 return own.reply_entry(found, reply);
-            } else if snapshots::is_reserved(&parent, &name) {
+            } else if views::is_reserved(&parent, &name) {
                 return own.reply_entry(snapshots::enter_directory(&own.tree, &parent), reply);
             }
             // In a directory that has moved, the call may have been sent back and may go on to make the name.

@@ -3,7 +3,7 @@
 //! Every use asks the pool service, so a snapshot that was made or destroyed elsewhere counts at once. Cost: one round trip, and two
 //! more when the container has changed.
 
-use crate::handles::locked;
+use crate::sync::locked;
 use daos_api::{ContRef, PropList, Snapshot};
 use daos_common::props::co;
 use daos_dfs::errno::Result;

@@ -1,66 +1,25 @@
 //! The snapshot directory: `.snap` in the root of each container, with a read-only tree for each snapshot.
 //!
 //! `.snap` is stored nowhere. It answers a lookup that has found no entry of that name, so a stored one wins and other lookups pay
-//! nothing. It and each snapshot are volumes of their own over the container's handles ([`Volume::view`]): their inodes have numbers
+//! nothing. It and each snapshot are volumes of their own over the container's handles ([`crate::views`]): their inodes have numbers
 //! and pages apart from the live ones, and the interception libraries are told the snapshot's epoch.
 //!
 //! A snapshot is identified by its epoch. The kernel may not cache its name, which can be given to another one at any time.
 
-use crate::handles::{Handles, locked};
+use crate::handles::Handles;
 use crate::inodes::Inode;
 use crate::rights;
 use crate::tree::Tree;
-use crate::volume::Volume;
+use crate::views::DIRECTORY;
 use crate::write_back::WriteBack;
-use daos_api::NO_TX;
 use daos_common::ids::EPOCH_MAX;
 use daos_dfs::errno::{Errno, Result};
-use daos_dfs::layout::entry;
 use daos_dfs::mount::dfs::Ids;
 use daos_dfs::ops::size;
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::Arc;
 
-/// Name of the directory.
-const DIRECTORY: &[u8] = b".snap";
 /// Longest name of a snapshot in bytes.
 const NAME_MAX_BYTES: usize = daos_sys::DAOS_SNAPSHOT_MAX_LEN as usize - 1;
-
-/// The views that the kernel has inodes of, by the id of the live volume and the epoch; [`EPOCH_MAX`] for `.snap` itself.
-#[derive(Default)]
-pub struct Views(Mutex<HashMap<(u64, u64), Weak<Volume>>>);
-
-impl Views {
-    fn open(&self, live: &Arc<Volume>, epoch: u64) -> Result<Arc<Volume>> {
-        let key = (live.id, epoch);
-        if let Some(view) = locked(&self.0).get(&key).and_then(Weak::upgrade) {
-            return Ok(view);
-        }
-        let (opened, mut open) = (Arc::new(Volume::view(live, epoch)?), locked(&self.0));
-        open.retain(|_, view| view.strong_count() > 0);
-        // Another thread may have been quicker.
-        Ok(open.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
-            open.insert(key, Arc::downgrade(&opened));
-            opened
-        }))
-    }
-}
-
-/// Whether a name is the snapshot directory's, unless an entry has it.
-pub fn is_reserved(parent: &Inode, name: &[u8]) -> bool {
-    name == DIRECTORY && parent.is_container_root() && parent.volume.is_live()
-}
-
-/// Refuses to remove, move or replace the snapshot directory.
-///
-/// # Errors
-/// EROFS; what reading the entry gives.
-pub fn check_not_directory(parent: &Inode, name: &[u8]) -> Result<()> {
-    if is_reserved(parent, name) && entry::fetch(&parent.node.directory()?.object, NO_TX, name)?.is_none() {
-        return Errno::err(libc::EROFS);
-    }
-    Ok(())
-}
 
 /// Gives the kernel a reference to the snapshot directory of a container's root.
 ///

@@ -4,7 +4,7 @@
 //! reads and writes go to [event queues](crate::queues). Other requests are sequences of blocking libdfs calls, and go to spare threads,
 //! which exist only while they are needed. So an engine that hangs holds up only the programs that need it.
 
-use crate::handles::locked;
+use crate::sync::locked;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};

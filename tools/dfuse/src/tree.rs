@@ -7,7 +7,7 @@ use crate::kernel::{Kernel, in_thread};
 use crate::links::{self, Links, Way};
 use crate::revalidate::{Retries, has_moved, retries_lookups};
 use crate::routes::Route;
-use crate::snapshots::{self, Views};
+use crate::views::{self, Views};
 use crate::volume::{Access, Volume};
 use daos_api::NO_TX;
 use daos_common::ObjectId;
@@ -468,7 +468,7 @@ fn inherited(parent: &Inode, mode: u32, owner: Ids) -> (u32, Ids) {
 fn check_changeable(parent: &Inode, name: &[u8]) -> Result<()> {
     check_length(name)?;
     parent.volume.check_changeable()?;
-    snapshots::check_not_directory(parent, name)
+    views::check_not_directory(parent, name)
 }
 
 fn check_length(name: &[u8]) -> Result<()> {

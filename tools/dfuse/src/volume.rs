@@ -1,8 +1,8 @@
 //! A container that is open for a mount: the mounted one, or one that a link or a pool's directory leads to; or a view of one
 //! below its `.snap` ([`crate::snapshots`]).
 
+use crate::borrowed::Borrowed;
 use crate::caching::Caching;
-use crate::handle_file::Borrowed;
 use crate::queues::LazyQueue;
 use crate::recalls::Recalls;
 use crate::routes::Routes;

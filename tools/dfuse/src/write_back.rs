@@ -3,9 +3,11 @@
 //! They are sent before any other use of the file through this mount, and by one thread when their lease is recalled or about to end.
 //! That thread also stores the lock tables that are due. An error is told once through each handle, by its next write, fsync or close.
 
-use crate::handles::{Handle, locked};
+use crate::handles::Handle;
 use crate::inodes::Inode;
 use crate::kernel::{Kernel, in_thread};
+use crate::pending::State;
+use crate::sync::locked;
 use crate::volume::Volume;
 use daos_common::ObjectId;
 use daos_dfs::errno::{Errno, Result};
@@ -14,7 +16,7 @@ use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::gather::{Gathered, Position};
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, Weak, mpsc};
 
 /// A longer write gains little by it.
@@ -23,35 +25,6 @@ const WRITE_MAX_BYTES: usize = 128 << 10;
 const FIRST_WRITES: u32 = 2;
 /// Files of which writes are gathered at a time, with at most 1 MiB each. All may be due at once.
 const FILES_MAX: usize = 64;
-
-/// What is held back of one file.
-#[derive(Default)]
-pub struct Pending {
-    state: Mutex<State>,
-    /// Writes have been gathered at some time.
-    is_used: AtomicBool,
-    /// Flushes that have failed.
-    failures: AtomicU64,
-}
-
-#[derive(Default)]
-struct State {
-    gathered: Gathered,
-    writes: u32,
-    last_error: Option<Errno>,
-}
-
-impl Pending {
-    /// Whether the stored size may have been behind what programs have written.
-    pub fn is_used(&self) -> bool {
-        self.is_used.load(Ordering::Acquire)
-    }
-
-    /// Flushes that have failed so far.
-    pub fn failures(&self) -> u64 {
-        self.failures.load(Ordering::Acquire)
-    }
-}
 
 /// The write-back of a mount.
 pub struct WriteBack {
@@ -114,7 +87,9 @@ impl WriteBack {
             self.send(inode, &mut state, Gathered::flush);
         }
         check(handle, &state)?;
-        inode.pending.is_used.fetch_or(is_wanted, Ordering::AcqRel);
+        if is_wanted {
+            inode.pending.mark_used();
+        }
         if is_wanted && state.gathered.add(&volume.dfs, &inode.node, position, data)? {
             return Ok(true);
         }
@@ -190,7 +165,7 @@ impl WriteBack {
         let (name, cause) = (inode.node.location().name, std::io::Error::from_raw_os_error(error.0));
         eprintln!("dfuse: gathered writes to \"{}\" are lost: {cause}", name.escape_ascii());
         state.last_error = Some(error);
-        inode.pending.failures.fetch_add(1, Ordering::AcqRel);
+        inode.pending.count_failure();
         // The kernel's pages have what the file hasn't.
         let (kernel, inode) = (self.kernel.clone(), inode.clone());
         in_thread(move || _ = kernel.drop_pages(&inode));

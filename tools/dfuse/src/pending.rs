@@ -1,0 +1,50 @@
+//! A file's gathered writes that are not sent yet, and their failures. [`crate::write_back`] decides when they are sent.
+
+use daos_dfs::errno::Errno;
+use daos_dfs::ops::gather::Gathered;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// What is held back of one file.
+#[derive(Default)]
+pub struct Pending {
+    /// Locked while they are added to or sent.
+    pub state: Mutex<State>,
+    /// Writes have been gathered at some time.
+    is_used: AtomicBool,
+    /// Flushes that have failed.
+    failures: AtomicU64,
+}
+
+/// The writes of [`Pending`].
+#[derive(Default)]
+pub struct State {
+    /// Their data.
+    pub gathered: Gathered,
+    /// Writes to the file so far, gathered or not.
+    pub writes: u32,
+    /// Why the last flush that failed did.
+    pub last_error: Option<Errno>,
+}
+
+impl Pending {
+    /// Whether the stored size may have been behind what programs have written.
+    pub fn is_used(&self) -> bool {
+        self.is_used.load(Ordering::Acquire)
+    }
+
+    /// Notes that a write is about to be gathered.
+    pub fn mark_used(&self) {
+        self.is_used.store(true, Ordering::Release);
+    }
+
+    /// Flushes that have failed so far.
+    pub fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Acquire)
+    }
+
+    /// Counts a flush that has failed.
+    pub fn count_failure(&self) {
+        self.failures.fetch_add(1, Ordering::AcqRel);
+    }
+}
