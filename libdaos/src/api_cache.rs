@@ -4,6 +4,7 @@ use crate::c::{Length, Out, SgList, key, null};
 use crate::call::Call;
 use crate::failure::answer;
 use crate::handles::{CONTAINERS, OBJECTS};
+use daos_client::api::files::prefetch_entries;
 use daos_common::{Key, ObjectId};
 use daos_sys::{d_sg_list_t, daos_array_stbuf_t, daos_event_t, daos_handle_t, daos_key_t, daos_obj_id_t, daos_size_t};
 use std::ffi::c_int;
@@ -91,7 +92,7 @@ daos_export::export! { Der;
             }
             // SAFETY: the contract of `c`: it has `nr` keys.
             let names = (0..nr as usize).map(|at| unsafe { key(names.add(at), "name") }).collect::<Result<_, _>>()?;
-            Ok(move |context| async move { directory.prefetch_entries(&context, names).await })
+            Ok(move |context| async move { prefetch_entries(&directory, &context, names).await })
         })
     }
 

@@ -6,6 +6,7 @@ use crate::call::Call;
 use crate::failure::answer;
 use crate::handles::{ARRAYS, CONTAINERS, OBJECTS, TRANSACTIONS};
 use daos_client::api::array::{Array, ArrayStat};
+use daos_client::api::files::fetch_entry;
 use daos_common::{Der, ObjectId, Result};
 use daos_sys::{d_iov_t, d_sg_list_t, daos_array_stbuf_t, daos_handle_t, daos_key_t, daos_obj_id_t, daos_size_t};
 use daos_wire::tx::Unlink;
@@ -44,7 +45,7 @@ daos_export::export! { Der;
                 (Out::required(has_stat, "has_stat")?, Out::required(stbuf, "stbuf")?, Out::required(stored, "stored")?)
             };
             Ok(move |context| async move {
-                let stat = directory.fetch_entry(&context, dkey, akey, &inode).await?;
+                let stat = fetch_entry(&directory, &context, dkey, akey, &inode).await?;
                 has_stat.set(stat.is_some());
                 stbuf.set(stbuf_of(stat.unwrap_or_default()));
                 stored.set(stat.unwrap_or_default().stored);

@@ -6,6 +6,7 @@ use crate::c::{Length, Out, OutArray, SgList, elements, key};
 use crate::call::Call;
 use crate::failure::answer;
 use crate::handles::{CONTAINERS, OBJECTS, TRANSACTIONS, close_object};
+use daos_client::api::times;
 use daos_client::object::anchor::Anchor;
 use daos_client::object::handle::OPEN_KEYS_EPOCH;
 use daos_client::read::list::KeyList;
@@ -439,7 +440,7 @@ daos_export::export! { Der;
             // SAFETY: the contract of `c`.
             let place = unsafe { Out::required(epoch, "epoch") }?;
             Ok(move |context| async move {
-                let times = object.times(&context, view).await?;
+                let times = times::of(&object, &context, view).await?;
                 place.set(if object.mode() & OPEN_KEYS_EPOCH != 0 { times.keys_changed } else { times.written });
                 Ok(())
             })

@@ -7,7 +7,7 @@ use crate::c::{Out, OutArray, SgList, elements, key, null};
 use crate::call::Call;
 use crate::failure::answer;
 use crate::handles::{CONTAINERS, OBJECTS};
-use daos_client::api::pipeline::{Packer, PipelineFound, PipelineRun};
+use daos_client::api::pipeline::{Packer, PipelineFound, PipelineRun, run_pipeline};
 use daos_client::object::anchor::Anchor;
 use daos_common::pipeline::{DataType, Filter, FilterKind, PIPELINE_VERSION, Part, PartKind, Pipeline, Program};
 use daos_common::{Der, Result};
@@ -413,7 +413,7 @@ daos_export::export! { Der;
                 let (mut keys, mut values) = (packer(places.keys), packer(places.values));
                 let (wanted_keys, wanted_values) =
                     (places.keys.map(|_| &mut keys), places.values.map(|_| &mut values));
-                let found = object.run_pipeline(&context, &run, &mut anchor, wanted_keys, wanted_values).await?;
+                let found = run_pipeline(&object, &context, &run, &mut anchor, wanted_keys, wanted_values).await?;
                 places.give(&found, &anchor, &keys, &values);
                 Ok(())
             })

@@ -4,7 +4,7 @@ use crate::c::{Out, OutArray, null, text};
 use crate::call::Call;
 use crate::failure::answer;
 use crate::handles::{CONTAINERS, OBJECTS};
-use daos_client::api::oit::{MARK_MAX_BYTES, OitAnchor, OitEntry};
+use daos_client::api::oit::{MARK_MAX_BYTES, OitAnchor, OitEntry, Table};
 use daos_client::block_on;
 use daos_client::object::handle::{OPEN_RO, OPEN_RW, Object};
 use daos_common::{Der, Error, ObjectId, Result, flags};
@@ -116,13 +116,13 @@ where
         }
         // SAFETY: the contract of this function.
         let places = unsafe { OutArray::new(oids, count.get() as usize) };
-        table.check_oit()?;
+        Table::of(&table)?;
         Ok(move |context| async move {
             let mut at = take_anchor(&anchor.get());
             let mut given = 0;
             // Until something is let through: an empty answer that isn't the last would end a careless caller's loop.
             while given == 0 && !at.is_eof() {
-                for entry in table.list_oit(&context, &mut at, places.len(), chosen.is_some()).await? {
+                for entry in Table::of(&table)?.list(&context, &mut at, places.len(), chosen.is_some()).await? {
                     if chosen.as_ref().map_or(Ok(true), |chosen| chosen(&entry))? {
                         places.set(given, daos_obj_id_t { lo: entry.oid.lo, hi: entry.oid.hi });
                         given += 1;
@@ -295,7 +295,7 @@ let tables = container.destroy_snapshots(&context, epr.epr_lo, epr.epr_hi).await
         // SAFETY: the contract of `c`.
         unsafe { Call::on(ev) }.run_boxed(|| {
             let (container, table) = (CONTAINERS.get(coh.cookie)?, OBJECTS.get(oh.cookie)?);
-            table.check_oit()?;
+            Table::of(&table)?;
             Ok(move |context| async move { container.destroy_oit(&context, table.oid().lo).await })
         })
     }
@@ -324,7 +324,7 @@ let tables = container.destroy_snapshots(&context, epr.epr_lo, epr.epr_hi).await
     fn daos_oit_close(oh: daos_handle_t, ev: *mut daos_event_t) -> c_int {
         // SAFETY: the contract of `c`.
         unsafe { Call::on(ev) }.finish(|| {
-            OBJECTS.get(oh.cookie)?.check_oit()?;
+            Table::of(&*OBJECTS.get(oh.cookie)?)?;
             OBJECTS.remove(oh.cookie).map(drop)
         })
     }
@@ -382,7 +382,7 @@ let tables = container.destroy_snapshots(&context, epr.epr_lo, epr.epr_hi).await
                 Some(iov) => unsafe { crate::c::key(iov, "marker") }?,
             };
             let oid = ObjectId { lo: oid.lo, hi: oid.hi };
-            Ok(move |context| async move { table.mark_oit(&context, oid, &mark).await })
+            Ok(move |context| async move { Table::of(&table)?.mark(&context, oid, &mark).await })
         })
     }
 }

@@ -15,7 +15,7 @@ use crate::api_object::view;
 use crate::c::{Length, Out, OutArray, SgList, null};
 use crate::call::Call;
 use crate::handles::OBJECTS;
-use daos_client::api::enumerate::{EntryKind, Enumerated, Position};
+use daos_client::api::enumerate::{EntryKind, Enumerated, Enumeration, Position};
 use daos_common::{Der, Result};
 use daos_sys::{daos_anchor_t, daos_event_t, daos_key_desc_t, daos_obj_list_obj_t};
 use std::ffi::c_int;
@@ -90,7 +90,8 @@ pub(crate) unsafe fn list_object(a: &daos_obj_list_obj_t, ev: *mut daos_event_t)
         Ok(move |context| async move {
             let (mut at, limit) = (places.position(), places.count.get() as usize);
             let room = places.list.memory(Length::Room).len();
-            let found = object.enumerate(&context, view, &mut at, limit, room, descending).await?;
+            let enumeration = Enumeration { object: &object, context: &context, view: &view, descending };
+            let found = enumeration.advance(&mut at, limit, room).await?;
             places.give(found, &at)
         })
     })

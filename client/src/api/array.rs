@@ -12,9 +12,12 @@
 //! unless the array is known not to have changed. A read is not of one moment: if the array grows and is cut again during one, zeros
 //! may stand for what was there in between.
 
+use super::times::with_times;
 use crate::object::anchor::Anchor;
 use crate::object::handle::{OPEN_SALVAGE, Object};
 use crate::object::split::Fetched;
+use crate::read::entries::cache_for;
+use crate::read::head::File;
 use crate::read::list::KeyList;
 use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
 use crate::runtime::context::Context;
@@ -338,7 +341,7 @@ impl Array {
     /// Whether the fetch of a read's first part may also tell that the array ends in it.
     fn may_fit_first_chunk(&self, view: &View, parts: &[ChunkPart], before: Option<(u64, Epoch)>) -> bool {
         let (object, [ChunkPart { dkey: 1, .. }, rest @ ..]) = (&self.object, parts) else { return false };
-        let is_in_head = || object.headed().is_some_and(|file| !file.is_known_moved());
+        let is_in_head = || File::of(object).is_some_and(|file| !file.is_known_moved());
         matches!(view, View::Newest)
             && object.knows_reach()
             && !object.container.is_framed
@@ -420,14 +423,14 @@ impl Array {
         Ok(self.told(self.object.query_key(context, view, END, Vec::new(), AKEY.to_vec()).await?))
     }
 
-    /// Size and newest change, which is as [`Object::times`] tells it.
+    /// Size and newest change, which is as [`super::times::of`] tells it.
     ///
     /// # Errors
     /// As [`Object::query_key`].
     pub async fn stat(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<ArrayStat> {
         let view = view.into();
         let query = || self.object.query_key(context, &view, END, Vec::new(), AKEY.to_vec());
-        let (found, times) = self.object.with_times(context, &view, query).await?;
+        let (found, times) = with_times(&self.object, context, &view, query).await?;
         Ok(ArrayStat { max_epoch: times.written, ..self.told(found) })
     }
 
@@ -445,13 +448,13 @@ impl Array {
 
     /// The cache, if it can answer for this array in a view: that has to be a file of libdfs.
     pub(super) fn cache_for(&self, view: &View) -> Option<&crate::cache::table::Cache> {
-        self.object.cache_for(view).filter(|_| self.object.knows_reach())
+        cache_for(&self.object, view).filter(|_| self.object.knows_reach())
     }
 
     /// As [`Array::stat_stored`], from the engines.
     pub(super) async fn query_stat(&self, context: &Rc<Context>, view: &View) -> Result<ArrayStat> {
         let query = || self.object.query_and_count(context, view, END, AKEY.to_vec());
-        let (found, times) = self.object.with_times(context, view, query).await?;
+        let (found, times) = with_times(&self.object, context, view, query).await?;
         Ok(ArrayStat { max_epoch: times.written, ..self.told(found) })
     }
 
@@ -544,7 +547,7 @@ impl Array {
             });
             Ok(finish_all(anchors.map(|anchor| list_chunks(context, view, part, anchor))).await?.concat())
         };
-        let mut found = match self.object.headed() {
+        let mut found = match File::of(&self.object) {
             Some(file) => Box::pin(file.read(context, view, list)).await?,
             None => Box::pin(list(&self.object)).await?,
         };

@@ -7,8 +7,11 @@ use super::array::{Array, ArrayStat};
 use super::files::stat_together;
 use crate::cache::contents::FileStat;
 use crate::cache::table::{Cache, Need, Ticket};
+use crate::lease::acquire::need;
 use crate::object::handle::Object;
+use crate::read::entries::CachedDirectory;
 use crate::read::fan_out::CONCURRENT_SHARDS;
+use crate::read::head::File;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
 use daos_common::Result;
@@ -30,7 +33,7 @@ enum Extent {
 
 impl Extent {
     fn of(file: &Object) -> Extent {
-        match file.headed() {
+        match File::of(file) {
             Some(headed) if headed.is_known_moved() => Extent::Body(headed.body().known_reach()),
             Some(_) => Extent::Head,
             None => Extent::Body(file.known_reach()),
@@ -39,8 +42,8 @@ impl Extent {
 
     fn need(self, file: &Object) -> Option<Need> {
         match self {
-            Extent::Head => file.headed()?.head().need([0]),
-            Extent::Body(reach) => file.need(reach.groups(file.groups())),
+            Extent::Head => need(File::of(file)?.head(), [0]),
+            Extent::Body(reach) => need(file, reach.groups(file.groups())),
         }
     }
 }
@@ -63,28 +66,26 @@ impl Miss<'_> {
     }
 }
 
-impl Object {
-    /// As [`Object::times`], of a directory.
-    pub(super) async fn cached_times(
-        &self,
-        context: &Rc<Context>,
-        cache: &Cache,
-        query: impl AsyncFnOnce() -> Result<Times>,
-    ) -> Result<Times> {
-        let look = || cache.lock().valid(self.oid, context.runtime().now())?.times;
-        if let Some(times) = look() {
-            return Ok(times);
-        }
-        let tickets = self.lease_directory(context, cache).await;
-        if let Some(times) = look() {
-            return Ok(times);
-        }
-        let times = query().await?;
-        if let Some(tickets) = tickets {
-            cache.lock().store(tickets.directory, context.runtime().now(), |contents| contents.times = Some(times));
-        }
-        Ok(times)
+/// As [`super::times::of`], of a directory.
+pub(super) async fn times(
+    directory: &CachedDirectory<'_>,
+    context: &Rc<Context>,
+    query: impl AsyncFnOnce() -> Result<Times>,
+) -> Result<Times> {
+    let CachedDirectory { object, cache } = *directory;
+    let look = || cache.lock().valid(object.oid, context.runtime().now())?.times;
+    if let Some(times) = look() {
+        return Ok(times);
     }
+    let tickets = directory.lease(context).await;
+    if let Some(times) = look() {
+        return Ok(times);
+    }
+    let times = query().await?;
+    if let Some(tickets) = tickets {
+        cache.lock().store(tickets.directory, context.runtime().now(), |contents| contents.times = Some(times));
+    }
+    Ok(times)
 }
 
 /// As [`Array::stat_each`], of files in the container of the cache.

@@ -100,32 +100,35 @@ impl Gathered {
     }
 }
 
-impl Object {
-    /// Goes on with an enumeration: at most `limit` entries of `room_bytes` in all. Extents come in increasing order, or
-    /// `descending`.
+/// An enumeration of an object.
+pub struct Enumeration<'a> {
+    /// The object.
+    pub object: &'a Object,
+    /// Where it runs.
+    pub context: &'a Rc<Context>,
+    /// What it sees.
+    pub view: &'a View,
+    /// Extents come in descending order.
+    pub descending: bool,
+}
+
+impl Enumeration<'_> {
+    /// Continues from `at`, which it moves: at most `limit` entries of `room_bytes` in all.
     ///
     /// # Errors
     /// `INVAL`: a position of another object; as [`Object::list_dkeys`].
-    pub async fn enumerate(
-        &self,
-        context: &Rc<Context>,
-        view: impl Into<View>,
-        at: &mut Position,
-        limit: usize,
-        room_bytes: u64,
-        descending: bool,
-    ) -> Result<Enumerated> {
-        let view = &view.into();
+    pub async fn advance(&self, at: &mut Position, limit: usize, room_bytes: u64) -> Result<Enumerated> {
+        let Enumeration { object, context, view, .. } = *self;
         let mut found = Gathered { entries: Vec::new(), bytes: 0, limit, room: room_bytes, done: 0 };
         while !at.dkey.eof {
             let mut behind = at.dkey.clone();
-            let listed = self.list_dkeys(context, view, &mut behind, 1, KEY_MAX_BYTES).await?;
+            let listed = object.list_dkeys(context, view, &mut behind, 1, KEY_MAX_BYTES).await?;
             if let Some(dkey) = one_key(listed)? {
                 if !found.fits(dkey.len() as u64) {
                     return Ok(found.full(dkey.len() as u64));
                 }
                 found.push(EntryKind::Dkey, dkey.clone());
-                if let Some(bytes) = self.in_dkey(context, view, &dkey, at, &mut found, descending).await? {
+                if let Some(bytes) = self.in_dkey(&dkey, at, &mut found).await? {
                     return Ok(found.full(bytes));
                 }
             }
@@ -136,25 +139,17 @@ impl Object {
     }
 
     /// Enumerates a dkey; the bytes of an entry that has no room.
-    async fn in_dkey(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        dkey: &[u8],
-        at: &mut Position,
-        found: &mut Gathered,
-        descending: bool,
-    ) -> Result<Option<u64>> {
+    async fn in_dkey(&self, dkey: &[u8], at: &mut Position, found: &mut Gathered) -> Result<Option<u64>> {
+        let Enumeration { object, context, view, .. } = *self;
         while !at.akey.eof {
             let mut behind = at.akey.clone();
-            let listed = self.list_akeys(context, view, dkey.to_vec(), &mut behind, 1, KEY_MAX_BYTES).await?;
+            let listed = object.list_akeys(context, view, dkey.to_vec(), &mut behind, 1, KEY_MAX_BYTES).await?;
             if let Some(akey) = one_key(listed)? {
                 if !found.fits(akey.len() as u64) {
                     return Ok(Some(akey.len() as u64));
                 }
                 found.push(EntryKind::Akey, akey.clone());
-                let keys = (dkey, akey.as_slice());
-                if let Some(bytes) = self.in_akey(context, view, keys, at, found, descending).await? {
+                if let Some(bytes) = self.in_akey(dkey, &akey, at, found).await? {
                     return Ok(Some(bytes));
                 }
             }
@@ -164,20 +159,13 @@ impl Object {
         Ok(None)
     }
 
-    async fn in_akey(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        (dkey, akey): (&[u8], &[u8]),
-        at: &mut Position,
-        found: &mut Gathered,
-        descending: bool,
-    ) -> Result<Option<u64>> {
-        let keys = || (dkey.to_vec(), akey.to_vec());
+    async fn in_akey(&self, dkey: &[u8], akey: &[u8], at: &mut Position, found: &mut Gathered) -> Result<Option<u64>> {
+        let Enumeration { object, context, view, descending } = *self;
         if at.extent == Anchor::default() {
-            let ((dkey, akey), mut only) = (keys(), Anchor::default());
+            let mut only = Anchor::default();
             let kind = Some(IodKind::Single);
-            let single = self.list_recxs(context, view, dkey, akey, kind, false, &mut only, 1).await?;
+            let single =
+                object.list_recxs(context, view, dkey.to_vec(), akey.to_vec(), kind, false, &mut only, 1).await?;
             if let Some(record) = single.recxs.first() {
                 let value = if record.size <= INLINE_MAX_BYTES { record.size } else { 0 };
                 if !found.fits(RECORD_BYTES + value) {
@@ -185,7 +173,7 @@ impl Object {
                 }
                 let mut bytes = encode(record, if value > 0 { INLINE } else { 0 });
                 if value > 0 {
-                    bytes.extend(self.single_value(context, view, keys(), value).await?);
+                    bytes.extend(self.single_value(dkey, akey, value).await?);
                 }
                 found.push(EntryKind::Single, bytes);
                 return Ok(None);
@@ -196,8 +184,10 @@ impl Object {
                 return Ok(Some(RECORD_BYTES));
             }
             let most = ((found.room - found.bytes) / RECORD_BYTES).min(RECORDS_MAX) as u32;
-            let ((dkey, akey), kind) = (keys(), Some(IodKind::Array));
-            let listed = self.list_recxs(context, view, dkey, akey, kind, descending, &mut at.extent, most).await?;
+            let kind = Some(IodKind::Array);
+            let listed = object
+                .list_recxs(context, view, dkey.to_vec(), akey.to_vec(), kind, descending, &mut at.extent, most)
+                .await?;
             if !listed.recxs.is_empty() {
                 let bytes = listed.recxs.iter().flat_map(|record| encode(record, 0)).collect();
                 found.push(EntryKind::Extents, bytes);
@@ -207,20 +197,15 @@ impl Object {
         Ok(None)
     }
 
-    async fn single_value(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        (dkey, akey): (Vec<u8>, Vec<u8>),
-        size: u64,
-    ) -> Result<Vec<u8>> {
+    async fn single_value(&self, dkey: &[u8], akey: &[u8], size: u64) -> Result<Vec<u8>> {
+        let Enumeration { object, context, view, .. } = *self;
         let mut value = vec![0u8; size as usize];
         let iod = Iod { akey: akey.into(), kind: IodKind::Single, size, recxs: Vec::new(), flags: 0 };
         let memory = [UserMemory::of_buffer(&mut value)];
-        let fetched = self.fetch(context, view, 0, dkey.into(), smallvec![iod], &memory).await?;
+        let fetched = object.fetch(context, view, 0, dkey.into(), smallvec![iod], &memory).await?;
         match fetched.first().is_some_and(|fetched| fetched.size == size) {
             true => Ok(value),
-            false => Err(Der::TX_BUSY.err(format!("object {}: a value changed while it was enumerated", self.oid()))),
+            false => Err(Der::TX_BUSY.err(format!("object {}: a value changed while it was enumerated", object.oid()))),
         }
     }
 }

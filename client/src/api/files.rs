@@ -5,7 +5,9 @@ use super::cached_stats;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::{Route, pick_but};
 use crate::pool::targets::TargetRequest;
+use crate::read::entries::CachedDirectory;
 use crate::read::fan_out::CONCURRENT_SHARDS;
+use crate::read::head::File;
 use crate::rpc::send::SILENCE;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
@@ -27,52 +29,60 @@ const APPEND_TRIES: usize = 3;
 /// A longer append is not sent on a guess.
 const APPEND_MAX_BYTES: u64 = 128 << 10;
 
-impl Object {
-    /// Reads the inode of a directory entry, all of `inode`. Gives what [`Array::stat_stored`] would of its file, if the same RPC tells.
-    ///
-    /// # Errors
-    /// `NONEXIST`: there is no such entry; `TRUNC`: it has no whole inode; as [`Object::fetch`].
-    pub async fn fetch_entry(
-        &self,
-        context: &Rc<Context>,
-        name: Key,
-        akey: Key,
-        inode: &UserMemory,
-    ) -> Result<Option<ArrayStat>> {
-        let (container, all) = (&self.container, Recx { idx: 0, nr: inode.len() });
-        let is_leased = match self.cache_for(&View::Newest) {
-            Some(cache) => Box::pin(self.cached_entry(context, cache, &name)).await?.is_some(),
-            None => false,
-        };
-        // The cache has the head, too.
-        let flags =
-            if container.has_heads() && container.times_class == 0 && !is_leased { flags::WITH_HEAD } else { 0 };
-        let (iods, version) = (
-            smallvec![Iod { akey, kind: IodKind::Array, size: 1, recxs: vec![all], flags: 0 }],
-            container.pool.map_version(),
-        );
-        let found = self
-            .fetch(context, View::Newest, flags, name, iods, std::slice::from_ref(inode))
-            .await?
-            .pop()
-            .unwrap_or_default();
-        if found.present.is_empty() {
-            return Err(Der::NONEXIST.into());
+/// Reads the inode of a directory entry, all of `inode`. Gives what [`Array::stat_stored`] would of its file, if the same RPC tells.
+///
+/// # Errors
+/// `NONEXIST`: there is no such entry; `TRUNC`: it has no whole inode; as [`Object::fetch`].
+pub async fn fetch_entry(
+    directory: &Object,
+    context: &Rc<Context>,
+    name: Key,
+    akey: Key,
+    inode: &UserMemory,
+) -> Result<Option<ArrayStat>> {
+    let (container, all) = (&directory.container, Recx { idx: 0, nr: inode.len() });
+    let is_leased = match CachedDirectory::of(directory, &View::Newest) {
+        Some(cached) => Box::pin(cached.entry(context, &name)).await?.is_some(),
+        None => false,
+    };
+    // The cache has the head, too.
+    let flags = if container.has_heads() && container.times_class == 0 && !is_leased { flags::WITH_HEAD } else { 0 };
+    let (iods, version) = (
+        smallvec![Iod { akey, kind: IodKind::Array, size: 1, recxs: vec![all], flags: 0 }],
+        container.pool.map_version(),
+    );
+    let found = directory
+        .fetch(context, View::Newest, flags, name, iods, std::slice::from_ref(inode))
+        .await?
+        .pop()
+        .unwrap_or_default();
+    if found.present.is_empty() {
+        return Err(Der::NONEXIST.into());
+    }
+    if found.present.iter().map(|recx| recx.nr).sum::<u64>() != all.nr {
+        return Err(Der::TRUNC.err("a directory entry without a whole inode"));
+    }
+    let Some(file) = head::named_by(&inode.bytes(0, all.nr)) else { return Ok(None) };
+    match found.summary {
+        Summary::Untold => {}
+        Summary::Moved => container.file_hints.note(file, |hint| hint.moved_by = Some(version)),
+        Summary::Found(end) => {
+            let size = end.recx.map_or(0, |last| last.idx.saturating_add(last.nr));
+            container.file_hints.note(file, |hint| hint.size = size);
+            return Ok(Some(ArrayStat { size, max_epoch: end.max_epoch, stored: end.records }));
         }
-        if found.present.iter().map(|recx| recx.nr).sum::<u64>() != all.nr {
-            return Err(Der::TRUNC.err("a directory entry without a whole inode"));
-        }
-        let Some(file) = head::named_by(&inode.bytes(0, all.nr)) else { return Ok(None) };
-        match found.summary {
-            Summary::Untold => {}
-            Summary::Moved => container.file_hints.note(file, |hint| hint.moved_by = Some(version)),
-            Summary::Found(end) => {
-                let size = end.recx.map_or(0, |last| last.idx.saturating_add(last.nr));
-                container.file_hints.note(file, |hint| hint.size = size);
-                return Ok(Some(ArrayStat { size, max_epoch: end.max_epoch, stored: end.records }));
-            }
-        }
-        Ok(None)
+    }
+    Ok(None)
+}
+
+/// Has the cache hold some entries of a directory, if it can.
+///
+/// # Errors
+/// As [`Object::fetch`].
+pub async fn prefetch_entries(directory: &Object, context: &Rc<Context>, names: Vec<Key>) -> Result<()> {
+    match CachedDirectory::of(directory, &View::Newest) {
+        Some(cached) => cached.prefetch(context, names).await,
+        None => Ok(()),
     }
 }
 
@@ -168,7 +178,7 @@ pub(super) async fn stat_together(
     for index in indexes {
         let object = arrays[index].object();
         let part =
-            object.headed().map_or(object, |file| if file.is_moved_in(view) { file.body() } else { file.head() });
+            File::of(object).map_or(object, |file| if file.is_moved_in(view) { file.body() } else { file.head() });
         if let Some((to, header)) = home_shard(part, epoch).filter(|_| object.knows_reach()) {
             by_target.entry((to, header.cont_handle, header.map_version)).or_default().push(Asked {
                 index,
@@ -183,7 +193,7 @@ pub(super) async fn stat_together(
     let asking = batches.map(async |(to, some)| (some, query_many(context, to, some).await.unwrap_or_default()));
     for (some, summaries) in stream::iter(asking).buffer_unordered(CONCURRENT_SHARDS).collect::<Vec<_>>().await {
         for (Asked { index, part, header }, summary) in some.iter().zip(summaries) {
-            match (summary, arrays[*index].object().headed()) {
+            match (summary, File::of(arrays[*index].object())) {
                 (Summary::Found(end), _) if part.is_whole_answer(&end) => {
                     stats[*index] = Some(arrays[*index].told(*end))
                 }

@@ -265,33 +265,38 @@ impl Container {
     }
 }
 
-impl Object {
-    /// That the object is an object id table.
+/// An open object id table.
+pub struct Table<'a> {
+    object: &'a Object,
+}
+
+impl<'a> Table<'a> {
+    /// The object as a table.
     ///
     /// # Errors
-    /// `INVAL`.
-    pub fn check_oit(&self) -> Result<()> {
-        if !self.oid().is_oit() {
-            return Err(Der::INVAL.err(format!("object {} is no object id table", self.oid())));
+    /// `INVAL`: it is none.
+    pub fn of(object: &'a Object) -> Result<Table<'a>> {
+        match object.oid().is_oit() {
+            true => Ok(Table { object }),
+            false => Err(Der::INVAL.err(format!("object {} is no object id table", object.oid()))),
         }
-        Ok(())
     }
 
     /// Sets the mark of an object of the table; an empty one removes it.
     ///
     /// # Errors
-    /// `INVAL`: not a table, or the mark is too long; `NONEXIST`: the object is not in the table; as [`Object::update`].
-    pub async fn mark_oit(&self, context: &Rc<Context>, oid: ObjectId, mark: &[u8]) -> Result<()> {
-        self.check_oit()?;
+    /// `INVAL`: the mark is too long; `NONEXIST`: the object is not in the table; as [`Object::update`].
+    pub async fn mark(&self, context: &Rc<Context>, oid: ObjectId, mark: &[u8]) -> Result<()> {
+        let Table { object } = *self;
         if mark.len() > MARK_MAX_BYTES {
             return Err(Der::INVAL.err(format!("a mark of {} bytes; at most {MARK_MAX_BYTES}", mark.len())));
         }
-        let mut value = [&self.oid().lo.to_le_bytes(), mark].concat();
+        let mut value = [&object.oid().lo.to_le_bytes(), mark].concat();
         let iods = vec![iod_of(oid, value.len() as u64)];
         let memory = [UserMemory::of_buffer(&mut value)];
         let dkey = bucket_of(oid).to_le_bytes().to_vec();
         let outcome =
-            self.update(context, View::Newest, flags::COND_AKEY_UPDATE, dkey.into(), iods.into(), &memory).await;
+            object.update(context, View::Newest, flags::COND_AKEY_UPDATE, dkey.into(), iods.into(), &memory).await;
         drop(value);
         outcome
     }
@@ -300,15 +305,14 @@ impl Object {
     /// follows. With their marks if these are wanted.
     ///
     /// # Errors
-    /// `INVAL`: not a table; as [`Object::list_akeys`].
-    pub async fn list_oit(
+    /// As [`Object::list_akeys`].
+    pub async fn list(
         &self,
         context: &Rc<Context>,
         anchor: &mut OitAnchor,
         limit: usize,
         marks: bool,
     ) -> Result<Vec<OitEntry>> {
-        self.check_oit()?;
         let mut found = Vec::new();
         while found.len() < limit && !anchor.is_eof() {
             // Buckets side by side; what does not fit any more is listed again by the next call.
@@ -353,10 +357,11 @@ impl Object {
         position: Vec<u8>,
         limit: usize,
     ) -> Result<(Vec<ObjectId>, Option<Vec<u8>>)> {
+        let Table { object } = *self;
         let dkey = bucket.to_le_bytes().to_vec();
         let mut anchor = Anchor { position, ..Anchor::default() };
         let limit = u32::try_from(limit).unwrap_or(u32::MAX).min(1024);
-        let listed = self.list_akeys(context, View::Newest, dkey, &mut anchor, limit, u64::from(limit) * 16).await?;
+        let listed = object.list_akeys(context, View::Newest, dkey, &mut anchor, limit, u64::from(limit) * 16).await?;
         let KeyList::Keys(keys) = listed else {
             return Err(Der::DF_INVAL.err("a key of an object id table is not an id"));
         };
@@ -382,6 +387,7 @@ impl Object {
     /// Fills in the marks of objects of one bucket.
     async fn read_marks(&self, context: &Rc<Context>, batch: &mut [OitEntry]) -> Result<()> {
         const VALUE_BYTES: usize = EPOCH_BYTES + MARK_MAX_BYTES;
+        let Table { object } = *self;
         let Some(first) = batch.first() else { return Ok(()) };
         let dkey = bucket_of(first.oid).to_le_bytes().to_vec();
         let mut values = vec![0u8; batch.len() * VALUE_BYTES];
@@ -389,7 +395,7 @@ impl Object {
         let at = |index: usize| whole.slice((index * VALUE_BYTES) as u64, VALUE_BYTES as u64);
         let memory: Vec<UserMemory> = (0..batch.len()).map(at).collect();
         let iods: Vec<Iod> = batch.iter().map(|entry| iod_of(entry.oid, 0)).collect();
-        let fetched = self.fetch(context, View::Newest, 0, dkey.into(), iods.into(), &memory).await?;
+        let fetched = object.fetch(context, View::Newest, 0, dkey.into(), iods.into(), &memory).await?;
         for (index, (entry, fetched)) in batch.iter_mut().zip(fetched).enumerate() {
             let size = usize::try_from(fetched.size).unwrap_or(0).min(VALUE_BYTES);
             let value = &values[index * VALUE_BYTES..][..size];

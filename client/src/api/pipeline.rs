@@ -7,7 +7,7 @@ use crate::object::anchor::Anchor;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::FanOut;
-use crate::read::head::Whereabouts;
+use crate::read::head::{File, Whereabouts};
 use crate::read::pipeline::LocalPipeline;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
@@ -113,77 +113,73 @@ impl Packer {
     }
 }
 
-impl Object {
-    /// Runs a pipeline from `anchor` on, which it moves; without aggregations until there are `limit` records or no room
-    /// is left, with them over all. `None` of the packers: keys, or values, are not wanted.
-    ///
-    /// # Errors
-    /// `INVAL`: the pipeline makes no sense, the anchor is of another object, or an array has other records than its
-    /// descriptor says; `REC2BIG`: a single value is longer than its descriptor says, or the first record does not fit
-    /// its buffers; `DIV_BY_ZERO`; `NONEXIST`: a condition; `NOTSUPPORTED`: an erasure-coded object; `UNREACH`;
-    /// `TIMEDOUT`; in a transaction also as `Transaction::begin_read`, and `TX_RESTART`.
-    pub async fn run_pipeline(
-        &self,
-        context: &Rc<Context>,
-        run: &PipelineRun,
-        anchor: &mut Anchor,
-        keys: Option<&mut Packer>,
-        values: Option<&mut Packer>,
-    ) -> Result<PipelineFound> {
-        let program = Program::new(&run.pipeline)?;
-        if ObjectClass::from_id(self.oid().class()).is_ok_and(ObjectClass::is_erasure) {
-            return Err(
-                Der::NOTSUPPORTED.err(format!("object {}: a pipeline over an erasure-coded object", self.oid()))
-            );
+/// Runs a pipeline from `anchor` on, which it moves; without aggregations until there are `limit` records or no room
+/// is left, with them over all. `None` of the packers: keys, or values, are not wanted.
+///
+/// # Errors
+/// `INVAL`: the pipeline makes no sense, the anchor is of another object, or an array has other records than its
+/// descriptor says; `REC2BIG`: a single value is longer than its descriptor says, or the first record does not fit
+/// its buffers; `DIV_BY_ZERO`; `NONEXIST`: a condition; `NOTSUPPORTED`: an erasure-coded object; `UNREACH`;
+/// `TIMEDOUT`; in a transaction also as `Transaction::begin_read`, and `TX_RESTART`.
+pub async fn run_pipeline(
+    object: &Object,
+    context: &Rc<Context>,
+    run: &PipelineRun,
+    anchor: &mut Anchor,
+    keys: Option<&mut Packer>,
+    values: Option<&mut Packer>,
+) -> Result<PipelineFound> {
+    let program = Program::new(&run.pipeline)?;
+    if ObjectClass::from_id(object.oid().class()).is_ok_and(ObjectClass::is_erasure) {
+        return Err(Der::NOTSUPPORTED.err(format!("object {}: a pipeline over an erasure-coded object", object.oid())));
+    }
+    if let Some(file) = File::of(object)
+        && file.locate(context, &run.view).await? != Whereabouts::Body
+    {
+        anchor.eof |= anchor.group != 0;
+        if !anchor.eof {
+            return Box::pin(run_pipeline(file.head(), context, run, anchor, keys, values)).await;
         }
-        if let Some(file) = self.headed()
-            && file.locate(context, &run.view).await? != Whereabouts::Body
-        {
-            anchor.eof |= anchor.group != 0;
-            if !anchor.eof {
-                return Box::pin(file.head().run_pipeline(context, run, anchor, keys, values)).await;
-            }
+    }
+    let groups = object.groups();
+    if anchor.group >= groups {
+        return Err(Der::INVAL.err(format!("object {}: the anchor is of another object", object.oid())));
+    }
+    let aggregating = program.aggregations() > 0;
+    let nothing_wanted = run.limit == 0 && !aggregating;
+    if anchor.eof || nothing_wanted {
+        return Ok(PipelineFound::default());
+    }
+    let aggregates = Aggregates::new(&program);
+    let limit = if aggregating { run.limit.min(1) } else { run.limit } as usize;
+    let found = PipelineFound::default();
+    let mut gather = Gather { object, run, program: &program, keys, values, found, aggregates };
+    match &run.dkey {
+        Some(dkey) => {
+            let route = object.route(dkey)?;
+            let reply = gather.ask(context, route, &[], limit).await?;
+            gather.found.akeys = run.iods.len() as u64;
+            gather.take_in(context, reply, limit).await?;
+            anchor.eof = true;
         }
-        let groups = self.groups();
-        if anchor.group >= groups {
-            return Err(Der::INVAL.err(format!("object {}: the anchor is of another object", self.oid())));
-        }
-        let aggregating = program.aggregations() > 0;
-        let nothing_wanted = run.limit == 0 && !aggregating;
-        if anchor.eof || nothing_wanted {
-            return Ok(PipelineFound::default());
-        }
-        let aggregates = Aggregates::new(&program);
-        let limit = if aggregating { run.limit.min(1) } else { run.limit } as usize;
-        let found = PipelineFound::default();
-        let mut gather = Gather { object: self, run, program: &program, keys, values, found, aggregates };
-        match &run.dkey {
-            Some(dkey) => {
-                let route = self.route(dkey)?;
-                let reply = gather.ask(context, route, &[], limit).await?;
-                gather.found.akeys = run.iods.len() as u64;
-                gather.take_in(context, reply, limit).await?;
-                anchor.eof = true;
-            }
-            None => {
-                let mut fan_out = FanOut::new(groups);
-                while !anchor.eof && (aggregating || gather.found.records.len() < limit) {
-                    let found = gather.found.records.len();
-                    let room = if aggregating { usize::MAX } else { limit - found };
-                    let ask = |group| gather.ask(context, Route::Group(group), &[], limit - found);
-                    let reply = match fan_out.answer(anchor, (found, room), ask).await? {
-                        Some(reply) if reply.records.len() <= room => reply,
-                        _ => gather.ask(context, Route::Group(anchor.group), &anchor.position, limit - found).await?,
-                    };
-                    if !gather.step(context, anchor, reply, limit).await? {
-                        break;
-                    }
+        None => {
+            let mut fan_out = FanOut::new(groups);
+            while !anchor.eof && (aggregating || gather.found.records.len() < limit) {
+                let found = gather.found.records.len();
+                let room = if aggregating { usize::MAX } else { limit - found };
+                let ask = |group| gather.ask(context, Route::Group(group), &[], limit - found);
+                let reply = match fan_out.answer(anchor, (found, room), ask).await? {
+                    Some(reply) if reply.records.len() <= room => reply,
+                    _ => gather.ask(context, Route::Group(anchor.group), &anchor.position, limit - found).await?,
+                };
+                if !gather.step(context, anchor, reply, limit).await? {
+                    break;
                 }
             }
         }
-        gather.found.aggregates = Some(gather.aggregates.results(&program));
-        Ok(gather.found)
     }
+    gather.found.aggregates = Some(gather.aggregates.results(&program));
+    Ok(gather.found)
 }
 
 /// Whether a record is one that was asked for.

@@ -16,9 +16,11 @@
 //! | `format` | `format` | one byte: 1 |
 //! | the low byte of the akey's Murmur hash | an object ID: low half, high half | three u64: the newest epoch that a receive can have written; the two epochs of [`Times`] |
 
+use super::cached_stats;
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_KEYS_EPOCH, OPEN_RO, OPEN_RW, Object};
 use crate::object::split::Akeys;
+use crate::read::entries::CachedDirectory;
 use crate::read::fan_out::CONCURRENT_SHARDS;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
@@ -91,56 +93,54 @@ fn times_of(reply: &ObjQueryKeyReply) -> Times {
     Times { written: reply.max_epoch, keys_changed: reply.max_epoch.saturating_sub(reply.keys_age) }
 }
 
-impl Object {
-    /// The epochs of its last changes. If it was restored and not changed since, they are the original's.
-    ///
-    /// # Errors
-    /// As [`Object::query_key`].
-    pub async fn times(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<Times> {
-        let view = view.into();
-        let query = || self.query_key(context, &view, 0, Vec::new(), Vec::new());
-        let times = async || Ok(self.with_times(context, &view, query).await?.1);
-        match self.cache_for(&view).filter(|_| self.mode() & OPEN_KEYS_EPOCH != 0) {
-            Some(cache) => Box::pin(self.cached_times(context, cache, times)).await,
-            None => times().await,
-        }
+/// The epochs of an object's last changes. If it was restored and not changed since, they are the original's.
+///
+/// # Errors
+/// As [`Object::query_key`].
+pub async fn of(object: &Object, context: &Rc<Context>, view: impl Into<View>) -> Result<Times> {
+    let view = view.into();
+    let query = || object.query_key(context, &view, 0, Vec::new(), Vec::new());
+    let times = async || Ok(with_times(object, context, &view, query).await?.1);
+    match CachedDirectory::of(object, &view).filter(|_| object.mode() & OPEN_KEYS_EPOCH != 0) {
+        Some(directory) => Box::pin(cached_stats::times(&directory, context, times)).await,
+        None => times().await,
     }
+}
 
-    /// The answer to a key query of this object, and the times that it stands for.
-    ///
-    /// # Errors
-    /// The query's; `DF_INVAL`: the table is damaged; as [`Object::fetch`].
-    pub(super) async fn with_times<F: Future<Output = Result<ObjQueryKeyReply>>>(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        query: impl FnOnce() -> F,
-    ) -> Result<(ObjQueryKeyReply, Times)> {
-        let (reply, row) = match self.container.times_class {
-            0 => (query().await, Ok(None)),
-            _ => Box::pin(join(query(), self.fetch_row(context, view))).await,
-        };
-        let reply = reply?;
-        let here = times_of(&reply);
-        Ok((reply, row?.map_or(here, |row| row.translate(here))))
-    }
+/// The answer to a key query of an object, and the times that it stands for.
+///
+/// # Errors
+/// The query's; `DF_INVAL`: the table is damaged; as [`Object::fetch`].
+pub(super) async fn with_times<F: Future<Output = Result<ObjQueryKeyReply>>>(
+    object: &Object,
+    context: &Rc<Context>,
+    view: &View,
+    query: impl FnOnce() -> F,
+) -> Result<(ObjQueryKeyReply, Times)> {
+    let (reply, row) = match object.container.times_class {
+        0 => (query().await, Ok(None)),
+        _ => Box::pin(join(query(), fetch_row(object, context, view))).await,
+    };
+    let reply = reply?;
+    let here = times_of(&reply);
+    Ok((reply, row?.map_or(here, |row| row.translate(here))))
+}
 
-    async fn fetch_row(&self, context: &Rc<Context>, view: &View) -> Result<Option<Row>> {
-        // The table changes only while the container is open exclusively, so a transaction needn't note this read.
-        let view = match view {
-            View::In(transaction) => &transaction.fixed.map_or(View::Newest, View::At),
-            view => view,
-        };
-        let table = open_table(&self.container, self.container.times_class, OPEN_RO)?;
-        let ((dkey, akey), mut bytes) = (keys_of(self.oid), [0; ROW_BYTES]);
-        let memory = [UserMemory::of_buffer(&mut bytes)];
-        let akeys = Akeys::new(smallvec![single(&akey, ROW_BYTES)], &memory, |_, given| Ok(given))?;
-        let (found, _) = table.send_fetch(context, view, 0, &dkey, &akeys).await?;
-        match found.first().map_or(0, |found| found.size as usize) {
-            0 => Ok(None),
-            ROW_BYTES => Ok(Some(Row::unpack(bytes))),
-            size => Err(Der::DF_INVAL.err(format!("object {}: its original times have {size} bytes", self.oid))),
-        }
+async fn fetch_row(object: &Object, context: &Rc<Context>, view: &View) -> Result<Option<Row>> {
+    // The table changes only while the container is open exclusively, so a transaction needn't note this read.
+    let view = match view {
+        View::In(transaction) => &transaction.fixed.map_or(View::Newest, View::At),
+        view => view,
+    };
+    let table = open_table(&object.container, object.container.times_class, OPEN_RO)?;
+    let ((dkey, akey), mut bytes) = (keys_of(object.oid), [0; ROW_BYTES]);
+    let memory = [UserMemory::of_buffer(&mut bytes)];
+    let akeys = Akeys::new(smallvec![single(&akey, ROW_BYTES)], &memory, |_, given| Ok(given))?;
+    let (found, _) = table.send_fetch(context, view, 0, &dkey, &akeys).await?;
+    match found.first().map_or(0, |found| found.size as usize) {
+        0 => Ok(None),
+        ROW_BYTES => Ok(Some(Row::unpack(bytes))),
+        size => Err(Der::DF_INVAL.err(format!("object {}: its original times have {size} bytes", object.oid))),
     }
 }
 

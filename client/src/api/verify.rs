@@ -6,11 +6,10 @@
 //! It goes on after damage, so that the targets meet and repair all of it, and returns the first that it found.
 
 use crate::object::anchor::Anchor;
-use crate::object::handle::Whom;
-use crate::object::handle::{Object, ShardRequest};
+use crate::object::handle::{Object, ShardRequest, Whom};
 use crate::object::route::{Route, is_damage};
 use crate::object::split::Akeys;
-use crate::read::head::Whereabouts;
+use crate::read::head::{File, Whereabouts};
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use crate::tx::view::View;
@@ -67,29 +66,39 @@ impl Object {
     /// `MISMATCH`: replicas differ; `IO`, `CSUM`, `DF_INVAL`: damage that reading has found; `DATA_LOSS`: no shard of a
     /// group is in service; `TX_RESTART`: versions of that epoch are merged; `UNREACH`; `TIMEDOUT`.
     pub async fn verify(&self, context: &Rc<Context>, epoch: Epoch) -> Result<Verified> {
-        if let Some(file) = self.headed() {
+        if let Some(file) = File::of(self) {
             let (head, body) = (
                 Box::pin(file.head().verify(context, epoch)).await?,
                 Box::pin(file.body().verify(context, epoch)).await?,
             );
             return Ok(if file.locate(context, &epoch.into()).await? == Whereabouts::Body { body } else { head });
         }
+        let verifier = Verifier { object: self, context };
         if !matches!(epoch, 0 | Epoch::MAX) {
-            return self.verify_at(context, epoch).await;
+            return verifier.verify_at(epoch).await;
         }
         let mut turns = 1;
         loop {
-            let now = self.verify_part(context, Route::Group(0), 0, &ANY_KEY, (Vec::new(), 0)).await?.epoch;
-            match self.verify_at(context, now).await {
+            let now = verifier.verify_part(Route::Group(0), 0, &ANY_KEY, (Vec::new(), 0)).await?.epoch;
+            match verifier.verify_at(now).await {
                 // It took so long that versions of that epoch are merged.
                 Err(error) if error.code() == Der::TX_RESTART && turns < TURNS => turns += 1,
                 outcome => return outcome,
             }
         }
     }
+}
 
-    async fn verify_at(&self, context: &Rc<Context>, epoch: Epoch) -> Result<Verified> {
-        let layout = self.layout()?;
+/// Verification of an object's shards.
+struct Verifier<'a> {
+    object: &'a Object,
+    context: &'a Rc<Context>,
+}
+
+impl Verifier<'_> {
+    async fn verify_at(&self, epoch: Epoch) -> Result<Verified> {
+        let Verifier { object, context } = *self;
+        let layout = object.layout()?;
         let (mut total, findings) = (Verified::default(), &Findings::default());
         for group in 0..layout.groups {
             let shards = layout.group(group).iter().filter(|place| !place.failed && !place.rebuilding);
@@ -97,14 +106,14 @@ impl Object {
             let outcome = if shards.len() < layout.needed as usize {
                 Err(Der::DATA_LOSS.err(format!(
                     "object {}: {} shards of group {group} to verify",
-                    self.oid(),
+                    object.oid(),
                     shards.len()
                 )))
-            } else if let Some(codec) = self.codec() {
+            } else if let Some(codec) = object.codec() {
                 let first = group * layout.group_size;
-                Coded { object: self, context, codec, epoch, first, shards, findings }.verify(&mut total).await
+                Coded { object, context, codec, epoch, first, shards, findings }.verify(&mut total).await
             } else {
-                self.verify_replicas(context, epoch, &shards, findings, &mut total).await
+                self.verify_replicas(epoch, &shards, findings, &mut total).await
             };
             findings.note(outcome)?;
         }
@@ -113,15 +122,15 @@ impl Object {
 
     async fn verify_replicas(
         &self,
-        context: &Rc<Context>,
         epoch: Epoch,
         shards: &[u32],
         findings: &Findings,
         total: &mut Verified,
     ) -> Result<()> {
+        let Verifier { object, .. } = *self;
         let mut all = Vec::new();
         for shard in shards {
-            let Some(found) = findings.note(self.verify_shard(context, epoch, *shard, findings).await)? else {
+            let Some(found) = findings.note(self.verify_shard(epoch, *shard, findings).await)? else {
                 continue;
             };
             total.akeys += found.akeys;
@@ -130,29 +139,24 @@ impl Object {
         }
         match all.iter().find(|(_, found)| *found != all[0].1) {
             Some((other, _)) => {
-                Err(Der::MISMATCH.err(format!("object {}: shards {} and {other} differ", self.oid(), all[0].0)))
+                Err(Der::MISMATCH.err(format!("object {}: shards {} and {other} differ", object.oid(), all[0].0)))
             }
             None => Ok(()),
         }
     }
 
-    async fn verify_shard(
-        &self,
-        context: &Rc<Context>,
-        epoch: Epoch,
-        shard: u32,
-        findings: &Findings,
-    ) -> Result<Verified> {
+    async fn verify_shard(&self, epoch: Epoch, shard: u32, findings: &Findings) -> Result<Verified> {
+        let Verifier { object, context } = *self;
         let route = Route::Shard(shard);
         let (mut anchor, mut found) = (Anchor::default(), Verified::default());
         while !anchor.eof {
             let (what, limit) = (ListKind::Dkeys, DKEYS_AT_ONCE);
             let listed =
-                self.list(context, &epoch.into(), route, what, Vec::new(), &anchor, limit, KEY_MAX_BYTES).await?;
-            let Listed::Keys(dkeys) = listed.entries else { return Err(self.malformed()) };
+                object.list(context, &epoch.into(), route, what, Vec::new(), &anchor, limit, KEY_MAX_BYTES).await?;
+            let Listed::Keys(dkeys) = listed.entries else { return Err(object.malformed()) };
             for dkey in dkeys.iter() {
                 let mut from = (Vec::new(), 0);
-                while let Some(part) = findings.note(self.verify_part(context, route, epoch, dkey, from).await)? {
+                while let Some(part) = findings.note(self.verify_part(route, epoch, dkey, from).await)? {
                     found.akeys += part.akeys;
                     found.bytes += part.bytes;
                     found.sum = found.sum.wrapping_add(part.sum);
@@ -170,18 +174,18 @@ impl Object {
 
     async fn verify_part(
         &self,
-        context: &Rc<Context>,
         route: Route,
         epoch: Epoch,
         dkey: &[u8],
         (akeys_anchor, record): (Vec<u8>, u64),
     ) -> Result<ObjVerifyReply> {
+        let Verifier { object, context } = *self;
         let request = ShardRequest::new(route, Opcode::ObjVerify, 0, epoch);
         let encode = |header| {
             let (dkey, akeys_anchor) = (dkey.to_vec(), akeys_anchor.clone());
             encode(&ObjVerifyRequest { header, dkey, akeys_anchor, record })
         };
-        let reply: ObjVerifyReply = decode(self.call_shard(context, request, encode).await?.message.body())?;
+        let reply: ObjVerifyReply = decode(object.call_shard(context, request, encode).await?.message.body())?;
         Ok(reply)
     }
 }

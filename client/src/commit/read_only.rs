@@ -3,6 +3,7 @@
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object, Whom};
 use crate::object::route::{Route, group_of};
+use crate::read::columns::GroupQuery;
 use crate::runtime::context::Context;
 use crate::tx::sets::Committing;
 use crate::tx::view::View;
@@ -38,7 +39,9 @@ pub(crate) async fn validate(context: &Rc<Context>, container: &Arc<Container>, 
                 .call_shard(context, request, |header| encode(&TxValidateRequest { header, scopes: scopes.to_vec() }))
                 .await
         };
-        match object.ask_group(context, &View::At(work.read_epoch), Route::Group(group), ask).await {
+        let query =
+            GroupQuery { object: &object, context, view: &View::At(work.read_epoch), route: Route::Group(group) };
+        match query.ask(ask).await {
             // An engine of an older version has no uncertainty window.
             Err(error) if error.code() == Der::UNREG => Ok(()),
             answer => answer.map(drop),

@@ -6,7 +6,7 @@
 //! What is written to a replicated object is in the part of every replica, what was read of it in that of every whole one: each
 //! knows of all changes before they are acknowledged, and each speaks for the others if they are lost. Shards of erasure-coded
 //! objects get all changes, too, but each only its part of the data ([`crate::commit::parity`]). A change outside any
-//! transaction is one of its own then ([`Object::change_replicas`]).
+//! transaction is one of its own then ([`change_replicas`]).
 
 use super::frames;
 use super::own_writes::OwnWrites;
@@ -204,77 +204,75 @@ fn check_size(bytes: u64) -> Result<()> {
     Ok(())
 }
 
-impl Object {
-    /// Changes all replicas, or none, as this operation; the epoch.
-    ///
-    /// # Errors
-    /// As [`Object::update`]; `REC2BIG`: more than a transaction may hold.
-    pub(crate) async fn change_replicas(
-        &self,
-        context: &Rc<Context>,
-        mut operation: Operation,
-        route: Route,
-        change: Change,
-    ) -> Result<Epoch> {
-        let mut writes = vec![Write { oid: self.oid(), route, change }];
-        let (mut damaged, mut restarts, mut tried_column) = (0, 0, None);
-        let mut shortcuts = Shortcuts {
-            delta: !context.lacks_deltas.get(),
-            absent: !self.is_rewritten.load(Ordering::Relaxed),
-            is_new: false,
+/// Changes all replicas of an object, or none, as this operation; the epoch.
+///
+/// # Errors
+/// As [`Object::update`]; `REC2BIG`: more than a transaction may hold.
+pub(crate) async fn change_replicas(
+    object: &Object,
+    context: &Rc<Context>,
+    mut operation: Operation,
+    route: Route,
+    change: Change,
+) -> Result<Epoch> {
+    let mut writes = vec![Write { oid: object.oid(), route, change }];
+    let (mut damaged, mut restarts, mut tried_column) = (0, 0, None);
+    let mut shortcuts = Shortcuts {
+        delta: !context.lacks_deltas.get(),
+        absent: !object.is_rewritten.load(Ordering::Relaxed),
+        is_new: false,
+    };
+    let epoch = loop {
+        let mut work = Committing::of_object(object, writes);
+        let is_likely_new = |cell: &Cell| shortcuts.absent && (shortcuts.is_new || cell.recx.idx == 0);
+        let cell = column::cell_of(object.container(), &work).filter(|cell| shortcuts.delta && !is_likely_new(cell));
+        tried_column = cell.map(|cell| cell.column).or(tried_column);
+        (work.is_column_update, work.column) = (cell.is_some(), tried_column);
+        let completed = if cell.is_some() {
+            Ok(())
+        } else {
+            parity::complete(context, object.container(), &mut work, shortcuts).await
         };
-        let epoch = loop {
-            let mut work = Committing::of_object(self, writes);
-            let is_likely_new = |cell: &Cell| shortcuts.absent && (shortcuts.is_new || cell.recx.idx == 0);
-            let cell = column::cell_of(self.container(), &work).filter(|cell| shortcuts.delta && !is_likely_new(cell));
-            tried_column = cell.map(|cell| cell.column).or(tried_column);
-            (work.is_column_update, work.column) = (cell.is_some(), tried_column);
-            let completed = if cell.is_some() {
-                Ok(())
-            } else {
-                parity::complete(context, self.container(), &mut work, shortcuts).await
-            };
-            // The operation stays the same until a leader has refused it: an attempt without an answer may have taken effect.
-            let (outcome, mut is_refused) = match completed {
-                Ok(()) => (commit(context, self.container(), &mut work, &operation).await, true),
-                Err(error) => (Err(error), false),
-            };
-            match outcome.as_ref().map_err(Error::code) {
-                Err(Der::CSUM) if damaged < DAMAGED_MAX => {
-                    outcome.as_ref().err().iter().for_each(|error| tracing::warn!("{error}; it is sent again"));
-                    damaged += 1;
-                }
-                // The second time its dkey has other akeys.
-                Err(Der::NEED_TX) if shortcuts.is_new => shortcuts = Shortcuts::default(),
-                Err(Der::NEED_TX) => (shortcuts.absent, shortcuts.is_new) = (true, true),
-                Err(code @ (Der::UNREG | Der::NOTSUPPORTED | Der::TX_RESTART))
-                    if work.delta.is_some() || work.is_column_update =>
-                {
-                    context.lacks_deltas.set(context.lacks_deltas.get() || code == Der::UNREG);
-                    (shortcuts, is_refused) = (Shortcuts::default(), code == Der::TX_RESTART);
-                }
-                Err(Der::TX_RESTART) if work.reads.iter().any(|read| read.scope.is_presumed()) => {
-                    self.is_rewritten.store(true, Ordering::Relaxed);
-                    shortcuts.absent = false;
-                }
-                // Something in the same rows has changed in between.
-                Err(Der::TX_RESTART) if restarts < RESTARTS_MAX => {
-                    restarts += 1;
-                    // A column update doesn't restart, and may be possible by now.
-                    shortcuts.delta |= tried_column.is_some() && is_refused;
-                    let pause = pause_before(restarts as u32, Uuid::new_v4().as_u64_pair().0);
-                    context.runtime().sleep(pause).await;
-                }
-                _ => break outcome?,
-            }
-            writes = work.writes;
-            if is_refused {
-                operation = Operation::begin(context);
-            }
+        // The operation stays the same until a leader has refused it: an attempt without an answer may have taken effect.
+        let (outcome, mut is_refused) = match completed {
+            Ok(()) => (commit(context, object.container(), &mut work, &operation).await, true),
+            Err(error) => (Err(error), false),
         };
-        self.container().see_epoch(epoch);
-        Ok(epoch)
-    }
+        match outcome.as_ref().map_err(Error::code) {
+            Err(Der::CSUM) if damaged < DAMAGED_MAX => {
+                outcome.as_ref().err().iter().for_each(|error| tracing::warn!("{error}; it is sent again"));
+                damaged += 1;
+            }
+            // The second time its dkey has other akeys.
+            Err(Der::NEED_TX) if shortcuts.is_new => shortcuts = Shortcuts::default(),
+            Err(Der::NEED_TX) => (shortcuts.absent, shortcuts.is_new) = (true, true),
+            Err(code @ (Der::UNREG | Der::NOTSUPPORTED | Der::TX_RESTART))
+                if work.delta.is_some() || work.is_column_update =>
+            {
+                context.lacks_deltas.set(context.lacks_deltas.get() || code == Der::UNREG);
+                (shortcuts, is_refused) = (Shortcuts::default(), code == Der::TX_RESTART);
+            }
+            Err(Der::TX_RESTART) if work.reads.iter().any(|read| read.scope.is_presumed()) => {
+                object.is_rewritten.store(true, Ordering::Relaxed);
+                shortcuts.absent = false;
+            }
+            // Something in the same rows has changed in between.
+            Err(Der::TX_RESTART) if restarts < RESTARTS_MAX => {
+                restarts += 1;
+                // A column update doesn't restart, and may be possible by now.
+                shortcuts.delta |= tried_column.is_some() && is_refused;
+                let pause = pause_before(restarts as u32, Uuid::new_v4().as_u64_pair().0);
+                context.runtime().sleep(pause).await;
+            }
+            _ => break outcome?,
+        }
+        writes = work.writes;
+        if is_refused {
+            operation = Operation::begin(context);
+        }
+    };
+    object.container().see_epoch(epoch);
+    Ok(epoch)
 }
 
 /// Places anew what was placed by an older pool map than the newest; the oldest version that any is of then.

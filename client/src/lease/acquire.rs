@@ -21,18 +21,16 @@ use std::time::{Duration, Instant};
 /// A lease that takes longer to get would be of little use.
 const TIMEOUT: Duration = Duration::from_millis(TERM.as_millis() as u64 / 2);
 
-impl Object {
-    /// The lease on some of its groups, or on its family if it is a head. `None`: they can't be read now.
-    pub(crate) fn need(&self, groups: impl IntoIterator<Item = u32>) -> Option<Need> {
-        let (layout, mut targets) = (self.layout().ok()?, Vec::new());
-        for group in groups {
-            let places = layout.can_read(group).then(|| layout.places(group).filter(|place| !place.failed))?;
-            let count = if planted::is(Bug::LeaseOnlyAtLeader) { 1 } else { usize::MAX };
-            targets.extend(places.take(count).map(|place| TxTarget { rank: place.rank, target: place.index }));
-        }
-        let oid = if self.oid.is_head() { head::family(self.oid) } else { self.oid };
-        Some(Need { oid, map_version: layout.version, targets })
+/// The lease on some groups of an object, or on its family if it is a head. `None`: they can't be read now.
+pub(crate) fn need(object: &Object, groups: impl IntoIterator<Item = u32>) -> Option<Need> {
+    let (layout, mut targets) = (object.layout().ok()?, Vec::new());
+    for group in groups {
+        let places = layout.can_read(group).then(|| layout.places(group).filter(|place| !place.failed))?;
+        let count = if planted::is(Bug::LeaseOnlyAtLeader) { 1 } else { usize::MAX };
+        targets.extend(places.take(count).map(|place| TxTarget { rank: place.rank, target: place.index }));
     }
+    let oid = if object.oid.is_head() { head::family(object.oid) } else { object.oid };
+    Some(Need { oid, map_version: layout.version, targets })
 }
 
 /// The answers for one lease. If they never come, it counts as refused.
@@ -140,8 +138,8 @@ impl Container {
         }
         let object = Object::open(self, oid, OPEN_RW | OPEN_NEVER_PUNCHED)?;
         let (group, _) = group_of(&*object.layout()?, object.route(dkey)?);
-        let head = object.headed.as_ref().map(|parts| Some(Need { oid: parts.head.oid, ..parts.head.need([0])? }));
-        let needs = head.into_iter().chain([object.need([Reach::home(object.groups()), group])]);
+        let head = object.headed.as_ref().map(|parts| Some(Need { oid: parts.head.oid, ..need(&parts.head, [0])? }));
+        let needs = head.into_iter().chain([need(&object, [Reach::home(object.groups()), group])]);
         let Some(needs) = needs.collect::<Option<Vec<_>>>() else { return Ok(false) };
         self.acquire(context, cache, &needs.iter().collect::<Vec<_>>(), Mode::Exclusive).await;
         let mut table = cache.lock();

@@ -6,14 +6,13 @@
 //! all share the load. Changes of one are transactions ([`crate::commit::send`]), and so they are of an erasure-coded one
 //! ([`crate::commit::parity`]), whose arrays are read from several shards ([`crate::read::ec`]).
 
-use super::listed_keys::ListedKeys;
+use super::listed_keys::Readahead;
 use super::route::{Route, beyond_redundancy, changes_by_transaction, is_damage, pick, pick_but, place};
 use crate::container::handle::Container;
 use crate::pool::targets::TargetRequest;
 use crate::rpc::retry::Retry;
 use crate::runtime::context::Context;
-use crate::runtime::fork::Shared;
-use crate::runtime::fork::get_or_init;
+use crate::runtime::fork::{Shared, get_or_init};
 use daos_common::head;
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace, dkey_hash};
@@ -62,7 +61,7 @@ pub struct Object {
     /// If it is erasure-coded.
     codec: OnceLock<Option<Codec>>,
     /// Dkeys that a listing has yet to ask for.
-    pub(crate) ahead: Shared<Option<Box<ListedKeys>>>,
+    pub(crate) readahead: Readahead,
     /// It is written only if it was before, and that isn't known yet ([`Container::check_class`]).
     pub(crate) must_exist: AtomicBool,
     /// An update has wrongly presumed that its dkey is new, so the next ones don't.
@@ -177,7 +176,7 @@ impl Object {
             headed,
             reach: AtomicU8::default(),
             codec: OnceLock::new(),
-            ahead: Shared::new(None),
+            readahead: Readahead::new(),
             must_exist: AtomicBool::new(false),
             is_rewritten: AtomicBool::new(false),
         })
@@ -267,6 +266,14 @@ impl Object {
     /// `INVAL`: the pool's map has become too small for its class; `NO_HDL`: its container's handle was closed.
     pub fn layout(&self) -> Result<Arc<Layout>> {
         self.borrow_layout().map(Cow::into_owned)
+    }
+
+    /// Where the shards of its head are now, if it has one.
+    ///
+    /// # Errors
+    /// As [`Object::layout`].
+    pub fn head_layout(&self) -> Result<Option<Arc<Layout>>> {
+        self.headed.as_ref().map(|parts| parts.head.layout()).transpose()
     }
 
     /// As [`Object::layout`].

@@ -1,8 +1,43 @@
 //! Dkeys that a listing has fetched ahead, and has yet to hand out.
 
 use super::anchor::Anchor;
+use crate::runtime::fork::Shared;
 use daos_wire::object::{Listed, ObjListReply, anchor_between};
 use std::time::Instant;
+
+/// The keys that an object keeps, for one listing at a time.
+pub(crate) struct Readahead(Shared<Option<Box<ListedKeys>>>);
+
+/// What an object has for a listing.
+pub(crate) enum Kept {
+    /// The keys that follow its anchor.
+    Own(Box<ListedKeys>),
+    /// Fresh keys of another listing.
+    Others,
+    Nothing,
+}
+
+impl Readahead {
+    pub(crate) fn new() -> Readahead {
+        Readahead(Shared::new(None))
+    }
+
+    /// Takes the keys of the listing that is at `anchor`, if they are fresh and the container's count of `changes` is the same.
+    pub(crate) fn take(&self, anchor: &Anchor, changes: u64, now: Instant) -> Kept {
+        let mut kept = self.0.write();
+        kept.take_if(|keys| now >= keys.until);
+        match kept.take_if(|keys| keys.anchor == *anchor && keys.changes == changes) {
+            Some(own) => Kept::Own(own),
+            None if kept.is_some() => Kept::Others,
+            None => Kept::Nothing,
+        }
+    }
+
+    /// Keeps keys for the next call of their listing.
+    pub(crate) fn keep(&self, keys: Box<ListedKeys>) {
+        *self.0.write() = Some(keys);
+    }
+}
 
 /// An answer of which the caller has got a part.
 pub(crate) struct ListedKeys {

@@ -38,32 +38,31 @@ impl<T> Answers<T> {
     }
 }
 
-impl Object {
-    /// Asks the group of a route about its records.
+/// A question about the records of the redundancy group that a route leads to.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupQuery<'a> {
+    pub(crate) object: &'a Object,
+    pub(crate) context: &'a Rc<Context>,
+    pub(crate) view: &'a View,
+    pub(crate) route: Route,
+}
+
+impl GroupQuery<'_> {
+    /// Asks a shard that knows all records, or else each data shard.
     ///
     /// # Errors
     /// Those of `ask`; `RF`: too few shards are in service.
-    pub(crate) async fn ask_group<T>(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        route: Route,
-        ask: impl AsyncFn(&View, Whom) -> Result<T>,
-    ) -> Result<Answers<T>> {
-        match self.has_column_updates() && !matches!(route, Route::Shard(_)) {
-            true => Box::pin(self.ask_parity_or_columns(context, view, route, ask)).await,
+    pub(crate) async fn ask<T>(self, ask: impl AsyncFn(&View, Whom) -> Result<T>) -> Result<Answers<T>> {
+        let GroupQuery { object, view, route, .. } = self;
+        match object.has_column_updates() && !matches!(route, Route::Shard(_)) {
+            true => Box::pin(self.ask_parity_or_columns(ask)).await,
             false => ask(view, Whom::anyone(route)).await.map(Answers::Whole),
         }
     }
 
-    async fn ask_parity_or_columns<T>(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        route: Route,
-        ask: impl AsyncFn(&View, Whom) -> Result<T>,
-    ) -> Result<Answers<T>> {
-        let (layout, mut retry) = (self.layout()?, Retry::new(context));
+    async fn ask_parity_or_columns<T>(self, ask: impl AsyncFn(&View, Whom) -> Result<T>) -> Result<Answers<T>> {
+        let GroupQuery { object, context, view, route } = self;
+        let (layout, mut retry) = (object.layout()?, Retry::new(context));
         let first = group_of(&layout, route).0 * layout.group_size;
         loop {
             for shard in first + layout.needed..first + layout.group_size {
@@ -78,8 +77,8 @@ impl Object {
             let attempt = async {
                 let view = match view {
                     View::Newest | View::At(Epoch::MAX) => {
-                        let clocks = all(join_all(columns.clone().map(|shard| self.clock_of(context, shard))).await)?;
-                        &View::At(clocks.into_iter().fold(self.container.seen_epoch(), Epoch::max))
+                        let clocks = all(join_all(columns.clone().map(|shard| self.clock_of(shard))).await)?;
+                        &View::At(clocks.into_iter().fold(object.container.seen_epoch(), Epoch::max))
                     }
                     view => view,
                 };
@@ -93,13 +92,14 @@ impl Object {
                 Err(error) if is_passing(error.code()) => error,
                 outcome => return outcome.map(Answers::Columns),
             };
-            self.container.pool.look_for_map(context).await;
+            object.container.pool.look_for_map(context).await;
             retry.patiently(context, error).await.map_err(beyond_redundancy)?;
         }
     }
 
     /// The clock of a shard's target, by a read of no dkey: that also fails if the container may not be used.
-    async fn clock_of(&self, context: &Rc<Context>, shard: u32) -> Result<Epoch> {
+    async fn clock_of(&self, shard: u32) -> Result<Epoch> {
+        let GroupQuery { object, context, .. } = *self;
         let ask = |header| {
             encode(&ObjListRequest {
                 header,
@@ -111,7 +111,7 @@ impl Object {
             })
         };
         let reply =
-            self.call_shard(context, Whom::shard(shard).request(Opcode::ObjList, flags::SALVAGE, 0), ask).await?;
+            object.call_shard(context, Whom::shard(shard).request(Opcode::ObjList, flags::SALVAGE, 0), ask).await?;
         Ok(decode::<ObjListReply>(reply.message.body())?.epoch)
     }
 }

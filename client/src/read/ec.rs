@@ -5,11 +5,9 @@
 //!
 //! If a shard is lost, silent or lacks its data, the same rows are read from *k* other shards of its group and decoded.
 
-use crate::object::handle::Object;
-use crate::object::handle::Whom;
+use crate::object::handle::{Object, Whom};
 use crate::object::route::{Route, group_of, is_damage};
-use crate::object::split::Akeys;
-use crate::object::split::Fetched;
+use crate::object::split::{Akeys, Fetched};
 use crate::rpc::retry::{Retry, is_passing};
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
@@ -48,41 +46,45 @@ struct Column<'a> {
     parts: Vec<Part>,
 }
 
-impl Object {
-    /// Reads an erasure-coded object, and tells the epoch that it read.
+/// A fetch from an erasure-coded object.
+pub(crate) struct EcFetch<'a> {
+    pub(crate) object: &'a Object,
+    pub(crate) context: &'a Rc<Context>,
+    pub(crate) codec: &'a Codec,
+    pub(crate) view: &'a View,
+    pub(crate) flags: u64,
+    pub(crate) dkey: &'a [u8],
+    pub(crate) akeys: &'a Akeys,
+}
+
+impl EcFetch<'_> {
+    /// Reads the data, and tells the epoch that it read.
     ///
     /// # Errors
     /// As [`Object::fetch`]; `DATA_LOSS`: too few shards have what was written.
-    pub(crate) async fn fetch_cells(
-        &self,
-        context: &Rc<Context>,
-        codec: &Codec,
-        view: &View,
-        flags: u64,
-        dkey: &[u8],
-        akeys: &Akeys,
-    ) -> Result<(Vec<Fetched>, Epoch)> {
+    pub(crate) async fn run(&self) -> Result<(Vec<Fetched>, Epoch)> {
+        let EcFetch { object, context, codec, view, flags, dkey, akeys } = *self;
         if let Some(column) = only_column(codec, flags, akeys) {
-            let whom = self.shard_of(dkey, column)?;
-            let flags = if self.has_column_updates() { flags & !flags::WITH_END } else { flags };
-            match self.fetch_shard(context, view, (flags | flags::HERE, whom), dkey, akeys).await {
+            let whom = self.shard_of(column)?;
+            let flags = if object.has_column_updates() { flags & !flags::WITH_END } else { flags };
+            match object.fetch_shard(context, view, (flags | flags::HERE, whom), dkey, akeys).await {
                 Err(error) if can_be_made_up_for(&error) => tracing::debug!("{error}; others are asked"),
                 outcome => return outcome,
             }
         }
         let (mut retry, mut restarts) = (Retry::new(context), 0);
         loop {
-            match self.fetch_each_cell(context, codec, view, flags, dkey, akeys).await {
+            match self.fetch_each_cell().await {
                 // Its state was merged with later ones before all was read.
                 Err(error) if error.code() == Der::TX_RESTART && matches!(view, View::Newest) => {
                     restarts += 1;
                     if restarts == RESTARTS_MAX {
-                        let text = format!("object {}: no epoch is kept for as long as this fetch takes", self.oid());
+                        let text = format!("object {}: no epoch is kept for as long as this fetch takes", object.oid());
                         return Err(Der::TIMEDOUT.err(text));
                     }
                 }
                 Err(error) if is_passing(error.code()) => {
-                    self.container().pool().look_for_map(context).await;
+                    object.container().pool().look_for_map(context).await;
                     retry.patiently(context, error).await?;
                 }
                 outcome => return outcome,
@@ -90,22 +92,16 @@ impl Object {
         }
     }
 
-    fn shard_of(&self, dkey: &[u8], column: u32) -> Result<Whom> {
-        let (layout, route) = (self.layout()?, self.route(dkey)?);
+    fn shard_of(&self, column: u32) -> Result<Whom> {
+        let EcFetch { object, dkey, .. } = *self;
+        let (layout, route) = (object.layout()?, object.route(dkey)?);
         let shard = group_of(&layout, route).0 * layout.group_size + column;
         Ok(Whom::shard(shard))
     }
 
-    async fn fetch_each_cell(
-        &self,
-        context: &Rc<Context>,
-        codec: &Codec,
-        view: &View,
-        flags: u64,
-        dkey: &[u8],
-        akeys: &Akeys,
-    ) -> Result<(Vec<Fetched>, Epoch)> {
-        let route = self.route(dkey)?;
+    async fn fetch_each_cell(&self) -> Result<(Vec<Fetched>, Epoch)> {
+        let EcFetch { object, context, codec, view, flags, dkey, akeys } = *self;
+        let route = object.route(dkey)?;
         let (mut known, mut at) = (Akeys { iods: akeys.iods.clone(), ..Akeys::default() }, 0);
         for (iod, room) in akeys.iods.iter().zip(&akeys.rooms) {
             let own = if iod.kind == IodKind::Single { *room } else { 0 };
@@ -113,7 +109,7 @@ impl Object {
             known.rooms.push(own);
             at += room;
         }
-        let (mut found, epoch) = self.fetch_known(context, view, flags, dkey, &known).await?;
+        let (mut found, epoch) = object.fetch_known(context, view, flags, dkey, &known).await?;
         let mut columns = vec![Vec::new(); codec.stripes().columns() as usize];
         let mut start = 0;
         for (akey, ((iod, room), found)) in akeys.iods.iter().zip(&akeys.rooms).zip(&mut found).enumerate() {
@@ -134,10 +130,10 @@ impl Object {
             start += room;
         }
         let sizes: Vec<u64> = found.iter().map(|found| found.size).collect();
-        let layout = self.layout()?;
+        let layout = object.layout()?;
         let first = group_of(&layout, route).0 * layout.group_size;
         let columns = columns.into_iter().zip(0..).filter(|(parts, _)| !parts.is_empty()).map(|(parts, column)| {
-            let (object, sizes) = (self, sizes.as_slice());
+            let sizes = sizes.as_slice();
             Column { object, codec, first, column, epoch, dkey, akeys, sizes, parts }
         });
         read_all(context, &columns.collect::<Vec<_>>()).await?;

@@ -5,6 +5,7 @@
 
 use crate::cache::contents::{Cursor, FileStat};
 use crate::cache::table::{Cache, Need, Ticket};
+use crate::lease::acquire::need;
 use crate::object::handle::{OPEN_SALVAGE, Object, ShardRequest};
 use crate::object::route::{Route, group_of};
 use crate::object::split::{Akeys, Fetched};
@@ -28,20 +29,34 @@ pub(crate) struct Tickets {
     heads: Option<Ticket>,
 }
 
-impl Object {
-    /// The cache, if it can answer for this object in a view.
+/// The cache, if it can answer for an object in a view.
+#[inline]
+pub(crate) fn cache_for<'a>(object: &'a Object, view: &View) -> Option<&'a Cache> {
+    object.container.cache().filter(|_| matches!(view, View::Newest) && object.mode() & OPEN_SALVAGE == 0)
+}
+
+/// A directory, with the cache of its container's handle.
+pub(crate) struct CachedDirectory<'a> {
+    pub(crate) object: &'a Object,
+    pub(crate) cache: &'a Cache,
+}
+
+impl<'a> CachedDirectory<'a> {
+    /// The directory, if the cache can answer for it in a view.
     #[inline]
-    pub(crate) fn cache_for(&self, view: &View) -> Option<&Cache> {
-        self.container.cache().filter(|_| matches!(view, View::Newest) && self.mode() & OPEN_SALVAGE == 0)
+    pub(crate) fn of(object: &'a Object, view: &View) -> Option<CachedDirectory<'a>> {
+        cache_for(object, view).map(|cache| CachedDirectory { object, cache })
     }
 
-    /// Leases a directory, and the heads beside it in the same RPCs.
-    pub(crate) async fn lease_directory(&self, context: &Rc<Context>, cache: &Cache) -> Option<Tickets> {
+    /// Leases it, and the heads beside it in the same RPCs.
+    pub(crate) async fn lease(&self, context: &Rc<Context>) -> Option<Tickets> {
+        let CachedDirectory { object, cache } = *self;
         let directory =
-            self.need(0..self.groups()).filter(|_| self.oid.type_byte() == 0 && !self.is_erasure_coded())?;
-        let family = head::family_beside(self.oid).filter(|_| self.container.has_heads());
+            need(object, 0..object.groups()).filter(|_| object.oid.type_byte() == 0 && !object.is_erasure_coded())?;
+        let family = head::family_beside(object.oid).filter(|_| object.container.has_heads());
         let heads = family.map(|oid| Need { oid, ..directory.clone() });
-        self.container
+        object
+            .container
             .acquire(context, cache, &[&directory].into_iter().chain(&heads).collect::<Vec<_>>(), Mode::Shared)
             .await;
         let (table, now) = (cache.lock(), context.runtime().now());
@@ -52,31 +67,27 @@ impl Object {
     }
 
     /// An entry, from the cache or for it; `None`: it has to be fetched.
-    pub(crate) async fn cached_entry(
-        &self,
-        context: &Rc<Context>,
-        cache: &Cache,
-        name: &Key,
-    ) -> Result<Option<Arc<Entry>>> {
-        let look = || cache.lock().valid(self.oid, context.runtime().now())?.entry(name);
+    pub(crate) async fn entry(&self, context: &Rc<Context>, name: &Key) -> Result<Option<Arc<Entry>>> {
+        let CachedDirectory { object, cache } = *self;
+        let look = || cache.lock().valid(object.oid, context.runtime().now())?.entry(name);
         if let found @ Some(_) = look() {
             return Ok(found);
         }
-        let Some(tickets) = self.lease_directory(context, cache).await else { return Ok(None) };
+        let Some(tickets) = self.lease(context).await else { return Ok(None) };
         if let found @ Some(_) = look() {
             return Ok(found);
         }
-        let ahead = cache.lock().valid(self.oid, context.runtime().now()).and_then(|contents| contents.note_miss());
+        let ahead = cache.lock().valid(object.oid, context.runtime().now()).and_then(|contents| contents.note_miss());
         // What is damaged elsewhere in the directory is no concern of this name.
         if let Some(cursor) = ahead
-            && self.read_ahead(context, cache, tickets, cursor).await.is_ok()
+            && self.read_ahead(context, tickets, cursor).await.is_ok()
             && let found @ Some(_) = look()
         {
             return Ok(found);
         }
-        let reply = self.read_entries(context, self.route(name)?, Selection::Names(vec![name.clone()])).await?;
+        let reply = self.read_entries(context, object.route(name)?, Selection::Names(vec![name.clone()])).await?;
         let entry = reply.entries.first().and_then(|found| found.entry.clone());
-        self.store_entries(context, cache, tickets, reply.entries, None);
+        self.store_entries(context, tickets, reply.entries, None);
         Ok(entry.map(Arc::new))
     }
 
@@ -84,44 +95,45 @@ impl Object {
     ///
     /// # Errors
     /// As [`Object::fetch`].
-    pub async fn prefetch_entries(&self, context: &Rc<Context>, mut names: Vec<Key>) -> Result<()> {
-        let Some(cache) = self.cache_for(&View::Newest) else { return Ok(()) };
-        let Some(tickets) = self.lease_directory(context, cache).await else { return Ok(()) };
-        if let Some(contents) = cache.lock().valid(self.oid, context.runtime().now()) {
+    pub(crate) async fn prefetch(&self, context: &Rc<Context>, mut names: Vec<Key>) -> Result<()> {
+        let CachedDirectory { object, cache } = *self;
+        let Some(tickets) = self.lease(context).await else { return Ok(()) };
+        if let Some(contents) = cache.lock().valid(object.oid, context.runtime().now()) {
             names.retain(|name| contents.entry(name).is_none());
         }
-        let (layout, mut by_group) = (self.layout()?, BTreeMap::<u32, Vec<Key>>::new());
+        let (layout, mut by_group) = (object.layout()?, BTreeMap::<u32, Vec<Key>>::new());
         for name in names {
-            by_group.entry(group_of(&layout, self.route(&name)?).0).or_default().push(name);
+            by_group.entry(group_of(&layout, object.route(&name)?).0).or_default().push(name);
         }
         for (group, some) in
             by_group.iter().flat_map(|(group, all)| all.chunks(ENTRIES_MAX).map(move |some| (*group, some)))
         {
             let reply = self.read_entries(context, Route::Group(group), Selection::Names(some.to_vec())).await?;
-            self.store_entries(context, cache, tickets, reply.entries, None);
+            self.store_entries(context, tickets, reply.entries, None);
         }
         Ok(())
     }
 
-    async fn read_ahead(&self, context: &Rc<Context>, cache: &Cache, tickets: Tickets, from: Cursor) -> Result<()> {
+    async fn read_ahead(&self, context: &Rc<Context>, tickets: Tickets, from: Cursor) -> Result<()> {
+        let CachedDirectory { object, .. } = *self;
         let reply = self.read_entries(context, Route::Group(from.group), Selection::From(from.anchor.clone())).await?;
         let to = match reply.next {
             Some(anchor) => Some(Cursor { anchor, ..from }),
-            None => {
-                Some(Cursor { group: from.group + 1, anchor: Key::default() }).filter(|next| next.group < self.groups())
-            }
+            None => Some(Cursor { group: from.group + 1, anchor: Key::default() })
+                .filter(|next| next.group < object.groups()),
         };
-        self.store_entries(context, cache, tickets, reply.entries, Some((&from, to)));
+        self.store_entries(context, tickets, reply.entries, Some((&from, to)));
         Ok(())
     }
 
     async fn read_entries(&self, context: &Rc<Context>, route: Route, selection: Selection) -> Result<ObjEntriesReply> {
+        let CachedDirectory { object, .. } = *self;
         let body = |header| encode(&ObjEntriesRequest { header, selection: selection.clone() });
-        let reply = self.call_shard(context, ShardRequest::new(route, Opcode::ObjEntries, 0, 0), body).await?;
+        let reply = object.call_shard(context, ShardRequest::new(route, Opcode::ObjEntries, 0, 0), body).await?;
         let reply: ObjEntriesReply = decode(reply.message.body())?;
         match &selection {
             Selection::Names(names) if !names.iter().eq(reply.entries.iter().map(|found| &found.name)) => {
-                Err(Der::PROTO.err(format!("object {}: other entries were answered than asked for", self.oid)))
+                Err(Der::PROTO.err(format!("object {}: other entries were answered than asked for", object.oid)))
             }
             _ => Ok(reply),
         }
@@ -131,13 +143,13 @@ impl Object {
     fn store_entries(
         &self,
         context: &Context,
-        cache: &Cache,
         tickets: Tickets,
         entries: Vec<NamedEntry>,
         scanned: Option<(&Cursor, Option<Cursor>)>,
     ) {
-        let (mut table, now, version) = (cache.lock(), context.runtime().now(), self.container.pool.map_version());
-        if let Some(ticket) = tickets.heads.filter(|_| self.container.times_class == 0) {
+        let CachedDirectory { object, cache } = *self;
+        let (mut table, now, version) = (cache.lock(), context.runtime().now(), object.container.pool.map_version());
+        if let Some(ticket) = tickets.heads.filter(|_| object.container.times_class == 0) {
             table.store(ticket, now, |contents| {
                 for NamedEntry { entry, head, .. } in &entries {
                     match (entry.as_ref().and_then(|entry| head::named_by(entry.value(INODE_AKEY)?)), head) {
@@ -149,7 +161,7 @@ impl Object {
                             );
                         }
                         (Some(file), Summary::Moved) => {
-                            self.container.file_hints.note(file, |hint| hint.moved_by = Some(version))
+                            object.container.file_hints.note(file, |hint| hint.moved_by = Some(version))
                         }
                         _ => {}
                     }
@@ -163,13 +175,7 @@ impl Object {
     }
 
     /// Answers a fetch of an inode and some single values from the cache; `None`: it has to be sent.
-    pub(crate) async fn fetch_cached(
-        &self,
-        context: &Rc<Context>,
-        cache: &Cache,
-        name: &Key,
-        akeys: &Akeys,
-    ) -> Result<Option<Vec<Fetched>>> {
+    pub(crate) async fn fetch(&self, context: &Rc<Context>, name: &Key, akeys: &Akeys) -> Result<Option<Vec<Fetched>>> {
         let inode = Recx { idx: 0, nr: INODE_BYTES as u64 };
         let [first, others @ ..] = &akeys.iods[..] else { return Ok(None) };
         if (&*first.akey, first.kind, first.size, &first.recxs[..], akeys.rooms[0])
@@ -178,7 +184,7 @@ impl Object {
         {
             return Ok(None);
         }
-        let Some(entry) = self.cached_entry(context, cache, name).await? else { return Ok(None) };
+        let Some(entry) = self.entry(context, name).await? else { return Ok(None) };
         // A value that doesn't fit is left to the engine, for its error.
         let value_of = |(iod, room): (&daos_common::Iod, &u64)| {
             entry.value(&iod.akey).filter(|value| *room == 0 || value.len() as u64 <= *room)

@@ -6,10 +6,14 @@
 //! Cost: one RPC, a memory registration for RMA, and the allocations of the encoded request. An operation's future is moved a few times
 //! before it runs, so rare paths are boxed to keep it small.
 
-use super::columns;
+use super::columns::{self, GroupQuery};
+use super::ec::EcFetch;
+use super::entries::CachedDirectory;
+use super::framed::FramedRead;
+use super::head::File;
+use super::split::SplitFetch;
 use crate::object::flags::check_fetch_flags;
-use crate::object::handle::Whom;
-use crate::object::handle::{Object, ShardRequest};
+use crate::object::handle::{Object, ShardRequest, Whom};
 use crate::object::route::Route;
 use crate::object::split::{Akeys, Fetched, REQUEST};
 use crate::runtime::context::Context;
@@ -74,21 +78,22 @@ impl Object {
     ) -> Result<Vec<Fetched>> {
         check_fetch_flags(flags)?;
         let view = view.into();
-        if let Some(file) = self.headed_for(&dkey) {
+        if let Some(file) = File::for_dkey(self, &dkey) {
             let fetch = async |part: &Object| {
                 Box::pin(part.fetch(context, &view, flags, dkey.clone(), iods.clone(), memory)).await
             };
             return Box::pin(file.read(context, &view, fetch)).await;
         }
         let mut akeys = Akeys::new(iods, memory, room_of)?;
-        if let Some(cache) = self.cache_for(&view).filter(|_| flags == 0)
-            && let Some(fetched) = Box::pin(self.fetch_cached(context, cache, &dkey, &akeys)).await?
+        if let Some(directory) = CachedDirectory::of(self, &view).filter(|_| flags == 0)
+            && let Some(fetched) = Box::pin(directory.fetch(context, &dkey, &akeys)).await?
         {
             return Ok(fetched);
         }
         let _counted = self.counted(context, metrics::Operation::Fetch, &akeys);
         if self.container.is_framed {
-            return Box::pin(self.fetch_framed(context, &view, flags, &dkey, &akeys)).await;
+            let read = FramedRead { object: self, context, view: &view, flags, dkey: &dkey };
+            return Box::pin(read.fetch(&akeys)).await;
         }
         if REQUEST.hold(&akeys) {
             return Ok(self.send_fetch(context, &view, flags, &dkey, &akeys).await?.0);
@@ -105,7 +110,7 @@ impl Object {
                 _ => room_of(iod, given),
             })?;
         }
-        Box::pin(self.fetch_split(context, &view, flags, &dkey, &akeys)).await
+        Box::pin(SplitFetch { object: self, context, flags, dkey: &dkey, akeys: &akeys }.run(&view)).await
     }
 
     /// Sends a fetch of what goes in one request, and tells the epoch that it read.
@@ -120,7 +125,7 @@ impl Object {
         if let Some(codec) = self.codec()
             && akeys.wants_records()
         {
-            return Box::pin(self.fetch_cells(context, codec, view, flags, dkey, akeys)).await;
+            return Box::pin(EcFetch { object: self, context, codec, view, flags, dkey, akeys }.run()).await;
         }
         if self.has_column_updates() {
             return Box::pin(self.fetch_known(context, view, flags, dkey, akeys)).await;
@@ -143,7 +148,8 @@ impl Object {
         if akeys.iods.iter().all(|iod| iod.kind == IodKind::Single) {
             return ask(view, Whom::anyone(route)).await;
         }
-        Ok(self.ask_group(context, view, route, ask).await?.merge(|all| columns::merge_fetches(&akeys.iods, all)))
+        let query = GroupQuery { object: self, context, view, route };
+        Ok(query.ask(ask).await?.merge(|all| columns::merge_fetches(&akeys.iods, all)))
     }
 
     /// As [`Object::send_fetch`], from one shard.

@@ -24,36 +24,34 @@ const HEADS_MAX: usize = 256;
 /// Stored extents that one RPC asks about.
 const RANGES_MAX: usize = 4096;
 
-impl Object {
+/// A read of one dkey whose values are stored in frames.
+pub(crate) struct FramedRead<'a> {
+    pub(crate) object: &'a Object,
+    pub(crate) context: &'a Rc<Context>,
+    pub(crate) view: &'a View,
+    pub(crate) flags: u64,
+    pub(crate) dkey: &'a [u8],
+}
+
+impl FramedRead<'_> {
     /// Runs `read` until the epoch of its first answer has lasted for all others.
-    async fn at_one_epoch<T>(
-        &self,
-        context: &Rc<Context>,
-        (view, flags, dkey): (&View, u64, &[u8]),
-        mut read: impl AsyncFnMut(&FrameReader<'_>) -> Result<T>,
-    ) -> Result<T> {
+    async fn at_one_epoch<T>(&self, mut read: impl AsyncFnMut(&FrameReader<'_>) -> Result<T>) -> Result<T> {
+        let FramedRead { object, context, view, flags, dkey } = *self;
         for _ in 0..RESTARTS_MAX {
-            match read(&FrameReader::new(self, context, view, flags, dkey)?).await {
+            match read(&FrameReader::new(object, context, view, flags, dkey)?).await {
                 Err(error) if error.code() == Der::TX_RESTART && matches!(view, View::Newest) => {}
                 outcome => return outcome,
             }
         }
-        Err(Der::TIMEDOUT.err(format!("object {}: no epoch is kept for as long as this read takes", self.oid())))
+        Err(Der::TIMEDOUT.err(format!("object {}: no epoch is kept for as long as this read takes", object.oid())))
     }
 
     /// # Errors
     /// As [`Object::fetch`]; `CSUM`: a frame can't be opened; as `Container::framer`.
-    pub(crate) async fn fetch_framed(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        flags: u64,
-        dkey: &[u8],
-        akeys: &Akeys,
-    ) -> Result<Vec<Fetched>> {
+    pub(crate) async fn fetch(&self, akeys: &Akeys) -> Result<Vec<Fetched>> {
         akeys.check()?;
         let memory = akeys.memory_of_each();
-        self.at_one_epoch(context, (view, flags, dkey), async |reader| {
+        self.at_one_epoch(async |reader| {
             let mut fetches = akeys.iods.iter().zip(&memory).map(|(iod, memory)| fetch_akey(reader, iod, memory));
             let mut found = Vec::with_capacity(memory.len());
             if let Some(first) = fetches.next() {
@@ -70,15 +68,8 @@ impl Object {
     /// the block is gone by now.
     ///
     /// # Errors
-    /// As [`Object::fetch_framed`].
-    pub(crate) async fn extent_at(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        (dkey, akey): (&[u8], &[u8]),
-        stored: Recx,
-        is_last: bool,
-    ) -> Result<Option<Recx>> {
+    /// As [`FramedRead::fetch`].
+    pub(crate) async fn extent_at(&self, akey: &[u8], stored: Recx, is_last: bool) -> Result<Option<Recx>> {
         let akey = Akey { name: akey, flags: 0 };
         let look = async |reader: &FrameReader<'_>, geometry: Geometry| {
             let mut blocks = geometry.blocks_in(stored);
@@ -90,7 +81,7 @@ impl Object {
             let amount = Amount::up_to(geometry, stored.idx.saturating_add(stored.nr));
             reader.blocks((akey, geometry), block.as_slice(), amount, visit).await.map(|()| found)
         };
-        self.at_one_epoch(context, (view, 0, dkey), async |reader| {
+        self.at_one_epoch(async |reader| {
             // Most arrays are of bytes, and a frame that opens proves it.
             match look(reader, Geometry::of(1).expect("a frame holds bytes")).await {
                 Ok(None) => {}
@@ -106,24 +97,25 @@ impl Object {
     /// As [`Object::list_recxs`]. The anchor is the index at which the listing goes on, followed by the anchor of the stored extents.
     ///
     /// # Errors
-    /// As [`Object::fetch_framed`]; `INVAL`: the anchor is not from here.
-    pub(crate) async fn list_framed(
+    /// As [`FramedRead::fetch`]; `INVAL`: the anchor is not from here.
+    pub(crate) async fn list(
         &self,
-        context: &Rc<Context>,
-        (view, dkey): (&View, &[u8]),
-        (akey, kind, descending): (&[u8], Option<IodKind>, bool),
+        akey: &[u8],
+        kind: Option<IodKind>,
+        descending: bool,
         anchor: &mut Anchor,
         limit: u32,
     ) -> Result<Vec<ListedRecx>> {
+        let FramedRead { object, .. } = *self;
         let (from, position) = match anchor.position.split_first_chunk() {
             Some((from, position)) => (u64::from_le_bytes(*from), position),
             None if anchor.position.is_empty() => (if descending { u64::MAX } else { 0 }, &[][..]),
-            None => return Err(Der::INVAL.err(format!("object {}: the anchor is of another listing", self.oid()))),
+            None => return Err(Der::INVAL.err(format!("object {}: the anchor is of another listing", object.oid()))),
         };
         let start =
             Listing { akey, descending, from, stored: Anchor { position: position.to_vec(), ..anchor.clone() } };
         let (listed, Listing { from, stored, .. }) = self
-            .at_one_epoch(context, (view, 0, dkey), async |reader| {
+            .at_one_epoch(async |reader| {
                 let (mut listing, mut listed) = (start.clone(), Vec::new());
                 if kind != Some(IodKind::Array) && position.is_empty() {
                     listed = listing.single(reader).await?;
@@ -135,7 +127,7 @@ impl Object {
             .await?;
         let position = [&from.to_le_bytes()[..], &stored.position].concat();
         if position.len() > Anchor::POSITION_MAX_BYTES {
-            return Err(self.malformed());
+            return Err(object.malformed());
         }
         *anchor = Anchor { position, ..stored };
         Ok(listed)

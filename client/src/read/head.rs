@@ -7,7 +7,6 @@ use crate::runtime::context::Context;
 use crate::runtime::fork::get_or_init;
 use crate::tx::view::View;
 use daos_common::head::{CELLS_AKEY, FIRST_DKEY};
-use daos_common::placement::Layout;
 use daos_common::{Der, Epoch, Result};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -28,29 +27,19 @@ pub(crate) enum Whereabouts {
     Body,
 }
 
-impl Object {
-    /// Itself, if it has a head.
-    #[inline]
-    pub(crate) fn headed(&self) -> Option<File<'_>> {
-        self.headed.as_deref().map(|parts| File { object: self, parts })
-    }
-
-    /// Where the shards of its head are now, if it has one.
-    ///
-    /// # Errors
-    /// As [`Object::layout`].
-    pub fn head_layout(&self) -> Result<Option<Arc<Layout>>> {
-        self.headed().map(|file| file.head().layout()).transpose()
-    }
-
-    /// As [`Object::headed`], but only for the dkey that a head can hold.
-    #[inline]
-    pub(crate) fn headed_for(&self, dkey: &[u8]) -> Option<File<'_>> {
-        self.headed().filter(|_| dkey == FIRST_DKEY)
-    }
-}
-
 impl<'a> File<'a> {
+    /// The object, if it has a head.
+    #[inline]
+    pub(crate) fn of(object: &'a Object) -> Option<File<'a>> {
+        object.headed.as_deref().map(|parts| File { object, parts })
+    }
+
+    /// As [`File::of`], but only for the dkey that a head can hold.
+    #[inline]
+    pub(crate) fn for_dkey(object: &'a Object, dkey: &[u8]) -> Option<File<'a>> {
+        File::of(object).filter(|_| dkey == FIRST_DKEY)
+    }
+
     pub(crate) fn head(self) -> &'a Arc<Object> {
         &self.parts.head
     }

@@ -1,11 +1,13 @@
 //! Enumeration of dkeys, akeys and extents.
 
-use super::columns;
+use super::columns::{self, GroupQuery};
+use super::entries::CachedDirectory;
 use super::fan_out::FanOut;
-use super::head::Whereabouts;
+use super::framed::FramedRead;
+use super::head::{File, Whereabouts};
+use super::readahead::list_group;
 use crate::object::anchor::Anchor;
-use crate::object::handle::Whom;
-use crate::object::handle::{Object, ShardRequest};
+use crate::object::handle::{Object, ShardRequest, Whom};
 use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
@@ -62,7 +64,7 @@ impl Object {
         if anchor.group >= groups {
             return Err(Der::INVAL.err(format!("object {}: the anchor is of another object", self.oid())));
         }
-        if let Some(file) = self.headed().filter(|_| !anchor.eof && limit > 0)
+        if let Some(file) = File::of(self).filter(|_| !anchor.eof && limit > 0)
             && (anchor.group == Reach::home(groups) || anchor.group < Reach::home(groups) && !anchor.one_group)
         {
             let list = async |part: &Object| {
@@ -93,7 +95,7 @@ impl Object {
             let fits = |found: &Keys| found.len() as u32 <= left && found.bytes().len() as u64 <= room;
             let reply = match fan_out.answer(anchor, (keys.len(), left as usize), ask).await? {
                 Some(reply) if matches!(&reply.entries, Listed::Keys(found) if fits(found)) => reply,
-                _ => self.list_group(context, &view, anchor, left, room).await?,
+                _ => list_group(self, context, &view, anchor, left, room).await?,
             };
             if reply.key_bytes_needed > 0 {
                 return Ok(match keys.is_empty() {
@@ -135,8 +137,8 @@ impl Object {
             return Ok(KeyList::Keys(Keys::default()));
         }
         let (route, view) = (self.route(&dkey)?, view.into());
-        if let Some(cache) = self.cache_for(&view).filter(|_| anchor.position.is_empty())
-            && let Some(entry) = Box::pin(self.cached_entry(context, cache, &dkey[..].into())).await?
+        if let Some(directory) = CachedDirectory::of(self, &view).filter(|_| anchor.position.is_empty())
+            && let Some(entry) = Box::pin(directory.entry(context, &dkey[..].into())).await?
             && entry.akeys.len() <= limit as usize
             && entry.akeys.iter().map(|(akey, _)| akey.len() as u64).sum::<u64>() <= room_bytes
         {
@@ -177,7 +179,8 @@ impl Object {
         let view = &view.into();
         let recxs = match self.container.is_framed {
             true => {
-                Box::pin(self.list_framed(context, (view, &dkey), (&akey, kind, descending), anchor, limit)).await?
+                let read = FramedRead { object: self, context, view, flags: 0, dkey: &dkey };
+                Box::pin(read.list(&akey, kind, descending, anchor, limit)).await?
             }
             false => {
                 self.list_stored(context, (view, dkey), ListKind::Recxs { akey, kind, descending }, anchor, limit)
@@ -216,7 +219,7 @@ impl Object {
         };
         let request = ShardRequest::new(route, Opcode::ObjKeyAnchor, 0, 0);
         let encode = |header| encode(&ObjKeyAnchorRequest { header, dkey: dkey.clone(), akey: akey.clone() });
-        let part = match self.headed_for(&dkey) {
+        let part = match File::for_dkey(self, &dkey) {
             Some(file) if file.locate(context, &View::Newest).await? != Whereabouts::Body => file.head(),
             _ => self,
         };
@@ -247,7 +250,7 @@ impl Object {
         room_bytes: u64,
     ) -> Result<ObjListReply> {
         let page = &Page { what, dkey, anchor, limit, room_bytes };
-        match self.headed_for(&page.dkey).filter(|_| !matches!(route, Route::Shard(_))) {
+        match File::for_dkey(self, &page.dkey).filter(|_| !matches!(route, Route::Shard(_))) {
             Some(file) => {
                 Box::pin(file.read(context, view, async |part| part.list_page(context, view, route, page).await)).await
             }
@@ -266,7 +269,7 @@ impl Object {
         let (ListKind::Recxs { descending, .. }, Some(codec)) = (&page.what, self.codec()) else {
             return ask(view, Whom::anyone(route)).await;
         };
-        let answers = Box::pin(self.ask_group(context, view, route, ask)).await?;
+        let answers = Box::pin(GroupQuery { object: self, context, view, route }.ask(ask)).await?;
         Ok(answers.merge(|all| columns::merge_extents(all, codec.stripes(), *descending, page.limit as usize)))
     }
 

@@ -41,7 +41,7 @@ impl LocalPipeline<'_> {
     /// Turns an answer that has only dkeys into the one that an engine would give, with at most `limit` records.
     ///
     /// # Errors
-    /// As [`Object::run_pipeline`].
+    /// As [`crate::api::pipeline::run_pipeline`].
     pub(crate) async fn evaluate(&self, mut keys: ObjPipelineReply, limit: usize) -> Result<ObjPipelineReply> {
         let (mut records, mut aggregates) = (PipelineRecords::default(), Aggregates::new(self.program));
         let listed = std::mem::take(&mut keys.records);

@@ -1,11 +1,12 @@
 //! Key queries: the largest or smallest dkey, akey or extent of an object, over all its groups.
 
-use super::columns;
+use super::columns::{self, GroupQuery};
 use super::fan_out::CONCURRENT_SHARDS;
+use super::framed::FramedRead;
+use super::head::File;
 use super::list::KeyList;
 use crate::object::anchor::Anchor;
-use crate::object::handle::Whom;
-use crate::object::handle::{OPEN_NEVER_PUNCHED, Object};
+use crate::object::handle::{OPEN_NEVER_PUNCHED, Object, Whom};
 use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::tx::transaction::RESTARTS_MAX;
@@ -152,7 +153,8 @@ impl Object {
     ) -> Result<ObjQueryKeyReply> {
         self.check_query(what)?;
         let ask = Ask { what, dkey: &dkey, akey: &akey, count };
-        if let Some(file) = if what & GET_DKEY != 0 || dkey.is_empty() { self.headed() } else { self.headed_for(&dkey) }
+        if let Some(file) =
+            if what & GET_DKEY != 0 || dkey.is_empty() { File::of(self) } else { File::for_dkey(self, &dkey) }
         {
             return Box::pin(file.read(context, view, async |part| part.query_stored(context, view, ask).await)).await;
         }
@@ -167,8 +169,9 @@ impl Object {
         for _ in 0..RESTARTS_MAX {
             let reply = self.query_stored(context, view, ask).await?;
             let Some(stored) = reply.recx else { return Ok(reply) };
-            let keys = (reply.dkey.as_deref().unwrap_or(ask.dkey), reply.akey.as_deref().unwrap_or(ask.akey));
-            if let recx @ Some(_) = self.extent_at(context, view, keys, stored, ask.what & GET_MAX != 0).await? {
+            let (dkey, akey) = (reply.dkey.as_deref().unwrap_or(ask.dkey), reply.akey.as_deref().unwrap_or(ask.akey));
+            let read = FramedRead { object: self, context, view, flags: 0, dkey };
+            if let recx @ Some(_) = read.extent_at(akey, stored, ask.what & GET_MAX != 0).await? {
                 return Ok(ObjQueryKeyReply { recx, ..reply });
             }
         }
@@ -227,9 +230,8 @@ impl Object {
         route: Route,
         ask: Ask<'_>,
     ) -> Result<ObjQueryKeyReply> {
-        let answers = self.ask_group(context, view, route, async |view, whom| {
-            self.query_shard(context, view, (route, whom), ask).await
-        });
+        let query = GroupQuery { object: self, context, view, route };
+        let answers = query.ask(async |view, whom| self.query_shard(context, view, (route, whom), ask).await);
         Ok(answers.await?.merge(|all| columns::merge_queries(all, ask.what & GET_MAX != 0)))
     }
 

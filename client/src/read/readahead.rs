@@ -8,7 +8,7 @@
 
 use crate::object::anchor::Anchor;
 use crate::object::handle::{OPEN_LIST_AHEAD, Object};
-use crate::object::listed_keys::ListedKeys;
+use crate::object::listed_keys::{Kept, ListedKeys};
 use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
@@ -24,42 +24,35 @@ const KEYS: u32 = 512;
 /// How long they are kept.
 const FRESH: Duration = Duration::from_millis(100);
 
-impl Object {
-    /// Lists dkeys of the anchor's group, ahead if the object was opened for that.
-    pub(crate) async fn list_group(
-        &self,
-        context: &Rc<Context>,
-        view: &View,
-        anchor: &Anchor,
-        limit: u32,
-        room_bytes: u64,
-    ) -> Result<ObjListReply> {
-        let route = Route::Group(anchor.group);
-        let ask = |limit, room| self.list(context, view, route, ListKind::Dkeys, Vec::new(), anchor, limit, room);
-        let may = self.mode() & OPEN_LIST_AHEAD != 0 && self.oid().dkey_order() == KeyOrder::Hashed;
-        // Many only want to know whether there is any key.
-        if !may || !matches!(view, View::Newest) || anchor.position.is_empty() || limit > KEYS / 2 {
-            return ask(limit, room_bytes).await;
-        }
-        self.container().check_open()?;
-        let (now, changes) = (context.runtime().now(), self.container().changes());
-        let (own, is_taken) = {
-            let mut kept = self.ahead.write();
-            kept.take_if(|ahead| now >= ahead.until);
-            (kept.take_if(|ahead| ahead.anchor == *anchor && ahead.changes == changes), kept.is_some())
-        };
-        let mut ahead = match own {
-            Some(ahead) => ahead,
-            None if is_taken => return ask(limit, room_bytes).await,
-            None => {
-                let reply = ask(KEYS, INLINE_MAX_BYTES as u64).await?;
-                Box::new(ListedKeys { reply, given: 0, anchor: anchor.clone(), until: now + FRESH, changes })
-            }
-        };
-        let Some((part, has_more)) = ahead.next(limit, room_bytes) else { return ask(limit, room_bytes).await };
-        if has_more {
-            *self.ahead.write() = Some(ahead);
-        }
-        Ok(part)
+/// Lists dkeys of the anchor's group, ahead if the object was opened for that.
+pub(crate) async fn list_group(
+    object: &Object,
+    context: &Rc<Context>,
+    view: &View,
+    anchor: &Anchor,
+    limit: u32,
+    room_bytes: u64,
+) -> Result<ObjListReply> {
+    let route = Route::Group(anchor.group);
+    let ask = |limit, room| object.list(context, view, route, ListKind::Dkeys, Vec::new(), anchor, limit, room);
+    let may = object.mode() & OPEN_LIST_AHEAD != 0 && object.oid().dkey_order() == KeyOrder::Hashed;
+    // Many only want to know whether there is any key.
+    if !may || !matches!(view, View::Newest) || anchor.position.is_empty() || limit > KEYS / 2 {
+        return ask(limit, room_bytes).await;
     }
+    object.container().check_open()?;
+    let (now, changes) = (context.runtime().now(), object.container().changes());
+    let mut ahead = match object.readahead.take(anchor, changes, now) {
+        Kept::Own(ahead) => ahead,
+        Kept::Others => return ask(limit, room_bytes).await,
+        Kept::Nothing => {
+            let reply = ask(KEYS, INLINE_MAX_BYTES as u64).await?;
+            Box::new(ListedKeys { reply, given: 0, anchor: anchor.clone(), until: now + FRESH, changes })
+        }
+    };
+    let Some((part, has_more)) = ahead.next(limit, room_bytes) else { return ask(limit, room_bytes).await };
+    if has_more {
+        object.readahead.keep(ahead);
+    }
+    Ok(part)
 }

@@ -14,53 +14,51 @@ use crate::read::fetch::DAMAGED_MAX;
 use crate::runtime::context::Context;
 use crate::tx::sets::{Change, Committing, Data, Write};
 use crate::tx::transaction::{RESTARTS_MAX, pause_before};
+use crate::write::split::SplitUpdate;
 use daos_common::{Der, Iod, IodKind, Result, flags};
 use daos_erasure::Ranges;
 use std::rc::Rc;
 use uuid::Uuid;
 
-impl Object {
+/// An update of one dkey whose values are stored in frames.
+pub(crate) struct FramedUpdate<'a> {
+    pub(crate) object: &'a Object,
+    pub(crate) context: &'a Rc<Context>,
+    pub(crate) route: Route,
+    pub(crate) flags: u64,
+    pub(crate) dkey: &'a [u8],
+}
+
+impl FramedUpdate<'_> {
     /// # Errors
     /// As [`Object::update`] and [`frames::encode`]; `TX_BUSY`: others change the same block all the time.
-    pub(crate) async fn update_framed(
-        &self,
-        context: &Rc<Context>,
-        route: Route,
-        flags: u64,
-        dkey: &[u8],
-        akeys: Akeys,
-    ) -> Result<()> {
-        let limits = Limits::of_transaction(self, &akeys.iods)?;
+    pub(crate) async fn run(&self, akeys: Akeys) -> Result<()> {
+        let FramedUpdate { object, context, route, flags, dkey } = *self;
+        let limits = Limits::of_transaction(object, &akeys.iods)?;
         let (recxs, bytes) =
             akeys.iods.iter().map(stored_size_max).fold((0, 0), |all, own| (all.0 + own.0, all.1 + own.1));
         let is_one_value = matches!(&akeys.iods[..], [Iod { kind: IodKind::Single, .. }]);
         if is_one_value || limits.allow(2 * akeys.iods.len(), recxs, bytes) {
-            return self.update_frames(context, route, flags, dkey, akeys).await;
+            return self.update_frames(akeys).await;
         }
         if flags & flags::COND_ON_KEYS != 0 {
-            return self.update_as_transaction(context, flags, dkey, akeys).await;
+            return SplitUpdate { object, context, route, flags }.run_as_transaction(dkey, akeys).await;
         }
         for piece in limits.before_framing(BLOCK_BYTES).cut(&akeys) {
-            self.update_frames(context, route, flags, dkey, piece.akeys).await?;
+            self.update_frames(piece.akeys).await?;
         }
         Ok(())
     }
 
     /// Encodes and sends an update whose frames fit one request.
-    async fn update_frames(
-        &self,
-        context: &Rc<Context>,
-        route: Route,
-        flags: u64,
-        dkey: &[u8],
-        akeys: Akeys,
-    ) -> Result<()> {
-        let (container, mut damaged) = (self.container(), 0);
+    async fn update_frames(&self, akeys: Akeys) -> Result<()> {
+        let FramedUpdate { object, context, route, flags, dkey } = *self;
+        let (container, mut damaged) = (object.container(), 0);
         for restarts in 1..=RESTARTS_MAX {
             let (iods, data) = (akeys.iods.clone(), Data::Borrowed(akeys.data.clone()));
             let write =
-                Write { oid: self.oid(), route, change: Change::Update { dkey: dkey.into(), flags, iods, data } };
-            let mut work = Committing::of_object(self, vec![write]);
+                Write { oid: object.oid(), route, change: Change::Update { dkey: dkey.into(), flags, iods, data } };
+            let mut work = Committing::of_object(object, vec![write]);
             let attempt = async {
                 let _frames = frames::encode(context, container, &mut work).await?;
                 if let ([], [Write { change: change @ Change::Update { iods, .. }, .. }]) =
@@ -68,8 +66,8 @@ impl Object {
                 {
                     let rooms = iods.iter().map(Iod::data_bytes).collect::<Result<_>>()?;
                     let stored = Akeys { iods: iods.clone(), rooms, data: change.memory() };
-                    let is_alone = Limits::of_updates(self, route, iods)?.is_alone;
-                    return self.send_update(context, route, flags, dkey, stored, is_alone).await;
+                    let is_alone = Limits::of_updates(object, route, iods)?.is_alone;
+                    return object.send_update(context, route, flags, dkey, stored, is_alone).await;
                 }
                 container.see_epoch(commit_with_parity(context, container, &mut work).await?);
                 Ok(())
@@ -83,7 +81,7 @@ impl Object {
             }
             context.runtime().sleep(pause_before(restarts as u32, Uuid::new_v4().as_u64_pair().0)).await;
         }
-        Err(Der::TX_BUSY.err(format!("object {}: others change the same block all the time", self.oid())))
+        Err(Der::TX_BUSY.err(format!("object {}: others change the same block all the time", object.oid())))
     }
 }
 

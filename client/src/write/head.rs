@@ -117,7 +117,7 @@ impl File<'_> {
     /// As [`Object::punch`].
     pub(crate) async fn forget_losses(self, context: &Rc<Context>, view: &View) -> Result<()> {
         let salvaging = Object::open(&self.object.container, self.object.oid, self.object.mode() | OPEN_SALVAGE)?;
-        if let Some(file) = salvaging.headed()
+        if let Some(file) = File::of(&salvaging)
             && file.locate(context, &View::Newest).await? == Whereabouts::Body
         {
             self.mark_moved(context, view).await?;
@@ -244,12 +244,8 @@ impl Transaction {
 
     async fn move_file(self: &Arc<Self>, context: &Rc<Context>, file: ObjectId, mode: u32) -> Result<Vec<u8>> {
         let container = self.container.upgrade().ok_or_else(|| Der::NO_HDL.err("the container was closed"))?;
-        match Object::open(&container, file, mode)?
-            .headed()
-            .expect("it had a head before")
-            .move_for(context, self)
-            .await
-        {
+        let object = Object::open(&container, file, mode)?;
+        match File::of(&object).expect("it had a head before").move_for(context, self).await {
             Err(error) if error.code() == Der::TGT_RETRY => Err(Der::TX_RESTART.err(error.message())),
             outcome => outcome,
         }

@@ -1,15 +1,15 @@
 //! Punches of objects and keys, and preconditions of transactions.
 
 use super::head::Fit;
-use crate::tx::sets::Removal;
-
 use crate::commit::own_writes::OwnWrites;
+use crate::commit::send::change_replicas;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::CONCURRENT_SHARDS;
+use crate::read::head::File;
 use crate::runtime::context::Context;
 use crate::runtime::operation::Operation;
-use crate::tx::sets::Change;
+use crate::tx::sets::{Change, Removal};
 use crate::tx::transaction::Transaction;
 use crate::tx::view::View;
 use daos_common::lost::FORGET_DKEY;
@@ -34,7 +34,7 @@ impl Object {
             if flags & flags::COND_PUNCH != 0 && self.is_empty(context, &view).await? {
                 return Err(Der::NONEXIST.err(format!("object {} is empty", self.oid())));
             }
-            if let Some(file) = self.headed() {
+            if let Some(file) = File::of(self) {
                 let reach = (file.is_known_moved() || !self.knows_reach()).then(|| file.body().known_reach());
                 return transaction.add_removal(self, Removal { file: self.oid, head: Some(file.head().oid), reach });
             }
@@ -45,7 +45,7 @@ impl Object {
             return (0..self.groups())
                 .try_for_each(|group| transaction.add_punch(self, Route::Group(group), 0, Vec::new(), Vec::new()));
         }
-        if let Some(file) = self.headed() {
+        if let Some(file) = File::of(self) {
             return Box::pin(file.punch(context, flags)).await;
         }
         let punches = (0..self.groups()).map(|group| self.punch_group(context, flags, Route::Group(group), &[], &[]));
@@ -79,7 +79,7 @@ impl Object {
         self.check_writable()?;
         let view = view.into();
         let route = self.route(&dkey)?;
-        if let Some(file) = self.headed() {
+        if let Some(file) = File::of(self) {
             let punch =
                 async |part: &Object, flags| Box::pin(part.punch_dkey(context, &view, flags, dkey.clone())).await;
             return Box::pin(file.change(context, &view, Fit::of(&dkey, &[]), flags, punch)).await;
@@ -138,7 +138,7 @@ impl Object {
             return Err(Der::INVAL.err(format!("object {}: no or an empty akey to punch", self.oid())));
         }
         let route = self.route(&dkey)?;
-        if let Some(file) = self.headed() {
+        if let Some(file) = File::of(self) {
             let punch = async |part: &Object, flags| {
                 Box::pin(part.punch_akeys(context, &view, flags, dkey.clone(), akeys.clone())).await
             };
@@ -163,7 +163,7 @@ impl Object {
     /// # Errors
     /// `INVAL`: an empty or wrongly sized key; as `Transaction::check_change`.
     pub fn presume(&self, transaction: &Transaction, dkey: Key, precondition: Precondition) -> Result<()> {
-        if self.headed_for(&dkey).is_some() {
+        if File::for_dkey(self, &dkey).is_some() {
             return Err(Der::NOTSUPPORTED
                 .err(format!("object {}: its first chunk may be in its head, and has to be read", self.oid)));
         }
@@ -177,7 +177,7 @@ impl Object {
     pub async fn forget_losses(&self, context: &Rc<Context>, view: impl Into<View>) -> Result<()> {
         self.check_writable()?;
         let (view, dkeys) = (view.into(), [FORGET_DKEY.to_vec()]);
-        if let Some(file) = self.headed() {
+        if let Some(file) = File::of(self) {
             return Box::pin(file.forget_losses(context, &view)).await;
         }
         let mut routes = (0..self.groups()).map(Route::Group);
@@ -225,7 +225,7 @@ impl Object {
         let reply = match self.call_shard(context, request, encode).await {
             Err(error) if error.code() == Der::AGAIN => {
                 let change = Change::Punch { dkeys: dkeys.to_vec(), akeys: akeys.to_vec(), flags };
-                return Box::pin(self.change_replicas(context, running, route, change)).await;
+                return Box::pin(change_replicas(self, context, running, route, change)).await;
             }
             reply => reply?,
         };

@@ -10,48 +10,45 @@ use daos_common::{Der, Key, Result, flags};
 use std::rc::Rc;
 use std::sync::Arc;
 
-impl Object {
-    /// Writes what is larger than a request; in a transaction the conditions are checked.
+/// An update that is larger than one request.
+pub(crate) struct SplitUpdate<'a> {
+    pub(crate) object: &'a Object,
+    pub(crate) context: &'a Rc<Context>,
+    pub(crate) route: Route,
+    pub(crate) flags: u64,
+}
+
+impl SplitUpdate<'_> {
+    /// Writes it piece by piece. With a `transaction`, the caller has checked the conditions.
     ///
     /// # Errors
     /// As [`Object::update`].
-    pub(crate) async fn update_split(
-        &self,
-        context: &Rc<Context>,
-        transaction: Option<&Arc<Transaction>>,
-        route: Route,
-        flags: u64,
-        dkey: Key,
-        akeys: Akeys,
-    ) -> Result<()> {
+    pub(crate) async fn run(&self, transaction: Option<&Arc<Transaction>>, dkey: Key, akeys: Akeys) -> Result<()> {
+        let SplitUpdate { object, context, route, flags } = *self;
         if transaction.is_none() && flags & flags::COND_ON_KEYS != 0 {
-            return self.update_as_transaction(context, flags, &dkey, akeys).await;
+            return self.run_as_transaction(&dkey, akeys).await;
         }
-        let limits = Limits::of_updates(self, route, &akeys.iods)?;
+        let limits = Limits::of_updates(object, route, &akeys.iods)?;
         for piece in limits.cut(&akeys) {
             match transaction {
                 Some(transaction) => {
                     let Akeys { iods, data, .. } = piece.akeys;
-                    transaction.add_update(self, route, dkey.clone(), flags, iods, data)?;
+                    transaction.add_update(object, route, dkey.clone(), flags, iods, data)?;
                 }
-                None => self.send_update(context, route, flags, &dkey, piece.akeys, limits.is_alone).await?,
+                None => object.send_update(context, route, flags, &dkey, piece.akeys, limits.is_alone).await?,
             }
         }
         Ok(())
     }
 
-    pub(crate) async fn update_as_transaction(
-        &self,
-        context: &Rc<Context>,
-        flags: u64,
-        dkey: &[u8],
-        akeys: Akeys,
-    ) -> Result<()> {
-        let transaction = Transaction::open(self.container(), ZERO_COPY)?;
+    /// Writes it in a transaction of its own, so that its conditions hold for all pieces.
+    pub(crate) async fn run_as_transaction(&self, dkey: &[u8], akeys: Akeys) -> Result<()> {
+        let SplitUpdate { object, context, flags, .. } = *self;
+        let transaction = Transaction::open(object.container(), ZERO_COPY)?;
         let memory = akeys.memory_of_each();
         for _ in 0..RESTARTS_MAX {
             let (view, iods) = (View::In(transaction.clone()), akeys.iods.clone());
-            let mut outcome = Box::pin(self.update(context, view, flags, dkey.into(), iods, &memory)).await;
+            let mut outcome = Box::pin(object.update(context, view, flags, dkey.into(), iods, &memory)).await;
             if outcome.is_ok() {
                 outcome = transaction.commit(context).await;
             }
@@ -60,6 +57,6 @@ impl Object {
                 outcome => return outcome,
             }
         }
-        Err(Der::TX_BUSY.err(format!("object {}: others change the dkey all the time", self.oid())))
+        Err(Der::TX_BUSY.err(format!("object {}: others change the dkey all the time", object.oid())))
     }
 }

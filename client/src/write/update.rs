@@ -6,13 +6,17 @@
 //! Cost: one RPC, a memory registration for RMA, and the allocations of the encoded request. An operation's future is moved a few times
 //! before it runs, so rare paths are boxed to keep it small.
 
+use super::framed::FramedUpdate;
 use super::head::Fit;
+use super::split::SplitUpdate;
 use crate::commit::own_writes::OwnWrites;
+use crate::commit::send::change_replicas;
 use crate::object::flags::check_update_flags;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::object::split::{Akeys, Limits};
 use crate::read::fetch::DAMAGED_MAX;
+use crate::read::head::File;
 use crate::runtime::context::Context;
 use crate::runtime::memory::{Slices, UserMemory};
 use crate::runtime::metrics;
@@ -53,7 +57,7 @@ impl Object {
             Box::pin(self.check_exists(context)).await?;
         }
         let view = view.into();
-        if let Some(file) = self.headed() {
+        if let Some(file) = File::of(self) {
             self.route(&dkey)?;
             let update = async |part: &Object, flags| {
                 Box::pin(part.update(context, &view, flags, dkey.clone(), iods.clone(), memory)).await
@@ -72,7 +76,8 @@ impl Object {
         if self.container.is_framed {
             akeys.check()?;
             if view.of_change()?.is_none() {
-                return Box::pin(self.update_framed(context, route, flags, &dkey, akeys)).await;
+                let update = FramedUpdate { object: self, context, route, flags, dkey: &dkey };
+                return Box::pin(update.run(akeys)).await;
             }
         }
         let (transaction, limits) = (view.of_change()?, Limits::of_updates(self, route, &akeys.iods)?);
@@ -82,7 +87,7 @@ impl Object {
         }
         match transaction {
             _ if !limits.hold(&akeys) => {
-                Box::pin(self.update_split(context, transaction, route, flags, dkey, akeys)).await
+                Box::pin(SplitUpdate { object: self, context, route, flags }.run(transaction, dkey, akeys)).await
             }
             Some(transaction) => transaction.add_update(self, route, dkey, flags, akeys.iods, akeys.data),
             None => self.send_update(context, route, flags, &dkey, akeys, limits.is_alone).await,
@@ -119,7 +124,8 @@ impl Object {
                 Err(error) if error.code() == Der::AGAIN => {
                     if !Limits::of_updates(self, route, &akeys.iods)?.hold(&akeys) {
                         let _ = end(own, Err(Der::REC2BIG.into()));
-                        return Box::pin(self.update_split(context, None, route, flags, dkey.into(), akeys)).await;
+                        let update = SplitUpdate { object: self, context, route, flags };
+                        return Box::pin(update.run(None, dkey.into(), akeys)).await;
                     }
                 }
                 outcome => return end(own, outcome),
@@ -129,7 +135,7 @@ impl Object {
         let (dkey, data) = (dkey.into(), Data::Borrowed(data));
         end(
             own,
-            Box::pin(self.change_replicas(context, running, route, Change::Update { dkey, flags, iods, data })).await,
+            Box::pin(change_replicas(self, context, running, route, Change::Update { dkey, flags, iods, data })).await,
         )
     }
 

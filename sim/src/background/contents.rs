@@ -2,6 +2,7 @@
 
 use crate::client::Client;
 use daos_client::api::array::Range;
+use daos_client::api::times;
 use daos_client::object::anchor::Anchor;
 use daos_client::object::handle::OPEN_RW;
 use daos_client::read::list::KeyList;
@@ -188,7 +189,7 @@ impl<'a> Contents<'a> {
 
     async fn observe_directory(&self, object: &Object, view: &View, seen: &mut Observation) -> Result<()> {
         let context = &self.client.context;
-        seen.add(object, "times", object.times(context, view.clone()).await?);
+        seen.add(object, "times", times::of(object, context, view.clone()).await?);
         let dkeys = self.keys(object, view, None).await?;
         seen.add(object, "dkeys", &dkeys);
         for dkey in dkeys {

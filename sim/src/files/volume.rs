@@ -1,6 +1,7 @@
 //! A directory of files, used through the client as libdfs does. libdfs itself blocks, so it can't run in the simulator.
 
 use daos_client::api::array::{ArrayStat, Range};
+use daos_client::api::files::fetch_entry;
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};
 use daos_client::{Array, Container, Context, Object, Transaction, UserMemory, View};
 use daos_common::head::Seed;
@@ -126,7 +127,7 @@ impl<'a> Volume<'a> {
 
     async fn read_inode(&self, file: ObjectId, inode: &mut [u8; INODE_BYTES]) -> Result<Option<ArrayStat>> {
         let fetch =
-            async |memory| self.directory.fetch_entry(self.context, name_of(file), INODE_AKEY.into(), &memory).await;
+            async |memory| fetch_entry(&self.directory, self.context, name_of(file), INODE_AKEY.into(), &memory).await;
         with_memory(inode, fetch).await
     }
 

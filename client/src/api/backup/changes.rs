@@ -12,7 +12,9 @@ use super::listing::{Between, Listing, explain};
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object, Whom};
 use crate::object::route::Route;
+use crate::read::columns::GroupQuery;
 use crate::read::fan_out::CONCURRENT_SHARDS;
+use crate::read::head::File;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
 use daos_common::head::{FIRST_DKEY, MOVED_DKEY};
@@ -110,7 +112,7 @@ impl<'a> Changes<'a> {
                 if touches && reply.entries.is_empty() && reply.next.is_none() {
                     reply.entries.push(Entry::Dkey { key: TOUCHED_DKEY.into(), punched: true });
                 }
-                let ends_frame = object.headed().is_some()
+                let ends_frame = File::of(&object).is_some()
                     && place.group == 0
                     && reply
                         .entries
@@ -157,7 +159,7 @@ impl<'a> Changes<'a> {
             if shard.oid.is_head() {
                 0
             } else {
-                shard.shard / object.group_size() + u32::from(object.headed().is_some())
+                shard.shard / object.group_size() + u32::from(File::of(&object).is_some())
             }
         };
         let mut numbers: Vec<u32> = shards.iter().map(number).collect();
@@ -195,7 +197,7 @@ impl<'a> Changes<'a> {
         anchor: &DiffAnchor,
         limit: u32,
     ) -> Result<ObjDiffReply> {
-        let (part, group) = match (object.headed(), group.checked_sub(1)) {
+        let (part, group) = match (File::of(object), group.checked_sub(1)) {
             (None, _) => (object, group),
             (Some(file), None) => (&**file.head(), 0),
             (Some(_), Some(group)) => (object, group),
@@ -205,8 +207,9 @@ impl<'a> Changes<'a> {
             let encode = |header| encode(&ObjDiffRequest { header, since, anchor: anchor.clone(), limit });
             decode::<ObjDiffReply>(part.call_shard(self.context, request, encode).await?.message.body())
         };
-        let answers = part
-            .ask_group(self.context, &self.between.until.into(), Route::Group(group), ask)
+        let view = &self.between.until.into();
+        let answers = GroupQuery { object: part, context: self.context, view, route: Route::Group(group) }
+            .ask(ask)
             .await
             .map_err(explain)?;
         let mut reply = answers.merge(|all| columns::merge(part.oid(), all));
@@ -223,5 +226,5 @@ impl<'a> Changes<'a> {
 
 /// The head of a file counts as its first group.
 fn groups_of(object: &Object) -> u32 {
-    object.groups() + u32::from(object.headed().is_some())
+    object.groups() + u32::from(File::of(object).is_some())
 }

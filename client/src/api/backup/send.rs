@@ -7,6 +7,7 @@ use super::changes::{Changes, Page};
 use super::ledger::Ledger;
 use super::listing::{Between, Listing, explain};
 use super::{Progress, Summary, metadata, records};
+use crate::api::times::with_times;
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object};
 use crate::pool::handle::Pool;
@@ -306,7 +307,7 @@ impl Sender<'_> {
     async fn times(&self, oid: ObjectId) -> Result<(ObjectId, Option<Times>)> {
         let (object, view) = (Object::open(self.container, oid, OPEN_RO)?, View::At(self.between.until));
         let query = || object.query_key(self.context, &view, 0, Vec::new(), Vec::new());
-        let (found, times) = object.with_times(self.context, &view, query).await.map_err(explain)?;
+        let (found, times) = with_times(&object, self.context, &view, query).await.map_err(explain)?;
         Ok((oid, (found.punched_at < found.max_epoch).then_some(times)))
     }
 
