@@ -7,7 +7,7 @@ use daos_proto::mgmt::mgmt_svc_server::MgmtSvcServer;
 use daos_server::access::guard::Guard;
 use daos_server::config;
 use daos_server::daemon::{Running, bind_control, start};
-use daos_server::mgmt::Mgmt;
+use daos_server::mgmt::join::join;
 use http_body_util::Full;
 use libfuzzer_sys::fuzz_target;
 use std::cell::RefCell;
@@ -72,7 +72,7 @@ async fn serve() -> Running {
             incarnation: 1,
             ..Default::default()
         };
-        Mgmt::new(running.server.clone()).join(request, None).await.expect("a member");
+        join(&running.server, request, None).await.expect("a member");
     }
     running
 }
@@ -104,7 +104,7 @@ fuzz_target!(|input: &[u8]| {
         body.extend_from_slice(message);
         let request = http::Request::post(format!("/mgmt.MgmtSvc/{method}")).header("content-type", "application/grpc");
         let request = request.body(Body::new(Full::from(body))).expect("a request");
-        let service = Guard::new(false, 1 << 20).layer(MgmtSvcServer::new(Mgmt::new(running.server.clone())));
+        let service = Guard::new(false, 1 << 20).layer(MgmtSvcServer::new(running.mgmt.clone()));
         let answer = site.runtime.block_on(service.oneshot(request)).unwrap_or_else(|never| match never {});
         assert!(answer.status().is_success());
     });

@@ -7,10 +7,9 @@ use crate::config::ServerConfig;
 use crate::ctl::Ctl;
 use crate::engine::instance::{Instance, Wanted};
 use crate::engine::telemetry;
-use crate::mgmt::Mgmt;
 use crate::mgmt::service::Replicas;
+use crate::mgmt::{Mgmt, PoolLifecycle};
 use crate::node::address::place_in_system;
-use crate::node::checking::Checking;
 use crate::node::server;
 use crate::node::server::Server;
 use crate::supervisor::drpc::EngineCalls;
@@ -41,10 +40,10 @@ const BACKLOG: u32 = 4096;
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// Comes back to pools that could not be destroyed at once, or whose creation a leader didn't finish.
-async fn finish_pools(server: Arc<Server>) {
+async fn finish_pools(lifecycle: PoolLifecycle) {
     loop {
         tokio::time::sleep(DESTROY_RETRY).await;
-        Mgmt::new(Arc::clone(&server)).finish_pools().await;
+        lifecycle.finish_pools().await;
     }
 }
 
@@ -52,6 +51,8 @@ async fn finish_pools(server: Arc<Server>) {
 pub struct Running {
     /// What runs.
     pub server: Arc<Server>,
+    /// Its management service.
+    pub mgmt: Mgmt,
     tasks: JoinSet<()>,
     engines: JoinSet<()>,
 }
@@ -146,13 +147,12 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
         caller,
         is_replica,
         system: RwLock::new(None),
-        pool_serial: tokio::sync::Mutex::new(()),
-        checking: Checking::default(),
         health: Default::default(),
         group_wake: Notify::new(),
         stopping: watch::Sender::new(false),
         event_sequence: Mutex::new(0),
     });
+    let mgmt = Mgmt::new(Arc::clone(&server));
     let mut tasks = JoinSet::new();
     let calls = Arc::new(EngineCalls::new(Arc::clone(&server)));
     let stop = Arc::clone(&server);
@@ -161,7 +161,7 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
             tracing::error!("dRPC listener: {error}");
         }
     });
-    tasks.spawn(serve_grpc(Arc::clone(&server), listener));
+    tasks.spawn(serve_grpc(Arc::clone(&server), mgmt.clone(), listener));
     tasks.spawn(group_map::distribute(Arc::clone(&server)));
     if !server.config.transport.allow_insecure {
         tasks.spawn(secret::maintain(Arc::clone(&server)));
@@ -178,13 +178,13 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
     }
     if server.is_replica {
         tasks.spawn(until_stopped(Arc::clone(&server), health::monitor(Arc::clone(&server))));
-        tasks.spawn(finish_pools(Arc::clone(&server)));
+        tasks.spawn(finish_pools(mgmt.lifecycle.clone()));
     }
     let mut engines = JoinSet::new();
     for instance in &server.instances {
         engines.spawn(supervise(Arc::clone(&server), Arc::clone(instance)));
     }
-    Ok(Running { server, tasks, engines })
+    Ok(Running { server, mgmt, tasks, engines })
 }
 
 /// Those of the engines, and the system's health where that is kept current.
@@ -219,8 +219,8 @@ async fn until_stopped(server: Arc<Server>, work: impl Future<Output = ()>) {
     }
 }
 
-async fn serve_grpc(server: Arc<Server>, listener: TcpListener) {
-    let mgmt = MgmtSvcServer::new(Mgmt::new(Arc::clone(&server)))
+async fn serve_grpc(server: Arc<Server>, mgmt: Mgmt, listener: TcpListener) {
+    let mgmt = MgmtSvcServer::new(mgmt)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let ctl = CtlSvcServer::new(Ctl::new(Arc::clone(&server)))

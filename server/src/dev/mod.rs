@@ -20,9 +20,7 @@ use crate::config::{
 };
 use crate::engine::instance::Instance;
 use crate::engine::process::{PROGRAM as ENGINE, find_program};
-use crate::mgmt::Mgmt;
 use crate::mgmt::pool_size::{DATA_TARGET_MIN, SCM_TARGET_MIN};
-use crate::node::server::Server;
 use crate::system::member::MemberState;
 use crate::{daemon, log};
 use children::{Agent, Environment, UserCommand, end_descendants, run_tool};
@@ -36,7 +34,6 @@ use std::ffi::OsString;
 use std::net::{Ipv4Addr, TcpListener as StdListener};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -220,7 +217,7 @@ async fn live(
     };
     let mut gateway = None;
     let ready = async {
-        make_ready(args, programs, &running.server, &mut agent, site, &settings, &environment).await?;
+        make_ready(args, programs, &running, &mut agent, site, &settings, &environment).await?;
         start_gateway(args, programs, site, &settings, &environment).await.map(|started| gateway = started)
     };
     let outcome = tokio::select! {
@@ -445,16 +442,16 @@ fn group_name() -> Option<String> {
 async fn make_ready(
     args: &DevArgs,
     programs: &Programs,
-    server: &Arc<Server>,
+    running: &daemon::Running,
     agent: &mut Agent,
     site: &Site,
     settings: &Settings,
     environment: &Environment,
 ) -> Result<()> {
     for index in 0..=settings.more_engines {
-        joined(server.instance(index)?).await?;
+        joined(running.server.instance(index)?).await?;
     }
-    let has_pool = make_pool(args, server, settings).await?;
+    let has_pool = make_pool(args, running, settings).await?;
     agent.answers(&site.run.join(AGENT_SOCKET)).await?;
     if !has_pool {
         return Ok(());
@@ -497,7 +494,8 @@ async fn joined(engine: &Instance) -> Result<()> {
 }
 
 /// Makes the pool unless it is there; whether it is then. It isn't where pools of the user's own have the space.
-async fn make_pool(args: &DevArgs, server: &Arc<Server>, settings: &Settings) -> Result<bool> {
+async fn make_pool(args: &DevArgs, running: &daemon::Running, settings: &Settings) -> Result<bool> {
+    let server = &running.server;
     if server.leads().await {
         let state = server.system()?.state();
         if state.pool_by_label(&args.pool).is_some() {
@@ -526,7 +524,7 @@ async fn make_pool(args: &DevArgs, server: &Arc<Server>, settings: &Settings) ->
         ],
         ..Default::default()
     };
-    let response = Mgmt::new(Arc::clone(server)).pool_create(request).await?;
+    let response = running.mgmt.lifecycle.pool_create(request).await?;
     Error::from_status(response.status, format!("creating pool {:?}", args.pool)).map(|()| true)
 }
 

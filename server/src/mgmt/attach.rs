@@ -12,7 +12,7 @@ impl Mgmt {
     /// # Errors
     /// `NO_SERVICE` while no engine has joined; `NOTLEADER` while what this replica knows may be long outdated.
     pub fn attach_info(&self, request: &GetAttachInfoReq) -> Result<GetAttachInfoResp> {
-        self.check_name(&request.sys)?;
+        self.server.check_name(&request.sys)?;
         let replica = self.server.replica()?;
         if !replica.standing().was_led {
             return Err(

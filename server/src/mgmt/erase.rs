@@ -1,19 +1,18 @@
 //! The end of a system: the storage of all its engines is emptied, and its database goes with it.
 
-use super::Mgmt;
-use super::system_ops::HostAction;
+use super::system_ops::{HostAction, Members};
 use crate::system::{Member, ranks};
 use daos_common::{Der, Result};
 use daos_proto::mgmt::{SystemEraseReq, SystemEraseResp};
 
-impl Mgmt {
+impl Members {
     /// Empties the storage of all engines, so that it can be formatted for a new system. The host that leads comes last,
     /// and only if all others are done.
     ///
     /// # Errors
     /// `BUSY`: engines run; those of the database. Failures of hosts are in the results.
     pub async fn system_erase(&self, request: &SystemEraseReq) -> Result<SystemEraseResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let running = ranks::format(state.members.values().filter(|it| it.state.is_running()).map(|it| it.rank));
         if !running.is_empty() {
             return Err(Der::BUSY.err(format!("ranks {running} run; stop the system first (dmg system stop)")));

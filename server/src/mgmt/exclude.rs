@@ -3,24 +3,23 @@
 //! An engine that gets a group map without itself ends, and its server starts it again. One that was found dead then joins
 //! again; one that an administrator excluded may not, until the exclusion is cleared.
 
-use super::Mgmt;
-use super::system_ops::{Selection, select};
+use super::selection::{Selection, select};
+use super::system_ops::Members;
 use crate::base::time::now_s;
 use crate::system::member::{Member, MemberState};
-use crate::system::ranks;
 use crate::system::state::{Change, State};
 use daos_common::{Der, Result};
 use daos_proto::mgmt::{SystemExcludeReq, SystemExcludeResp};
 use daos_proto::shared::RankResult;
 
-impl Mgmt {
+impl Members {
     /// Keeps ranks out of the system, or lets those that were kept out join again.
     ///
     /// # Errors
     /// `INVAL` when neither ranks nor hosts are named, or for a rank set that isn't one; `NONEXIST` for ranks or hosts
     /// that aren't in the system; those of the database.
     pub async fn system_exclude(&self, request: &SystemExcludeReq) -> Result<SystemExcludeResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         if request.ranks.is_empty() && request.hosts.is_empty() {
             return Err(Der::INVAL.err("name the ranks or hosts to exclude"));
         }
@@ -46,7 +45,7 @@ impl Mgmt {
             let changed = |it: &Member| Member { state: next, info: String::new(), updated_s: now_s(), ..it.clone() };
             Ok(member.map(changed).map(Change::UpdateMember))
         };
-        let state = self.replica()?.commit(change).await?;
+        let state = self.server.replica()?.commit(change).await?;
         let member = state.members.get(&rank);
         Ok(RankResult {
             rank,
@@ -56,23 +55,4 @@ impl Mgmt {
             ..Default::default()
         })
     }
-}
-
-/// The members that a request selects to be stopped or started: without those that an administrator excluded, which
-/// must not be asked for by name unless `ignore` is set.
-///
-/// # Errors
-/// `INVAL` for a rank set that isn't one; `EXCLUDED` naming the ranks.
-pub(super) fn select_operable(state: &State, rank_text: &str, host_text: &str, ignore: bool) -> Result<Selection> {
-    let mut selection = select(state, rank_text, host_text)?;
-    let is_excluded = |member: &Member| member.state == MemberState::AdminExcluded;
-    let excluded = ranks::format(selection.members.iter().filter(|it| is_excluded(it)).map(|it| it.rank));
-    let by_name = !rank_text.is_empty() || !host_text.is_empty();
-    if by_name && !ignore && !excluded.is_empty() {
-        return Err(Der::EXCLUDED.err(format!(
-            "excluded by an administrator: ranks {excluded}; leave them out, or run `dmg system clear-exclude` first"
-        )));
-    }
-    selection.members.retain(|member| !is_excluded(member));
-    Ok(selection)
 }

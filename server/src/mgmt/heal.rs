@@ -1,7 +1,7 @@
 //! Self-healing on an administrator's word: what the system's property `self_heal` allows is done now, as after its value has
 //! changed while ranks were dead.
 
-use super::Mgmt;
+use super::pool_ops::Pools;
 use crate::system::member::MemberState;
 use crate::system::properties::self_heal_policy;
 use crate::system::state::{Change, PoolState};
@@ -11,13 +11,13 @@ use daos_proto::mgmt::{
     DaosResp, GetGroupStatusReq, GetGroupStatusResp, PoolSelfHealEvalReq, PoolUpgradeReq, SystemSelfHealEvalReq,
 };
 
-impl Mgmt {
+impl Pools {
     /// Excludes ranks that are dead, and has the pools look after theirs.
     ///
     /// # Errors
     /// `MISC` naming the pools that couldn't; those of the database and of the engine.
     pub async fn system_self_heal(&self, request: &SystemSelfHealEvalReq) -> Result<DaosResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let policy = self_heal_policy(&state);
         if policy.split(';').any(|word| word == "exclude") {
             let query = GetGroupStatusReq { map_version: state.map_version };
@@ -27,7 +27,7 @@ impl Mgmt {
                 let dead = |state: &crate::system::state::State| {
                     state.member_becoming(rank, MemberState::Excluded, "found dead")
                 };
-                self.replica()?.commit(|state| Ok(dead(state).map(Change::UpdateMember))).await?;
+                self.server.replica()?.commit(|state| Ok(dead(state).map(Change::UpdateMember))).await?;
             }
         }
         let mut wrong = Vec::new();
@@ -47,16 +47,16 @@ impl Mgmt {
     /// Has a pool look after its ranks now.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_self_heal(&self, mut request: PoolSelfHealEvalReq) -> Result<DaosResp> {
-        request.sys_prop_val = self_heal_policy(&*self.checked(&request.sys)?);
+        request.sys_prop_val = self_heal_policy(&*self.server.checked(&request.sys)?);
         self.pass_on(Method::PoolSelfHealEval, request).await
     }
 
     /// Brings a pool to the newest format.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_upgrade(&self, request: PoolUpgradeReq) -> Result<DaosResp> {
         self.pass_on(Method::PoolUpgrade, request).await
     }

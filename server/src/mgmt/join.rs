@@ -1,9 +1,8 @@
 //! Engines joining the system, and events about them.
 
-use super::Mgmt;
 use crate::base::version;
-use crate::system::membership::CHANGING_EVENTS;
-use crate::system::membership::{on_event, on_join};
+use crate::node::server::Server;
+use crate::system::membership::{CHANGING_EVENTS, on_event, on_join};
 use crate::system::state::State;
 use daos_common::{Der, Result};
 use daos_proto::mgmt::{JoinReq, JoinResp, join_resp};
@@ -14,58 +13,56 @@ use uuid::Uuid;
 /// Longest address, URI and fault path of a member, bytes.
 const TEXT_MAX: usize = 4096;
 
-impl Mgmt {
-    /// Makes an engine a member. A known UUID keeps its rank; a new one gets the next, or rank 0 when it is engine 0
-    /// of the first replica. `peer` is where the request came from; `None` for this host itself.
-    ///
-    /// # Errors
-    /// `EXCLUDED` for a member that an administrator excluded, `NOTAPPLICABLE` for an engine that runs for a check while none is
-    /// wanted, or the reverse, `INVAL` or `EXIST` when the request contradicts what is known, and those of the database.
-    pub async fn join(&self, request: JoinReq, peer: Option<IpAddr>) -> Result<JoinResp> {
-        self.check_name(&request.sys)?;
-        let uuid = Uuid::parse_str(&request.uuid)
-            .map_err(|_| Der::INVAL.err(format!("join: {:?} is not a UUID", request.uuid)))?;
-        if request.uri.is_empty() {
-            return Err(Der::INVAL.err("join: the engine gave no fabric URI"));
-        }
-        let address = peer_address(&request.addr, peer);
-        let is_address =
-            address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-        if !is_address || [&address, &request.uri, &request.srv_fault_domain].iter().any(|text| text.len() > TEXT_MAX) {
-            return Err(Der::INVAL.err(format!(
-                "join: the engine's server is at {address:?}, its URI {:?}, its fault path {:?}: one isn't valid",
-                request.uri, request.srv_fault_domain
-            )));
-        }
-        let local = peer.is_none();
-        let founds = self.server.config.replicas.first() == Some(&address);
-        let moves = self.server.config.allow_address_change;
-        let enter = |state: &State| on_join(state, &request, (uuid, &address), founds, moves);
-        let state = self.replica()?.commit(enter).await?;
-        let member = state.member_by_uuid(uuid).ok_or_else(|| Der::MISC.err("join: the member got lost"))?;
-        tracing::info!("rank {} joined: engine {uuid} at {}, {}", member.rank, member.address, member.uri);
-        Ok(JoinResp {
-            status: 0,
-            rank: member.rank,
-            state: join_resp::State::In as i32,
-            fault_domain: member.fault_domain.clone(),
-            local_join: local,
-            map_version: state.map_version,
-            daos_version: version::packed(),
-        })
+/// Makes an engine a member. A known UUID keeps its rank; a new one gets the next, or rank 0 when it is engine 0
+/// of the first replica. `peer` is where the request came from; `None` for this host itself.
+///
+/// # Errors
+/// `EXCLUDED` for a member that an administrator excluded, `NOTAPPLICABLE` for an engine that runs for a check while none is
+/// wanted, or the reverse, `INVAL` or `EXIST` when the request contradicts what is known, and those of the database.
+pub async fn join(server: &Server, request: JoinReq, peer: Option<IpAddr>) -> Result<JoinResp> {
+    server.check_name(&request.sys)?;
+    let uuid = Uuid::parse_str(&request.uuid)
+        .map_err(|_| Der::INVAL.err(format!("join: {:?} is not a UUID", request.uuid)))?;
+    if request.uri.is_empty() {
+        return Err(Der::INVAL.err("join: the engine gave no fabric URI"));
     }
+    let address = peer_address(&request.addr, peer);
+    let is_address =
+        address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
+    if !is_address || [&address, &request.uri, &request.srv_fault_domain].iter().any(|text| text.len() > TEXT_MAX) {
+        return Err(Der::INVAL.err(format!(
+            "join: the engine's server is at {address:?}, its URI {:?}, its fault path {:?}: one isn't valid",
+            request.uri, request.srv_fault_domain
+        )));
+    }
+    let local = peer.is_none();
+    let founds = server.config.replicas.first() == Some(&address);
+    let moves = server.config.allow_address_change;
+    let enter = |state: &State| on_join(state, &request, (uuid, &address), founds, moves);
+    let state = server.replica()?.commit(enter).await?;
+    let member = state.member_by_uuid(uuid).ok_or_else(|| Der::MISC.err("join: the member got lost"))?;
+    tracing::info!("rank {} joined: engine {uuid} at {}, {}", member.rank, member.address, member.uri);
+    Ok(JoinResp {
+        status: 0,
+        rank: member.rank,
+        state: join_resp::State::In as i32,
+        fault_domain: member.fault_domain.clone(),
+        local_join: local,
+        map_version: state.map_version,
+        daos_version: version::packed(),
+    })
+}
 
-    /// Takes an event from an engine or another server into the database.
-    ///
-    /// # Errors
-    /// `INVAL` without an event; those of the database.
-    pub async fn cluster_event(&self, request: &ClusterEventReq) -> Result<ClusterEventResp> {
-        let Some(event) = &request.event else { return Err(Der::INVAL.err("cluster event without an event")) };
-        if CHANGING_EVENTS.contains(&event.id) {
-            self.replica()?.commit(|state| on_event(state, event)).await?;
-        }
-        Ok(ClusterEventResp { sequence: request.sequence, status: 0 })
+/// Takes an event from an engine or another server into the database.
+///
+/// # Errors
+/// `INVAL` without an event; those of the database.
+pub async fn cluster_event(server: &Server, request: &ClusterEventReq) -> Result<ClusterEventResp> {
+    let Some(event) = &request.event else { return Err(Der::INVAL.err("cluster event without an event")) };
+    if CHANGING_EVENTS.contains(&event.id) {
+        server.replica()?.commit(|state| on_event(state, event)).await?;
     }
+    Ok(ClusterEventResp { sequence: request.sequence, status: 0 })
 }
 
 /// The address of a server that doesn't know its own is the one that it called from.

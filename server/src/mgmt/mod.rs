@@ -1,65 +1,60 @@
 //! The management service: membership, pools, properties of the system.
 //!
-//! [`Mgmt`] has the operations as plain functions; `service` puts them behind gRPC. Nearly all of them need the host whose
-//! replica of the system database leads. An operation on a pool is checked here and passed by dRPC to an engine
-//! of this host, which knows how to reach the pool's service.
+//! [`Mgmt`] holds its parts, and `service` puts them behind gRPC. Nearly all operations need the host whose replica of the system database
+//! leads.
+//!
+//! | part | what | its state |
+//! |---|---|---|
+//! | `join`, `replace`, `secret` | what engines ask for when they start | |
+//! | `attach`, `settings` | what clients need to reach the system; its attributes and properties | |
+//! | [`Members`] | querying, stopping, starting, excluding and erasing ranks | |
+//! | [`Pools`] | operations on existing pools, checked here and passed by dRPC to an engine of this host | |
+//! | [`PoolLifecycle`] | creating, extending and destroying pools | the lock that serialises them |
+//! | [`Checks`] | `dmg check` | the check that is under way |
 
+mod all_pools;
 pub mod attach;
 pub mod check;
 mod erase;
 mod exclude;
 mod heal;
-mod join;
+pub mod join;
 mod pool;
-mod pool_extend;
 mod pool_ops;
 pub mod pool_size;
-mod replace;
-mod secret;
+pub(crate) mod replace;
+pub(crate) mod secret;
+mod selection;
 pub(crate) mod service;
+pub(crate) mod settings;
 mod system_ops;
 
 use crate::node::server::Server;
-use crate::system::System;
-use crate::system::state::State;
-use daos_common::Result;
 use std::sync::Arc;
 
+pub use check::Checks;
+pub use pool::PoolLifecycle;
+pub use pool_ops::Pools;
 pub use service::Replicas;
+pub use system_ops::Members;
 
-/// The management service's operations.
+/// The management service of a server. Clones share their state.
 #[derive(Clone)]
 pub struct Mgmt {
     server: Arc<Server>,
+    members: Members,
+    pools: Pools,
+    pub(crate) lifecycle: PoolLifecycle,
+    checks: Checks,
 }
 
 impl Mgmt {
-    /// On `server`.
-    pub fn new(server: Arc<Server>) -> Mgmt {
-        Mgmt { server }
-    }
-
-    /// The database, to read from: it is the newest.
-    fn system(&self) -> Result<Arc<System>> {
-        self.server.system()
-    }
-
-    /// The database, to change it: that shows by itself whether this host leads.
-    fn replica(&self) -> Result<Arc<System>> {
-        self.server.replica()
-    }
-
-    /// Checks that a request is meant for this system, and gives the current state.
-    ///
-    /// # Errors
-    /// `CONTROL_INCOMPAT` naming both systems; those of [`Server::system`].
-    fn checked(&self, sys: &str) -> Result<Arc<State>> {
-        self.check_name(sys)?;
-        Ok(self.system()?.state())
-    }
-
-    fn check_name(&self, sys: &str) -> Result<()> {
-        self.server.check_name(sys)
+    /// To be made once for a server: a second one would not share its locks.
+    pub(crate) fn new(server: Arc<Server>) -> Mgmt {
+        let (members, pools) = (Members::new(Arc::clone(&server)), Pools::new(Arc::clone(&server)));
+        let lifecycle = PoolLifecycle::new(Arc::clone(&server), pools.clone());
+        let checks = Checks::new(Arc::clone(&server), members.clone(), pools.clone());
+        Mgmt { server, members, pools, lifecycle, checks }
     }
 }
 

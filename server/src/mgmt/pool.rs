@@ -1,39 +1,35 @@
-//! Creating, destroying and listing pools.
+//! Creating, extending and destroying pools.
 //!
 //! A pool's record goes through Creating → Ready → Destroying. It is written before an engine is asked to create
 //! anything and removed after everything is destroyed, so that a crash in between leaves a trace that a repeated
 //! request finds.
 
-use super::Mgmt;
+use super::pool_ops::{Pools, label_of};
 use super::pool_size::{Place, Wish, per_rank};
 use crate::base::time::now_s;
-use crate::system::domains;
+use crate::node::server::Server;
 use crate::system::member::MemberState;
 use crate::system::properties::add_scrub_defaults;
 use crate::system::state::{Change, PoolService, PoolState, State};
+use crate::system::{domains, ranks};
 use daos_common::label::check_label;
 use daos_common::{Der, Error, Result};
-use daos_proto::Message;
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::{
-    ListContReq, ListContResp, ListPoolsReq, ListPoolsResp, PoolCreateReq, PoolCreateResp, PoolDestroyReq,
-    PoolDestroyResp, PoolEvictReq, PoolEvictResp, PoolProperty, list_pools_resp, pool_property,
+    ListContReq, ListContResp, PoolCreateReq, PoolCreateResp, PoolDestroyReq, PoolDestroyResp, PoolEvictReq,
+    PoolEvictResp, PoolExtendReq, PoolExtendResp, PoolProperty, pool_property,
 };
 use rand::seq::SliceRandom;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Mutex;
 use uuid::Uuid;
 
 /// Limit of creating a pool on the engines.
 const CREATE_LIMIT: Duration = Duration::from_secs(600);
-/// Limit of other operations on a pool.
-const POOL_LIMIT: Duration = Duration::from_secs(300);
-/// Between looks whether an engine that was asked stands still.
-const LOOK: Duration = Duration::from_millis(200);
 /// Within so many seconds all engines have heard of a rank that has joined.
 const SETTLING_S: u64 = 5;
-/// Property number of the label.
-pub(super) const PROP_LABEL: u32 = 1;
 /// Property number of the redundancy factor.
 const PROP_RD_FAC: u32 = 11;
 /// Redundancy factor of a pool whose request names none, if it has enough hosts.
@@ -50,17 +46,30 @@ struct Plan {
     fault_domains: Vec<u32>,
 }
 
-impl Mgmt {
+/// Operations that give storage to pools or take it back.
+#[derive(Clone)]
+pub struct PoolLifecycle {
+    server: Arc<Server>,
+    pools: Pools,
+    /// Held by each of them, so that one runs at a time.
+    serial: Arc<Mutex<()>>,
+}
+
+impl PoolLifecycle {
+    pub(super) fn new(server: Arc<Server>, pools: Pools) -> PoolLifecycle {
+        PoolLifecycle { server, pools, serial: Arc::default() }
+    }
+
     /// Creates a pool. A repeated request for a UUID that is Ready gets that pool's data.
     ///
     /// # Errors
     /// `INVAL` for a wrong label, size or set of ranks, `EXIST` for a label in use, `AGAIN` while a pool of that UUID
     /// is in the making. A failure on the engines is the `status` of the answer; nothing is left behind then.
     pub async fn pool_create(&self, mut request: PoolCreateReq) -> Result<PoolCreateResp> {
-        self.checked(&request.sys)?;
-        self.refuse_while_checking()?;
-        let _one_at_a_time = self.server.pool_serial.lock().await;
-        let state = self.system()?.state();
+        self.server.checked(&request.sys)?;
+        self.pools.refuse_while_checking()?;
+        let _one_at_a_time = self.serial.lock().await;
+        let state = self.server.system()?.state();
         let uuid = match request.uuid.is_empty() {
             true => Uuid::new_v4(),
             false => Uuid::parse_str(&request.uuid)
@@ -72,8 +81,8 @@ impl Mgmt {
             Some(pool) => self.discard(pool.clone()).await?,
             None => {}
         }
-        let plan = self.plan(&self.system()?.state(), uuid, &request)?;
-        self.replica()?.commit(|_| Ok(Some(Change::AddPool(plan.pool.clone())))).await?;
+        let plan = self.plan(&self.server.system()?.state(), uuid, &request)?;
+        self.server.replica()?.commit(|_| Ok(Some(Change::AddPool(plan.pool.clone())))).await?;
         request.uuid = uuid.to_string();
         request.sys = self.server.config.name.clone();
         request.ranks = plan.pool.ranks.clone();
@@ -108,7 +117,7 @@ impl Mgmt {
         if !response.tier_bytes.is_empty() {
             pool.tier_bytes = response.tier_bytes.clone();
         }
-        self.replica()?.commit(|_| Ok(Some(Change::UpdatePool(pool.clone())))).await?;
+        self.server.replica()?.commit(|_| Ok(Some(Change::UpdatePool(pool.clone())))).await?;
         tracing::info!("pool {} ({}) created on ranks {:?}", pool.label, pool.uuid, pool.ranks);
         response.tgt_ranks = pool.ranks;
         response.tier_bytes = pool.tier_bytes;
@@ -121,7 +130,7 @@ impl Mgmt {
         }
     }
 
-    /// Undoes a creation that failed or was cut off. What can't be undone at once is left to [`Mgmt::finish_pools`].
+    /// Undoes a creation that failed or was cut off. What can't be undone at once is left to [`PoolLifecycle::finish_pools`].
     ///
     /// # Errors
     /// `AGAIN`: that is so; `NOTLEADER`: it is for another replica to do.
@@ -131,7 +140,7 @@ impl Mgmt {
             true => Ok(Some(Change::UpdatePool(destroying.clone()))),
             false => Err(Der::AGAIN.err(format!("pool {} was changed by another leader; try again", pool.uuid))),
         };
-        self.replica()?.commit(undo).await?;
+        self.server.replica()?.commit(undo).await?;
         // Engines that know nothing of it have nothing to undo.
         let status = self.clear_away(&destroying).await.map_or_else(|error| error.rc(), |response| response.status);
         Error::from_status(status, "undoing it").map_err(|error| {
@@ -144,7 +153,7 @@ impl Mgmt {
     async fn clear_away(&self, pool: &PoolService) -> Result<PoolDestroyResp> {
         let began_s = now_s();
         // The others drop their shards when they are back.
-        let state = self.system()?.state();
+        let state = self.server.system()?.state();
         let svc_ranks =
             state.group().filter(|member| member.state == MemberState::Joined).map(|member| member.rank).collect();
         let response = self.destroy_on_engines(&self.destroy_request(pool.uuid, svc_ranks)).await?;
@@ -157,7 +166,7 @@ impl Mgmt {
                 let known = state.pools.get(&pool.uuid).filter(|known| known.state == PoolState::Destroying);
                 Ok(known.map(|known| Change::DestroyPool(known.uuid, left_on(state))))
             };
-            self.replica()?.commit(gone).await?;
+            self.server.replica()?.commit(gone).await?;
             tracing::info!("pool {} ({}) destroyed", pool.label, pool.uuid);
         }
         Ok(response)
@@ -234,10 +243,10 @@ impl Mgmt {
     /// `NONEXIST`; `BUSY` when it has containers and `recursive` isn't given, or open handles and `force` isn't. A failure
     /// on the engines is the `status` of the answer.
     pub async fn pool_destroy(&self, request: PoolDestroyReq) -> Result<PoolDestroyResp> {
-        self.checked(&request.sys)?;
-        self.refuse_while_checking()?;
-        let _one_at_a_time = self.server.pool_serial.lock().await;
-        let system = self.system()?;
+        self.server.checked(&request.sys)?;
+        self.pools.refuse_while_checking()?;
+        let _one_at_a_time = self.serial.lock().await;
+        let system = self.server.system()?;
         let state = system.state();
         let mut pool = state.find_pool(&request.id)?.clone();
         if pool.state == PoolState::Ready {
@@ -269,14 +278,47 @@ impl Mgmt {
         }
     }
 
+    /// Adds ranks to a pool, each with as much storage as its others have. Those that it is on already are passed over.
+    ///
+    /// # Errors
+    /// `NONEXIST`, `AGAIN`: the pool; `INVAL`: no ranks, or some that aren't available; those of the call to the engine. A failure on
+    /// the engines is the `status` of the answer.
+    pub async fn pool_extend(&self, mut request: PoolExtendReq) -> Result<PoolExtendResp> {
+        let _one_at_a_time = self.serial.lock().await;
+        let state = self.server.checked(&request.sys)?;
+        let pool = state.ready_pool(&request.id)?.clone();
+        let available = state.available_ranks();
+        let missing: Vec<u32> = request.ranks.iter().copied().filter(|rank| !available.contains(rank)).collect();
+        if request.ranks.is_empty() || !missing.is_empty() {
+            return Err(Der::INVAL.err(format!(
+                "pool extend: ranks {} aren't available; those that are: {}",
+                ranks::format(missing),
+                ranks::format(available)
+            )));
+        }
+        let is_member = |rank: &u32| state.members.contains_key(rank);
+        let mut all: Vec<u32> = pool.ranks.iter().copied().filter(is_member).chain(request.ranks.clone()).collect();
+        all.sort_unstable();
+        all.dedup();
+        request.fault_domains = domains::compress(&state, &all)?;
+        request.tier_bytes = pool.tier_bytes.clone();
+        let response: PoolExtendResp = self.pools.pass_on(Method::PoolExtend, request).await?;
+        if response.status == 0 {
+            let system = self.server.replica()?;
+            let extended = |known: &PoolService| PoolService { ranks: all.clone(), ..known.clone() };
+            system.commit(|state| Ok(state.pools.get(&pool.uuid).map(extended).map(Change::UpdatePool))).await?;
+        }
+        Ok(response)
+    }
+
     /// While this host leads: destroys what is left of pools whose destruction was begun and not finished, of those whose creation
     /// was begun by a leader that is gone, and what ranks still have that come back.
     pub async fn finish_pools(&self) {
-        let Ok(system) = self.system() else { return };
+        let Ok(system) = self.server.system() else { return };
         if system.state().checker.enabled {
             return;
         }
-        let one_at_a_time = self.server.pool_serial.lock().await;
+        let one_at_a_time = self.serial.lock().await;
         // Nobody is creating one now.
         for pool in system.state().pools.values().filter(|pool| pool.state == PoolState::Creating) {
             tracing::warn!("pool {} ({}): its creation was cut off, and is undone", pool.label, pool.uuid);
@@ -297,18 +339,18 @@ impl Mgmt {
     }
 
     async fn finish_destroy(&self, pool: Uuid) -> Result<()> {
-        let _one_at_a_time = self.server.pool_serial.lock().await;
-        self.refuse_while_checking()?;
+        let _one_at_a_time = self.serial.lock().await;
+        self.pools.refuse_while_checking()?;
         // While this waited, one may have been made anew under that UUID.
-        match self.system()?.state().pools.get(&pool).filter(|pool| pool.state == PoolState::Destroying) {
+        match self.server.system()?.state().pools.get(&pool).filter(|pool| pool.state == PoolState::Destroying) {
             Some(pool) => Error::from_status(self.clear_away(pool).await?.status, "destroying it"),
             None => Ok(()),
         }
     }
 
     async fn clear_leftovers(&self, pool: Uuid, left_on: &BTreeSet<u32>) -> Result<()> {
-        let _one_at_a_time = self.server.pool_serial.lock().await;
-        let (state, began_s) = (self.system()?.state(), now_s());
+        let _one_at_a_time = self.serial.lock().await;
+        let (state, began_s) = (self.server.system()?.state(), now_s());
         let back = |state: &State| left_on.iter().copied().filter(|rank| is_settled(state, *rank, began_s)).collect();
         let ranks: Vec<u32> = back(&state);
         // One that was made anew under that UUID is left alone.
@@ -317,36 +359,12 @@ impl Mgmt {
         }
         Error::from_status(self.destroy_on_engines(&self.destroy_request(pool, ranks)).await?.status, "destroying it")?;
         let cleared = |state: &State| Ok(Some(Change::ClearLeftovers(pool, back(state).into_iter().collect())));
-        self.replica()?.commit(cleared).await.map(drop)
-    }
-
-    /// Has an engine of this host carry out a call about a pool, best one of `ranks`; another one when that turns out to stand
-    /// still.
-    ///
-    /// # Errors
-    /// `NO_SERVICE`: none is up; those of the call.
-    pub(super) async fn ask_engine<R: Message + Default>(
-        &self,
-        ranks: &[u32],
-        method: Method,
-        request: &impl Message,
-    ) -> Result<R> {
-        loop {
-            let engine = self.server.any_engine(ranks)?;
-            let excluded = async {
-                while self.server.serves(engine) {
-                    tokio::time::sleep(LOOK).await;
-                }
-            };
-            tokio::select! {
-                answer = engine.call(method, request, POOL_LIMIT) => return answer,
-                () = excluded => tracing::warn!("engine {} doesn't answer {method}; another is asked", engine.index),
-            }
-        }
+        self.server.replica()?.commit(cleared).await.map(drop)
     }
 
     async fn destroy_on_engines(&self, request: &PoolDestroyReq) -> Result<PoolDestroyResp> {
-        let mut response: PoolDestroyResp = self.ask_engine(&request.svc_ranks, Method::PoolDestroy, request).await?;
+        let mut response: PoolDestroyResp =
+            self.pools.ask_engine(&request.svc_ranks, Method::PoolDestroy, request).await?;
         if response.status == Der::NONEXIST.rc() {
             response.status = 0;
         }
@@ -359,7 +377,7 @@ impl Mgmt {
             id: pool.uuid.to_string(),
             svc_ranks: pool.replicas.clone(),
         };
-        let response: ListContResp = self.ask_engine(&pool.replicas, Method::ListContainers, &request).await?;
+        let response: ListContResp = self.pools.ask_engine(&pool.replicas, Method::ListContainers, &request).await?;
         Error::from_status(response.status, format!("listing the containers of pool {}", pool.label))?;
         match response.containers.len() {
             0 => Ok(()),
@@ -380,7 +398,7 @@ impl Mgmt {
             force_destroy: force,
             ..Default::default()
         };
-        match self.ask_engine::<PoolEvictResp>(&pool.replicas, Method::PoolEvict, &request).await {
+        match self.pools.ask_engine::<PoolEvictResp>(&pool.replicas, Method::PoolEvict, &request).await {
             Ok(response) => Ok(response.status),
             Err(error) if force => {
                 tracing::warn!("handles of pool {} were not evicted: {error}", pool.label);
@@ -388,26 +406,6 @@ impl Mgmt {
             }
             Err(error) => Err(error),
         }
-    }
-
-    /// All pools of the system.
-    ///
-    /// # Errors
-    /// Those of the database.
-    pub fn list_pools(&self, request: &ListPoolsReq) -> Result<ListPoolsResp> {
-        let state = self.checked(&request.sys)?;
-        let pools = state
-            .pools
-            .values()
-            .map(|pool| list_pools_resp::Pool {
-                uuid: pool.uuid.to_string(),
-                label: pool.label.clone(),
-                svc_reps: pool.replicas.clone(),
-                state: pool.state.name().to_string(),
-                rebuild_state: "idle".to_string(),
-            })
-            .collect();
-        Ok(ListPoolsResp { status: 0, pools, data_version: state.version })
     }
 }
 
@@ -446,15 +444,6 @@ fn add_redundancy(request: &mut PoolCreateReq, hosts: u64) {
 fn number_of(properties: &[PoolProperty], number: u32) -> Option<u64> {
     match properties.iter().find(|property| property.number == number)?.value {
         Some(pool_property::Value::Numval(value)) => Some(value),
-        _ => None,
-    }
-}
-
-/// The label among properties.
-pub(super) fn label_of(properties: &[PoolProperty]) -> Option<&str> {
-    let label = properties.iter().find(|property| property.number == PROP_LABEL)?;
-    match label.value.as_ref()? {
-        pool_property::Value::Strval(text) => Some(text),
         _ => None,
     }
 }

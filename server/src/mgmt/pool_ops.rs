@@ -1,7 +1,6 @@
 //! Operations on a pool that exists: checked here, done by its service.
 
-use super::Mgmt;
-use super::pool::label_of;
+use crate::node::server::Server;
 use crate::system::properties;
 use crate::system::state::{Change, PoolService, PoolState, State};
 use daos_common::label::check_label;
@@ -10,12 +9,15 @@ use daos_proto::Message;
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::system_cleanup_resp::CleanupResult;
 use daos_proto::mgmt::{
-    AclResp, ContSetOwnerReq, DaosResp, DeleteAclReq, GetAclReq, ListContReq, ListContResp, ModifyAclReq, PoolDrainReq,
-    PoolDrainResp, PoolEvictReq, PoolEvictResp, PoolExcludeReq, PoolExcludeResp, PoolExtendReq, PoolGetPropReq,
-    PoolGetPropResp, PoolQueryReq, PoolQueryResp, PoolQueryTargetReq, PoolQueryTargetResp, PoolRebuildStartReq,
-    PoolRebuildStopReq, PoolReintReq, PoolReintResp, PoolSelfHealEvalReq, PoolServiceState, PoolSetPropReq,
-    PoolSetPropResp, PoolUpgradeReq, SystemCleanupReq, SystemCleanupResp,
+    AclResp, ContSetOwnerReq, DaosResp, DeleteAclReq, GetAclReq, ListContReq, ListContResp, ListPoolsReq,
+    ListPoolsResp, ModifyAclReq, PoolDrainReq, PoolDrainResp, PoolEvictReq, PoolEvictResp, PoolExcludeReq,
+    PoolExcludeResp, PoolExtendReq, PoolGetPropReq, PoolGetPropResp, PoolProperty, PoolQueryReq, PoolQueryResp,
+    PoolQueryTargetReq, PoolQueryTargetResp, PoolRebuildStartReq, PoolRebuildStopReq, PoolReintReq, PoolReintResp,
+    PoolSelfHealEvalReq, PoolServiceState, PoolSetPropReq, PoolSetPropResp, PoolUpgradeReq, SystemCleanupReq,
+    SystemCleanupResp, list_pools_resp, pool_property,
 };
+use std::sync::Arc;
+use std::time::Duration;
 
 /// What a query tells that doesn't say what it asks for: space, rebuild, ranks out of service (bits of `DAOS_PIB`).
 const ASK_USUAL: u64 = 1 | 1 << 1 | 1 << 3;
@@ -61,14 +63,34 @@ pool_requests! {
     PoolUpgradeReq: id;
 }
 
-impl Mgmt {
+/// Limit of other operations on a pool.
+const POOL_LIMIT: Duration = Duration::from_secs(300);
+
+/// Between looks whether an engine that was asked stands still.
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Property number of the label.
+pub(super) const PROP_LABEL: u32 = 1;
+
+/// Operations on pools that exist. An engine of this host passes them to the pool's service.
+#[derive(Clone)]
+pub struct Pools {
+    pub(super) server: Arc<Server>,
+}
+
+impl Pools {
+    /// On `server`.
+    pub fn new(server: Arc<Server>) -> Pools {
+        Pools { server }
+    }
+
     /// Passes a request to the pool's service, with the pool's UUID and service ranks filled in.
     pub(super) async fn pass_on<Q: PoolRequest, R: Message + Default>(
         &self,
         method: Method,
         mut request: Q,
     ) -> Result<R> {
-        let state = self.checked(request.system())?;
+        let state = self.server.checked(request.system())?;
         self.refuse_while_checking()?;
         let pool = state.ready_pool(request.pool())?.clone();
         *request.pool() = pool.uuid.to_string();
@@ -80,6 +102,62 @@ impl Mgmt {
         self.ask_engine(&ranks, method, &request).await
     }
 
+    /// Has an engine of this host carry out a call about a pool, best one of `ranks`; another one when that turns out to stand
+    /// still.
+    ///
+    /// # Errors
+    /// `NO_SERVICE`: none is up; those of the call.
+    pub(super) async fn ask_engine<R: Message + Default>(
+        &self,
+        ranks: &[u32],
+        method: Method,
+        request: &impl Message,
+    ) -> Result<R> {
+        loop {
+            let engine = self.server.any_engine(ranks)?;
+            let excluded = async {
+                while self.server.serves(engine) {
+                    tokio::time::sleep(LOOK).await;
+                }
+            };
+            tokio::select! {
+                answer = engine.call(method, request, POOL_LIMIT) => return answer,
+                () = excluded => tracing::warn!("engine {} doesn't answer {method}; another is asked", engine.index),
+            }
+        }
+    }
+
+    /// # Errors
+    /// `BUSY`: engines run for a check; pools are left alone.
+    pub(super) fn refuse_while_checking(&self) -> Result<()> {
+        match self.server.system()?.state().checker.enabled {
+            true => {
+                Err(Der::BUSY.err("the system is being checked; `dmg check disable` and `dmg system start` end that"))
+            }
+            false => Ok(()),
+        }
+    }
+
+    /// All pools of the system.
+    ///
+    /// # Errors
+    /// Those of the database.
+    pub fn list_pools(&self, request: &ListPoolsReq) -> Result<ListPoolsResp> {
+        let state = self.server.checked(&request.sys)?;
+        let pools = state
+            .pools
+            .values()
+            .map(|pool| list_pools_resp::Pool {
+                uuid: pool.uuid.to_string(),
+                label: pool.label.clone(),
+                svc_reps: pool.replicas.clone(),
+                state: pool.state.name().to_string(),
+                rebuild_state: "idle".to_string(),
+            })
+            .collect();
+        Ok(ListPoolsResp { status: 0, pools, data_version: state.version })
+    }
+
     /// State and space of a pool.
     ///
     /// # Errors
@@ -88,7 +166,7 @@ impl Mgmt {
         if request.query_mask == 0 {
             request.query_mask = ASK_USUAL;
         }
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let pool = state.ready_pool(&request.id)?.clone();
         let mut response: PoolQueryResp = self.pass_on(Method::PoolQuery, request).await?;
         if response.status != 0 {
@@ -111,7 +189,7 @@ impl Mgmt {
     /// State and space of targets.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_query_targets(&self, request: PoolQueryTargetReq) -> Result<PoolQueryTargetResp> {
         self.pass_on(Method::PoolQueryTargets, request).await
     }
@@ -119,7 +197,7 @@ impl Mgmt {
     /// Reads, replaces, changes the access list of a pool, or deletes an entry; by `method`.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_acl<Q: PoolRequest>(&self, method: Method, request: Q) -> Result<AclResp> {
         self.pass_on(method, request).await
     }
@@ -127,9 +205,9 @@ impl Mgmt {
     /// Sets properties. A new label is checked and goes into the directory of pools.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`]; `EXIST` for a label in use.
+    /// As [`Pools::pool_query`]; `EXIST` for a label in use.
     pub async fn pool_set_prop(&self, request: PoolSetPropReq) -> Result<PoolSetPropResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let pool = state.ready_pool(&request.id)?.clone();
         let label = label_of(&request.properties).map(str::to_string);
         if let Some(label) = &label {
@@ -140,7 +218,7 @@ impl Mgmt {
         }
         let response: PoolSetPropResp = self.pass_on(Method::PoolSetProp, request).await?;
         if let (0, Some(label)) = (response.status, label) {
-            let system = self.replica()?;
+            let system = self.server.replica()?;
             let renamed = |known: &PoolService| PoolService { label: label.clone(), ..known.clone() };
             system.commit(|state| Ok(state.pools.get(&pool.uuid).map(renamed).map(Change::UpdatePool))).await?;
         }
@@ -150,7 +228,7 @@ impl Mgmt {
     /// Reads properties.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_get_prop(&self, request: PoolGetPropReq) -> Result<PoolGetPropResp> {
         self.pass_on(Method::PoolGetProp, request).await
     }
@@ -158,7 +236,7 @@ impl Mgmt {
     /// Revokes handles.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_evict(&self, request: PoolEvictReq) -> Result<PoolEvictResp> {
         self.pass_on(Method::PoolEvict, request).await
     }
@@ -168,7 +246,7 @@ impl Mgmt {
     /// # Errors
     /// `INVAL`: none is named. What becomes of each pool is in the answer.
     pub async fn system_cleanup(&self, request: SystemCleanupReq) -> Result<SystemCleanupResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         if request.machine.is_empty() {
             return Err(Der::INVAL.err("system cleanup: no machine is named"));
         }
@@ -191,7 +269,7 @@ impl Mgmt {
     /// Takes targets out of service; others get their shards.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_exclude(&self, request: PoolExcludeReq) -> Result<PoolExcludeResp> {
         self.pass_on(Method::PoolExclude, request).await
     }
@@ -199,7 +277,7 @@ impl Mgmt {
     /// Has targets give their shards to others, and go then.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_drain(&self, request: PoolDrainReq) -> Result<PoolDrainResp> {
         self.pass_on(Method::PoolDrain, request).await
     }
@@ -207,7 +285,7 @@ impl Mgmt {
     /// Has a rebuild that was stopped go on, or begin at once.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_rebuild_start(&self, request: PoolRebuildStartReq) -> Result<DaosResp> {
         explained(self.pass_on(Method::PoolRebuildStart, request).await?)
     }
@@ -215,7 +293,7 @@ impl Mgmt {
     /// Has a rebuild wait.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_rebuild_stop(&self, request: PoolRebuildStopReq) -> Result<DaosResp> {
         explained(self.pass_on(Method::PoolRebuildStop, request).await?)
     }
@@ -223,16 +301,16 @@ impl Mgmt {
     /// Takes targets back into service. A rank whose storage was replaced gets as much of it as others have.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn pool_reintegrate(&self, mut request: PoolReintReq) -> Result<PoolReintResp> {
-        request.tier_bytes = self.checked(&request.sys)?.ready_pool(&request.id)?.tier_bytes.clone();
+        request.tier_bytes = self.server.checked(&request.sys)?.ready_pool(&request.id)?.tier_bytes.clone();
         self.pass_on(Method::PoolReint, request).await
     }
 
     /// Lists containers.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn list_containers(&self, request: ListContReq) -> Result<ListContResp> {
         self.pass_on(Method::ListContainers, request).await
     }
@@ -240,7 +318,7 @@ impl Mgmt {
     /// Sets the owner of a container.
     ///
     /// # Errors
-    /// As [`Mgmt::pool_query`].
+    /// As [`Pools::pool_query`].
     pub async fn cont_set_owner(&self, request: ContSetOwnerReq) -> Result<DaosResp> {
         self.pass_on(Method::ContSetOwner, request).await
     }
@@ -267,5 +345,14 @@ fn service_ranks(state: &State, pool: &PoolService) -> Result<Vec<u32>> {
             pool.label,
             crate::system::ranks::format(pool.replicas.iter().copied())
         ))),
+    }
+}
+
+/// The label among properties.
+pub(super) fn label_of(properties: &[PoolProperty]) -> Option<&str> {
+    let label = properties.iter().find(|property| property.number == PROP_LABEL)?;
+    match label.value.as_ref()? {
+        pool_property::Value::Strval(text) => Some(text),
+        _ => None,
     }
 }

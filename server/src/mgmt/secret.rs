@@ -5,7 +5,7 @@
 //! first release again. Both are kept among the properties, under names that can be neither set nor read as such: replicas of the first
 //! release carry them along.
 
-use super::Mgmt;
+use crate::node::server::Server;
 use crate::system::member::MemberState;
 use crate::system::state::{Change, State};
 use base64::Engine;
@@ -20,30 +20,27 @@ const SECRET: &str = "engine_secret";
 /// More engines than a host has.
 const HOLDERS_MAX: usize = 256;
 
-impl Mgmt {
-    /// Notes who has the secret, and gives it.
-    ///
-    /// # Errors
-    /// `NOTAPPLICABLE`: the system has no certificates, so anybody could ask; `INVAL`; those of the database.
-    pub async fn engine_secret(&self, request: &EngineSecretReq) -> Result<EngineSecret> {
-        if self.server.config.transport.allow_insecure {
-            return Err(Der::NOTAPPLICABLE.err("a system without certificates has no secret for its engines"));
-        }
-        if request.holders.len() > HOLDERS_MAX {
-            return Err(Der::INVAL.err(format!("{} engines on one host; at most {HOLDERS_MAX}", request.holders.len())));
-        }
-        let parse = |text: &str| Uuid::parse_str(text).map_err(|_| Der::INVAL.err(format!("{text:?} is not a UUID")));
-        let holders =
-            request.holders.iter().map(|it| Ok((parse(&it.uuid)?, it.incarnation))).collect::<Result<Vec<_>>>()?;
-        let mut state = self.replica()?.state();
-        if change(&state, &holders).is_some() {
-            state = self.replica()?.commit(|state| Ok(change(state, &holders))).await?;
-        }
-        let secret = state.properties.get(SECRET).and_then(|text| BASE64_STANDARD.decode(text).ok());
-        let secret =
-            secret.ok_or_else(|| Der::DF_INVAL.err("the engines' secret in the system database is damaged"))?;
-        Ok(EngineSecret { secret, enforced: is_enforced(&state) })
+/// Notes who has the secret, and gives it.
+///
+/// # Errors
+/// `NOTAPPLICABLE`: the system has no certificates, so anybody could ask; `INVAL`; those of the database.
+pub async fn engine_secret(server: &Server, request: &EngineSecretReq) -> Result<EngineSecret> {
+    if server.config.transport.allow_insecure {
+        return Err(Der::NOTAPPLICABLE.err("a system without certificates has no secret for its engines"));
     }
+    if request.holders.len() > HOLDERS_MAX {
+        return Err(Der::INVAL.err(format!("{} engines on one host; at most {HOLDERS_MAX}", request.holders.len())));
+    }
+    let parse = |text: &str| Uuid::parse_str(text).map_err(|_| Der::INVAL.err(format!("{text:?} is not a UUID")));
+    let holders =
+        request.holders.iter().map(|it| Ok((parse(&it.uuid)?, it.incarnation))).collect::<Result<Vec<_>>>()?;
+    let mut state = server.replica()?.state();
+    if change(&state, &holders).is_some() {
+        state = server.replica()?.commit(|state| Ok(change(state, &holders))).await?;
+    }
+    let secret = state.properties.get(SECRET).and_then(|text| BASE64_STANDARD.decode(text).ok());
+    let secret = secret.ok_or_else(|| Der::DF_INVAL.err("the engines' secret in the system database is damaged"))?;
+    Ok(EngineSecret { secret, enforced: is_enforced(&state) })
 }
 
 /// What the database lacks of the secret and of these holders.

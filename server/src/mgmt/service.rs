@@ -1,6 +1,6 @@
 //! The management service on gRPC. Methods that aren't here answer UNIMPLEMENTED.
 
-use super::Mgmt;
+use super::{Mgmt, join, replace, secret, settings};
 use crate::base::reason;
 use crate::node::server::Server;
 use crate::system::events;
@@ -22,21 +22,21 @@ impl MgmtSvc for Mgmt {
         let peer = request.remote_addr().map(|address| address.ip());
         let peer = peer.unwrap_or(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST));
         let request = request.into_inner();
-        let joined = match self.check_replacement(&request, Some(peer)).await {
-            Ok(()) => Mgmt::join(self, request, Some(peer)).await,
+        let joined = match replace::check_replacement(&self.server, &request, Some(peer)).await {
+            Ok(()) => join::join(&self.server, request, Some(peer)).await,
             Err(error) => Err(error),
         };
         self.answer(joined)
     }
 
     async fn system_engine_secret(&self, request: Request<EngineSecretReq>) -> Result<Response<EngineSecret>, Status> {
-        self.answer(self.engine_secret(request.get_ref()).await)
+        self.answer(secret::engine_secret(&self.server, request.get_ref()).await)
     }
 
     async fn system_backup(&self, request: Request<SystemBackupReq>) -> Result<Response<SystemBackupResp>, Status> {
         let backup = async {
-            self.check_name(&request.get_ref().sys)?;
-            Ok(SystemBackupResp { snapshot: self.system()?.backup().await?.encode()? })
+            self.server.check_name(&request.get_ref().sys)?;
+            Ok(SystemBackupResp { snapshot: self.server.system()?.backup().await?.encode()? })
         };
         self.answer(backup.await)
     }
@@ -46,90 +46,96 @@ impl MgmtSvc for Mgmt {
         if let Some(event) = &request.event {
             events::log(event);
         }
-        self.answer(Mgmt::cluster_event(self, &request).await)
+        self.answer(join::cluster_event(&self.server, &request).await)
     }
 
     async fn leader_query(&self, request: Request<LeaderQueryReq>) -> Result<Response<LeaderQueryResp>, Status> {
-        self.answer(Mgmt::leader_query(self, request.get_ref()).await)
+        self.answer(self.members.leader_query(request.get_ref()).await)
     }
 
     async fn pool_create(&self, request: Request<PoolCreateReq>) -> Result<Response<PoolCreateResp>, Status> {
-        self.answer(self.detached(request, |this, request| async move { this.pool_create(request).await }).await)
+        self.answer(
+            self.detached(request, |this, request| async move { this.lifecycle.pool_create(request).await }).await,
+        )
     }
 
     async fn pool_destroy(&self, request: Request<PoolDestroyReq>) -> Result<Response<PoolDestroyResp>, Status> {
-        self.answer(self.detached(request, |this, request| async move { this.pool_destroy(request).await }).await)
+        self.answer(
+            self.detached(request, |this, request| async move { this.lifecycle.pool_destroy(request).await }).await,
+        )
     }
 
     async fn pool_evict(&self, request: Request<PoolEvictReq>) -> Result<Response<PoolEvictResp>, Status> {
-        self.answer(Mgmt::pool_evict(self, request.into_inner()).await)
+        self.answer(self.pools.pool_evict(request.into_inner()).await)
     }
 
     async fn pool_exclude(&self, request: Request<PoolExcludeReq>) -> Result<Response<PoolExcludeResp>, Status> {
-        self.answer(Mgmt::pool_exclude(self, request.into_inner()).await)
+        self.answer(self.pools.pool_exclude(request.into_inner()).await)
     }
 
     async fn pool_drain(&self, request: Request<PoolDrainReq>) -> Result<Response<PoolDrainResp>, Status> {
-        self.answer(Mgmt::pool_drain(self, request.into_inner()).await)
+        self.answer(self.pools.pool_drain(request.into_inner()).await)
     }
 
     async fn pool_extend(&self, request: Request<PoolExtendReq>) -> Result<Response<PoolExtendResp>, Status> {
-        self.answer(self.detached(request, |this, request| async move { this.pool_extend(request).await }).await)
+        self.answer(
+            self.detached(request, |this, request| async move { this.lifecycle.pool_extend(request).await }).await,
+        )
     }
 
     async fn pool_reintegrate(&self, request: Request<PoolReintReq>) -> Result<Response<PoolReintResp>, Status> {
-        self.answer(Mgmt::pool_reintegrate(self, request.into_inner()).await)
+        self.answer(self.pools.pool_reintegrate(request.into_inner()).await)
     }
 
     async fn pool_rebuild_start(&self, request: Request<PoolRebuildStartReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(Mgmt::pool_rebuild_start(self, request.into_inner()).await)
+        self.answer(self.pools.pool_rebuild_start(request.into_inner()).await)
     }
 
     async fn pool_rebuild_stop(&self, request: Request<PoolRebuildStopReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(Mgmt::pool_rebuild_stop(self, request.into_inner()).await)
+        self.answer(self.pools.pool_rebuild_stop(request.into_inner()).await)
     }
 
     async fn pool_upgrade(&self, request: Request<PoolUpgradeReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(Mgmt::pool_upgrade(self, request.into_inner()).await)
+        self.answer(self.pools.pool_upgrade(request.into_inner()).await)
     }
 
     async fn pool_self_heal_eval(&self, request: Request<PoolSelfHealEvalReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(self.pool_self_heal(request.into_inner()).await)
+        self.answer(self.pools.pool_self_heal(request.into_inner()).await)
     }
 
     async fn pool_query(&self, request: Request<PoolQueryReq>) -> Result<Response<PoolQueryResp>, Status> {
-        self.answer(Mgmt::pool_query(self, request.into_inner()).await)
+        self.answer(self.pools.pool_query(request.into_inner()).await)
     }
 
     async fn pool_query_target(
         &self,
         request: Request<PoolQueryTargetReq>,
     ) -> Result<Response<PoolQueryTargetResp>, Status> {
-        self.answer(self.pool_query_targets(request.into_inner()).await)
+        self.answer(self.pools.pool_query_targets(request.into_inner()).await)
     }
 
     async fn pool_set_prop(&self, request: Request<PoolSetPropReq>) -> Result<Response<PoolSetPropResp>, Status> {
-        self.answer(Mgmt::pool_set_prop(self, request.into_inner()).await)
+        self.answer(self.pools.pool_set_prop(request.into_inner()).await)
     }
 
     async fn pool_get_prop(&self, request: Request<PoolGetPropReq>) -> Result<Response<PoolGetPropResp>, Status> {
-        self.answer(Mgmt::pool_get_prop(self, request.into_inner()).await)
+        self.answer(self.pools.pool_get_prop(request.into_inner()).await)
     }
 
     async fn pool_get_acl(&self, request: Request<GetAclReq>) -> Result<Response<AclResp>, Status> {
-        self.answer(self.pool_acl(Method::PoolGetAcl, request.into_inner()).await)
+        self.answer(self.pools.pool_acl(Method::PoolGetAcl, request.into_inner()).await)
     }
 
     async fn pool_overwrite_acl(&self, request: Request<ModifyAclReq>) -> Result<Response<AclResp>, Status> {
-        self.answer(self.pool_acl(Method::PoolOverwriteAcl, request.into_inner()).await)
+        self.answer(self.pools.pool_acl(Method::PoolOverwriteAcl, request.into_inner()).await)
     }
 
     async fn pool_update_acl(&self, request: Request<ModifyAclReq>) -> Result<Response<AclResp>, Status> {
-        self.answer(self.pool_acl(Method::PoolUpdateAcl, request.into_inner()).await)
+        self.answer(self.pools.pool_acl(Method::PoolUpdateAcl, request.into_inner()).await)
     }
 
     async fn pool_delete_acl(&self, request: Request<DeleteAclReq>) -> Result<Response<AclResp>, Status> {
-        self.answer(self.pool_acl(Method::PoolDeleteAcl, request.into_inner()).await)
+        self.answer(self.pools.pool_acl(Method::PoolDeleteAcl, request.into_inner()).await)
     }
 
     async fn get_attach_info(&self, request: Request<GetAttachInfoReq>) -> Result<Response<GetAttachInfoResp>, Status> {
@@ -137,108 +143,114 @@ impl MgmtSvc for Mgmt {
     }
 
     async fn list_pools(&self, request: Request<ListPoolsReq>) -> Result<Response<ListPoolsResp>, Status> {
-        self.answer(Mgmt::list_pools(self, request.get_ref()))
+        self.answer(self.pools.list_pools(request.get_ref()))
     }
 
     async fn list_containers(&self, request: Request<ListContReq>) -> Result<Response<ListContResp>, Status> {
-        self.answer(Mgmt::list_containers(self, request.into_inner()).await)
+        self.answer(self.pools.list_containers(request.into_inner()).await)
     }
 
     async fn cont_set_owner(&self, request: Request<ContSetOwnerReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(Mgmt::cont_set_owner(self, request.into_inner()).await)
+        self.answer(self.pools.cont_set_owner(request.into_inner()).await)
     }
 
     async fn system_query(&self, request: Request<SystemQueryReq>) -> Result<Response<SystemQueryResp>, Status> {
-        self.answer(Mgmt::system_query(self, request.get_ref()))
+        self.answer(self.members.system_query(request.get_ref()))
     }
 
     async fn system_stop(&self, request: Request<SystemStopReq>) -> Result<Response<SystemStopResp>, Status> {
-        self.answer(Mgmt::system_stop(self, request.get_ref()).await)
+        self.answer(self.members.system_stop(request.get_ref()).await)
     }
 
     async fn system_start(&self, request: Request<SystemStartReq>) -> Result<Response<SystemStartResp>, Status> {
-        self.answer(Mgmt::system_start(self, request.get_ref()).await)
+        self.answer(self.members.system_start(request.get_ref()).await)
     }
 
     async fn system_drain(&self, request: Request<SystemDrainReq>) -> Result<Response<SystemDrainResp>, Status> {
-        self.answer(Mgmt::system_drain(self, request.get_ref()).await)
+        self.answer(self.pools.system_drain(request.get_ref()).await)
     }
 
     async fn system_rebuild_manage(
         &self,
         request: Request<SystemRebuildManageReq>,
     ) -> Result<Response<SystemRebuildManageResp>, Status> {
-        self.answer(Mgmt::system_rebuild_manage(self, request.get_ref()).await)
+        self.answer(self.pools.system_rebuild_manage(request.get_ref()).await)
     }
 
     async fn system_self_heal_eval(
         &self,
         request: Request<SystemSelfHealEvalReq>,
     ) -> Result<Response<DaosResp>, Status> {
-        self.answer(self.system_self_heal(request.get_ref()).await)
+        self.answer(self.pools.system_self_heal(request.get_ref()).await)
     }
 
     async fn system_erase(&self, request: Request<SystemEraseReq>) -> Result<Response<SystemEraseResp>, Status> {
-        self.answer(self.detached(request, |this, request| async move { this.system_erase(&request).await }).await)
+        self.answer(
+            self.detached(request, |this, request| async move { this.members.system_erase(&request).await }).await,
+        )
     }
 
     async fn system_cleanup(&self, request: Request<SystemCleanupReq>) -> Result<Response<SystemCleanupResp>, Status> {
-        self.answer(Mgmt::system_cleanup(self, request.into_inner()).await)
+        self.answer(self.pools.system_cleanup(request.into_inner()).await)
     }
 
     async fn system_exclude(&self, request: Request<SystemExcludeReq>) -> Result<Response<SystemExcludeResp>, Status> {
-        self.answer(Mgmt::system_exclude(self, request.get_ref()).await)
+        self.answer(self.members.system_exclude(request.get_ref()).await)
     }
 
     async fn system_check_enable(&self, request: Request<CheckEnableReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(self.detached(request, |this, request| async move { this.check_enable(&request).await }).await)
+        self.answer(
+            self.detached(request, |this, request| async move { this.checks.check_enable(&request).await }).await,
+        )
     }
 
     async fn system_check_disable(&self, request: Request<CheckDisableReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(self.detached(request, |this, request| async move { this.check_disable(&request).await }).await)
+        self.answer(
+            self.detached(request, |this, request| async move { this.checks.check_disable(&request).await }).await,
+        )
     }
 
     async fn system_check_start(&self, request: Request<CheckStartReq>) -> Result<Response<CheckStartResp>, Status> {
-        self.answer(Mgmt::check_start(self, request.get_ref()).await)
+        self.answer(self.checks.check_start(request.get_ref()).await)
     }
 
     async fn system_check_stop(&self, request: Request<CheckStopReq>) -> Result<Response<CheckStopResp>, Status> {
-        self.answer(Mgmt::check_stop(self, request.get_ref()).await)
+        self.answer(self.checks.check_stop(request.get_ref()).await)
     }
 
     async fn system_check_query(&self, request: Request<CheckQueryReq>) -> Result<Response<CheckQueryResp>, Status> {
-        self.answer(Mgmt::check_query(self, request.get_ref()))
+        self.answer(self.checks.check_query(request.get_ref()))
     }
 
     async fn system_check_set_policy(&self, request: Request<CheckSetPolicyReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(Mgmt::check_set_policy(self, request.get_ref()).await)
+        self.answer(self.checks.check_set_policy(request.get_ref()).await)
     }
 
     async fn system_check_get_policy(
         &self,
         request: Request<CheckGetPolicyReq>,
     ) -> Result<Response<CheckGetPolicyResp>, Status> {
-        self.answer(Mgmt::check_get_policy(self, request.get_ref()))
+        self.answer(self.checks.check_get_policy(request.get_ref()))
     }
 
     async fn system_check_repair(&self, request: Request<CheckActReq>) -> Result<Response<CheckActResp>, Status> {
-        self.answer(Mgmt::check_repair(self, request.get_ref()).await)
+        self.answer(self.checks.check_repair(request.get_ref()).await)
     }
 
     async fn system_set_attr(&self, request: Request<SystemSetAttrReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(self.set_attributes(request.get_ref()).await)
+        self.answer(settings::set_attributes(&self.server, request.get_ref()).await)
     }
 
     async fn system_get_attr(&self, request: Request<SystemGetAttrReq>) -> Result<Response<SystemGetAttrResp>, Status> {
-        self.answer(self.get_attributes(request.get_ref()))
+        self.answer(settings::get_attributes(&self.server, request.get_ref()))
     }
 
     async fn system_set_prop(&self, request: Request<SystemSetPropReq>) -> Result<Response<DaosResp>, Status> {
-        self.answer(self.set_properties(request.get_ref()).await)
+        self.answer(settings::set_properties(&self.server, request.get_ref()).await)
     }
 
     async fn system_get_prop(&self, request: Request<SystemGetPropReq>) -> Result<Response<SystemGetPropResp>, Status> {
-        self.answer(self.get_properties(request.get_ref()))
+        self.answer(settings::get_properties(&self.server, request.get_ref()))
     }
 }
 

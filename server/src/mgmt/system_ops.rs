@@ -1,28 +1,26 @@
-//! The system as a whole: who is in it, stopping and starting it, its attributes and properties.
+//! The system's members: who they are, and stopping and starting them.
 
-use super::Mgmt;
-use super::exclude::select_operable;
+use super::selection::{select, select_operable};
 use crate::base::time;
+use crate::node::server::Server;
 use crate::system::member::{Member, MemberState};
-use crate::system::properties::{READ_ONLY, SETTABLE, check_property, property, self_heal_policy};
+use crate::system::properties::self_heal_policy;
 use crate::system::ranks;
 use crate::system::state::{Change, State};
 use daos_common::{Der, Result};
 use daos_proto::control::status::error_of;
 use daos_proto::ctl::{RanksReq, RanksResp};
 use daos_proto::mgmt::{
-    DaosResp, LeaderQueryReq, LeaderQueryResp, SystemGetAttrReq, SystemGetAttrResp, SystemGetPropReq,
-    SystemGetPropResp, SystemMember, SystemQueryReq, SystemQueryResp, SystemSetAttrReq, SystemSetPropReq,
-    SystemStartReq, SystemStartResp, SystemStopReq, SystemStopResp,
+    LeaderQueryReq, LeaderQueryResp, SystemMember, SystemQueryReq, SystemQueryResp, SystemStartReq, SystemStartResp,
+    SystemStopReq, SystemStopResp,
 };
 use daos_proto::shared::RankResult;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Limit of stopping or starting the engines of one host.
 const HOST_LIMIT: Duration = Duration::from_secs(120);
-/// Longest name and value of an attribute, bytes.
-const ATTRIBUTE_MAX: usize = 4096;
 
 /// What a host's engines are to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,20 +42,24 @@ impl HostAction {
     }
 }
 
-/// Members that a request selects, and what it named that isn't there.
-pub(super) struct Selection {
-    pub members: Vec<Member>,
-    pub absent_ranks: String,
-    pub absent_hosts: String,
+/// Operations on the ranks of the system.
+#[derive(Clone)]
+pub struct Members {
+    pub(super) server: Arc<Server>,
 }
 
-impl Mgmt {
+impl Members {
+    /// On `server`.
+    pub fn new(server: Arc<Server>) -> Members {
+        Members { server }
+    }
+
     /// The replica of the system database that leads, all replicas, and those that don't answer.
     ///
     /// # Errors
     /// `CONTROL_INCOMPAT` for another system; those of [`Server::replica`](crate::server::Server::replica).
     pub async fn leader_query(&self, request: &LeaderQueryReq) -> Result<LeaderQueryResp> {
-        self.check_name(&request.sys)?;
+        self.server.check_name(&request.sys)?;
         let replica = self.server.replica()?;
         let (current_leader, down_replicas) = (replica.leader().unwrap_or_default(), replica.down().await);
         Ok(LeaderQueryResp { current_leader, replicas: self.server.config.replicas.clone(), down_replicas })
@@ -68,7 +70,7 @@ impl Mgmt {
     /// # Errors
     /// `INVAL` for a rank set that isn't one; those of the database.
     pub fn system_query(&self, request: &SystemQueryReq) -> Result<SystemQueryResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let selection = select(&state, &request.ranks, &request.hosts)?;
         let wanted = |member: &&Member| request.state_mask == 0 || request.state_mask & member.state as u32 != 0;
         let members = selection.members.iter().filter(wanted).map(system_member).collect();
@@ -90,7 +92,7 @@ impl Mgmt {
     /// `INVAL` for a rank set that isn't one; `EXCLUDED` for a rank that an administrator excluded; those of the database.
     /// Failures of hosts are in the results.
     pub async fn system_stop(&self, request: &SystemStopReq) -> Result<SystemStopResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let selection = select_operable(&state, &request.ranks, &request.hosts, request.ignore_admin_excluded)?;
         let members = selection.members;
         let mut results = Vec::new();
@@ -110,9 +112,9 @@ impl Mgmt {
     /// Starts engines: all, or those of the ranks or hosts named.
     ///
     /// # Errors
-    /// As [`Mgmt::system_stop`].
+    /// As [`Members::system_stop`].
     pub async fn system_start(&self, request: &SystemStartReq) -> Result<SystemStartResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         if request.check_mode && !state.checker.enabled {
             return Err(Der::NOTAPPLICABLE.err("checks are not enabled; run `dmg check enable`"));
         }
@@ -149,7 +151,7 @@ impl Mgmt {
         action: HostAction,
         force: bool,
     ) -> Result<Vec<RankResult>> {
-        let check_mode = self.system()?.state().checker.enabled;
+        let check_mode = self.server.system()?.state().checker.enabled;
         let request = RanksReq { force, ranks: ranks::format(of_host.iter().copied()), check_mode };
         if address == self.server.address {
             let ctl = crate::ctl::Ctl::new(std::sync::Arc::clone(&self.server));
@@ -179,111 +181,13 @@ impl Mgmt {
 
     /// Writes into the database what became of the ranks.
     async fn record(&self, results: &[RankResult], next: MemberState) -> Result<()> {
-        let system = self.replica()?;
+        let system = self.server.replica()?;
         for result in results.iter().filter(|result| !result.errored) {
             let become_it = |state: &State| Ok(state.member_becoming(result.rank, next, "").map(Change::UpdateMember));
             system.commit(become_it).await?;
         }
         Ok(())
     }
-
-    /// Sets attributes; an empty value deletes.
-    ///
-    /// # Errors
-    /// `INVAL` for an empty or oversized one; those of the database.
-    pub async fn set_attributes(&self, request: &SystemSetAttrReq) -> Result<DaosResp> {
-        self.checked(&request.sys)?;
-        for (name, value) in &request.attributes {
-            if name.is_empty() || name.len() > ATTRIBUTE_MAX || value.len() > ATTRIBUTE_MAX {
-                return Err(Der::INVAL.err(format!(
-                    "attribute {name:?}: a name has 1 to {ATTRIBUTE_MAX} bytes, a value at most as many"
-                )));
-            }
-        }
-        let change = Change::SetAttributes(request.attributes.clone().into_iter().collect());
-        self.replica()?.commit(|_| Ok(Some(change.clone()))).await?;
-        Ok(DaosResp { status: 0 })
-    }
-
-    /// Attributes: those named, or all.
-    ///
-    /// # Errors
-    /// `NONEXIST` for one that isn't set.
-    pub fn get_attributes(&self, request: &SystemGetAttrReq) -> Result<SystemGetAttrResp> {
-        let state = self.checked(&request.sys)?;
-        let all = || state.attributes.clone().into_iter().collect();
-        let attributes = match request.keys.is_empty() {
-            true => all(),
-            false => named(&request.keys, "attribute", |key| state.attributes.get(key).cloned())?,
-        };
-        Ok(SystemGetAttrResp { attributes })
-    }
-
-    /// Sets properties.
-    ///
-    /// # Errors
-    /// `INVAL` for one that isn't known or can't be set, or for a value that isn't allowed.
-    pub async fn set_properties(&self, request: &SystemSetPropReq) -> Result<DaosResp> {
-        self.checked(&request.sys)?;
-        for (name, value) in &request.properties {
-            check_property(name, value)?;
-        }
-        let change = Change::SetProperties(request.properties.clone().into_iter().collect());
-        self.replica()?.commit(|_| Ok(Some(change.clone()))).await?;
-        Ok(DaosResp { status: 0 })
-    }
-
-    /// Properties: those named, or all.
-    ///
-    /// # Errors
-    /// `NONEXIST` for one that isn't known.
-    pub fn get_properties(&self, request: &SystemGetPropReq) -> Result<SystemGetPropResp> {
-        let state = self.checked(&request.sys)?;
-        let value = |key: &str| property(&state, key);
-        let all = || SETTABLE.iter().map(|(name, _)| *name).chain(READ_ONLY);
-        let keys: Vec<String> = match request.keys.is_empty() {
-            true => all().map(str::to_string).collect(),
-            false => request.keys.clone(),
-        };
-        Ok(SystemGetPropResp { properties: named(&keys, "property", value)? })
-    }
-}
-
-fn named(
-    keys: &[String],
-    what: &str,
-    value: impl Fn(&str) -> Option<String>,
-) -> Result<std::collections::HashMap<String, String>> {
-    keys.iter()
-        .map(|key| match value(key) {
-            Some(value) => Ok((key.clone(), value)),
-            None => Err(Der::NONEXIST.err(format!("system {what} {key:?} doesn't exist"))),
-        })
-        .collect()
-}
-
-/// The members that ranks and hosts name; all where neither does.
-///
-/// # Errors
-/// `INVAL` for a rank set that isn't one.
-pub(super) fn select(state: &State, rank_text: &str, host_text: &str) -> Result<Selection> {
-    let ranks_asked = ranks::parse(rank_text)?;
-    let hosts_asked: BTreeSet<&str> = host_text.split(',').map(str::trim).filter(|host| !host.is_empty()).collect();
-    let of_host = |member: &Member, host: &str| {
-        member.address == host || member.address.rsplit_once(':').is_some_and(|(name, _)| name == host)
-    };
-    let all = ranks_asked.is_empty() && hosts_asked.is_empty();
-    let wanted = |member: &&Member| {
-        all || ranks_asked.contains(&member.rank) || hosts_asked.iter().any(|host| of_host(member, host))
-    };
-    let members: Vec<Member> = state.members.values().filter(wanted).cloned().collect();
-    let absent_ranks = ranks_asked.iter().copied().filter(|rank| !state.members.contains_key(rank));
-    let absent_hosts: Vec<&str> = hosts_asked
-        .iter()
-        .copied()
-        .filter(|host| !state.members.values().any(|member| of_host(member, host)))
-        .collect();
-    Ok(Selection { members, absent_ranks: ranks::format(absent_ranks), absent_hosts: absent_hosts.join(",") })
 }
 
 fn system_member(member: &Member) -> SystemMember {

@@ -3,13 +3,13 @@
 //! The hosts that `mgmt_svc_replicas` names hold the database from the moment the storage of their engine 0 is formatted. One of them
 //! leads, and the others ask it by gRPC.
 
-use super::checking::Checking;
 use super::health::Health;
 use crate::config::ServerConfig;
 use crate::engine::instance::Instance;
 use crate::system::System;
 use crate::system::replica::Place;
 use crate::system::replica::startup::History;
+use crate::system::state::State;
 use daos_common::{Der, Result};
 use daos_proto::control::{Caller, Mgmt as MgmtClient, ask_mgmt};
 use daos_proto::mgmt::EngineSecret;
@@ -39,10 +39,6 @@ pub struct Server {
     /// Whether this host has a replica of the system database.
     pub is_replica: bool,
     pub(crate) system: RwLock<Option<Arc<System>>>,
-    /// At most one pool is created or destroyed at a time.
-    pub(crate) pool_serial: tokio::sync::Mutex<()>,
-    /// The check of the system that is under way.
-    pub(crate) checking: Checking,
     pub(crate) health: Health,
     /// Woken when engines of this host may lack the current group map.
     pub(crate) group_wake: Notify,
@@ -124,6 +120,15 @@ impl Server {
                 "the request is for system {asked:?}; this is system {own:?}: check `name` on both sides"
             ))),
         }
+    }
+
+    /// Checks that a request is meant for this system, and gives the current state of the database, whose replica here must lead.
+    ///
+    /// # Errors
+    /// Those of [`Server::check_name`] and [`Server::system`].
+    pub(crate) fn checked(&self, sys: &str) -> Result<Arc<State>> {
+        self.check_name(sys)?;
+        Ok(self.system()?.state())
     }
 
     /// Engine `index`.

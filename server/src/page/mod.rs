@@ -4,7 +4,7 @@
 //! system's database leads answers, others show its health and say which one that is.
 //! However many look, the system is asked once in [`FRESH`].
 
-use crate::mgmt::Mgmt;
+use crate::mgmt::{Members, Pools};
 use crate::node::server::Server;
 use daos_common::{Error, Result};
 use daos_metrics::http::{Answer, HTML, JSON};
@@ -74,8 +74,8 @@ fn reason(server: &Server, error: &Error) -> String {
 }
 
 async fn status(server: &Arc<Server>) -> Result<Value> {
-    let mgmt = Mgmt::new(Arc::clone(server));
-    let members = mgmt.system_query(&SystemQueryReq::default())?.members;
+    let mgmt = Pools::new(Arc::clone(server));
+    let members = Members::new(Arc::clone(server)).system_query(&SystemQueryReq::default())?.members;
     let host = |address: &str| address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
     let hosts: BTreeSet<String> = members.iter().map(|member| host(&member.addr)).collect();
     let pools = mgmt.list_pools(&ListPoolsReq::default())?.pools;

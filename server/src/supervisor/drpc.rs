@@ -1,12 +1,11 @@
 //! What engines ask of their server: dRPC modules SRV and SEC on `daos_server.sock`.
 
 use crate::access::credential;
-use crate::mgmt::Mgmt;
+use crate::mgmt::settings;
 use crate::node::server::Server;
 use crate::supervisor::report;
 use crate::system::events;
-use crate::system::state::PoolService;
-use crate::system::state::PoolState;
+use crate::system::state::{PoolService, PoolState};
 use daos_common::{Der, Result};
 use daos_proto::Message;
 use daos_proto::auth::{ValidateCredReq, ValidateCredResp};
@@ -98,7 +97,7 @@ impl EngineCalls {
 
     async fn system_properties(&self, request: SystemGetPropReq) -> Result<SystemGetPropResp> {
         if self.server.leads().await {
-            return Mgmt::new(Arc::clone(&self.server)).get_properties(&request);
+            return settings::get_properties(&self.server, &request);
         }
         self.server
             .ask_leader(|mut client| {

@@ -2,7 +2,8 @@
 
 use super::secret;
 use crate::engine::instance::Instance;
-use crate::mgmt::Mgmt;
+use crate::mgmt::join::{self, cluster_event};
+use crate::mgmt::replace::check_replacement;
 use crate::node::server::{LOG_EVERY, Server};
 use crate::storage::superblock::Superblock;
 use crate::system::events;
@@ -72,8 +73,8 @@ async fn join_once(server: &Arc<Server>, request: &JoinReq) -> Result<JoinResp> 
         secret::before_join(server, instance, holder).await?;
     }
     if server.leads().await {
-        Mgmt::new(Arc::clone(server)).check_replacement(request, None).await?;
-        return Mgmt::new(Arc::clone(server)).join(request.clone(), None).await;
+        check_replacement(server, request, None).await?;
+        return join::join(server, request.clone(), None).await;
     }
     server
         .ask_leader(|mut client| {
@@ -93,7 +94,7 @@ pub async fn raise(server: &Arc<Server>, event: RasEvent) {
     };
     let request = ClusterEventReq { sequence, event: Some(event) };
     let outcome = match server.leads().await {
-        true => Mgmt::new(Arc::clone(server)).cluster_event(&request).await.map(|_| ()),
+        true => cluster_event(server, &request).await.map(|_| ()),
         false => send_event(server, request).await,
     };
     if let Err(error) = outcome {

@@ -4,7 +4,7 @@
 //! on the versions of all ranks (`mgmt/secret.rs`).
 
 use crate::engine::instance::Instance;
-use crate::mgmt::Mgmt;
+use crate::mgmt::secret::engine_secret;
 use crate::node::server::Server;
 use daos_common::{Der, Result};
 use daos_proto::drpc::Method;
@@ -66,7 +66,7 @@ async fn refresh(server: &Arc<Server>) -> Result<Duration> {
 async fn ask(server: &Arc<Server>, holders: Vec<Holder>) -> Result<Option<EngineSecret>> {
     let request = EngineSecretReq { holders };
     if server.leads().await {
-        return Mgmt::new(Arc::clone(server)).engine_secret(&request).await.map(Some);
+        return engine_secret(server, &request).await.map(Some);
     }
     let answer = server.ask_leader(|mut client| {
         let request = request.clone();

@@ -5,16 +5,19 @@
 //!
 //! The engines don't report by themselves, as upstream's do: they are asked (`chk.LookReq`), and told what to mend.
 
+mod checking;
 mod compare;
 mod run;
 
-use super::Mgmt;
-use crate::base::time;
-use crate::base::time::now_s;
+use super::pool_ops::Pools;
+use super::system_ops::Members;
+use crate::base::time::{self, now_s};
+use crate::node::server::Server;
 use crate::system::checker::{Checker, Finding, classes, policies};
 use crate::system::member::MemberState;
 use crate::system::ranks;
 use crate::system::state::{Change, PoolState, State};
+use checking::Checking;
 use daos_common::{Der, Result};
 use daos_proto::chk::{
     CheckFlag as Flag, CheckInconsistAction as Action, CheckInstStatus as Status, CheckPoolStatus as PoolStatus,
@@ -30,15 +33,26 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
 
-pub use crate::node::checking::Checking;
+/// Checks of the system, with the one that runs on this host.
+#[derive(Clone)]
+pub struct Checks {
+    server: Arc<Server>,
+    members: Members,
+    pools: Pools,
+    checking: Arc<Checking>,
+}
 
-impl Mgmt {
+impl Checks {
+    pub(super) fn new(server: Arc<Server>, members: Members, pools: Pools) -> Checks {
+        Checks { server, members, pools, checking: Arc::default() }
+    }
+
     /// Starts all engines for a check.
     ///
     /// # Errors
     /// `BUSY` unless all ranks are stopped or excluded by an administrator. Ranks that don't start are named in an error, too.
     pub async fn check_enable(&self, request: &CheckEnableReq) -> Result<DaosResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         if state.checker.enabled {
             return Ok(DaosResp { status: Der::ALREADY.rc() });
         }
@@ -51,7 +65,7 @@ impl Mgmt {
         }
         self.change_checker(|checker| checker.enabled = true).await?;
         let request = SystemStartReq { check_mode: true, ignore_admin_excluded: true, ..Default::default() };
-        let started = self.system_start(&request).await?;
+        let started = self.members.system_start(&request).await?;
         let failed = started.results.iter().find(|result| result.errored);
         match failed {
             Some(rank) => Err(Der::MISC.err(format!("rank {}: {}", rank.rank, rank.msg))),
@@ -62,14 +76,15 @@ impl Mgmt {
     /// Ends it: engines are stopped.
     ///
     /// # Errors
-    /// Those of [`Mgmt::system_stop`].
+    /// Those of [`Members::system_stop`].
     pub async fn check_disable(&self, request: &CheckDisableReq) -> Result<DaosResp> {
-        if !self.checked(&request.sys)?.checker.enabled {
+        if !self.server.checked(&request.sys)?.checker.enabled {
             return Ok(DaosResp { status: Der::ALREADY.rc() });
         }
         self.stop_checking().await?;
         self.change_checker(|checker| checker.enabled = false).await?;
-        let stopped = self.system_stop(&SystemStopReq { ignore_admin_excluded: true, ..Default::default() }).await?;
+        let stopped =
+            self.members.system_stop(&SystemStopReq { ignore_admin_excluded: true, ..Default::default() }).await?;
         match stopped.results.iter().find(|result| result.errored) {
             Some(rank) => Err(Der::MISC.err(format!("rank {}: {}", rank.rank, rank.msg))),
             None => Ok(DaosResp::default()),
@@ -78,7 +93,7 @@ impl Mgmt {
 
     /// That engines run for a check, all of them.
     fn ready_to_check(&self, sys: &str) -> Result<Arc<State>> {
-        let state = self.checked(sys)?;
+        let state = self.server.checked(sys)?;
         if !state.checker.enabled {
             return Err(
                 Der::NOTAPPLICABLE.err("checks are not enabled; run `dmg system stop`, then `dmg check enable`")
@@ -105,7 +120,7 @@ impl Mgmt {
             return Err(Der::INVAL.err("a flag is switched on and off at once"));
         }
         let policies = policies(&request.policies)?;
-        let serial = self.server.checking.begin()?;
+        let serial = self.checking.begin()?;
         let named = request.uuids.iter().map(|id| pool_of(&state, id)).collect::<Result<BTreeSet<_>>>()?;
         let finds_orphans = named.is_empty() || is_set(Flag::CfOrphanPool);
         let ours = state.pools.values().filter(|pool| pool.state != PoolState::Destroying).map(|pool| pool.uuid);
@@ -140,7 +155,7 @@ impl Mgmt {
     }
 
     async fn stop_checking(&self) -> Result<()> {
-        self.server.checking.stop().await;
+        self.checking.stop().await;
         self.change_checker(|checker| {
             checker
                 .pools
@@ -159,7 +174,7 @@ impl Mgmt {
     /// # Errors
     /// `NONEXIST`: no such pool.
     pub fn check_query(&self, request: &CheckQueryReq) -> Result<CheckQueryResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let checker = &state.checker;
         let named = request.uuids.iter().map(|id| pool_of(&state, id)).collect::<Result<BTreeSet<_>>>()?;
         let is_wanted = |pool: &Uuid| named.is_empty() || named.contains(pool);
@@ -173,7 +188,7 @@ impl Mgmt {
         Ok(CheckQueryResp {
             req_status: 0,
             // One that was under way when this server was restarted isn't any more.
-            ins_status: match checker.status == Status::CisRunning as i32 && !self.server.checking.is_alive(checker) {
+            ins_status: match checker.status == Status::CisRunning as i32 && !self.checking.is_alive(checker) {
                 true => Status::CisPaused as i32,
                 false => checker.status,
             },
@@ -191,7 +206,7 @@ impl Mgmt {
     /// # Errors
     /// Those of the database.
     pub fn check_get_policy(&self, request: &CheckGetPolicyReq) -> Result<CheckGetPolicyResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let checker = &state.checker;
         let known = if request.last_used { &checker.policies_used } else { &checker.policies };
         let classes: Vec<i32> = match request.classes.is_empty() {
@@ -210,7 +225,7 @@ impl Mgmt {
     /// # Errors
     /// `INVAL`: not a class or an action.
     pub async fn check_set_policy(&self, request: &CheckSetPolicyReq) -> Result<DaosResp> {
-        self.checked(&request.sys)?;
+        self.server.checked(&request.sys)?;
         let policies = policies(&request.policies)?;
         self.change_checker(|checker| checker.policies.extend(policies.clone())).await?;
         Ok(DaosResp::default())
@@ -237,7 +252,7 @@ impl Mgmt {
                 choices.join(", ")
             )));
         }
-        let serial = self.server.checking.begin()?;
+        let serial = self.checking.begin()?;
         let (this, number, action) = (self.clone(), request.seq, request.act);
         // A repair that was begun is brought to its end, whoever waits for it.
         let mended = tokio::spawn(async move { this.decide(serial, number, action).await });
@@ -252,24 +267,13 @@ impl Mgmt {
         }
     }
 
-    /// # Errors
-    /// `BUSY`: engines run for a check; pools are left alone.
-    pub(super) fn refuse_while_checking(&self) -> Result<()> {
-        match self.system()?.state().checker.enabled {
-            true => {
-                Err(Der::BUSY.err("the system is being checked; `dmg check disable` and `dmg system start` end that"))
-            }
-            false => Ok(()),
-        }
-    }
-
     async fn change_checker(&self, change: impl Fn(&mut Checker)) -> Result<()> {
         let changed = |state: &State| {
             let mut checker = Box::new(state.checker.clone());
             change(&mut checker);
             Ok(Some(Change::SetChecker(checker)))
         };
-        self.replica()?.commit(changed).await.map(drop)
+        self.server.replica()?.commit(changed).await.map(drop)
     }
 }
 

@@ -3,10 +3,10 @@
 //! What is mended in one phase is there in the next. A pool about which an administrator has to decide something waits with its later
 //! phases until that is done.
 
+use super::Checks;
 use super::compare::{Choice, Found, Known, PHASES, Repair};
 use crate::base::time::now_s;
-use crate::mgmt::Mgmt;
-use crate::mgmt::pool::PROP_LABEL;
+use crate::mgmt::pool_ops::PROP_LABEL;
 use crate::system::checker::{Checker, DRY_RUN, Finding, result_of};
 use crate::system::member::MemberState;
 use crate::system::state::{Change, PoolService, State};
@@ -30,7 +30,7 @@ use uuid::Uuid;
 const ELECTION: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(250);
 
-impl Mgmt {
+impl Checks {
     /// Pools that ranks have and the database doesn't.
     pub(super) async fn orphans(&self, state: &State) -> Result<Vec<Uuid>> {
         let looked = self.look(state, None).await?;
@@ -46,7 +46,7 @@ impl Mgmt {
         let ranks: Vec<u32> = with_check(state).collect();
         let pool = pool.map(|pool| pool.to_string()).unwrap_or_default();
         let request = LookReq { ranks: ranks.clone(), pool };
-        let answer: LookResp = self.ask_engine(&ranks, Method::ChkLook, &request).await?;
+        let answer: LookResp = self.pools.ask_engine(&ranks, Method::ChkLook, &request).await?;
         Error::from_status(answer.status, "looking at ranks")?;
         for rank in &answer.ranks {
             Error::from_status(rank.status, format!("looking at rank {}", rank.rank))?;
@@ -55,14 +55,14 @@ impl Mgmt {
     }
 
     async fn know(&self, pool: Uuid) -> Result<Known> {
-        let state = self.system()?.state();
+        let state = self.server.system()?.state();
         let looked = self.look(&state, Some(pool)).await?;
         let looked_at = looked.iter().map(|rank| rank.rank).collect();
         let parts = looked.into_iter().flat_map(|rank| rank.pools.into_iter().map(move |part| (rank.rank, part)));
         Ok(Known { pool, entry: state.pools.get(&pool).cloned(), parts: parts.collect(), looked_at })
     }
 
-    /// As [`Mgmt::know`], with a leader of the service; `None` when there is nothing to compare (any more).
+    /// As [`Checks::know`], with a leader of the service; `None` when there is nothing to compare (any more).
     async fn know_led(&self, pool: Uuid) -> Result<Option<Known>> {
         let began = std::time::Instant::now();
         loop {
@@ -84,7 +84,7 @@ impl Mgmt {
             if let Err(error) = self.check_pool(pool).await {
                 tracing::error!("checking pool {pool}: {error}");
                 let failed = self.change_checker(|checker| checker.fail(pool, &error)).await;
-                let fails_out = self.system().is_ok_and(|it| it.state().checker.has(Flag::CfFailout));
+                let fails_out = self.server.system().is_ok_and(|it| it.state().checker.has(Flag::CfFailout));
                 if failed.is_err() || fails_out {
                     break;
                 }
@@ -98,9 +98,9 @@ impl Mgmt {
 
     async fn check_pool(&self, pool: Uuid) -> Result<()> {
         for phase in PHASES {
-            let checker = &self.system()?.state().checker;
+            let checker = &self.server.system()?.state().checker;
             let is_stopped = checker.pools.get(&pool).is_none_or(|check| check.status == PoolStatus::CpsStopped as i32);
-            if is_stopped || self.server.checking.stops.load(Ordering::Relaxed) {
+            if is_stopped || self.checking.stops.load(Ordering::Relaxed) {
                 return Ok(());
             }
             self.change_checker(|checker| checker.enter(pool, phase, PoolStatus::CpsChecking)).await?;
@@ -112,7 +112,7 @@ impl Mgmt {
             for found in known.compare(phase, |label| self.free_label(label, pool)) {
                 self.treat(&known, found).await?;
             }
-            if self.system()?.state().checker.waits(pool) {
+            if self.server.system()?.state().checker.waits(pool) {
                 return self.change_checker(|checker| checker.enter(pool, phase, PoolStatus::CpsPending)).await;
             }
         }
@@ -121,7 +121,7 @@ impl Mgmt {
 
     /// Does about a finding what the policies say, and writes it down.
     async fn treat(&self, known: &Known, found: Found) -> Result<()> {
-        let checker = &self.system()?.state().checker;
+        let checker = &self.server.system()?.state().checker;
         let policy = checker.policies_used.get(&(found.class as i32)).copied().unwrap_or(Action::CiaDefault as i32);
         let choice = match policy == Action::CiaDefault as i32 {
             true => found.choices.first().filter(|_| !found.asks),
@@ -150,7 +150,7 @@ impl Mgmt {
     /// # Errors
     /// `NONEXIST`: it isn't so any more; those of the repair.
     pub(super) async fn decide(&self, serial: OwnedMutexGuard<()>, number: u64, action: i32) -> Result<()> {
-        let checker = self.system()?.state().checker.clone();
+        let checker = self.server.system()?.state().checker.clone();
         let finding = checker.findings.get(&number).ok_or_else(|| Der::NONEXIST.err("the finding is gone"))?;
         let pool = finding.pool;
         let phase = checker.pools.get(&pool).and_then(|check| Phase::try_from(check.phase).ok());
@@ -173,7 +173,7 @@ impl Mgmt {
             }
         })
         .await?;
-        if !self.system()?.state().checker.waits(pool) {
+        if !self.server.system()?.state().checker.waits(pool) {
             let this = self.clone();
             tokio::spawn(async move { this.run_checks(serial, vec![pool]).await });
         }
@@ -181,7 +181,7 @@ impl Mgmt {
     }
 
     async fn carry_out(&self, known: &Known, choice: &Choice) -> Result<()> {
-        let (pool, system) = (known.pool, self.replica()?);
+        let (pool, system) = (known.pool, self.server.replica()?);
         let on: Vec<u32> = known.parts.iter().map(|(rank, _)| *rank).collect();
         match choice.repair.clone() {
             Repair::Nothing => Ok(()),
@@ -217,7 +217,7 @@ impl Mgmt {
                 let target_idx = target.into_iter().collect();
                 let id = pool.to_string();
                 let request = PoolExcludeReq { id, rank, target_idx, force: true, ..self.about(known) };
-                let answer: PoolExcludeResp = self.ask_engine(&on, Method::PoolExclude, &request).await?;
+                let answer: PoolExcludeResp = self.pools.ask_engine(&on, Method::PoolExclude, &request).await?;
                 Error::from_status(answer.status, "excluding it")
             }
             Repair::Relabel(label) => {
@@ -225,7 +225,7 @@ impl Mgmt {
                 let svc_ranks = known.leader().map(|(rank, _)| rank).into_iter().collect();
                 let (sys, id) = (self.server.config.name.clone(), pool.to_string());
                 let request = PoolSetPropReq { sys, id, svc_ranks, properties: vec![property] };
-                let answer: PoolSetPropResp = self.ask_engine(&on, Method::PoolSetProp, &request).await?;
+                let answer: PoolSetPropResp = self.pools.ask_engine(&on, Method::PoolSetProp, &request).await?;
                 Error::from_status(answer.status, "setting the label")
             }
         }
@@ -238,7 +238,7 @@ impl Mgmt {
 
     async fn mend(&self, pool: Uuid, ranks: Vec<u32>, deed: mend_req::Deed) -> Result<()> {
         let request = MendReq { ranks: ranks.clone(), pool: pool.to_string(), deed: Some(deed) };
-        let answer: DaosResp = self.ask_engine(&ranks, Method::ChkMend, &request).await?;
+        let answer: DaosResp = self.pools.ask_engine(&ranks, Method::ChkMend, &request).await?;
         Error::from_status(answer.status, "mending")
     }
 
@@ -246,7 +246,7 @@ impl Mgmt {
     fn free_label(&self, label: &str, pool: Uuid) -> String {
         let is_taken = |state: Arc<State>| state.pool_by_label(label).is_some_and(|other| other.uuid != pool);
         let short = pool.simple().to_string().split_off(24);
-        match label.is_empty() || self.system().is_ok_and(|system| is_taken(system.state())) {
+        match label.is_empty() || self.server.system().is_ok_and(|system| is_taken(system.state())) {
             true if label.is_empty() => format!("pool-{short}"),
             true => format!("{label}-{short}"),
             false => label.to_owned(),

@@ -1,14 +1,12 @@
-//! Adding ranks to a pool; for all pools: draining ranks, taking them back in, stopping and starting rebuilds.
+//! Operations on all pools at once: draining ranks, reintegrating them, stopping and starting rebuilds.
 
-use super::Mgmt;
-use super::system_ops::select;
-use crate::system::state::{Change, PoolService, PoolState};
-use crate::system::{domains, ranks};
+use super::pool_ops::Pools;
+use super::selection::select;
+use crate::system::state::{PoolService, PoolState};
 use daos_common::{Der, Error, Result};
-use daos_proto::drpc::Method;
 use daos_proto::mgmt::{
-    PoolDrainReq, PoolExtendReq, PoolExtendResp, PoolRanksResp, PoolRebuildManageResult, PoolRebuildStartReq,
-    PoolRebuildStopReq, PoolReintReq, SystemDrainReq, SystemDrainResp, SystemRebuildManageReq, SystemRebuildManageResp,
+    PoolDrainReq, PoolRanksResp, PoolRebuildManageResult, PoolRebuildStartReq, PoolRebuildStopReq, PoolReintReq,
+    SystemDrainReq, SystemDrainResp, SystemRebuildManageReq, SystemRebuildManageResp,
 };
 use daos_proto::shared::RankResult;
 
@@ -16,47 +14,14 @@ use daos_proto::shared::RankResult;
 const REBUILD_START: u32 = 1;
 const REBUILD_STOP: u32 = 2;
 
-impl Mgmt {
-    /// Adds ranks to a pool, each with as much storage as its others have. Those that it is on already are passed over.
-    ///
-    /// # Errors
-    /// `NONEXIST`, `AGAIN`: the pool; `INVAL`: no ranks, or some that aren't available; those of the call to the engine. A failure on
-    /// the engines is the `status` of the answer.
-    pub async fn pool_extend(&self, mut request: PoolExtendReq) -> Result<PoolExtendResp> {
-        let _one_at_a_time = self.server.pool_serial.lock().await;
-        let state = self.checked(&request.sys)?;
-        let pool = state.ready_pool(&request.id)?.clone();
-        let available = state.available_ranks();
-        let missing: Vec<u32> = request.ranks.iter().copied().filter(|rank| !available.contains(rank)).collect();
-        if request.ranks.is_empty() || !missing.is_empty() {
-            return Err(Der::INVAL.err(format!(
-                "pool extend: ranks {} aren't available; those that are: {}",
-                ranks::format(missing),
-                ranks::format(available)
-            )));
-        }
-        let is_member = |rank: &u32| state.members.contains_key(rank);
-        let mut all: Vec<u32> = pool.ranks.iter().copied().filter(is_member).chain(request.ranks.clone()).collect();
-        all.sort_unstable();
-        all.dedup();
-        request.fault_domains = domains::compress(&state, &all)?;
-        request.tier_bytes = pool.tier_bytes.clone();
-        let response: PoolExtendResp = self.pass_on(Method::PoolExtend, request).await?;
-        if response.status == 0 {
-            let system = self.replica()?;
-            let extended = |known: &PoolService| PoolService { ranks: all.clone(), ..known.clone() };
-            system.commit(|state| Ok(state.pools.get(&pool.uuid).map(extended).map(Change::UpdatePool))).await?;
-        }
-        Ok(response)
-    }
-
+impl Pools {
     /// Drains ranks of all pools that they are in, or takes them back into these (`reint`).
     ///
     /// # Errors
     /// `INVAL`: no ranks or hosts, or a rank set that isn't one; `NONEXIST`: one isn't in the system. What becomes of each rank in each
     /// pool is in the answer.
     pub async fn system_drain(&self, request: &SystemDrainReq) -> Result<SystemDrainResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         if request.ranks.is_empty() && request.hosts.is_empty() {
             return Err(Der::INVAL.err("neither ranks nor hosts are named"));
         }
@@ -86,7 +51,7 @@ impl Mgmt {
     /// # Errors
     /// `INVAL`: another `op_code`, or `force` with 1. What becomes of each pool is in the answer.
     pub async fn system_rebuild_manage(&self, request: &SystemRebuildManageReq) -> Result<SystemRebuildManageResp> {
-        let state = self.checked(&request.sys)?;
+        let state = self.server.checked(&request.sys)?;
         let (op_code, force) = (request.op_code, request.force);
         if !matches!((op_code, force), (REBUILD_START, false) | (REBUILD_STOP, _)) {
             return Err(Der::INVAL.err(format!("system rebuild has no operation {op_code}, force {force}")));

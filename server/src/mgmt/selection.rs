@@ -1,0 +1,57 @@
+//! The members that a request names by ranks and hosts.
+
+use crate::system::member::{Member, MemberState};
+use crate::system::ranks;
+use crate::system::state::State;
+use daos_common::{Der, Result};
+use std::collections::BTreeSet;
+
+/// Members that a request selects, and what it named that isn't there.
+pub(super) struct Selection {
+    pub members: Vec<Member>,
+    pub absent_ranks: String,
+    pub absent_hosts: String,
+}
+
+/// The members that ranks and hosts name; all where neither does.
+///
+/// # Errors
+/// `INVAL` for a rank set that isn't one.
+pub(super) fn select(state: &State, rank_text: &str, host_text: &str) -> Result<Selection> {
+    let ranks_asked = ranks::parse(rank_text)?;
+    let hosts_asked: BTreeSet<&str> = host_text.split(',').map(str::trim).filter(|host| !host.is_empty()).collect();
+    let of_host = |member: &Member, host: &str| {
+        member.address == host || member.address.rsplit_once(':').is_some_and(|(name, _)| name == host)
+    };
+    let all = ranks_asked.is_empty() && hosts_asked.is_empty();
+    let wanted = |member: &&Member| {
+        all || ranks_asked.contains(&member.rank) || hosts_asked.iter().any(|host| of_host(member, host))
+    };
+    let members: Vec<Member> = state.members.values().filter(wanted).cloned().collect();
+    let absent_ranks = ranks_asked.iter().copied().filter(|rank| !state.members.contains_key(rank));
+    let absent_hosts: Vec<&str> = hosts_asked
+        .iter()
+        .copied()
+        .filter(|host| !state.members.values().any(|member| of_host(member, host)))
+        .collect();
+    Ok(Selection { members, absent_ranks: ranks::format(absent_ranks), absent_hosts: absent_hosts.join(",") })
+}
+
+/// The members that a request selects to be stopped or started: without those that an administrator excluded, which
+/// must not be asked for by name unless `ignore` is set.
+///
+/// # Errors
+/// `INVAL` for a rank set that isn't one; `EXCLUDED` naming the ranks.
+pub(super) fn select_operable(state: &State, rank_text: &str, host_text: &str, ignore: bool) -> Result<Selection> {
+    let mut selection = select(state, rank_text, host_text)?;
+    let is_excluded = |member: &Member| member.state == MemberState::AdminExcluded;
+    let excluded = ranks::format(selection.members.iter().filter(|it| is_excluded(it)).map(|it| it.rank));
+    let by_name = !rank_text.is_empty() || !host_text.is_empty();
+    if by_name && !ignore && !excluded.is_empty() {
+        return Err(Der::EXCLUDED.err(format!(
+            "excluded by an administrator: ranks {excluded}; leave them out, or run `dmg system clear-exclude` first"
+        )));
+    }
+    selection.members.retain(|member| !is_excluded(member));
+    Ok(selection)
+}
