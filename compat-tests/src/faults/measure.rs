@@ -4,6 +4,7 @@ use crate::Run;
 use crate::class::Class;
 use crate::client::load::Action;
 use crate::system::System;
+use daos_compat_tests::waiting::Waiting;
 use std::path::Path;
 use std::time::{Duration, Instant};
 

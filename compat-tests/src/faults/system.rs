@@ -7,6 +7,7 @@ use crate::client::session::POOL;
 use crate::network::{INTERFACE, address, build, on_host};
 use crate::sandbox::mount;
 use clap::ValueEnum;
+use daos_compat_tests::waiting::Waiting;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -102,18 +103,6 @@ impl System {
             let said = String::from_utf8_lossy(&output.stderr).into_owned();
             assert!(began.elapsed() < START_LIMIT, "{name} {}: {said}", arguments.join(" "));
             std::thread::sleep(Duration::from_millis(200));
-        }
-    }
-
-    pub fn wait_for(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let began = Instant::now();
-        while !holds() {
-            assert!(
-                began.elapsed() < START_LIMIT,
-                "{what}: not after {START_LIMIT:?}; logs: {}",
-                self.folder.display()
-            );
-            std::thread::sleep(Duration::from_millis(100));
         }
     }
 
@@ -236,6 +225,15 @@ impl System {
     /// Rank of the engine of a host.
     pub fn rank(&self, host: usize) -> u32 {
         self.ranks[host]
+    }
+}
+
+impl Waiting for System {
+    const LIMIT: Duration = START_LIMIT;
+    const PAUSE: Duration = Duration::from_millis(100);
+
+    fn diagnosis(&self) -> String {
+        format!("logs: {}", self.folder.display())
     }
 }
 

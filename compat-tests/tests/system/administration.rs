@@ -4,6 +4,7 @@ use crate::engines::Engines;
 use crate::harness::{text, tree};
 use crate::membership::rank_of;
 use crate::moves::{check, query, settled, write};
+use daos_compat_tests::waiting::Waiting;
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -8,6 +8,7 @@ mod times;
 
 use crate::harness::{text, tree};
 use daos_common::ObjectId;
+use daos_compat_tests::waiting::Waiting;
 use model::{DATA, Model, object};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};

@@ -3,6 +3,7 @@
 use crate::engines::Engines;
 use crate::harness::text;
 use crate::moves;
+use daos_compat_tests::waiting::Waiting;
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;

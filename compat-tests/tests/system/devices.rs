@@ -1,11 +1,12 @@
 //! Device files under real daemons: traded names, lost records, replacement, and a kernel without io_uring.
 
 use crate::harness::{System, kill, text};
+use daos_compat_tests::waiting::retry;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const SIZES: &str = "--targets 1 --size 64M --data-size 1400M";
 const LIMIT: Duration = Duration::from_secs(90);
@@ -32,17 +33,16 @@ fn run(system: &System, line: &str) -> String {
     try_run(system, line).unwrap_or_else(|said| panic!("{line}: {said}"))
 }
 
-fn wait_for(system: &System, line: &str) {
-    let began = Instant::now();
-    while let Err(said) = try_run(system, line) {
-        assert!(began.elapsed() < LIMIT, "{line}: {said}{}", run(system, "dmg storage query list-devices"));
-        std::thread::sleep(Duration::from_millis(200));
+/// Repeats a command line until it succeeds.
+fn run_until_ok(system: &System, line: &str) {
+    if let Err(said) = retry(LIMIT, Duration::from_millis(200), || try_run(system, line)) {
+        panic!("{line}: {said}{}", run(system, "dmg storage query list-devices"));
     }
 }
 
 /// Reading may fail for a while, but never gives other bytes.
 fn check(system: &System) {
-    wait_for(system, "rm -f back; daos filesystem copy --src daos://dev/c/file --dst back");
+    run_until_ok(system, "rm -f back; daos filesystem copy --src daos://dev/c/file --dst back");
     assert!(fs::read(system.dir().join("back")).expect("the copy") == content());
 }
 
@@ -73,7 +73,7 @@ fn traded_names() {
             }
         });
         check(&system);
-        wait_for(&system, "head -qc 16384 data0 data1 | grep -ao DAOSLABL | wc -l | grep -x 4");
+        run_until_ok(&system, "head -qc 16384 data0 data1 | grep -ao DAOSLABL | wc -l | grep -x 4");
     }
 }
 
@@ -86,7 +86,7 @@ fn orphans_are_adopted() {
     let pool: PathBuf = pools.find(|pool| !pool.join("rdb-pool").exists()).expect("a rank without the service");
     restart(&system, || fs::remove_dir_all(pool).expect("removed"));
     let said = run(&system, "dmg storage query list-pools | grep 'no record of it'");
-    wait_for(&system, &format!("dmg pool reintegrate dev --ranks {}", said.split(' ').nth(1).expect("a rank")));
+    run_until_ok(&system, &format!("dmg pool reintegrate dev --ranks {}", said.split(' ').nth(1).expect("a rank")));
     check(&system);
     assert!(!run(&system, "dmg storage query list-pools").contains("no record"));
 }

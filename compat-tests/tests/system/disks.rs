@@ -2,6 +2,7 @@
 
 use crate::engines::Engines;
 use crate::harness::{cannot_run, text};
+use daos_compat_tests::waiting::Waiting;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::process::Command;
 

@@ -4,6 +4,7 @@
 
 use crate::engines::{Engines, LIBRARIES};
 use crate::harness::{compile, text, tree};
+use daos_compat_tests::waiting::Waiting;
 use serde_json::Value;
 use std::time::Duration;
 

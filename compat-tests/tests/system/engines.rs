@@ -3,6 +3,7 @@
 
 use crate::harness::{compile, kill, processes, stage, text, tree};
 use crate::management::unmount;
+use daos_compat_tests::waiting::Waiting;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
@@ -135,14 +136,6 @@ impl Engines {
         [self.server.id(), self.agent.id()]
     }
 
-    pub fn wait_for(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let began = Instant::now();
-        while !holds() {
-            assert!(began.elapsed() < LIMIT, "{what}: not after {LIMIT:?}; ranks: {}\n{}", self.states(), self.logs());
-            std::thread::sleep(Duration::from_millis(20));
-        }
-    }
-
     /// What a file in its folder holds; nothing when it isn't there.
     pub fn read(&self, name: &str) -> String {
         std::fs::read_to_string(self.path(name)).unwrap_or_default()
@@ -158,6 +151,15 @@ impl Engines {
         let program = compile(&tree().join(source), &LIBRARIES, self.dir.path());
         let output = self.command(program).output().expect("it runs");
         assert!(output.status.success(), "{source}: {}{}", text(&output.stdout), text(&output.stderr));
+    }
+}
+
+impl Waiting for Engines {
+    const LIMIT: Duration = LIMIT;
+    const PAUSE: Duration = Duration::from_millis(20);
+
+    fn diagnosis(&self) -> String {
+        format!("ranks: {}\n{}", self.states(), self.logs())
     }
 }
 

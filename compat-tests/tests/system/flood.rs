@@ -3,6 +3,7 @@
 
 use crate::engines::{Engines, LIBRARIES};
 use crate::harness::{compile, text, tree};
+use daos_compat_tests::waiting::Waiting;
 use rustix::net::{AddressFamily, SendFlags, SocketAddrUnix, SocketType, connect, send, socket};
 use std::io::{BufRead, BufReader};
 use std::net::TcpStream;

@@ -3,11 +3,12 @@
 
 use crate::engines::LIBRARIES;
 use crate::harness::{System, compile, text, tree};
+use daos_compat_tests::waiting::Waiting;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long anything waited for may take on a loaded machine.
 const LIMIT: Duration = Duration::from_secs(150);
@@ -51,14 +52,6 @@ impl Site {
         serde_json::from_slice::<Value>(&said).expect("JSON")["response"].take()
     }
 
-    pub fn wait_for(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let began = Instant::now();
-        while !holds() {
-            assert!(began.elapsed() < LIMIT, "{what}: not after {LIMIT:?}: {}", self.query());
-            std::thread::sleep(Duration::from_millis(200));
-        }
-    }
-
     /// Waits until so many targets are in service, and all is rebuilt.
     pub fn wait_for_rebuild(&self, targets: u32) {
         self.wait_for("the rebuild is done", || {
@@ -94,6 +87,15 @@ impl Site {
         let is_replica = |rank: &u64| pool["svc_reps"].as_array().is_some_and(|all| all.contains(&(*rank).into()));
         ranks.sort_by_key(|rank| (pool["svc_ldr"] == *rank, is_replica(rank)));
         ranks
+    }
+}
+
+impl Waiting for Site {
+    const LIMIT: Duration = LIMIT;
+    const PAUSE: Duration = Duration::from_millis(200);
+
+    fn diagnosis(&self) -> String {
+        self.query().to_string()
     }
 }
 

@@ -7,6 +7,7 @@
 use crate::engines::{Engines, LIBRARIES};
 use crate::harness::{compile, kill, text, tree};
 use crate::serial::{Operation, Outcome, Transaction, check};
+use daos_compat_tests::waiting::Waiting;
 use std::collections::HashMap;
 use std::fs::File;
 use std::process::{Child, Stdio};

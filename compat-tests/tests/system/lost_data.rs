@@ -3,6 +3,7 @@
 use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::text;
 use crate::healing::Site;
+use daos_compat_tests::waiting::Waiting;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;

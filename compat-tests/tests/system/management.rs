@@ -3,6 +3,7 @@
 //! `DAOS_LEADER_KILLS`: how often; 3 without.
 
 use crate::harness::{stage, text};
+use daos_compat_tests::waiting::Waiting;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -137,14 +138,6 @@ impl Servers {
         names.filter(|name| name.len() == UUID_LENGTH).collect()
     }
 
-    fn wait_for(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let began = Instant::now();
-        while !holds() {
-            assert!(began.elapsed() < LIMIT, "{what}: not after {LIMIT:?}\n{}", self.logs());
-            std::thread::sleep(Duration::from_millis(50));
-        }
-    }
-
     fn logs(&self) -> String {
         let read = |index| std::fs::read_to_string(self.path(&format!("server{index}.log"))).unwrap_or_default();
         (0..REPLICAS).map(read).collect::<Vec<_>>().join("\n")
@@ -189,6 +182,15 @@ impl Servers {
             let gone = self.dmg(&["pool", "destroy", label, "--force", "--recursive"]);
             gone.status.success() || self.pools().is_some_and(|pools| pools.iter().all(|[it, ..]| it != label))
         });
+    }
+}
+
+impl Waiting for Servers {
+    const LIMIT: Duration = LIMIT;
+    const PAUSE: Duration = Duration::from_millis(50);
+
+    fn diagnosis(&self) -> String {
+        self.logs()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::engines::Engines;
 use crate::harness::{kill, text};
+use daos_compat_tests::waiting::Waiting;
 use std::time::Instant;
 
 const ALL: &str = "0-2 Joined";

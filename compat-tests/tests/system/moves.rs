@@ -1,6 +1,7 @@
 //! Ranks that an administrator takes out of a pool and back in, while clients write and read.
 
 use crate::engines::Engines;
+use daos_compat_tests::waiting::Waiting;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Aim: an excluded rank's data is on others soon, a drained rank's even if it had no copies; both ranks can be stopped then, and

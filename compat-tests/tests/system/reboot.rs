@@ -2,10 +2,11 @@
 
 use crate::harness::{cannot_run, kill, processes, stage, text, tree};
 use crate::management::unmount;
+use daos_compat_tests::waiting::Waiting;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// How long a condition is waited for.
@@ -79,14 +80,6 @@ impl Host {
         names.map(|name| fs::read_to_string(self.path(name)).unwrap_or_default()).join("\n")
     }
 
-    fn wait_for(&self, what: &str, holds: impl Fn() -> bool) {
-        let began = Instant::now();
-        while !holds() {
-            assert!(began.elapsed() < LIMIT, "{what}: not after {LIMIT:?}\n{}", self.logs());
-            std::thread::sleep(Duration::from_millis(50));
-        }
-    }
-
     /// Mounts an empty memory tier and starts the daemons, as systemd does.
     fn boot(&mut self) {
         let mut mount = Command::new("mount");
@@ -127,6 +120,15 @@ impl Host {
         }
         self.engines().into_iter().for_each(kill);
         unmount(&self.path("mnt/daos0"));
+    }
+}
+
+impl Waiting for Host {
+    const LIMIT: Duration = LIMIT;
+    const PAUSE: Duration = Duration::from_millis(50);
+
+    fn diagnosis(&self) -> String {
+        self.logs()
     }
 }
 

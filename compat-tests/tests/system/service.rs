@@ -3,6 +3,7 @@
 use crate::engines::Engines;
 use crate::harness::text;
 use crate::membership::{rank_of, signal};
+use daos_compat_tests::waiting::Waiting;
 use std::time::Instant;
 
 /// The rank that leads the service, and its replicas.

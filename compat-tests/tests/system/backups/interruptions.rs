@@ -2,6 +2,7 @@
 
 use super::site::Site;
 use super::{MIB, PAST_A_FRAME};
+use daos_compat_tests::waiting::Waiting;
 use std::os::unix::process::ExitStatusExt;
 use std::process::Command;
 use std::time::Duration;

@@ -3,12 +3,13 @@
 use super::model::{DATA, Model, shown};
 use crate::engines::LIBRARIES;
 use crate::harness::{System, compile, stage, text, tree};
+use daos_compat_tests::waiting::Waiting;
 use serde_json::Value;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How long anything waited for may take on a loaded machine.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -55,14 +56,6 @@ impl Site {
         failed(&self.command(line).output().expect("it runs"), words);
     }
 
-    pub fn wait_for(&self, what: &str, mut holds: impl FnMut() -> bool) {
-        let began = Instant::now();
-        while !holds() {
-            assert!(began.elapsed() < LIMIT, "{what}: not after {LIMIT:?}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    }
-
     /// Has `contents` carry out lines; what it prints.
     pub fn script(&self, cont: &str, lines: &str) -> Vec<u8> {
         std::fs::write(self.path("script"), lines).expect("written");
@@ -107,6 +100,11 @@ impl Site {
         snapshots.iter().zip(history).for_each(|(snapshot, (_, model))| self.holds(cont, snapshot.1, model));
         self.holds(cont, 0, history.last().expect("a snapshot").1);
     }
+}
+
+impl Waiting for Site {
+    const LIMIT: Duration = LIMIT;
+    const PAUSE: Duration = Duration::from_millis(100);
 }
 
 fn succeeded(output: Output, what: &str) -> Vec<u8> {
