@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Checks the layers inside the large crates; `make lint` runs it.
+"""Checks the layers inside the crates; `make lint` runs it.
 
-A layer is a top-level module. The rules:
+A layer is a top-level module, or a submodule that is listed by itself. The rules:
 
-- a module uses only its own layer and those listed before it, by path or by calling a method of `self`;
-- no import cycle has more than CYCLE_MAX modules;
+- every crate of more than LARGE_LINES lines is in LAYERS, with all its top-level modules;
+- there, a module uses only its own layer and those listed before it, by path or by calling a method of `self`;
+- no import cycle in any crate has more than CYCLE_MAX modules;
 - no module in the repository has one of the project's former private names.
+
+A crate is a directory in or below a `src` with a `lib.rs` or `main.rs`.
 
 Paths are resolved from the source text, through re-exports. Tests are left out. A method call on anything but `self` is not
 seen, since that needs types.
@@ -28,7 +31,63 @@ LAYERS = {
     "client/src": "runtime rpc frame pool cache container object lease tx read commit write api",
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
     "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",
+    "common/wire/src": (
+        "body history lease named_bytes object peers rights diff entries failure mgmt pipeline tx direct "
+        "quota shards stream pool rebuild lost"
+    ),
+    "fabric/src": (
+        "random timers wake launched buffer wire message types transport ofi state rpc rpc::batching "
+        "rpc::send rpc::incoming rpc::deliver rpc::rma rpc::liveness rpc::receive rpc::progress endpoint "
+        "runtime memory bench"
+    ),
+    "engine/blob/src": (
+        "command emulated health ioctl smart table format label spdk memory medium header shared discard ring "
+        "blob device"
+    ),
+    "libdaos/src": (
+        "c log failure anchor akeys props event queue beside handles call attrs api_library api_event "
+        "api_mgmt api_perms api_class api_object list_object api_object_info api_array api_kv api_tx "
+        "api_pipeline api_files api_cache api_snapshot api_backup api_lost api_pool_filter api_pool "
+        "api_container task api_task"
+    ),
+    "libdaos/gurt/src": (
+        "alloc errors facilities fault_config hash_functions hlc list environment heap miscellany slab "
+        "telemetry log fault hash_table ranks signals fork handle_hash rank_ranges uuid_hash"
+    ),
+    "libdaos/common/src": (
+        "memory arrays debug fail handles rpc_options tse ace identifiers iov principals profile acl sgl text "
+        "prop_entry prop_valid props proc prop_text"
+    ),
+    "bindings/src": (
+        "failure host akey_values prop servers together dfuse descriptors pool container info acl attrs "
+        "object snapshot transaction array backup dfs filter kv object_table records values aio cache files "
+        "lost transfer layout"
+    ),
+    "libdfs/interception/src": (
+        "hook settings process teardown report memory transfer program own library work mounted standalone "
+        "exec exit dispatch gate"
+    ),
+    "proto/src": "text_file yaml health connections drpc control",
+    "tools/daos/src": (
+        "options view interrupt latency files faults object_table attrs autotest backup check copy dfuse pool "
+        "snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem"
+    ),
+    "tools/dfuse/src": (
+        "sync options caching convert reply signals lock_flags background mount_helper borrowed lease pending "
+        "routes snapshot_list threads queues recalls volume handle_file links rights inodes catalog handles "
+        "kernel revalidate views coherence locks write_back tree data files ioctl snapshots readdir answers "
+        "service"
+    ),
+    "tools/dmg/src": "config log metrics size context cmd cli",
+    "tools/s3/src": "base auth store api server",
+    "sim/src": (
+        "device disk files ledger management register service_store ssd enclosure host os world admin client "
+        "observe growth verdict fault_matrix run disk_faults leases losses service_faults skew background "
+        "returns"
+    ),
+    "compat-tests/src/models": "random c array kv object pipeline posix",
 }
+LARGE_LINES = 3000
 CYCLE_MAX = 4
 # docs/glossary.md has the terms to use.
 FORMER_NAMES = re.compile(
@@ -65,7 +124,7 @@ def expand(tree: str) -> Iterator[tuple[str, Module]]:
 
 
 class Crate:
-    """The modules of a crate, without comments, strings and tests."""
+    """The modules of a crate, without comments, strings and tests, and the lines of all its files."""
 
     def __init__(self, root: Path) -> None:
         self.code: dict[Module, str] = {}
@@ -135,32 +194,49 @@ def cycles(graph: dict[Module, set[Module]]) -> set[tuple[Module, ...]]:
     return {tuple(sorted(other for other in reach[module] if module in reach[other])) for module in graph}
 
 
-def violations(root: Path, layers: list[str]) -> Iterator[str]:
-    """What breaks the rules in one crate."""
-    crate = Crate(root)
-    present = {module[0] for module in crate.code if module}
-    if present != set(layers):
-        yield f"{root}: these layers are not both in the crate and in LAYERS: {sorted(present ^ set(layers))}"
+def layer_violations(crate: Crate, graph: dict[Module, set[Module]], layers: list[Module]) -> Iterator[str]:
+    """The uses of a higher layer, or what keeps the list of layers from fitting the crate."""
+    top_level = {module[:1] for module in graph}
+    odd = (top_level - set(layers)) | (set(layers) - top_level - set(graph))
+    if odd:
+        yield f"these layers are not both in the crate and in LAYERS: {sorted('::'.join(layer) for layer in odd)}"
         return
-    graph = {module: crate.imports(module) for module in crate.code if module}
+
+    def height(module: Module) -> int:
+        return layers.index(module) if module in layers else height(module[:-1])
+
     uses = {(module, other) for module, others in graph.items() for other in others} | set(crate.method_calls())
     for module, other in sorted(uses):
-        if module and other and layers.index(other[0]) > layers.index(module[0]):
-            yield f"{root}: {'::'.join(module)} uses {'::'.join(other)}, which is in a higher layer"
+        if module and other and height(other) > height(module):
+            yield f"{'::'.join(module)} uses {'::'.join(other)}, which is in a higher layer"
+
+
+def violations(root: Path, layers: str | None) -> Iterator[str]:
+    """What breaks the rules in one crate."""
+    crate = Crate(root)
+    graph = {module: crate.imports(module) for module in crate.code if module}
+    if layers is not None:
+        yield from layer_violations(crate, graph, [tuple(layer.split("::")) for layer in layers.split()])
+    elif crate.lines > LARGE_LINES:
+        yield f"a crate of {crate.lines} lines needs an entry in LAYERS"
     for cycle in sorted(cycles(graph)):
         if len(cycle) > CYCLE_MAX:
-            yield f"{root}: an import cycle of {len(cycle)} modules: {', '.join('::'.join(module) for module in cycle)}"
+            yield f"an import cycle of {len(cycle)} modules: {', '.join('::'.join(module) for module in cycle)}"
 
 
 def main() -> int:
     """Prints what breaks the rules; 1 if anything does."""
     top = Path(__file__).resolve().parent.parent
-    found = [line for root, layers in LAYERS.items() for line in violations(top / root, layers.split())]
     listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "*.rs"]
-    for file in subprocess.run(listing, cwd=top, check=True, capture_output=True, text=True).stdout.splitlines():
-        if any(FORMER_NAMES.fullmatch(part) for part in Path(file).with_suffix("").parts):
+    listed = subprocess.run(listing, cwd=top, check=True, capture_output=True, text=True).stdout
+    files = [Path(line) for line in listed.splitlines()]
+    roots = {str(file.parent) for file in files if file.name in ("lib.rs", "main.rs") and "src" in file.parts}
+    found = [f"{root}: it is in LAYERS, but is no crate" for root in sorted(LAYERS.keys() - roots)]
+    found += [f"{root}: {line}" for root in sorted(roots) for line in violations(top / root, LAYERS.get(root))]
+    for file in files:
+        if any(FORMER_NAMES.fullmatch(part) for part in file.with_suffix("").parts):
             found.append(f"{file}: name it by the field's term (docs/glossary.md)")
-    print("\n".join(found) or f"layers: {len(LAYERS)} crates are in order")
+    print("\n".join(found) or f"layers: {len(roots)} crates are in order, {len(LAYERS)} of them by layers")
     return int(bool(found))
 
 
