@@ -29,7 +29,7 @@ BUILT = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 CARGO_PROFILE = $(PROFILE:dist=optimised)
 # Crates that only serve tests. Where tests follow, all is built at once: with another selection, dependencies have other features,
 # and half of the workspace is compiled twice.
-TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-object-store daos-sim
+TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-object-store daos-seeds daos-sim
 # More crates that a build without tests does without.
 LEFT_OUT =
 WITH_TESTS = --workspace --lib --bins --tests
@@ -40,7 +40,7 @@ PORTABLE = packaging/portable/toolchain.sh
 NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CARGO_PROFILE)
 SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 
-# Properties get the same cases in each run. `make soak` draws new ones.
+# Properties get the same cases in each run, as other tests do from daos-seeds. `make soak` draws new ones.
 export PROPTEST_RNG_SEED ?= 1
 
 # What `make test-long` runs.

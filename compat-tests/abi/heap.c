@@ -232,7 +232,7 @@ slabs(void)
 int
 main(void)
 {
-	unsigned int seed = getenv("SEED") ? atoi(getenv("SEED")) : time(NULL);
+	unsigned int seed = getenv("SEED") ? atoi(getenv("SEED")) : 1;
 
 	printf("heap.c: SEED=%u\n", seed);
 	against_model(0, seed);

@@ -1,7 +1,6 @@
 """The file system for fsspec beyond fsspec's own tests, and the libraries that use it."""
 
 import datetime
-import os
 import random
 import tempfile
 
@@ -82,10 +81,8 @@ def test_times_and_links(fs, pool, posix, here):
     assert fs.cat(f"{here}/file") == b"through"
 
 
-def test_files_against_a_model(fs, here):
+def test_files_against_a_model(fs, here, seed):
     """Aim: random writes, reads and cuts do what they do to a file of the operating system."""
-    seed = int(os.environ.get("SEED", random.randrange(1 << 32)))
-    print(f"SEED={seed}")
     dice = random.Random(seed)
     with tempfile.TemporaryFile() as model, fs.open(f"{here}/file", "w+b", block_size=1000) as file:
         for _ in range(300):

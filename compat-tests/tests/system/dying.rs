@@ -1,6 +1,6 @@
 //! Clients that are killed while they commit transactions over the targets of two engines.
 //!
-//! DAOS_DEATHS has more of them die; DAOS_TX_SEED repeats the choices of a run, though not its timing.
+//! DAOS_DEATHS has more of them die; SEED repeats the choices of a run, though not its timing.
 
 use crate::engines::{Engines, LIBRARIES};
 use crate::harness::{compile, text, tree};
@@ -16,7 +16,7 @@ const DEATHS: &str = "40";
 #[test]
 fn dying_clients_leave_nothing_half_done() {
     let deaths = std::env::var("DAOS_DEATHS").unwrap_or_else(|_| DEATHS.to_owned());
-    let seed = std::env::var("DAOS_TX_SEED").unwrap_or_else(|_| std::process::id().to_string());
+    let seed = daos_seeds::seed().to_string();
     println!("seed {seed}");
     let system = Engines::start(2);
     system.said("dmg", &["pool", "create", "tank", "--scm-size", "1G"]);

@@ -8,7 +8,7 @@ use std::process::Command;
 fn faults(folder: &Path, arguments: &[&str]) -> (bool, String) {
     let mut harness = Command::new(env!("CARGO_BIN_EXE_faults"));
     harness.env("DAOS_STAGE", stage()).env("LD_LIBRARY_PATH", stage().join("lib")).env("TMPDIR", folder);
-    let output = harness.args(arguments).output().expect("it runs");
+    let output = harness.args(["--seed", &daos_seeds::seed().to_string()]).args(arguments).output().expect("it runs");
     let said = text(&output.stdout) + &text(&output.stderr);
     println!("{said}");
     (output.status.success(), said)

@@ -1,7 +1,7 @@
 //! Transactions of several processes and threads over the targets of two engines that are killed meanwhile: money is
 //! neither made nor lost, and some order explains what everybody saw.
 //!
-//! DAOS_TX_SECONDS makes it longer than the few seconds that it takes in `make system`; DAOS_TX_SEED repeats the choices of
+//! DAOS_TX_SECONDS makes it longer than the few seconds that it takes in `make system`; SEED repeats the choices of
 //! a run, though not its timing.
 
 use crate::engines::{Engines, LIBRARIES};
@@ -19,15 +19,11 @@ const MONEY: i64 = 10 * 100;
 /// How long a worker may take to end: an operation of its own under way, and its wait for an engine.
 const END_LIMIT: Duration = Duration::from_secs(150);
 
-fn number_from(name: &str, default: impl FnOnce() -> u64) -> u64 {
-    std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or_else(default)
-}
-
 /// Aim: see above.
 #[test]
 fn histories_are_serialisable() {
-    let seed = number_from("DAOS_TX_SEED", || u64::from(std::process::id()) * 2_654_435_761 % 1_000_000);
-    let seconds = number_from("DAOS_TX_SECONDS", || 6);
+    let seed = daos_seeds::seed();
+    let seconds = std::env::var("DAOS_TX_SECONDS").ok().and_then(|value| value.parse().ok()).unwrap_or(6);
     println!("seed {seed}, {seconds} s");
     let system = Engines::start(2);
     system.said("dmg", &["pool", "create", "tank", "--scm-size", "1G"]);

@@ -10,7 +10,7 @@ use std::time::Duration;
 const KILLS: u32 = 60;
 
 /// Aim: every record whose update returned 0 is whole after many kills, and no record is ever half there. The seed of the
-/// moments is printed; DAOS_KILL_SEED replays it (the machine's own timing stays).
+/// moments is printed; SEED replays it (the machine's own timing stays).
 #[test]
 fn acknowledged_records_survive_kill() {
     survive_kills(&System::start(&[]), kills());
@@ -35,10 +35,7 @@ fn kills() -> u32 {
 }
 
 fn survive_kills(system: &System, kills: u32) {
-    let mut seed: u64 = match std::env::var("DAOS_KILL_SEED").ok().and_then(|text| text.parse().ok()) {
-        Some(seed) => seed,
-        None => std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("a clock").as_nanos() as u64,
-    };
+    let mut seed = daos_seeds::seed();
     println!("seed {seed}, {kills} kills");
     let program = compile(&tree().join("compat-tests/c/records.c"), &["daos", "daos_common", "gurt"], system.dir());
 

@@ -21,6 +21,8 @@ use protox::prost_reflect::{DynamicMessage, Value};
 use requests::{CONTAINER, Door, LABEL, STRAY, Target, targets};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketAddrUnix, SocketType};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::io::{BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
@@ -553,7 +555,7 @@ fn is_told(target: &Target, der: Der, text: &str) -> bool {
 /// Sends what is no request, and requests to where they don't belong; what went wrong.
 fn call_with_malice(world: &World, target: &Target) -> Vec<String> {
     let mut wrong = Vec::new();
-    let noise: [u8; 64] = rand::random();
+    let noise: [u8; 64] = StdRng::seed_from_u64(daos_seeds::seed()).random();
     for (what, message) in malformed(&target.good()).into_iter().chain([("noise", noise.to_vec())]) {
         let answer = world.call(target, &message);
         let is_taken = answer.is_ok() && target.request.is_some() && what != "noise";

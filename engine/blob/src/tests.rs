@@ -389,9 +389,9 @@ fn deletion_under_way() {
 /// Aim: against a model, random creation, deletion, writes, reads and reopening never lose or mix data.
 #[test]
 fn model() {
-    let seed = std::env::var("BLOB_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or_else(rand::random);
+    let seed = daos_seeds::seed();
     let steps = std::env::var("BLOB_STEPS").ok().and_then(|text| text.parse().ok()).unwrap_or(400);
-    println!("BLOB_SEED={seed} BLOB_STEPS={steps}");
+    println!("SEED={seed} BLOB_STEPS={steps}");
     let mut rng = StdRng::seed_from_u64(seed);
     let (_folder, path) = formatted(24 * MIB);
     let mut device = Some(Device::open(&device_at(&path)).unwrap());

@@ -151,7 +151,7 @@ fn flip(path: &Path, at: u64, bit: u8) {
 /// of whole chunks or parts, of extents written over one another, of single values, and of a past epoch.
 #[test]
 fn flips_on_the_media_are_found() {
-    let seed = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(rand::random);
+    let seed = daos_seeds::seed();
     println!("SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let client = Client::new(Kind::Crc32, &[]);

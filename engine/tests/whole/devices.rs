@@ -25,7 +25,7 @@ fn failing_device() {
         let request = DebugRequest { action: DebugAction::Parameter { key, value, extra }, all: false };
         world.ask::<_, DebugReply>(0, Opcode::Debug, &request).unwrap();
     };
-    let seed = rand::random();
+    let seed = daos_seeds::seed();
     println!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let put = |dkey: &str, fill: u8| update(&world, handle, dkey, vec![single("s", BYTES as u64)], &[fill; BYTES]);

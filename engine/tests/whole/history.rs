@@ -193,8 +193,8 @@ fn check(client: &Client<'_>, epoch: Epoch, expected: &Contents) {
 /// and every snapshot read as a plain copy of then says.
 #[test]
 fn model() {
-    let seed = env("DAOS_SEED", rand::random());
-    println!("DAOS_SEED={seed}");
+    let seed = daos_seeds::seed();
+    println!("SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let mut world = World::empty(|_| None);
     world.aggregation_gap = Duration::ZERO;
@@ -251,8 +251,8 @@ fn overwriting_for_ever() {
     client.put(1, "kept", single(4), b"late").unwrap();
     let arena = (64 << 20) / u64::from(TARGETS);
     let (piece, endpoint) = (2u64 << 20, world.runtime.endpoint());
-    let seed = env("DAOS_SEED", rand::random());
-    println!("DAOS_SEED={seed}");
+    let seed = daos_seeds::seed();
+    println!("SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let mut bytes = vec![0u8; piece as usize];
     for round in 0..arena * env("DAOS_OVERWRITES", 100) / piece {

@@ -13,7 +13,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng};
 #[test]
 fn random_bytes() {
     let (world, _, cont_handle) = World::ready_to_write(0, |_| None);
-    let seed: u64 = rand::random();
+    let seed = daos_seeds::seed();
     println!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let unknown = [0u16, 9, 19, 99, u16::MAX];

@@ -120,7 +120,7 @@ fn read(world: &World, handle: Uuid, number: u64) -> Vec<u8> {
 /// has then against what it acknowledged.
 fn write_and_kill(mut world: World, data_bytes: u64, between: impl Fn(&World)) {
     let kills = std::env::var("DAOS_ENGINE_KILLS").ok().and_then(|kills| kills.parse().ok()).unwrap_or(KILLS);
-    let seed: u64 = rand::random();
+    let seed = daos_seeds::seed();
     println!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     world.start_program();

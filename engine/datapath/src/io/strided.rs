@@ -43,7 +43,7 @@ mod tests {
     /// Aim: every range lies in its window, and no more is read than the ranges and the gaps between them have.
     #[test]
     fn windows_cover_their_ranges() {
-        let seed = rand::random();
+        let seed = daos_seeds::seed();
         println!("seed {seed}");
         let mut random = StdRng::seed_from_u64(seed);
         let chunk_bytes = 1 << random.random_range(9..20);

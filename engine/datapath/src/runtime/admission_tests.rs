@@ -47,7 +47,7 @@ fn peers_take_turns() {
 /// Aim: whatever is taken, given up and returned, the limits hold, nobody waits while nothing is used, and nothing stays behind.
 #[test]
 fn limits_hold() {
-    let seed = rand::random();
+    let seed = daos_seeds::seed();
     println!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let (admission, peers) = set_up(6);

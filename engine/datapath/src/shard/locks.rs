@@ -591,7 +591,7 @@ mod tests {
     /// Aim: random takes and returns keep the rule that a writer is alone, and leave nothing behind.
     #[test]
     fn writers_are_alone() {
-        let seed: u64 = rand::rng().random();
+        let seed = daos_seeds::seed();
         println!("seed {seed}");
         let mut random = StdRng::seed_from_u64(seed);
         let locks = Locks::default();

@@ -110,7 +110,7 @@ mod tests {
     /// long as what is found can be kept, each object is looked at once.
     #[test]
     fn each_gets_its_own() {
-        let seed = rand::random();
+        let seed = daos_seeds::seed();
         println!("seed {seed}");
         let mut random = StdRng::seed_from_u64(seed);
         let count: u32 = if random.random_bool(0.2) { ENTRIES_MAX as u32 * 2 } else { random.random_range(0..20_000) };

@@ -10,7 +10,7 @@
 //! before or after one of the transactions that were under way, never earlier than what was acknowledged. That the
 //! contents without a crash are the right ones is what `model` shows.
 //!
-//! `VOS_CRASH_POINTS` says how many crashes; `VOS_SEED` replays a run.
+//! `VOS_CRASH_POINTS` says how many crashes; `SEED` replays a run.
 
 use super::audit::audit;
 use super::{config, env, object, put, single};
@@ -318,9 +318,9 @@ impl Harness {
 /// ones, its space maps are exact, and it remembers an epoch as late as any that it holds.
 #[test]
 fn all_or_nothing_at_every_store() {
-    let seed = env("VOS_SEED", rand::random());
+    let seed = daos_seeds::seed();
     let points = env("VOS_CRASH_POINTS", 2000);
-    println!("VOS_SEED={seed} VOS_CRASH_POINTS={points}");
+    println!("SEED={seed} VOS_CRASH_POINTS={points}");
     let dir = tempfile::tempdir().unwrap();
     let mut harness = Harness::new(dir.path(), seed, |config| VosPool::create_any_size(config).unwrap());
     let (start, mut changes) = (Instant::now(), 0);

@@ -61,8 +61,8 @@ fn wrong_files_are_refused() {
 /// Aim: bytes flipped anywhere behind the header give errors or wrong data, but no panic and no endless loop.
 #[test]
 fn damage_inside_never_crashes() {
-    let seed = crate::tests::env("VOS_SEED", rand::random());
-    println!("VOS_SEED={seed}");
+    let seed = daos_seeds::seed();
+    println!("SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("vos-0");

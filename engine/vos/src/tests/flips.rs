@@ -174,9 +174,9 @@ impl Media {
 /// part, cut by aggregation, in snapshots; and sound data is never called damaged.
 #[test]
 fn flipped_bits_are_found() {
-    let seed = crate::tests::env("VOS_SEED", rand::random());
+    let seed = daos_seeds::seed();
     let flips = crate::tests::env("VOS_FLIPS", 3000);
-    println!("VOS_SEED={seed} VOS_FLIPS={flips}");
+    println!("SEED={seed} VOS_FLIPS={flips}");
     let dir = tempfile::tempdir().unwrap();
     let (mut injected, mut found) = ([0u64; 2], [0u64; 2]);
     for (number, kind) in Kind::ALL.into_iter().enumerate() {

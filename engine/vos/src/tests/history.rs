@@ -1,6 +1,6 @@
 //! Snapshots, aggregation between them and going back to one, against plain copies of everything; with a data tier.
 //!
-//! `VOS_SEED` replays a run, `VOS_STEPS` lengthens it.
+//! `SEED` replays a run, `VOS_STEPS` lengthens it.
 
 use super::audit::audit;
 use super::{config, env, object};
@@ -188,8 +188,8 @@ impl World {
 /// Aim: every snapshot reads as it was made whatever is overwritten, aggregated and rolled back after it; space is exact.
 #[test]
 fn snapshots_aggregation_rollback() {
-    let seed = env("VOS_SEED", rand::random());
-    println!("VOS_SEED={seed}");
+    let seed = daos_seeds::seed();
+    println!("SEED={seed}");
     let mut world = World::new(seed);
     for step in 0..env("VOS_STEPS", 1500) {
         match world.rng.random_range(0..100) {
@@ -225,8 +225,8 @@ fn snapshots_aggregation_rollback() {
 /// in a store of 16 MiB, and what is used in the end is near what shows.
 #[test]
 fn partial_overwrites_return_their_space() {
-    let seed = env("VOS_SEED", rand::random());
-    println!("VOS_SEED={seed}");
+    let seed = daos_seeds::seed();
+    println!("SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
     let pool = VosPool::create(&config(&dir.path().join("vos"), 16 << 20)).unwrap();

@@ -73,7 +73,9 @@ fn survives_kill_9() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("vos-0");
     drop(VosPool::create(&config(&path, 16 << 20)).unwrap());
-    let mut rng = StdRng::seed_from_u64(rand::random());
+    let seed = daos_seeds::seed();
+    println!("SEED={seed}");
+    let mut rng = StdRng::seed_from_u64(seed);
     for _ in 0..kills {
         let mut child = std::process::Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "tests::kill::killed_child", "--nocapture", "--test-threads=1"])

@@ -53,9 +53,9 @@ fn rebuilt(memory: &Memory, image: &[u8], records: &[Vec<u8>]) -> u64 {
 /// kind of change; all trees and space maps are sound.
 #[test]
 fn image_and_records_make_the_store() {
-    let seed = env("VOS_SEED", rand::random());
+    let seed = daos_seeds::seed();
     let rounds = env("VOS_JOURNAL_ROUNDS", 150);
-    println!("VOS_SEED={seed} VOS_JOURNAL_ROUNDS={rounds}");
+    println!("SEED={seed} VOS_JOURNAL_ROUNDS={rounds}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
     let wal = Rc::new(Records::default());

@@ -2,7 +2,7 @@
 //!
 //! After each flip everything is read. A read gives what was written or an error; what the reads don't notice the
 //! consistency check must, unless the bit means nothing (a free entry of a node, the log of what was applied).
-//! `VOS_FLIPS` says how many, `VOS_SEED` replays a run.
+//! `VOS_FLIPS` says how many, `SEED` replays a run.
 
 use super::{array, config, env, object, put, single};
 use crate::{Durability, Item, PoolConfig, Stored, TreePlace, VosCont, VosPool};
@@ -131,9 +131,9 @@ struct Tally {
 /// Aim: a bit that flips anywhere in the metadata never changes what is read, and is found where it means anything.
 #[test]
 fn flipped_bits_are_found() {
-    let seed = env("VOS_SEED", rand::random());
+    let seed = daos_seeds::seed();
     let flips = env("VOS_FLIPS", 800);
-    println!("VOS_SEED={seed} VOS_FLIPS={flips}");
+    println!("SEED={seed} VOS_FLIPS={flips}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("vos-0");

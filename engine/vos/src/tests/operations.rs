@@ -41,7 +41,7 @@ fn carry_out(cont: &VosCont, way: u32, epoch: Epoch, operation: OperationId) {
 /// anew; earlier ones of its slot are over; one without an identity is always new.
 #[test]
 fn known_from_the_step_that_did_it() {
-    let seed: u64 = rand::rng().random();
+    let seed = daos_seeds::seed();
     println!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
 //! A long life in fast-forward: updates, punches, snapshots, aggregation, restarts, and a pool that fills up again and again.
 //!
 //! Contents follow from who wrote them, so the model is a number for each value and record, and a snapshot a copy of it.
-//! `VOS_SOAK_STEPS` says how long (50 million are about a day of a busy target), `VOS_SEED` replays a run.
+//! `VOS_SOAK_STEPS` says how long (50 million are about a day of a busy target), `SEED` replays a run.
 
 use super::{array, config, env, get, object, put, single};
 use crate::media::run::Tier;
@@ -236,9 +236,9 @@ impl Soak {
 /// contents stopped growing, accounts for every unit, and gets out of being full by itself.
 #[test]
 fn long_life() {
-    let seed = env("VOS_SEED", rand::random());
+    let seed = daos_seeds::seed();
     let steps = env("VOS_SOAK_STEPS", 300_000);
-    println!("VOS_SEED={seed} VOS_SOAK_STEPS={steps}");
+    println!("SEED={seed} VOS_SOAK_STEPS={steps}");
     let dir = tempfile::tempdir().unwrap();
     let mut soak = Soak::new(dir.path(), seed);
     let start = Instant::now();

@@ -36,8 +36,8 @@ fn random_key(rng: &mut StdRng) -> [u64; 3] {
 /// Aim: insertions, removals, seeks and steps agree with a `BTreeMap`, and all invariants and the space hold.
 #[test]
 fn key_tree_is_a_sorted_map() {
-    let seed = crate::tests::env("VOS_SEED", rand::random());
-    println!("VOS_SEED={seed}");
+    let seed = daos_seeds::seed();
+    println!("SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
     let pool = VosPool::create(&config(&dir.path().join("vos-0"), 16 << 20)).unwrap();
@@ -118,8 +118,8 @@ const RECORDS: u64 = 1500;
 /// Aim: visible pieces, upwards, downwards and with a limit, agree with painting record by record.
 #[test]
 fn extents_agree_with_painting() {
-    let seed = crate::tests::env("VOS_SEED", rand::random());
-    println!("VOS_SEED={seed}");
+    let seed = daos_seeds::seed();
+    println!("SEED={seed}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();
     let pool = VosPool::create(&config(&dir.path().join("vos-0"), 16 << 20)).unwrap();

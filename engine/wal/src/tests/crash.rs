@@ -1,6 +1,6 @@
 //! Power losses at every write and flush that reaches the disks.
 //!
-//! `JOURNAL_CRASHES` sets how many, `JOURNAL_SEED` replays a run.
+//! `JOURNAL_CRASHES` sets how many, `SEED` replays a run.
 
 use super::*;
 use daos_common::{Der, Result};
@@ -177,8 +177,8 @@ impl Life {
 /// it goes again while the store is opened, and in all lives after. Nothing ever waits for ever, however small the log.
 #[test]
 fn power_loss_at_every_operation() {
-    let (seed, wanted) = (env("JOURNAL_SEED", rand::random()), env("JOURNAL_CRASHES", 3000));
-    println!("JOURNAL_SEED={seed} JOURNAL_CRASHES={wanted}");
+    let (seed, wanted) = (daos_seeds::seed(), env("JOURNAL_CRASHES", 3000));
+    println!("SEED={seed} JOURNAL_CRASHES={wanted}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = folder();
     let path = dir.path().join("vos-0");

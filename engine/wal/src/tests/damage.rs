@@ -36,8 +36,8 @@ fn filled(path: &Path, machine: &Machine) -> (Rc<Keeper<Range>>, Tasks) {
 #[test]
 fn flipped_bits() {
     let flips = env("JOURNAL_FLIPS", 1500);
-    let seed = env("JOURNAL_SEED", rand::random());
-    println!("JOURNAL_SEED={seed} JOURNAL_FLIPS={flips}");
+    let seed = daos_seeds::seed();
+    println!("SEED={seed} JOURNAL_FLIPS={flips}");
     let mut rng = StdRng::seed_from_u64(seed);
     let dir = folder();
     let path = dir.path().join("vos-0");

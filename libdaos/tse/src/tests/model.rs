@@ -389,10 +389,10 @@ fn play(seed: u64, engine: Rc<dyn Engine>) -> (Vec<Called>, Vec<i32>) {
 #[test]
 fn random_graphs_are_as_the_model_says() {
     let rounds = std::env::var("TSE_ROUNDS").ok().and_then(|text| text.parse().ok()).unwrap_or(3_000);
-    let first = std::env::var("TSE_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or_else(rand::random::<u32>);
-    println!("seeds from {first} (TSE_SEED), {rounds} of them (TSE_ROUNDS)");
+    let first = daos_seeds::seed();
+    println!("seeds from {first} (SEED), {rounds} of them (TSE_ROUNDS)");
     let mut calls = 0;
-    for seed in (u64::from(first)..).take(rounds) {
+    for seed in (first..).take(rounds) {
         let expected = play(seed, Rc::new(Model(RefCell::default())));
         let found = play(seed, Real::start());
         calls += found.0.len();

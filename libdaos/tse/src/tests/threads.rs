@@ -162,8 +162,8 @@ fn work(seed: u64, all: &Mutex<Vec<&'static Record>>, left: &AtomicUsize) {
 
 #[test]
 fn threads_share_schedulers() {
-    let seed = std::env::var("TSE_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or_else(rand::random::<u32>);
-    println!("seed {seed} (TSE_SEED)");
+    let seed = daos_seeds::seed();
+    println!("seed {seed} (SEED)");
     for _ in 0..2 {
         let result: &'static AtomicI32 = Box::leak(Box::default());
         SCHEDULERS.lock().unwrap().push(Scheduler::new(result));
@@ -172,12 +172,12 @@ fn threads_share_schedulers() {
     std::thread::scope(|scope| {
         for thread in 0..THREADS {
             let (all, left) = (&all, &left);
-            scope.spawn(move || work(u64::from(seed) << 8 | thread as u64, all, left));
+            scope.spawn(move || work(seed << 8 | thread as u64, all, left));
         }
     });
     // A thread may have left while another was between two tasks.
     while !SCHEDULERS.lock().unwrap().clone().iter().all(|scheduler| scheduler.is_idle()) {
-        work(u64::from(seed), &all, &left);
+        work(seed, &all, &left);
     }
     let all = all.into_inner().unwrap();
     assert_eq!(all.len(), TASKS);

@@ -38,7 +38,7 @@ fn entry(index: u64, random: &mut StdRng) -> Entry {
 /// by name.
 #[test]
 fn a_torn_log_keeps_what_was_acknowledged() {
-    let seed = rand::random();
+    let seed = daos_seeds::seed();
     println!("seed {seed}");
     let mut random = StdRng::seed_from_u64(seed);
     let dir = tempfile::tempdir().unwrap();

@@ -1,6 +1,6 @@
 //! The store against a plain model in memory: the same random calls to both must give the same answers.
 //!
-//! `VOS_SEED` replays a run, `VOS_STEPS` lengthens it.
+//! `SEED` replays a run, `VOS_STEPS` lengthens it.
 
 mod background;
 mod removal;
@@ -688,9 +688,9 @@ impl Run {
 /// order, reopening, full arena and destroyed containers; and no space is lost.
 #[test]
 fn agrees_with_the_model() {
-    let seed = crate::tests::env("VOS_SEED", rand::random());
+    let seed = daos_seeds::seed();
     let steps = crate::tests::env("VOS_STEPS", 100_000);
-    println!("VOS_SEED={seed} VOS_STEPS={steps}");
+    println!("SEED={seed} VOS_STEPS={steps}");
     let dir = tempfile::tempdir().unwrap();
     Run::new(dir.path(), seed).steps(steps);
 }

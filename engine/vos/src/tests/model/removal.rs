@@ -75,10 +75,10 @@ fn removals(seed: u64) {
 /// transactions stay.
 #[test]
 fn removals_agree_with_the_model() {
-    let seed = env("VOS_SEED", rand::random());
+    let seed = daos_seeds::seed();
     let runs = env("VOS_RUNS", 20);
     for seed in (0..runs).map(|run| seed.wrapping_add(run)) {
-        println!("VOS_SEED={seed} VOS_RUNS=1");
+        println!("SEED={seed} VOS_RUNS=1");
         removals(seed);
     }
 }

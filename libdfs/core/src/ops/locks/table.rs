@@ -167,7 +167,7 @@ mod tests {
     /// form reads back the same, and neighbours of one kind are joined.
     #[test]
     fn model() {
-        let seed = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap().as_nanos() as u64 | 1;
+        let seed = daos_seeds::seed() | 1;
         println!("seed {seed}");
         let mut random = seed;
         let mut next = |limit: u64| {
