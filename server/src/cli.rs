@@ -2,9 +2,19 @@
 
 use clap::{Args, Parser, Subcommand};
 use daos_cli::generate::Wanted;
+use daos_cli::help::Help;
 use daos_cli::support::{Collect, LogKinds};
 use std::ffi::OsString;
 use std::path::PathBuf;
+
+/// Examples and units in the help of the most used commands.
+pub const HELP: &[Help] = &[
+    Help::new("start", &["--config /etc/daos/daos_server.yml"]),
+    Help::new("dev", &["-- python3 train.py", "--dir /var/tmp/daos --engines 3 --size 2G --data-size 8G"])
+        .sizes_by(|text| parse_size(text).ok()),
+    Help::new("certs generate", &["/root"]),
+    Help::new("config validate", &["--config daos_server.yml"]),
+];
 
 /// DAOS server: storage, engines and management of this host.
 #[derive(Parser, Debug)]
@@ -415,6 +425,12 @@ mod tests {
         assert_eq!((dev.size, dev.command.len()), (2 << 30, 3));
         assert!(Cli::try_parse_from(["daos_server"]).is_err());
         assert!(Cli::try_parse_from(["daos_server", "nvme", "prepare", "-p", "8"]).is_ok());
+    }
+
+    /// Aim: whoever copies an example of the help has a command that parses.
+    #[test]
+    fn examples_parse() {
+        daos_cli::help::assert_examples_parse::<Cli>(HELP);
     }
 
     /// Aim: sizes with and without units.

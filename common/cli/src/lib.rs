@@ -14,6 +14,7 @@ pub mod acl;
 mod advice;
 pub mod generate;
 pub mod hardware;
+pub mod help;
 mod manual;
 pub mod pools;
 mod progress;
@@ -21,7 +22,7 @@ pub mod rdma;
 pub mod support;
 mod table;
 
-pub use manual::{manual, parse};
+pub use manual::{manual, parse, parse_with_help};
 pub use progress::{Meter, Spinner};
 pub use table::{Table, printable};
 

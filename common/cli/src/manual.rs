@@ -1,6 +1,7 @@
 //! Manual pages and completions for shells, made from the command tree of a tool.
 
 use crate::Outcome;
+use crate::help::{Help, with_help};
 use clap::{Command, Parser};
 use clap_complete::{Generator, Shell};
 use clap_mangen::Man;
@@ -14,6 +15,11 @@ use std::process::ExitCode;
 /// The command line of a tool, or the exit code when there is nothing to run: wrong arguments, help, and what packages install beside a
 /// tool, on standard output (`TOOL --generate man`, `bash`, `zsh` or `fish`).
 pub fn parse<T: Parser>(arguments: impl IntoIterator<Item = OsString>) -> Result<T, ExitCode> {
+    parse_with_help(arguments, &[])
+}
+
+/// As [`parse`], with more help for some commands.
+pub fn parse_with_help<T: Parser>(arguments: impl IntoIterator<Item = OsString>, helps: &[Help]) -> Result<T, ExitCode> {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
     if let [_, flag, kind] = &*arguments
         && flag == "--generate"
@@ -21,10 +27,13 @@ pub fn parse<T: Parser>(arguments: impl IntoIterator<Item = OsString>) -> Result
         return Err(generate(T::command(), &kind.to_string_lossy()));
     }
     let mut flags = arguments.iter().take_while(|argument| *argument != "--");
+    let mut tool = with_help(T::command(), helps);
     let has_json =
-        T::command().get_arguments().any(|known| known.get_short() == Some('j') && known.get_long() == Some("json"));
+        tool.get_arguments().any(|known| known.get_short() == Some('j') && known.get_long() == Some("json"));
     let json = has_json && flags.any(|flag| flag == "-j" || flag == "--json");
-    T::try_parse_from(arguments).map_err(|error| {
+    let matches = tool.try_get_matches_from_mut(arguments);
+    let parsed = matches.and_then(|mut matches| T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut tool)));
+    parsed.map_err(|error| {
         if json && error.use_stderr() {
             let text = error.to_string();
             let cause = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");

@@ -6,6 +6,7 @@
 
 pub mod cli;
 pub mod copy;
+pub mod help;
 pub mod latency;
 pub mod options;
 pub mod view;

@@ -32,7 +32,7 @@ use daos_dfs::uns;
 use daos_tool::cli::{
     Cli, Command, ContArgs, ContName, Container as Cont, Filesystem, Health, Object, Pool as PoolCommand, System,
 };
-use daos_tool::{options, view};
+use daos_tool::{help, options, view};
 use serde_json::json;
 use std::os::unix::process::CommandExt;
 use std::process::ExitCode;
@@ -42,7 +42,7 @@ use std::time::Duration;
 const API_VERSION: &str = "2.8.0";
 
 fn main() -> ExitCode {
-    let cli = match daos_cli::parse::<Cli>(std::env::args_os()) {
+    let cli = match daos_cli::parse_with_help::<Cli>(std::env::args_os(), help::HELP) {
         Ok(cli) => cli,
         Err(code) => return code,
     };

@@ -90,7 +90,7 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &[OsString]) -> ExitCode {
-    let options = match daos_cli::parse::<Options>(arguments.iter().cloned()) {
+    let options = match daos_cli::parse_with_help::<Options>(arguments.iter().cloned(), options::HELP) {
         Ok(options) => options,
         Err(code) => return code,
     };

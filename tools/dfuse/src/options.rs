@@ -1,6 +1,7 @@
 //! The command line: upstream's options, positions and mount options.
 
 use clap::{ArgAction, Parser};
+use daos_cli::help::Help;
 use daos_common::{Der, Result};
 use std::path::PathBuf;
 
@@ -98,6 +99,9 @@ pub struct Options {
     #[arg(short = 'v', long, action = ArgAction::SetTrue)]
     pub version: bool,
 }
+
+/// Examples for `--help`.
+pub const HELP: &[Help] = &[Help::new("", &["/mnt/home tank home", "/mnt/monday tank home --snap monday"])];
 
 /// What is to be mounted, by labels or UUIDs.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -233,6 +237,12 @@ mod tests {
 
     fn parse(line: &str) -> Options {
         Options::try_parse_from(line.split(' ')).unwrap()
+    }
+
+    /// Aim: whoever copies an example of the help has a command that parses.
+    #[test]
+    fn examples_parse() {
+        daos_cli::help::assert_examples_parse::<Options>(HELP);
     }
 
     /// Aim: every way to name mount point, pool and container that upstream's documentation shows.

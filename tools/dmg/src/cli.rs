@@ -5,7 +5,7 @@ use crate::cmd::{
     support, system, system_drain, telemetry,
 };
 use crate::context::Context;
-use crate::{config, log};
+use crate::{config, help, log};
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use daos_cli::Outcome;
 use daos_common::{Der, Error, Result};
@@ -219,7 +219,7 @@ enum Container {
 
 /// Parses the command line, does what it says, and returns the exit code: 0, or 1 for any failure.
 pub fn run() -> ExitCode {
-    let cli = match daos_cli::parse::<Cli>(spelled_out(std::env::args_os())) {
+    let cli = match daos_cli::parse_with_help::<Cli>(spelled_out(std::env::args_os()), help::HELP) {
         Ok(cli) => cli,
         Err(code) => return code,
     };
@@ -434,6 +434,12 @@ mod tests {
         for line in ["dmg", "dmg pool", "dmg pool create", "dmg pool destroy", "dmg pool qeury tank", "dmg --nothing"] {
             assert!(parse(line).is_err(), "{line}");
         }
+    }
+
+    /// Aim: whoever copies an example of the help has a command that parses.
+    #[test]
+    fn examples_parse() {
+        daos_cli::help::assert_examples_parse::<Cli>(help::HELP);
     }
 
     /// Aim: letters that a command has for itself reach it, and are the global ones elsewhere.

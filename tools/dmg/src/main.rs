@@ -5,6 +5,7 @@
 //! | `cli` | the command tree |
 //! | `config` | daos_control.yml |
 //! | `context` | calls to the management service and to each host |
+//! | `help` | examples for `--help` |
 //! | `log` | its own log |
 //! | `metrics` | reading a host's metrics |
 //! | `size` | the ways to say how large a pool is |
@@ -17,6 +18,7 @@ mod cli;
 mod cmd;
 mod config;
 mod context;
+mod help;
 mod log;
 mod metrics;
 mod size;
