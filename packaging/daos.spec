@@ -7,7 +7,9 @@
 %define reload_units systemctl daemon-reload >/dev/null 2>&1 || :
 
 Name:           daos
-Version:        2.9.100
+# Packages before 0.3.0 had upstream's number, 2.9.100.
+Epoch:          1
+Version:        0.3.0
 Release:        1%{?dist}
 Summary:        DAOS object storage: what servers and clients share
 License:        BSD-2-Clause-Patent
@@ -20,14 +22,14 @@ packages need, and the places of certificates and logs. It has a libfabric of it
 
 %package server
 Summary:        DAOS object storage: server
-Requires:       %{name}%{?_isa} = %{version}-%{release}
+Requires:       %{name}%{?_isa} = %{epoch}:%{version}-%{release}
 
 %description server
 The server of a storage host: management (daos_server), storage engines (daos_engine), and a debugger of their stores (ddb).
 
 %package client
 Summary:        DAOS object storage: client
-Requires:       %{name}%{?_isa} = %{version}-%{release}
+Requires:       %{name}%{?_isa} = %{epoch}:%{version}-%{release}
 Recommends:     fuse3
 
 %description client
@@ -36,21 +38,21 @@ dfuse, which mounts containers.
 
 %package s3
 Summary:        DAOS object storage: S3 gateway
-Requires:       %{name}-client%{?_isa} = %{version}-%{release}
+Requires:       %{name}-client%{?_isa} = %{epoch}:%{version}-%{release}
 
 %description s3
 The gateway daos_s3 serves the POSIX containers of a pool as S3 buckets, and their files as objects.
 
 %package admin
 Summary:        DAOS object storage: administration
-Requires:       %{name}%{?_isa} = %{version}-%{release}
+Requires:       %{name}%{?_isa} = %{epoch}:%{version}-%{release}
 
 %description admin
 The command dmg manages a DAOS system from any host: storage, ranks, pools.
 
 %package devel
 Summary:        DAOS object storage: development
-Requires:       %{name}-client%{?_isa} = %{version}-%{release}
+Requires:       %{name}-client%{?_isa} = %{epoch}:%{version}-%{release}
 Requires:       libuuid-devel
 
 %description devel

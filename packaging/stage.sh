@@ -16,7 +16,8 @@ prefix=$(cd "$1" && pwd)
 lib=${LIBDIR:-lib}
 built=${3:-${CARGO_TARGET_DIR:-$top/target}}/$2
 api_version=2.8.0
-package_version=2.9.100
+# Build systems compare it with the version of upstream that they need.
+upstream_version=2.9.100
 gurt_version=4.9.0
 
 put() { # put MODE FROM TO
@@ -69,7 +70,7 @@ ln -sf libcart.so.4 "$prefix/$lib/libcart.so"
 # Build systems look where upstream installs. /usr/lib64 is the C library's, and its lib is searched anyway.
 [ "${AS:-}" = /usr ] || [ -e "$prefix/lib64" ] || ln -s "$lib" "$prefix/lib64"
 echo $api_version > "$prefix/$lib/daos/API_VERSION"
-echo $package_version > "$prefix/$lib/daos/VERSION"
+echo $upstream_version > "$prefix/$lib/daos/VERSION"
 
 (cd "$top/include" && find . -type d) | while read -r folder; do
     mkdir -p "$prefix/include/$folder"
@@ -84,5 +85,5 @@ place='${pcfiledir}/../'$(echo "$lib" | sed 's|[^/][^/]*|..|g')
 [ "${AS:-}" != /usr ] || place=/usr
 for template in "$top"/pkgconfig/*.pc.in; do
     name=$(basename "$template" .in)
-    sed -e "s|@PREFIX@|$place|" -e "s|@LIBDIR@|$lib|" -e "s|@VERSION@|$package_version|" "$template" > "$prefix/$lib/pkgconfig/$name"
+    sed -e "s|@PREFIX@|$place|" -e "s|@LIBDIR@|$lib|" -e "s|@VERSION@|$upstream_version|" "$template" > "$prefix/$lib/pkgconfig/$name"
 done

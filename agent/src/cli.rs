@@ -8,7 +8,7 @@ use daos_cli::hardware::Machine;
 use daos_cli::support::Collect;
 use daos_cli::{Outcome, Table};
 use daos_common::{Der, Error, Result};
-use daos_proto::control::{Caller, Component, daos_version};
+use daos_proto::control::{Caller, Component, RELEASE, daos_version};
 use daos_proto::mgmt::GetAttachInfoResp;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -198,7 +198,7 @@ fn execute(mut cli: Cli) -> Result<Outcome> {
             to_file(&output, Outcome::new(here.topology_json(), here.topology_text()))
         }
         Command::Support { command: Support::CollectLog { wanted, .. } } => {
-            let said = [("version", version().text), ("net-scan", net_scan(&cli.global, None)?.text)];
+            let said = [("version", version().whole_text()), ("net-scan", net_scan(&cli.global, None)?.text)];
             collect::collect(&wanted, &configuration(&cli.global)?, cli.global.config_path.as_deref(), &said)
         }
     }
@@ -207,6 +207,7 @@ fn execute(mut cli: Cli) -> Result<Outcome> {
 fn version() -> Outcome {
     let version = daos_version();
     Outcome::new(json!({ "name": "daos_agent", "version": version }), format!("DAOS Agent v{version}"))
+        .with_release(RELEASE)
 }
 
 /// Puts the text of a result into a file instead, unless that is `stdout`.
@@ -288,7 +289,8 @@ fn server_version(global: &Global) -> Result<Outcome> {
     let build = answer.build_info.clone();
     let build = build.ok_or_else(|| Der::NONEXIST.err("the management service doesn't tell its version"))?;
     let version = format!("{}.{}.{}", build.major, build.minor, build.patch);
-    Ok(Outcome::new(json!({ "name": "daos_server", "version": version }), format!("DAOS Control Server v{version}")))
+    Ok(Outcome::new(json!({ "name": "daos_server", "version": version }), format!("DAOS Control Server v{version}"))
+        .with_release(&build.tag))
 }
 
 /// The ranks and their addresses by one provider, in the format that libraries of the original read.

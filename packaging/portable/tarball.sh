@@ -10,7 +10,7 @@ umask 022
 DESTDIR='' PREFIX=$work/daos LIBDIR=lib SYSCONFDIR=$work/daos/etc packaging/install.sh "$1"
 install -m 644 LICENSE "$work/daos/share/doc/daos"
 packaging/portable/strip.sh "$work/daos" --strip-debug
-name=daos-$(cat "$work/daos/lib/daos/VERSION")-linux-x86_64
+name=daos-$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)-linux-x86_64
 mv "$work/daos" "$work/$name"
 mkdir -p "$packages"
 rm -f "$packages"/daos-*.tar.gz

@@ -88,10 +88,11 @@ impl PropertyUse {
 /// The command tree with its global options under a heading of their own, and with the help of these commands.
 pub(crate) fn with_help(tool: Command, helps: &[Help]) -> Command {
     let name = tool.get_name().to_owned();
-    let tool = tool.mut_args(|option| if option.is_global_set() { option.help_heading("Global options") } else { option });
-    helps.iter().fold(tool, |tool, help| {
-        attach(tool, &help.command.split_whitespace().collect::<Vec<_>>(), help.text(&name))
-    })
+    let tool =
+        tool.mut_args(|option| if option.is_global_set() { option.help_heading("Global options") } else { option });
+    helps
+        .iter()
+        .fold(tool, |tool, help| attach(tool, &help.command.split_whitespace().collect::<Vec<_>>(), help.text(&name)))
 }
 
 fn attach(mut command: Command, path: &[&str], text: String) -> Command {
@@ -132,8 +133,9 @@ fn values(info: &Info) -> String {
     match info.kind {
         Kind::Choice(words) => {
             // The other ciphers are known in order to be refused with a reason.
-            let is_refused =
-                |value| info.number == co::ENCRYPT && !matches!(value, 0 | props::ENCRYPT_GCM128 | props::ENCRYPT_GCM256);
+            let is_refused = |value| {
+                info.number == co::ENCRYPT && !matches!(value, 0 | props::ENCRYPT_GCM128 | props::ENCRYPT_GCM256)
+            };
             let is_first = |word: &&(&str, u64)| words.iter().find(|other| other.1 == word.1) == Some(*word);
             let offered = words.iter().filter(is_first).filter(|word| !is_refused(word.1));
             offered.map(|word| word.0).collect::<Vec<_>>().join("|")
@@ -181,7 +183,10 @@ pub fn assert_examples_parse<T: CommandFactory>(helps: &[Help]) {
                     PropertyUse::Show => props::by_key(table, item),
                     _ => props::parse_item(table, item).and_then(|prop| props::by_number(prop.number)),
                 };
-                assert!(usage.takes(info.unwrap_or_else(|error| panic!("{line}: {error}"))), "{line}: {item} isn't taken");
+                assert!(
+                    usage.takes(info.unwrap_or_else(|error| panic!("{line}: {error}"))),
+                    "{line}: {item} isn't taken"
+                );
             }
         }
     }
@@ -222,7 +227,8 @@ mod tests {
         let tool = with_help(Tool::command(), &[change(&["scrub:off"])]);
         assert_eq!(tool.get_subcommands().map(Command::get_name).collect::<Vec<_>>(), ["change", "other"]);
         let text = tool.try_get_matches_from(["tool", "change", "--help"]).unwrap_err().to_string();
-        let parts = ["\nOptions:", "--force", "\nGlobal options:", "--json", "\nProperties:", "\nSizes:", "\nExamples:"];
+        let parts =
+            ["\nOptions:", "--force", "\nGlobal options:", "--json", "\nProperties:", "\nSizes:", "\nExamples:"];
         assert!(parts.map(|part| text.find(part).expect(part)).is_sorted(), "{text}");
         assert!(text.contains("\n  scrub:off|lazy|timed ") && text.contains("\n  tool change scrub:off\n"), "{text}");
         assert!(text.contains("without effect: checkpoint,") && !text.contains("rd_fac"), "{text}");

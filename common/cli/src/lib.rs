@@ -3,7 +3,7 @@
 //!
 //! | | standard output | standard error | exit |
 //! |---|---|---|---|
-//! | success | text, or the JSON envelope with `-j` | | 0 |
+//! | success | text, or the JSON envelope with `-j` | a remark, without `-j` | 0 |
 //! | failure | the envelope with `-j` | `<tool>: <error>`, then what to do about it if that is known | 1 |
 //!
 //! The envelope is `{"response": object or null, "error": text or null, "status": number}`: status is 0 or a negative
@@ -34,6 +34,9 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::process::ExitCode;
 
+/// Stands for the release of a server that doesn't tell it.
+pub const UNTOLD_RELEASE: &str = "before 0.3.0";
+
 /// What a command came to.
 #[derive(Debug, Default)]
 pub struct Outcome {
@@ -41,6 +44,8 @@ pub struct Outcome {
     pub json: Value,
     /// The text for people; ends with a line feed unless it is empty.
     pub text: String,
+    /// More lines for people, on standard error: what can't be added to a text that scripts parse.
+    pub remark: String,
     /// Set when part of the work failed: the rest is shown, and the tool fails with this.
     pub failure: Option<Error>,
 }
@@ -52,7 +57,20 @@ impl Outcome {
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
         }
-        Outcome { json, text, failure: None }
+        Outcome { json, text, ..Outcome::default() }
+    }
+
+    /// Adds this project's own version to an object and a text that have upstream's. `release` is empty from servers before 0.3.0.
+    pub fn with_release(mut self, release: &str) -> Outcome {
+        let release = if release.is_empty() { UNTOLD_RELEASE } else { release };
+        self.json["release_version"] = release.into();
+        self.remark = format!("DAOS in Rust, release {release}\n");
+        self
+    }
+
+    /// Text and remark, as a terminal shows them.
+    pub fn whole_text(self) -> String {
+        self.text + &self.remark
     }
 
     /// Part of it failed, if `failure` is there.
@@ -78,6 +96,9 @@ pub fn finish(tool: &str, json: bool, result: Result<Outcome>) -> ExitCode {
     };
     // A closed pipe is the reader's choice.
     let _ = std::io::stdout().write_all(out.as_bytes());
+    if !json {
+        let _ = std::io::stderr().write_all(printable_lines(&outcome.remark).as_bytes());
+    }
     match &outcome.failure {
         None => ExitCode::SUCCESS,
         Some(error) => {
@@ -112,14 +133,14 @@ pub fn properties(table: &'static [props::Info], text: &str) -> Result<Vec<Prop>
     Ok(list)
 }
 
-/// What `version` answers. All tools tell the version of DAOS that they stand in for.
+/// What `version` answers. All tools tell the version of DAOS that they stand in for, and their own release.
 pub fn version(name: &str, title: &str) -> Outcome {
     let version = daos_proto::control::daos_version();
     // Builds are reproducible and carry no date: this is when the program's file was written.
     let written = std::env::current_exe().and_then(|path| path.metadata()?.modified());
     let time = written.map(utc).unwrap_or_default();
     let json = json!({ "name": name, "version": version, "release": !cfg!(debug_assertions), "build_time": time });
-    Outcome::new(json, format!("{title} version {version}"))
+    Outcome::new(json, format!("{title} version {version}")).with_release(daos_proto::control::RELEASE)
 }
 
 /// A time as RFC 3339 has it, in whole seconds and UTC.

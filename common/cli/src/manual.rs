@@ -19,7 +19,10 @@ pub fn parse<T: Parser>(arguments: impl IntoIterator<Item = OsString>) -> Result
 }
 
 /// As [`parse`], with more help for some commands.
-pub fn parse_with_help<T: Parser>(arguments: impl IntoIterator<Item = OsString>, helps: &[Help]) -> Result<T, ExitCode> {
+pub fn parse_with_help<T: Parser>(
+    arguments: impl IntoIterator<Item = OsString>,
+    helps: &[Help],
+) -> Result<T, ExitCode> {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
     if let [_, flag, kind] = &*arguments
         && flag == "--generate"
@@ -28,11 +31,11 @@ pub fn parse_with_help<T: Parser>(arguments: impl IntoIterator<Item = OsString>,
     }
     let mut flags = arguments.iter().take_while(|argument| *argument != "--");
     let mut tool = with_help(T::command(), helps);
-    let has_json =
-        tool.get_arguments().any(|known| known.get_short() == Some('j') && known.get_long() == Some("json"));
+    let has_json = tool.get_arguments().any(|known| known.get_short() == Some('j') && known.get_long() == Some("json"));
     let json = has_json && flags.any(|flag| flag == "-j" || flag == "--json");
     let matches = tool.try_get_matches_from_mut(arguments);
-    let parsed = matches.and_then(|mut matches| T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut tool)));
+    let parsed =
+        matches.and_then(|mut matches| T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut tool)));
     parsed.map_err(|error| {
         if json && error.use_stderr() {
             let text = error.to_string();

@@ -6,6 +6,17 @@ use std::process::{Command, Output};
 
 /// How far apart the numbers are that an engine tries for its metrics.
 const ID_STEP: u32 = 256;
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
+/// Commands that tell a version, and their standard output since the first release.
+const VERSIONS: [(&str, &str); 7] = [
+    ("dmg version", "DAOS Admin Tool version 2.9.100"),
+    ("dmg server-version", "DAOS Control Server v2.9.100"),
+    ("daos version", "DAOS CLI version 2.9.100, libdaos v2.8.0"),
+    ("daos server-version", "daos_server version 2.9.100"),
+    ("daos_server version", "DAOS Control Server v2.9.100"),
+    ("daos_agent version", "DAOS Agent v2.9.100"),
+    ("dfuse --version", "dfuse version 2.9.100, libdaos API v2.8.0"),
+];
 
 fn run(system: &System, line: &str) -> Output {
     let mut shell = system.command("sh");
@@ -44,6 +55,12 @@ fn output_and_refusals() {
     assert_eq!(keys(&pool["rebuild"]), keys(&response("dmg -j pool query dev")["rebuild"]));
     assert_eq!(response("daos -j pool query-targets dev --rank 0")[0]["target_state"], "up_in");
     assert_eq!(response("daos -j version")["version"], response("dmg -j version")["version"]);
+    assert_eq!(response("dmg -j system query -v")["members"][0]["release_version"], RELEASE);
+    for (line, scripts_read) in VERSIONS {
+        let output = run(&system, line);
+        assert_eq!(text(&output.stdout), format!("{scripts_read}\n"));
+        assert_eq!(text(&output.stderr), format!("DAOS in Rust, release {RELEASE}\n"), "{line}");
+    }
     assert_eq!(response("daos -j cont list -v dev")[0]["container_type"], "POSIX");
     assert_eq!(envelope(&system, "dmg -j pool query")["status"], -1003);
     assert!(said(&system, "dmg storage query usage").starts_with("Hosts "));

@@ -31,7 +31,9 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};
 
-/// The version that components tell each other and compare: major, minor, patch.
+/// This project's own version.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
+/// Upstream's version, which components tell each other and compare, and scripts read: major, minor, patch.
 pub const DAOS_VERSION: (u32, u32, u32) = (2, 9 + cfg!(feature = "next") as u32, 100);
 /// Port of the control plane when a configuration names none.
 pub const DEFAULT_PORT: u16 = 10001;

@@ -16,7 +16,7 @@ use daos_cli::{Outcome, Spinner, Table, generate};
 use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
 use daos_os::users;
-use daos_proto::control::daos_version;
+use daos_proto::control::{RELEASE, daos_version};
 use daos_proto::ctl::{CollectLogReq, NetworkScanResp};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -29,7 +29,8 @@ pub fn run(command: Command) -> Result<Outcome> {
     match command {
         Command::Version => {
             let version = daos_version();
-            Ok(Outcome::new(json!({ "name": NAME, "version": version }), format!("{NAME} v{version}")))
+            Ok(Outcome::new(json!({ "name": NAME, "version": version }), format!("{NAME} v{version}"))
+                .with_release(RELEASE))
         }
         Command::Network(NetworkCommand::Scan { file, provider }) => {
             let provider = provider.or(provider_of(&file)?).unwrap_or_default();

@@ -470,7 +470,7 @@ fn answer<T>(result: Result<T>) -> Result<Response<T>, Status> {
 #[tonic::async_trait]
 impl CtlSvc for Ctl {
     async fn ping(&self, _: Request<PingReq>) -> Result<Response<PingResp>, Status> {
-        Ok(Response::new(PingResp {}))
+        Ok(Response::new(PingResp { release: daos_proto::control::RELEASE.into() }))
     }
 
     async fn host_health(&self, request: Request<HealthReq>) -> Result<Response<HostHealthResp>, Status> {

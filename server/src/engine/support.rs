@@ -17,7 +17,7 @@ use crate::config::ServerConfig;
 use daos_cli::hardware::Machine;
 use daos_cli::support::{Part, Period, SYSTEM_COMMANDS, archive, copy_folder, copy_logs, keep, keep_output};
 use daos_common::{Der, Error, Result};
-use daos_proto::control::daos_version;
+use daos_proto::control::{RELEASE, daos_version};
 use daos_proto::ctl::CollectLogReq;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -74,7 +74,7 @@ pub fn collect(config: &ServerConfig, engines: &[Arc<Instance>], request: &Colle
                 let rank = status.rank.map_or("none".to_string(), |rank| rank.to_string());
                 format!("engine {}: {}, rank {rank} {}\n", instance.index, status.state.name(), status.info)
             };
-            keep("daos_server_version", format!("{}\n", daos_version()).as_bytes(), &folder)?;
+            keep("daos_server_version", format!("{}\nrelease {RELEASE}\n", daos_version()).as_bytes(), &folder)?;
             keep("daos_server_dump-topology", Machine::here().topology_text().as_bytes(), &folder)?;
             keep("engines", engines.iter().map(state).collect::<String>().as_bytes(), &folder)?;
             keep("daos_metrics", telemetry::text(engines).as_bytes(), &folder)

@@ -6,7 +6,7 @@ use crate::engine::instance::{Instance, Status};
 use crate::node::server::Server;
 use crate::system::{Member, MemberState, PoolService, System};
 use daos_common::Der;
-use daos_proto::control::{daos_version, expiry};
+use daos_proto::control::{RELEASE, daos_version, expiry};
 use daos_proto::ctl::{EngineHealthResp, HostHealthResp, SystemView, system_view};
 use daos_proto::drpc::Method;
 use daos_proto::health::Severity::Warning;
@@ -35,7 +35,7 @@ pub(crate) async fn report(server: &Arc<Server>) -> HostHealthResp {
         conditions,
         engines: engines.into_iter().flatten().collect(),
         view: server.replica().ok().map(|replica| view(server, &replica)),
-        version: format!("{} ({})", daos_version(), env!("CARGO_PKG_VERSION")),
+        version: format!("{} ({RELEASE})", daos_version()),
         busy_ms: began.elapsed().as_millis() as u32,
         clock_ms: chrono::DateTime::<chrono::Utc>::from(SystemTime::now()).timestamp_millis(),
     }

@@ -3,7 +3,7 @@
 use super::Mgmt;
 use crate::base::network::{DEVICE_CLASS_ETHERNET, device_class};
 use daos_common::{Der, Result};
-use daos_proto::control::DAOS_VERSION;
+use daos_proto::control::{DAOS_VERSION, RELEASE};
 use daos_proto::mgmt::{BuildInfo, ClientNetHint, GetAttachInfoReq, GetAttachInfoResp, get_attach_info_resp};
 
 impl Mgmt {
@@ -48,7 +48,7 @@ impl Mgmt {
             client_net_hint: Some(self.net_hint()),
             data_version: u64::from(state.map_version),
             sys: config.name.clone(),
-            build_info: Some(BuildInfo { major, minor, patch, tag: String::new() }),
+            build_info: Some(BuildInfo { major, minor, patch, tag: RELEASE.into() }),
             ..Default::default()
         })
     }

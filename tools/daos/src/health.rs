@@ -39,7 +39,8 @@ impl Tool {
     pub fn server_version(&self) -> Result<Outcome> {
         let json = servers()?;
         let text = format!("daos_server version {}", version_of(&json));
-        Ok(Outcome::new(json, text))
+        let release = json["build_info"].as_str().unwrap_or_default().to_owned();
+        Ok(Outcome::new(json, text).with_release(&release))
     }
 
     /// Tells how everything is that this user can see.

@@ -21,10 +21,16 @@ pub const HELP: &[Help] = &[
     Help::new("container check", &["tank home"]),
     Help::new(
         "container send",
-        &["tank home --snap monday --output monday.daos", "tank home --snap tuesday --from-snap monday -o tuesday.daos"],
+        &[
+            "tank home --snap monday --output monday.daos",
+            "tank home --snap tuesday --from-snap monday -o tuesday.daos",
+        ],
     ),
     Help::new("container receive", &["tank restored --input monday.daos"]).properties(CONTAINER, Create),
-    Help::new("filesystem copy", &["--src /data/run7 --dst daos://tank/home", "--src daos://tank/home/run7 --dst /scratch"]),
+    Help::new(
+        "filesystem copy",
+        &["--src /data/run7 --dst daos://tank/home", "--src daos://tank/home/run7 --dst /scratch"],
+    ),
     Help::new("filesystem set-attr", &["tank home --dfs-path /run7 --chunk-size 4MiB"]).sizes(),
     Help::new("pool query", &["tank"]),
 ];

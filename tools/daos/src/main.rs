@@ -66,7 +66,8 @@ fn execute(cli: Cli) -> Result<Outcome> {
         Command::Version => {
             let mut outcome = daos_cli::version("daos", "DAOS CLI");
             outcome.json["libdaos_version"] = json!(API_VERSION);
-            return Ok(Outcome::new(outcome.json, format!("{}, libdaos v{API_VERSION}", outcome.text.trim_end())));
+            outcome.text = format!("{}, libdaos v{API_VERSION}\n", outcome.text.trim_end());
+            return Ok(outcome);
         }
         Command::Manpage { output } => return daos_cli::manual(Cli::command(), output.as_deref()),
         Command::Filesystem(Filesystem::Query { path, inode }) => return dfuse::query(path, *inode),

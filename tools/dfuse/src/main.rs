@@ -95,8 +95,9 @@ fn run(arguments: &[OsString]) -> ExitCode {
         Err(code) => return code,
     };
     if options.version {
-        println!("dfuse version {}, libdaos API v{API_VERSION}", daos_proto::control::daos_version());
-        return ExitCode::SUCCESS;
+        let mut version = daos_cli::version("dfuse", "dfuse");
+        version.text = format!("{}, libdaos API v{API_VERSION}\n", version.text.trim_end());
+        return daos_cli::finish("dfuse", false, Ok(version));
     }
     if !options.detached {
         options.unknown_mount_options().for_each(|item| daos_cli::warn(&format!("mount option {item} has no effect")));

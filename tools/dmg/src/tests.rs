@@ -8,8 +8,9 @@ use daos_common::{Der, Error};
 use daos_proto::control::{self, Caller, Component, status::status_of};
 use daos_proto::ctl::ctl_svc_server::{CtlSvc, CtlSvcServer};
 use daos_proto::ctl::{
-    FabricInterface, NetworkScanReq, NetworkScanResp, ScanScmResp, ScmMountResult, ScmNamespace, SetLogMasksReq,
-    SetLogMasksResp, StorageFormatReq, StorageFormatResp, StorageScanReq, StorageScanResp, scm_namespace::Mount,
+    FabricInterface, NetworkScanReq, NetworkScanResp, PingReq, PingResp, ScanScmResp, ScmMountResult, ScmNamespace,
+    SetLogMasksReq, SetLogMasksResp, StorageFormatReq, StorageFormatResp, StorageScanReq, StorageScanResp,
+    scm_namespace::Mount,
 };
 use daos_proto::mgmt::mgmt_svc_server::{MgmtSvc, MgmtSvcServer};
 use daos_proto::mgmt::*;
@@ -19,6 +20,10 @@ use tonic::{Request, Response, Status};
 #[derive(Default)]
 struct Tank {
     created: Mutex<Vec<PoolCreateReq>>,
+    /// The address of each rank's server.
+    members: Mutex<Vec<String>>,
+    /// The answer to a ping; none is that of a server without the method.
+    release: Mutex<Option<&'static str>>,
 }
 
 #[tonic::async_trait]
@@ -34,6 +39,12 @@ impl MgmtSvc for Tank {
         };
         self.created.lock().unwrap().push(request);
         Ok(Response::new(answer))
+    }
+
+    async fn system_query(&self, _: Request<SystemQueryReq>) -> Result<Response<SystemQueryResp>, Status> {
+        let member = |(rank, addr)| SystemMember { rank, addr, state: "joined".into(), ..Default::default() };
+        let members = (0..).zip(self.members.lock().unwrap().clone()).map(member).collect();
+        Ok(Response::new(SystemQueryResp { members, ..Default::default() }))
     }
 
     async fn pool_query(&self, request: Request<PoolQueryReq>) -> Result<Response<PoolQueryResp>, Status> {
@@ -52,6 +63,11 @@ impl MgmtSvc for Tank {
 
 #[tonic::async_trait]
 impl CtlSvc for Tank {
+    async fn ping(&self, _: Request<PingReq>) -> Result<Response<PingResp>, Status> {
+        let release = self.release.lock().unwrap().ok_or_else(|| Status::unimplemented("ping"))?;
+        Ok(Response::new(PingResp { release: release.into() }))
+    }
+
     async fn storage_scan(&self, _: Request<StorageScanReq>) -> Result<Response<StorageScanResp>, Status> {
         let mount = Mount { path: "/mnt/daos".into(), usable_bytes: 1000, rank: 0, ..Default::default() };
         let namespace = ScmNamespace { size: 2000, mount: Some(mount), ..Default::default() };
@@ -207,4 +223,22 @@ async fn log_masks() {
     assert!(set.failure.is_none() && set.text.contains("updated successfully"), "{}", set.text);
     let partly = parse_group::<Server>("slm -m DEBUG").run(&context).await.unwrap();
     assert!(partly.failure.unwrap().message().contains("engine-0: updated, engine-1: is down"));
+}
+
+/// Aim: a verbose query has the release of each rank's server, also if that is older or hangs; the table that scripts parse has none.
+#[tokio::test]
+async fn releases_of_ranks() {
+    use crate::cmd::system::Query;
+    let ((new, context), (_old, of_old)) = (start().await, start().await);
+    let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let (own, old) = (context.config.hosts[0].clone(), of_old.config.hosts[0].clone());
+    *new.members.lock().unwrap() = vec![own.clone(), own, old, hanging.local_addr().unwrap().to_string()];
+    *new.release.lock().unwrap() = Some("0.7.1");
+
+    let verbose = parse::<Query>("-v").run(&context).await.unwrap();
+    assert_eq!(verbose.remark, "\nRank Release\n---- -------\n0-1  0.7.1\n2    before 0.3.0\n3    no answer\n");
+    let releases = [1, 2, 3].map(|rank| verbose.json["members"][rank]["release_version"].as_str());
+    assert_eq!(releases, [Some("0.7.1"), Some("before 0.3.0"), None]);
+    assert!(verbose.failure.is_none() && verbose.text.lines().skip(2).all(|row| row.ends_with(" Joined")));
+    assert_eq!(parse::<Query>("").run(&context).await.unwrap().remark, "");
 }

@@ -13,6 +13,7 @@ pub mod pool;
 pub mod pool_ranks;
 pub mod props;
 pub mod rebuild;
+mod releases;
 pub mod server;
 pub mod storage;
 pub mod support;

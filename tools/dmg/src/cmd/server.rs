@@ -82,7 +82,7 @@ pub async fn version(context: &Context) -> Result<Outcome> {
         .await?;
     let build = answer.build_info.unwrap_or_default();
     let version = format!("{}.{}.{}", build.major, build.minor, build.patch);
-    Ok(Outcome::new(json!({ "name": NAME, "version": version }), format!("{NAME} v{version}")))
+    Ok(Outcome::new(json!({ "name": NAME, "version": version }), format!("{NAME} v{version}")).with_release(&build.tag))
 }
 
 /// A table with a line for each host that has something to say; those that failed stand before it.

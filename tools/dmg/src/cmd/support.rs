@@ -51,7 +51,7 @@ impl Support {
         if kinds.is_none() {
             for question in QUESTIONS {
                 let said = match Box::pin(answer(question)).await {
-                    Ok(outcome) => outcome.text,
+                    Ok(outcome) => outcome.whole_text(),
                     Err(error) => format!("{error}\n"),
                 };
                 keep(

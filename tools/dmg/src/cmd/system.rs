@@ -1,6 +1,7 @@
 //! `dmg system`: members, leader, stop and start, attributes and properties.
 
 use super::ranks_text;
+use super::releases::Releases;
 use crate::context::{CALL_TIMEOUT, Context};
 use clap::Args;
 use daos_cli::{Outcome, Table};
@@ -107,7 +108,7 @@ impl LeaderQuery {
 pub struct Query {
     #[command(flatten)]
     ranks: Ranks,
-    /// Show addresses, fault domains and reasons
+    /// Show addresses, fault domains and reasons; on standard error, the release of each rank's server
     #[arg(short = 'v', long)]
     verbose: bool,
     /// Only members that aren't joined
@@ -135,13 +136,22 @@ impl Query {
             })
             .await?;
         let text = if self.verbose { members_table(&answer.members) } else { members_summary(&answer.members) };
+        let mut members: Vec<Value> = answer.members.iter().map(member_json).collect();
+        let mut remark = String::new();
+        if self.verbose {
+            let releases = Releases::ask(context, &answer.members).await;
+            for (json, member) in members.iter_mut().zip(&answer.members) {
+                json["release_version"] = releases.json(member);
+            }
+            remark = releases.table(&answer.members);
+        }
         let json = json!({
-            "members": answer.members.iter().map(member_json).collect::<Vec<_>>(),
+            "members": members,
             "providers": answer.providers,
             "sys_self_heal_policy": answer.sys_self_heal_policy,
         });
         let failure = absent(&answer.absentranks, &answer.absenthosts);
-        Ok(Outcome::new(json, text).with_failure(failure))
+        Ok(Outcome { remark, ..Outcome::new(json, text) }.with_failure(failure))
     }
 }
 

@@ -23,7 +23,10 @@ const VALUE_BYTES_MAX: u64 = 1 << 30;
 
 /// Measure updates and fetches of the object API. Example: daos_perf -u tank -C 16 -A -R 'U;p F;i=5;p V'
 #[derive(Parser)]
-#[command(name = "daos_perf", after_help = "Sizes:\n  In bytes, 1G and 1GiB are 2^30 here; 1g and 1GB are 10^9. K and M go likewise.")]
+#[command(
+    name = "daos_perf",
+    after_help = "Sizes:\n  In bytes, 1G and 1GiB are 2^30 here; 1g and 1GB are 10^9. K and M go likewise."
+)]
 struct Options {
     /// The tests, separated by spaces: U updates, F fetches, V verifies, O lists the objects. Behind each, after semicolons: p prints
     /// figures, i=N iterates, k takes new dkeys in each iteration, o=N and s=N are offset and size within each stride
