@@ -19,10 +19,11 @@ passes="$passes -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-
 cd "$top/fuzz"
 # With --target, build scripts and macros are built without coverage.
 host=$(rustc -vV | sed -n 's/^host: //p')
-RUSTFLAGS="--cfg fuzzing $passes -Ccodegen-units=1" cargo build -q --release --target "$host" --target-dir "$out"
+RUSTFLAGS="--cfg fuzzing $passes -Ccodegen-units=1" \
+    cargo build -q -p daos-fuzz --features libfuzzer --profile fuzz --target "$host" --target-dir "$out"
 for target in "$@"; do
     mkdir -p "$out/corpus/$target"
     case $target in control | messages | texts) longest=1500 ;; *) longest=400 ;; esac
-    "$out/$host/release/$target" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=3000 -max_len=$longest -print_final_stats=1 \
+    "$out/$host/fuzz/$target" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=3000 -max_len=$longest -print_final_stats=1 \
         -artifact_prefix="$out/$target-" "$out/corpus/$target" "$top/fuzz/corpus/$target"
 done

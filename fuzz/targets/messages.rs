@@ -8,6 +8,13 @@ use daos_common::pipeline::{Aggregates, Program, Record};
 use daos_common::placement::Placer;
 use daos_common::pool_map::{DomainKind, PoolMap};
 use daos_common::props::Prop;
+use daos_common::{Iod, ObjectId, props};
+use daos_proto::Message;
+use daos_proto::drpc::frame::{Assembler, datagrams};
+use daos_proto::drpc::{Call, REQUEST_BYTES_MAX, Response};
+use daos_server::system::replica::network::Envelope;
+use daos_server::system::state::{Change, State};
+use daos_wire as wire;
 use daos_wire::diff::*;
 use daos_wire::history::*;
 use daos_wire::mgmt::*;
@@ -19,13 +26,6 @@ use daos_wire::quota::{ClaimReply, ClaimRequest, TargetUsage, TargetUsageRequest
 use daos_wire::rebuild::*;
 use daos_wire::stream::{Frame, Reader, Token};
 use daos_wire::tx::*;
-use daos_common::{Iod, ObjectId, props};
-use daos_wire as wire;
-use daos_proto::Message;
-use daos_proto::drpc::frame::{Assembler, datagrams};
-use daos_proto::drpc::{Call, REQUEST_BYTES_MAX, Response};
-use daos_server::system::replica::network::Envelope;
-use daos_server::system::state::{Change, State};
 use libfuzzer_sys::fuzz_target;
 use serde::{Deserialize, Serialize};
 
@@ -46,21 +46,101 @@ macro_rules! messages {
 const KINDS: &[fn(&[u8])] = &[frames, letter, changes, pipeline, map, properties, sums, parts];
 
 const MESSAGES: &[fn(&[u8])] = messages![
-    RankInfoRequest, RankInfoReply, PoolFindRequest, PoolListReply, TargetCreateRequest, TargetDestroyRequest, ForwardRequest,
-    GroupMapRequest, RelayRequest, RelayReply, SwimMessage, DebugRequest, PoolConnectRequest, PoolConnectReply, PoolHandleRequest,
-    TargetMapRequest, ReplicateRequest, PoolQueryRequest, PoolQueryReply, PoolListContReply, PoolEvictRequest, TargetSpaceRequest,
-    TargetSpaceReply, HandleCheckRequest, HandleCheckReply, HandleRevokeRequest, AttrRequest, AttrReply, ScrubRequest,
-    TargetDamagedRequest, ContCreateRequest, ContDestroyRequest, ContOpenRequest, ContOpenReply, ContHandleRequest,
-    ContSnapCreateRequest, ContSnapListReply, PoolFilterContRequest, PoolFilterContReply, ContTargetDestroyRequest,
-    ContHistoryRequest, ContTargetRequest, ContTargetReply, ContAggregateRequest, ContSnapOitRequest, RebuildPlanRequest, RebuildPlanReply,
-    TargetRebuiltRequest, RebuildResendsReply, RebuildScanRequest, RebuildScanReply, RebuildPullRequest, RebuildPullReply, RebuildCellsRequest,
+    RankInfoRequest,
+    RankInfoReply,
+    PoolFindRequest,
+    PoolListReply,
+    TargetCreateRequest,
+    TargetDestroyRequest,
+    ForwardRequest,
+    GroupMapRequest,
+    RelayRequest,
+    RelayReply,
+    SwimMessage,
+    DebugRequest,
+    PoolConnectRequest,
+    PoolConnectReply,
+    PoolHandleRequest,
+    TargetMapRequest,
+    ReplicateRequest,
+    PoolQueryRequest,
+    PoolQueryReply,
+    PoolListContReply,
+    PoolEvictRequest,
+    TargetSpaceRequest,
+    TargetSpaceReply,
+    HandleCheckRequest,
+    HandleCheckReply,
+    HandleRevokeRequest,
+    AttrRequest,
+    AttrReply,
+    ScrubRequest,
+    TargetDamagedRequest,
+    ContCreateRequest,
+    ContDestroyRequest,
+    ContOpenRequest,
+    ContOpenReply,
+    ContHandleRequest,
+    ContSnapCreateRequest,
+    ContSnapListReply,
+    PoolFilterContRequest,
+    PoolFilterContReply,
+    ContTargetDestroyRequest,
+    ContHistoryRequest,
+    ContTargetRequest,
+    ContTargetReply,
+    ContAggregateRequest,
+    ContSnapOitRequest,
+    RebuildPlanRequest,
+    RebuildPlanReply,
+    TargetRebuiltRequest,
+    RebuildResendsReply,
+    RebuildScanRequest,
+    RebuildScanReply,
+    RebuildPullRequest,
+    RebuildPullReply,
+    RebuildCellsRequest,
     TargetFullRequest,
-    ObjUpdateRequest, ObjFetchRequest, ObjFetchReply, ObjPunchRequest, ObjListRequest, ObjListReply, ObjQueryKeyRequest,
-    ObjQueryKeyReply, ObjKeyAnchorRequest, ObjVerifyRequest, ObjPipelineReply, TxEpochRequest, TxPrepareRequest, TxDecideRequest,
-    TxStageRequest, TxCommitReply, TxDeltaRequest, TxOldDataRequest, RebuildOfferRequest, RebuildGatherRequest, Gathered,
-    TxStatusRequest, TxKeptRequest, TxKeptReply, TxPart, TxValidateRequest, ContChangeAclRequest,
-    ContDiffRequest, ContDiffReply, ObjDiffRequest, ObjDiffReply, ClaimRequest, ClaimReply, TargetUsageRequest, TargetUsage,
-    SwimReply, ClockReading, LinkProbe, DetourRequest, LeaseRequest,
+    ObjUpdateRequest,
+    ObjFetchRequest,
+    ObjFetchReply,
+    ObjPunchRequest,
+    ObjListRequest,
+    ObjListReply,
+    ObjQueryKeyRequest,
+    ObjQueryKeyReply,
+    ObjKeyAnchorRequest,
+    ObjVerifyRequest,
+    ObjPipelineReply,
+    TxEpochRequest,
+    TxPrepareRequest,
+    TxDecideRequest,
+    TxStageRequest,
+    TxCommitReply,
+    TxDeltaRequest,
+    TxOldDataRequest,
+    RebuildOfferRequest,
+    RebuildGatherRequest,
+    Gathered,
+    TxStatusRequest,
+    TxKeptRequest,
+    TxKeptReply,
+    TxPart,
+    TxValidateRequest,
+    ContChangeAclRequest,
+    ContDiffRequest,
+    ContDiffReply,
+    ObjDiffRequest,
+    ObjDiffReply,
+    ClaimRequest,
+    ClaimReply,
+    TargetUsageRequest,
+    TargetUsage,
+    SwimReply,
+    ClockReading,
+    LinkProbe,
+    DetourRequest,
+    LeaseRequest,
 ];
 
 /// Behind those, so that the kept inputs stay what they are.
@@ -115,7 +195,8 @@ fn map(body: &[u8]) {
     let Some(PoolMapReply { map, .. }) = again::<PoolMapReply>(body) else { return };
     let Ok(placer) = Placer::new(&map, DomainKind::Node) else { return };
     // Two replicas, as many groups as fit.
-    let oid = ObjectId { lo: 7, hi: 0 }.with_class(0, daos_common::oclass::ObjectClass::from_name("RP_2GX").expect("a class").id());
+    let oid = ObjectId { lo: 7, hi: 0 }
+        .with_class(0, daos_common::oclass::ObjectClass::from_name("RP_2GX").expect("a class").id());
     if let Ok(layout) = placer.layout(oid) {
         let targets = map.targets.len();
         assert!(layout.shards.iter().all(|place| place.target == u32::MAX || (place.target as usize) < targets));

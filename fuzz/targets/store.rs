@@ -1,11 +1,11 @@
 //! A target's store with changed bytes: it is refused or used, and neither crashes nor goes on for ever.
 #![no_main]
 
-use daos_wire::object::ListKind;
-use daos_wire::tx::{ReadScope, TxWrite};
 use daos_common::{Epoch, Iod, IodKind, ObjectId, Recx, Result, UnitOid};
 use daos_fuzz::{Medium, folder};
 use daos_vos::{Aggregation, Discard, Durability, Item, PoolConfig, TreePlace, Versions, VosCont, VosPool};
+use daos_wire::object::ListKind;
+use daos_wire::tx::{ReadScope, TxWrite};
 use libfuzzer_sys::fuzz_target;
 use std::cell::RefCell;
 use uuid::Uuid;

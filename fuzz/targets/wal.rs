@@ -3,8 +3,8 @@
 
 use daos_common::{Der, Iod, IodKind, ObjectId, Result, UnitOid};
 use daos_fuzz::{changes, folder};
-use daos_wal::{Devices, Keeper, Media};
 use daos_vos::{Durability, Memory, PoolConfig};
+use daos_wal::{Devices, Keeper, Media};
 use libfuzzer_sys::fuzz_target;
 use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};
@@ -93,10 +93,17 @@ fn disk() -> Vec<u8> {
         blob_threshold_bytes: u64::MAX,
         durability: Durability::Process,
     };
-    let keeper = poll_once(Keeper::create(&config, &Memory::File(config.path.clone()), Devices { log: log.clone(), image, data: None })).expect("memory is fast").expect("a store");
+    let keeper = poll_once(Keeper::create(
+        &config,
+        &Memory::File(config.path.clone()),
+        Devices { log: log.clone(), image, data: None },
+    ))
+    .expect("memory is fast")
+    .expect("a store");
     let due = Cell::new(false);
     let mut writing = pin!(keeper.write_log(|_| async {}));
-    let mut saving = pin!(keeper.checkpoints(|_| poll_fn(|_| if due.take() { Poll::Ready(()) } else { Poll::Pending })));
+    let mut saving =
+        pin!(keeper.checkpoints(|_| poll_fn(|_| if due.take() { Poll::Ready(()) } else { Poll::Pending })));
     let mut run = || {
         assert!(poll_once(writing.as_mut()).is_none() && poll_once(saving.as_mut()).is_none());
     };
@@ -129,7 +136,11 @@ fuzz_target!(|input: &[u8]| {
         disk[at as usize..end].copy_from_slice(&bytes[..end - at as usize]);
     }
     let (log, image) = Part::both(disk);
-    let opened = poll_once(Keeper::open(&Memory::File(folder("journal").join("again")), Devices { data: Some(image.clone()), log, image })).expect("memory is fast");
+    let opened = poll_once(Keeper::open(
+        &Memory::File(folder("journal").join("again")),
+        Devices { data: Some(image.clone()), log, image },
+    ))
+    .expect("memory is fast");
     if let Ok(keeper) = opened {
         keeper.vos().check();
     }
