@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # run.sh STAGE [DRILL]...: runs drills, or all. Each has namespaces of its own, so that nothing outlives it. KEEP=1 keeps the logs.
+# DRILLS_FILE names another file of drills than drills.py.
 set -euo pipefail
 stage=$(realpath "$1")
 shift
@@ -17,14 +18,15 @@ for program in load records; do
 done
 cc -O1 -Wall -Werror -shared -fPIC "$here/clock.c" -o "$programs/clock.so"
 export PATH=$stage/bin:$programs:$PATH LD_LIBRARY_PATH=$stage/lib PYTHONDONTWRITEBYTECODE=1
-all=$(python3 "$here/drills.py")
+file=$here/${DRILLS_FILE:-drills.py}
+all=$(python3 "$file")
 read -ra drills <<<"${*:-$all}"
 failed=0
 for drill in "${drills[@]}"; do
     mkdir "$work/$drill"
     # The shell stays the first process, which reaps the engines of crashed hosts.
     unshare --mount --net --pid --fork --kill-child --mount-proc \
-        bash -c 'mount -t sysfs none /sys && ip link set lo up && python3 "$@"; exit $?' - "$here/drills.py" "$drill" "$work/$drill" ||
+        bash -c 'mount -t sysfs none /sys && ip link set lo up && python3 "$@"; exit $?' - "$file" "$drill" "$work/$drill" ||
         failed=$((failed + 1))
     find "$work/$drill" -type f ! -name '*.log' ! -name '*.out' -delete
 done

@@ -1,0 +1,175 @@
+"""A rolling upgrade from the release in OLD_STAGE by the commands of PAGE, while programs of both releases verify what they read.
+
+The hosts have no packages and no systemd: `apt-get` gives a host the new stage, and `systemctl` restarts its daemon. All other commands
+run as they are printed. It is called like drills.py, by upgrade.sh.
+"""
+
+import os
+import re
+import subprocess
+import sys
+import time
+from contextlib import contextmanager
+from pathlib import Path
+
+import cluster
+from cluster import HOT_FILES, LIMIT_S, ask, attempt, operations, run, wait_for
+
+NEW = {name: os.environ[name] for name in ["PATH", "LD_LIBRARY_PATH"]}
+OLD = {"PATH": f"{os.environ['OLD_STAGE']}/bin:{NEW['PATH']}", "LD_LIBRARY_PATH": f"{os.environ['OLD_STAGE']}/lib"}
+UNTOLD = "before 0.3.0"
+
+
+@contextmanager
+def using(release):
+    before = {name: os.environ[name] for name in release}
+    os.environ.update(release)
+    try:
+        yield
+    finally:
+        os.environ.update(before)
+
+
+class Page:
+    """The blocks of commands under each numbered step."""
+
+    def __init__(self):
+        text = Path(os.environ["PAGE"]).read_text()
+        sections = re.split(r"^### \d\. .*", text, flags=re.MULTILINE)[1:]
+        self.steps = [re.findall(r"^```sh\n(.*?)^```", section, re.MULTILINE | re.DOTALL) for section in sections]
+        assert 2 * sum(map(len, self.steps)) == text.count("```"), "each block belongs to a step"
+        self.functions = "".join(re.findall(r"^\w+\(\) \{\n.*?^\}\n", text, re.MULTILINE | re.DOTALL))
+
+    def follow(self, blocks, daemons=None, **variables):
+        """`daemons` has what restarts each unit of the host. Returns what the administrator is shown."""
+        installed, shown = OLD, ""
+        for block in blocks:
+            if not block.startswith(("apt-get ", "systemctl ")):
+                shell = ["bash", "-euo", "pipefail", "-c", self.functions + block]
+                done = subprocess.run(shell, env=os.environ | variables, capture_output=True, text=True, timeout=LIMIT_S, check=False)
+                assert done.returncode == 0, f"{block}{done.stdout}{done.stderr}"
+                shown += done.stdout + done.stderr
+                continue
+            for line in block.splitlines():
+                if line == "apt-get install -y ./*.deb":
+                    installed = NEW
+                else:
+                    with using(installed):
+                        daemons[line.removeprefix("systemctl restart ")]()
+        return shown
+
+
+class Load:
+    """A program of a release that reads and overwrites its files."""
+
+    def __init__(self, top, name, release, container):
+        self.name, self.out = name, top / f"{name}.out"
+        with using(release), open(self.out, "w") as out, open(top / f"{name}.log", "w") as log:
+            self.process = subprocess.Popen(f"load run tank {container} {name} {HOT_FILES}".split(), stdout=out, stderr=log)
+
+    def history(self):
+        done = operations(self.out.read_text())
+        bad = [it for it in done if it.outcome != "ok"]
+        assert not bad and self.process.poll() is None, f"the load {self.name} has ended, or has seen {bad[:5]}"
+        return done
+
+    def await_progress(self):
+        """Until it has read and written each of its files again."""
+        wanted = len(self.history()) + 2 * HOT_FILES + 1
+        wait_for(f"the load {self.name} goes on", lambda: len(self.history()) >= wanted)
+
+
+class Site(cluster.Site):
+    """Old programs work in an erasure-coded and in a replicated container, and a new one beside the first."""
+
+    def start_load(self):
+        run("daos container create tank replicas --type POSIX --oclass RP_2G1 --dir-oclass RP_2G1 --file-oclass RP_2G1")
+        assert self.files("put", container="replicas") == {}
+        run("daos container create-snap tank files --snap before")
+        loads = [("coded", OLD, "files"), ("copied", OLD, "replicas"), ("new", NEW, "files")]
+        self.loads = [Load(self.top, *load) for load in loads]
+        self.await_progress()
+
+    def await_progress(self):
+        for load in self.loads:
+            load.await_progress()
+
+    def await_health(self):
+        """The old release has no `dmg system health`."""
+
+    def restart_agent(self):
+        self.agent.terminate()
+        self.agent.wait(LIMIT_S)
+        self.agent = subprocess.Popen(self.agent.args, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
+
+    def check_releases(self, upgraded):
+        """The first so many hosts have the new release."""
+        new = ask("version")["release_version"]
+        found = [host.member()["release_version"] for host in self.hosts]
+        assert found == [new] * upgraded + [UNTOLD] * (len(self.hosts) - upgraded), found
+
+
+def restart(host):
+    host.server.terminate()
+    host.server.wait(LIMIT_S)
+    host.boot()
+    host.await_server()
+
+
+def upgrade(site):
+    page = Page()
+    administrator, server, client, pool = page.steps
+    with using(OLD):
+        site.start()
+    page.follow(administrator)
+    for upgraded, host in enumerate(site.hosts):
+        site.check_releases(upgraded)
+        if upgraded == len(site.hosts) - 1:
+            assert attempt("dmg pool upgrade tank").returncode == 1, "a pool with an old rank was upgraded"
+        page.follow(server, {"daos_server": lambda host=host: restart(host)}, host=host.address)
+        site.await_progress()
+    site.check_releases(len(site.hosts))
+    page.follow(client, {"daos_agent": site.restart_agent})
+    site.await_progress()
+
+    assert ask("pool get-prop tank global_version")[0]["value"] == 4
+    shown = page.follow(pool, pool="tank")
+    assert re.search(r"\(upgrade_status\) +completed", shown) and re.search(r"\(global_version\) +5", shown), shown
+    site.await_progress()
+
+
+def verify(site):
+    for load in site.loads:
+        load.history()
+        load.process.kill()
+    for container in ["files", "replicas"]:
+        for release in [OLD, NEW]:
+            with using(release):
+                assert site.files("check", container=container) == {}
+        run(f"daos container check tank {container}")
+    assert "before" in run("daos container list-snap tank files")
+    with using(OLD):
+        assert ask("pool query tank")["disabled_targets"] == 0
+    cluster.Site.await_health(site)
+
+
+def play(top):
+    began, site = time.monotonic(), Site(top)
+    try:
+        upgrade(site)
+        verify(site)
+    except (AssertionError, subprocess.TimeoutExpired):
+        for log in sorted([*top.glob("host*/*.log"), *top.glob("*.log")]):
+            print(log, *(line[:250] for line in log.read_text().splitlines()[-8:]), sep="\n  ")
+        print(attempt("dmg system health").stdout)
+        raise
+    done = [it for load in site.loads for it in operations(load.out.read_text())]
+    longest = max(float(it.seconds) for it in done)
+    print(f"upgrade: {len(done)} operations, none failed, the longest {longest:.1f} s; {time.monotonic() - began:.0f} s in all")
+
+
+if len(sys.argv) > 1:
+    play(Path(sys.argv[2]))
+else:
+    print("upgrade")
