@@ -29,7 +29,7 @@ BUILT = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 CARGO_PROFILE = $(PROFILE:dist=optimised)
 # Crates that only serve tests. Where tests follow, all is built at once: with another selection, dependencies have other features,
 # and half of the workspace is compiled twice.
-TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-object-store daos-seeds daos-sim
+TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-fuzz daos-object-store daos-seeds daos-sim
 # More crates that a build without tests does without.
 LEFT_OUT =
 WITH_TESTS = --workspace --lib --bins --tests
@@ -44,7 +44,7 @@ SIM = cargo run -q --profile optimised -p daos-sim --features planted --
 export PROPTEST_RNG_SEED ?= 1
 
 # What `make test-long` runs.
-LONG = consumers-long costs counts drills ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+LONG = consumers-long costs counts drills upgrade ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals
 
 .PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
@@ -84,9 +84,10 @@ test-long:
 
 lint: harness
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets -- -D warnings
+	cargo clippy --workspace --all-targets --features daos-fuzz/targets -- -D warnings
 	scripts/lint.sh $(STAGE)
 	scripts/layers.py
+	scripts/repository.sh
 	scripts/promtool.sh check rules packaging/prometheus/alerts.yml
 	scripts/promtool.sh test rules packaging/prometheus/alerts_test.yml
 
@@ -109,6 +110,9 @@ disk-drill: setup stage
 
 drills: setup stage
 	compat-tests/drills/run.sh $(STAGE) $(DRILLS)
+
+upgrade: setup stage
+	compat-tests/drills/upgrade.sh $(STAGE)
 
 ageing: setup
 	@$(MAKE) --no-print-directory stage PROFILE=release
