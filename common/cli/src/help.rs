@@ -144,7 +144,7 @@ fn values(info: &Info) -> String {
         Kind::Number(low, high) => format!("{low}..{high}"),
         Kind::Percent(low, high) => format!("{low}%..{high}%"),
         Kind::Size(_, UNBOUNDED.., _) => "SIZE".into(),
-        Kind::Size(low, high, _) => format!("{}..{}", print_size(low), print_size(high)).replace(' ', ""),
+        Kind::Size(low, high, _) => format!("{}..{}", print_size(low), print_size(high)).replace(".0 ", "").replace(' ', ""),
         Kind::Flag => "false|true".into(),
         Kind::Status => "healthy".into(),
         Kind::Label | Kind::Principal | Kind::Acl | Kind::Roots | Kind::Ranks => "TEXT".into(),
@@ -173,7 +173,7 @@ pub fn assert_examples_parse<T: CommandFactory>(helps: &[Help]) {
             while let Some((name, inner)) = matches.subcommand() {
                 (command, matches) = (command.find_subcommand(name).expect("it has matched"), inner);
             }
-            let shown = command.clone().render_help().to_string();
+            let shown = command.clone().term_width(COLUMNS).render_help().to_string();
             assert!(shown.contains(&format!("\n  {line}\n")), "{line} isn't in the help of its command:\n{shown}");
 
             let Some((table, usage)) = help.properties else { continue };
