@@ -78,6 +78,11 @@ class Load:
         wanted = len(self.history()) + 2 * HOT_FILES + 1
         wait_for(f"the load {self.name} goes on", lambda: len(self.history()) >= wanted)
 
+    def end(self):
+        self.history()
+        self.process.kill()
+        self.process.wait()
+
 
 class Site(cluster.Site):
     """Old programs work in an erasure-coded and in a replicated container, and a new one beside the first."""
@@ -119,7 +124,7 @@ def restart(host):
 
 def upgrade(site):
     page = Page()
-    administrator, server, client, pool = page.steps
+    administrator, server, pool, client = page.steps
     with using(OLD):
         site.start()
     page.follow(administrator)
@@ -130,19 +135,18 @@ def upgrade(site):
         page.follow(server, {"daos_server": lambda host=host: restart(host)}, host=host.address)
         site.await_progress()
     site.check_releases(len(site.hosts))
-    page.follow(client, {"daos_agent": site.restart_agent})
-    site.await_progress()
 
     assert ask("pool get-prop tank global_version")[0]["value"] == 4
     shown = page.follow(pool, pool="tank")
     assert re.search(r"\(upgrade_status\) +completed", shown) and re.search(r"\(global_version\) +5", shown), shown
     site.await_progress()
 
+    for load in site.loads:
+        load.end()
+    page.follow(client, {"daos_agent": site.restart_agent})
+
 
 def verify(site):
-    for load in site.loads:
-        load.history()
-        load.process.kill()
     for container in ["files", "replicas"]:
         for release in [OLD, NEW]:
             with using(release):
@@ -165,6 +169,7 @@ def play(top):
         print(attempt("dmg system health").stdout)
         raise
     done = [it for load in site.loads for it in operations(load.out.read_text())]
+    assert {it.outcome for it in done} == {"ok"}
     longest = max(float(it.seconds) for it in done)
     print(f"upgrade: {len(done)} operations, none failed, the longest {longest:.1f} s; {time.monotonic() - began:.0f} s in all")
 
