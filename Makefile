@@ -6,7 +6,7 @@
 # make wheel, make tarball, make rpms  the same for any Linux with glibc 2.28, in target/packages; PROFILE=dist. They need micromamba
 #
 # make check      format, lints, unit tests: some minutes
-# make test       that, system tests, short simulator runs, the ABI, compatibility with releases, the main consumers
+# make test       that, rustdoc, system tests, short simulator runs, the ABI, compatibility with releases, the main consumers
 # make test-long  all other tests: hours
 # make fixtures NAME=release  records stored systems, formats and interfaces that later versions have to keep
 #
@@ -47,7 +47,7 @@ export PROPTEST_RNG_SEED ?= 1
 LONG = consumers-long costs counts drills upgrade ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals
 
-.PHONY: help setup build stage harness check test test-long lint unit system disk-drill abi released fixtures consumers io500 demo install \
+.PHONY: help setup build stage harness check test test-long lint rustdoc unit system disk-drill abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
 
 # Each step keeps all cores busy by itself.
@@ -75,7 +75,7 @@ harness: setup stage
 check: lint unit
 	@echo "make check: all passed"
 
-test: check system disk-drill abi released consumers
+test: check rustdoc system disk-drill abi released consumers
 	@echo "make test: all passed"
 
 test-long:
@@ -90,6 +90,10 @@ lint: harness
 	scripts/repository.sh
 	scripts/promtool.sh check rules packaging/prometheus/alerts.yml
 	scripts/promtool.sh test rules packaging/prometheus/alerts_test.yml
+
+# With examples, dependencies have the features with which `lint` has checked them. libdaos-common has the library name of daos-common.
+rustdoc: setup
+	cargo doc --workspace --exclude libdaos-common --no-deps --lib --examples
 
 # .config/nextest.toml says which tests belong to which tier.
 unit: harness
