@@ -144,7 +144,9 @@ fn values(info: &Info) -> String {
         Kind::Number(low, high) => format!("{low}..{high}"),
         Kind::Percent(low, high) => format!("{low}%..{high}%"),
         Kind::Size(_, UNBOUNDED.., _) => "SIZE".into(),
-        Kind::Size(low, high, _) => format!("{}..{}", print_size(low), print_size(high)).replace(".0 ", "").replace(' ', ""),
+        Kind::Size(low, high, _) => {
+            format!("{}..{}", print_size(low), print_size(high)).replace(".0 ", "").replace(' ', "")
+        }
         Kind::Flag => "false|true".into(),
         Kind::Status => "healthy".into(),
         Kind::Label | Kind::Principal | Kind::Acl | Kind::Roots | Kind::Ranks => "TEXT".into(),
