@@ -8,6 +8,7 @@ use daos_server::access::guard::Guard;
 use daos_server::config;
 use daos_server::daemon::{Running, bind_control, start};
 use daos_server::mgmt::join::join;
+use daos_server::system::replica::startup::History;
 use http_body_util::Full;
 use libfuzzer_sys::fuzz_target;
 use std::cell::RefCell;
@@ -87,7 +88,7 @@ async fn serve() -> Running {
     let config = daos_proto::yaml::parse(&text, path).and_then(|raw| config::resolve(raw, path)).expect("a sound file");
     let listener = bind_control(&config).await.expect("a free port");
     let running = start(config, listener).await.expect("a server");
-    running.server.open_system().expect("a database");
+    running.server.open_system(History::None).expect("a database");
     let begun = Instant::now();
     while running.server.system().is_err() {
         assert!(begun.elapsed() < Duration::from_secs(15), "no leader");

@@ -39,7 +39,7 @@ fn again<T: Serialize + for<'a> Deserialize<'a>>(body: &[u8]) -> Option<T> {
 }
 
 macro_rules! messages {
-    ($($name:ty),* $(,)?) => { &[$(|body: &[u8]| drop(again::<$name>(body)),)*] };
+    ($($name:ty),* $(,)?) => { &[$(|body: &[u8]| _ = again::<$name>(body),)*] };
 }
 
 /// By the first byte of an input; new ones come last.

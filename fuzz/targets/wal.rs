@@ -118,8 +118,7 @@ fn disk() -> Vec<u8> {
         run();
         run();
     }
-    let disk = log.disk.borrow().clone();
-    disk
+    log.disk.borrow().clone()
 }
 
 thread_local! {
