@@ -11,6 +11,21 @@ import unittest
 from pathlib import Path
 
 WRITE = [sys.executable, "-c", "import h5py; h5py.File('out.h5', 'w')['x'] = 1"]
+SHRINK_TOGETHER = """
+import time, h5py
+from mpi4py import MPI
+
+rank = MPI.COMM_WORLD.rank
+with h5py.File("shrunk.h5", "w", driver="mpio", comm=MPI.COMM_WORLD) as file:
+    rows = file.create_dataset("rows", (4, 1 << 20), "i8", maxshape=(None, 1 << 20), fillvalue=7)
+    time.sleep(rank)
+    rows[2 * rank : 2 * rank + 2] = 1
+    rows.resize(1, axis=0)
+    rows.resize(4, axis=0)
+    rows[2 + rank, 0] = 5
+    MPI.COMM_WORLD.Barrier()
+    assert rows[:, 0].tolist() == [1, 7, 5, 5] and (rows[0] == 1).all() and (rows[1:, 1:] == 7).all()
+"""
 
 
 class Launcher(unittest.TestCase):
@@ -80,6 +95,11 @@ class Launcher(unittest.TestCase):
     def test_missing_pool(self) -> None:
         self.assert_refused(self.launch("--pool", "none", *WRITE), 'pool "none"', "DER_NONEXIST")
         self.assert_refused(self.start("env", "-u", "DAOS_POOL", "daos_hdf5", *WRITE), "--pool")
+
+    def test_shrinking_under_mpi(self) -> None:
+        """What is cut off stays away, also what a slow rank has written just before."""
+        result = self.launch("mpiexec", "-n", "2", sys.executable, "-c", SHRINK_TOGETHER)
+        self.assertEqual(result.returncode, 0, result.stderr)
 
     def test_wheel_with_its_own_hdf5(self) -> None:
         wheel = self.directory / "wheel"

@@ -3,12 +3,13 @@
 //!
 //! Cost: that part is read once, and blocks of it that hold anything else than the fill value are written.
 //!
-//! Files with the `mpio` driver are left alone: a slow rank would erase what a fast one has written after growing again.
+//! With the `mpio` driver the ranks share the work, between two barriers: no earlier write lands after it, and no later one before.
 
 use crate::contents::{BLOCK_BYTES, blocks};
+use crate::file_ids;
 use crate::hdf5::{self, Open, done};
+use crate::ranks::Ranks;
 use crate::types::{DEFAULT, FAILED, Id, RANK_MAX, Status};
-use crate::{file_ids, files};
 use std::ffi::c_int;
 use std::ptr::{null, null_mut};
 
@@ -33,20 +34,34 @@ fn resize(dataset: Id, old: &[u64], new: &[u64]) -> Option<()> {
     let set = |shape: &[u64]| done(unsafe { hdf5::H5Dset_extent(dataset, shape.as_ptr()) });
     // First, so that nothing is erased for an extent that is refused.
     set(new)?;
-    if old.iter().zip(new).all(|(old, new)| old <= new) || is_collective(dataset)? {
+    if old.iter().zip(new).all(|(old, new)| old <= new) {
         return Some(());
     }
+    let ranks = ranks_of(dataset)?;
+    ranks.barrier();
     set(old)?;
+    let erased = erase(dataset, old, new, &ranks);
+    // Also after a failure: the other ranks wait for this one.
+    ranks.barrier();
+    if erased.is_none() {
+        hdf5::preserving_errors(|| _ = set(new));
+        return None;
+    }
+    set(new)
+}
+
+/// Erases this rank's share of what lies within the old shape and outside the new one.
+fn erase(dataset: Id, old: &[u64], new: &[u64], ranks: &Ranks) -> Option<()> {
     let (eraser, mut kept) = (Eraser::new(dataset)?, old.to_vec());
     for axis in (0..old.len()).filter(|&axis| new[axis] < old[axis]) {
         let mut cut = kept.clone();
         (cut[axis], kept[axis]) = (old[axis] - new[axis], new[axis]);
-        for (mut start, count) in blocks(&cut, BLOCK_BYTES / eraser.element_bytes as u64) {
+        for (mut start, count) in ranks.share(blocks(&cut, BLOCK_BYTES / eraser.element_bytes as u64)) {
             start[axis] += new[axis];
             eraser.erase(&start, &count)?;
         }
     }
-    set(new)
+    Some(())
 }
 
 fn shape_of(dataset: Id) -> Option<Vec<u64>> {
@@ -58,10 +73,10 @@ fn shape_of(dataset: Id) -> Option<Vec<u64>> {
     Some(shape[..usize::try_from(rank).ok()?].to_vec())
 }
 
-fn is_collective(dataset: Id) -> Option<bool> {
+fn ranks_of(dataset: Id) -> Option<Ranks> {
     // SAFETY: HDF5 checks IDs.
     let fapl = unsafe { Open::new(hdf5::H5Fget_access_plist(Open::new(file_ids::H5Iget_file_id(dataset))?.0))? };
-    Some(files::has_mpi_driver(fapl.0))
+    Ranks::of(fapl.0)
 }
 
 /// Writes a dataset's fill value.

@@ -17,6 +17,7 @@
 //! | `names` | `H5Iget_name` |
 //! | `references`, `datasets`, `attributes` | what the connector lacks, refused with a reason |
 //! | `selections` | the offsets of selections |
+//! | `ranks` | the MPI ranks of a collective call |
 //! | `extents` | erasing what shrinking cuts off |
 //! | `copy`, `contents` | `H5Ocopy`: the hierarchy; the values |
 //! | `maps` | the one function of the map API that the connector calls |
@@ -43,6 +44,7 @@ mod maps;
 mod names;
 mod objects;
 mod plugin;
+mod ranks;
 mod references;
 mod selections;
 mod types;
