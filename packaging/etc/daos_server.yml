@@ -5,7 +5,7 @@
 name: daos_server
 port: 10001
 
-# Hosts of the system's database: one, or an odd number of them; the same on all hosts. Fixed once storage is formatted.
+# Hosts of the system's database: one, or an odd number of them; the same on all hosts. To change them, see docs/administration.md.
 mgmt_svc_replicas: [localhost]
 
 # telemetry_port: 9191

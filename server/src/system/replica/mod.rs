@@ -3,7 +3,7 @@
 //!
 //! The first of `mgmt_svc_replicas` founds the database, unless another one has it already. The leader adds the others as soon as they
 //! answer, which they do once their storage is formatted, and two at a time. One whose storage was formatted anew comes back under
-//! another number, in place of the old. One whose disk fails or hangs leaves service, and tries again each second ([`startup`]).
+//! another number, in place of the old; a new host takes the place of one that is no longer configured. One whose disk fails or hangs leaves service, and tries again each second ([`startup`]).
 
 pub(crate) mod disk;
 pub mod files;
@@ -454,8 +454,12 @@ impl Replica<'_> {
     async fn take_in_present(&self) -> Result<()> {
         self.raft.finish_change().await?;
         let (mut voters, mut ready) = (self.voters(), Vec::new());
+        let mut unlisted = voters.clone();
+        unlisted.retain(|id, address| *id != self.id && !self.place.replicas.contains(address));
         for address in self.place.others() {
             let Ok(other) = self.network.hello(address, HELLO).await else { continue };
+            // It may be listed under another name.
+            unlisted.remove(&other.replica);
             if !voters.contains_key(&other.replica) {
                 self.add_learner(&other, address).await.map_err(|error| error.at(address))?;
                 ready.push((other.replica, address));
@@ -463,7 +467,10 @@ impl Replica<'_> {
         }
         for (replica, address) in &ready {
             // Whoever had this address before has lost its storage.
-            voters.retain(|_, known| known != *address);
+            let former = voters.iter().find(|(_, known)| known == address).map(|(id, _)| *id);
+            if let Some(replaced) = former.or_else(|| unlisted.pop_first().map(|(id, _)| id)) {
+                voters.remove(&replaced);
+            }
             voters.insert(*replica, (*address).clone());
         }
         if voters.len().is_multiple_of(2)

@@ -248,6 +248,27 @@ async fn acknowledged_changes_outlive_leaders() {
     agree(&hosts, &model).await;
 }
 
+/// Aim: a host that the configuration names in the place of a lost one gets its vote, so the service survives the next loss.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_host_replaces_one_that_is_no_longer_configured() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut hosts = hosts(dir.path(), 4).await;
+    let addresses = hosts[0].place.replicas.clone();
+    hosts.iter_mut().for_each(|host| host.place.replicas = addresses[..3].to_vec());
+    hosts[..3].iter().for_each(Host::start);
+    until("three voters", || hosts[..3].iter().all(|host| host.system().unwrap().standing().voters == 3)).await;
+    set(&hosts, "key", 1).await;
+
+    hosts[..3].iter().for_each(Host::kill);
+    hosts.iter_mut().for_each(|host| host.place.replicas = addresses[1..].to_vec());
+    hosts[1..].iter().for_each(Host::start);
+    let has_moved = |host: &Host| host.system().map(|it| it.standing()).is_some_and(|it| it.is_voter && it.voters == 3);
+    until("the new host's vote", || hosts[1..].iter().all(has_moved)).await;
+    hosts[1].kill();
+    set(&hosts, "key", 2).await;
+    agree(&hosts[2..], &BTreeMap::from([("key".into(), "2".into())])).await;
+}
+
 async fn until(what: &str, holds: impl Fn() -> bool) {
     let began = Instant::now();
     while !holds() {
