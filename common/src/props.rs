@@ -513,6 +513,14 @@ pub fn validate_all(props: &[Prop]) -> Result<()> {
     Ok(())
 }
 
+/// The size from which a pool's values go to the data tier. With `data_thresh` 0, none does.
+pub fn data_threshold_bytes(pool: &[Prop]) -> u64 {
+    match number(pool, po::DATA_THRESH) {
+        0 => u64::MAX,
+        bytes => bytes,
+    }
+}
+
 /// A warning if a property is stored and shown, but has no effect with this value.
 pub fn without_effect(prop: &Prop) -> Option<String> {
     let why = match (prop.number, &prop.value) {
@@ -522,6 +530,7 @@ pub fn without_effect(prop: &Prop) -> Option<String> {
         }
         (po::CHECKPOINT_MODE | po::CHECKPOINT_FREQ | po::CHECKPOINT_THRESH, _) => "checkpoints follow the WAL's use",
         (po::SVC_OPS_ENABLED | po::SVC_OPS_ENTRY_AGE, _) => "the pool service needs no table of resent operations",
+        (po::RECLAIM, PropValue::Number(2..)) => "snapshot, batch and time are all the same as lazy",
         (po::REINT_MODE, PropValue::Number(1)) => "a reintegrated target always gets the data that it has missed",
         _ => return None,
     };
@@ -529,7 +538,7 @@ pub fn without_effect(prop: &Prop) -> Option<String> {
     Some(format!("property {} has no effect: {why}", info.key))
 }
 
-/// A warning if a container's properties ask for encryption or compression, but its data is stored as written. Release acb0200 made
+/// A warning if a container's properties ask for encryption or compression, but its data is stored as written. Release 0.1 made
 /// such containers.
 pub fn stored_as_written(container: &[Prop]) -> Option<&'static str> {
     match (number(container, co::ENCRYPT), number(container, co::COMPRESS)) {

@@ -45,6 +45,8 @@ pub struct Health {
     pub rebuild_reserve: u8,
     /// Some container has lost data. The records ([`crate::lost::LostData`]) have a message of their own. Since version 22.
     pub has_lost_data: bool,
+    /// The size from which values go to the data tier (`data_thresh`). Since version 25; without it, as when the store was made.
+    pub data_threshold_bytes: Option<u64>,
 }
 
 /// The outages of a pool, and the containers that have not recovered from them.

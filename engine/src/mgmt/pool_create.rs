@@ -44,7 +44,7 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
         pool,
         scm_bytes,
         data_bytes,
-        data_threshold_bytes: props::number(&props, po::DATA_THRESH),
+        data_threshold_bytes: props::data_threshold_bytes(&props),
         meta_in_part: is_in_part(&request),
         service_ranks: service_ranks(&service, &map, &props),
     };

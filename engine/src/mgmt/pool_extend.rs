@@ -5,7 +5,6 @@ use super::pool_create::{known, tier_bytes, until_known};
 use crate::pool::service::PoolService;
 use crate::pool_map::reintegration::LastCopy;
 use crate::service::state::Service;
-use daos_common::props::po;
 use daos_common::{Rank, Result, props};
 use daos_proto::mgmt;
 use daos_wire::Opcode;
@@ -50,7 +49,7 @@ fn shares(service: &Service, pool: &PoolService, bytes: &[u64]) -> Result<Target
         pool: pool.db.pool(),
         scm_bytes,
         data_bytes,
-        data_threshold_bytes: props::number(&pool.db.props(), po::DATA_THRESH),
+        data_threshold_bytes: props::data_threshold_bytes(&pool.db.props()),
         meta_in_part: blobs.keys().any(|id| id.pool == pool.db.pool() && id.kind == daos_blob::Kind::Memory),
         service_ranks: pool.db.service_ranks(),
     })

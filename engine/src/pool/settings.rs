@@ -23,11 +23,12 @@ impl PoolService {
         }
         let mut all = self.db.props();
         props::merge(&mut all, changes);
-        let has_new_reserve = props::number(&all, po::SPACE_RB) != props::number(&self.db.props(), po::SPACE_RB);
-        if !has_new_reserve {
+        let before = self.db.props();
+        let is_same = |number| props::number(&all, number) == props::number(&before, number);
+        if is_same(po::SPACE_RB) && is_same(po::DATA_THRESH) {
             return self.db.change(vec![Change::Props(all)]);
         }
-        // Targets get it with the map.
+        // Targets get these two with the map.
         let mut map = self.db.map();
         map.next_version()?;
         self.pool_map.publish(cluster, map, self.pool_map.losses(), vec![Change::Props(all)]).await
@@ -44,7 +45,7 @@ impl PoolService {
     /// Changes the ACL.
     ///
     /// # Errors
-    /// `INVAL`: a permission that means nothing on a pool; what `edit` says; `NOSPACE`.
+    /// `INVAL`: the list would be malformed or too long; what `edit` says; `NOSPACE`.
     pub fn change_acl(&self, edit: impl FnOnce(&mut Acl) -> Result<()>) -> Result<(Ownership, Acl)> {
         let (owner, mut acl) = self.db.security()?;
         edit(&mut acl)?;

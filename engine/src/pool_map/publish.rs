@@ -107,6 +107,7 @@ impl MapService {
             accepted: self.accepted(&map),
             rebuild_reserve,
             has_lost_data,
+            data_threshold_bytes: Some(daos_common::props::data_threshold_bytes(&self.db.state.borrow().props)),
         };
         PoolMapReply { pool: self.db.pool, map, health }
     }

@@ -113,7 +113,11 @@ impl Target {
         if shard.map.learn(news) {
             absence.into_iter().for_each(|until| shard.note_absence(until));
             if let Some(store) = shard.open_store() {
-                store.vos.set_rebuild_reserve(shard.map.health().rebuild_reserve);
+                let health = shard.map.health();
+                store.vos.set_rebuild_reserve(health.rebuild_reserve);
+                if let Some(bytes) = health.data_threshold_bytes {
+                    store.vos.set_blob_threshold(bytes);
+                }
             }
             shard.scan_cache.clear();
             shard.offers.clear();

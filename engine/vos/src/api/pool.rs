@@ -182,6 +182,11 @@ impl VosPool {
         self.inner.state.borrow_mut().space.set_rebuild_reserve(percent);
     }
 
+    /// Overrides [`crate::PoolConfig::blob_threshold_bytes`] for later updates and aggregation. It isn't stored.
+    pub fn set_blob_threshold(&self, bytes: u64) {
+        self.inner.state.borrow_mut().blob_threshold_bytes = bytes;
+    }
+
     /// An epoch that every one ever committed here is at or below, also those of data that is gone; 0 in a new store.
     /// A clock that gives epochs to this store must be later than it, or new versions are hidden behind old ones.
     ///

@@ -618,6 +618,8 @@ pub(crate) struct State {
     pub(crate) unsettled: Unsettled,
     /// What [`State::maintain`] has freed, beyond what it took.
     pub(crate) reclaimed: TierBytes,
+    /// The size from which values go to the data tier; at first that of the header.
+    pub(crate) blob_threshold_bytes: u64,
 }
 
 impl State {
@@ -626,6 +628,7 @@ impl State {
         let (pending, index, object_frees, unsettled) = Default::default();
         Ok(State {
             space: Allocator::load(&arena)?,
+            blob_threshold_bytes: arena.layout().blob_threshold_bytes,
             arena,
             pending,
             index,
@@ -646,8 +649,8 @@ impl State {
     pub(crate) fn tier_of(&self, len: u64) -> Tier {
         let layout = self.arena.layout();
         let is_large = match layout.format {
-            Format::V8 => len > layout.blob_threshold_bytes,
-            Format::V9 => len >= layout.blob_threshold_bytes,
+            Format::V8 => len > self.blob_threshold_bytes,
+            Format::V9 => len >= self.blob_threshold_bytes,
         };
         if is_large && layout.blob_units != 0 { Tier::Blob } else { Tier::Arena }
     }
