@@ -79,6 +79,18 @@ impl Pool {
         Pool::open(pool, system, if write { flags::OPEN_RW } else { flags::OPEN_RO })
     }
 
+    /// Connects for writing if the pool's ACL allows that, and otherwise for reading. The latter is enough to write into a container
+    /// whose own ACL allows it.
+    ///
+    /// # Errors
+    /// As [`Pool::connect`].
+    pub fn connect_as_permitted(pool: &str, system: Option<&str>) -> Result<Pool> {
+        match Pool::connect(pool, system, true) {
+            Err(error) if error.code() == Der::NO_PERM => Pool::connect(pool, system, false),
+            connected => connected,
+        }
+    }
+
     /// Connects for reading and writing to a pool that nobody else is connected to, and keeps it so.
     ///
     /// # Errors

@@ -148,7 +148,7 @@ impl Session {
 /// Pool and container, and how to mount it.
 fn connect(pool: &str, container: &str, write: bool) -> Result<(Pool, Container, i32), Error> {
     let (bits, access) = if write { (flags::OPEN_RW, libc::O_RDWR) } else { (flags::OPEN_RO, libc::O_RDONLY) };
-    let pool = Pool::connect(pool, None, write)?;
+    let pool = if write { Pool::connect_as_permitted(pool, None) } else { Pool::connect(pool, None, false) }?;
     let cont = Container::open(pool.as_ref(), container, bits as u32)?;
     Ok((pool, cont, access))
 }

@@ -1,8 +1,27 @@
 //! Access control lists as people read and write them.
 
-use daos_common::acl::{Acl, Principal};
+use daos_common::acl::{Acl, Principal, perm};
 use daos_common::{Der, Error, Result};
 use std::path::Path;
+
+/// What a list is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Resource {
+    /// A pool.
+    Pool,
+    /// A container.
+    Container,
+}
+
+impl Resource {
+    /// The permissions that have an effect on it, and those in words.
+    fn permissions(self) -> (u64, &'static str) {
+        match self {
+            Resource::Pool => (perm::POOL_ALL, "a pool has only r, w, c, d and t"),
+            Resource::Container => (perm::CONT_ALL, "a container has only r, w, d, t, T, a, A and o"),
+        }
+    }
+}
 
 /// A list in the form of a file; `verbose` puts each entry in words, too.
 pub fn text(owner: &str, group: &str, entries: &[String], verbose: bool) -> String {
@@ -59,8 +78,8 @@ fn explain(entry: &str) -> String {
 ///
 /// # Errors
 /// What the file system says, and as [`parse`]; all name the file.
-pub fn read(path: &Path) -> Result<Acl> {
-    let acl = daos_proto::text_file::read(path).and_then(|text| parse(&text));
+pub fn read(path: &Path, resource: Resource) -> Result<Acl> {
+    let acl = daos_proto::text_file::read(path).and_then(|text| parse(&text, resource));
     acl.map_err(|error| error.at(format!("ACL file {}", path.display())))
 }
 
@@ -68,7 +87,7 @@ pub fn read(path: &Path) -> Result<Acl> {
 ///
 /// # Errors
 /// `INVAL` naming the line that is wrong; also for no entry at all, which is what a failed export leaves.
-pub fn parse(text: &str) -> Result<Acl> {
+pub fn parse(text: &str, resource: Resource) -> Result<Acl> {
     let tidy = |line: &str| {
         let entry = line.split(" #").next().unwrap_or(line);
         entry.split(':').map(str::trim).collect::<Vec<_>>().join(":")
@@ -81,6 +100,10 @@ pub fn parse(text: &str) -> Result<Acl> {
         let (name, special) = (entry.principal.name(), entry.principal.name().to_ascii_uppercase());
         if special != name && Principal::parse(&special).is_ok() {
             crate::warn(&format!("{name} is taken for an account of that name; the special principal is {special}"));
+        }
+        let (effective, which) = resource.permissions();
+        if entry.allow & !effective != 0 {
+            crate::warn(&format!("some permissions of {name} have no effect: {which}"));
         }
     }
     Ok(acl)
@@ -113,11 +136,14 @@ mod tests {
     /// Aim: spaces and comments change nothing, and a list without entries is refused.
     #[test]
     fn as_typed() {
+        let parse = |text| parse(text, Resource::Pool);
         let typed = parse("# mine\n A : : joe@ : rw  # reads and writes\n\nA:G:\tGROUP@:r\t\n").unwrap();
         assert_eq!(typed.to_texts().unwrap(), ["A::joe@:rw", "A:G:GROUP@:r"]);
         for empty in ["", "\n\n", "# Entries:\n#   None\n"] {
             assert!(parse(empty).unwrap_err().message().contains("no entry"));
         }
         assert!(parse("A::joe@:rw\na::ann@:RW").unwrap_err().message().starts_with("line 2"));
+        let message = parse("A::bob:rw").unwrap_err().message().to_owned();
+        assert!(message.ends_with(r#""A::bob:rw": principal "bob" has not the form name@[domain]"#), "{message}");
     }
 }

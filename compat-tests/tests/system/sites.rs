@@ -80,9 +80,49 @@ fn output_and_refusals() {
     assert!(low.contains("domain") && !low.contains("disk"), "{low}");
     let warned = said(&system, "daos cont create dev small --properties dedup:hash 2>&1");
     assert_eq!(warned.matches("dedup has no effect").count(), 1, "{warned}");
+    for line in [
+        "dmg pool set-prop dev reclaim:batch",
+        "dmg pool update-acl dev --entry A::bin@:ra",
+        "daos cont update-acl dev dev --entry A::bin@:rc",
+    ] {
+        assert!(said(&system, &format!("{line} 2>&1")).contains("no effect"), "{line}");
+    }
 }
 
-/// Aim: files of `--preserve-props` are read that libhdf5 has written in upstream's form, and release acb0200 as JSON; ours are HDF5,
+/// Aim: who may only read a pool writes into a container whose ACL allows it, but creates none.
+#[test]
+fn writers_need_only_read_the_pool() {
+    let system = System::start_in_memory(&[]);
+    said(&system, "echo A::OWNER@:r > acl; dmg pool overwrite-acl dev --acl-file acl");
+    said(
+        &system,
+        "mkdir tree; echo x > tree/x; daos fs copy -s tree -d daos://dev/dev; daos cont set-attr dev dev a:b",
+    );
+    let preloaded = format!("LD_PRELOAD={}/lib/libpil4dfs.so", stage().display());
+    let mount = "D_IL_MOUNT_POINT=/daos-dev D_IL_POOL=dev D_IL_CONTAINER=dev";
+    said(&system, &format!("{mount} {preloaded} cp /daos-dev/tree/x /daos-dev/y"));
+    assert_eq!(said(&system, "daos fs copy -s daos://dev/dev -d back >&2; cat back/y"), "x\n");
+    assert!(refusal(&system, "daos cont create dev other").contains("DER_NO_PERM"));
+}
+
+/// Aim: a change of `data_thresh` decides the tier of what is written afterwards, and 0 keeps all in the memory tier.
+#[test]
+fn data_threshold_changes() {
+    const FILE_BYTES: u64 = 4 << 20;
+    let system = System::start(&["--size", "512M", "--data-size", "1G"]);
+    said(&system, &format!("head -c {FILE_BYTES} /dev/urandom > file"));
+    let free = |tier: usize| {
+        envelope(&system, "dmg -j pool query dev")["response"]["tier_stats"][tier]["free"].as_u64().unwrap()
+    };
+    for (threshold, tier) in [("0", 0), ("4KiB", 1), ("2MiB", 0)] {
+        said(&system, &format!("dmg pool set-prop dev data_thresh:{threshold}"));
+        let before = free(tier);
+        said(&system, &format!("daos fs copy -s file -d daos://dev/dev/{threshold}"));
+        assert!(before.saturating_sub(free(tier)) > FILE_BYTES / 2, "{threshold}");
+    }
+}
+
+/// Aim: files of `--preserve-props` are read that libhdf5 has written in upstream's form, and release 0.1 as JSON; ours are HDF5,
 /// and a damaged one is refused before a container is made.
 #[test]
 fn files_of_properties() {

@@ -152,7 +152,7 @@ impl Tool {
     }
 
     pub fn overwrite_acl(&self, which: &ContArgs, file: &Path) -> Result<Outcome> {
-        let acl = acl::read(file)?;
+        let acl = acl::read(file, acl::Resource::Container)?;
         self.on_cont(which, Open::Write, |cont, _| {
             cont.overwrite_acl(&acl)?;
             view::access(&cont.access()?, false)
@@ -161,8 +161,8 @@ impl Tool {
 
     pub fn update_acl(&self, which: &ContArgs, entry: Option<&str>, file: Option<&Path>) -> Result<Outcome> {
         let acl = match (entry, file) {
-            (Some(entry), _) => acl::parse(entry).map_err(|error| error.at("--entry"))?,
-            (None, Some(file)) => acl::read(file)?,
+            (Some(entry), _) => acl::parse(entry, acl::Resource::Container).map_err(|error| error.at("--entry"))?,
+            (None, Some(file)) => acl::read(file, acl::Resource::Container)?,
             (None, None) => return Err(Der::INVAL.err("give --entry or --acl-file")),
         };
         self.on_cont(which, Open::Write, |cont, _| {
@@ -264,7 +264,7 @@ fn create_props(wanted: &ContCreate, layout: u64) -> Result<Vec<Prop>> {
         add(co::OWNER_GROUP, PropValue::Text(options::principal(group)));
     }
     if let Some(path) = &wanted.acl_file {
-        add(co::ACL, PropValue::Bytes(acl::read(path)?.to_bytes()));
+        add(co::ACL, PropValue::Bytes(acl::read(path, acl::Resource::Container)?.to_bytes()));
     }
     if let Some(label) = &wanted.label {
         check_label(label).map_err(|error| error.at("container"))?;

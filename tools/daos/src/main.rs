@@ -226,10 +226,13 @@ impl Tool {
         }
     }
 
-    /// Connects to a pool by label or UUID.
+    /// Connects to a pool by label or UUID. A user who may only read the pool can still write into containers.
     fn connect(&self, pool: &str, write: bool) -> Result<Pool> {
         options::check_name(pool, "pool")?;
-        Pool::connect(pool, self.system.as_deref(), write).map_err(|error| error.at(format!("pool {pool}")))
+        let system = self.system.as_deref();
+        let connected =
+            if write { Pool::connect_as_permitted(pool, system) } else { Pool::connect(pool, system, false) };
+        connected.map_err(|error| error.at(format!("pool {pool}")))
     }
 
     /// Opens a container and does something with it; `work` gets the handle and what to call it.

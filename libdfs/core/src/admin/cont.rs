@@ -98,7 +98,8 @@ pub fn connect(
     props: PropList,
 ) -> Result<Dfs> {
     let writable = open_flags & libc::O_ACCMODE == libc::O_RDWR && matches!(moment, Moment::Newest);
-    let pool = Pool::connect(pool_name, system, writable)?;
+    let pool =
+        if writable { Pool::connect_as_permitted(pool_name, system) } else { Pool::connect(pool_name, system, false) }?;
     let bits = if writable { flags::OPEN_RW } else { flags::OPEN_RO } as u32;
     let opened = match Container::open(pool.as_ref(), cont_name, bits) {
         Err(error) if error.code() == Der::NONEXIST && open_flags & libc::O_CREAT != 0 => {

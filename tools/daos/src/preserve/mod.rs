@@ -1,7 +1,7 @@
 //! The file of `filesystem copy --preserve-props`: what a container has besides files, for its way through a file system
 //! that has no place for it.
 //!
-//! It is written in upstream's form ([`hdf5`]). Release acb0200 wrote JSON, which is still read:
+//! It is written in upstream's form ([`hdf5`]). Release 0.1 wrote JSON, which is still read:
 //! `{"properties": {KEY: number, text or list of access control entries}, "attributes": {NAME: bytes in hexadecimal}}`.
 
 mod hdf5;
@@ -76,7 +76,7 @@ impl Character {
         Ok(found)
     }
 
-    /// Upstream and release acb0200 stored this property beside clear text. Only the copy of an encrypted container gets it, with a new key.
+    /// Upstream and release 0.1 stored this property beside clear text. Only the copy of an encrypted container gets it, with a new key.
     fn drop_encryption(&mut self) {
         for prop in self.props.extract_if(.., |prop| prop.number == co::ENCRYPT && !self.is_encrypted) {
             if prop.value != PropValue::Number(0) {

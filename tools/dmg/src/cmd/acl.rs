@@ -3,6 +3,7 @@
 use crate::context::{CALL_TIMEOUT, Context};
 use clap::Args;
 use daos_cli::Outcome;
+use daos_cli::acl::Resource;
 use daos_common::acl::Principal;
 use daos_common::{Error, Result};
 use daos_proto::mgmt::{AccessControlList, AclResp, DeleteAclReq, GetAclReq, ModifyAclReq};
@@ -165,11 +166,11 @@ fn list_text(acl: &AccessControlList, verbose: bool) -> String {
 /// # Errors
 /// As [`daos_cli::acl::read`].
 pub fn read_file(path: &Path) -> Result<Vec<String>> {
-    daos_cli::acl::read(path)?.to_texts()
+    daos_cli::acl::read(path, Resource::Pool)?.to_texts()
 }
 
 fn parse_entries(text: &str) -> Result<Vec<String>> {
-    daos_cli::acl::parse(text)?.to_texts()
+    daos_cli::acl::parse(text, Resource::Pool)?.to_texts()
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::base::users::User;
 use daos_api::{Container, Pool, PropList};
 use daos_common::acl::{self, Acl, Entry, PoolAccess, Principal, perm};
 use daos_common::props::{co, po};
-use daos_common::{Der, flags, label};
+use daos_common::{flags, label};
 use daos_dfs::admin::cont;
 use daos_dfs::errno::Errno;
 use daos_dfs::layout::superblock::Attributes;
@@ -54,11 +54,7 @@ struct Connection {
 impl Connection {
     /// Connects, only for reading if the gateway may not make containers.
     fn open(name: &str) -> daos_common::Result<Connection> {
-        let pool = match Pool::connect(name, None, true) {
-            Err(error) if error.code() == Der::NO_PERM => Pool::connect(name, None, false),
-            connected => connected,
-        };
-        Connection::query(Arc::new(pool?))
+        Connection::query(Arc::new(Pool::connect_as_permitted(name, None)?))
     }
 
     fn query(pool: Arc<Pool>) -> daos_common::Result<Connection> {
