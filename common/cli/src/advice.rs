@@ -51,7 +51,8 @@ pub(crate) fn advice(code: Der) -> Option<&'static str> {
         Der::DF_INCOMPT => {
             "what is stored was written by another version: use that version, or format again (destroys the data)"
         }
-        Der::STALE | Der::NOTLEADER | Der::SHUTDOWN => "the service moves to another engine: try again in a moment",
+        Der::STALE | Der::SHUTDOWN => "the service moves to another engine: try again in a moment",
+        Der::NOTLEADER => "try again in a moment; if the service still has no leader, start a majority of its replicas",
         Der::NOTREPLICA => "this host doesn't hold the system's database: name one of mgmt_svc_replicas in `hostlist`",
         Der::NO_SERVICE => "no engine that could answer is up: see `dmg system query`, and start or format what isn't",
         Der::TX_RESTART => "others changed the same data at the same time: do it again",

@@ -222,7 +222,7 @@ impl Entry {
         let flags = bits(flags, FLAG_LETTERS).ok_or_else(|| wrong("flags are G, S, F, P"))? as u16;
         let permissions =
             bits(permissions, PERM_LETTERS).ok_or_else(|| wrong("permissions are r, w, c, d, t, T, a, A, o"))?;
-        check_principal(identity).map_err(|error| error.at(wrong("").message()))?;
+        check_principal(identity).map_err(|error| wrong(error.message()))?;
         let principal = match identity {
             "OWNER@" => Principal::Owner,
             "GROUP@" => Principal::OwnerGroup,

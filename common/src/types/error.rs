@@ -372,7 +372,11 @@ impl From<std::io::Error> for Error {
             _ => Der::IO,
         };
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-        Error::new(code, error.to_string()).with_cause(inner.map(Error::as_cause))
+        let message = match inner {
+            Some(inner) if inner.code() == code => inner.message().to_owned(),
+            _ => error.to_string(),
+        };
+        Error::new(code, message).with_cause(inner.map(Error::as_cause))
     }
 }
 
@@ -396,6 +400,13 @@ impl std::error::Error for Error {}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Aim: an error that has passed through `io::Error` names its code once.
+    #[test]
+    fn through_io_error() {
+        let wrapped = std::io::Error::new(std::io::ErrorKind::StorageFull, Der::NOSPACE.err("target 3 is full"));
+        assert_eq!(Error::from(wrapped).to_string(), "target 3 is full [DER_NOSPACE(-1007)]");
+    }
 
     /// Aim: numbers of either sign find their code, and the table is in ascending order without repeats.
     #[test]

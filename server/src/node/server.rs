@@ -72,9 +72,7 @@ impl Server {
     pub fn replica(&self) -> Result<Arc<System>> {
         if !self.is_replica {
             let replicas = self.config.replicas.join(", ");
-            return Err(
-                Der::NOTREPLICA.err(format!("{} isn't a management service replica; ask {replicas}", self.address))
-            );
+            return Err(Der::NOTREPLICA.err(format!("this host isn't a management service replica; ask {replicas}")));
         }
         let system = self.system.read().unwrap_or_else(PoisonError::into_inner);
         system.clone().ok_or_else(|| {
