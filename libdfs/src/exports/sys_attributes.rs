@@ -203,7 +203,7 @@ export! { Errno;
                 let names = xattr::list(fs.dfs(), &node)?;
                 let room = if list.is_null() { 0 } else { *size as usize };
                 *size = names.len() as u64;
-                // As listxattr(2) and release acb0200; upstream tells the size with ERANGE.
+                // As listxattr(2) and release 0.1; upstream tells the size with ERANGE.
                 if room == 0 {
                     return Ok(());
                 }

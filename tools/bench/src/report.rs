@@ -113,6 +113,8 @@ pub struct Report {
 }
 
 const TITLES: [&str; 7] = ["measurement", "value", "limit or peer", "which is", "ratio", "to reach", "reached"];
+/// The manual's table leaves out the goals.
+const MANUAL_COLUMNS: usize = 5;
 
 impl Report {
     /// What the file holds; nothing when there is none.
@@ -161,7 +163,7 @@ impl Report {
         lines.extend(self.rows.iter().map(Row::cells));
         if markdown {
             lines.insert(1, ["---", "--:", "--:", "---", "--:", "---", "---"].map(str::to_owned));
-            return lines.iter().map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
+            return lines.iter().map(|cells| format!("| {} |\n", cells[..MANUAL_COLUMNS].join(" | "))).collect();
         }
         let width = |column: usize| lines.iter().map(|cells| cells[column].chars().count()).max().unwrap_or(0);
         let widths: [usize; 7] = std::array::from_fn(width);
@@ -206,7 +208,7 @@ mod tests {
         let read = Report::read(&path).unwrap();
         std::fs::remove_dir_all(path.parent().unwrap()).unwrap();
         assert!(read.has("objects") && !read.has("files"));
-        let last = "| rate | 1,234,567 op/s | 2,000 op/s | messages | 617.28 | at least 0.6 times | yes |\n";
+        let last = "| rate | 1,234,567 op/s | 2,000 op/s | messages | 617.28 |\n";
         assert_eq!(read.table(true).split_inclusive('\n').nth(2), Some(last));
     }
 

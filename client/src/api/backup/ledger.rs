@@ -134,7 +134,7 @@ mod tests {
         assert!(ATTRIBUTE.starts_with(HIDDEN_PREFIX));
     }
 
-    /// Aim: version 16 is stored like this, and a client of release 0547249 reads it with a digest for every property.
+    /// Aim: version 16 is stored like this, and a client of release 0.2 reads it with a digest for every property.
     #[test]
     fn second_stored_form() {
         let with = |numbers: &[u32]| Ledger {

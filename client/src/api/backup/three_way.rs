@@ -79,7 +79,7 @@ impl Existing<'_> {
 
     fn follows(&self, prop: &Prop) -> bool {
         match self.ledger.received_props.as_slice() {
-            // Copies that release 0547249 has made always followed. An original has its own values.
+            // Copies that release 0.2 has made always followed. An original has its own values.
             [] => !self.ledger.copies.is_empty(),
             received => received.contains(&digest(prop)),
         }
