@@ -93,7 +93,7 @@ lint: harness
 
 # With examples, dependencies have the features with which `lint` has checked them. libdaos-common has the library name of daos-common.
 rustdoc: setup
-	cargo doc --workspace --exclude libdaos-common --no-deps --lib --examples
+	RUSTDOCFLAGS="-Dwarnings -Arustdoc::private_intra_doc_links" cargo doc --workspace --exclude libdaos-common --no-deps --lib --examples
 
 # .config/nextest.toml says which tests belong to which tier.
 unit: harness

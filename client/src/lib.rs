@@ -7,7 +7,7 @@
 //!
 //! Called by libdaos (the C ABI). Never imports the engine, never sees a C type.
 //!
-//! Unsafe code stands in four fenced places: [`memory`] (the caller's buffers), `confined` and one line of `context`
+//! Unsafe code stands in four fenced places: `memory` (the caller's buffers), `confined` and one line of `context`
 //! (a context that several threads use under one lock), and `fork` (noticing a forked child).
 #![deny(unsafe_code)]
 

@@ -23,7 +23,7 @@ pub(crate) struct Limits {
     recxs: usize,
     bytes: u64,
     /// It goes to one target.
-    pub(crate) is_alone: bool,
+    pub(crate) is_one_target: bool,
     /// Records of a stripe, if the object is erasure-coded: pieces end with one if they can.
     stripe: u64,
 }
@@ -52,7 +52,7 @@ impl Limits {
         let stripe = object.codec().map_or(1, |codec| codec.stripes().records());
         let most = 2 * if stripe > 1 && !has_singles { 2 } else { layout.group_size };
         let recxs = (RECXS_MAX / most as usize).max(1);
-        Ok(Limits { iods: IODS_MAX, recxs, bytes: REPLICAS_MAX_BYTES / u64::from(most), is_alone: false, stripe })
+        Ok(Limits { iods: IODS_MAX, recxs, bytes: REPLICAS_MAX_BYTES / u64::from(most), is_one_target: false, stripe })
     }
 
     /// Whether an operation goes in one request.
@@ -69,7 +69,7 @@ impl Limits {
     /// Limits for an update whose stored form keeps these, although each extent may bring two more blocks of that size.
     pub(crate) fn before_framing(&self, block_bytes: u64) -> Limits {
         let recxs = (self.bytes / 5 / block_bytes).max(1) as usize;
-        Limits { iods: self.iods / 2, recxs, bytes: self.bytes / 3, is_alone: false, stripe: block_bytes }
+        Limits { iods: self.iods / 2, recxs, bytes: self.bytes / 3, is_one_target: false, stripe: block_bytes }
     }
 
     /// Cuts an operation into pieces in order.
@@ -136,7 +136,7 @@ impl Limits {
 
 /// What a target takes.
 pub(crate) const REQUEST: Limits =
-    Limits { iods: IODS_MAX, recxs: RECXS_MAX, bytes: DATA_MAX_BYTES, is_alone: true, stripe: 1 };
+    Limits { iods: IODS_MAX, recxs: RECXS_MAX, bytes: DATA_MAX_BYTES, is_one_target: true, stripe: 1 };
 
 /// Data for all replicas in one change; the rest of what a transaction may hold is for descriptors.
 const REPLICAS_MAX_BYTES: u64 = PARTS_MAX_BYTES as u64 / 4 * 3;
@@ -311,7 +311,7 @@ mod tests {
             let rooms: SmallVec<[u64; 1]> = iods.iter().map(|iod| iod.data_bytes().unwrap()).collect();
             let mut buffer: Vec<u8> = (0..rooms.iter().sum()).map(|at: u64| at as u8).collect();
             let akeys = Akeys { iods: iods.into(), rooms, data: UserMemory::of_buffer(&mut buffer) };
-            let limits = Limits { iods: most, recxs, bytes, is_alone: true, stripe: 1 };
+            let limits = Limits { iods: most, recxs, bytes, is_one_target: true, stripe: 1 };
             let (mut all, mut joined) = (Vec::new(), Vec::new());
             for piece in limits.cut(&akeys) {
                 prop_assert!(limits.hold(&piece.akeys));
@@ -324,7 +324,7 @@ mod tests {
             prop_assert_eq!(all, records(&akeys, 0));
             prop_assert_eq!(joined.iter().map(|found| found.covered_bytes).collect::<Vec<_>>(), akeys.rooms.to_vec());
             prop_assert!(joined.iter().zip(&akeys.iods).all(|(found, iod)| found.size == iod.size));
-            let whole = Limits { iods: 100, recxs: 100, bytes: 1000, is_alone: true, stripe: 1 }.cut(&akeys);
+            let whole = Limits { iods: 100, recxs: 100, bytes: 1000, is_one_target: true, stripe: 1 }.cut(&akeys);
             prop_assert!(whole.len() == 1 && whole[0].akeys.iods == akeys.iods);
         }
     }

@@ -18,9 +18,6 @@ use daos_erasure::{Cell, Codec};
 use futures_util::future::{join, join_all};
 use std::rc::Rc;
 
-#[cfg(doc)]
-use crate::object::split::Fetched;
-
 /// A part of an array that lies in one cell.
 #[derive(Clone, Copy)]
 struct Part {

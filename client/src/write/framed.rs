@@ -66,8 +66,8 @@ impl FramedUpdate<'_> {
                 {
                     let rooms = iods.iter().map(Iod::data_bytes).collect::<Result<_>>()?;
                     let stored = Akeys { iods: iods.clone(), rooms, data: change.memory() };
-                    let is_alone = Limits::of_updates(object, route, iods)?.is_alone;
-                    return object.send_update(context, route, flags, dkey, stored, is_alone).await;
+                    let is_one_target = Limits::of_updates(object, route, iods)?.is_one_target;
+                    return object.send_update(context, route, flags, dkey, stored, is_one_target).await;
                 }
                 container.see_epoch(commit_with_parity(context, container, &mut work).await?);
                 Ok(())

@@ -35,7 +35,7 @@ impl SplitUpdate<'_> {
                     let Akeys { iods, data, .. } = piece.akeys;
                     transaction.add_update(object, route, dkey.clone(), flags, iods, data)?;
                 }
-                None => object.send_update(context, route, flags, &dkey, piece.akeys, limits.is_alone).await?,
+                None => object.send_update(context, route, flags, &dkey, piece.akeys, limits.is_one_target).await?,
             }
         }
         Ok(())

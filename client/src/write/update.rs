@@ -90,11 +90,11 @@ impl Object {
                 Box::pin(SplitUpdate { object: self, context, route, flags }.run(transaction, dkey, akeys)).await
             }
             Some(transaction) => transaction.add_update(self, route, dkey, flags, akeys.iods, akeys.data),
-            None => self.send_update(context, route, flags, &dkey, akeys, limits.is_alone).await,
+            None => self.send_update(context, route, flags, &dkey, akeys, limits.is_one_target).await,
         }
     }
 
-    /// Sends an update that goes in one request, to one target if it `is_alone`.
+    /// Sends an update that goes in one request, by a one-phase commit if it `is_one_target`.
     pub(crate) async fn send_update(
         &self,
         context: &Rc<Context>,
@@ -102,7 +102,7 @@ impl Object {
         flags: u64,
         dkey: &[u8],
         akeys: Akeys,
-        is_alone: bool,
+        is_one_target: bool,
     ) -> Result<()> {
         let own = self.container.cache().and_then(|_| {
             let change = Change::Update {
@@ -118,7 +118,7 @@ impl Object {
             outcome.map(drop)
         };
         let mut running = Operation::begin(context);
-        if is_alone {
+        if is_one_target {
             match self.update_shard(context, &mut running, route, flags, dkey, &akeys).await {
                 // Another target gets the shard meanwhile, so this is a transaction, and those hold less.
                 Err(error) if error.code() == Der::AGAIN => {

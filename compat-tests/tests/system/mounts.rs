@@ -141,6 +141,22 @@ fn variables_of_libioil() {
     assert!(copy("D_IL_MAX_EQ=many").contains("nothing is intercepted: D_IL_MAX_EQ"));
 }
 
+/// Aim: an isolated mount lends no handles, so the libraries leave its files to the kernel.
+#[test]
+fn an_isolated_mount_is_not_intercepted() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let mount = Mount::new(&system, "mount", &["--isolated"]);
+    fs::write(mount.path("in"), "through the kernel").expect("written");
+    for library in LIBRARIES {
+        let (read, report) = run(shell(&system, library), "D_IL_REPORT=2 dd if=mount/in status=none");
+        assert_eq!(read, "through the kernel");
+        assert!(report.contains("not permitted") && !report.contains("Intercepting"), "{report}");
+    }
+}
+
 /// Aim: without a mount, the working directory is left for good, a program without the library gets errors from descriptors and the
 /// working directory, and what needs a mount is refused with a line that says so.
 #[test]

@@ -164,7 +164,7 @@ impl RankPools {
     /// Drops this rank's part of a container.
     ///
     /// # Errors
-    /// As [`Target::destroy_container`], of the first target that fails.
+    /// As [`gc::destroy_container`], of the first target that fails.
     pub async fn cont_target_destroy(&self, request: ContTargetDestroyRequest) -> Result<()> {
         let ContTargetDestroyRequest { pool, cont } = request;
         let destroyed = self.node.on_targets(move |target| async move {

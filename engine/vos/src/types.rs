@@ -112,7 +112,7 @@ pub struct AkeyPath {
 /// Where a run of bytes is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Place {
-    /// In the arena: [`VosPool::bytes`], [`Update::bytes_mut`].
+    /// In the arena: [`crate::VosPool::bytes`], [`crate::Update::bytes_mut`].
     Arena {
         /// Offset from the arena's start.
         offset: u64,

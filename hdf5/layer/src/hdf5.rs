@@ -206,8 +206,7 @@ functions! {
     fn H5Pget(list: Id, name: Name, value: *mut c_void) -> Status;
     fn H5Pget_attr_creation_order(list: Id, flags: *mut c_uint) -> Status;
     fn H5Pget_copy_object(options: Id, flags: *mut c_uint) -> Status;
-    fn H5Pexist(plist: Id, name: *const c_char) -> c_int;
-    fn H5Pget(plist: Id, name: *const c_char, value: *mut c_void) -> Status;
+    fn H5Pexist(list: Id, name: Name) -> c_int;
     fn H5Pget_fapl_mpio(fapl: Id, communicator: *mut usize, info: *mut c_void) -> Status;
     fn H5Pget_driver(fapl: Id) -> Id;
     fn H5Pget_external_count(dcpl: Id) -> c_int;

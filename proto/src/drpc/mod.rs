@@ -9,7 +9,7 @@
 //! A call is a protobuf [`Call`], an answer a [`Response`]; each travels as one message in chunks ([`frame`]). A
 //! connection carries calls one after the other; the answers come in order. There are two layers of error: the
 //! status of the [`Response`] says whether the call was dispatched, and the message in its body usually has a
-//! `status` of its own: 0 or a negative DER_ code. [`Client`] turns the first into an [`Error`](daos_common::Error)
+//! `status` of its own: 0 or a negative DER_ code. [`Client`] turns the first into an [`Error`]
 //! and leaves the second to the caller.
 //!
 //! The identity of a caller is what the kernel says of its socket ([`Peer`]); nothing in a payload is trusted.

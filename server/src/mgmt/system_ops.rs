@@ -57,7 +57,7 @@ impl Members {
     /// The replica of the system database that leads, all replicas, and those that don't answer.
     ///
     /// # Errors
-    /// `CONTROL_INCOMPAT` for another system; those of [`Server::replica`](crate::server::Server::replica).
+    /// `CONTROL_INCOMPAT` for another system; those of [`Server::replica`](crate::node::server::Server::replica).
     pub async fn leader_query(&self, request: &LeaderQueryReq) -> Result<LeaderQueryResp> {
         self.server.check_name(&request.sys)?;
         let replica = self.server.replica()?;

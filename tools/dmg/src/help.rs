@@ -28,7 +28,7 @@ pub const HELP: &[Help] = &[
     Help::new("pool query", &["tank", "tank --health-only"]),
     Help::new("pool get-prop", &["tank", "tank rd_fac,scrub"]).properties(POOL, Show),
     Help::new("pool set-prop", &["tank scrub:timed,scrub_freq:86400"]).properties(POOL, Change),
-    Help::new("pool update-acl", &["tank --entry A::bob@:rw", "tank --entry A:G:staff@:r"]),
+    Help::new("pool update-acl", &["tank --entry A::bob@:rc", "tank --entry A:G:staff@:r"]),
     Help::new("pool extend", &["tank --ranks 4-5"]),
     Help::new("pool exclude", &["tank --ranks 2", "tank --ranks 2 --target-idx 0-3"]),
     Help::new("pool reintegrate", &["tank --ranks 2"]),

@@ -44,7 +44,7 @@ pub fn reclaim_in_background(shard: &Rc<PoolShard>, runtime: &Runtime) {
 /// Drops this target's part of a container; its space is freed in the background.
 ///
 /// # Errors
-/// As [`Shards::get`]; `BUSY`: requests on it go on for too long.
+/// As [`Shards::get`](crate::shard::table::Shards::get); `BUSY`: requests on it go on for too long.
 pub async fn destroy_container(target: &Rc<Target>, pool: Uuid, cont: Uuid) -> Result<()> {
     let shard = target.shards.get(pool)?;
     shard.destroy_container(cont, &target.runtime).await?;

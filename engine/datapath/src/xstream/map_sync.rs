@@ -4,7 +4,7 @@
 //! target's map is at least as new as its callers'.
 //!
 //! That is not enough for reads: a partitioned engine and its clients may both have missed a change. So a pool that spans ranks is read
-//! only under the read lease ([`crate::lease`]), with a map that the pool service has confirmed since the lease began, or under a
+//! only under the read lease ([`crate::runtime::lease`]), with a map that the pool service has confirmed since the lease began, or under a
 //! lease of that service.
 
 use super::state::Target;

@@ -1,6 +1,6 @@
 //! Resend detection: an update or punch takes effect once, however often it is sent.
 //!
-//! A resend of an operation that was carried out gets the same answer, which the store tells ([`ResendTable::operation`]), also
+//! A resend of an operation that was carried out gets the same answer, which the store tells ([`daos_vos::ResendTable::operation`]), also
 //! after a restart; of one under way, it waits for it; of one that failed, it is tried again.
 
 use daos_common::{Der, Epoch, OperationId, Result};

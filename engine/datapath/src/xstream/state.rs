@@ -154,7 +154,7 @@ impl Target {
     /// A pool shard and what a container handle allows on it.
     ///
     /// # Errors
-    /// As [`Shards::get`], [`ServiceLink::check_handle`]; why the pool shard is out of service.
+    /// As [`Shards::get`], [`super::service_link::ServiceLink::check_handle`]; why the pool shard is out of service.
     pub async fn grant(&self, pool: Uuid, handle: Uuid) -> Result<(Rc<PoolShard>, Grant)> {
         let shard = self.shards.get(pool)?;
         if shard.store().is_err() {

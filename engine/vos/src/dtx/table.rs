@@ -48,7 +48,7 @@ pub struct Decision<'a> {
     /// Body of the committed entry that stays; `None`: nobody will ask, and none stays.
     pub body: Option<&'a [u8]>,
     /// When it was decided, if that was later than the epoch says: what it writes counts as changed then
-    /// ([`VosCont::objects`]). Else 0.
+    /// ([`crate::VosCont::objects`]). Else 0.
     pub found_at: Epoch,
 }
 
@@ -89,7 +89,7 @@ impl DtxTable<'_> {
     /// prepared before, that of then.
     ///
     /// # Errors
-    /// As [`VosCont::apply`]. `TX_RESTART`: `epoch` is not after what is aggregated. `TX_ID_REUSED`: there is an entry with
+    /// As [`crate::VosCont::apply`]. `TX_RESTART`: `epoch` is not after what is aggregated. `TX_ID_REUSED`: there is an entry with
     /// another body. `ALREADY`: the transaction is committed.
     pub fn prepare(&self, tx: Uuid, epoch: Epoch, body: &[u8], writes: &[TxWrite]) -> Result<Epoch> {
         self.prepare_with(tx, epoch, body, writes, &mut OutOfLine::new(self.inner, self.cont))
@@ -266,7 +266,7 @@ impl DtxTable<'_> {
     /// before, that of then.
     ///
     /// # Errors
-    /// As [`VosCont::apply`]; `TX_RESTART`: `epoch` is not after what is aggregated.
+    /// As [`crate::VosCont::apply`]; `TX_RESTART`: `epoch` is not after what is aggregated.
     pub fn decide(&self, tx: Uuid, epoch: Epoch, body: &[u8], writes: &[TxWrite]) -> Result<Epoch> {
         self.inner.watch(|| {
             let decision = Decision { tx, epoch, operation: OperationId::NONE, body: Some(body), found_at: 0 };

@@ -35,7 +35,7 @@ const STEPS: usize = 4096;
 /// One change of an object, as it can be made again elsewhere.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Change {
-    /// One version of a value or of some extents: by [`VosCont::reserve_summed`] and [`crate::Update::commit`].
+    /// One version of a value or of some extents: by [`crate::VosCont::reserve_summed`] and [`crate::Update::commit`].
     Update {
         /// When it was written.
         epoch: Epoch,
@@ -48,7 +48,7 @@ pub enum Change {
         /// The data of the extents is with other shards ([`daos_wire::tx::TxWrite::Elsewhere`]).
         elsewhere: bool,
     },
-    /// By [`VosCont::punch`].
+    /// By [`crate::VosCont::punch`].
     Punch {
         /// When it was punched.
         epoch: Epoch,

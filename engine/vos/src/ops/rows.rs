@@ -19,7 +19,7 @@ const PLACES_MAX: usize = 1024;
 pub struct Rows {
     /// The dkeys. There may be none though more follow.
     pub dkeys: Keys,
-    /// For each of them where to go on behind it; good for [`VosCont::list`], too.
+    /// For each of them where to go on behind it; good for [`crate::VosCont::list`], too.
     pub anchors: Keys,
     /// For each of them, one after another, what a fetch of the iods gives.
     pub data: Fetch,
