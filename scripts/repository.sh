@@ -8,6 +8,7 @@ scripts/conda.sh "$tools" actionlint=1.7.12 cargo-deny=0.19.0 mdbook=0.5.2
 
 "$tools/bin/actionlint" .github/workflows/*.yml
 "$tools/bin/cargo-deny" --locked check --hide-inclusion-graph licenses bans sources
+scripts/plot.py --check
 # A missing include or an unclosed tag is only logged.
 if ! said=$(MDBOOK_LOG=warn "$tools/bin/mdbook" build docs 2>&1) || [ -n "$said" ]; then
     echo "$said" >&2

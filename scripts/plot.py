@@ -1,0 +1,76 @@
+#!/usr/bin/env python3
+"""plot.py: draws the comparisons of docs/performance.md into docs/performance.svg. With --check, fails if that file is out of date."""
+
+import html
+import math
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+DOCS = Path(__file__).resolve().parent.parent / "docs"
+WIDTH, ROW, LABELS = 860, 19, 440
+#: Ratios on the logarithmic axis.
+TICKS = [0.125, 0.25, 0.5, 1, 2, 4, 8, 16]
+
+
+class Bar(NamedTuple):
+    label: str
+    #: Our speed divided by the peer's.
+    ratio: float
+
+
+def table(page: str, heading: str) -> list[list[str]]:
+    """The cells of the first table below a heading, without its head."""
+    block = next(block for block in page.split(f"\n## {heading}\n")[1].split("\n\n") if block.startswith("|"))
+    return [[cell.strip().replace("`", "") for cell in line.split("|")[1:-1]] for line in block.splitlines()[2:]]
+
+
+def panels(page: str) -> dict[str, list[Bar]]:
+    upstream, system = [], ""
+    for cells in table(page, "Beside upstream"):
+        system = cells[0] or system
+        upstream.append(Bar(f"{system}: {cells[1]}", float(cells[-1])))
+    mount = [Bar(cells[0], float(cells[-1].split(";")[0])) for cells in table(page, "A mount beside CephFS and MooseFS")]
+    return {"Speed as a multiple of upstream's: libdfs, in memory": upstream, "Speed as a multiple of CephFS's: a mount, on disk": mount}
+
+
+def x_of(ratio: float) -> int:
+    return round(LABELS + (WIDTH - LABELS - 20) * math.log(ratio / TICKS[0]) / math.log(TICKS[-1] / TICKS[0]))
+
+
+def panel(title: str, bars: list[Bar], top: int) -> list[str]:
+    """Takes three rows more than it has bars."""
+    bottom = top + ROW * (len(bars) + 1)
+    parts = [f'<text x="10" y="{top + 8}" font-weight="bold">{html.escape(title)}</text>']
+    for tick in TICKS:
+        parts.append(f'<path d="M{x_of(tick)} {top + ROW}V{bottom}" stroke="{"#333" if tick == 1 else "#ddd"}"/>')
+        parts.append(f'<text x="{x_of(tick)}" y="{bottom + 14}" text-anchor="middle">{tick:g}</text>')
+    for row, (label, ratio) in enumerate(bars, 1):
+        y, (left, right) = top + ROW * row, sorted([x_of(1), x_of(ratio)])
+        parts.append(f'<text x="{LABELS - 10}" y="{y + 13}" text-anchor="end">{html.escape(label)}</text>')
+        parts.append(f'<path d="M{left} {y + 3}H{right}v13H{left}z" fill="{"#2b7bba" if ratio >= 1 else "#d9730d"}"/>')
+        parts.append(f'<text x="{right + 4}" y="{y + 13}">{ratio:g}</text>')
+    return parts
+
+
+def draw(page: str) -> str:
+    parts, top = [], ROW
+    for title, bars in panels(page).items():
+        parts += panel(title, bars, top)
+        top += ROW * (len(bars) + 3)
+    head = f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{top}" font-family="sans-serif" font-size="12">'
+    return "\n".join([head, f'<rect width="{WIDTH}" height="{top}" fill="white"/>', *parts, "</svg>\n"])
+
+
+def main() -> None:
+    drawn, file = draw((DOCS / "performance.md").read_text("utf-8")), DOCS / "performance.svg"
+    if not sys.argv[1:]:
+        file.write_text(drawn, "utf-8")
+    elif sys.argv[1:] != ["--check"]:
+        sys.exit(__doc__)
+    elif file.read_text("utf-8") != drawn:
+        sys.exit("docs/performance.svg doesn't show the figures of its page: run scripts/plot.py")
+
+
+if __name__ == "__main__":
+    main()
