@@ -188,8 +188,9 @@ sim-planted: export DAOS_MD_CAP = 16
 sim-planted: setup
 	$(SIM) --planted --seeds $(or $(SEEDS),2000)
 
+sim-growth: ENGINES ?= 8,16,32,64,128,256,512
 sim-growth: setup
-	$(SIM) growth --engines $(or $(ENGINES),8,16,32,64,128,256,512)
+	$(SIM) growth --engines $(ENGINES)
 
 memcheck: harness
 	DAOS_STAGE=$(STAGE) compat-tests/valgrind.sh memcheck tests

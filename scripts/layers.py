@@ -69,7 +69,7 @@ LAYERS = {
     ),
     "proto/src": "text_file yaml health connections drpc control",
     "tools/daos/src": (
-        "options view interrupt latency files faults object_table attrs autotest backup check copy dfuse pool "
+        "help options view interrupt latency files faults object_table attrs autotest backup check copy dfuse pool "
         "snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem"
     ),
     "tools/dfuse/src": (
@@ -78,7 +78,7 @@ LAYERS = {
         "kernel revalidate views coherence locks write_back tree data files ioctl snapshots readdir answers "
         "service"
     ),
-    "tools/dmg/src": "config log metrics size context cmd cli",
+    "tools/dmg/src": "config log metrics size help context cmd cli",
     "tools/s3/src": "base auth store api server",
     "sim/src": (
         "device disk files ledger management register service_store ssd enclosure host os world admin client "

@@ -141,19 +141,22 @@ fn variables_of_libioil() {
     assert!(copy("D_IL_MAX_EQ=many").contains("nothing is intercepted: D_IL_MAX_EQ"));
 }
 
-/// Aim: an isolated mount lends no handles, so the libraries leave its files to the kernel.
+/// Aim: an isolated mount lends no handles, so the libraries leave its files to the kernel if they can't open the container themselves.
 #[test]
-fn an_isolated_mount_is_not_intercepted() {
+fn an_isolated_mount_lends_no_handles() {
     if !there_is_fuse() {
         return;
     }
     let system = System::start_in_memory(&[]);
-    let mount = Mount::new(&system, "mount", &["--isolated"]);
-    fs::write(mount.path("in"), "through the kernel").expect("written");
+    let [usual, _isolated] = [Mount::new(&system, "usual", &[]), Mount::new(&system, "isolated", &["--isolated"])];
+    fs::write(usual.path("in"), "content").expect("written");
+    ask(&system, "dmg", &["pool", "update-acl", "dev", "--entry", "A::OWNER@:"]);
     for library in LIBRARIES {
-        let (read, report) = run(shell(&system, library), "D_IL_REPORT=2 dd if=mount/in status=none");
-        assert_eq!(read, "through the kernel");
-        assert!(report.contains("not permitted") && !report.contains("Intercepting"), "{report}");
+        for (mount, lends) in [("usual", true), ("isolated", false)] {
+            let (read, report) = run(shell(&system, library), &format!("dd if={mount}/in status=none"));
+            assert_eq!(read, "content");
+            assert_eq!(report.contains("left to dfuse"), !lends, "{library} on {mount}: {report}");
+        }
     }
 }
 

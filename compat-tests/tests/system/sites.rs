@@ -109,7 +109,7 @@ fn writers_need_only_read_the_pool() {
 #[test]
 fn data_threshold_changes() {
     const FILE_BYTES: u64 = 4 << 20;
-    let system = System::start(&["--size", "512M", "--data-size", "1G"]);
+    let system = System::start(&["--targets", "1", "--size", "512M", "--data-size", "2G"]);
     said(&system, &format!("head -c {FILE_BYTES} /dev/urandom > file"));
     let free = |tier: usize| {
         envelope(&system, "dmg -j pool query dev")["response"]["tier_stats"][tier]["free"].as_u64().unwrap()

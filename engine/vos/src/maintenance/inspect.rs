@@ -144,7 +144,7 @@ impl Inspector<'_> {
     /// The epochs at which an object, dkey or akey was punched, itself and not what is above.
     ///
     /// # Errors
-    /// As [`crate::VosPool::items`].
+    /// As [`Self::items`].
     pub fn punches(&self, place: &TreePlace) -> Result<Vec<Epoch>> {
         let mem = &self.inner.state.borrow().arena;
         let punches = match place.object.map(|_| require(mem, place)).transpose()? {
