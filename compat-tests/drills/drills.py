@@ -298,6 +298,27 @@ def host_leaves(site, row):
     assert site.files("check", container="scratch") == {}
 
 
+@drill("nothing yet, but a replica of the management service is to move")
+def replica_moves(site, row):
+    site.start()
+    leaving, *staying, new = site.hosts
+    for host in [new, *staying, leaving]:
+        host.config.write_text(host.config.read_text().replace(f"'{leaving.address}'", f"'{new.address}'"))
+        row.run("system stop", host=host.address)
+        host.server.terminate()
+        host.server.wait()
+        host.boot()
+        host.await_join()
+        site.await_rebuild(0)
+    site.await_health()
+    # Without the new replica's vote there would be no majority now.
+    staying[0].crash()
+    site.await_fault("ms_replica", staying[0].address)
+    run("dmg system set-attr after:move")
+    staying[0].boot()
+    site.await_rebuild(0)
+
+
 @drill("a rebuild stays `busy`", outage=True)
 def full_pool(site, row):
     site.start(hosts=6, pool="--scm-size 32MiB --ranks 0-3", container="--file-oclass RP_2G1")
