@@ -97,7 +97,7 @@ pub(super) async fn stat_each(context: &Rc<Context>, cache: &Cache, arrays: &[&A
         let is_narrow = |miss: &&Miss<'_>| matches!(miss.extent, Extent::Head | Extent::Body(Reach::Home));
         let narrow = misses.iter().filter(is_narrow).map(|miss| miss.index).collect();
         let mut read = vec![None; arrays.len()];
-        stat_together(context, (&View::Newest, 0), arrays, narrow, &mut read).await;
+        stat_together(context, &View::Newest, 0, arrays, narrow, &mut read).await;
         let unanswered: Vec<_> = misses.iter().filter(|miss| read[miss.index].is_none() && !miss.has_moved()).collect();
         let queries = unanswered.iter().map(|miss| Box::pin(miss.array.query_stat(context, &View::Newest)));
         for (miss, stat) in

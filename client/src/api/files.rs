@@ -155,8 +155,8 @@ impl Array {
             View::In(transaction) => transaction.fixed,
         };
         if let Some(epoch) = epoch {
-            let moved = stat_together(context, (view, epoch), arrays, (0..arrays.len()).collect(), &mut stats).await;
-            stat_together(context, (view, epoch), arrays, moved, &mut stats).await;
+            let moved = stat_together(context, view, epoch, arrays, (0..arrays.len()).collect(), &mut stats).await;
+            stat_together(context, view, epoch, arrays, moved, &mut stats).await;
         }
         let rest = arrays.iter().zip(stats).map(async |(array, known)| match known {
             Some(stat) => Ok(stat),
@@ -169,7 +169,8 @@ impl Array {
 /// Asks the head or the home of some arrays, and fills in the stats that follow from that; those whose head has moved.
 pub(super) async fn stat_together(
     context: &Rc<Context>,
-    (view, epoch): (&View, Epoch),
+    view: &View,
+    epoch: Epoch,
     arrays: &[&Array],
     indexes: Vec<usize>,
     stats: &mut [Option<ArrayStat>],

@@ -79,7 +79,7 @@ impl Object {
         }
         let mut turns = 1;
         loop {
-            let now = verifier.verify_part(Route::Group(0), 0, &ANY_KEY, (Vec::new(), 0)).await?.epoch;
+            let now = verifier.verify_part(Route::Group(0), 0, &ANY_KEY, &[], 0).await?.epoch;
             match verifier.verify_at(now).await {
                 // It took so long that versions of that epoch are merged.
                 Err(error) if error.code() == Der::TX_RESTART && turns < TURNS => turns += 1,
@@ -155,13 +155,15 @@ impl Verifier<'_> {
                 object.list(context, &epoch.into(), route, what, Vec::new(), &anchor, limit, KEY_MAX_BYTES).await?;
             let Listed::Keys(dkeys) = listed.entries else { return Err(object.malformed()) };
             for dkey in dkeys.iter() {
-                let mut from = (Vec::new(), 0);
-                while let Some(part) = findings.note(self.verify_part(route, epoch, dkey, from).await)? {
+                let (mut akeys_anchor, mut record) = (Vec::new(), 0);
+                while let Some(part) =
+                    findings.note(self.verify_part(route, epoch, dkey, &akeys_anchor, record).await)?
+                {
                     found.akeys += part.akeys;
                     found.bytes += part.bytes;
                     found.sum = found.sum.wrapping_add(part.sum);
                     match part.next {
-                        Some(next) => from = next,
+                        Some(next) => (akeys_anchor, record) = next,
                         None => break,
                     }
                 }
@@ -177,12 +179,13 @@ impl Verifier<'_> {
         route: Route,
         epoch: Epoch,
         dkey: &[u8],
-        (akeys_anchor, record): (Vec<u8>, u64),
+        akeys_anchor: &[u8],
+        record: u64,
     ) -> Result<ObjVerifyReply> {
         let Verifier { object, context } = *self;
         let request = ShardRequest::new(route, Opcode::ObjVerify, 0, epoch);
         let encode = |header| {
-            let (dkey, akeys_anchor) = (dkey.to_vec(), akeys_anchor.clone());
+            let (dkey, akeys_anchor) = (dkey.to_vec(), akeys_anchor.to_vec());
             encode(&ObjVerifyRequest { header, dkey, akeys_anchor, record })
         };
         let reply: ObjVerifyReply = decode(object.call_shard(context, request, encode).await?.message.body())?;
@@ -259,9 +262,11 @@ impl Coded<'_> {
     async fn akey(&self, dkey: &[u8], akey: &[u8]) -> Result<u64> {
         let (mut anchor, mut done, mut bytes) = (Anchor::default(), 0, 0);
         while !anchor.eof {
-            let keys = (&View::At(self.epoch), dkey.to_vec());
+            let view = View::At(self.epoch);
             let what = ListKind::Recxs { akey: akey.to_vec(), kind: None, descending: false };
-            for extent in self.object.list_stored(self.context, keys, what, &mut anchor, DKEYS_AT_ONCE).await?.0 {
+            for extent in
+                self.object.list_stored(self.context, &view, dkey.to_vec(), what, &mut anchor, DKEYS_AT_ONCE).await?.0
+            {
                 if extent.recx == (Recx { idx: 0, nr: 1 }) && self.is_single(dkey, akey, extent.size).await? {
                     return Ok(extent.size);
                 }
@@ -354,7 +359,7 @@ impl Coded<'_> {
             Akeys { iods: smallvec![iod.clone()], rooms: smallvec![room], data: UserMemory::of_buffer(&mut buffer) };
         let whom = Whom { route: Route::Shard(shard), of_parity, has_substitute: false };
         let (view, flags) = (View::At(self.epoch), if room > 0 { flags::HERE } else { 0 });
-        let (mut found, _) = self.object.fetch_shard(self.context, &view, (flags, whom), dkey, &akeys).await?;
+        let (mut found, _) = self.object.fetch_shard(self.context, &view, flags, whom, dkey, &akeys).await?;
         let found = found.pop().unwrap_or_default();
         Ok((found.size, found.present, buffer))
     }

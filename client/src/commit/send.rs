@@ -318,7 +318,8 @@ impl Parts {
         &mut self,
         container: &Container,
         work: &Committing,
-        (oid, route): (ObjectId, Route),
+        oid: ObjectId,
+        route: Route,
         add: impl Fn(ShardPart, &mut Draft) -> Result<()>,
     ) -> Result<()> {
         let (Some(stripes), layout) = (container.stripes(oid), &work.layouts[&oid]) else { return Ok(()) };
@@ -403,7 +404,7 @@ fn parts(container: &Container, work: &Committing) -> Result<Vec<Draft>> {
     }
     let parity_flags = if work.writes.iter().all(|write| write.change.is_cleanup()) { flags::WITH_PUNCH } else { 0 };
     for parity in &work.parity {
-        parts.of_coded(container, work, (parity.oid, parity.route), |shard, draft| {
+        parts.of_coded(container, work, parity.oid, parity.route, |shard, draft| {
             shard.of_parity(parity, parity_flags, draft)
         })?;
     }

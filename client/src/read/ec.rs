@@ -64,7 +64,7 @@ impl EcFetch<'_> {
         if let Some(column) = only_column(codec, flags, akeys) {
             let whom = self.shard_of(column)?;
             let flags = if object.has_column_updates() { flags & !flags::WITH_END } else { flags };
-            match object.fetch_shard(context, view, (flags | flags::HERE, whom), dkey, akeys).await {
+            match object.fetch_shard(context, view, flags | flags::HERE, whom, dkey, akeys).await {
                 Err(error) if can_be_made_up_for(&error) => tracing::debug!("{error}; others are asked"),
                 outcome => return outcome,
             }
@@ -273,7 +273,7 @@ impl Column<'_> {
         let (view, akeys) = (View::At(self.epoch), Akeys { iods: iods.into(), rooms: rooms.into(), data });
         // The wanted records are known not to be lost. Lost ones in the same rows count as zeros in the parity.
         let (found, _) =
-            self.object.fetch_shard(context, &view, (flags::HERE | flags::SALVAGE, whom), self.dkey, &akeys).await?;
+            self.object.fetch_shard(context, &view, flags::HERE | flags::SALVAGE, whom, self.dkey, &akeys).await?;
         let present: u64 = found.iter().flat_map(|found| &found.present).map(|recx| recx.nr).sum();
         if its_own && present != records {
             let (oid, lacking) = (self.object.oid(), records - present.min(records));

@@ -130,7 +130,7 @@ impl Object {
         if self.has_column_updates() {
             return Box::pin(self.fetch_known(context, view, flags, dkey, akeys)).await;
         }
-        self.fetch_shard(context, view, (flags, Whom::anyone(self.route(dkey)?)), dkey, akeys).await
+        self.fetch_shard(context, view, flags, Whom::anyone(self.route(dkey)?), dkey, akeys).await
     }
 
     /// As [`Object::send_fetch`], of single values and of which records of an erasure-coded object exist.
@@ -143,7 +143,7 @@ impl Object {
         akeys: &Akeys,
     ) -> Result<(Vec<Fetched>, Epoch)> {
         let (route, ask) = (self.route(dkey)?, async |view: &View, whom| {
-            self.fetch_shard(context, view, (flags, whom), dkey, akeys).await
+            self.fetch_shard(context, view, flags, whom, dkey, akeys).await
         });
         if akeys.iods.iter().all(|iod| iod.kind == IodKind::Single) {
             return ask(view, Whom::anyone(route)).await;
@@ -157,7 +157,8 @@ impl Object {
         &self,
         context: &Rc<Context>,
         view: &View,
-        (flags, whom): (u64, Whom),
+        flags: u64,
+        whom: Whom,
         dkey: &[u8],
         akeys: &Akeys,
     ) -> Result<(Vec<Fetched>, Epoch)> {

@@ -149,7 +149,7 @@ async fn fetch_akey(reader: &FrameReader<'_>, iod: &Iod, memory: &UserMemory) ->
     let named = Geometry::of(iod.size);
     let mut outcome = Ok(Fetched::default());
     if let Some(geometry) = named {
-        outcome = fetch_records(reader, (akey, geometry), &iod.recxs, memory).await;
+        outcome = fetch_records(reader, akey, geometry, &iod.recxs, memory).await;
         if outcome.as_ref().map_or_else(|error| error.code() != Der::INVAL, |found| found.size != 0) {
             return outcome;
         }
@@ -162,7 +162,7 @@ async fn fetch_akey(reader: &FrameReader<'_>, iod: &Iod, memory: &UserMemory) ->
         return Err(Der::REC2BIG.err(format!("{} bytes of data for a room of {}", wanted?, memory.len())));
     }
     let nowhere = UserMemory::default();
-    match fetch_records(reader, (akey, geometry), &iod.recxs, if iod.size == 0 { memory } else { &nowhere }).await? {
+    match fetch_records(reader, akey, geometry, &iod.recxs, if iod.size == 0 { memory } else { &nowhere }).await? {
         found if iod.size == 0 || found.size == 0 => Ok(found),
         found => Err(Der::INVAL.err(format!("records of {} bytes asked of an array of {}", iod.size, found.size))),
     }
@@ -171,13 +171,14 @@ async fn fetch_akey(reader: &FrameReader<'_>, iod: &Iod, memory: &UserMemory) ->
 /// Reads extents into `memory`, or only tells which records are present if that is empty.
 async fn fetch_records(
     reader: &FrameReader<'_>,
-    (akey, geometry): (Akey<'_>, Geometry),
+    akey: Akey<'_>,
+    geometry: Geometry,
     recxs: &[Recx],
     memory: &UserMemory,
 ) -> Result<Fetched> {
     let touched = recxs.iter().map(|recx| geometry.blocks_of(*recx)).map(|blocks| blocks.end - blocks.start);
     let existing = match memory.is_empty() && touched.fold(0, u64::saturating_add) > HEADS_MAX as u64 {
-        true => Some(existing_blocks(reader, (akey, geometry), recxs).await?),
+        true => Some(existing_blocks(reader, akey, geometry, recxs).await?),
         false => None,
     };
     // Each piece with the number of its extent, and the records of the extents before that.
@@ -232,7 +233,8 @@ async fn fetch_records(
 /// The blocks that exist, of those that extents touch, in order.
 async fn existing_blocks(
     reader: &FrameReader<'_>,
-    (akey, geometry): (Akey<'_>, Geometry),
+    akey: Akey<'_>,
+    geometry: Geometry,
     recxs: &[Recx],
 ) -> Result<Vec<u64>> {
     let mut slots = Vec::new();

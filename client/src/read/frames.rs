@@ -125,8 +125,8 @@ impl<'a> FrameReader<'a> {
     /// # Errors
     /// As [`Object::list_recxs`].
     pub(crate) async fn list(&self, what: ListKind, anchor: &mut Anchor, limit: u32) -> Result<Vec<ListedRecx>> {
-        let keys = (&self.view(), self.dkey.to_vec());
-        let (recxs, epoch) = self.object.list_stored(self.context, keys, what, anchor, limit).await?;
+        let (recxs, epoch) =
+            self.object.list_stored(self.context, &self.view(), self.dkey.to_vec(), what, anchor, limit).await?;
         self.epoch.set(epoch);
         Ok(recxs)
     }

@@ -183,7 +183,7 @@ impl Object {
                 Box::pin(read.list(&akey, kind, descending, anchor, limit)).await?
             }
             false => {
-                self.list_stored(context, (view, dkey), ListKind::Recxs { akey, kind, descending }, anchor, limit)
+                self.list_stored(context, view, dkey, ListKind::Recxs { akey, kind, descending }, anchor, limit)
                     .await?
                     .0
             }
@@ -195,7 +195,8 @@ impl Object {
     pub(crate) async fn list_stored(
         &self,
         context: &Rc<Context>,
-        (view, dkey): (&View, Vec<u8>),
+        view: &View,
+        dkey: Vec<u8>,
         what: ListKind,
         anchor: &mut Anchor,
         limit: u32,
@@ -265,7 +266,7 @@ impl Object {
         route: Route,
         page: &Page<'_>,
     ) -> Result<ObjListReply> {
-        let ask = async |view: &View, whom| self.list_shard(context, view, (route, whom), page).await;
+        let ask = async |view: &View, whom| self.list_shard(context, view, route, whom, page).await;
         let (ListKind::Recxs { descending, .. }, Some(codec)) = (&page.what, self.codec()) else {
             return ask(view, Whom::anyone(route)).await;
         };
@@ -277,7 +278,8 @@ impl Object {
         &self,
         context: &Rc<Context>,
         view: &View,
-        (route, whom): (Route, Whom),
+        route: Route,
+        whom: Whom,
         page: &Page<'_>,
     ) -> Result<ObjListReply> {
         let &Page { ref what, ref dkey, anchor, limit, room_bytes } = page;

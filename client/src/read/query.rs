@@ -231,7 +231,7 @@ impl Object {
         ask: Ask<'_>,
     ) -> Result<ObjQueryKeyReply> {
         let query = GroupQuery { object: self, context, view, route };
-        let answers = query.ask(async |view, whom| self.query_shard(context, view, (route, whom), ask).await);
+        let answers = query.ask(async |view, whom| self.query_shard(context, view, route, whom, ask).await);
         Ok(answers.await?.merge(|all| columns::merge_queries(all, ask.what & GET_MAX != 0)))
     }
 
@@ -239,7 +239,8 @@ impl Object {
         &self,
         context: &Rc<Context>,
         view: &View,
-        (route, whom): (Route, Whom),
+        route: Route,
+        whom: Whom,
         Ask { what, dkey, akey, count }: Ask<'_>,
     ) -> Result<ObjQueryKeyReply> {
         let scope = match what & (GET_DKEY | GET_AKEY | GET_RECX) {

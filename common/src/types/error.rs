@@ -372,11 +372,7 @@ impl From<std::io::Error> for Error {
             _ => Der::IO,
         };
         let inner = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-        let message = match inner {
-            Some(inner) if inner.code() == code => inner.message().to_owned(),
-            _ => error.to_string(),
-        };
-        Error::new(code, message).with_cause(inner.map(Error::as_cause))
+        Error::new(code, error.to_string()).with_cause(inner.map(Error::as_cause))
     }
 }
 
@@ -391,7 +387,9 @@ impl fmt::Display for Error {
         if self.0.message.is_empty() {
             return self.0.code.fmt(f);
         }
-        write!(f, "{} [{}({})]", self.0.message, self.0.code.name(), self.rc())
+        // The message may be the text of another error with the same code.
+        let code = format!(" [{}({})]", self.0.code.name(), self.rc());
+        write!(f, "{}{code}", self.0.message.trim_end_matches(&code))
     }
 }
 

@@ -19,6 +19,21 @@ pub const TRANSFERS: [i64; 10] = [
     libc::SYS_pwritev2,
 ];
 
+/// A read or write as the program has asked for it, unchecked.
+#[derive(Clone, Copy)]
+pub struct Request {
+    /// It writes.
+    pub is_write: bool,
+    /// `address` is that of `count` `iovec`s, not of so many bytes.
+    pub is_vector: bool,
+    /// Of the program's memory.
+    pub address: u64,
+    /// Bytes, or buffers.
+    pub count: u64,
+    /// Where; `None` for the descriptor's offset.
+    pub offset: Option<u64>,
+}
+
 /// A read or write, in any of its forms.
 pub struct Transfer {
     /// It writes.
@@ -53,14 +68,14 @@ impl Transfer {
             libc::SYS_preadv2 | libc::SYS_pwritev2 => ((offset != u64::MAX).then_some(offset), flags as i32),
             _ => (Some(offset), 0),
         };
-        Ok(Transfer { flags, ..Transfer::new(is_write, is_vector, (address, count), offset)? })
+        Ok(Transfer { flags, ..Transfer::new(Request { is_write, is_vector, address, count, offset })? })
     }
 
     /// A transfer of one buffer, or of a vector of them, by address and length as the program gave them.
     ///
     /// # Errors
     /// EINVAL: too many buffers, or a negative offset; EFAULT: memory that the program doesn't have.
-    pub fn new(is_write: bool, is_vector: bool, (address, count): (u64, u64), offset: Option<u64>) -> Result<Transfer> {
+    pub fn new(Request { is_write, is_vector, address, count, offset }: Request) -> Result<Transfer> {
         if offset.is_some_and(|offset| (offset as i64) < 0)
             || (count as i64) < 0
             || is_vector && count > Transfer::BUFFERS_MAX

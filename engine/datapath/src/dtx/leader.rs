@@ -420,11 +420,11 @@ async fn commit_two_phase(
     }
     let encoded = SharedPrepare::new(&request);
     let answers = join_all(parts.others.iter().enumerate().map(|(index, (to, part))| {
-        let part = match index.checked_sub(first_delta) {
+        let (opcode, part) = match index.checked_sub(first_delta) {
             Some(parity) => (Opcode::TxPrepareDelta, deltas.get(parity).map_or(*part, Vec::as_slice)),
             None => (Opcode::TxPrepare, *part),
         };
-        prepare_other(target, session, *to, &encoded, part)
+        prepare_other(target, session, *to, &encoded, opcode, part)
     }));
     let (answers, flushed) = join(answers, async { if is_parallel { store.settled().await } else { Ok(()) } }).await;
     fail_point!(AllPrepared, target.address().rank, targets[0].rank);
@@ -505,7 +505,8 @@ async fn prepare_other(
     session: &Session,
     to: TxTarget,
     request: &SharedPrepare,
-    (opcode, part): (Opcode, &[u8]),
+    opcode: Opcode,
+    part: &[u8],
 ) -> Result<Epoch> {
     let dtx = &session.opened.dtx;
     // An older engine may have taken the place of the one that prepared them, and would skip the field.

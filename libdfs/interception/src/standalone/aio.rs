@@ -9,7 +9,7 @@ use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
 use crate::memory::{get, put};
 use crate::report;
-use crate::transfer::Transfer;
+use crate::transfer::{self, Transfer};
 use crate::work::at_work;
 use daos_dfs::errno::{Errno, Result};
 
@@ -79,6 +79,7 @@ fn carry_out(name: Name, request: &Request) -> Result<u64> {
         _ => return Errno::err(libc::EINVAL),
     };
     report::count(if is_write { libc::SYS_write } else { libc::SYS_read }, 0);
-    let transfer = Transfer::new(is_write, is_vector, (request.buffer, request.count), Some(request.offset))?;
+    let (address, count, offset) = (request.buffer, request.count, Some(request.offset));
+    let transfer = Transfer::new(transfer::Request { is_write, is_vector, address, count, offset })?;
     data::transfer(&descriptor, &Transfer { flags: request.transfer_flags, ..transfer }).map(|bytes| bytes as u64)
 }

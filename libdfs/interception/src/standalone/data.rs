@@ -7,7 +7,7 @@ use super::{cache, placeholder, session};
 use crate::hook::frame::{Frame, Outcome};
 use crate::hook::raw;
 use crate::memory::{get, put};
-use crate::transfer::Transfer;
+use crate::transfer::{Request, Transfer};
 use crate::work::at_work;
 use crate::{process, report};
 use daos_api::ObjectMode;
@@ -213,13 +213,21 @@ pub fn between(frame: &mut Frame) -> Outcome {
         } else if writing & libc::O_APPEND != 0 {
             return Errno::err(if number == libc::SYS_sendfile { libc::EINVAL } else { libc::EBADF });
         }
-        copy((source, from.as_ref()), (sink, to.as_ref()), bytes.min(COPY_BYTES))
+        copy(End { side: source, own: from.as_ref() }, End { side: sink, own: to.as_ref() }, bytes.min(COPY_BYTES))
             .map(|bytes| Outcome::Done(bytes as i64))
     })
 }
 
-fn copy(source: (Side, Option<&Descriptor>), sink: (Side, Option<&Descriptor>), bytes: u64) -> Result<u64> {
-    let position = |(Side(fd, address), own): (Side, Option<&Descriptor>)| match (address, own) {
+/// The source or the sink of a copy.
+#[derive(Clone, Copy)]
+struct End<'a> {
+    side: Side,
+    /// `None` for a file of the kernel.
+    own: Option<&'a Descriptor>,
+}
+
+fn copy(source: End<'_>, sink: End<'_>, bytes: u64) -> Result<u64> {
+    let position = |End { side: Side(fd, address), own }: End<'_>| match (address, own) {
         (0, Some(own)) => Ok(own.slot.offset.load(SeqCst)),
         (0, None) => raw::checked(raw::seek(fd, 0, libc::SEEK_CUR)),
         _ => get::<u64>(address),
@@ -227,26 +235,25 @@ fn copy(source: (Side, Option<&Descriptor>), sink: (Side, Option<&Descriptor>), 
     let start = position(source)?;
     // Its pages are touched only as far as the file goes.
     let mut buffer = Vec::<u8>::with_capacity(bytes as usize);
-    let mut step =
-        |(Side(fd, _), own): (Side, Option<&Descriptor>), is_write: bool, bytes: u64, offset: Option<u64>| {
-            let address = raw::address(buffer.as_mut_ptr());
-            let number = match (is_write, offset) {
-                _ if let Some(own) = own => {
-                    return transfer(own, &Transfer::new(is_write, false, (address, bytes), offset)?)
-                        .map(|done| done as u64);
-                }
-                (false, _) => libc::SYS_pread64,
-                (true, Some(_)) => libc::SYS_pwrite64,
-                (true, None) => libc::SYS_write,
-            };
-            // SAFETY: the buffer has so many bytes, and only those that were read are written.
-            raw::checked(unsafe { raw::call(number, [fd as u64, address, bytes, offset.unwrap_or(0), 0, 0]) })
+    let mut step = |End { side: Side(fd, _), own }: End<'_>, is_write: bool, bytes: u64, offset: Option<u64>| {
+        let address = raw::address(buffer.as_mut_ptr());
+        let number = match (is_write, offset) {
+            _ if let Some(own) = own => {
+                let request = Request { is_write, is_vector: false, address, count: bytes, offset };
+                return transfer(own, &Transfer::new(request)?).map(|done| done as u64);
+            }
+            (false, _) => libc::SYS_pread64,
+            (true, Some(_)) => libc::SYS_pwrite64,
+            (true, None) => libc::SYS_write,
         };
+        // SAFETY: the buffer has so many bytes, and only those that were read are written.
+        raw::checked(unsafe { raw::call(number, [fd as u64, address, bytes, offset.unwrap_or(0), 0, 0]) })
+    };
     let read = step(source, false, bytes, Some(start))?;
-    let to = (sink.0.1 != 0).then(|| position(sink)).transpose()?;
+    let to = (sink.side.1 != 0).then(|| position(sink)).transpose()?;
     let written = step(sink, true, read, to)?;
-    to.into_iter().try_for_each(|to| put(sink.0.1, to + written))?;
-    match source {
+    to.into_iter().try_for_each(|to| put(sink.side.1, to + written))?;
+    match (source.side, source.own) {
         (Side(_, 0), Some(own)) => own.slot.offset.store(start + written, SeqCst),
         (Side(fd, 0), None) => _ = raw::seek(fd, (start + written) as i64, libc::SEEK_SET),
         (Side(_, address), _) => put(address, start + written)?,

@@ -116,7 +116,7 @@ fn one_path(frame: &mut Frame, argument: usize, is_at: bool, follows: Follows) -
     let answered = outside::leads_in(from, path, last == Followed, |start, rest| {
         at_work(frame, |frame| {
             let is_link = start != Start::Root && rest.is_empty() && !path.is_empty();
-            match carry_out(frame, argument, (start, rest, last), is_link)? {
+            match carry_out(frame, argument, start, rest, last, is_link)? {
                 Carried::Elsewhere(path) => elsewhere = path,
                 Carried::Done(result) => return Ok(Outcome::Done(result)),
                 Carried::Opened(opened) => return Ok(Outcome::Done(opened.give_descriptor()?.into())),
@@ -154,12 +154,7 @@ enum Carried {
 }
 
 /// `is_link`: the path is a link of `/proc` to an open file.
-fn carry_out(
-    frame: &Frame,
-    argument: usize,
-    (start, path, last): (Start, &[u8], Last),
-    is_link: bool,
-) -> Result<Carried> {
+fn carry_out(frame: &Frame, argument: usize, start: Start, path: &[u8], last: Last, is_link: bool) -> Result<Carried> {
     let number = frame.call();
     let is_stat = matches!(number, libc::SYS_stat | libc::SYS_lstat | libc::SYS_newfstatat | libc::SYS_statx);
     let is_readlink = matches!(number, libc::SYS_readlink | libc::SYS_readlinkat);
