@@ -54,6 +54,8 @@ pub enum Deed {
     PowerLost,
     /// The one that it works with is killed.
     OtherKilled,
+    /// All others of the group are killed, and start again.
+    GroupKilled,
     /// It stands still until it is taken for dead.
     StandsStill,
     /// An administrator excludes it, and takes it in again.
@@ -157,6 +159,11 @@ impl Case {
                 let (fail_point, work, way) = (FailPoint::ObjectListed, Work::Idle, Way::Missed);
                 all.push(Case { fail_point, deed, work, class, way, number: all.len() as u32 });
             }
+        }
+        // A spare reconstructs old versions, also from ranks that list no changes and so haven't asked for the snapshots.
+        for class in ["EC_2P1G1", "EC_2P2G1"] {
+            let (fail_point, deed, work, way) = (FailPoint::ObjectListed, Deed::GroupKilled, Work::Idle, Way::Spares);
+            all.push(Case { fail_point, deed, work, class, way, number: all.len() as u32 });
         }
         all
     }
@@ -442,6 +449,7 @@ impl Scene<'_> {
         match deed {
             Deed::Killed => world.kill(here),
             Deed::OtherKilled => world.kill(with),
+            Deed::GroupKilled => group.iter().filter(|rank| **rank != here).for_each(|rank| world.kill(*rank)),
             Deed::PowerLost => {
                 world.cut_power(here, &mut StdRng::seed_from_u64(self.crossing.number.into()))?;
                 world.keep_down(here, true);

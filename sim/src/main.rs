@@ -249,7 +249,8 @@ fn find(bug: Bug, options: &Options) -> Option<(String, String)> {
         Err(error) => matches!(error.code(), Der::MISC | Der::TIMEDOUT).then(|| error.to_string()),
     };
     if !bug.fail_points().is_empty() {
-        let crossings = || Case::all().into_iter().filter(|it| bug.fail_points().contains(&it.fail_point()));
+        // The cases that are made for one bug are at the end of the list.
+        let crossings = || Case::all().into_iter().rev().filter(|it| bug.fail_points().contains(&it.fail_point()));
         return (0..CROSSING_ROUNDS).find_map(|round| {
             crossings()
                 .find_map(|it| Some((format!("{it}, round {round}"), found(it.in_round(round).tell_alone(Some(bug)))?)))
