@@ -166,7 +166,7 @@ impl Filesystem for Service {
         uid: Option<u32>,
         gid: Option<u32>,
         size: Option<u64>,
-        _: Option<TimeOrNow>,
+        atime: Option<TimeOrNow>,
         mtime: Option<TimeOrNow>,
         _: Option<SystemTime>,
         handle: Option<FileHandle>,
@@ -186,7 +186,11 @@ impl Filesystem for Service {
             }
             own.tree.retries.finished(caller.thread);
             own.write_back.flush(&inode);
-            let now = inode.stat().mode;
+            let stat = inode.stat();
+            let now = stat.mode;
+            // chown(-1, -1) drops set-id bits too, and comes without any field. The kernel doesn't check who calls it.
+            let is_empty = mode.or(uid).or(gid).is_none() && size.is_none() && atime.or(mtime).is_none();
+            let drop_privileges = drop_privileges || (is_empty && [Some(0), Some(stat.uid)].contains(&caller.uid));
             let mut mode = mode.map(|mode| (now & libc::S_IFMT) | (mode & !libc::S_IFMT));
             if drop_privileges && without_privileges(mode.unwrap_or(now)) != mode.unwrap_or(now) {
                 mode = Some(without_privileges(mode.unwrap_or(now)));

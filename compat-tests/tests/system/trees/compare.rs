@@ -4,10 +4,12 @@ use super::generate::{Generator, STRANGER};
 use super::world::{Operation, World};
 use super::{Setup, setting};
 use rand::Rng;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Operations that a failure shows.
 const SHOWN: u64 = 60;
+/// For so long libpil4dfs without a mount may grant what another client has taken away from a directory.
+const PERMISSIONS_REMEMBERED: Duration = Duration::from_secs(1);
 
 /// One tree of processes, in both worlds.
 pub struct Pair {
@@ -61,13 +63,27 @@ impl Comparison {
             operation.paths = operation.paths.map(|path| path.replace("$/twin", "$/box"));
         }
         if self.is_comparable(process, &operation) {
-            self.both(process, &operation);
+            let answer = self.both(process, &operation);
+            if answer == "0" && pair == 0 && self.pairs.len() > 1 && self.may_restrict_directory(process, &operation) {
+                std::thread::sleep(PERMISSIONS_REMEMBERED);
+            }
         }
         if matches!(operation.name, "chdir" | "fchdir" | "rename") && !has_twin {
             let directory = self.both(process, &Operation::new("getcwd", &[], &[]));
             if !directory.starts_with("0 $/box") && !directory.starts_with("0 $/local") {
                 self.both(process, &Operation::new("chdir", &[], &["$/box"]));
             }
+        }
+    }
+
+    fn may_restrict_directory(&mut self, process: Process, operation: &Operation) -> bool {
+        let Operation { name, numbers: [from, mode, ..], paths } = operation;
+        let mut ask = |question| self.pairs[process.pair].reference.ask(process.worker, &question);
+        match *name {
+            _ if mode & 0o777 == 0o777 => false,
+            "chmod" => ask(Operation::new("stat", &[*from], &[&paths[0]])).starts_with("0 mode 4"),
+            "fchmod" => ask(Operation::new("kind", &[*from], &[])) == "directory",
+            _ => false,
         }
     }
 

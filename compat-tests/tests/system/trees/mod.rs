@@ -258,3 +258,17 @@ fn on_two_mounts_with_write_back() {
 fn on_two_mounts_without_leases() {
     compare(Setup::WithoutLeases);
 }
+
+/// Aim: what `make trees` has found stays mended: `chown(-1, -1)` drops set-id bits; a permission that another client has just given
+/// counts; a `sendfile` of no bytes from a directory succeeds.
+#[test]
+fn seeds_that_failed() {
+    if there_is_fuse() {
+        let two_mounts = Setup::TwoMounts("--enable-caching");
+        for (setup, user, seed) in
+            [(Setup::Dfuse, 0, 11), (two_mounts, NOBODY, 1008), (Setup::Standalone, NOBODY, 1031)]
+        {
+            Bench::new(setup).run(setup, user, seed);
+        }
+    }
+}

@@ -208,6 +208,9 @@ pub fn between(frame: &mut Frame) -> Outcome {
         let (reading, writing) = (flags_of(source, &from)?, flags_of(sink, &to)?);
         if reading & libc::O_ACCMODE == libc::O_WRONLY || writing & libc::O_ACCMODE == libc::O_RDONLY {
             return Errno::err(libc::EBADF);
+        } else if number == libc::SYS_sendfile && bytes == 0 && from.is_some() && writing & libc::O_APPEND == 0 {
+            // Linux then doesn't look at the kind of either file.
+            return Ok(Outcome::Done(0));
         } else if number == libc::SYS_splice || !is_file(source, &from)? || !is_file(sink, &to)? {
             return Errno::err(libc::EINVAL);
         } else if writing & libc::O_APPEND != 0 {

@@ -1,7 +1,8 @@
 //! Permissions, as Linux checks them for a process without other capabilities than root's.
 //!
 //! They keep programs right, and protect nothing: the container's ACL does that. A directory's permissions are remembered for
-//! [`REMEMBERED_FOR`], as dfuse's are, or until a process of the session changes any.
+//! [`REMEMBERED_FOR`], as dfuse's are, or until a process of the session changes any. A refusal never rests on what is
+//! remembered: the directory is read again.
 
 use super::connection::Connection;
 use super::open_file::OpenFile;
@@ -44,9 +45,27 @@ pub fn inode_of(connection: &Connection, directory: &Node) -> Result<Inode> {
     if let Some((inode, ..)) = locked(&DIRECTORIES).get(&directory.oid).filter(is_good) {
         return Ok(inode.clone());
     }
-    let (_, inode) = Home::find(&connection.dfs, connection.dfs.tx, directory, ObjectMode::ReadOnly)?;
+    read_again(&connection.dfs, directory)
+}
+
+fn read_again(dfs: &Dfs, directory: &Node) -> Result<Inode> {
+    let changes = session::tables().permission_changes.load(SeqCst);
+    let (_, inode) = Home::find(dfs, dfs.tx, directory, ObjectMode::ReadOnly)?;
     remember(&inode, changes);
     Ok(inode)
+}
+
+/// Checks an inode. If a directory's is refused, it checks the present one, since another client may have changed it.
+fn with_second_look(dfs: &Dfs, node: &Node, inode: &Inode, check: impl Fn(&Inode) -> Result<()>) -> Result<()> {
+    match check(inode) {
+        Err(refusal @ Errno(libc::EACCES | libc::EPERM)) if inode.kind() == libc::S_IFDIR => {
+            match read_again(dfs, node) {
+                Err(Errno(libc::ENOENT)) => Err(refusal),
+                present => check(&present?),
+            }
+        }
+        checked => checked,
+    }
 }
 
 /// Remembers a directory's inode, which was read after the session's count of `changes`.
@@ -135,6 +154,10 @@ impl User {
     /// # Errors
     /// EACCES.
     pub fn check(self, dfs: &Dfs, node: &Node, inode: &Inode, wanted: i32) -> Result<()> {
+        with_second_look(dfs, node, inode, |inode| self.check_inode(dfs, node, inode, wanted))
+    }
+
+    fn check_inode(self, dfs: &Dfs, node: &Node, inode: &Inode, wanted: i32) -> Result<()> {
         let is_allowed = match self.is_root() {
             true => wanted & libc::X_OK == 0 || inode.mode & 0o111 != 0 || inode.kind() == libc::S_IFDIR,
             false => acl::permits(
@@ -161,9 +184,11 @@ impl User {
     /// # Errors
     /// EACCES; EPERM: the directory is sticky.
     pub fn check_removal(self, dfs: &Dfs, node: &Node, directory: &Inode, entry: &Inode) -> Result<()> {
-        self.check(dfs, node, directory, libc::W_OK | libc::X_OK)?;
-        let is_allowed = directory.mode & libc::S_ISVTX == 0 || self.owns(directory) || self.owns(entry);
-        if is_allowed { Ok(()) } else { Errno::err(libc::EPERM) }
+        with_second_look(dfs, node, directory, |directory| {
+            self.check_inode(dfs, node, directory, libc::W_OK | libc::X_OK)?;
+            let is_allowed = directory.mode & libc::S_ISVTX == 0 || self.owns(directory) || self.owns(entry);
+            if is_allowed { Ok(()) } else { Errno::err(libc::EPERM) }
+        })
     }
 
     /// Mode and owner of a new entry of a directory, with `umask` applied.
