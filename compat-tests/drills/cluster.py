@@ -19,6 +19,7 @@ HEALTH_LIMIT_S = 30
 DISK_BYTES = 4 << 30
 COLD_FILES = 24
 HOT_FILES = 12
+INSECURE = "transport_config: {allow_insecure: true}\n"
 PROCESS_MADVISE = 440
 MADV_PAGEOUT = 21
 LOOP_SET_STATUS64, LOOP_GET_STATUS64 = 0x4C04, 0x4C05
@@ -205,12 +206,8 @@ class Site:
             Host(top, number, self.images.get(number, top), self.interfaces.get(number, "lo"), self.variables.get(number, []))
             for number in range(hosts)
         ]
-        addresses, insecure = [host.address for host in self.hosts], "transport_config: {allow_insecure: true}\n"
-        (top / "control.yml").write_text(f"hostlist: {addresses}\n{insecure}")
-        (top / "agent.yml").write_text(f"access_points: {addresses[:3]}\nruntime_dir: {top}\nlog_file: {top}/agent.log\n{insecure}")
-        if self.interfaces:
-            with open(top / "agent.yml", "a") as config:
-                config.write(f"include_fabric_ifaces: [{self.interfaces[0]}]\n")
+        addresses = [host.address for host in self.hosts]
+        (top / "control.yml").write_text(f"hostlist: {addresses}\n{INSECURE}")
         os.environ.update(DAOS_CONTROL_CONFIG=f"{top}/control.yml", DAOS_AGENT_DRPC_DIR=str(top))
         for step in [Host.boot, Host.await_server]:
             for host in self.hosts:
@@ -218,13 +215,19 @@ class Site:
         run("dmg storage format")
         for host in self.hosts:
             host.await_join()
-        self.agent = subprocess.Popen(["daos_agent", "-o", top / "agent.yml", "start"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.start_agent(addresses[:3])
         run(f"dmg pool create tank --properties rd_fac:1 {pool}")
         wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
         run(f"daos container create tank files --type POSIX {container}")
         assert self.files("put") == {}
         self.start_load()
         self.await_health()
+
+    def start_agent(self, access_points):
+        top, config = self.top, self.top / "agent.yml"
+        interfaces = f"include_fabric_ifaces: [{self.interfaces[0]}]\n" if self.interfaces else ""
+        config.write_text(f"access_points: {access_points}\nruntime_dir: {top}\nlog_file: {top}/agent.log\n{INSECURE}{interfaces}")
+        self.agent = subprocess.Popen(["daos_agent", "-o", config, "start"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def files(self, verb, prefix="cold", count=COLD_FILES, container="files"):
         """Writes or checks files; the errno of each that fails."""

@@ -319,6 +319,42 @@ def replica_moves(site, row):
     site.await_rebuild(0)
 
 
+@drill("nothing yet, but there are to be fewer replicas, or the only one is to move")
+def replicas_shrink(site, row):
+    site.start()
+    backup = site.top / "backup"
+    for step, new in enumerate([None, site.hosts[3]]):
+        run(f"dmg system set-attr step{step}:kept")
+        backup.unlink(missing_ok=True)
+        row.run("ms backup", config=site.hosts[3].config, file=backup)
+        address = re.search(r"Leader: (\S+)", row.run("leader-query"))[1]
+        (leader,) = [host for host in site.hosts if host.address == address]
+        only = new or leader
+        site.load.kill()
+        row.run("system stop")
+        for host in sorted(site.hosts, key=lambda host: host is leader):
+            host.server.terminate()
+            host.server.wait()
+            host.config.write_text(re.sub("mgmt_svc_replicas: .*", f"mgmt_svc_replicas: ['{only.address}']", host.config.read_text()))
+        row.run("ms recover" if only is leader else "ms restore", config=only.config, file=backup)
+        for host in site.hosts:
+            host.boot()
+        site.agent.terminate()
+        site.agent.wait()
+        site.start_agent([only.address])
+        site.await_rebuild(0)
+        assert run("dmg system get-attr").count("kept") == step + 1
+        assert re.findall(r"127\.\S+:\d+", run("dmg system leader-query")) == [only.address] * 2
+        site.start_load()
+        site.await_health()
+    # The hosts of the first replicas no longer count.
+    site.hosts[0].crash()
+    site.await_fault("host_down", site.hosts[0].address)
+    run("dmg system set-attr after:move")
+    site.hosts[0].boot()
+    site.await_rebuild(0)
+
+
 @drill("a rebuild stays `busy`", outage=True)
 def full_pool(site, row):
     site.start(hosts=6, pool="--scm-size 32MiB --ranks 0-3", container="--file-oclass RP_2G1")

@@ -1,5 +1,6 @@
 //! What sites bring along from upstream: scripts that read the tools' output, files, measuring tools, and programs that link.
 
+use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::{System, stage, text, tree};
 use serde_json::{Value, json};
 use std::process::{Command, Output};
@@ -103,23 +104,34 @@ fn writers_need_only_read_the_pool() {
     said(&system, &format!("{mount} {preloaded} cp /daos-dev/tree/x /daos-dev/y"));
     assert_eq!(said(&system, "daos fs copy -s daos://dev/dev -d back >&2; cat back/y"), "x\n");
     assert!(refusal(&system, "daos cont create dev other").contains("DER_NO_PERM"));
+    if there_is_fuse() {
+        let mount = Mount::new(&system, "mount", &[]);
+        std::fs::copy(mount.path("y"), mount.path("z")).expect("written through the mount");
+    }
 }
 
-/// Aim: a change of `data_thresh` decides the tier of what is written afterwards, and 0 keeps all in the memory tier.
+/// Aim: a change of `data_thresh` decides the tier of what is written afterwards, on each replica and after a restart, and 0 keeps all
+/// in the memory tier.
 #[test]
 fn data_threshold_changes() {
     const FILE_BYTES: u64 = 4 << 20;
-    let system = System::start(&["--targets", "1", "--size", "512M", "--data-size", "2G"]);
+    let system = System::start(&["--engines", "2", "--targets", "1", "--size", "256M", "--data-size", "2G"]);
+    said(&system, "daos cont create dev mirrored --type POSIX --file-oclass RP_2G1 --properties rd_lvl:rank");
     said(&system, &format!("head -c {FILE_BYTES} /dev/urandom > file"));
     let free = |tier: usize| {
         envelope(&system, "dmg -j pool query dev")["response"]["tier_stats"][tier]["free"].as_u64().unwrap()
     };
+    let expect_in = |tier: usize, name: &str| {
+        let before = free(tier);
+        said(&system, &format!("daos fs copy -s file -d daos://dev/mirrored/{name}"));
+        assert!(before.saturating_sub(free(tier)) > FILE_BYTES * 3 / 2, "{name}");
+    };
     for (threshold, tier) in [("0", 0), ("4KiB", 1), ("2MiB", 0)] {
         said(&system, &format!("dmg pool set-prop dev data_thresh:{threshold}"));
-        let before = free(tier);
-        said(&system, &format!("daos fs copy -s file -d daos://dev/dev/{threshold}"));
-        assert!(before.saturating_sub(free(tier)) > FILE_BYTES / 2, "{threshold}");
+        expect_in(tier, threshold);
     }
+    said(&system, "dmg system stop && dmg system start && daos cont query dev mirrored");
+    expect_in(0, "restarted");
 }
 
 /// Aim: files of `--preserve-props` are read that libhdf5 has written in upstream's form, and release 0.1 as JSON; ours are HDF5,
