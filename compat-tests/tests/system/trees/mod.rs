@@ -19,6 +19,7 @@ use std::fs::{self, Permissions};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use world::World;
@@ -204,10 +205,12 @@ fn setting(name: &str, default: u64) -> u64 {
 fn compare(setup: Setup) {
     if there_is_fuse() {
         let (bench, first) = (Bench::new(setup), setting("TREES_FIRST", 1));
-        for seed in first..first + setting("TREES_SEEDS", 2) {
-            bench.run(setup, 0, seed);
-            bench.run(setup, NOBODY, seed + 1000);
-        }
+        let runs = (first..first + setting("TREES_SEEDS", 2)).flat_map(|seed| [(0, seed), (NOBODY, seed + 1000)]);
+        // All run, so that one long run shows every fault that it can.
+        let fails =
+            |&(user, seed): &(u32, u64)| catch_unwind(AssertUnwindSafe(|| bench.run(setup, user, seed))).is_err();
+        let failed: Vec<u64> = runs.filter(fails).map(|(_, seed)| seed).collect();
+        assert!(failed.is_empty(), "these seeds have failed: {failed:?}");
     }
 }
 
@@ -260,13 +263,13 @@ fn on_two_mounts_without_leases() {
 }
 
 /// Aim: what `make trees` has found stays mended: `chown(-1, -1)` drops set-id bits; a permission that another client has just given
-/// counts; a `sendfile` of no bytes from a directory succeeds.
+/// counts; a `sendfile` of no bytes from a directory succeeds; `O_CREAT` doesn't follow a symlink that has a slash behind it.
 #[test]
 fn seeds_that_failed() {
     if there_is_fuse() {
         let two_mounts = Setup::TwoMounts("--enable-caching");
         for (setup, user, seed) in
-            [(Setup::Dfuse, 0, 11), (two_mounts, NOBODY, 1008), (Setup::Standalone, NOBODY, 1031)]
+            [(Setup::Dfuse, 0, 11), (two_mounts, NOBODY, 1008), (Setup::Standalone, NOBODY, 1031), (two_mounts, 0, 32)]
         {
             Bench::new(setup).run(setup, user, seed);
         }

@@ -39,9 +39,10 @@ impl Opened {
 
 /// What `open` with these flags does with the last name of its path.
 pub fn last_name(flags: i32) -> Last {
-    const EXCLUSIVE: i32 = libc::O_CREAT | libc::O_EXCL;
+    let creates = flags & (libc::O_CREAT | libc::O_PATH) == libc::O_CREAT;
     match flags {
-        _ if flags & (EXCLUSIVE | libc::O_PATH) == EXCLUSIVE => Last::Changed,
+        _ if creates && flags & (libc::O_EXCL | libc::O_NOFOLLOW) != 0 => Last::Changed,
+        _ if creates => Last::Created,
         _ if flags & libc::O_NOFOLLOW != 0 => Last::Itself,
         _ => Last::Followed,
     }

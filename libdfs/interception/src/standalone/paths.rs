@@ -113,7 +113,7 @@ fn one_path(frame: &mut Frame, argument: usize, is_at: bool, follows: Follows) -
         return Outcome::Pass;
     };
     let mut elsewhere = None;
-    let answered = outside::leads_in(from, path, last == Followed, |start, rest| {
+    let answered = outside::leads_in(from, path, last.follows(), |start, rest| {
         at_work(frame, |frame| {
             let is_link = start != Start::Root && rest.is_empty() && !path.is_empty();
             match carry_out(frame, argument, start, rest, last, is_link)? {

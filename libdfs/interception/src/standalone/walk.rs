@@ -41,6 +41,15 @@ pub enum Last {
     Itself,
     /// Symlinks are followed.
     Followed,
+    /// It is to be a file, made if it is missing: symlinks are followed, but none that has a slash behind it.
+    Created,
+}
+
+impl Last {
+    /// Whether a symlink there is followed, if there is no slash behind it.
+    pub fn follows(self) -> bool {
+        matches!(self, Last::Followed | Last::Created)
+    }
 }
 
 /// A node on the way.
@@ -103,7 +112,7 @@ pub fn find(mut reader: Reader, mut start: Start, path: &[u8], last: Last) -> Re
         if links > LINKS_MAX {
             return Errno::err(libc::ELOOP);
         }
-        match outside::leads_in(libc::AT_FDCWD, &left, last == Last::Followed, |start, rest| (start, rest.to_vec())) {
+        match outside::leads_in(libc::AT_FDCWD, &left, last.follows(), |start, rest| (start, rest.to_vec())) {
             Some(entered) => ((start, path), outside_path) = (entered, Some(left)),
             None => return Ok(Place::Elsewhere(Some(left))),
         }
@@ -116,7 +125,7 @@ pub fn find(mut reader: Reader, mut start: Start, path: &[u8], last: Last) -> Re
 /// As [`find`].
 pub fn find_given(from: i32, path: &[u8], last: Last) -> Result<Place> {
     let enter = |start, rest: &[u8]| find(Reader::default(), start, rest, last);
-    outside::leads_in(from, path, last == Last::Followed, enter).unwrap_or(Ok(Place::Elsewhere(None)))
+    outside::leads_in(from, path, last.follows(), enter).unwrap_or(Ok(Place::Elsewhere(None)))
 }
 
 /// One stretch of a path inside the container.
@@ -157,12 +166,13 @@ impl Walk {
                 _ => {}
             }
             let is_last = ahead.is_empty();
-            let follows = !is_last || last == Last::Followed || (last == Last::Itself && ending.wants_directory);
+            let follows_last =
+                if ending.wants_directory { matches!(last, Last::Itself | Last::Followed) } else { last.follows() };
+            let follows = !is_last || follows_last;
             if !follows && !self.reader.wants_stat() {
                 return Ok(Ok(Ending { name: Some(name), ..ending }));
             }
-            let read_ahead =
-                ahead.len().saturating_sub(usize::from(last != Last::Followed && !self.reader.wants_stat()));
+            let read_ahead = ahead.len().saturating_sub(usize::from(!last.follows() && !self.reader.wants_stat()));
             let behind = ahead.iter().take(read_ahead).map(Vec::as_slice).take_while(|name| *name != b".");
             let here = self.trail[self.trail.len() - 1].node.clone();
             match self.reader.entry(dfs, &here, &name, behind)? {
