@@ -140,14 +140,15 @@ h5py)
 adios2)
     # The archive's tarball comes without the third-party sources that Debian has as packages. Everything that ADIOS2
     # can leave out is off; its core uses MPI for the DAOS engine, which its own CMake files forget to say.
-    need cmake libgtest-dev libpugixml-dev libyaml-cpp-dev nlohmann-json3-dev
+    need cmake libenet-dev libgtest-dev libpugixml-dev libyaml-cpp-dev nlohmann-json3-dev
     dir=$cache/adios2-build mpi=$cache/mpich-install source=$cache/adios2
     "$here/../../scripts/debian-source.sh" adios2 "$source" trixie >&2
     export LD_LIBRARY_PATH=$prefix/lib
     mkdir -p "$dir"
     cd "$dir"
     if [ ! -f Makefile ]; then
-        # EVPath's own enet transport, off here, is all that enet is for; Debian's enet has no CMake file.
+        # EVPath's own enet transport, off here, is all that enet is for; Debian's enet has no CMake file,
+        # which the source asks for unless it came with Debian's patches.
         mkdir -p enet
         echo 'set(enet_VERSION 1.3.13)' >enet/enet-config.cmake
         options=(-DCMAKE_BUILD_TYPE=Debug -DCMAKE_C_FLAGS_DEBUG=-O1 -DCMAKE_CXX_FLAGS_DEBUG=-O1 -DBUILD_TESTING=ON
