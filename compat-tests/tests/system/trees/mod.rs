@@ -263,14 +263,19 @@ fn on_two_mounts_without_leases() {
 }
 
 /// Aim: what `make trees` has found stays mended: `chown(-1, -1)` drops set-id bits; a permission that another client has just given
-/// counts; a `sendfile` of no bytes from a directory succeeds; `O_CREAT` doesn't follow a symlink that has a slash behind it.
+/// counts; a `sendfile` of no bytes from a directory succeeds; `O_CREAT` doesn't follow a symlink that has a slash behind it; a removed directory
+/// keeps its permissions.
 #[test]
 fn seeds_that_failed() {
     if there_is_fuse() {
         let two_mounts = Setup::TwoMounts("--enable-caching");
-        for (setup, user, seed) in
-            [(Setup::Dfuse, 0, 11), (two_mounts, NOBODY, 1008), (Setup::Standalone, NOBODY, 1031), (two_mounts, 0, 32)]
-        {
+        for (setup, user, seed) in [
+            (Setup::Dfuse, 0, 11),
+            (two_mounts, NOBODY, 1008),
+            (Setup::Standalone, NOBODY, 1031),
+            (two_mounts, 0, 32),
+            (Setup::Standalone, NOBODY, 1032),
+        ] {
             Bench::new(setup).run(setup, user, seed);
         }
     }

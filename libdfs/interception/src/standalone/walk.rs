@@ -99,13 +99,10 @@ pub fn find(mut reader: Reader, mut start: Start, path: &[u8], last: Last) -> Re
             Start::Root => (None, connection::get()?),
         };
         let node = open.as_ref().map_or_else(|| connection.root.clone(), |(file, _)| file.node.clone());
-        let mut walk =
-            Walk { connection, trail: vec![Step { node, inode: None }], reader, links, user: User::effective() };
+        let (trail, began_at) = (vec![Step { node, inode: None }], open.as_ref().map(|(file, _)| file.clone()));
+        let mut walk = Walk { connection, start: began_at, trail, reader, links, user: User::effective() };
         let left = match walk.follow(&path, last)? {
-            Ok(ending) => {
-                let start = open.as_ref().map(|(file, _)| file.clone());
-                return Ok(Place::Here(Spot { start, ..walk.into_spot(ending, open.filter(|_| path.is_empty())) }));
-            }
+            Ok(ending) => return Ok(Place::Here(walk.into_spot(ending, open.filter(|_| path.is_empty())))),
             Err(left) => left,
         };
         (reader, links) = (walk.reader, walk.links + 1);
@@ -131,6 +128,8 @@ pub fn find_given(from: i32, path: &[u8], last: Last) -> Result<Place> {
 /// One stretch of a path inside the container.
 struct Walk {
     connection: &'static Connection,
+    /// The descriptor or working directory that it began at.
+    start: Option<Arc<OpenFile>>,
     /// The directories from where it began down to where it is.
     trail: Vec<Step>,
     reader: Reader,
@@ -202,8 +201,11 @@ impl Walk {
         let here = &self.trail[self.trail.len() - 1];
         here.node.directory()?;
         match if self.user.is_root() { return Ok(()) } else { here.inode(self.connection) } {
-            // There is nothing in a removed directory but its dots.
-            Err(Errno(libc::ENOENT)) => Ok(()),
+            // A removed directory has nothing but its dots, and the permissions that it was opened with.
+            Err(Errno(libc::ENOENT)) => {
+                let open = self.start.as_ref().filter(|file| file.node.oid == here.node.oid);
+                open.map_or(Ok(()), |file| self.user.check_file(file, libc::X_OK))
+            }
             inode => self.user.check(&self.connection.dfs, &here.node, &inode?, libc::X_OK),
         }
     }
@@ -226,7 +228,7 @@ impl Walk {
         let (connection, base) = (self.connection, self.trail.swap_remove(self.trail.len() - 1));
         // A shared inode is yet to be read.
         let entry = entry.filter(|entry| entry.as_ref().is_none_or(|(inode, _)| inode.shared().is_none()));
-        Spot { connection, base, name, wants_directory, dots, open, start: None, entry, reader: self.reader }
+        Spot { connection, base, name, wants_directory, dots, open, start: self.start, entry, reader: self.reader }
     }
 }
 
