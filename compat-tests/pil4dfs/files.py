@@ -208,6 +208,14 @@ for thread in threads:
 signal.signal(signal.SIGALRM, signal.SIG_IGN)
 assert alarms and all(alarms)
 
+# A directory that is removed or replaced while it is open keeps its last attributes.
+for remove in os.rmdir, lambda name: os.rename(tempfile.mkdtemp(dir="."), name):
+    os.mkdir("open", 0o755)
+    fd = os.open("open", os.O_RDONLY)
+    os.chmod("open", 0o700)
+    remove("open")
+    assert (os.fstat(fd).st_mode, os.fstat(fd).st_nlink) == (stat.S_IFDIR | 0o700, 0)
+
 # Threads that want the same name: all may open what one of them makes, and only one gets a name that must be free.
 AT_FDCWD, RENAME_NOREPLACE, ROUNDS = -100, 1, 50
 together = threading.Barrier(4, timeout=60)

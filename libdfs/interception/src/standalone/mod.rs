@@ -24,6 +24,7 @@ mod paths;
 mod permissions;
 mod placeholder;
 mod programs;
+mod removed_directories;
 mod session;
 mod unlinked;
 mod walk;

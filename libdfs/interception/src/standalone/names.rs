@@ -2,8 +2,8 @@
 
 use super::connection::Connection;
 use super::permissions::{self, User};
-use super::unlinked;
 use super::walk::Spot;
+use super::{removed_directories, unlinked};
 use crate::report;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::inode::links;
@@ -114,7 +114,7 @@ pub fn unlink(spot: &Spot) -> Result<()> {
 pub fn remove_directory(spot: &Spot) -> Result<()> {
     let name = spot.name.as_deref().ok_or(Errno([libc::EBUSY, libc::EINVAL, libc::ENOTEMPTY][spot.dots]))?;
     remove(spot, name, |inode, permitted| match inode.kind() {
-        libc::S_IFDIR => permitted,
+        libc::S_IFDIR => permitted.inspect(|()| removed_directories::record(inode)),
         _ => permitted.and(Errno::err(libc::ENOTDIR)),
     })
     .inspect(|()| permissions::note_change())
@@ -183,7 +183,11 @@ pub fn rename(old: &Spot, mut new: Spot, flags: u32) -> Result<()> {
         check_move(old, &new, &moved, Some(&other), flags)?;
         return names::exchange(dfs, old.parent(), from, new.parent(), &to);
     }
-    let check = |_, moved: &Inode, replaced: Option<&Inode>| check_move(old, &new, moved, replaced, flags);
+    let check = |_, moved: &Inode, replaced: Option<&Inode>| {
+        check_move(old, &new, moved, replaced, flags)?;
+        replaced.into_iter().filter(|inode| inode.kind() == libc::S_IFDIR).for_each(removed_directories::record);
+        Ok(())
+    };
     let renamed = names::rename_if(dfs, (old.parent(), from), (new.parent(), &to), check);
     unlinked::settle();
     if renamed?.replaced.is_some() {

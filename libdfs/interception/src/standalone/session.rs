@@ -21,10 +21,12 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, AtomicU32, AtomicU64};
 pub const SLOTS: usize = 16 * 1024;
 /// Mapped files of a session at a time.
 pub const CACHES: usize = 2 * 1024;
+/// Removed directories whose attributes a session keeps.
+pub const REMOVED_DIRECTORIES: usize = 256;
 /// Bytes of the file that belong to one cache; the first so many are for the tables.
 pub const REGION_BYTES: u64 = 1 << 42;
 /// Changes with the layout.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// The file's descriptor is the first free one from here, or from half of the limit: above those that programs choose themselves.
 const DESCRIPTOR_FROM: u64 = 900;
 
@@ -45,6 +47,8 @@ pub struct Tables {
     pub permission_changes: AtomicU32,
     /// Counts the times that a file was made set-user-id or set-group-id.
     pub set_id_changes: AtomicU32,
+    /// Counts what was put into `removed_directories`.
+    pub directory_removals: AtomicU32,
     cache_lock: UnsafeCell<libc::pthread_mutex_t>,
     /// The slots.
     pub slots: [Slot; SLOTS],
@@ -54,6 +58,8 @@ pub struct Tables {
     pub slot_files: [Description; SLOTS],
     /// What each cache stands for.
     pub cache_files: [Description; CACHES],
+    /// A ring of inodes: see [`super::removed_directories`].
+    pub removed_directories: [Description; REMOVED_DIRECTORIES],
 }
 
 // SAFETY: the mutex is only used through the functions for it; all else is atomic.

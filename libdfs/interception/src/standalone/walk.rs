@@ -6,10 +6,10 @@
 //! Cost: a message for each name, and one round trip for all that this process has seen ([`daos_dfs::ops::walk`]).
 
 use super::connection::{self, Connection, served};
-use super::cwd;
 use super::open_file::{Descriptor, OpenFile};
 use super::outside::{self, LINKS_MAX, Start};
 use super::permissions::{self, User};
+use super::{cwd, removed_directories};
 use daos_api::ObjectMode;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::inode::links;
@@ -201,10 +201,11 @@ impl Walk {
         let here = &self.trail[self.trail.len() - 1];
         here.node.directory()?;
         match if self.user.is_root() { return Ok(()) } else { here.inode(self.connection) } {
-            // A removed directory has nothing but its dots, and the permissions that it was opened with.
+            // A removed directory has nothing but its dots, and its last permissions.
             Err(Errno(libc::ENOENT)) => {
                 let open = self.start.as_ref().filter(|file| file.node.oid == here.node.oid);
-                open.map_or(Ok(()), |file| self.user.check_file(file, libc::X_OK))
+                let check = |inode| self.user.check(&self.connection.dfs, &here.node, &inode, libc::X_OK);
+                open.map(|file| removed_directories::last_inode(file)).map_or(Ok(()), check)
             }
             inode => self.user.check(&self.connection.dfs, &here.node, &inode?, libc::X_OK),
         }
@@ -310,7 +311,7 @@ impl Spot {
                 .start
                 .as_ref()
                 .filter(|file| file.node.oid == node.oid)
-                .map_or_else(unknown, |file| file.inode.clone())),
+                .map_or_else(unknown, |file| removed_directories::last_inode(file))),
         }
     }
 
