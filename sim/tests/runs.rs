@@ -118,7 +118,8 @@ fn caches_stay_right() {
 /// Aim: aggregation, rebuild, restarts and an upgrade change nothing that a client sees, live or in a snapshot.
 #[test]
 fn background_work_is_invisible() {
-    for seed in 1..=3 {
+    // Under 648 a pool of the older format rebuilds a directory that has never had a key.
+    for seed in [1, 2, 3, 648] {
         let outcome = daos_sim::background::tell_alone(seed, None).expect("a world");
         assert!(outcome.violations.is_empty() && outcome.faults >= 4, "seed {seed}: {outcome:?}");
     }

@@ -237,7 +237,7 @@ pub struct RebuildPullReply {
     pub until: Epoch,
     /// Versions up to this epoch are aggregated.
     pub aggregated_to: Epoch,
-    /// When a dkey of the source's shard was last created or punched; 0 if that isn't known.
+    /// When a dkey of the source's shard was last created or punched; 0 if none was. Release 0.1 doesn't send it.
     pub keys_changed: Epoch,
     /// At the end of a pass, if asked for: the shard's present times, and then the others that snapshots show. Since version 23.
     pub times: Vec<crate::stream::Times>,

@@ -51,6 +51,8 @@ const ROWS_REMEMBERED: usize = 1 << 16;
 const SLICE: usize = 16;
 /// About what an object's times in one snapshot take of the WAL.
 const TIMES_BYTES: u64 = 128;
+/// The wire version of release 0.2, the first whose sources send [`RebuildPullReply::keys_changed`].
+const KEYS_CHANGED_SINCE: u16 = 21;
 
 /// One attempt at a rebuild.
 pub(super) struct Rebuilding<'a> {
@@ -86,6 +88,12 @@ enum Old {
 struct Versions {
     answer: RebuildPullReply,
     changes: Vec<RebuildChange>,
+}
+
+/// A source whose versions are all written, and its last answer.
+struct Replayed {
+    source: TxTarget,
+    answer: RebuildPullReply,
 }
 
 impl Rebuilding<'_> {
@@ -127,10 +135,12 @@ impl Rebuilding<'_> {
         }
         let (object, mut ends) = (Pulled { cont, opened, entry, restore: restore.as_ref() }, Vec::new());
         for (source, oid) in sources {
-            ends.push(self.replay(object, source, oid, if ends.is_empty() { Old::Discard } else { Old::Keep }).await?);
+            let answer =
+                self.replay(object, source, oid, if ends.is_empty() { Old::Discard } else { Old::Keep }).await?;
+            ends.push(Replayed { source, answer });
         }
         if let Some(restore) = restore.as_ref().filter(|it| it.defers_parity) {
-            self.encode(object, restore, ends.iter().map(|end| end.until).fold(0, Epoch::max)).await?;
+            self.encode(object, restore, ends.iter().map(|end| end.answer.until).fold(0, Epoch::max)).await?;
         }
         self.finish(object, &ends).await
     }
@@ -232,14 +242,15 @@ impl Rebuilding<'_> {
     }
 
     /// Gives a rebuilt shard the times and registrations of its sources, and notes that it is whole.
-    async fn finish(&self, Pulled { cont, opened, entry, .. }: Pulled<'_>, ends: &[RebuildPullReply]) -> Result<()> {
+    async fn finish(&self, Pulled { cont, opened, entry, .. }: Pulled<'_>, ends: &[Replayed]) -> Result<()> {
         let _room =
-            self.shard.store()?.admit(ends.iter().map(|end| end.times.len() as u64 * TIMES_BYTES).sum()).await?;
+            self.shard.store()?.admit(ends.iter().map(|end| end.answer.times.len() as u64 * TIMES_BYTES).sum()).await?;
         let (objects, changed) = (made_of(cont, entry)?, entry.changed);
-        for end in ends {
+        for Replayed { source, answer: end } in ends {
             // A home that was never written has no times.
             if !end.times.is_empty() || end.registrations.is_empty() {
-                let times = Times { changed, keys_changed: end.keys_changed, until: end.until };
+                let is_told = end.keys_changed != 0 || self.target.peers.knows_to_speak(*source, KEYS_CHANGED_SINCE);
+                let times = Times { changed, keys_changed: is_told.then_some(end.keys_changed), until: end.until };
                 objects.iter().try_for_each(|oid| opened.vos.take_history(*oid, times, &end.times))?;
             }
             for &(reach, since) in end.registrations.iter().filter(|_| !planted::is(Bug::ReachNotRebuilt)) {

@@ -53,17 +53,10 @@ impl VosCont {
     }
 
     /// Gives a rebuilt shard the times of its source: the versions that were copied may not show them. Later writes keep theirs.
+    /// Since format 9 `history` has the source's present times, followed by those in its snapshots.
     ///
     /// # Errors
     /// `NOSPACE`; `DF_INVAL`.
-    pub fn take_times(&self, oid: UnitOid, times: Times) -> Result<()> {
-        self.take_history(oid, times, &[])
-    }
-
-    /// As [`VosCont::take_times`], with the source's present times, followed by those in its snapshots.
-    ///
-    /// # Errors
-    /// As [`VosCont::take_times`].
     pub fn take_history(&self, oid: UnitOid, times: Times, history: &[ObjectTimes]) -> Result<()> {
         self.inner.write(&self.cont, |state| {
             let mut tx = Tx::begin(state, Room::Rebuild)?;

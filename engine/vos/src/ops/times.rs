@@ -31,8 +31,8 @@ const SEARCHED_DKEYS_MAX: usize = 16 * 1024;
 pub struct Times {
     /// When it last changed, as [`crate::VosCont::objects`] tells.
     pub changed: Epoch,
-    /// Its newest change to the set of dkeys; 0 if that isn't known.
-    pub keys_changed: Epoch,
+    /// Its newest change to the set of dkeys, which is 0 if there was none; `None` if the source doesn't record that.
+    pub keys_changed: Option<Epoch>,
     /// They account for all writes up to this epoch.
     pub until: Epoch,
 }
@@ -181,7 +181,8 @@ pub(crate) fn adopt(
     source: Times,
     history: &[ObjectTimes],
 ) -> Result<()> {
-    let source_has_record = (source.keys_changed != 0 || !history.is_empty()) && !oid.is_parity();
+    let source_has_record =
+        (source.keys_changed.is_some_and(|epoch| epoch != 0) || !history.is_empty()) && !oid.is_parity();
     let found = if source_has_record { Some(cont.ensure_object(tx, oid)?) } else { cont.object(tx, oid)? };
     let Some(mut object) = found else { return Ok(()) };
     tx.touch(oid, None);
@@ -192,7 +193,7 @@ pub(crate) fn adopt(
     }
     if history.is_empty() {
         let written = source.changed.max(object.written.0);
-        let keys_changed = if source.keys_changed == 0 { written } else { source.keys_changed };
+        let keys_changed = source.keys_changed.unwrap_or(written);
         merge(tx, &mut object, ObjectTimes { written, keys_changed }, Hlc::MIN)?;
     }
     for (index, times) in history.iter().enumerate() {

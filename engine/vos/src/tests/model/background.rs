@@ -141,7 +141,7 @@ impl Run {
                 [Epoch::MAX].iter().chain(snapshots).map(|at| source.cont.snapshot_times(oid, *at).unwrap()),
             );
             self.cont
-                .take_history(oid, Times { changed, keys_changed: history[0].keys_changed, until }, &history)
+                .take_history(oid, Times { changed, keys_changed: Some(history[0].keys_changed), until }, &history)
                 .unwrap();
         }
     }
