@@ -121,5 +121,8 @@ main(void)
 	OK(daos_cont_end_cache(cont));
 	wait_for(&serving);
 	CHECK_RC(promised(&names[0]), -1);
+	OK(dfs_release(file));
+	OK(dfs_release(dir));
+	OK(dfs_umount(dfs));
 	return daos_cont_destroy(pool, "leases", 1, NULL) != 0;
 }

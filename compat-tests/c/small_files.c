@@ -40,6 +40,13 @@ make(char *name, daos_off_t offset)
 	return file;
 }
 
+static void
+release(struct file *file)
+{
+	OK(daos_array_close(file->array, NULL));
+	OK(dfs_release(file->node));
+}
+
 /* The size that comes with a file's entry; -1 if none does; or an error. */
 static long
 size_with_entry(struct file *file)
@@ -90,6 +97,8 @@ shortcuts(void)
 	CHECK_RC(stats[0].st_size + stored[0], 0);
 	CHECK_RC(stats[1].st_size, FAR + BYTES);
 	CHECK_RC(stored[1], BYTES);
+	release(&small);
+	release(&large);
 }
 
 /* A transaction that nothing conflicts with isn't restarted by the move that it causes. */
@@ -111,6 +120,7 @@ outgrow(char *name, bool reads)
 	OK(daos_tx_close(tx, NULL));
 	OK(daos_array_stat_stored(file.array, DAOS_TX_NONE, &stat, &bytes, NULL));
 	CHECK(stat.st_size == FAR + BYTES / 2 && bytes == 2 * BYTES);
+	release(&file);
 }
 
 /* A transaction that has read the size from a file's home alone still conflicts with a write to any chunk. */
@@ -129,6 +139,7 @@ write_beyond_reach(int chunk)
 	OK(dfs_write(dfs, file.node, &sgl, chunk * CHUNK, NULL));
 	CHECK_RC(daos_tx_commit(tx, NULL), -DER_TX_RESTART);
 	OK(daos_tx_close(tx, NULL));
+	release(&file);
 }
 
 /* An open file that knows of its move must not go on in the body. */
@@ -148,6 +159,7 @@ rollback(void)
 		OK(dfs_write(dfs, file.node, &sgl, 7, NULL));
 		CHECK_RC(size_with_entry(&file), 7 + BYTES);
 	}
+	release(&file);
 }
 
 int
@@ -171,5 +183,7 @@ main(void)
 	for (int chunk = 1; chunk < 10; chunk++)
 		write_beyond_reach(chunk);
 	rollback();
+	OK(dfs_release(dir));
+	OK(dfs_umount(dfs));
 	return daos_cont_destroy(pool, "small-files", 1, NULL) != 0;
 }
