@@ -243,6 +243,8 @@ pub struct RebuildPullReply {
     pub times: Vec<crate::stream::Times>,
     /// With them, what is registered at the shard, and since when.
     pub registrations: Vec<(daos_common::reach::Reach, Epoch)>,
+    /// The source's shard has been written, even if no version of it is left. Since version 25.
+    pub was_written: bool,
 }
 
 /// Asks a shard of an erasure-coded object for records of an array, to make those of another from.

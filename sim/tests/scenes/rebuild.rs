@@ -1,6 +1,7 @@
 //! Targets that get from others what they missed, while engines are killed.
 
 use crate::Scene;
+use daos_client::api::times;
 use daos_client::object::handle::OPEN_RW;
 use daos_client::{Object, UserMemory, View};
 use daos_common::oclass::ObjectClass;
@@ -204,6 +205,54 @@ fn the_service_outlives_its_ranks() {
         let service = pool.query(context, false, Vec::new()).await.expect("a pool").service_ranks;
         while world.replicas("tank").len() > service.len() {
             world.sleep(Duration::from_millis(100)).await;
+        }
+    });
+}
+
+/// Aim: in a pool of the older format, an object that never had a key keeps its times through a rebuild, also when aggregation has
+/// left no version of it to copy.
+#[test]
+fn an_emptied_object_keeps_its_times_in_the_older_format() {
+    Scene::play(3, 1, "RP_2G1", async |scene| {
+        let world = &scene.world;
+        world.create_old_pool("old", 3, 3).await.expect("a pool");
+        let Client { context, container, .. } =
+            &Client::connect(world, "old", 1, ["RP_2G1"; 2]).await.expect("a client");
+        let class = ObjectClass::from_name("RP_2G1").expect("a class").id();
+        let mut written = Vec::new();
+        for lo in 100..120 {
+            let oid = container.generate_oid(ObjectId { lo, hi: 0 }, 0, class, 0).expect("an ID");
+            let object = Object::open(container, oid, OPEN_RW).expect("an object");
+            object
+                .punch_akeys(context, View::Newest, 0, b"absent".to_vec(), vec!["value".into()])
+                .await
+                .expect("a punch");
+            let times = times::of(&object, context, View::Newest).await.expect("times");
+            assert!(times.written != 0 && times.keys_changed == 0, "{times:?}");
+            written.push((object, times));
+        }
+        container.aggregate(context, 0).await.expect("an aggregation");
+        // In the end every replica is a rebuilt one.
+        for rank in 0..3 {
+            for (wanted, targets, state) in
+                [(Wanted::Excluded, 2, ComponentState::DownOut), (Wanted::In, 6, ComponentState::UpIn)]
+            {
+                assert!(world.want("old", rank, wanted).await);
+                while container
+                    .pool()
+                    .query(context, false, Vec::new())
+                    .await
+                    .expect("a pool")
+                    .map
+                    .count_targets(&[state])
+                    != targets
+                {
+                    world.sleep(Duration::from_millis(100)).await;
+                }
+            }
+        }
+        for (object, before) in written {
+            assert_eq!(times::of(&object, context, View::Newest).await.expect("times"), before);
         }
     });
 }

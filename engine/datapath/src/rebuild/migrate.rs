@@ -250,7 +250,13 @@ impl Rebuilding<'_> {
             // A home that was never written has no times.
             if !end.times.is_empty() || end.registrations.is_empty() {
                 let is_told = end.keys_changed != 0 || self.target.peers.knows_to_speak(*source, KEYS_CHANGED_SINCE);
-                let times = Times { changed, keys_changed: is_told.then_some(end.keys_changed), until: end.until };
+                let times = Times {
+                    changed,
+                    keys_changed: is_told.then_some(end.keys_changed),
+                    until: end.until,
+                    // Older sources show that only by their times.
+                    was_written: end.was_written || end.keys_changed != 0 || !end.times.is_empty(),
+                };
                 objects.iter().try_for_each(|oid| opened.vos.take_history(*oid, times, &end.times))?;
             }
             for &(reach, since) in end.registrations.iter().filter(|_| !planted::is(Bug::ReachNotRebuilt)) {

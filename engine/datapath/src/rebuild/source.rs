@@ -106,10 +106,11 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
     let pass = if more { shard.passes.put(pass) } else { 0 };
     let times = if request.with_times && !more { times(target, &shard, &request).await? } else { Vec::new() };
     let aggregated_to = opened.vos.conflicts().aggregated_to()?;
-    let keys_changed = opened.vos.keys_changed(request.oid)?;
+    let Times { written, keys_changed } = opened.vos.snapshot_times(request.oid, Epoch::MAX)?;
     let registrations = if request.with_times && !more { opened.vos.registrations(request.oid)? } else { Vec::new() };
-    let mut answer =
-        wire::encode(&RebuildPullReply { pass, until, aggregated_to, keys_changed, times, registrations })?;
+    let reply =
+        RebuildPullReply { pass, until, aggregated_to, keys_changed, times, registrations, was_written: written != 0 };
+    let mut answer = wire::encode(&reply)?;
     let body_len = answer.len();
     let data = changes.iter().flat_map(|change| &change.writes).map(|write| match write {
         TxWrite::Update { data, .. } => data.len(),

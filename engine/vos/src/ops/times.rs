@@ -35,6 +35,8 @@ pub struct Times {
     pub keys_changed: Option<Epoch>,
     /// They account for all writes up to this epoch.
     pub until: Epoch,
+    /// It has been written. Then the rebuilt shard gets a record for its times, even if no version was copied.
+    pub was_written: bool,
 }
 
 /// What a write changes.
@@ -181,9 +183,8 @@ pub(crate) fn adopt(
     source: Times,
     history: &[ObjectTimes],
 ) -> Result<()> {
-    let source_has_record =
-        (source.keys_changed.is_some_and(|epoch| epoch != 0) || !history.is_empty()) && !oid.is_parity();
-    let found = if source_has_record { Some(cont.ensure_object(tx, oid)?) } else { cont.object(tx, oid)? };
+    let needs_record = source.was_written && !oid.is_parity();
+    let found = if needs_record { Some(cont.ensure_object(tx, oid)?) } else { cont.object(tx, oid)? };
     let Some(mut object) = found else { return Ok(()) };
     tx.touch(oid, None);
     // Updates of dkeys that had not arrived yet were taken for creations.

@@ -140,9 +140,8 @@ impl Run {
             let history = Vec::from_iter(
                 [Epoch::MAX].iter().chain(snapshots).map(|at| source.cont.snapshot_times(oid, *at).unwrap()),
             );
-            self.cont
-                .take_history(oid, Times { changed, keys_changed: Some(history[0].keys_changed), until }, &history)
-                .unwrap();
+            let times = Times { changed, keys_changed: Some(history[0].keys_changed), until, was_written: true };
+            self.cont.take_history(oid, times, &history).unwrap();
         }
     }
 }
