@@ -61,6 +61,28 @@ struct Stored {
     data: UserMemory,
 }
 
+impl Stored {
+    /// Puts its akeys in the order of the caller's: of several conditions that fail, the first decides the error.
+    fn in_order_of(self, given: &[Iod]) -> Result<Stored> {
+        let positions: HashMap<&[u8], usize> =
+            given.iter().enumerate().rev().map(|(position, iod)| (&iod.akey[..], position)).collect();
+        let (mut parts, mut offset) = (Vec::with_capacity(self.iods.len()), 0);
+        for iod in self.iods {
+            let data = self.data.slice(offset, iod.data_bytes()?);
+            offset += data.len();
+            parts.push((iod, data));
+        }
+        // Stable: an array's punch stays behind its frames.
+        parts.sort_by_key(|(iod, _)| positions.get(&iod.akey[..]).copied());
+        let mut sorted = Stored::default();
+        for (iod, data) in parts {
+            sorted.iods.push(iod);
+            sorted.data.extend(&data);
+        }
+        Ok(sorted)
+    }
+}
+
 /// Frames, one behind the other.
 struct Output<'a> {
     sealer: Sealer<'a>,
@@ -102,7 +124,8 @@ pub(crate) async fn encode(
         work.reads.push(Read { oid: array.oid, route: array.route, scope });
     }
     for (write, stored) in writes.iter_mut().zip(stored) {
-        if let Change::Update { iods, data, .. } = &mut write.change {
+        if let Change::Update { iods, data, flags: conditions, .. } = &mut write.change {
+            let stored = if *conditions & flags::COND_PER_AKEY != 0 { stored.in_order_of(iods)? } else { stored };
             (*iods, *data) = (stored.iods, Data::Borrowed(stored.data));
         }
     }

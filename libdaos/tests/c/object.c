@@ -136,6 +136,46 @@ extents(void)
 	}
 }
 
+/* Writes 4 bytes to the array "list" and 3 to the single value "one", each with a condition of its own. */
+static int
+update_both(bool array_first, uint64_t of_array, uint64_t of_single)
+{
+	daos_key_t  key;
+	daos_recx_t recx = {0, 4};
+	daos_iod_t  iods[2];
+	d_iov_t     iovs[2];
+	d_sg_list_t sgls[2] = {{.sg_nr = 1, .sg_iovs = &iovs[0]}, {.sg_nr = 1, .sg_iovs = &iovs[1]}};
+	int         array = !array_first, single = array_first;
+
+	iods[array]  = (daos_iod_t){.iod_type = DAOS_IOD_ARRAY, .iod_size = 1, .iod_nr = 1, .iod_recxs = &recx, .iod_flags = of_array};
+	iods[single] = (daos_iod_t){.iod_type = DAOS_IOD_SINGLE, .iod_size = 3, .iod_nr = 1, .iod_flags = of_single};
+	d_iov_set(&key, "both", 4);
+	d_iov_set(&iods[array].iod_name, "list", 4);
+	d_iov_set(&iods[single].iod_name, "one", 3);
+	d_iov_set(&iovs[array], "abcd", 4);
+	d_iov_set(&iovs[single], "xyz", 3);
+	return daos_obj_update(oh, DAOS_TX_NONE, DAOS_COND_PER_AKEY, &key, 2, iods, sgls, NULL);
+}
+
+static void
+conditions(void)
+{
+	char        buf[4];
+	daos_size_t size = 1;
+	daos_recx_t recx = {0, 4};
+
+	STEP("of two conditions that fail, the first decides");
+	OK(update("both", "list", DAOS_IOD_ARRAY, 1, &recx, 1, "....", 4, 0));
+	CHECK_RC(update_both(true, DAOS_COND_AKEY_INSERT, DAOS_COND_AKEY_UPDATE), -DER_EXIST);
+	CHECK_RC(update_both(false, DAOS_COND_AKEY_INSERT, DAOS_COND_AKEY_UPDATE), -DER_NONEXIST);
+	OK(update_both(true, DAOS_COND_AKEY_UPDATE, DAOS_COND_AKEY_INSERT));
+	OK(fetch("both", "list", DAOS_IOD_ARRAY, &size, &recx, 1, buf, 4, 0, NULL, NULL));
+	CHECK(memcmp(buf, "abcd", 4) == 0);
+	size = 3;
+	OK(fetch("both", "one", DAOS_IOD_SINGLE, &size, NULL, 1, buf, 3, 0, NULL, NULL));
+	CHECK(memcmp(buf, "xyz", 3) == 0);
+}
+
 static void
 arguments(void)
 {
@@ -333,6 +373,7 @@ main(void)
 	extents();
 	arguments();
 	listings();
+	conditions();
 	queries();
 	classes();
 	STEP("read-only");
