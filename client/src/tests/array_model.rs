@@ -54,7 +54,7 @@ fn parts(random: &mut Random, buffer: &mut [u8]) -> UserMemory {
 /// alone what is behind the end, and count both; and the size is the model's.
 #[test]
 fn random_operations_agree_with_a_vector() {
-    let seed = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(20_261_124);
+    let seed = daos_seeds::seed();
     println!("SEED={seed}");
     let mut random = Random(seed);
     let world = World::new(MemoryNetwork::new(MemoryConfig { seed, ..MemoryConfig::default() }));

@@ -35,7 +35,7 @@ fn main() {
             std::process::exit(2);
         }
     };
-    let seed = number("SEED").unwrap_or(20_261_125);
+    let seed = daos_seeds::seed();
     let steps = number("STEPS").unwrap_or(steps);
     println!("SEED={seed} STEPS={steps}");
     let session = Session::open(number("COPIES").unwrap_or(1) as u32);

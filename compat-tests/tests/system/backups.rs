@@ -104,7 +104,7 @@ impl Run {
 /// with sender or receiver killed and resumed, after aggregation, from a degraded pool and after its rebuild. `SEED` gives another run.
 #[test]
 fn random_changes_arrive() {
-    let seed = std::env::var("SEED").map_or(46, |seed| seed.parse().expect("a number"));
+    let seed = daos_seeds::seed();
     println!("SEED={seed}");
     let (source, backup) = std::thread::scope(|scope| {
         let backup = scope.spawn(|| Site::start(3));

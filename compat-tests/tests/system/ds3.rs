@@ -9,7 +9,9 @@ fn every_function_holds() {
     let system = System::start_in_memory(&[]);
     let source = tree().join("compat-tests/c/ds3/ds3.c");
     let program = compile(&source, &["daos", "dfs", "ds3", "uuid", "duns"], system.dir());
-    let output = system.test_program(&program).output().expect("it runs");
+    let seed = daos_seeds::seed().to_string();
+    println!("SEED={seed}");
+    let output = system.test_program(&program).env("SEED", seed).output().expect("it runs");
     assert!(output.status.success(), "{}\n{}{}", output.status, text(&output.stdout), text(&output.stderr));
     assert_eq!(ask(&system, "daos", &["container", "list", "dev"]).as_array().map(Vec::len), Some(2));
     // Without force, so that a handle would refuse it.

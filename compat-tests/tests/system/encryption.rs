@@ -88,7 +88,8 @@ fn the_models_hold() {
 fn frames_behave_as_plain_values() {
     let site = Site::of(System::start_in_memory(&["--engines", "3", "--targets", "1"]));
     let (compare, neighbours) = (site.compile(&own("compare")), site.compile(&own("neighbours")));
-    let number = |name, default: &str| std::env::var(name).unwrap_or_else(|_| default.to_owned());
+    let (seed, steps) = (daos_seeds::seed().to_string(), std::env::var("STEPS").unwrap_or_else(|_| "20".to_owned()));
+    println!("SEED={seed}");
     site.create("plain", "rd_fac:0,rd_lvl:rank");
     for (label, properties, class) in [
         ("a", "encryption:aes-gcm256", "S1"),
@@ -97,7 +98,7 @@ fn frames_behave_as_plain_values() {
         ("d", "compression:deflate", "S1"),
     ] {
         site.create(label, &format!("{properties},rd_fac:0,rd_lvl:rank"));
-        site.run(&compare, label, &["plain", class, &number("SEED", "46"), &number("STEPS", "20")]);
+        site.run(&compare, label, &["plain", class, &seed, &steps]);
     }
     site.run(&neighbours, "a", &["RP_2G1"]);
 }

@@ -120,7 +120,7 @@ fn snapshots_equal_local_copies() {
     }
     let system = System::start_in_memory(&[]);
     let (mount, local) = (Mount::new(&system, "mount", &[]), system.dir().join("local"));
-    let first: u64 = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number"));
+    let first = daos_seeds::seed();
     println!("seed {first}");
     succeeds(&system, "mkdir local {local,mount}/{d,e}");
     for round in 0..=ROUNDS {

@@ -41,7 +41,7 @@ fn times_are_those_of_the_original() {
         return;
     }
     let system = System::start(&["--engines", "3"]);
-    let first: u64 = std::env::var("SEED").map_or(1, |seed| seed.parse().expect("a number"));
+    let first = daos_seeds::seed();
     println!("SEED={first}");
     let properties = "rd_fac:1,rd_lvl:rank,encryption:aes-gcm256";
     daos(&system, &format!("daos cont create dev live --type POSIX --file-oclass EC_2P1G2 --properties {properties}"));

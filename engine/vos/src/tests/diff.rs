@@ -1,7 +1,7 @@
 //! The difference between two epochs against a model: applied to the earlier state it gives the later one, before and after
 //! aggregation, in pages of any size, and it names no data that wasn't written in between.
 
-use super::{array, config, env, put, single};
+use super::{array, config, put, single};
 use crate::{Aggregation, Between, VosCont, VosPool};
 use daos_common::{Epoch, ObjectId, UnitOid};
 use daos_wire::diff::{DiffAnchor, Entry};
@@ -109,7 +109,7 @@ fn applied(random: &mut StdRng, cont: &VosCont, between: Between, mut state: Sta
 /// Aim: see the module.
 #[test]
 fn differences_lead_from_state_to_state() {
-    for seed in env("SEED", 0)..env("SEED", 0) + 6 {
+    for seed in (daos_seeds::seed()..).take(6) {
         println!("SEED={seed}");
         let (dir, random) = (tempfile::tempdir().unwrap(), &mut StdRng::seed_from_u64(seed));
         let pool = VosPool::create(&config(&dir.path().join("store"), 32 << 20)).unwrap();

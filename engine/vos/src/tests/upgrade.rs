@@ -42,7 +42,7 @@ fn shown(pool: &VosPool) -> Vec<Vec<u8>> {
 /// Aim: after a kill or a power loss at any store of an upgrade, the store opens, shows what it did, and is upgraded by another try.
 #[test]
 fn survives_a_crash_at_every_store() {
-    let (mut seed, mut points) = (env("SEED", 1), 0);
+    let (mut seed, mut points) = (daos_seeds::seed(), 0);
     while points < env("VOS_CRASH_POINTS", 2000) {
         println!("SEED={seed}");
         let dir = tempfile::tempdir().unwrap();

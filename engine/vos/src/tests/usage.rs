@@ -57,7 +57,9 @@ fn change(cont: &VosCont, random: &mut StdRng, epoch: Epoch) {
 /// scan finds; and nothing once all is punched and aggregated.
 #[test]
 fn usage_is_exact() {
-    for seed in env("SEED", 1)..env("SEED", 1) + env("SEEDS", 8) {
+    let first = daos_seeds::seed();
+    for seed in first..first + env("SEEDS", 8) {
+        println!("SEED={seed} SEEDS=1");
         let directory = tempfile::tempdir().unwrap();
         let pool = VosPool::create(&config(&directory.path().join("vos"), 32 << 20)).unwrap();
         let (cont, mut random) = (pool.container(Uuid::from_u128(1), true).unwrap(), StdRng::seed_from_u64(seed));

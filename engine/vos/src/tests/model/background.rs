@@ -242,7 +242,7 @@ fn run(seed: u64) {
 /// Aim: bytes, sizes, listings of keys, times and the outcome of writes don't depend on aggregation, restart, upgrade or rebuild.
 #[test]
 fn background_work_is_invisible() {
-    let first = env("SEED", 1);
+    let first = daos_seeds::seed();
     for seed in first..first + env("VOS_RUNS", 12) {
         println!("SEED={seed} VOS_RUNS=1");
         run(seed);
