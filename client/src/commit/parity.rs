@@ -128,8 +128,7 @@ fn arrays<'a>(container: &Arc<Container>, work: &'a Committing) -> Result<Vec<Ar
         let Change::Update { dkey, iods, .. } = &write.change else {
             for array in &mut arrays {
                 if array.is_punched_by(write)? {
-                    array.puts.clear();
-                    array.is_new = true;
+                    (array.puts, array.size, array.is_new) = (Vec::new(), 0, true);
                 }
             }
             punches.push(write);
@@ -214,7 +213,7 @@ impl Array<'_> {
             add(self.iod(0, emptied.recxs()), vec![Rows::default(); stripes.parity() as usize]);
         }
         let size = match self.size {
-            0 if rows.is_empty() => 0,
+            0 if rows.is_empty() || self.is_new => 0,
             0 => self.stored_size(context, reads).await?,
             size => size,
         };

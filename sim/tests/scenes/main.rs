@@ -7,6 +7,7 @@ mod health;
 mod lost;
 mod management;
 mod overload;
+mod parity;
 mod partitions;
 mod reach;
 mod reading;
