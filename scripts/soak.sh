@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # soak.sh STAGE: the randomised tests of `make test` with fresh seeds and at many times their length, built with the profile `optimised`.
-# About an hour. SOAK_DIVISOR=100 makes each a hundredth as long. docs/contributing.md says what the variables mean.
+# About two hours. SOAK_DIVISOR=100 makes each a hundredth as long. docs/contributing.md says what the variables mean.
 set -euo pipefail
 DAOS_STAGE=$(realpath "$1")
 export DAOS_STAGE
@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 unset PROPTEST_RNG_SEED
 export FRESH_SEEDS=1
 
-for setting in VOS_STEPS=10000000 VOS_CRASH_POINTS=12000 VOS_SOAK_STEPS=50000000 VOS_FLIPS=50000 TSE_ROUNDS=1000000 \
+for setting in VOS_STEPS=10000000 VOS_HISTORY_STEPS=300000 VOS_CRASH_POINTS=12000 VOS_SOAK_STEPS=50000000 VOS_FLIPS=50000 TSE_ROUNDS=1000000 \
     JOURNAL_CRASHES=100000 BLOB_STEPS=40000 DAOS_ENGINE_KILLS=500 DAOS_KILLS=5000 DAOS_THREAD_SECONDS=100 DAOS_TX_SECONDS=600 \
     DAOS_DEATHS=1000 DAOS_LEADER_KILLS=50 STEPS=20000; do
     length=$((${setting#*=} / ${SOAK_DIVISOR:-1}))

@@ -191,7 +191,7 @@ fn snapshots_aggregation_rollback() {
     let seed = daos_seeds::seed();
     println!("SEED={seed}");
     let mut world = World::new(seed);
-    for step in 0..env("VOS_STEPS", 1500) {
+    for step in 0..env("VOS_HISTORY_STEPS", 1500) {
         match world.rng.random_range(0..100) {
             0..88 => world.change(),
             88..91 => {
