@@ -327,7 +327,9 @@ impl Fake {
             for (place, index) in indices(iod).enumerate() {
                 let Some(record) = akey.get(&index) else { continue };
                 if iod.kind == IodKind::Array {
-                    match present.last_mut().filter(|last| last.idx + last.nr == index) {
+                    // As in an engine, no part spans two of the requested extents.
+                    let begins_extent = iod.recxs.iter().any(|recx| recx.idx == index);
+                    match present.last_mut().filter(|last| last.idx + last.nr == index && !begins_extent) {
                         Some(last) => last.nr += 1,
                         None => present.push(Recx { idx: index, nr: 1 }),
                     }
