@@ -81,7 +81,7 @@ impl Config {
             system: options.group.clone(),
             storage: options.storage.clone(),
             socket_dir: options.socket_dir.clone(),
-            listener: listener::socket_path(&options.socket_dir),
+            listener: daos_proto::drpc::engine_socket(&options.socket_dir, std::process::id()),
             nvme: options.nvme.clone(),
             instance: options.instance_idx,
             first_core: options.firstcore,

@@ -75,6 +75,9 @@ fn survive_kills(system: &System, kills: u32) {
     let _ = writer.kill();
     let _ = writer.wait();
     collector.join().expect("the collector ends");
+    let names = std::fs::read_dir(system.dir().join("run")).expect("the socket directory").flatten();
+    let sockets = names.filter(|entry| entry.file_name().to_string_lossy().starts_with("daos_engine_")).count();
+    assert!(sockets <= 1, "killed engines have left {sockets} sockets");
 
     let numbers = acked.lock().expect("no panic holds it").clone();
     let list = system.dir().join("acked");

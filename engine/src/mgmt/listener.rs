@@ -5,13 +5,8 @@ use crate::service::state::Service;
 use daos_common::{Der, Result};
 use daos_datapath::runtime::mailbox::Remote;
 use daos_proto::drpc::{Handler, Listener, Method, Module, Peer, Reply, Server, Status};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-
-/// Where the socket of this process is in a socket directory.
-pub fn socket_path(socket_dir: &Path) -> PathBuf {
-    socket_dir.join(format!("daos_engine_{}.sock", std::process::id()))
-}
 
 /// Listens on `path` until the answer is dropped.
 ///

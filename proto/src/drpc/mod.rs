@@ -35,6 +35,7 @@ pub use socket::{Listener, Peer};
 
 use daos_common::{Der, Error, Result};
 use prost::Message;
+use std::path::{Path, PathBuf};
 
 /// An engine that has a group map gets the next versions at least this far apart: many joins at once make few versions.
 pub const GROUP_UPDATE_GAP: std::time::Duration = std::time::Duration::from_millis(200);
@@ -48,6 +49,11 @@ pub const REQUEST_BYTES_MAX: usize = 64 << 20;
 const SILENCE_MAX: std::time::Duration = std::time::Duration::from_secs(10);
 /// Largest answer that a client accepts, in bytes.
 pub const RESPONSE_BYTES_MAX: usize = 256 << 20;
+
+/// The socket of the engine process `pid`.
+pub fn engine_socket(socket_dir: &Path, pid: u32) -> PathBuf {
+    socket_dir.join(format!("daos_engine_{pid}.sock"))
+}
 
 /// What a handler makes of a call: the encoded body of the answer, or the transport status that says why there is
 /// none. A failure of the operation itself is a body whose own `status` field is a negative DER_ code.

@@ -11,10 +11,11 @@ use crate::supervisor::report;
 use crate::system::member::MemberState;
 use crate::system::replica::startup::History;
 use daos_common::{Der, Error, Result};
-use daos_proto::drpc::Method;
+use daos_proto::drpc::{Method, engine_socket};
 use daos_proto::mgmt::{JoinResp, SetRankReq};
 use daos_proto::srv::NotifyReadyReq;
-use std::path::PathBuf;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -154,8 +155,7 @@ async fn run_engine(
     let for_check = instance.for_check.load(Ordering::Relaxed);
     let Process { mut child, output } = process::spawn(config, instance.index, nvme_conf.as_deref(), for_check)?;
     let pid = child.id();
-    // Whatever ends it: its metrics go with it.
-    let _metrics = Metrics { instance: instance.index, pid };
+    let _files = pid.map(|pid| ProcessFiles { instance: instance.index, pid, socket_dir: &config.socket_dir });
     instance.set(|status| status.pid = pid);
     tracing::info!("engine {}: started, pid {}", instance.index, pid.unwrap_or(0));
     let mut stuck_in_exit = std::pin::pin!(until_stuck_in_exit(pid, output));
@@ -269,17 +269,23 @@ async fn join(
     Ok(())
 }
 
-/// Stands for the shared memory with the metrics of an engine process: removed when this drops, for an engine that was killed couldn't
-/// do it itself.
-struct Metrics {
+/// The dRPC socket and the metrics of an engine process. Both are removed on drop, since an engine that is killed leaves them behind.
+struct ProcessFiles<'a> {
     instance: usize,
-    pid: Option<u32>,
+    pid: u32,
+    socket_dir: &'a Path,
 }
 
-impl Drop for Metrics {
+impl Drop for ProcessFiles<'_> {
     fn drop(&mut self) {
-        if let (Ok(instance), Some(pid)) = (u32::try_from(self.instance), self.pid) {
-            daos_metrics::remove_engine(instance, pid);
+        if let Ok(instance) = u32::try_from(self.instance) {
+            daos_metrics::remove_engine(instance, self.pid);
+        }
+        let socket = engine_socket(self.socket_dir, self.pid);
+        if let Err(error) = std::fs::remove_file(&socket)
+            && error.kind() != ErrorKind::NotFound
+        {
+            tracing::warn!("engine {}: can't remove its socket {}: {error}", self.instance, socket.display());
         }
     }
 }
