@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # soak.sh STAGE: the randomised tests of `make test` with fresh seeds and at many times their length, built with the profile `optimised`.
-# About two hours. SOAK_DIVISOR=100 makes each a hundredth as long. docs/contributing.md says what the variables mean.
+# About three hours. SOAK_DIVISOR=100 makes each a hundredth as long. docs/contributing.md says what the variables mean.
 set -euo pipefail
 DAOS_STAGE=$(realpath "$1")
 export DAOS_STAGE
