@@ -45,7 +45,7 @@ export PROPTEST_RNG_SEED ?= 1
 
 # What `make test-long` runs.
 LONG = consumers-long costs counts drills upgrade ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals
+	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long
 
 .PHONY: help setup build stage harness check test test-long lint rustdoc unit system disk-drill abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
@@ -127,6 +127,9 @@ abi: harness
 
 released: setup stage
 	compat-tests/released/run.sh $(STAGE)
+
+released-long: setup stage
+	LONG=1 compat-tests/released/run.sh $(STAGE)
 
 fixtures: harness
 	compat-tests/released/run.sh $(STAGE) $(or $(NAME),$(error NAME has to name the release or format version: NAME=vos-9))

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # run.sh STAGE: the two compatibility promises. What earlier releases stored opens whole, and what they offered is still there.
+# LONG=1 run.sh STAGE: the stored systems that the former leaves out.
 # run.sh STAGE NAME: adds the stored systems and the interfaces of STAGE as the release NAME.
 set -euo pipefail
 stage=$(realpath "$1")
@@ -13,6 +14,7 @@ if [ $# -gt 1 ]; then
     "$python" "$here/interfaces.py" record "$stage"
     exit
 fi
-"$python" "$here/interfaces.py" check "$stage"
+action=check
+if [ "${LONG:-0}" = 1 ]; then action=check-long; else "$python" "$here/interfaces.py" check "$stage"; fi
 [ -e /dev/fuse ] || exec "$here/../../scripts/cannot-run.sh" "the stored systems" "this machine has no /dev/fuse"
-"$python" "$here/systems.py" check "$stage"
+"$python" "$here/systems.py" "$action" "$stage"

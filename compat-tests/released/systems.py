@@ -1,7 +1,9 @@
-"""systems.py check STAGE | record STAGE NAME: what a release has stored opens whole with the programs in STAGE.
+"""systems.py check STAGE | check-long STAGE | record STAGE NAME: what a release has stored opens whole with the programs in STAGE.
 
 `systems/NAME/*.tar.xz` are directories of `daos_server dev --dir`, written by that release, each with the manifest of
 `contents.py`. `record` adds those of a new release; it never replaces any.
+
+`check` opens every system of a release, and one system of each format between releases. `check-long` opens the others.
 
 `acb0200/three-below-factor` has what no later version makes: files and a dictionary of class S1 in containers with `rd_fac` 1.
 """
@@ -28,8 +30,8 @@ SYSTEMS = {"one-in-memory": [], "three-on-ssd": ON_SSD, "three-killed": ON_SSD, 
 RECOVERY = ["replayed the metadata log", "is prepared"]
 #: What a start writes anew, and what only tells about the host that it ran on.
 NOT_KEPT = ["log", "run", "lock", "daos_agent.yml", "daos_control.yml", "daos_nvme.conf"]
-#: The fixtures of acb0200 and 0547249. Their pools have an older format.
-RELEASES = ["acb0200", "pool-service-9"]
+#: The fixtures of releases 0.1 and 0.2, whose pools have an older format. Later ones are named by their release's number.
+OLD_RELEASES = ["acb0200", "pool-service-9"]
 #: Limit of each step, on a loaded machine.
 TIMEOUT_S = 300
 
@@ -125,7 +127,7 @@ def check(stage: Path, archive: Path) -> None:
             system.contents("check")
             missing = [words for words in RECOVERY if "killed" in archive.name and words not in system.logs()]
             assert not missing, f"no engine has logged {missing}"
-            assert archive.parent.name not in RELEASES or system.old_pools(), "a pool was upgraded without the command"
+            assert archive.parent.name not in OLD_RELEASES or system.old_pools(), "a pool was upgraded without the command"
             system.upgrade()
         # A migration must leave what opens again.
         with running(stage, directory, []) as system:
@@ -145,12 +147,21 @@ def add_release(stage: Path, release: Path) -> None:
         shutil.copytree(made, release)
 
 
+def in_long_tier(archive: Path) -> bool:
+    """Of a format between releases, only the killed system is opened in every run, if there is one: it has a WAL to replay."""
+    fixture = archive.parent
+    killed = fixture / "three-killed.tar.xz"
+    of_release = fixture.name in OLD_RELEASES or fixture.name[0].isdigit()
+    return not of_release and killed.exists() and archive != killed
+
+
 def main() -> None:
     action, stage = sys.argv[1], Path(sys.argv[2]).resolve()
     if action == "record":
         add_release(stage, HERE / "systems" / sys.argv[3])
         return
-    archives = sorted(HERE.glob("systems/*/*.tar.xz"))
+    long_tier = {"check": False, "check-long": True}[action]
+    archives = [archive for archive in sorted(HERE.glob("systems/*/*.tar.xz")) if in_long_tier(archive) == long_tier]
     assert len(archives) >= len(SYSTEMS), "stored systems are missing"
     # One alone leaves a core idle.
     with ThreadPoolExecutor(2) as workers:
