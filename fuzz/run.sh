@@ -25,5 +25,11 @@ for target in "$@"; do
     mkdir -p "$out/corpus/$target"
     case $target in control | messages | texts) longest=1500 ;; *) longest=400 ;; esac
     "$out/$host/fuzz/$target" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=3000 -max_len=$longest -print_final_stats=1 \
-        -artifact_prefix="$out/$target-" "$out/corpus/$target" "$top/fuzz/corpus/$target"
+        -artifact_prefix="$out/$target-" "$out/corpus/$target" "$top/fuzz/corpus/$target" &
+    fuzzer=$!
+    # libFuzzer exits without running destructors, so its files in memory are removed here.
+    trap 'kill $fuzzer 2>/dev/null || true; rm -rf /dev/shm/daos-fuzz-*-$fuzzer' EXIT
+    trap 'exit 130' INT TERM
+    wait $fuzzer
+    rm -rf /dev/shm/daos-fuzz-*-$fuzzer
 done
