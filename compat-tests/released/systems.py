@@ -61,7 +61,9 @@ class System:
     def contents(self, action: str) -> None:
         processes = [str(process) for process in (self.server.pid, *self.processes("daos_engine"))]
         command = [sys.executable, str(HERE / "contents.py"), action, str(self.directory / "manifest.json"), *processes]
-        result = subprocess.run(command, env=self.environment, timeout=TIMEOUT_S, check=False)
+        # An interrupt, unlike a kill, lets it unmount its containers and print where it was.
+        limit = ["timeout", "--verbose", "--foreground", "--signal=INT", "--kill-after=30", str(TIMEOUT_S)]
+        result = subprocess.run([*limit, *command], env=self.environment, check=False)
         assert result.returncode == 0, f"contents.py {action} failed; the engines' logs end with:\n{self.logs()[-3000:]}"
 
     def dmg(self, *words: str) -> dict:
