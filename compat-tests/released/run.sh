@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # run.sh STAGE: the two compatibility promises. What earlier releases stored opens whole, and what they offered is still there.
-# LONG=1 run.sh STAGE: the stored systems that the former leaves out.
+# LONG=1 run.sh STAGE: only the stored systems of the long tier (`in_long_tier` in systems.py).
 # run.sh STAGE NAME: adds the stored systems and the interfaces of STAGE as the release NAME.
 set -euo pipefail
 stage=$(realpath "$1")

@@ -61,7 +61,7 @@ class System:
     def contents(self, action: str) -> None:
         processes = [str(process) for process in (self.server.pid, *self.processes("daos_engine"))]
         command = [sys.executable, str(HERE / "contents.py"), action, str(self.directory / "manifest.json"), *processes]
-        # An interrupt, unlike a kill, lets it unmount its containers and print where it was.
+        # On SIGINT, contents.py unmounts its containers and prints a traceback. The timeout of `subprocess` would kill it.
         limit = ["timeout", "--verbose", "--foreground", "--signal=INT", "--kill-after=30", str(TIMEOUT_S)]
         result = subprocess.run([*limit, *command], env=self.environment, check=False)
         assert result.returncode == 0, f"contents.py {action} failed; the engines' logs end with:\n{self.logs()[-3000:]}"
@@ -150,7 +150,11 @@ def add_release(stage: Path, release: Path) -> None:
 
 
 def in_long_tier(archive: Path) -> bool:
-    """Of a format between releases, only the killed system is opened in every run, if there is one: it has a WAL to replay."""
+    """Whether only `check-long` opens this system.
+
+    A format between releases keeps one system in `check`: the killed one, because it also has a WAL to replay.
+    A fixture without a killed system stays in `check` whole, as do those of releases.
+    """
     fixture = archive.parent
     killed = fixture / "three-killed.tar.xz"
     of_release = fixture.name in OLD_RELEASES or fixture.name[0].isdigit()
