@@ -1,5 +1,5 @@
-//! Makes the bindings from the public headers. In the tree that makes the libraries, also one import library for each; elsewhere it has
-//! programs linked to those that are installed, which pkg-config finds.
+//! Makes the bindings from the public headers, and has programs linked with the C libraries. In the project's tree, which a git or path
+//! dependency sees too, that is done by import libraries; a packaged crate takes the installed libraries, which pkg-config finds.
 //!
 //! An import library has the soname and the symbols of the real library and nothing behind them: a program can be
 //! linked with `-ldaos` before, and without, building the real one. Calling into it traps.
@@ -9,13 +9,19 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-/// (library in the symbol table, file name, soname if it has one)
-const LIBRARIES: [(&str, &str, Option<&str>); 5] = [
-    ("libdaos", "libdaos.so", Some("libdaos.so.2")),
-    ("libdaos_common", "libdaos_common.so", None),
-    ("libgurt", "libgurt.so", Some("libgurt.so.4")),
-    ("libdfs", "libdfs.so", None),
-    ("libduns", "libduns.so", None),
+/// A library of the C ABI.
+struct Library {
+    /// Its name in the symbol table, and that of its file without `.so`.
+    name: &'static str,
+    soname: &'static str,
+}
+
+const LIBRARIES: [Library; 5] = [
+    Library { name: "libduns", soname: "libduns.so" },
+    Library { name: "libdfs", soname: "libdfs.so" },
+    Library { name: "libdaos", soname: "libdaos.so.2" },
+    Library { name: "libdaos_common", soname: "libdaos_common.so" },
+    Library { name: "libgurt", soname: "libgurt.so.4" },
 ];
 
 fn main() {
@@ -35,8 +41,21 @@ fn main() {
     let import_dir = out.join("import");
     fs::create_dir_all(&import_dir).expect("can't make the folder of the import libraries");
     make_import_libraries(&table, &import_dir);
+    link_imports(&out);
     println!("cargo:import_dir={}", import_dir.display());
     println!("cargo:include={}", include.display());
+}
+
+/// Links those import libraries that a program calls.
+///
+/// Only libraries and search paths reach the link of a dependent, and `cargo run` puts search paths into `LD_LIBRARY_PATH`. So the
+/// search path holds just a linker script, and the import libraries lie below it, where the loader doesn't look.
+fn link_imports(out: &Path) {
+    let files = LIBRARIES.map(|library| format!("import/{}.so", library.name)).join(" ");
+    fs::write(out.join("libdaos_imports.so"), format!("INPUT(AS_NEEDED({files}))\n"))
+        .expect("can't write the linker script");
+    println!("cargo:rustc-link-search=native={}", out.display());
+    println!("cargo:rustc-link-lib=dylib=daos_imports");
 }
 
 /// Links the installed libraries; the folder of their headers.
@@ -52,10 +71,12 @@ fn link_installed() -> PathBuf {
 }
 
 fn make_bindings(here: &Path, include: &Path, out: &Path) {
+    // A regular expression, and the path may be below `c++`.
+    let literal: String = include.to_string_lossy().chars().flat_map(char::escape_unicode).collect();
     bindgen::Builder::default()
         .header(here.join("wrapper.h").to_str().expect("UTF-8 path"))
         .clang_arg(format!("-I{}", include.display()))
-        .allowlist_file(format!("{}/(daos|gurt|cart)[^/]*(/.*)?", include.display()))
+        .allowlist_file(format!("{literal}/(daos|gurt|cart)[^/]*(/.*)?"))
         .allowlist_file(".*/extensions\\.h")
         // bindgen takes the values for i32; lib.rs has them as the u64 that they are.
         .blocklist_item("DAOS_EPOCH_MAX|DFS_MAX_FSIZE")
@@ -92,16 +113,15 @@ fn make_import_libraries(table: &Path, import_dir: &Path) {
         .expect("a String takes everything");
     }
     let compiler = cc::Build::new().get_compiler();
-    for (library, file, soname) in LIBRARIES {
+    for Library { name: library, soname } in LIBRARIES {
+        let file = format!("{library}.so");
         let source = import_dir.join(format!("{library}.c"));
         fs::write(&source, &sources[library]).expect("can't write the import library's source");
         let mut command = compiler.to_command();
         command.args(["-shared", "-fPIC", "-fno-builtin", "-w", "-g0", "-O1", "-nostdlib"]);
-        if let Some(soname) = soname {
-            command.arg(format!("-Wl,-soname,{soname}"));
-        }
+        command.arg(format!("-Wl,-soname,{soname}"));
         let status =
-            command.arg(&source).arg("-o").arg(import_dir.join(file)).status().expect("can't run the C compiler");
+            command.arg(&source).arg("-o").arg(import_dir.join(&file)).status().expect("can't run the C compiler");
         assert!(status.success(), "the C compiler can't make the import library {file}");
     }
 }

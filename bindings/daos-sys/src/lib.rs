@@ -2,28 +2,14 @@
 //!
 //! The crate `daos-api` is a safe API over it.
 //!
-//! As a package of its own, it finds headers and libraries by pkg-config (`daos-dev` of Debian, or what `PKG_CONFIG_PATH` names), and
-//! programs that use it are linked with `libdaos.so`, `libdfs.so` and `libduns.so`.
+//! Programs that use it are linked with `libdaos.so`, `libdfs.so` and `libduns.so`, and need no build script for that.
 //!
-//! # In the tree that makes the libraries
-//! There is no link directive here, for two kinds of crate use it: those that *are* a library of the C ABI (they
-//! export functions and check their signatures against the prototypes), and those that *call* one.
+//! - As a git or path dependency, it takes the headers of its tree, and links by import libraries, which have the symbols and sonames
+//!   of the real ones and no code. DAOS has to be installed only where the program runs.
+//! - Packaged or vendored, it finds headers and libraries by pkg-config (`daos-dev` of Debian, or what `PKG_CONFIG_PATH` names).
 //!
-//! The build script also makes import libraries (`libdaos.so`, `libdaos_common.so`, `libgurt.so`, `libdfs.so`,
-//! `libduns.so`) with the right symbols and sonames and no code, so that nothing waits for the real ones. They lie in
-//! the folder that a direct dependent's build script gets as `DEP_DAOS_SYS_IMPORT_DIR`. A crate that makes an
-//! executable or a shared library says:
-//!
-//! ```no_run
-//! // build.rs
-//! let dir = std::env::var("DEP_DAOS_SYS_IMPORT_DIR").unwrap();
-//! println!("cargo:rustc-link-arg=-L{dir}"); // an argument, not a search path: cargo would put that in LD_LIBRARY_PATH
-//! println!("cargo:rustc-link-arg=-Wl,-rpath,$ORIGIN:$ORIGIN/../lib");
-//! println!("cargo:rustc-link-lib=dylib=daos");
-//! ```
-//!
-//! (`daos_export::build::link_to` does just this.) At run time the loader finds `libdaos.so.2` beside the program, in
-//! `../lib`, or by `LD_LIBRARY_PATH`; `packaging/stage.sh` lays the files out that way.
+//! The build script of a direct dependent gets the directory of the import libraries as `DEP_DAOS_SYS_IMPORT_DIR`. The crates that
+//! *are* the C libraries choose from there what they link (`daos_export::build`).
 //!
 //! Enumerations are plain integers with their enumerators as constants. Records are `Copy` and have a zeroed `Default`.
 #![allow(

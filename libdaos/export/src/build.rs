@@ -282,6 +282,7 @@ pub fn cdylib(library: &str) {
     let mut text = stubs(library, &survey);
     signature_checks(&mut text, library, &sources);
     fs::write(out.join("stubs.rs"), text).expect("can't write stubs.rs");
+    omit_default_imports();
     println!("cargo:rustc-cdylib-link-arg=-Wl,-soname,{}", soname(library));
     // A preloaded wrapper (Darshan) sees the calls of programs, not those within the library. It asks for the real function by either
     // of its names.
@@ -293,6 +294,17 @@ pub fn cdylib(library: &str) {
     }
     // Consumers call it without naming it, since upstream's libraries bring it along.
     println!("cargo:rustc-cdylib-link-arg=-Wl,--push-state,--no-as-needed,-l:libuuid.so.1,--pop-state");
+}
+
+/// Keeps `daos-sys` from linking the libraries of the C ABI, for a crate that is one of them or loads them itself. Cargo puts a crate's
+/// own search path first, so this empty linker script hides that of `daos-sys`.
+///
+/// # Panics
+/// Outside a build script.
+pub fn omit_default_imports() {
+    let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
+    fs::write(out.join("libdaos_imports.so"), "/* none */\n").expect("can't write the linker script");
+    println!("cargo:rustc-link-search=native={}", out.display());
 }
 
 /// Link arguments of a crate that calls other libraries of the C ABI (`"daos"`, `"dfs"`, ...): the import libraries at

@@ -1,4 +1,0 @@
-//! Links whatever uses this crate against the library of the C ABI.
-fn main() {
-    daos_export::build::link_to(&["daos"]);
-}
