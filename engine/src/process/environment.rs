@@ -3,7 +3,7 @@
 use crate::membership::swim::Timing;
 use daos_common::Result;
 use daos_datapath::runtime::clock::DEFAULT_MAX_JUMP;
-use daos_datapath::runtime::variables::{number, text};
+use daos_datapath::runtime::variables::{number, provisioning, text};
 use daos_fabric::FabricConfig;
 use daos_vos::Durability;
 use std::path::Path;
@@ -43,6 +43,8 @@ impl Environment {
     /// # Errors
     /// `INVAL`: a number that isn't one.
     pub fn read() -> Result<Environment> {
+        // Stores read it when they are made or opened; a wrong value is to stop the engine before that.
+        provisioning()?;
         let port = number("D_PORT", u64::from(u16::MAX))?.map(|port| port as u16).filter(|&port| port != 0);
         let timeout = number("CRT_TIMEOUT", u64::from(u32::MAX))?.filter(|&seconds| seconds != 0);
         let gap = number("DAOS_VOS_AGG_GAP", AGGREGATION_GAP_MAX_SECONDS)?;

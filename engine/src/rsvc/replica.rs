@@ -155,7 +155,7 @@ impl Replica {
 
     /// Cost: no message until the stores have to grow.
     async fn ask_ceilings(&self) -> Option<u64> {
-        if !self.leads() || self.space().used_bytes <= self.store.place.limit_bytes / 4 {
+        if !self.leads() || self.space().used_bytes <= self.store.place.wanted_half_bytes(0) / 2 {
             return None;
         }
         let others = self.raft.voters().into_keys().map(Rank).filter(|rank| *rank != self.node.rank());

@@ -54,5 +54,6 @@ pub use ops::times::Times;
 pub use ops::update::Update;
 pub use store::Fetched;
 pub use types::{
-    AkeyPath, BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Space, TierBytes, Usage,
+    AkeyPath, BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Provisioning, Space, TierBytes,
+    Usage,
 };

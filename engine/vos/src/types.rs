@@ -33,6 +33,15 @@ pub enum Durability {
     Scratch,
 }
 
+/// When a file takes its space from the file system.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Provisioning {
+    /// All of it at once, so that nothing else can use it up.
+    Thick,
+    /// As it fills. Writes fail with `NOSPACE` when the file system is full.
+    Thin,
+}
+
 /// How to make one target's store.
 #[derive(Clone, Debug)]
 pub struct PoolConfig {

@@ -18,6 +18,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs;
 use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
@@ -96,12 +98,12 @@ impl Storage {
                 return Err(Error::from(error).at(format!("storage {}: {hint}", memory.display())));
             }
         }
-        let lock = File::create(root.join(LOCK)).map_err(|error| Error::from(error).at(&place))?;
+        let lock = create_private_file(&root.join(LOCK)).map_err(|error| Error::from(error).at(&place))?;
         let flags = rustix::fs::FlockOperation::NonBlockingLockExclusive;
         rustix::fs::flock(&lock, flags)
             .map_err(|_| Der::BUSY.err(format!("storage {place} is in use by another daos_engine")))?;
         for name in [NEWBORNS, ZOMBIES] {
-            fs::create_dir_all(root.join(name)).map_err(|error| Error::from(error).at(&place))?;
+            create_private_directory(&root.join(name)).map_err(|error| Error::from(error).at(&place))?;
         }
         Ok(Storage { root: root.to_owned(), memory: memory.to_owned(), lock })
     }
@@ -199,7 +201,7 @@ impl Storage {
         if path.exists() {
             remove_all(&path)?;
         }
-        fs::create_dir(&path).map_err(|error| Error::from(error).at(path.display()))?;
+        create_private_directory(&path).map_err(|error| Error::from(error).at(path.display()))?;
         sync_directory(&self.root.join(NEWBORNS))?;
         Ok(path)
     }
@@ -220,7 +222,7 @@ impl Storage {
     /// `IO`, `NOSPACE`.
     pub fn adopt(&self, pool: Uuid, record: &PoolRecord) -> Result<()> {
         let path = self.directory(pool);
-        fs::create_dir_all(&path).map_err(|error| Error::from(error).at(path.display()))?;
+        create_private_directory(&path).map_err(|error| Error::from(error).at(path.display()))?;
         write_durably(&path.join(RECORD), record)?;
         sync_directory(&self.root)
     }
@@ -282,6 +284,15 @@ fn entries(directory: &Path) -> Result<Vec<PathBuf>> {
     paths.collect::<std::io::Result<Vec<_>>>().map_err(|error| Error::from(error).at(directory.display()))
 }
 
+fn create_private_file(path: &Path) -> std::io::Result<File> {
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+}
+
+/// It may exist already.
+fn create_private_directory(path: &Path) -> std::io::Result<()> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
 fn remove_all(path: &Path) -> Result<()> {
     let removed = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
     match removed {
@@ -297,7 +308,7 @@ fn remove_all(path: &Path) -> Result<()> {
 pub fn write_durably(path: &Path, value: &impl Serialize) -> Result<()> {
     let text = serde_json::to_vec_pretty(value).map_err(|error| Der::MISC.err(error.to_string()))?;
     let fresh = path.with_extension("new");
-    let written = fs::write(&fresh, text).and_then(|()| File::open(&fresh)?.sync_all());
+    let written = create_private_file(&fresh).and_then(|mut file| file.write_all(&text).and_then(|()| file.sync_all()));
     written.and_then(|()| fs::rename(&fresh, path)).map_err(|error| Error::from(error).at(path.display()))?;
     path.parent().map_or(Ok(()), sync_directory)
 }

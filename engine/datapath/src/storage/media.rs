@@ -5,12 +5,13 @@
 use super::store::{Kept, Store};
 use super::tier::Tiers;
 use crate::runtime::blocking::offload;
+use crate::runtime::variables;
 use crate::storage::tier::devices::DeviceFault;
 use daos_blob::{Blob, BlobId, Kind, Ring};
 use daos_common::{Der, Result};
 use daos_fabric::Runtime;
 use daos_vos::Format;
-use daos_vos::{Durability, Mapping, Memory, OpenedPool, PoolConfig, VosPool};
+use daos_vos::{Durability, Mapping, Memory, OpenedPool, PoolConfig, Provisioning, VosPool};
 use daos_wal::{Devices, Keeper};
 use futures_util::future::LocalBoxFuture;
 use futures_util::lock::Mutex;
@@ -146,9 +147,12 @@ impl Media {
             return Ok(());
         }
         let config = PoolConfig { durability: self.durability, ..config };
-        let create = move || {
-            VosPool::create_as(&config, FIRST_FORMAT).map(drop).map_err(|error| error.at(config.path.display()))
+        let create_file = match variables::provisioning()? {
+            Provisioning::Thick => VosPool::create_as,
+            Provisioning::Thin => VosPool::create_thin,
         };
+        let create =
+            move || create_file(&config, FIRST_FORMAT).map(drop).map_err(|error| error.at(config.path.display()));
         offload(&self.runtime, create).await
     }
 
@@ -202,6 +206,10 @@ impl Media {
             Some(tier) => tier.memory(pool, self.target)?,
             None => None,
         };
-        Ok(on_device.unwrap_or_else(|| Memory::File(self.memory.join(format!("{pool}-{}.arena", self.target)))))
+        let file = match variables::provisioning()? {
+            Provisioning::Thick => Memory::File,
+            Provisioning::Thin => Memory::ThinFile,
+        };
+        Ok(on_device.unwrap_or_else(|| file(self.memory.join(format!("{pool}-{}.arena", self.target)))))
     }
 }

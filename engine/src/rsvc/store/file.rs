@@ -32,9 +32,10 @@ use crate::node::service_disk::ServiceDisk;
 use crc32c::{crc32c, crc32c_append};
 use daos_common::{Der, Error, Result};
 use daos_failpoints::planted::{self, Bug};
-use daos_vos::Durability;
+use daos_vos::{Durability, Provisioning};
 use std::fs::File;
 use std::ops::Range;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -55,11 +56,22 @@ pub struct Place {
     pub pool: Uuid,
     pub(super) disk: Arc<dyn ServiceDisk>,
     pub(super) durability: Durability,
+    pub(super) provisioning: Provisioning,
     /// `DAOS_MD_CAP`.
     pub limit_bytes: u64,
 }
 
 impl Place {
+    /// The size that each half should have for records of so many bytes.
+    pub fn wanted_half_bytes(&self, live_bytes: u64) -> u64 {
+        let limit = self.limit_bytes;
+        let thick = if live_bytes <= limit / 4 { limit / 2 } else { limit };
+        match self.provisioning {
+            Provisioning::Thick => thick,
+            Provisioning::Thin => (4 * live_bytes).clamp(limit / 16, thick),
+        }
+    }
+
     fn flush(&self, file: &File) -> Result<()> {
         if self.durability == Durability::Power {
             self.disk.flush(file)?;
@@ -157,7 +169,7 @@ impl FrameFile {
     pub fn draft(place: &Place) -> Result<FrameFile> {
         FrameFile::over(
             place,
-            File::options().read(true).write(true).create(true).truncate(true).open(place.draft_path())?,
+            File::options().read(true).write(true).create(true).truncate(true).mode(0o600).open(place.draft_path())?,
         )
     }
 

@@ -66,7 +66,8 @@ impl Place {
     pub fn new(node: &Node, path: &Path, pool: Uuid) -> Result<Place> {
         let mib = variables::number("DAOS_MD_CAP", MAX_MIB)?.unwrap_or(daos_common::POOL_SERVICE_MIB);
         let (disk, limit_bytes) = (node.service_disk.clone(), mib.max(MIN_MIB) << 20);
-        Ok(Place { path: path.to_owned(), pool, disk, durability: node.durability, limit_bytes })
+        let provisioning = variables::provisioning()?;
+        Ok(Place { path: path.to_owned(), pool, disk, durability: node.durability, provisioning, limit_bytes })
     }
 
     async fn run<T: Send + 'static>(

@@ -76,7 +76,18 @@ impl ServiceDisk for Disk {
 fn rig() -> (tempfile::TempDir, Arc<Disk>, Place) {
     let (directory, disk) = (tempfile::tempdir().unwrap(), Arc::new(Disk::default()));
     let (path, pool) = (directory.path().join("rdb-pool"), Uuid::from_u128(1));
-    (directory, disk.clone(), Place { path, pool, disk, durability: Durability::Power, limit_bytes: 4 << 20 })
+    (
+        directory,
+        disk.clone(),
+        Place {
+            path,
+            pool,
+            disk,
+            durability: Durability::Power,
+            provisioning: daos_vos::Provisioning::Thick,
+            limit_bytes: 4 << 20,
+        },
+    )
 }
 
 fn log_id(index: u64) -> LogId<u32> {

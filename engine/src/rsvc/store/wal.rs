@@ -4,6 +4,7 @@
 //! written to the unused half in steps, between which appends go on, and ends with three flushes. It needs no new space.
 //!
 //! The file starts with the size of `DAOS_MD_CAP`, and doubles when the records take a quarter of that, long before it has to.
+//! With thin provisioning it starts with an eighth of that, and grows with the records.
 
 use super::content::{Content, Item};
 use super::file::{Cursor, FrameFile, Place, damaged};
@@ -52,7 +53,7 @@ impl Wal {
             return Err(Der::EXIST.err("the store exists"));
         }
         let mut file = FrameFile::draft(place)?;
-        file.grow(place.limit_bytes / 2)?;
+        file.grow(place.wanted_half_bytes(0))?;
         Wal::publish(file, Content::new(place.pool, rank, Applied::default()))
     }
 
@@ -167,10 +168,10 @@ impl Wal {
     /// Grows the file ahead of need, if the file system lets it.
     pub fn reserve(&mut self) -> Capacity {
         let (live, limit) = (self.content.image.live_bytes(), self.file.place.limit_bytes);
-        let wanted = if live <= limit / 4 { limit / 2 } else { limit };
+        let wanted = self.file.place.wanted_half_bytes(live);
         // The least first: a converted file may get no more. It is above the limit if that was lowered, or the leader's is higher.
         let least = (live + live / 12).max(limit / 16);
-        let grown = [least, limit / 2, wanted].into_iter().try_for_each(|bytes| self.file.grow(bytes));
+        let grown = [least, wanted.min(limit / 2), wanted].into_iter().try_for_each(|bytes| self.file.grow(bytes));
         Capacity { bytes: self.file.half_bytes(), is_stuck: grown.is_err() }
     }
 }

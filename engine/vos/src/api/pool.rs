@@ -21,7 +21,9 @@ use crate::ops::container;
 use crate::ops::pin::Fetch;
 use crate::ops::placement::Item;
 use crate::store::Store;
-use crate::types::{BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Space, TierBytes};
+use crate::types::{
+    BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Provisioning, Space, TierBytes,
+};
 use daos_common::{Der, Epoch, Error, Iod, Result};
 use std::ops::Range;
 use std::path::Path;
@@ -48,16 +50,28 @@ impl VosPool {
     /// # Errors
     /// As [`VosPool::create`].
     pub fn create_as(config: &PoolConfig, format: Format) -> Result<VosPool> {
+        VosPool::create_file(config, format, Provisioning::Thick)
+    }
+
+    /// As [`VosPool::create_as`], in a sparse file that takes its blocks as it fills.
+    ///
+    /// # Errors
+    /// As [`VosPool::create`].
+    pub fn create_thin(config: &PoolConfig, format: Format) -> Result<VosPool> {
+        VosPool::create_file(config, format, Provisioning::Thin)
+    }
+
+    fn create_file(config: &PoolConfig, format: Format, provisioning: Provisioning) -> Result<VosPool> {
         if config.arena_bytes < MIN_ARENA_BYTES {
             return Err(Der::NOSPACE.err(format!("an arena of {} bytes; at least 16 MiB a target", config.arena_bytes)));
         }
-        VosPool::over(arena::Arena::create(config, format)?, 0)
+        VosPool::over(arena::Arena::create(config, format, provisioning)?, 0)
     }
 
     /// Like [`VosPool::create`], also for the tiny arenas of tests.
     #[cfg(test)]
     pub(crate) fn create_any_size(config: &PoolConfig) -> Result<VosPool> {
-        VosPool::over(arena::Arena::create(config, Format::NEWEST)?, 0)
+        VosPool::over(arena::Arena::create(config, Format::NEWEST, Provisioning::Thick)?, 0)
     }
 
     #[cfg(test)]
@@ -70,7 +84,7 @@ impl VosPool {
         let mut state = State::over(arena, seq)?;
         fragments::load(&mut state);
         table::promise_all(&mut state);
-        state.space.hold_kept();
+        state.space.finish_opening()?;
         Ok(VosPool { inner: Rc::new(Store::new(state)) })
     }
 

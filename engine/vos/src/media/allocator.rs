@@ -11,6 +11,7 @@ use super::free_list::{Near, Space};
 use super::pins::{PinId, Pins};
 use super::run::{Room, Run, Tier};
 use super::scatter::{Fragment, ScatterMap, is_scattered};
+use super::thin::Tail;
 use super::wal::Wal;
 use crate::types::Space as SpaceReport;
 use daos_common::{Der, Result};
@@ -41,6 +42,8 @@ pub(crate) struct Promise {
 /// The space of both tiers.
 pub(crate) struct Allocator {
     space: Space,
+    /// Free units of the arena that are not in `space`.
+    tail: Tail,
     pub(crate) blob: Space,
     pub(crate) scatter: ScatterMap,
     wal: Option<Rc<dyn Wal>>,
@@ -64,8 +67,10 @@ impl Allocator {
     /// Reads the bitmaps of an arena.
     pub(crate) fn load(arena: &Arena) -> Result<Allocator> {
         let layout = arena.layout();
+        let mut space = Space::load(arena, layout.map_off, layout.map_units, SMALL_UNITS_MAX)?;
         Ok(Allocator {
-            space: Space::load(arena, layout.map_off, layout.map_units, SMALL_UNITS_MAX)?,
+            tail: Tail::split_off(arena, &mut space)?,
+            space,
             blob: Space::load(arena, layout.blob_map_off, layout.blob_units, 0)?,
             wal: arena.wal().cloned(),
             freed_chunks: None,
@@ -78,6 +83,16 @@ impl Allocator {
             scatter: ScatterMap::new(),
             settling: VecDeque::new(),
         })
+    }
+
+    /// Ends the opening of a store, once the prepared transactions have their space again.
+    ///
+    /// # Errors
+    /// As [`Tail::finish_opening`].
+    pub(crate) fn finish_opening(&mut self) -> Result<()> {
+        self.tail.finish_opening(&mut self.space, self.kept_units)?;
+        self.hold_kept();
+        Ok(())
     }
 
     /// Sets a contiguous part of the kept units aside.
@@ -112,7 +127,8 @@ impl Allocator {
 
     /// Whether half of what is kept for punches is used, once `bytes` more are taken.
     pub(crate) fn is_short_of_removal_space(&self, bytes: u64) -> bool {
-        self.space.free_units().saturating_sub(bytes / UNIT) < self.kept(Room::Rebuild).midpoint(self.kept(Room::Punch))
+        let free = self.space.free_units() + self.tail.obtainable_units();
+        free.saturating_sub(bytes / UNIT) < self.kept(Room::Rebuild).midpoint(self.kept(Room::Punch))
     }
 
     /// Holds runs that are reserved for a prepared transaction of a container.
@@ -138,6 +154,9 @@ impl Allocator {
 
     /// Holds runs that were held before and that nobody has taken since.
     pub(crate) fn promise_again(&mut self, cont: Addr, tx: Uuid, mut promise: Promise) {
+        for run in promise.data.iter().chain(&promise.room).filter(|run| run.tier == Tier::Arena) {
+            self.tail.restore(&mut self.space, run.unit.saturating_add(run.units));
+        }
         self.space.join();
         self.blob.join();
         for fragment in &promise.fragments {
@@ -192,20 +211,33 @@ impl Allocator {
         };
         match space.take(units, keep, near) {
             Some(unit) => Ok(Run { tier, unit, units }),
-            None => {
-                self.refusals += 1;
-                let (free, reserve) = (space.free_units(), self.rebuild_units);
-                let reserve = if tier == Tier::Arena { reserve.0 } else { reserve.1 };
-                let error = full(tier, len, free * tier.unit());
-                match reserve > 0 && keep >= reserve && free < units.saturating_add(keep) {
-                    true => Err(Der::NOSPACE.err(format!(
-                        "{}; {} bytes are kept for rebuilds (pool property space_rb)",
-                        error.message(),
-                        reserve * tier.unit()
-                    ))),
-                    false => Err(error),
-                }
+            None => self.reserve_from_tail(tier, len, keep, near).inspect_err(|_| self.refusals += 1),
+        }
+    }
+
+    /// As [`Allocator::reserve_near`], after the free lists have refused.
+    #[cold]
+    fn reserve_from_tail(&mut self, tier: Tier, len: u64, keep: u64, near: Near) -> Result<Run> {
+        let units = len.div_ceil(tier.unit());
+        let needed = units.saturating_add(keep);
+        let free = self.free_units(tier);
+        // More than one round is needed when the new units go to the contiguous part of the reserve.
+        while tier == Tier::Arena && units > 0 && needed <= free && self.tail.units() > 0 {
+            let missing = needed.saturating_sub(self.space.free_units());
+            self.tail.grow(&mut self.space, missing.max(units))?;
+            if let Some(unit) = self.space.take(units, keep, near) {
+                return Ok(Run { tier, unit, units });
             }
+        }
+        let reserve = if tier == Tier::Arena { self.rebuild_units.0 } else { self.rebuild_units.1 };
+        let error = full(tier, len, free * tier.unit());
+        match reserve > 0 && keep >= reserve && free < needed {
+            true => Err(Der::NOSPACE.err(format!(
+                "{}; {} bytes are kept for rebuilds (pool property space_rb)",
+                error.message(),
+                reserve * tier.unit()
+            ))),
+            false => Err(error),
         }
     }
 
@@ -243,8 +275,14 @@ impl Allocator {
 
     /// Free bytes of a tier, in whatever pieces.
     pub(crate) fn free_bytes(&self, tier: Tier) -> u64 {
-        let space = if tier == Tier::Arena { &self.space } else { &self.blob };
-        space.free_units() * tier.unit()
+        self.free_units(tier) * tier.unit()
+    }
+
+    fn free_units(&self, tier: Tier) -> u64 {
+        match tier {
+            Tier::Arena => self.space.free_units() + self.tail.units(),
+            Tier::Blob => self.blob.free_units(),
+        }
     }
 
     /// Gives a run back that nothing reads.
@@ -308,7 +346,7 @@ impl Allocator {
         let settled: u64 = settled.map(|(_, run)| run.units).sum();
         SpaceReport {
             arena_total: self.space.units() * UNIT,
-            arena_free: self.space.free_units().saturating_sub(self.kept_units) * UNIT,
+            arena_free: self.free_units(Tier::Arena).saturating_sub(self.kept_units) * UNIT,
             blob_total: self.blob.units() * BLOB_UNIT,
             blob_free: (self.blob.free_units() + settled) * BLOB_UNIT + self.trimming_bytes,
         }

@@ -14,6 +14,7 @@ pub(crate) mod record;
 pub(crate) mod run;
 pub(crate) mod scatter;
 pub(crate) mod tally;
+mod thin;
 pub(crate) mod tx;
 pub(crate) mod version;
 pub(crate) mod wal;

@@ -40,6 +40,8 @@ pub trait Wal {
 pub enum Memory {
     /// A new file, which loses its name at once; one that is there is replaced. On tmpfs all of it is in memory.
     File(PathBuf),
+    /// The same, but sparse: it takes its blocks as it fills.
+    ThinFile(PathBuf),
     /// Places (offset, bytes; whole pages) of a file or block device that nothing else uses. What is seldom used leaves memory
     /// for there: an arena can be larger than memory. Who needs a page that isn't in memory waits for the device, and the thread
     /// with him; if the device can't give it back, the process is ended (SIGBUS).

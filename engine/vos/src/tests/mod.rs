@@ -22,6 +22,7 @@ mod rebuild_log;
 mod repair;
 mod soak;
 mod space;
+mod thin;
 mod times;
 mod transactions;
 mod trees;
@@ -48,7 +49,8 @@ fn config(path: &Path, arena_bytes: u64) -> PoolConfig {
 
 /// A store of any size in format 8.
 fn old_store(config: &PoolConfig) -> VosPool {
-    VosPool::over(crate::media::arena::Arena::create(config, crate::Format::V8).unwrap(), 0).unwrap()
+    VosPool::over(crate::media::arena::Arena::create(config, crate::Format::V8, crate::Provisioning::Thick).unwrap(), 0)
+        .unwrap()
 }
 
 fn env(name: &str, default: u64) -> u64 {

@@ -4,7 +4,7 @@ use super::format::{HEADER_BYTES, Layout};
 use super::pmem;
 use crate::media::bytes::damaged;
 use crate::media::wal::PAGE_BYTES;
-use crate::types::Durability;
+use crate::types::{Durability, Provisioning};
 use daos_common::{Der, Error, Result};
 use std::cell::Cell;
 use std::ffi::{CStr, CString};
@@ -12,8 +12,12 @@ use std::fs::{File, OpenOptions};
 use std::io::Read;
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 use std::ptr::NonNull;
+
+/// The step in which a sparse file gets its blocks: a huge page.
+const BACKING_STEP_BYTES: u64 = 2 << 20;
 
 /// What a crash test sees of the arena's use.
 #[cfg(test)]
@@ -34,8 +38,10 @@ pub(crate) struct Map {
     flush: Flush,
     /// The end of the highest range that [`Map::populate`] has mapped.
     populated: Cell<u64>,
+    /// The file is known to have blocks up to here.
+    backed: Cell<u64>,
     /// Holds the lock.
-    _file: File,
+    file: File,
 }
 
 // SAFETY: it owns its mapping and its file, and neither is bound to a thread.
@@ -93,6 +99,37 @@ impl Map {
     pub(super) fn at(&self, off: u64) -> *mut u8 {
         debug_assert!(off <= self.len);
         self.base.as_ptr().wrapping_add(off as usize)
+    }
+
+    /// How much of the file, from its start, is known to have blocks.
+    pub(crate) fn backed_bytes(&self) -> u64 {
+        self.backed.get()
+    }
+
+    /// Gives the file blocks up to `end` at least, so that no access before that can raise SIGBUS.
+    ///
+    /// # Errors
+    /// `NOSPACE`; `IO`.
+    pub(crate) fn back(&self, end: u64) -> Result<()> {
+        // In steps, because XFS and ZFS want free space for the whole range, even if it has blocks already.
+        while self.backed.get() < end.min(self.len) {
+            let start = self.backed.get();
+            let next = (start + BACKING_STEP_BYTES).min(self.len);
+            match reserve_blocks(&self.file, start, next - start) {
+                Ok(()) => self.backed.set(next),
+                // No thin file is made on such a file system. This one only looks sparse, as compressed files do.
+                Err(error) if error.raw_os_error() == Some(libc::EOPNOTSUPP) => self.backed.set(self.len),
+                // A thin file gets its blocks in order, so this step has had them since an earlier start.
+                Err(_) if self.file.metadata().is_ok_and(|it| it.blocks() * 512 >= next) => self.backed.set(next),
+                Err(error) if matches!(error.raw_os_error(), Some(libc::ENOSPC | libc::EDQUOT | libc::ENOMEM)) => {
+                    return Err(Der::NOSPACE.err(
+                        "the file system of the memory tier is full, although the pool isn't; free space in it, or delete data",
+                    ));
+                }
+                Err(error) => return Err(Error::from(error).at("growing the arena")),
+            }
+        }
+        Ok(())
     }
 
     /// Maps the pages of a large range that is about to be written for the first time: one call costs less than a fault for each. A new
@@ -155,21 +192,40 @@ fn lock(file: &File, path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes a file of `len` bytes, all allocated so that a store into the mapping can't fail, and maps it.
-pub(super) fn create_file(path: &Path, len: u64, durability: Durability) -> Result<Map> {
+/// Makes a private file of `len` bytes, and maps it.
+pub(super) fn create_file(path: &Path, len: u64, durability: Durability, provisioning: Provisioning) -> Result<Map> {
     let file = OpenOptions::new()
         .read(true)
         .write(true)
         .create_new(true)
+        .mode(0o600)
         .open(path)
         .map_err(|error| Error::from(error).at(path.display()))?;
     let map = lock(&file, path)
-        .and_then(|()| allocate(&file, path, len))
+        .and_then(|()| match provisioning {
+            // Only where the file system can reserve blocks later.
+            Provisioning::Thin if reserve_blocks(&file, 0, PAGE_BYTES).is_ok() => {
+                file.set_len(len).map_err(|error| Error::from(error).at(path.display()))
+            }
+            Provisioning::Thin | Provisioning::Thick => allocate(&file, path, len),
+        })
         .and_then(|()| map_file(path, file, len, durability));
     if map.is_err() {
         let _ = std::fs::remove_file(path);
     }
     map
+}
+
+/// Unlike `posix_fallocate`, this never writes to the file, which may be in use.
+fn reserve_blocks(file: &File, offset: u64, len: u64) -> std::io::Result<()> {
+    // SAFETY: a valid descriptor.
+    while unsafe { libc::fallocate(file.as_raw_fd(), 0, offset as libc::off_t, len as libc::off_t) } != 0 {
+        let error = std::io::Error::last_os_error();
+        if error.kind() != std::io::ErrorKind::Interrupted {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 fn allocate(file: &File, path: &Path, len: u64) -> Result<()> {
@@ -212,16 +268,16 @@ pub(super) fn map_places(file: File, places: &[(u64, u64)], len: u64) -> Result<
     let base = NonNull::new(address.cast::<u8>()).filter(|_| address != libc::MAP_FAILED);
     let base = base.ok_or_else(|| failed("reserving addresses"))?;
     // Whatever goes wrong from here on, dropping the map gives the addresses back.
-    let map = Map { base, len, flush: Flush::Nothing, populated: Cell::new(0), _file: file };
+    let map = Map { base, len, flush: Flush::Nothing, populated: Cell::new(0), backed: Cell::new(len), file };
     let mut at = 0;
     for &(offset, bytes) in places {
         let part = bytes.min(len - at);
         let Ok(offset) = libc::off_t::try_from(offset) else { return Err(damaged("a place on a device")) };
         let how = libc::FALLOC_FL_ZERO_RANGE | libc::FALLOC_FL_KEEP_SIZE;
         // SAFETY: a valid descriptor.
-        let is_zero = unsafe { libc::fallocate(map._file.as_raw_fd(), how, offset, part as libc::off_t) } == 0;
+        let is_zero = unsafe { libc::fallocate(map.file.as_raw_fd(), how, offset, part as libc::off_t) } == 0;
         let (protection, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_SHARED | libc::MAP_FIXED);
-        let (to, fd) = (map.at(at).cast(), map._file.as_raw_fd());
+        let (to, fd) = (map.at(at).cast(), map.file.as_raw_fd());
         // SAFETY: the range lies inside of the addresses that were reserved above, and nobody has a reference into it.
         if part > 0 && unsafe { libc::mmap(to, part as usize, protection, flags, fd, offset) } == libc::MAP_FAILED {
             return Err(failed("mapping"));
@@ -248,7 +304,9 @@ fn map_scratch(path: &Path, file: File, len: u64) -> Result<Map> {
         libc::mmap(std::ptr::null_mut(), len as usize, libc::PROT_READ | libc::PROT_WRITE, flags, file.as_raw_fd(), 0)
     };
     match NonNull::new(address.cast::<u8>()).filter(|_| address != libc::MAP_FAILED) {
-        Some(base) => Ok(Map { base, len, flush: Flush::Nothing, populated: Cell::new(0), _file: file }),
+        Some(base) => {
+            Ok(Map { base, len, flush: Flush::Nothing, populated: Cell::new(0), backed: Cell::new(len), file })
+        }
         None => Err(Error::from(std::io::Error::last_os_error()).at(path.display())),
     }
 }
@@ -258,6 +316,8 @@ pub(super) fn map_file(path: &Path, file: File, len: u64, durability: Durability
     if durability == Durability::Scratch {
         return map_scratch(path, file, len);
     }
+    let is_sparse = file.metadata().map_err(|error| Error::from(error).at(path.display()))?.blocks() * 512 < len;
+    let backed = Cell::new(if is_sparse { 0 } else { len });
     let name = CString::new(path.as_os_str().as_bytes()).map_err(|_| Der::INVAL.err("a NUL in the store's path"))?;
     let mut mapped_len = 0usize;
     let mut is_pmem = 0;
@@ -273,7 +333,7 @@ pub(super) fn map_file(path: &Path, file: File, len: u64, durability: Durability
         (Durability::Power, 0) => Flush::Msync,
         (Durability::Power, _) => Flush::CacheLines,
     };
-    let map = Map { base, len: mapped_len as u64, flush, populated: Cell::new(0), _file: file };
+    let map = Map { base, len: mapped_len as u64, flush, populated: Cell::new(0), backed, file };
     if map.len != len {
         return Err(Der::DF_INVAL.err(format!("{} is {} bytes, not {len}", path.display(), map.len)));
     }

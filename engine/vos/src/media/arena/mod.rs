@@ -14,7 +14,7 @@ pub(crate) mod pmem;
 use super::bitmap::{LINE_BYTES, LINE_UNITS, flip};
 use super::bytes::Mem;
 use crate::media::record;
-use crate::types::{Durability, Format, PoolConfig};
+use crate::types::{Durability, Format, PoolConfig, Provisioning};
 use daos_common::Result;
 use daos_failpoints::planted;
 use daos_failpoints::planted::Bug;
@@ -75,9 +75,9 @@ impl Arena {
     ///
     /// # Errors
     /// `EXIST`; `NOSPACE`; `INVAL`; `IO`.
-    pub(crate) fn create(config: &PoolConfig, format: Format) -> Result<Arena> {
+    pub(crate) fn create(config: &PoolConfig, format: Format, provisioning: Provisioning) -> Result<Arena> {
         let layout = Layout::plan(config, format)?;
-        let map = map::create_file(&config.path, layout.arena_bytes, config.durability)?;
+        let map = map::create_file(&config.path, layout.arena_bytes, config.durability, provisioning)?;
         let mut arena = Arena::over(map, layout, None);
         arena.format_metadata()?;
         Ok(arena)
@@ -90,6 +90,7 @@ impl Arena {
     pub(crate) fn open(path: &Path, durability: Durability) -> Result<(Arena, u64)> {
         let (file, layout) = map::lock_and_read_header(path)?;
         let map = map::map_file(path, file, layout.arena_bytes, durability)?;
+        map.back(layout.data_off)?;
         let mut arena = Arena::over(map, layout, None);
         let last_seq = arena.recover().map_err(|error| error.at(path.display()))?;
         Ok((arena, last_seq))
@@ -221,6 +222,7 @@ impl Arena {
     /// Writes the maps, and the header last, so that a half-made file is not taken for a store.
     pub(super) fn format_metadata(&mut self) -> Result<()> {
         let layout = self.layout().clone();
+        self.map.back(layout.data_off)?;
         let used = layout.data_off / UNIT;
         for line in 0..used.div_ceil(LINE_UNITS) {
             let mut bytes = [0; LINE_BYTES as usize];

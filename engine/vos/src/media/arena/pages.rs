@@ -12,7 +12,7 @@ use super::{Arena, map};
 use crate::media::bytes::{Mem, damaged};
 use crate::media::wal::{Memory, PAGE_BYTES, Wal};
 use crate::types::Format;
-use crate::types::{Durability, PoolConfig};
+use crate::types::{Durability, PoolConfig, Provisioning};
 use daos_common::{Epoch, Error, Result};
 use std::path::Path;
 use std::rc::Rc;
@@ -81,19 +81,20 @@ impl Memory {
 /// Zeros in new memory.
 fn blank(memory: &Memory, bytes: u64) -> Result<Map> {
     match memory {
-        Memory::File(path) => nameless(path, bytes),
+        Memory::File(path) => nameless(path, bytes, Provisioning::Thick),
+        Memory::ThinFile(path) => nameless(path, bytes, Provisioning::Thin),
         Memory::Device(file, places) => map::map_places(file.try_clone()?, places, bytes),
         Memory::Allocated(allocation) => allocation.take(bytes),
     }
 }
 
 /// Makes the arena's file anew, maps it and takes its name away.
-fn nameless(path: &Path, bytes: u64) -> Result<Map> {
+fn nameless(path: &Path, bytes: u64, provisioning: Provisioning) -> Result<Map> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(Error::from(error).at(path.display())),
         _ => {}
     }
-    let map = map::create_file(path, bytes, Durability::Process)?;
+    let map = map::create_file(path, bytes, Durability::Process, provisioning)?;
     std::fs::remove_file(path).map_err(|error| Error::from(error).at(path.display()))?;
     Ok(map)
 }
@@ -196,9 +197,10 @@ impl Recovering {
     /// Puts bytes where their checkpoint has them.
     ///
     /// # Errors
-    /// `DF_INVAL`: outside.
+    /// `DF_INVAL`: outside; `NOSPACE`: thin memory can't grow.
     pub(crate) fn put(&mut self, off: u64, bytes: &[u8]) -> Result<()> {
         self.map.check(off, bytes.len() as u64)?;
+        self.map.back(off + bytes.len() as u64)?;
         // SAFETY: inside the mapping, of which no reference exists; `bytes` is not part of it.
         unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), self.map.at(off), bytes.len()) };
         Ok(())
@@ -231,9 +233,11 @@ impl Recovering {
     pub(crate) fn finish(self, wal: Rc<dyn Wal>) -> Result<(Arena, u64)> {
         let mut header = [0u8; HEADER_BYTES];
         self.map.check(0, HEADER_BYTES as u64)?;
+        self.map.back(HEADER_BYTES as u64)?;
         // SAFETY: inside the mapping, as just checked; `header` is not part of it.
         unsafe { std::ptr::copy_nonoverlapping(self.map.at(0), header.as_mut_ptr(), header.len()) };
         let layout = Layout::decode(&header, self.bytes)?;
+        self.map.back(layout.data_off)?;
         let arena = Arena::over(self.map, layout, Some(Logged { wal, pages: self.pages }));
         let seq = opened(arena.view(arena.layout().log_off, LOG_HEADER)?, APPLIED)?;
         Ok((arena, seq))
