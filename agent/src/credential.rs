@@ -6,7 +6,7 @@
 
 use crate::config::{AgentConfig, MappedUser};
 use daos_common::{Der, Error, Result};
-use daos_os::users;
+use daos_os::{principals, users};
 use daos_proto::Message;
 use daos_proto::auth::{Credential, Flavor, Sys, Token};
 use daos_proto::drpc::Peer;
@@ -30,7 +30,7 @@ impl Credentials {
     /// The credential of `peer`. Blocks on the user database.
     ///
     /// # Errors
-    /// - NONEXIST: the user or one of its groups has no name, and `client_user_map` none to stand in
+    /// - NONEXIST: the user has no name, and `client_user_map` none to stand in
     /// - IO: the user database can't answer
     /// - NO_CERT, NO_PERM, BAD_CERT: the agent's key isn't there, or not good
     pub fn of(&self, peer: Peer, config: &AgentConfig) -> Result<Credential> {
@@ -72,9 +72,9 @@ fn identify(peer: Peer, config: &AgentConfig) -> Result<Sys> {
     let Some(user) = users::user_name(peer.uid).map_err(place)? else {
         return stand_in(peer, config);
     };
-    let group = named_group(peer.gid)?;
+    let group = principals::group_name(peer.gid).map_err(place)?;
     let ids = users::group_ids(&user, peer.gid).map_err(place)?;
-    let groups = ids.into_iter().map(named_group).collect::<Result<Vec<_>>>()?;
+    let groups = principals::group_names(&ids).map_err(place)?;
     Ok(sys(&user, &group, &groups))
 }
 
@@ -86,14 +86,6 @@ fn stand_in(peer: Peer, config: &AgentConfig) -> Result<Sys> {
              credential_config.client_user_map in daos_agent.yml",
             peer.uid
         ))),
-    }
-}
-
-fn named_group(gid: u32) -> Result<String> {
-    match users::group_name(gid) {
-        Ok(Some(name)) => Ok(name),
-        Ok(None) => Err(Der::NONEXIST.err(format!("group id {gid} has no name on this machine: add the group"))),
-        Err(error) => Err(Error::from(error).at("user database")),
     }
 }
 

@@ -7,6 +7,7 @@ use daos_common::acl::{Acl, Ownership, User, perm};
 use daos_common::props::PropValue;
 use daos_common::props::{co, get, po};
 use daos_common::{Der, Error, Result};
+use daos_os::principals::of_name;
 use daos_os::users::{group_name, user_name};
 use daos_sys::{daos_prop_t, gid_t, uid_t};
 use std::ffi::c_int;
@@ -52,8 +53,8 @@ unsafe fn permissions(
     let ownership = Ownership { user: text(table.owner)?, group: text(table.group)? };
     let unknown = |what: &'static str, id: u32| move || Error::new(Der::NONEXIST, format!("{what} {id} has no name"));
     let name = user_name(uid)?.ok_or_else(unknown("user", uid))?;
-    let groups = gids.iter().map(|gid| Ok(format!("{}@", group_name(*gid)?.ok_or_else(unknown("group", *gid))?)));
-    let user = User { name: format!("{name}@"), groups: groups.collect::<Result<_>>()? };
+    let groups = gids.iter().map(|gid| Ok(of_name(&group_name(*gid)?.ok_or_else(unknown("group", *gid))?)));
+    let user = User { name: of_name(&name), groups: groups.collect::<Result<_>>()? };
     let kept = if user.is_owner(&ownership) { table.owner_keeps } else { 0 };
     place.set(Acl::from_bytes(acl)?.permissions(&ownership, &user) | kept);
     Ok(())

@@ -1,6 +1,7 @@
-//! Safe wrappers of what the C library knows about this host: [`users`] and groups, and network [`interfaces`].
+//! Safe wrappers of what the C library knows about this host: [`users`] and groups, their [`principals`], and network [`interfaces`].
 //!
-//! Used by the daemons, the tools, the fabric and the C libraries. It depends on no other crate of ours.
+//! Used by the daemons, the tools, the fabric and the C libraries.
 
 pub mod interfaces;
+pub mod principals;
 pub mod users;

@@ -178,6 +178,19 @@ pub fn check_principal(name: &str) -> Result<()> {
     Ok(())
 }
 
+/// Stands among the groups of a user who is in a group without a name. No real name has a colon.
+#[doc(hidden)]
+pub const UNNAMED_GROUP: &str = ":unnamed";
+
+/// A principal as ACLs spell it. Credentials append `@` also to names with a domain, and so do owners that releases up to 0.3 stored.
+#[doc(hidden)]
+pub fn canonical(principal: &str) -> &str {
+    principal
+        .strip_suffix('@')
+        .filter(|name| !name.ends_with('@') && check_principal(name).is_ok())
+        .unwrap_or(principal)
+}
+
 /// One entry (`struct daos_ace`).
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Entry {
@@ -476,14 +489,28 @@ impl Acl {
     /// else the union of those of its groups, the owning one included; else everyone's; else none.
     pub fn permissions(&self, owner: &Ownership, user: &User) -> u64 {
         let as_owner = || user.is_owner(owner).then(|| self.allowed(&Principal::Owner)).flatten();
-        let by_name = || self.allowed(&Principal::User(user.name.clone()));
+        let by_name = || self.allowed(&Principal::User(canonical(&user.name).to_owned()));
         let by_group = || {
-            let owning = user.groups.contains(&owner.group).then(|| self.allowed(&Principal::OwnerGroup)).flatten();
-            let named = user.groups.iter().filter_map(|group| self.allowed(&Principal::Group(group.clone())));
+            let is_member = user.groups.iter().any(|group| canonical(group) == canonical(&owner.group));
+            let owning = is_member.then(|| self.allowed(&Principal::OwnerGroup)).flatten();
+            let named =
+                user.groups.iter().filter_map(|group| self.allowed(&Principal::Group(canonical(group).to_owned())));
             named.chain(owning).reduce(|all, one| all | one)
         };
-        let everyone = || self.allowed(&Principal::Everyone);
+        let everyone = || self.allowed(&Principal::Everyone).map(|allowed| allowed & self.limit_of_unnamed(user));
         as_owner().or_else(by_name).or_else(by_group).or_else(everyone).unwrap_or(0)
+    }
+
+    /// The most that `EVERYONE@` gives a user. A group may lack its name only because the directory service is down, and then it can be any
+    /// group of this list, including one that is allowed less than everyone.
+    fn limit_of_unnamed(&self, user: &User) -> u64 {
+        if !user.groups.iter().any(|group| group.strip_suffix('@') == Some(UNNAMED_GROUP)) {
+            return u64::MAX;
+        }
+        self.entries
+            .iter()
+            .filter(|entry| entry.principal.is_group())
+            .fold(u64::MAX, |limit, entry| limit & entry.allow)
     }
 }
 
@@ -520,7 +547,7 @@ pub struct User {
 impl User {
     /// Whether it is the owning user.
     pub fn is_owner(&self, owner: &Ownership) -> bool {
-        self.name == owner.user
+        canonical(&self.name) == canonical(&owner.user)
     }
 }
 

@@ -139,3 +139,26 @@ proptest! {
         let _ = Principal::parse(&text);
     }
 }
+
+/// Aim: names with a domain match however they are spelt, and only with that domain.
+#[test]
+fn principals_with_a_domain() {
+    let acl = Acl::parse("A::OWNER@:o\nA::bob@corp:r\nA:G:GROUP@:t\nA:G:domain users@corp:w").unwrap();
+    let stored = Ownership { user: "ann@corp@".into(), group: "lab@corp@".into() };
+    let of = |name, groups| acl.permissions(&stored, &user(name, groups));
+    assert_eq!(of("ann@corp", &[]), perm::SET_OWNER);
+    assert_eq!(of("bob@corp@", &[]), perm::READ);
+    assert_eq!(of("eve@corp", &["lab@corp", "domain users@corp@"]), perm::GET_PROP | perm::WRITE);
+    assert_eq!(of("bob@", &["lab@"]) | of("ann@other", &["lab@other"]), 0);
+}
+
+/// Aim: a group that loses its name gives its members no more than they had.
+#[test]
+fn a_group_without_a_name_lifts_no_restriction() {
+    let acl = Acl::parse("A:G:guests@:r\nA:G:5002@:rwt\nA::EVERYONE@:rw").unwrap();
+    let owner = Ownership { user: "ann@".into(), group: "lab@".into() };
+    let of = |groups| acl.permissions(&owner, &user("eve@", groups));
+    assert_eq!(of(&["staff@"]), perm::READ | perm::WRITE);
+    assert_eq!(of(&["5001@", ":unnamed@"]), perm::READ);
+    assert_eq!(of(&["5002@", ":unnamed@"]), perm::READ | perm::WRITE | perm::GET_PROP);
+}

@@ -1,7 +1,7 @@
 //! Validation of client credentials, by daos_server.
 
 use crate::node::state::Node;
-use daos_common::acl::User;
+use daos_common::acl::{User, canonical};
 use daos_common::{Der, Error, Result};
 use daos_proto::drpc::Method;
 use daos_proto::{Message, auth};
@@ -43,7 +43,9 @@ pub async fn validate(node: &Node, credential: &[u8]) -> Result<Caller> {
     if identity.user.is_empty() {
         return Err(Der::NO_PERM.err("the credential names no user"));
     }
-    Ok(Caller { user: User { name: identity.user, groups }, machine: identity.machinename })
+    let name = canonical(&identity.user).to_owned();
+    let groups = groups.iter().map(|group| canonical(group).to_owned()).collect();
+    Ok(Caller { user: User { name, groups }, machine: identity.machinename })
 }
 
 /// The error that a `status` field of a dRPC body stands for.

@@ -4,7 +4,7 @@ use crate::{der, memory};
 use daos_common::Der;
 use daos_common::acl::{self, Principal};
 use daos_export::export;
-use daos_os::users;
+use daos_os::{principals, users};
 use daos_sys as sys;
 use libc::{c_char, c_int, gid_t, uid_t};
 use std::ffi::CString;
@@ -19,15 +19,15 @@ fn found<T>(answer: io::Result<Option<T>>) -> Result<T, Der> {
     }
 }
 
-/// The local name of a principal: what stands before `@`.
+/// The text of a principal, if it has the form of one.
 ///
 /// # Safety
 /// NULL or a C string.
-unsafe fn local_name(principal: *const c_char) -> Option<String> {
+unsafe fn valid_principal(principal: *const c_char) -> Option<String> {
     // SAFETY: as the caller says.
     let principal = unsafe { memory::text(principal) }?;
     acl::check_principal(principal).ok()?;
-    principal.split('@').next().map(str::to_owned)
+    Some(principal.to_owned())
 }
 
 /// # Safety
@@ -37,7 +37,10 @@ unsafe fn put_principal(local: Result<CString, Der>, name: *mut *mut c_char) -> 
         Ok(local) => local,
         Err(code) => return der(code),
     };
-    let principal = memory::c_string(&[local.as_bytes(), b"@"].concat());
+    let principal = match local.to_str() {
+        Ok(local) => memory::c_string(principals::of_name(local).as_bytes()),
+        Err(_) => memory::c_string(&[local.as_bytes(), b"@"].concat()),
+    };
     // SAFETY: as the caller says.
     unsafe { name.write(principal) };
     if principal.is_null() { der(Der::NOMEM) } else { 0 }
@@ -82,16 +85,16 @@ export! { Der;
 
     fn daos_acl_principal_to_uid(principal: *const c_char, uid: *mut uid_t) -> c_int {
         // SAFETY: NULL or a C string.
-        let (Some(name), false) = (unsafe { local_name(principal) }, uid.is_null()) else { return der(Der::INVAL) };
-        let id = found(users::user_id(&name));
+        let (Some(name), false) = (unsafe { valid_principal(principal) }, uid.is_null()) else { return der(Der::INVAL) };
+        let id = found(principals::user_id(&name));
         // SAFETY: not NULL.
         unsafe { put_id(id, uid) }
     }
 
     fn daos_acl_principal_to_gid(principal: *const c_char, gid: *mut gid_t) -> c_int {
         // SAFETY: NULL or a C string.
-        let (Some(name), false) = (unsafe { local_name(principal) }, gid.is_null()) else { return der(Der::INVAL) };
-        let id = found(users::group_id(&name));
+        let (Some(name), false) = (unsafe { valid_principal(principal) }, gid.is_null()) else { return der(Der::INVAL) };
+        let id = found(principals::group_id(&name));
         // SAFETY: not NULL.
         unsafe { put_id(id, gid) }
     }

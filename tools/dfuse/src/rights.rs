@@ -36,10 +36,7 @@ pub fn check_write(volume: &Volume, caller: Ids) -> Result<()> {
 }
 
 fn principals(Ids { uid, gid }: Ids) -> Result<User> {
-    let unknown = |what: &str, id: u32| Der::NO_PERM.err(format!("{what} id {id} has no name on this machine"));
-    let name = users::user_name(uid)?.ok_or_else(|| unknown("user", uid))?;
-    // Leaving a group out could give more rights: its entry may allow less than everyone's.
-    let group = |gid| Ok(users::group_name(gid)?.ok_or_else(|| unknown("group", gid))? + "@");
-    let groups = users::group_ids(&name, gid)?.into_iter().map(group).collect::<Result<_>>()?;
-    Ok(User { name: name + "@", groups })
+    let unknown = || Der::NO_PERM.err(format!("user id {uid} has no name on this machine"));
+    let name = users::user_name(uid)?.ok_or_else(unknown)?;
+    Ok(daos_os::principals::user(&name, &users::group_ids(&name, gid)?)?)
 }

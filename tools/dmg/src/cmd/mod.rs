@@ -23,7 +23,7 @@ pub mod telemetry;
 
 pub use daos_cli::ranks_text;
 use daos_common::{Der, Error, Result};
-use daos_os::users;
+use daos_os::{principals, users};
 
 /// A principal from the command line: a bare name gets its `@`.
 pub fn principal(name: &str) -> String {
@@ -36,18 +36,18 @@ pub fn principal(name: &str) -> String {
 /// The principals of the user and group that dmg runs as.
 ///
 /// # Errors
-/// NONEXIST when either has no name; the remedy is to give names.
+/// NONEXIST when the user has no name; the remedy is to give names.
 pub fn own_principals() -> Result<(String, String)> {
     let uid = rustix::process::geteuid().as_raw();
     let gid = rustix::process::getegid().as_raw();
     let named = |name: std::io::Result<Option<String>>, what: String| match name {
-        Ok(Some(name)) => Ok(format!("{name}@")),
+        Ok(Some(name)) => Ok(principals::of_name(&name)),
         Ok(None) => Err(Der::NONEXIST.err(format!("{what} has no name on this machine: give --user and --group"))),
         Err(error) => Err(Error::from(error).at(what)),
     };
     Ok((
         named(users::user_name(uid), format!("user id {uid}"))?,
-        named(users::group_name(gid), format!("group id {gid}"))?,
+        named(principals::group_name(gid).map(Some), format!("group id {gid}"))?,
     ))
 }
 

@@ -5,7 +5,7 @@ use daos_common::{Der, Error, Result, acl};
 use daos_dfs::mount::dfs::Ids;
 use daos_dfs::ops::acl::permits;
 use daos_dfs_objects::Entry;
-use daos_os::users;
+use daos_os::{principals, users};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -29,7 +29,7 @@ impl User {
     /// Asks the user database, which may block.
     ///
     /// # Errors
-    /// `NONEXIST`: the user or one of its groups has no name; `IO`: the database can't answer.
+    /// `NONEXIST`: there is no such user; `IO`: the database can't answer.
     pub fn find(name: &str) -> Result<User> {
         let failed = |error: std::io::Error| Error::from(error).at("user database");
         let found = nix::unistd::User::from_name(name).map_err(|errno| failed(errno.into()))?;
@@ -37,13 +37,8 @@ impl User {
         let ids = Ids { uid: found.uid.as_raw(), gid: found.gid.as_raw() };
         let mut gids = users::group_ids(&found.name, ids.gid).map_err(failed)?;
         gids.sort_by_key(|gid| *gid != ids.gid);
-        // Left out, a group with fewer rights than EVERYONE@ would give the user more.
-        let principal = |gid: &u32| match users::group_name(*gid).map_err(failed)? {
-            Some(group) => Ok(format!("{group}@")),
-            None => Err(Der::NONEXIST.err(format!("group id {gid} of user {name:?} has no name: add the group"))),
-        };
-        let groups = gids.iter().map(principal).collect::<Result<_>>()?;
-        Ok(User { principal: acl::User { name: format!("{}@", found.name), groups }, name: found.name, ids, gids })
+        let principal = principals::user(&found.name, &gids).map_err(failed)?;
+        Ok(User { principal, name: found.name, ids, gids })
     }
 
     /// Whether a mount would grant `R_OK` or `X_OK` on an entry.
