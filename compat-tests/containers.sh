@@ -2,7 +2,7 @@
 # containers.sh PACKAGES: runs the commands of docs/kubernetes.md as they stand: those up to the first kubectl with podman, the others on a
 # Kubernetes of one node that has the image; then claims.sh, for what the page says without a command. Debian's own image is made here,
 # under its name. Needs root.
-set -euo pipefail
+. "$(dirname "$0")/../scripts/strict.sh"
 packages=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 top=$(dirname "$here")

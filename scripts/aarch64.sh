@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # aarch64.sh CARGO_ARGUMENT...: `cargo check` for aarch64, with the C parts compiled; nothing is linked or run. Rust and the C compiler are
 # conda-forge's, in target/aarch64. The standard library is checked from its source, as not every release has one for that target there.
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 cd "$(dirname "$0")/.."
 work=$PWD/target/aarch64
 tools=$work/toolchain

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # conda.sh DIR PACKAGE...: installs packages of conda-forge in DIR, unless it has just those.
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 dir=$(realpath -m "$1")
 shift
 [ "$(cat "$dir/.packages" 2>/dev/null)" != "$*" ] || exit 0

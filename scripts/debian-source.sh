@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # debian-source.sh NAME DIR [SUITE]: unpacks the source package NAME of SUITE (bookworm), without a changed line, into DIR.
 # Where the archive serves the upstream tarball but not the packaging around it, the tarball alone is unpacked.
-# Without apt, it takes the release that sources.tsv pins.
-set -euo pipefail
+# What sources.tsv pins is taken from there, and needs no apt.
+. "$(dirname "$0")/strict.sh"
 name=$1 dir=$(realpath -m "$2") suite=${3:-bookworm}
 [ -d "$dir" ] && exit 0
+if grep -q "^$name"$'\t' "$(dirname "$0")/sources.tsv"; then exec "$(dirname "$0")/source.sh" "$name" "$dir"; fi
 if ! command -v apt-get >/dev/null; then
-    "$(dirname "$0")/source.sh" "$name" "$dir" && exit 0
     echo "debian-source.sh: this host has no apt: unpack the release of $name that Debian $suite has into $dir" >&2
     exit 1
 fi
@@ -15,21 +15,16 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 # A private apt state with source entries: the machine's own lists stay as they are.
 mkdir -p "$work"/{lists/partial,cache/archives/partial,src}
-entry() { sed -n "s/^$1: *//p" /etc/apt/sources.list.d/debian.sources 2>/dev/null | head -1; }
-uris=$(entry URIs) signed=$(entry Signed-By)
-# The older form of the same: lines "deb [options] URI suite component".
-[ -n "$uris" ] || uris=$(awk '$1 == "deb" { for (i = 2; i <= NF; i++) if ($i ~ /^http/) { print $i; exit } }' /etc/apt/sources.list 2>/dev/null)
-[ -n "$uris" ] || { echo "debian-source.sh: no Debian archive in /etc/apt/sources.list.d/debian.sources or /etc/apt/sources.list" >&2; exit 1; }
-cat >"$work/src.sources" <<TXT
-Types: deb-src
-URIs: $uris
-Suites: $suite
-Components: main
-Signed-By: ${signed:-/usr/share/keyrings/debian-archive-keyring.gpg}
-TXT
+"$(dirname "$0")/install.sh" debian-archive-keyring
 options=(-o "Dir::Etc::sourcelist=$work/src.sources" -o Dir::Etc::sourceparts=/dev/null
     -o "Dir::State::lists=$work/lists" -o "Dir::Cache=$work/cache" -o APT::Sandbox::User=root)
-apt-get "${options[@]}" update -qq
+found=
+for mirror in $("$(dirname "$0")/mirrors.sh"); do
+    printf '%s\n' "Types: deb-src" "URIs: $mirror" "Suites: $suite" "Components: main" \
+        "Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg" >"$work/src.sources"
+    if apt-get "${options[@]}" update -qq --error-on=any; then found=$mirror && break; fi
+done
+[ -n "$found" ] || fail "no mirror has the sources of Debian $suite: name one in DEBIAN_MIRROR, or unpack $name into $dir"
 cd "$work"
 if apt-get "${options[@]}" source -qq --download-only --only-source "$name"; then
     dpkg-source -x ./*.dsc unpacked >/dev/null

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # lint.sh STAGE: the linters of the languages beside Rust, on all files that lint-exempt.txt doesn't list: ruff for Python, mypy for
 # Python that is no test, go vet (against the headers and libraries in STAGE), shellcheck.
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 stage=$(realpath "$1")
 cd "$(dirname "$0")/.."
 python_tools=(ruff==0.17.8 mypy==2.5.0)

@@ -2,7 +2,7 @@
 # missing.sh PACKAGE...: for hosts without apt. Looks for what these packages of Debian would bring, however it was installed, and fails
 # with a table of what isn't there.
 # shellcheck disable=SC2317 # `need` calls the tests
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 
 has() { for program; do command -v "$program" >/dev/null || return; done; }
 links() { # links HEADER [ARGUMENT...]
@@ -35,9 +35,12 @@ for package; do
     procps) need ps procps-ng has ps ;;
     golang-go) need go golang has go ;;
     python3-venv) need "python3 with venv and pip" python3-pip python3 -c "import venv, ensurepip" 2>/dev/null ;;
+    e2fsprogs) need mkfs.ext4 e2fsprogs has mkfs.ext4 ;;
+    libnss-wrapper) need libnss_wrapper.so nss_wrapper links stddef.h -lnss_wrapper ;;
+    python3-numpy) need "numpy for /usr/bin/python3" python3-numpy /usr/bin/python3 -c "import numpy" 2>/dev/null ;;
     rpm) need rpmbuild rpm-build has rpmbuild ;;
     # The builds of consumers do without these.
-    dpkg-dev | liburing-dev | zlib1g-dev | libaio-dev | libnuma-dev | flex | bison) ;;
+    ca-certificates | dpkg-dev | liburing-dev | zlib1g-dev | libaio-dev | libnuma-dev | flex | bison) ;;
     *) need "$package (Debian's name)" "" has "$package" ;;
     esac
 done

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # promtool.sh ARGUMENT...: runs promtool. Where it is missing, it is unpacked from Debian's package: installing that starts a server.
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 home=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/promtool
 PATH=$PATH:$home
 if ! command -v promtool >/dev/null; then
@@ -8,9 +8,8 @@ if ! command -v promtool >/dev/null; then
     work=$(mktemp -d)
     # From Debian 13 on it has a package of its own.
     download() { (cd "$work" && { apt-get -qq download promtool || apt-get -qq download prometheus; }); }
-    sudo=
-    [ "$(id -u)" = 0 ] || sudo=sudo
-    download 2>/dev/null || { $sudo apt-get update -qq && download; }
+    download 2>/dev/null || { "$(dirname "$0")/apt.sh" update && download; } ||
+        fail "apt has neither promtool nor prometheus: put promtool on the PATH"
     dpkg-deb -x "$work"/*.deb "$work"
     install -D -t "$home" "$work/usr/bin/promtool"
     rm -r "$work"

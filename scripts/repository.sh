@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # repository.sh: checks the hosted workflow, the licences, bans and sources of dependencies, and the book, which it builds in target/book.
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 cd "$(dirname "$0")/.."
 command -v micromamba >/dev/null || exec scripts/cannot-run.sh "actionlint, cargo-deny and mdbook" "they are installed by micromamba"
 tools=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/repository-tools

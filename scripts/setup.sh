@@ -1,20 +1,28 @@
 #!/usr/bin/env bash
-# setup.sh [build]: installs what building and testing need, or building alone: Debian packages, promtool and cargo-nextest. Safe to run again.
-# On a host without apt, it says which packages are missing.
-set -euo pipefail
+# setup.sh [build|demo|lint|test]: checks the host, then installs and downloads what that goal needs (test, if none is named), so that
+# nothing is found missing after a long build. Safe to run again. On a host without apt, it says which packages are missing.
+. "$(dirname "$0")/strict.sh"
+cd "$(dirname "$0")/.."
+goal=${1:-test}
+nextest=0.9.143
 
-"$(dirname "$0")/install.sh" build-essential pkg-config clang libclang-dev uuid-dev libfabric-dev libpmem-dev \
-    libisal-dev liburing-dev dpkg-dev zlib1g-dev libaio-dev libnuma-dev flex bison autoconf automake libtool curl xz-utils
+scripts/preflight.sh "$goal" || exit
+packages=(build-essential pkg-config clang libclang-dev uuid-dev libfabric-dev libpmem-dev libisal-dev liburing-dev dpkg-dev
+    zlib1g-dev libaio-dev libnuma-dev flex bison autoconf automake libtool curl ca-certificates xz-utils)
+case $goal in
+lint) packages+=(git python3-venv shellcheck golang-go) ;;
+test) packages+=(git python3-venv golang-go libfabric-bin iproute2 openssl valgrind fuse3 procps e2fsprogs mount fio sqlite3
+    rclone s3cmd s3fs libnss-wrapper python3-numpy) ;;
+esac
+scripts/install.sh "${packages[@]}" || exit
 
-if ! command -v cargo >/dev/null; then
-    echo "setup: no Rust toolchain: install Rust 1.95 or later with rustup (https://rustup.rs)" >&2
-    exit 1
+if [ "$goal" = demo ] || [ "$goal" = test ]; then
+    scripts/debian-source.sh fio "${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/fio" || exit
 fi
-[ "${1:-}" != build ] || exit 0
-
-"$(dirname "$0")/install.sh" libfabric-bin iproute2 openssl valgrind fuse3
-"$(dirname "$0")/promtool.sh" --version >/dev/null
-if ! cargo nextest --version >/dev/null 2>&1; then
-    echo "setup: installing cargo-nextest"
-    cargo install --locked cargo-nextest
+if [ "$goal" = lint ] || [ "$goal" = test ]; then
+    scripts/promtool.sh --version >/dev/null
+fi
+if [ "$goal" = test ] && ! cargo nextest --version >/dev/null 2>&1; then
+    echo "setup: building cargo-nextest $nextest, some minutes"
+    CARGO_PROFILE_DEV_DEBUG=false cargo install --quiet --debug --locked "cargo-nextest@$nextest"
 fi

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # source.sh NAME DIR: unpacks the release of NAME that sources.tsv pins into DIR, which it replaces. The archive is downloaded once, to
-# target/sources; DEBIAN_MIRROR names another server than Debian's.
+# target/sources, from one of the places that mirrors.sh names.
 # NAME_SOURCES, as in LIBFABRIC_SOURCES, names that archive as a file, or a folder with any release, which is copied unchecked.
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 name=$1 dir=$(realpath -m "$2")
 here=$(realpath "$(dirname "$0")")
 variable=${name^^}_SOURCES
@@ -15,18 +15,25 @@ fail() {
 }
 checksum() { sha256sum <"$1" | cut -d' ' -f1; }
 
+# apt knows the host's proxy, its credentials and its lists of mirrors.
+get() { # get URL
+    rm -f "$archive"
+    /usr/lib/apt/apt-helper -qq -o APT::Sandbox::User=root -o Acquire::Retries=0 download-file "$1" "$archive" >/dev/null 2>&1 ||
+        curl --fail --silent --show-error --location --connect-timeout 30 --output "$archive" "$1"
+}
+
 download() {
-    # A release moves to the second when its Debian is no longer supported.
-    local mirror mirrors=${DEBIAN_MIRROR:-http://deb.debian.org/debian http://archive.debian.org/debian}
+    local mirror mirrors
+    mirrors=$("$here/mirrors.sh")
     mkdir -p "$(dirname "$archive")"
     for mirror in $mirrors; do
-        curl --fail --silent --show-error --location --connect-timeout 30 --output "$archive" "$mirror/pool/$path" && return
+        if get "$mirror/pool/$path" && [ "$(checksum "$archive")" = "$pinned" ]; then return; fi
     done
-    fail "can't download ${mirrors%% *}/pool/$path: get that file elsewhere, and name it in $variable"
+    [ -f "$archive" ] || fail "can't download ${mirrors%%$'\n'*}/pool/$path: get that file elsewhere, and name it in $variable"
 }
 
 if [ -d "$given" ]; then
-    unpack() { cp -a "$given/." "$dir"; }
+    unpack() { cp -a "$given/." "$dir.part"; }
 else
     archive=${given:-$here/../target/sources/${path##*/}}
     if [ -n "$given" ]; then
@@ -37,8 +44,10 @@ else
     [ "$(checksum "$archive")" = "$pinned" ] ||
         fail "$archive has the SHA-256 $(checksum "$archive"), not $pinned as ${path##*/} has." \
             "To build another release, unpack it and name its folder in $variable"
-    unpack() { tar -C "$dir" --strip-components=1 --no-same-owner -xf "$archive"; }
+    unpack() { tar -C "$dir.part" --strip-components=1 --no-same-owner -xf "$archive"; }
 fi
-rm -rf "$dir"
-mkdir -p "$dir"
+# DIR exists only when it is complete.
+rm -rf "$dir" "$dir.part"
+mkdir -p "$dir.part"
 unpack
+mv "$dir.part" "$dir"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # run.sh STAGE [PART]...: ages pools with metadata on SSD; age.c has the limits. TIMES: how often a pool's size is written.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 shift
 work=$(mktemp -d)

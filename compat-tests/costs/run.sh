@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh STAGE [instructions] [bytes]: what a 4 KiB overwrite costs three engines in each class, beside class S1; measure.py has the limits.
 # Instructions need an optimised stage. PROFILES names a directory that keeps their profiles, for callgrind_annotate.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1") here=$(realpath "$(dirname "$0")")
 shift
 work=$(mktemp -d)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh STAGE [PART...]: DAOS on emulated RDMA, NVMe and persistent memory, in a QEMU guest without a network.
 # The parts are ram, dcpm, kdev and nvme (checks.sh), and power: CUTS (30) power cuts under load, on NVMe with a volatile cache.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 shift
 here=$(realpath "$(dirname "$0")")
