@@ -2,7 +2,7 @@
 # libfabric.sh FOLDER: puts libdaos_fabric.so there, the libfabric of `ofi+tcp`; why there is one: fabric/src/ofi/library.rs.
 # It is the release that sources.tsv pins, or what LIBFABRIC_SOURCES names (source.sh; 2.0 or later), with the provider tcp alone and the
 # changes in patches/. It is built once, in target/libfabric (LIBFABRIC_WORK): a minute.
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 folder=$(realpath -m "$1")
 cd "$(dirname "$0")/.."
 work=${LIBFABRIC_WORK:-$(realpath -m "${CARGO_TARGET_DIR:-target}")/libfabric}
@@ -17,6 +17,7 @@ apply() { # apply PATCH: exactly, unless the sources have it already
 }
 
 build() {
+    local environment=$PWD/scripts/patches/libfabric-environment.c
     cd "$work/sources"
     [ -x configure ] || ./autogen.sh
     # Nothing that needs another library, hooks into the program's allocator, or looks for plug-ins.
@@ -29,6 +30,7 @@ build() {
     objcopy --remove-section .fini_array src/.libs/libfabric.a
     # Under another name, and bound to itself: an MPI in the same process keeps the system's libfabric.
     "${CC:-cc}" -shared -o ../libdaos_fabric.so -Wl,-soname,libdaos_fabric.so,-Bsymbolic,--version-script,libfabric.map \
+        -O2 -fPIC "$environment" -Wl,--wrap=getenv \
         -Wl,-z,defs,-z,relro,-z,now,--as-needed -Wl,--whole-archive src/.libs/libfabric.a -Wl,--no-whole-archive -latomic -lrt -ldl -pthread
 }
 

@@ -55,6 +55,15 @@ pub(crate) fn system() -> Result<&'static Library> {
     })
 }
 
+/// What to add to the error when `library` offers no provider: the system's may be restricted by the job's `FI_PROVIDER`.
+pub(crate) fn filter_advice(library: &Library) -> String {
+    let is_system = SYSTEM.get().and_then(|loaded| loaded.as_ref().ok()).is_some_and(|it| std::ptr::eq(it, library));
+    let filter = std::env::var_os("FI_PROVIDER").filter(|_| is_system);
+    let advice =
+        |filter| format!(" (FI_PROVIDER={filter:?} restricts it: unset that, or add this provider after a comma)");
+    filter.map(advice).unwrap_or_default()
+}
+
 fn system_file() -> OsString {
     std::env::var_os(VARIABLE).unwrap_or_else(|| SYSTEM_FILE.into())
 }

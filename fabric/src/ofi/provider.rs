@@ -61,7 +61,12 @@ impl Info {
             return Err(rc_error(
                 Der::INVAL,
                 rc.into(),
-                &format!("{what} of libfabric {}.{}", version >> 16, version & 0xffff),
+                &format!(
+                    "{what} of libfabric {}.{}{}",
+                    version >> 16,
+                    version & 0xffff,
+                    super::library::filter_advice(library)
+                ),
             ));
         }
         Ok(Info { raw, library })
