@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 LICENCE_FILE = re.compile(r"(licen[cs]e|copying|copyright|notice|unlicense)(?!.*\.rs$)", re.IGNORECASE)
+LICENCE_DIRECTORY = re.compile(r"\.?licen[cs]es$", re.IGNORECASE)
 
 
 def dependencies(metadata: dict) -> list:
@@ -24,19 +25,30 @@ def dependencies(metadata: dict) -> list:
     return [package for package in metadata["packages"] if package["id"] in reached and package["source"]]
 
 
+def standard_text(package: dict) -> str:
+    """The licence of a crate that is published without its text. All of those offer MIT's."""
+    if "MIT" not in re.split(r" OR |/", package["license"] or ""):
+        sys.exit(f"{package['name']} has no licence file, and {__file__} has no text for {package['license']}: add one")
+    holders = ", ".join(package["authors"]) or f"the authors of {package['name']}"
+    return f"Copyright (c) {holders}\n\n" + Path(__file__).with_name("MIT.txt").read_text("utf-8").strip()
+
+
 def texts(package: dict) -> list:
-    """Its licence files, also those of code that it bundles. Some crates are published without any."""
+    """Its licence files, also those of code that it bundles."""
     folders = os.walk(Path(package["manifest_path"]).parent)
-    licences = sorted(Path(folder, name) for folder, _, names in folders for name in names if LICENCE_FILE.match(name))
+    files = sorted(Path(folder, name) for folder, _, names in folders for name in names)
+    licences = [file for file in files if LICENCE_FILE.match(file.name) or LICENCE_DIRECTORY.match(file.parent.name)]
     found = [file.read_text("utf-8", "replace").strip() for file in licences]
-    return found or ["Published without a licence file. Authors: " + (", ".join(package["authors"]) or "not named")]
+    return found or [standard_text(package)]
 
 
 def main() -> None:
     crates: dict = {}
     for package in dependencies(json.loads(sys.stdin.buffer.read())):
+        # The MPL asks that recipients are told where the source is.
+        heading = f"{package['name']} {package['version']} ({package['license']}) {package['repository'] or ''}"
         for text in texts(package):
-            crates.setdefault(text, []).append(f"{package['name']} {package['version']} ({package['license']})")
+            crates.setdefault(text, []).append(heading.strip())
     for text, names in crates.items():
         sys.stdout.buffer.write("\n".join(["=" * 80, *names, "", text, "", ""]).encode())
 

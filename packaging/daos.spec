@@ -1,20 +1,44 @@
-# RPM packages, as upstream divides and names them. `make rpms` builds them for glibc 2.28. For the distribution that it runs on:
-# rpmbuild -bb packaging/daos.spec --build-in-place, after `make build PROFILE=dist`. `--define "built debug"` packs another build.
-%{!?built: %global built dist}
+# RPM packages, divided as upstream's are. `make rpms` builds them for glibc 2.28. For the distribution that it runs on:
+# rpmbuild -bb packaging/daos.spec --build-in-place, after `make build PROFILE=release`. `--define "built debug"` packs another build.
+%{!?built: %global built release}
 %global debug_package %{nil}
 # Not systemd's macros: they expand to what only the distribution of the build host has.
 %define disable_unit() [ $1 != 0 ] || systemctl --no-reload disable --now %1 >/dev/null 2>&1 || :
 %define reload_units systemctl daemon-reload >/dev/null 2>&1 || :
 
-Name:           daos
-# Packages before 0.3.0 had upstream's number, 2.9.100.
+# The names aren't upstream's, so that neither project's packages are upgrades of the other's. Each package meets what requires its
+# counterpart, excludes upstream's, which have no epoch, and is the upgrade of that of release 0.3, which had upstream's name.
+%define in_place_of() Provides: %1 = %{epoch}:%{version}-%{release}, %1%{?_isa} = %{epoch}:%{version}-%{release}\
+Conflicts: %1 < 1:0\
+Obsoletes: %1 = 1:0.3.0
+
+# A package of 0.3 takes that upgrade for its removal, and runs `systemctl disable --now`. Triggers before and after it have systemd
+# refuse the stop, and enable the unit again.
+%define hold_unit() [ "$(systemctl is-enabled %1 2>/dev/null)" != enabled ] || touch /run/%1.enabled\
+if [ -d /run/systemd/system ]; then\
+    mkdir -p /run/systemd/system/%1.d\
+    (echo '[Unit]'; echo RefuseManualStop=yes) >/run/systemd/system/%1.d/upgrade.conf\
+fi\
+%{reload_units}
+%define release_unit() [ ! -e /run/%1.enabled ] || systemctl --quiet --no-reload enable %1\
+rm -f /run/%1.enabled /run/systemd/system/%1.d/upgrade.conf\
+%{reload_units}
+
+# pydaos is pure Python. One copy serves every interpreter of these versions that a host has, and none is required.
+%global pythons 3.9 3.10 3.11 3.12 3.13 3.14
+%global __requires_exclude ^python
+
+Name:           daos-rs
+# What the packages provide sorts after every version of upstream.
 Epoch:          1
 Version:        0.3.0
 Release:        1%{?dist}
 Summary:        DAOS object storage: what servers and clients share
-License:        BSD-2-Clause-Patent
+# Ours, then those of what is bundled: deny.toml has the list, and COPYING.* the texts.
+License:        BSD-2-Clause-Patent AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause AND BSL-1.0 AND ISC AND MIT AND MPL-2.0 AND Unicode-3.0 AND Zlib
 Recommends:     libfabric
 Requires(post): systemd
+%in_place_of daos
 
 %description
 DAOS is distributed object storage for high-performance computing and machine learning. This package has the libraries that its other
@@ -23,6 +47,7 @@ packages need, and the places of certificates and logs. It has a libfabric of it
 %package server
 Summary:        DAOS object storage: server
 Requires:       %{name}%{?_isa} = %{epoch}:%{version}-%{release}
+%in_place_of daos-server
 
 %description server
 The server of a storage host: management (daos_server), storage engines (daos_engine), and a debugger of their stores (ddb).
@@ -31,14 +56,18 @@ The server of a storage host: management (daos_server), storage engines (daos_en
 Summary:        DAOS object storage: client
 Requires:       %{name}%{?_isa} = %{epoch}:%{version}-%{release}
 Recommends:     fuse3
+Recommends:     python3-numpy
+Suggests:       python3-fsspec
+%in_place_of daos-client
 
 %description client
-The libraries libdaos, libdfs, libduns and libds3 for programs, the agent that each client host needs (daos_agent), the command daos for users, and
-dfuse, which mounts containers.
+The libraries libdaos, libdfs, libduns and libds3 for programs, the agent that each client host needs (daos_agent), the command daos for users,
+dfuse, which mounts containers, and pydaos for Python 3.9 and later.
 
 %package s3
 Summary:        DAOS object storage: S3 gateway
 Requires:       %{name}-client%{?_isa} = %{epoch}:%{version}-%{release}
+%in_place_of daos-s3
 
 %description s3
 The gateway daos_s3 serves the POSIX containers of a pool as S3 buckets, and their files as objects.
@@ -46,6 +75,7 @@ The gateway daos_s3 serves the POSIX containers of a pool as S3 buckets, and the
 %package admin
 Summary:        DAOS object storage: administration
 Requires:       %{name}%{?_isa} = %{epoch}:%{version}-%{release}
+%in_place_of daos-admin
 
 %description admin
 The command dmg manages a DAOS system from any host: storage, ranks, pools.
@@ -54,12 +84,18 @@ The command dmg manages a DAOS system from any host: storage, ranks, pools.
 Summary:        DAOS object storage: development
 Requires:       %{name}-client%{?_isa} = %{epoch}:%{version}-%{release}
 Requires:       libuuid-devel
+%in_place_of daos-devel
 
 %description devel
 Headers and pkg-config files for programs that use libdaos, libdfs, libduns and libds3.
 
 %install
 DESTDIR=%{buildroot} PREFIX=%{_prefix} LIBDIR=%{_lib} packaging/install.sh %{built}
+packaging/pydaos.sh %{buildroot}%{_datadir}/daos/python
+for version in %{pythons}; do
+    mkdir -p %{buildroot}%{_prefix}/lib/python$version/site-packages
+    echo %{_datadir}/daos/python >%{buildroot}%{_prefix}/lib/python$version/site-packages/pydaos.pth
+done
 
 %post
 systemd-sysusers daos.conf
@@ -76,15 +112,28 @@ systemd-tmpfiles --create daos-server.conf || :
 %postun server
 %{reload_units}
 
+%triggerun server -- daos-server = 1:0.3.0
+%hold_unit daos_server.service
+
+%triggerpostun server -- daos-server = 1:0.3.0
+%release_unit daos_server.service
+
 %post client
 systemd-sysusers daos-client.conf
 %{reload_units}
 
 %preun client
 %disable_unit daos_agent.service
+rm -rf %{_datadir}/daos/python/pydaos/__pycache__ %{_datadir}/daos/python/pydaos/*/__pycache__
 
 %postun client
 %{reload_units}
+
+%triggerun client -- daos-client = 1:0.3.0
+%hold_unit daos_agent.service
+
+%triggerpostun client -- daos-client = 1:0.3.0
+%release_unit daos_agent.service
 
 %post s3
 systemd-sysusers daos-s3.conf
@@ -95,6 +144,12 @@ systemd-sysusers daos-s3.conf
 
 %postun s3
 %{reload_units}
+
+%triggerun s3 -- daos-s3 = 1:0.3.0
+%hold_unit daos_s3.service
+
+%triggerpostun s3 -- daos-s3 = 1:0.3.0
+%release_unit daos_s3.service
 
 %files
 %license LICENSE
@@ -149,6 +204,9 @@ systemd-sysusers daos-s3.conf
 %{_bindir}/daos_hdf5
 %{_libdir}/daos/hdf5/
 %{_libdir}/daos/API_VERSION
+%dir %{_datadir}/daos
+%{_datadir}/daos/python/
+%{_prefix}/lib/python3.*/
 %{_prefix}/lib/systemd/system/daos_agent.service
 %{_prefix}/lib/sysusers.d/daos-client.conf
 %{_datadir}/bash-completion/completions/daos

@@ -1,18 +1,29 @@
 #!/usr/bin/env bash
-# install.sh PROFILE: what packages hold, from what cargo has built as debug, release or dist. Places are variables, as with `make install`:
+# install.sh PROFILE: what packages hold, from what cargo has built as debug or release. Places are variables, as with `make install`:
 #   DESTDIR     put before all others; empty
 #   PREFIX      /usr/local
 #   LIBDIR      of libraries, below PREFIX: lib
 #   SYSCONFDIR  of configuration: /etc
-set -euo pipefail
+# Configuration files that exist are kept.
+set -Eeuo pipefail
+trap 'echo "$0:$LINENO: failed: $BASH_COMMAND" >&2' ERR
 cd "$(dirname "$0")/.."
+packaging/destination.sh
+# The daemons run as other users.
+umask 022
 root=${DESTDIR:-}
-prefix=${PREFIX:-/usr/local}
-etc=$root${SYSCONFDIR:-/etc}
+prefix=$(realpath -ms "${PREFIX:-/usr/local}")
+sysconfdir=$(realpath -ms "${SYSCONFDIR:-/etc}")
+etc=$root$sysconfdir
 share=$root$prefix/share
 
 AS=$prefix LIBDIR=${LIBDIR:-lib} packaging/stage.sh "$root$prefix" "$1"
 rm -f "$root$prefix/bin/daos_bench"
+# The programs look for their libraries in ../lib, and then where the loader does.
+if [ "$prefix" != /usr ] && ! [ "$root$prefix/lib" -ef "$root$prefix/${LIBDIR:-lib}" ]; then
+    mkdir -p "$root$prefix/lib"
+    ln -sfr "$root$prefix/$LIBDIR"/lib{daos.so.2,gurt.so.4,{daos_common,daos_fabric,dfs,duns}.so} "$root$prefix/lib"
+fi
 # mount(8) looks for it in /sbin.
 mkdir -p "$root$prefix/sbin"
 ln -sfn ../bin/dfuse "$root$prefix/sbin/mount.daos"
@@ -30,15 +41,24 @@ for tool in daos dmg daos_server daos_agent daos_s3 dfuse ddb; do
     done
 done
 
-install -D -m 644 -t "$root$prefix/lib/systemd/system" packaging/systemd/*.service
+packaging/units.sh "$root$prefix/lib/systemd/system" "$prefix" "$sysconfdir"
 for package in daos daos-server daos-client daos-s3; do
     install -D -m 644 "packaging/systemd/$package.sysusers" "$root$prefix/lib/sysusers.d/$package.conf"
     [ ! -f "packaging/systemd/$package.tmpfiles" ] ||
         install -D -m 644 "packaging/systemd/$package.tmpfiles" "$root$prefix/lib/tmpfiles.d/$package.conf"
 done
-install -D -m 644 -t "$etc/daos" packaging/etc/*.yml
-install -D -m 644 -t "$etc/logrotate.d" packaging/logrotate/*
+for file in packaging/etc/*.yml packaging/logrotate/*; do
+    [[ $file == *.yml ]] && installed=$etc/daos/${file##*/} || installed=$etc/logrotate.d/${file##*/}
+    if [ -e "$installed" ] || [ -L "$installed" ]; then
+        cmp --silent "$file" "$installed" || echo "kept $installed; the default is $file"
+    else
+        install -D -m 644 "$file" "$installed"
+    fi
+done
 install -D -m 644 packaging/grafana/daos.json "$share/daos/grafana.json"
 install -m 644 packaging/containers/*.yaml packaging/prometheus/alerts.yml "$share/daos"
 packaging/licences.sh "$share/doc/daos"
-install -d "$etc/daos/certs"
+mkdir -p "$etc/daos/certs"
+if [ -z "$root" ] && [ "$(id -u)" = 0 ] && [[ $prefix == /usr || $prefix == /usr/local ]]; then
+    PATH=$PATH:/sbin ldconfig
+fi

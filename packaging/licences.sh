@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # licences.sh DIR: puts there, as COPYING.NAME, the licences of what others have written and the programs and libraries contain.
-set -euo pipefail
+. "$(dirname "$0")/../scripts/strict.sh"
 dir=$(realpath -m "$1")
 cd "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}

@@ -2,7 +2,7 @@
 # quickstart.sh PACKAGES PAGE...: runs the commands of pages as they stand, in one shell, on a Debian that is made for them and has systemd,
 # the packages of a folder, and nothing else. Blocks `sh` are run, with a second after each, as people take it too; blocks that name a
 # path (`yaml PATH`) are written there. What the first page has under "The end" comes last. Needs root; nothing of this host is touched.
-set -euo pipefail
+. "$(dirname "$0")/../scripts/strict.sh"
 packages=$(realpath "$1")
 shift
 pages=$(realpath "$@")

@@ -5,11 +5,12 @@
 #   PREFIX/lib          the libraries, under their file names and sonames; daos/API_VERSION, daos/VERSION, daos/hdf5/libdaos_hdf5.so
 #   PREFIX/lib64 (a link to lib), PREFIX/lib/pkgconfig, PREFIX/include
 # LIBDIR names another folder than lib, AS the place that PREFIX is installed as, where that is another.
-# PROFILE is the folder of cargo's output: debug, release or dist. Files are replaced, not written over: a running program keeps what
+# PROFILE is the folder of cargo's output: debug, demo, release or dist. Files are replaced, not written over: a running program keeps what
 # it has open.
 set -eu
+trap '[ $? = 0 ] || echo "$0: failed to lay out ${1:-a prefix}" >&2' EXIT
 
-[ $# -ge 2 ] || { echo "usage: $0 PREFIX debug|release|dist [TARGET_DIR]" >&2; exit 2; }
+[ $# -ge 2 ] || { echo "usage: $0 PREFIX debug|demo|release [TARGET_DIR]" >&2; exit 2; }
 top=$(cd "$(dirname "$0")/.." && pwd)
 mkdir -p "$1"
 prefix=$(cd "$1" && pwd)
@@ -42,6 +43,8 @@ library() { # library NAME [VERSION]: libNAME.so, or libNAME.so.VERSION with its
 }
 
 mkdir -p "$prefix/bin" "$prefix/$lib/pkgconfig" "$prefix/$lib/daos" "$prefix/include"
+# First: destination.sh tells our installations by it, also an interrupted one.
+library daos_fabric
 for program in daos_server daos_engine daos_agent dmg daos ddb dfuse daos_s3 daos_csi daos_hdf5 daos_metrics daos_perf self_test daos_bench; do
     [ ! -f "$built/$program" ] || put 755 "$built/$program" "$prefix/bin/$program"
 done
@@ -49,7 +52,6 @@ done
 library daos $api_version
 library gurt $gurt_version
 library daos_common
-library daos_fabric
 library dfs
 library ds3
 library duns

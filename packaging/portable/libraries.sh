@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # libraries.sh WORK: builds libisal.a and libpmem.a in WORK/lib, once, with CC and NASM. Distributions differ in whether they have these
 # libraries, and their libpmem needs a dozen others.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 work=$(realpath "$1")
 cd "$(dirname "$0")/../.."
 of=$({ cat packaging/portable/libraries.sh scripts/sources.tsv; echo "${ISAL_SOURCES:-} ${PMDK_SOURCES:-}"; } | sha256sum)

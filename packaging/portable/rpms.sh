@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # rpms.sh PROFILE DIR: puts there the packages of daos.spec, laid out for Enterprise Linux and SLES on whatever host. Run by toolchain.sh.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 packages=$(realpath -m "$2")
 cd "$(dirname "$0")/../.."
 scripts/install.sh rpm

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # strip.sh PREFIX OPTION: strips the programs and libraries below PREFIX, and fails if one needs a glibc later than 2.28.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 while IFS= read -r -d '' file; do
     cmp --silent --bytes 4 "$file" <(printf '\177ELF') || continue
     strip "$2" "$file"

@@ -2,7 +2,7 @@
 # toolchain.sh COMMAND...: runs a command whose builds are for glibc 2.28 (EL8, SLES 15 SP3, manylinux_2_28), and go to target/portable.
 # The compiler and the C library are conda-forge's. ISA-L and libpmem are linked statically (libraries.sh). Of this host, only the headers
 # of libfabric are used. The command finds conda-forge's packages in PORTABLE_TOOLCHAIN.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 top=$(realpath "$(dirname "$0")/../..")
 work=$top/target/portable
 toolchain=$work/toolchain
@@ -32,7 +32,7 @@ NASM=$toolchain/bin/nasm "$top/packaging/portable/libraries.sh" "$work"
 # Cargo notices neither another compiler nor other static libraries.
 of=$(cat "$toolchain/.packages" "$work/lib/built.of")
 if [ "$of" != "$(cat "$work/built.of" 2>/dev/null)" ]; then
-    rm -rf "$work"/{debug,release,optimised,dist,tuning,libfabric}
+    rm -rf "$work"/{debug,demo,release,dist,tuning,libfabric}
     echo "$of" >"$work/built.of"
 fi
 exec "$@"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # wheel.sh PROFILE DIR: puts there two wheels of pydaos: the plain one, and one for manylinux_2_28 that also has all that stage.sh lays out,
 # in pydaos/system. Run by toolchain.sh.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 packages=$(realpath -m "$2")
 cd "$(dirname "$0")/../.."
 tools=$CARGO_TARGET_DIR/wheel-tools
