@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # crates.sh STAGE: the crates that are published, packed as for that and unpacked elsewhere; the examples of daos-api from there, with what
 # pkg-config finds, on a throw-away system.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 cd "$(dirname "$0")/../.."
 target=$(realpath "$stage/..")/crates

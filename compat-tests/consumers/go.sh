@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # go.sh STAGE [ARGUMENT-OF-GO-TEST...]: the tests and examples of bindings/go on a throw-away system, built by Debian's Go
 # against the staged headers and libraries.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 shift
 here=$(realpath "$(dirname "$0")")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # refused.sh PATTERN COMMAND...: the command fails, and says something that matches.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 if said=$("${@:2}" 2>&1); then
     echo "${*:2} did not fail" >&2
     exit 1

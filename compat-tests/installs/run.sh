@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # run.sh PACKAGES [PART...]: the ways to install of docs/install.md, with what `make wheel tarball rpms` has put in PACKAGES. Each part is
 # a script here, which gets PACKAGES and an empty folder. Needs root, for the namespaces of root.sh.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 packages=$(realpath "$1")
 shift
 here=$(realpath "$(dirname "$0")")
 [ "$(id -u)" = 0 ] || exec "$here/../../scripts/cannot-run.sh" installs "it needs root"
-[ $# -gt 0 ] || set -- wheel tarball rpms git sources without-apt
+[ $# -gt 0 ] || set -- wheel tarball rpms sources without-apt
 cd "$here/../.."
 export INSTALL_PAGE="$PWD/docs/install.md"
 scripts/install.sh iproute2

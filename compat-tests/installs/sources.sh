@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # sources.sh PACKAGES WORK: libfabric builds from a file without a network; other files, and sources that a patch doesn't fit, are refused.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 work=$2
 refused=compat-tests/installs/refused.sh
 export LIBFABRIC_WORK=$work/libfabric

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # tarball.sh PACKAGES WORK: the tarball on glibc 2.28, where it was unpacked and after a move.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 packages=$1 root=$2/root
 # shellcheck source=/dev/null
 . compat-tests/installs/root.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # wheel.sh PACKAGES WORK: the manylinux wheel where there is only Python, the oldest that pydaos takes. It runs the page's programs.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 packages=$1 root=$2/root
 # shellcheck source=/dev/null
 . compat-tests/installs/root.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # without-apt.sh PACKAGES WORK: with all programs of this host but apt and dpkg, the first steps of `make` pass, or name all that is missing.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 work=$2
 refused=compat-tests/installs/refused.sh
 scripts/setup.sh
