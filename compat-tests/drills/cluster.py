@@ -4,7 +4,6 @@ import ctypes
 import fcntl
 import json
 import os
-import shlex
 import shutil
 import signal
 import struct
@@ -14,12 +13,13 @@ from collections import namedtuple
 from contextlib import contextmanager
 from pathlib import Path
 
-LIMIT_S = 180
+import launcher
+from launcher import ask, attempt, run, wait_for
+
 HEALTH_LIMIT_S = 30
 DISK_BYTES = 4 << 30
 COLD_FILES = 24
 HOT_FILES = 12
-INSECURE = "transport_config: {allow_insecure: true}\n"
 PROCESS_MADVISE = 440
 MADV_PAGEOUT = 21
 LOOP_SET_STATUS64, LOOP_GET_STATUS64 = 0x4C04, 0x4C05
@@ -27,29 +27,6 @@ LOOP_SET_STATUS64, LOOP_GET_STATUS64 = 0x4C04, 0x4C05
 LOOP_INFO_BYTES, LOOP_INFO_OFFSET_AT = 232, 24
 
 Operation = namedtuple("Operation", "outcome file errno seconds")
-
-
-def attempt(line):
-    return subprocess.run(shlex.split(line), capture_output=True, text=True, timeout=LIMIT_S, check=False)
-
-
-def run(line):
-    done = attempt(line)
-    assert done.returncode == 0, f"{line}: {done.stdout}{done.stderr}"
-    return done.stdout
-
-
-def ask(line):
-    """The response of a dmg command; empty if it fails."""
-    return json.loads(attempt(f"dmg -j {line}").stdout or "{}").get("response") or {}
-
-
-def wait_for(what, holds, limit_s=LIMIT_S):
-    began = time.monotonic()
-    while not (found := holds()):
-        assert time.monotonic() - began < limit_s, f"not after {limit_s} s: {what}"
-        time.sleep(0.3)
-    return found
 
 
 def operations(text):
@@ -96,49 +73,28 @@ class Disk:
         return bool(places)
 
 
-class Host:
-    def __init__(self, top, number, images, interface, variables):
-        self.interface, self.variables = interface, variables
-        self.number, self.home, self.images = number, top / f"host{number}", images
-        self.address, self.config = f"127.0.0.1:{10001 + number}", self.home / "server.yml"
-        self.database = self.home / "control/daos_control/control_raft"
-        self.server, self.disks, self.made = None, {}, 0
+class Host(launcher.Host):
+    def __init__(self, home, images, interface, variables):
+        super().__init__(home)
+        self.images, self.disks, self.made = images, {}, 0
+        self.database = home / "control/daos_control/control_raft"
+        self.command[:0] = ["env", *variables]
+        self.config["control_metadata"] = {"path": home / "control"}
+        self.engine["fabric_iface"] = interface
+        self.engine["env_vars"] += variables
+        self.engine["storage"].append({"class": "kdev", "bdev_list": [self.slot(0), self.slot(1)], "bdev_roles": ["wal", "meta", "data"]})
         self.install()
 
     def install(self):
         """New hardware."""
         shutil.rmtree(self.home, ignore_errors=True)
-        for name in ["run", "scm", "control"]:
-            (self.home / name).mkdir(parents=True)
+        (self.home / "control").mkdir(parents=True)
         for slot in [0, 1]:
             self.plug(slot, self.blank())
-        self.config.write_text(f"""
-port: {10001 + self.number}
-mgmt_svc_replicas: ['127.0.0.1:10001', '127.0.0.1:10002', '127.0.0.1:10003']
-control_iface: lo
-fault_path: /host{self.number}
-provider: ofi+tcp
-socket_dir: {self.home}/run
-control_log_file: {self.home}/server.log
-control_metadata: {{path: {self.home}/control}}
-system_ram_reserved: 1
-engine_auto_restart_min_delay: 0
-transport_config: {{allow_insecure: true}}
-engines:
-- targets: 2
-  fabric_iface: {self.interface}
-  fabric_iface_port: {31000 + 100 * self.number}
-  log_file: {self.home}/engine.log
-  log_mask: INFO
-  env_vars: {["DAOS_REBUILD_DELAY=5", *self.variables]}
-  storage:
-  - {{class: ram, scm_mount: {self.home}/scm, scm_size: 4}}
-  - {{class: kdev, bdev_list: [{self.slot(0)}, {self.slot(1)}], bdev_roles: [wal, meta, data]}}
-""")
 
     def blank(self):
         self.made += 1
-        return Disk(self.images / f"host{self.number}-image{self.made}")
+        return Disk(self.images / f"{self.home.name}-image{self.made}")
 
     def slot(self, slot):
         return self.home / f"disk{slot}"
@@ -147,16 +103,6 @@ engines:
         self.slot(slot).unlink(missing_ok=True)
         self.slot(slot).symlink_to(disk.device)
         self.disks[slot] = disk
-
-    def boot(self):
-        """Its memory tier is mounted in a namespace of its own, so that it is empty after a crash."""
-        line = f"unshare --mount --ipc env {' '.join(self.variables)} daos_server start -o {self.config}"
-        with open(self.home / "out.log", "a") as log:
-            self.server = subprocess.Popen(line.split(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def engines(self):
-        lists = Path(f"/proc/{self.server.pid}/task").glob("*/children")
-        return [int(pid) for children in lists for pid in children.read_text().split()]
 
     @contextmanager
     def paged_out(self):
@@ -175,59 +121,29 @@ engines:
         yield
         os.kill(engine, signal.SIGCONT)
 
-    def crash(self):
-        engines = self.engines()
-        for pid in [self.server.pid, *engines]:
-            os.kill(pid, signal.SIGKILL)
-        self.server.wait()
-        wait_for("the engine has ended", lambda: not any(Path(f"/proc/{pid}").exists() for pid in engines))
 
-    def member(self):
-        return next((it for it in ask("system query -v").get("members") or [] if it["addr"] == self.address), {})
-
-    def await_join(self):
-        wait_for(f"host {self.number} has joined", lambda: self.member().get("state", "").lower() == "joined")
-        self.rank = self.member()["rank"]
-
-    def await_server(self):
-        wait_for("a server answers", lambda: attempt(f"dmg storage scan -l {self.address}").returncode == 0)
-
-
-class Site:
+class Site(launcher.Cluster):
     """Hosts, the pool `tank`, its container `files` with rd_fac 1, and a program that works in that."""
 
     def __init__(self, top):
-        self.top, self.hosts, self.images, self.load = top, [], {}, None
+        super().__init__(top)
+        self.images, self.load = {}, None
         self.faults, self.interfaces, self.variables = [], {}, {}
 
     def start(self, hosts=4, pool="--scm-size 64MiB --nvme-size 2GiB", container=""):
         top = self.top
-        self.hosts = [
-            Host(top, number, self.images.get(number, top), self.interfaces.get(number, "lo"), self.variables.get(number, []))
+        if self.interfaces:
+            self.agent.config["include_fabric_ifaces"] = [self.interfaces[0]]
+        self.boot([
+            Host(top / f"host{number}", self.images.get(number, top), self.interfaces.get(number, "lo"), self.variables.get(number, []))
             for number in range(hosts)
-        ]
-        addresses = [host.address for host in self.hosts]
-        (top / "control.yml").write_text(f"hostlist: {addresses}\n{INSECURE}")
-        os.environ.update(DAOS_CONTROL_CONFIG=f"{top}/control.yml", DAOS_AGENT_DRPC_DIR=str(top))
-        for step in [Host.boot, Host.await_server]:
-            for host in self.hosts:
-                step(host)
-        run("dmg storage format")
-        for host in self.hosts:
-            host.await_join()
-        self.start_agent(addresses[:3])
+        ])
         run(f"dmg pool create tank --properties rd_fac:1 {pool}")
         wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
         run(f"daos container create tank files --type POSIX {container}")
         assert self.files("put") == {}
         self.start_load()
         self.await_health()
-
-    def start_agent(self, access_points):
-        top, config = self.top, self.top / "agent.yml"
-        interfaces = f"include_fabric_ifaces: [{self.interfaces[0]}]\n" if self.interfaces else ""
-        config.write_text(f"access_points: {access_points}\nruntime_dir: {top}\nlog_file: {top}/agent.log\n{INSECURE}{interfaces}")
-        self.agent = subprocess.Popen(["daos_agent", "-o", config, "start"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def files(self, verb, prefix="cold", count=COLD_FILES, container="files"):
         """Writes or checks files; the errno of each that fails."""

@@ -14,7 +14,8 @@ from pathlib import Path
 
 import manual
 import mounts
-from cluster import Site, ask, attempt, run, wait_for
+from cluster import Site
+from launcher import ask, attempt, run, wait_for
 
 Drill = namedtuple("Drill", "event outage play")
 DRILLS = {}
@@ -57,13 +58,13 @@ def freezable_disks(site, number):
 def reboot(site, row):
     site.start()
     host = site.hosts[3]
-    host.crash()
+    host.kill()
     site.await_fault("host_down", host.address)
     site.await_progress()
     first, second = host.disks[0], host.disks[1]
     host.plug(0, second)
     host.plug(1, first)
-    host.boot()
+    host.start()
     site.await_rebuild(0)
 
 
@@ -71,10 +72,10 @@ def reboot(site, row):
 def power_failure(site, row):
     site.start()
     for host in site.hosts:
-        host.crash()
+        host.kill()
     site.await_fault("host_down", "all hosts")
     for host in site.hosts:
-        host.boot()
+        host.start()
     site.await_rebuild(0)
 
 
@@ -220,11 +221,11 @@ def old_image(site, row):
     kept = [host.home / "control", *(disk.image for disk in host.disks.values())]
 
     def reboot_after(copy):
-        host.crash()
+        host.kill()
         for path in kept:
             run("cp -aT --sparse=always " + copy.format(path))
         site.await_progress()
-        host.boot()
+        host.start()
 
     reboot_after("{0} {0}.old")
     site.await_rebuild(0)
@@ -248,11 +249,11 @@ def old_image(site, row):
 def new_hardware(site, row):
     site.start()
     host = site.hosts[3]
-    host.crash()
+    host.kill()
     site.await_fault("host_down", host.address)
     site.await_rebuild(2)
     host.install()
-    host.boot()
+    host.start()
     host.await_server()
     site.await_fault("rank_down", "awaitformat")
     row.run("format", host=host.address)
@@ -268,14 +269,14 @@ def new_hardware(site, row):
 def host_gone(site, row):
     site.start()
     host = site.hosts[1]
-    host.crash()
+    host.kill()
     site.await_fault("host_down", host.address)
     site.await_rebuild(2)
     row.run("system exclude", rank=host.rank)
     assert host.member()["state"].lower() == "adminexcluded"
     site.await_fault("ms_replica", host.address)
     host.install()
-    host.boot()
+    host.start()
     host.await_server()
     row.run("clear-exclude", rank=host.rank)
     row.run("format", host=host.address)
@@ -292,7 +293,7 @@ def host_leaves(site, row):
     assert site.files("put", container="scratch") == {}
     row.run("system drain", rank=host.rank)
     site.await_rebuild(2)
-    host.crash()
+    host.kill()
     site.await_fault("host_down", host.address)
     row.run("system exclude", rank=host.rank)
     assert site.files("check", container="scratch") == {}
@@ -302,20 +303,19 @@ def host_leaves(site, row):
 def replica_moves(site, row):
     site.start()
     leaving, *staying, new = site.hosts
+    site.set_replicas([new, *staying])
     for host in [new, *staying, leaving]:
-        host.config.write_text(host.config.read_text().replace(f"'{leaving.address}'", f"'{new.address}'"))
         row.run("system stop", host=host.address)
-        host.server.terminate()
-        host.server.wait()
-        host.boot()
+        host.stop()
+        host.start()
         host.await_join()
         site.await_rebuild(0)
     site.await_health()
     # Without the new replica's vote there would be no majority now.
-    staying[0].crash()
+    staying[0].kill()
     site.await_fault("ms_replica", staying[0].address)
     run("dmg system set-attr after:move")
-    staying[0].boot()
+    staying[0].start()
     site.await_rebuild(0)
 
 
@@ -326,32 +326,31 @@ def replicas_shrink(site, row):
     for step, new in enumerate([None, site.hosts[3]]):
         run(f"dmg system set-attr step{step}:kept")
         backup.unlink(missing_ok=True)
-        row.run("ms backup", config=site.hosts[3].config, file=backup)
+        row.run("ms backup", config=site.hosts[3].file, file=backup)
         address = re.search(r"Leader: (\S+)", row.run("leader-query"))[1]
         (leader,) = [host for host in site.hosts if host.address == address]
         only = new or leader
         site.load.kill()
         row.run("system stop")
         for host in sorted(site.hosts, key=lambda host: host is leader):
-            host.server.terminate()
-            host.server.wait()
-            host.config.write_text(re.sub("mgmt_svc_replicas: .*", f"mgmt_svc_replicas: ['{only.address}']", host.config.read_text()))
-        row.run("ms recover" if only is leader else "ms restore", config=only.config, file=backup)
+            host.stop()
+        site.set_replicas([only])
+        only.write_config()
+        row.run("ms recover" if only is leader else "ms restore", config=only.file, file=backup)
         for host in site.hosts:
-            host.boot()
-        site.agent.terminate()
-        site.agent.wait()
-        site.start_agent([only.address])
+            host.start()
+        site.agent.stop()
+        site.agent.start()
         site.await_rebuild(0)
         assert run("dmg system get-attr").count("kept") == step + 1
         assert re.findall(r"127\.\S+:\d+", run("dmg system leader-query")) == [only.address] * 2
         site.start_load()
         site.await_health()
     # The hosts of the first replicas no longer count.
-    site.hosts[0].crash()
+    site.hosts[0].kill()
     site.await_fault("host_down", site.hosts[0].address)
     run("dmg system set-attr after:move")
-    site.hosts[0].boot()
+    site.hosts[0].start()
     site.await_rebuild(0)
 
 
@@ -371,15 +370,15 @@ def full_pool(site, row):
 def management_lost(site, row):
     site.start()
     for host in site.hosts:
-        host.crash()
+        host.kill()
     for host in site.hosts[1:3]:
         shutil.rmtree(host.database)
-    site.hosts[0].boot()
+    site.hosts[0].start()
     site.await_fault("ms_quorum")
-    site.hosts[0].crash()
-    row.run("ms recover", config=site.hosts[0].config)
+    site.hosts[0].kill()
+    row.run("ms recover", config=site.hosts[0].file)
     for host in site.hosts:
-        host.boot()
+        host.start()
     site.await_rebuild(0)
 
 
@@ -387,15 +386,15 @@ def management_lost(site, row):
 def management_restored(site, row):
     site.start()
     run("dmg system set-attr last:change")
-    row.run("ms backup", config=site.hosts[3].config, file=site.top / "backup")
+    row.run("ms backup", config=site.hosts[3].file, file=site.top / "backup")
     for host in site.hosts[:3]:
-        host.crash()
+        host.kill()
         shutil.rmtree(host.database)
     site.await_fault("ms_quorum")
-    site.hosts[3].crash()
-    row.run("ms restore", config=site.hosts[1].config, file=site.top / "backup")
+    site.hosts[3].kill()
+    row.run("ms restore", config=site.hosts[1].file, file=site.top / "backup")
     for host in site.hosts:
-        host.boot()
+        host.start()
     site.await_rebuild(0)
     assert "change" in run("dmg system get-attr last")
 
@@ -405,12 +404,12 @@ def control_disk(site, row):
     site.start()
     host, other = site.hosts[:2]
     # It comes back on a small disk, with a damaged snapshot.
-    host.crash()
+    host.kill()
     files = {path: path.read_bytes() for path in host.database.iterdir()}
     run(f"mount -t tmpfs -o size=1M none {host.database}")
     for path, content in files.items():
         path.write_bytes(content.replace(b"tank", b"bank"))
-    host.boot()
+    host.start()
     site.await_health()
     assert list(host.database.glob("*.damaged"))
     attempt(f"dd if=/dev/zero of={host.database}/filler")
@@ -419,9 +418,9 @@ def control_disk(site, row):
     assert f"control_disk: host {host.address}" in row.attempt("system health").stdout
     (host.database / "filler").unlink()
     site.await_health()
-    other.crash()
+    other.kill()
     run("dmg system set-attr without:another")
-    other.boot()
+    other.start()
 
 
 @drill("the disk of the logs is full")
@@ -432,8 +431,8 @@ def log_disk(site, row):
     for log in logs:
         log.rename(log.with_suffix(".1"))
     logs[1].symlink_to("/dev/full")
-    for daemon in [host.server, site.agent]:
-        daemon.send_signal(signal.SIGHUP)
+    for daemon in [host, site.agent]:
+        daemon.process.send_signal(signal.SIGHUP)
     wait_for("the logs are reopened", lambda: all(log.exists() for log in logs))
     try:
         run("dmg pool create other --scm-size 32MiB")
@@ -441,7 +440,7 @@ def log_disk(site, row):
         site.await_progress()
     finally:
         logs[1].unlink()
-    host.server.send_signal(signal.SIGHUP)
+    host.process.send_signal(signal.SIGHUP)
     wait_for("the log tells of its loss", lambda: logs[1].exists() and "lines are lost" in logs[1].read_text())
 
 
@@ -592,7 +591,7 @@ def data_loss(site, row):
     site.start()
     run("daos container create tank scratch --type POSIX --properties rd_fac:0 --oclass RP_2G1 --dir-oclass RP_2G1 --file-oclass S1")
     assert site.files("put", count=60, container="scratch") == {}
-    site.hosts[3].crash()
+    site.hosts[3].kill()
     site.await_fault("unclean", "container scratch")
     site.await_rebuild(2)
     run("daos container set-prop tank scratch status:healthy")
@@ -609,16 +608,10 @@ def data_loss(site, row):
 
 def play(name, top):
     began, site, row = time.monotonic(), Site(top), manual.rows()[DRILLS[name].event]
-    try:
+    with site:
         DRILLS[name].play(site, row)
         assert not row.unused, f"the manual also has {row.unused}"
         pause = site.finish(DRILLS[name].outage)
-    except AssertionError:
-        for log in sorted([*top.glob("host*/engine.log"), *top.glob("host*/server.log")]):
-            print(log, *(line[:250] for line in log.read_text().splitlines()[-8:]), sep="\n  ")
-        print(f"{name} has failed; the pool:", {key: ask("pool query tank").get(key) for key in ["rebuild", "problems"]})
-        print(attempt("dmg system health").stdout)
-        raise
     print(f"{name}: {len(site.history())} operations, the longest {pause:.1f} s; {time.monotonic() - began:.0f} s in all;", *site.faults)
 
 

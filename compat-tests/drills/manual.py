@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-import cluster
+import launcher
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/failures.md"
 
@@ -21,10 +21,10 @@ class Row:
         return re.sub(r"\b[A-Z]{3,}\b", lambda name: str(values[name[0].lower()]), command)
 
     def run(self, words, **values):
-        return cluster.run(self.line(words, **values))
+        return launcher.run(self.line(words, **values))
 
     def attempt(self, words, **values):
-        return cluster.attempt(self.line(words, **values))
+        return launcher.attempt(self.line(words, **values))
 
 
 def rows():

@@ -6,7 +6,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import run, wait_for
+from launcher import run, wait_for
 
 #: Enough to have some on each target.
 FILES = 12

@@ -13,7 +13,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import cluster
-from cluster import HOT_FILES, LIMIT_S, ask, attempt, operations, run, wait_for
+from cluster import HOT_FILES, operations
+from launcher import LIMIT_S, ask, attempt, run, wait_for
 
 NEW = {name: os.environ[name] for name in ["PATH", "LD_LIBRARY_PATH"]}
 OLD = {"PATH": f"{os.environ['OLD_STAGE']}/bin:{NEW['PATH']}", "LD_LIBRARY_PATH": f"{os.environ['OLD_STAGE']}/lib"}
@@ -103,9 +104,8 @@ class Site(cluster.Site):
         """The old release has no `dmg system health`."""
 
     def restart_agent(self):
-        self.agent.terminate()
-        self.agent.wait(LIMIT_S)
-        self.agent = subprocess.Popen(self.agent.args, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.agent.stop()
+        self.agent.start()
         wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
 
     def check_releases(self, upgraded):
@@ -116,9 +116,8 @@ class Site(cluster.Site):
 
 
 def restart(host):
-    host.server.terminate()
-    host.server.wait(LIMIT_S)
-    host.boot()
+    host.stop()
+    host.start()
     host.await_server()
 
 
@@ -160,14 +159,9 @@ def verify(site):
 
 def play(top):
     began, site = time.monotonic(), Site(top)
-    try:
+    with site:
         upgrade(site)
         verify(site)
-    except (AssertionError, subprocess.TimeoutExpired):
-        for log in sorted([*top.glob("host*/*.log"), *top.glob("*.log")]):
-            print(log, *(line[:250] for line in log.read_text().splitlines()[-8:]), sep="\n  ")
-        print(attempt("dmg system health").stdout)
-        raise
     done = [it for load in site.loads for it in operations(load.out.read_text())]
     assert {it.outcome for it in done} == {"ok"}
     longest = max(float(it.seconds) for it in done)

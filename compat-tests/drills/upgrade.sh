@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # upgrade.sh STAGE: a rolling upgrade from release 0.2 to STAGE, by the commands of the manual. That release is built from this repository's
 # history, once, in target/release-0.2; OLD_STAGE names another build of it.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 top=$(realpath "$(dirname "$0")/../..")
 commit=0547249547076376f58fa7f20baf567ccef9d81c

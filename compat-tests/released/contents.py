@@ -1,8 +1,8 @@
-"""contents.py write|interrupt|freeze|check MANIFEST [PID...]: fills a running system with data, or checks that it is all there.
+"""contents.py write|interrupt|freeze|check|sample MANIFEST [PID...]: fills a running system with data, or checks that it is all there.
 
 `systems.py` runs this with the environment of `daos_server dev`. The manifest says what was written and is stored with the
 system, so older fixtures stay valid when this file writes more. Its file trees come from a local file system that got the same
-calls.
+calls. `sample` is `check`, but of the 150 similar small files it opens every fifteenth, and only lists the others.
 """
 
 import contextlib
@@ -38,6 +38,8 @@ POSIX_CONTAINERS = {
 }
 #: Empty, in the arena, on the data tier, over several chunks and stripes.
 FILE_SIZES = [0, 1, 3901, 4096, 70_000, (2 << 20) + 17]
+#: The files that `sample` doesn't open.
+UNSAMPLED = frozenset(f"a/b/{number}" for number in range(150) if number % 15)
 ACL_NAMES = ["system.posix_acl_access", "system.posix_acl_default"]
 #: u::rwx,u:1234:rw-,g::r-x,m::rwx,o::r-x in Linux's form: version 2, then the tag, rights and id of each entry.
 ACL = struct.pack("<I" + 5 * "HHi", 2, 0x01, 7, -1, 0x02, 6, 1234, 0x04, 5, -1, 0x10, 7, -1, 0x20, 5, -1)
@@ -109,10 +111,14 @@ def after_snapshot(top: Path) -> None:
     (top / "renamed").rename(top / "a/b/moved")
 
 
-def describe(top: Path) -> dict[str, str]:
+def describe(top: Path, unopened: frozenset[str] = frozenset()) -> dict[str, str]:
     """Everything that a program can see below a directory, by path."""
     found = {}
     for path in sorted(top.rglob("*")):
+        relative = str(path.relative_to(top))
+        if relative in unopened:
+            found[relative] = "listed"
+            continue
         status = path.lstat()
         if stat.S_ISLNK(status.st_mode):
             what = f"-> {path.readlink()}"
@@ -122,7 +128,7 @@ def describe(top: Path) -> dict[str, str]:
             attributes = {name: os.getxattr(path, name).hex() for name in os.listxattr(path) if name.startswith("user.")}
             what = f"{status.st_mode:o} {status.st_nlink} {status.st_mtime_ns} {digest(path.read_bytes())} {attributes}"
         acls = sorted(name for name in os.listxattr(path, follow_symlinks=False) if name in ACL_NAMES)
-        found[str(path.relative_to(top))] = what + "".join(f" {name}={os.getxattr(path, name).hex()}" for name in acls)
+        found[relative] = what + "".join(f" {name}={os.getxattr(path, name).hex()}" for name in acls)
     return found
 
 
@@ -149,11 +155,12 @@ def write_files(labels: list[str]) -> Manifest:
     return {"containers": labels, "snapshot": snapshot, "live": live}
 
 
-def check_files(files: Manifest) -> None:
+def check_files(files: Manifest, unopened: frozenset[str]) -> None:
     for label in files["containers"]:
         for view, options in (("live", []), ("snapshot", ["--snap", "first"])):
             with mounted(label, *options) as mount:
-                found, written = describe(mount), files[view]
+                found = describe(mount, unopened)
+            written = {path: "listed" if path in unopened else what for path, what in files[view].items()}
             difference = found.items() ^ written.items()
             assert not difference, f"container {label}, {view}: {sorted(difference)[:6]}"
         with mounted(label, "--disable-caching") as mount:
@@ -295,7 +302,7 @@ def main() -> None:
     if "excluded" in manifest:
         recover(manifest["excluded"], labels)
     check_interrupted(manifest.get("interrupted", {}))
-    check_files(manifest["files"])
+    check_files(manifest["files"], UNSAMPLED if action == "sample" else frozenset())
     check_objects(manifest["objects"])
     check_settings(manifest["settings"])
     # Reads need only one replica and no parity: this compares all of them.

@@ -12,15 +12,14 @@ import json
 import os
 import pkgutil
 import re
-import socket
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from launcher import dev_system, reserve_port
 from rust_api import Crate
-from systems import running
 
 HERE = Path(__file__).resolve().parent
 #: The sources whose interfaces are listed.
@@ -82,16 +81,14 @@ def configuration_keys(_stage: Path) -> Iterator[str]:
                 pending.append((f"{path}{key}[].", place.replace("HERE", f"{key}: [{{HERE}}]")))
 
 
-def metrics(stage: Path) -> Iterator[str]:
+def metrics(_stage: Path) -> Iterator[str]:
     """Those of an engine that has served some files, each with its labels."""
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
     text = ""
-    with tempfile.TemporaryDirectory() as directory, running(stage, Path(directory), [f"--web-port={port}"]) as system:
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as directory, dev_system(Path(directory), f"--web-port={reserve_port()}") as system:
         copy = ["daos", "filesystem", "copy", "--src", __file__, "--dst", "daos://dev/dev"]
         subprocess.run(copy, env=system.environment, capture_output=True, check=True)
         # With a page, the server has a telemetry port too, of its own choice: it is among those that it listens on.
-        for own in re.findall(rf"127\.0\.0\.1:(\d+) .*pid={system.server.pid},", output("ss", "-Hltnp")):
+        for own in re.findall(rf"127\.0\.0\.1:(\d+) .*pid={system.process.pid},", output("ss", "-Hltnp")):
             with contextlib.suppress(OSError, http.client.HTTPException):
                 connection = http.client.HTTPConnection("127.0.0.1", int(own), timeout=60)
                 connection.request("GET", "/metrics")

@@ -1,20 +1,21 @@
 #!/usr/bin/env bash
 # run.sh STAGE: the two compatibility promises. What earlier releases stored opens whole, and what they offered is still there.
-# LONG=1 run.sh STAGE: only the stored systems of the long tier (`in_long_tier` in systems.py).
+# LONG=1 run.sh STAGE: only the stored systems, but all of them and all their files (see systems.py).
 # run.sh STAGE NAME: adds the stored systems and the interfaces of STAGE as the release NAME.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
-"$here/../../scripts/install.sh" fuse3 procps xz-utils golang-go
+"$here/../../scripts/install.sh" fuse3 iproute2 procps xz-utils golang-go
 python=$("$here/../consumers/build.sh" pydaos "$stage")/bin/python
-export PATH=$stage/bin:$PATH LD_LIBRARY_PATH=$stage/lib PKG_CONFIG_PATH=$stage/lib/pkgconfig PYTHONDONTWRITEBYTECODE=1
+export PATH=$stage/bin:$PATH LD_LIBRARY_PATH=$stage/lib PKG_CONFIG_PATH=$stage/lib/pkgconfig
+export PYTHONPATH=$here/../launcher PYTHONDONTWRITEBYTECODE=1
 
 if [ $# -gt 1 ]; then
-    "$python" "$here/systems.py" record "$stage" "$2"
+    "$python" "$here/systems.py" record "$2"
     "$python" "$here/interfaces.py" record "$stage"
     exit
 fi
 action=check
 if [ "${LONG:-0}" = 1 ]; then action=check-long; else "$python" "$here/interfaces.py" check "$stage"; fi
-[ -e /dev/fuse ] || exec "$here/../../scripts/cannot-run.sh" "the stored systems" "this machine has no /dev/fuse"
-"$python" "$here/systems.py" "$action" "$stage"
+[ -w /dev/fuse ] || exec "$here/../../scripts/cannot-run.sh" "the stored systems" "/dev/fuse is missing, or not for this user"
+"$python" "$here/systems.py" "$action"
