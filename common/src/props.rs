@@ -419,7 +419,15 @@ pub fn parse_item(table: &'static [Info], item: &str) -> Result<Prop> {
     let (key, value) = item.split_once([':', '=']).ok_or_else(form)?;
     let info = by_key(table, key)?;
     if matches!(info.settable, Never | ByApi) {
-        return Err(Error::new(Der::INVAL, format!("property \"{}\" is read-only", info.key)));
+        let remedy = match info.number {
+            co::LAYOUT_TYPE => "choose it with `daos container create --type`",
+            co::OWNER | co::OWNER_GROUP => "change it with `daos container set-owner`",
+            co::ACL => "change it with `daos container update-acl`",
+            po::OWNER | po::OWNER_GROUP => "choose it with --user and --group of `dmg pool create`",
+            po::ACL => "change it with `dmg pool update-acl`",
+            _ => "leave it out",
+        };
+        return Err(Der::INVAL.err(format!("property \"{}\" is read-only; {remedy}", info.key)));
     }
     Ok(Prop { number: info.number, value: parse_value(info, value.trim())? })
 }
@@ -480,7 +488,7 @@ pub fn validate(info: &Info, value: &PropValue) -> Result<()> {
         (Kind::Size(..), PropValue::Number(value)) if info.default == Num(*value) => Ok(()),
         (Kind::Size(low, high, multiple), PropValue::Number(value)) => match value.is_multiple_of(multiple) {
             true => range(*value, low, high),
-            false => refuse(format!("it must be a multiple of {multiple}")),
+            false => refuse(format!("it must be a multiple of {multiple}, from {low} to {high}")),
         },
         (Kind::Flag, PropValue::Number(value)) => range(*value, 0, 1),
         (Kind::Status, PropValue::Number(value)) => range(unpack_status(*value).0, STATUS_HEALTHY, STATUS_UNCLEAN),

@@ -1,9 +1,20 @@
-//! What usually causes an error, and what to do about it, where its code alone tells: the tools print it behind the message.
+//! What usually causes an error, and what to do about it, where its code alone tells: the tools add it to a message without a remedy.
 
-use daos_common::Der;
+use daos_common::{Cause, Der, Error};
+
+/// The error with the usual remedy of its code, unless it has its own.
+pub(crate) fn with_advice(error: &Error) -> Error {
+    let code = match error.known_cause() {
+        None => Some(error.code()),
+        Some(Cause::Underlying(code)) => Some(code),
+        // The usual cause of the code would mislead.
+        Some(_) => None,
+    };
+    code.and_then(advice).map_or_else(|| error.clone(), |remedy| error.clone().or_remedy(remedy))
+}
 
 /// Usual cause and remedy in one line; `None` where only the message can know.
-pub(crate) fn advice(code: Der) -> Option<&'static str> {
+fn advice(code: Der) -> Option<&'static str> {
     Some(match code {
         Der::NO_PERM => {
             "the access control list doesn't allow it to this user, or a file has another owner: see `dmg pool get-acl`, \

@@ -2,6 +2,7 @@
 //!
 //! Properties and units are read from the tables and parsers that the commands use, so the help follows them.
 
+use crate::property_help;
 use clap::{Command, CommandFactory};
 use daos_common::props::{self, Info, Kind, Prop, PropValue, Settable, co};
 use daos_common::size::{parse_size, print_size};
@@ -115,7 +116,10 @@ fn properties_text(table: &[Info], usage: PropertyUse) -> String {
         if form.len() + 2 > DESCRIPTION_COLUMN {
             let _ = writeln!(text, "{}", std::mem::take(&mut form));
         }
-        let _ = writeln!(text, "{form:DESCRIPTION_COLUMN$}{}", info.description);
+        let _ = writeln!(text, "{form:DESCRIPTION_COLUMN$}{}", property_help::meaning(info));
+        if let Some(default) = property_help::default(info).filter(|_| is_set) {
+            let _ = writeln!(text, "{:DESCRIPTION_COLUMN$}[default: {default}]", "");
+        }
     }
     if !idle.is_empty() {
         let keys: Vec<&str> = idle.iter().map(|info| info.key).collect();
@@ -248,6 +252,19 @@ mod tests {
             }
         }
         assert_eq!(values(props::by_number(co::ENCRYPT).unwrap()), "off|aes-gcm128|aes-gcm256");
+    }
+
+    /// Aim: every property has a meaning that isn't its name and fits its line; those that are set show their defaults.
+    #[test]
+    fn meanings_and_defaults() {
+        for info in POOL.iter().chain(CONTAINER) {
+            let meaning = property_help::meaning(info);
+            assert!(meaning != info.description && DESCRIPTION_COLUMN + meaning.len() <= COLUMNS, "{}", info.key);
+        }
+        let text = properties_text(CONTAINER, PropertyUse::Create);
+        for default in ["crc32", "32KiB", "compact", "the pool's"] {
+            assert!(text.contains(&format!("[default: {default}]")), "{text}");
+        }
     }
 
     /// Aim: the meaning of 1G is the parser's.

@@ -4,7 +4,7 @@
 //! | | standard output | standard error | exit |
 //! |---|---|---|---|
 //! | success | text, or the JSON envelope with `-j` | a remark, without `-j` | 0 |
-//! | failure | the envelope with `-j` | `<tool>: <error>`, then what to do about it if that is known | 1 |
+//! | failure | the envelope with `-j` | one line: `<tool>: <thing>: <cause>; <remedy> [<code>]` | 1 |
 //!
 //! The envelope is `{"response": object or null, "error": text or null, "status": number}`: status is 0 or a negative
 //! DER_ code.
@@ -18,6 +18,7 @@ pub mod help;
 mod manual;
 pub mod pools;
 mod progress;
+mod property_help;
 pub mod rdma;
 pub mod support;
 mod table;
@@ -102,11 +103,7 @@ pub fn finish(tool: &str, json: bool, result: Result<Outcome>) -> ExitCode {
     match &outcome.failure {
         None => ExitCode::SUCCESS,
         Some(error) => {
-            eprintln!("{tool}: {}", printable_lines(&error.to_string()));
-            // Where the cause is known, the usual one of the code would mislead.
-            if let Some(advice) = advice::advice(error.code()).filter(|_| error.known_cause().is_none()) {
-                eprintln!("{tool}: {advice}");
-            }
+            eprintln!("{tool}: {}", printable_lines(&advice::with_advice(error).to_string()));
             ExitCode::FAILURE
         }
     }
@@ -130,6 +127,7 @@ pub fn warn(message: &str) {
 pub fn properties(table: &'static [props::Info], text: &str) -> Result<Vec<Prop>> {
     let list = props::parse_list(table, text)?;
     list.iter().filter_map(props::without_effect).for_each(|warning| warn(&warning));
+    property_help::caveat(&list).into_iter().for_each(warn);
     Ok(list)
 }
 

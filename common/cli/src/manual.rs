@@ -2,15 +2,17 @@
 
 use crate::Outcome;
 use crate::help::{Help, with_help};
-use clap::{Command, Parser};
+use clap::{Arg, ArgAction, Command, Parser};
 use clap_complete::{Generator, Shell};
 use clap_mangen::Man;
 use daos_common::{Der, Error, Result};
+use daos_proto::control::{RELEASE, daos_version};
 use serde_json::json;
 use std::ffi::OsString;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::LazyLock;
 
 /// The command line of a tool, or the exit code when there is nothing to run: wrong arguments, help, and what packages install beside a
 /// tool, on standard output (`TOOL --generate man`, `bash`, `zsh` or `fish`).
@@ -27,10 +29,10 @@ pub fn parse_with_help<T: Parser>(
     if let [_, flag, kind] = &*arguments
         && flag == "--generate"
     {
-        return Err(generate(T::command(), &kind.to_string_lossy()));
+        return Err(generate(with_version(T::command()), &kind.to_string_lossy()));
     }
     let mut flags = arguments.iter().take_while(|argument| *argument != "--");
-    let mut tool = with_help(T::command(), helps);
+    let mut tool = with_help(with_version(T::command()), helps);
     let has_json = tool.get_arguments().any(|known| known.get_short() == Some('j') && known.get_long() == Some("json"));
     let json = has_json && flags.any(|flag| flag == "-j" || flag == "--json");
     let matches = tool.try_get_matches_from_mut(arguments);
@@ -47,6 +49,18 @@ pub fn parse_with_help<T: Parser>(
         let _ = error.print();
         ExitCode::from(u8::from(error.use_stderr()))
     })
+}
+
+/// The tool with `--version`, unless it has its own.
+fn with_version(tool: Command) -> Command {
+    static VERSION: LazyLock<String> =
+        LazyLock::new(|| format!("version {} (DAOS in Rust, release {RELEASE})", daos_version()));
+    if tool.get_version().is_some() || tool.get_arguments().any(|option| option.get_long() == Some("version")) {
+        return tool;
+    }
+    // Without clap's -V, which is --verbose in some commands.
+    let option = Arg::new("version").long("version").action(ArgAction::Version).help("Print the version");
+    tool.version(VERSION.as_str()).disable_version_flag(true).arg(option)
 }
 
 fn generate(tool: Command, kind: &str) -> ExitCode {
@@ -116,7 +130,6 @@ fn render(tool: &Command, page: &mut Vec<u8>) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::Arg;
 
     /// Aim: the options of nested commands are on the page.
     #[test]

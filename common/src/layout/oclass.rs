@@ -123,7 +123,9 @@ impl ObjectClass {
     /// # Errors
     /// `INVAL`: no class has this name.
     pub fn from_name(name: &str) -> Result<ObjectClass> {
-        let unknown = || Error::new(Der::INVAL, format!("unknown object class \"{}\"", clip(name)));
+        let unknown = || {
+            Der::INVAL.err(format!("unknown object class {:?}; write it like S1, SX, RP_2G1 or EC_4P2GX", clip(name)))
+        };
         if name.len() > NAME_BYTES_MAX {
             return Err(unknown());
         }
@@ -424,7 +426,7 @@ fn most_groups(group_size: u32, around: &Surroundings) -> u32 {
 fn too_few_domains(group_size: u32, domains: u32) -> Error {
     let text = format!(
         "a redundancy group of {group_size} shards needs as many fault domains, the pool has {domains}; \
-         take a class with less redundancy, or a lower redundancy level or factor of the container"
+         choose a class with fewer shards in a group"
     );
     Error::new(Der::INVAL, text)
 }
@@ -447,7 +449,7 @@ pub fn fit(class: u32, around: &Surroundings) -> Result<ObjectClass> {
     let shards = u64::from(groups) * u64::from(group_size);
     if shards > u64::from(around.targets) {
         let text = format!("object class {class} has {shards} shards, the pool only {} targets", around.targets);
-        return Err(Error::new(Der::INVAL, text));
+        return Err(Der::INVAL.err(text).or_remedy("choose a class with fewer groups, or X for as many as fit"));
     }
     if class.id < FIRST_ORDINAL_ID { Ok(class) } else { ObjectClass::new(class.redundancy, groups) }
 }

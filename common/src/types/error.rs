@@ -157,7 +157,7 @@ impl Der {
         Error::new(self, message)
     }
 
-    /// Whether programs get it in their ordinary course, so that the code says all and its message isn't worth a copy.
+    /// Whether programs get it in their ordinary course, as an answer rather than a fault.
     pub fn is_routine(self) -> bool {
         matches!(
             self,
@@ -337,7 +337,25 @@ impl Error {
         match self.0.message.strip_prefix(&place) {
             Some(rest) if rest.is_empty() || rest.starts_with(": ") => self,
             _ if self.0.message.is_empty() => self.with_message(place),
-            _ => self.with_message(format!("{place}: {}", self.0.message)),
+            _ => {
+                // "destroying container c" takes the place of "container c".
+                let is_repeated = |inner: &str| place.strip_suffix(inner).is_some_and(|before| before.ends_with(' '));
+                let rest = self.0.message.split_once(": ").filter(|(inner, _)| is_repeated(inner));
+                self.with_message(format!("{place}: {}", rest.map_or(self.message(), |(_, rest)| rest)))
+            }
+        }
+    }
+
+    /// The error with a remedy behind its message, unless that has one: the layer that found the cause knows best.
+    ///
+    /// A message has a remedy if it has a clause after a semicolon, a command in backticks, or a question.
+    #[must_use]
+    pub fn or_remedy(self, remedy: impl fmt::Display) -> Error {
+        let code = format!(" [{:?}]", self.code());
+        match self.message().trim_end_matches(&code) {
+            "" => self.with_message(format!("{}; {remedy}", self.code().description())),
+            message if message.contains("; ") || message.contains(['`', '?']) => self,
+            message => self.with_message(format!("{message}; {remedy}")),
         }
     }
 
@@ -345,7 +363,10 @@ impl Error {
     pub fn from_status(number: i32, what: impl fmt::Display) -> Result<()> {
         match number {
             0 => Ok(()),
-            _ => Err(Error::new(Der::from_number(number).unwrap_or(Der::MISC), format!("{what} failed ({number})"))),
+            _ => Err(match Der::from_number(number) {
+                Some(code) => code.err(format!("{what} failed: {}", code.description())),
+                None => Der::MISC.err(format!("{what} failed ({number})")),
+            }),
         }
     }
 }
@@ -433,6 +454,15 @@ mod tests {
         assert_eq!(error.message(), "rank 1: /a/b: torn");
         assert_eq!(Der::IO.err("rank 12: torn").at("rank 1").message(), "rank 1: rank 12: torn");
         assert_eq!(Der::IO.err("").at("/a").at("/a").message(), "/a");
+        assert_eq!(Der::IO.err("pool p: torn").at("opening pool p").message(), "opening pool p: torn");
+        assert_eq!(Der::IO.err("pool p: torn").at("spool p").message(), "spool p: pool p: torn");
+    }
+
+    /// Aim: a message has one remedy, the first that was given.
+    #[test]
+    fn remedies_stand_once() {
+        assert_eq!(Der::BUSY.err("open").or_remedy("close it").or_remedy("wait").message(), "open; close it");
+        assert_eq!(Der::BUSY.err("see `dmg`").or_remedy("wait").message(), "see `dmg`");
     }
 
     /// Aim: a message that quotes a megabyte keeps what stands before and behind it, between whole characters.

@@ -12,7 +12,9 @@ const LETTERS: &[u8] = b"kmgtpe";
 /// # Errors
 /// `INVAL`: no number, an unknown unit, or more than 64 bits hold.
 pub fn parse_size(text: &str) -> Result<u64> {
-    let wrong = || Error::new(Der::INVAL, format!("\"{}\" is not a size (try N<unit>)", text.escape_debug()));
+    let wrong = || {
+        Error::new(Der::INVAL, format!("\"{}\" is not a size; write it like 4096, 64KiB or 10GB", text.escape_debug()))
+    };
     let end = text.find(|c: char| !(c.is_ascii_digit() || c == '.' || c == ',')).unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
     if !has_only_thousands(number) {

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 /// Version of the data-plane protocol.
-pub const VERSION: u16 = 25 + cfg!(feature = "next") as u16;
+pub const VERSION: u16 = 26 + cfg!(feature = "next") as u16;
 
 /// The oldest version of which peers are understood, that of the first release. Older ones are refused with PROTO.
 pub const OLDEST: u16 = 15;

@@ -135,6 +135,8 @@ pub struct PoolQueryReply {
     pub containers: u32,
     /// Its rebuild. Since version 17.
     pub rebuild: RebuildStatus,
+    /// Whether its metadata is on SSD. Since version 26.
+    pub md_on_ssd: bool,
 }
 
 /// The rebuild of a pool that is under way, or its last one. Reintegration, drain and extension count as rebuilds.

@@ -30,13 +30,16 @@ impl ContService {
         let (owner, acl) = props::security(&cont.props, props::CONT_SECURITY)?;
         let access = PoolAccess { read: true, create_cont: handle.create_cont, delete_cont: handle.delete_cont };
         if !acl::may_delete_cont(access, handle.flags, &acl, &owner, &user_of(&handle)) {
-            return Err(Der::NO_PERM.err(format!("{} may not delete container {uuid}", handle.user)));
+            let refusal = Der::NO_PERM.err(format!("{} may not delete container {uuid}", handle.user));
+            return Err(
+                refusal.or_remedy("that takes a read-write connection, and the right d in its ACL or the pool's")
+            );
         }
         let open = self.handle_count(uuid);
         if open > 0 && !request.force {
-            return Err(
-                Der::BUSY.err(format!("container {uuid} has {open} open handles; close them or destroy it by force"))
-            );
+            return Err(Der::BUSY.err(format!(
+                "it is in use, with {open} open handles; unmount it and end its programs, or destroy it with --force"
+            )));
         }
         let changes = self.db.state.borrow().first_destroy_step(uuid, cont);
         let hidden = self.db.step(cluster, changes).await;

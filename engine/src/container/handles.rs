@@ -24,6 +24,8 @@ enum OpenStep {
     Open(Vec<Change>),
 }
 
+const CLOSE_OTHERS: &str = "end the programs and mounts that use it, or run `daos container evict --all`";
+
 impl ContService {
     /// Opens a handle.
     ///
@@ -62,7 +64,8 @@ impl ContService {
         }
         let user = user_of(&pool_handle);
         let (owner, list) = props::security(&cont.props, props::CONT_SECURITY)?;
-        let access = acl::cont_access(&list, &owner, &user, request.flags)?;
+        let access = acl::cont_access(&list, &owner, &user, request.flags)
+            .map_err(|error| error.or_remedy("its owner grants rights with `daos container update-acl`"))?;
         if props::data_format(&cont.props)?.version > request.frames {
             let text =
                 format!("container {uuid} is encrypted or compressed in a format that this client lacks: upgrade it");
@@ -129,12 +132,12 @@ impl ContService {
         let evicted = if wanted & OPEN_EVICT != 0 { open.by_user.get(user) } else { &none };
         let count = open.count - evicted.len();
         if !open.exclusive.is_subset(evicted) {
-            return Err(Der::BUSY.err(format!("container {cont} is open exclusively")));
+            return Err(Der::BUSY.err(format!("container {cont} is open exclusively")).or_remedy(CLOSE_OTHERS));
         }
         if wanted & flags::OPEN_EX != 0 && count > 0 {
-            return Err(
-                Der::BUSY.err(format!("container {cont} cannot be opened exclusively: {count} handles are open"))
-            );
+            return Err(Der::BUSY
+                .err(format!("container {cont} cannot be opened exclusively: {count} handles are open"))
+                .or_remedy(CLOSE_OTHERS));
         }
         Ok(evicted.iter().copied().take(STEP_RECORDS).collect())
     }

@@ -30,7 +30,9 @@ impl ContService {
     pub fn cont_create(&self, cluster: &Cluster, request: ContCreateRequest) -> Result<()> {
         let handle = self.db.handle(request.handle)?;
         if !handle.create_cont {
-            return Err(Der::NO_PERM.err(format!("{} may not create containers over this handle", handle.user)));
+            return Err(Der::NO_PERM.err(format!(
+                "{} may not create containers: that takes a read-write connection and the right c in the pool's ACL; an \
+                 administrator grants it with `dmg pool update-acl`", handle.user)));
         }
         if self.db.state.borrow().is_destroying(request.cont) {
             return Err(Der::BUSY.err(format!("container {} is being destroyed", request.cont)));
@@ -94,7 +96,7 @@ impl ContService {
         check_label(label)?;
         match self.find(&ContName::Label(label.to_owned())) {
             Ok((uuid, _)) if Some(uuid) != except => {
-                Err(Der::EXIST.err(format!("the pool has a container with label {label:?}")))
+                Err(Der::EXIST.err(format!("a container with label {label:?} exists already; choose another label")))
             }
             _ => Ok(()),
         }
@@ -113,9 +115,12 @@ impl ContService {
             None => {
                 let shown = match name {
                     ContName::Uuid(uuid) => uuid.to_string(),
-                    ContName::Label(label) => label.clone(),
+                    ContName::Label(label) => label.escape_debug().to_string(),
                 };
-                Err(Der::NONEXIST.err(format!("pool {} has no container {shown:?}", self.db.pool)))
+                let pool =
+                    Some(self.db.label()).filter(|label| !label.is_empty()).unwrap_or_else(|| self.db.pool.to_string());
+                Err(Der::NONEXIST.err(format!(
+                    "container {shown} of pool {pool}: no such container; `daos container list {pool}` shows those that exist")))
             }
         }
     }
@@ -190,7 +195,8 @@ impl ContService {
                 _ => perm::SET_PROP,
             };
             if handle.permissions & needed != needed {
-                let message = format!("the handle does not allow changing property {:#x}", prop.number);
+                let key = daos_common::props::by_number(prop.number)?.key;
+                let message = format!("the handle does not allow changing property {key}");
                 return Err(Der::NO_PERM.err(message));
             }
         }

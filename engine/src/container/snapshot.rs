@@ -221,16 +221,16 @@ fn check_new(cont: &Container, snapshots: &Snapshots, request: &ContSnapCreateRe
         return Err(Der::INVAL.err(format!("a snapshot's name of {} bytes; at most {NAME_MAX_BYTES}", name.len())));
     }
     if snapshots.named(name).is_some() {
-        return Err(Der::EXIST.err(format!("the container has a snapshot {name:?}")));
+        return Err(Der::EXIST.err(format!("the container has a snapshot {name:?} already; choose another name")));
     }
     let limit = daos_common::props::number(&cont.props, co::SNAPSHOT_MAX);
     if limit != 0 && snapshots.count() as u64 >= limit {
-        return Err(Der::NOSPACE.err(format!("the container has its {limit} snapshots (max_snapshot)")));
+        return Err(Der::NOSPACE.err(format!("the container has its {limit} snapshots (max_snapshot); destroy one")));
     }
     Ok(None)
 }
 
 /// That an epoch is no snapshot's.
 pub(super) fn no_snapshot(cont: Uuid, epoch: Epoch) -> daos_common::Error {
-    Der::NONEXIST.err(format!("container {cont} has no snapshot at epoch {epoch}"))
+    Der::NONEXIST.err(format!("container {cont} has no snapshot at epoch {epoch}; see `daos container list-snap`"))
 }

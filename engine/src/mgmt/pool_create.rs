@@ -240,6 +240,6 @@ fn answer(service: &Service, pool: &PoolService, request: &mgmt::PoolCreateReq) 
         tier_bytes,
         rd_fac: Some(props::number(&pool.db.props(), po::REDUN_FAC) as u32),
         svc_survives: Some(hosts_survived(&pool.db.map(), &pool.db.service_ranks())),
-        md_on_ssd_active: service.node.tiers().is_ok_and(|tiers| tiers.keep_metadata()),
+        md_on_ssd_active: service.node.has_md_on_ssd(),
     }
 }

@@ -57,6 +57,7 @@ pub async fn query(
         disabled_targets: total - in_service,
         rebuild: Some(rebuild).filter(|_| asks(ASK_REBUILD)),
         mem_file_bytes: space.as_ref().map_or(0, |space| space.sum[0].total),
+        md_on_ssd_active: service.node.has_md_on_ssd(),
         tier_stats: space.as_ref().map(tier_stats).unwrap_or_default(),
         version: map.version,
         leader: service.node.rank().0,
@@ -153,7 +154,10 @@ pub async fn query_targets(
         true => map.targets_of(rank).iter().map(|target| target.index).collect(),
         false => request.targets,
     };
-    let info = |index: &u32| target_info(&map, rank, *index, own.get(*index as usize));
+    let info = |index: &u32| {
+        let info = target_info(&map, rank, *index, own.get(*index as usize))?;
+        Ok(mgmt::PoolQueryTargetInfo { md_on_ssd_active: service.node.has_md_on_ssd(), ..info })
+    };
     let infos = wanted.iter().map(info).collect::<Result<_>>()?;
     Ok(mgmt::PoolQueryTargetResp { status: 0, infos })
 }

@@ -61,6 +61,11 @@ impl Node {
         self.tier.borrow().clone().ok_or_else(|| Der::NONEXIST.err("this engine has no block devices"))
     }
 
+    /// Whether pools have their metadata on SSD.
+    pub fn has_md_on_ssd(&self) -> bool {
+        self.tiers().is_ok_and(|tiers| tiers.keep_metadata())
+    }
+
     /// The devices that have targets; none without block devices. Of new pools' metadata, `mem_ratio` is in memory
     /// (0: all).
     pub fn devices(&self, mem_ratio: f32) -> Vec<DeviceInfo> {

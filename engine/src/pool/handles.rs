@@ -35,7 +35,11 @@ impl PoolService {
             return Ok(self.connected());
         }
         let (owner, acl) = self.db.security()?;
-        let access = acl::pool_access(&acl, &owner, &caller.user, request.flags)?;
+        let access =
+            acl::pool_access(&acl, &owner, &caller.user, request.flags).map_err(|error| match error.code() {
+                Der::NO_PERM => error.or_remedy("an administrator grants rights with `dmg pool update-acl`"),
+                _ => error,
+            })?;
         self.check_exclusive(request.flags)?;
         let handle = PoolHandle {
             flags: request.flags,

@@ -41,6 +41,7 @@ impl PoolService {
             service_ranks: self.db.service_ranks(),
             handles: state.handles.len() as u32,
             rebuild,
+            md_on_ssd: cluster.node.has_md_on_ssd(),
             containers: (state.conts.len() - state.index.destroying.len()) as u32,
         })
     }

@@ -90,7 +90,7 @@ impl PoolDb {
             AttrAction::List => reply.names = owner.names(&self.state.borrow()),
             AttrAction::Get(names) => {
                 for name in names {
-                    let none = || Der::NONEXIST.err(format!("no attribute {name:?}"));
+                    let none = || Der::NONEXIST.err(format!("there is no attribute {name:?}; `list-attrs` shows them"));
                     reply.values.push(owner.get(&self.state.borrow(), &name).ok_or_else(none)?.clone());
                 }
             }

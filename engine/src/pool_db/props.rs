@@ -135,7 +135,8 @@ pub fn check_changes(changes: &[Prop], table: &'static [props::Info], also: &[u3
             return Err(Der::INVAL.err(format!("property {:?} belongs to something else", info.key)));
         }
         if info.settable != Settable::Always && !also.contains(&change.number) {
-            return Err(Der::NO_PERM.err(format!("property {:?} cannot be changed after creation", info.key)));
+            let refusal = Der::NO_PERM.err(format!("property {:?} cannot be changed after creation", info.key));
+            return Err(refusal.or_remedy("create a new one with it, and copy the data"));
         }
     }
     Ok(())

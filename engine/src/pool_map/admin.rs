@@ -142,9 +142,7 @@ impl MapService {
 
 /// The numbers in the map of some targets of a rank, or of all.
 pub(super) fn chosen(map: &PoolMap, rank: Rank, targets: &[u32]) -> Result<Vec<u32>> {
-    if map.targets_of(rank).is_empty() {
-        return Err(Der::NONEXIST.err(format!("the pool is not on rank {rank}")));
-    }
+    map.find_target(rank, 0)?;
     match targets {
         [] => Ok(map.targets_of(rank).iter().map(|target| target.id).collect()),
         some => some.iter().map(|index| map.find_target(rank, *index).map(|target| target.id)).collect(),

@@ -20,7 +20,7 @@ use std::process::{Command, ExitCode};
 /// Checks that HDF5's DAOS connector loads and starts, then runs the program with it, and with a library that adds what h5py
 /// needs.
 #[derive(Parser)]
-#[command(name = "daos_hdf5")]
+#[command(name = "daos_hdf5", version)]
 #[command(after_help = "Example:\n  daos_hdf5 --connector /opt/vol-daos --pool tank python3 analysis.py")]
 struct Cli {
     /// libhdf5_vol_daos.so, or the directory that it was built or installed in

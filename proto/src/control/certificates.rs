@@ -211,14 +211,14 @@ fn read<T>(file: &Path, mode: u32, parse: impl Fn(&[u8]) -> Result<T, String>) -
              there, or -i)"
         )),
         std::io::ErrorKind::PermissionDenied => {
-            Der::NO_PERM.err(format!("{place} can't be read by this user: give it the file (chown)"))
+            Der::NO_PERM.err(format!("{place} can't be read by this user; give it the file (chown)"))
         }
         _ => Error::from(error).at(place.to_string()),
     };
     let found = std::fs::metadata(file).map_err(explain)?.mode() & 0o777;
     if found & !mode != 0 {
         return Err(Der::NO_PERM.err(format!(
-            "{place} has permissions {found:03o}, which let others do too much: at most {mode:03o} (chmod {:03o} {place})",
+            "{place} has permissions {found:03o}, which let others do too much; allow at most {mode:03o} (chmod {:03o} {place})",
             found & mode
         )));
     }

@@ -476,7 +476,12 @@ impl PoolMap {
     /// # Errors
     /// `NONEXIST`.
     pub fn find_target(&self, rank: Rank, index: TargetIndex) -> Result<&Target> {
-        let none = || Error::new(Der::NONEXIST, format!("pool has no target {index} on rank {rank}"));
+        let none = || {
+            Der::NONEXIST.err(match self.targets_of(rank).len() {
+                0 => format!("the pool is not on rank {rank}; `pool query --show-enabled` lists its ranks"),
+                count => format!("pool has no target {index} on rank {rank}; choose one from 0 to {}", count - 1),
+            })
+        };
         self.targets_of(rank).get(index as usize).ok_or_else(none)
     }
 
