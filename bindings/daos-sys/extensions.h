@@ -232,4 +232,19 @@ daos_failure_cause(int rc);
 void
 daos_failure_note_cause(int cause);
 
+/**
+ * Says whether this thread shows daos_failure_reason() to the user. While it does, its failures are logged only if D_LOG_MASK or
+ * D_LOG_FILE is set.
+ */
+void
+daos_failure_set_reported(bool is_reported);
+
+/** Asks whether a pool has its metadata on SSD. Servers up to release 0.3 say that it hasn't. */
+int
+daos_pool_has_md_on_ssd(daos_handle_t poh, bool *has_md_on_ssd);
+
+/** Checks the values, redundancy and cipher of these properties as daos_cont_create() would, and creates nothing. */
+int
+daos_cont_check_props(daos_handle_t poh, daos_prop_t *cont_prop);
+
 #endif

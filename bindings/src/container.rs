@@ -147,6 +147,15 @@ impl Container {
         Ok(Uuid::from_bytes(uuid))
     }
 
+    /// Checks that a pool can have a container with these properties, without creating one.
+    ///
+    /// # Errors
+    /// `INVAL`: a value, or too few fault domains for `rd_fac`; `NOTSUPPORTED`: an unsafe cipher.
+    pub fn check_props(pool: PoolRef, props: &mut PropList) -> Result<()> {
+        // SAFETY: `props` is live.
+        check(unsafe { sys::daos_cont_check_props(pool.raw(), props.raw()) }, "daos_cont_check_props")
+    }
+
     /// Opens by label or UUID with `DAOS_COO_*` flags.
     ///
     /// # Errors

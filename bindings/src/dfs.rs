@@ -118,6 +118,6 @@ pub fn check_errno(rc: i32, what: &str) -> Result<()> {
         libc::EIO => Der::IO,
         _ => Der::MISC,
     };
-    let plain = || Error::new(code, std::io::Error::from_raw_os_error(rc).to_string());
-    Err(crate::failure::last(rc, code).unwrap_or_else(plain).at(what))
+    let plain = || Error::new(code, std::io::Error::from_raw_os_error(rc).to_string()).at(what);
+    Err(crate::failure::last(rc, code).map_or_else(plain, |reason| crate::failure::in_context(reason, what)))
 }

@@ -17,6 +17,18 @@ pub(crate) fn last(rc: i32, code: Der) -> Option<Error> {
     })
 }
 
+/// A reason with what was being done in front of it. The name of a C function would add nothing for the user.
+pub(crate) fn in_context(reason: Error, what: &str) -> Error {
+    let is_function = ["daos_", "dfs_", "duns_"].iter().any(|prefix| what.starts_with(prefix)) && !what.contains(' ');
+    if is_function { reason } else { reason.at(what) }
+}
+
+/// Says whether this thread shows its errors to the user. While it does, libdaos logs them only if `D_LOG_MASK` or `D_LOG_FILE` is set.
+pub fn set_errors_reported(is_reported: bool) {
+    // SAFETY: no preconditions.
+    unsafe { sys::daos_failure_set_reported(is_reported) };
+}
+
 /// Logs why a C function of a library above libdaos answers an errno value, and keeps it for [`crate::check_errno`].
 pub fn note_failure(errno: i32, reason: &str) {
     if let Ok(reason) = CString::new(reason) {

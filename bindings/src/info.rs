@@ -248,6 +248,17 @@ impl PoolRef {
         Ok(info.pi_rebuild_st.rs_flags & sys::DAOS_RSF_DEGRADED as u8 != 0)
     }
 
+    /// Whether its metadata is on SSD. Servers up to release 0.3 say that it isn't.
+    ///
+    /// # Errors
+    /// `NO_HDL`.
+    pub fn has_md_on_ssd(self) -> Result<bool> {
+        let mut has = false;
+        // SAFETY: the place of the result lives through the call.
+        check(unsafe { sys::daos_pool_has_md_on_ssd(self.raw(), &mut has) }, "daos_pool_has_md_on_ssd")?;
+        Ok(has)
+    }
+
     /// Asks for the state of one target.
     ///
     /// # Errors

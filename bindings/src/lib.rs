@@ -46,7 +46,7 @@ pub use daos_common::Keys;
 pub use daos_common::{Cause, Der, Error, ObjectId, Result};
 pub use daos_sys as sys;
 pub use dfs::{DfsAttributes, check_errno, create_posix, query_posix, set_posix_owner};
-pub use failure::{note_error, note_failure};
+pub use failure::{note_error, note_failure, set_errors_reported};
 pub use files::InodePattern;
 pub use filter::{Filter, FilterPart};
 pub use info::{PoolEntry, PoolInfo, Rebuild, SystemInfo, TargetInfo, TierSpace, list_pools, system_info};
@@ -72,9 +72,9 @@ pub fn check(rc: i32, what: &str) -> Result<()> {
         return Ok(());
     }
     let code = Der::from_number(rc).unwrap_or(Der::MISC);
-    Err(match (!code.is_routine()).then(|| failure::last(rc, code)).flatten() {
-        Some(error) => error.at(what),
-        None => Error::new(code, what),
+    Err(match failure::last(rc, code) {
+        Some(error) => failure::in_context(error, what),
+        None => Error::new(code, [what, code.description()].join(": ")),
     })
 }
 

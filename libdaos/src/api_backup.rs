@@ -13,12 +13,11 @@ use std::ffi::{c_char, c_int};
 use std::fs::File;
 use std::os::fd::BorrowedFd;
 
-/// The C answer. The reason is kept also where the code alone is routine, and is left to the caller to show.
+/// The C answer. The reason is left to the caller to show.
 fn answer(result: Result<()>) -> c_int {
     let Err(error) = result else { return 0 };
     tracing::debug!("{error}");
-    failure::keep(&error);
-    error.rc()
+    failure::keep(error)
 }
 
 /// A snapshot by its name, or else by its epoch; `None` if neither is given.

@@ -11,7 +11,7 @@ use daos_common::acl::{Acl, perm};
 use daos_common::props::{Prop, PropValue};
 use daos_common::props::{co, pack_status};
 use daos_common::{Der, Epoch, Result, label};
-use daos_os::users;
+use daos_os::principals;
 use daos_sys::{d_iov_t, d_string_t, daos_acl, daos_acl_principal_type, daos_cont_info_t, daos_event_t};
 use daos_sys::{daos_handle_t, daos_prop_t, daos_size_t, uuid_t};
 use daos_wire::pool::AclChange;
@@ -112,13 +112,13 @@ unsafe fn owner_props(user: d_string_t, group: d_string_t) -> Result<Vec<Prop>> 
 fn known_here(owners: Vec<Prop>) -> Result<Vec<Prop>> {
     for owner in &owners {
         let PropValue::Text(principal) = &owner.value else { continue };
-        let name = principal.split('@').next().unwrap_or_default();
         let (kind, id) = match owner.number {
-            co::OWNER => ("user", users::user_id(name)),
-            _ => ("group", users::group_id(name)),
+            co::OWNER => ("user", principals::user_id(principal)),
+            _ => ("group", principals::group_id(principal)),
         };
         if id?.is_none() {
-            return Err(Der::NONEXIST.err(format!("this machine knows no {kind} {principal}")));
+            return Err(Der::NONEXIST
+                .err(format!("this machine knows no {kind} {principal}; check the name, or use --no-check")));
         }
     }
     Ok(owners)
@@ -153,6 +153,16 @@ fn check_may_get(numbers: &[u32], denied: u64) -> Result<()> {
 }
 
 daos_export::export! { Der;
+    fn daos_cont_check_props(poh: daos_handle_t, cont_prop: *mut daos_prop_t) -> c_int {
+        // SAFETY: there is no event.
+        unsafe { Call::on(std::ptr::null_mut()) }.run_boxed(|| {
+            let pool = POOLS.get(poh.cookie)?;
+            // SAFETY: the contract of `c`.
+            let props = unsafe { props::take(cont_prop) }?;
+            Ok(move |context| async move { pool.check_container_props(&context, &props).await })
+        })
+    }
+
     fn daos_cont_create2(
         poh: daos_handle_t,
         uuid: *mut uuid_t,

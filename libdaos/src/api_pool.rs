@@ -192,6 +192,19 @@ daos_export::export! { Der;
         })
     }
 
+    fn daos_pool_has_md_on_ssd(poh: daos_handle_t, has_md_on_ssd: *mut bool) -> c_int {
+        // SAFETY: there is no event.
+        unsafe { Call::on(std::ptr::null_mut()) }.run_boxed(|| {
+            let pool = POOLS.get(poh.cookie)?;
+            // SAFETY: the contract of `c`.
+            let place = unsafe { Out::required(has_md_on_ssd, "has_md_on_ssd") }?;
+            Ok(move |context| async move {
+                place.set(pool.query(&context, false, Vec::new()).await?.md_on_ssd);
+                Ok(())
+            })
+        })
+    }
+
     fn daos_pool_query_target(
         poh: daos_handle_t,
         tgt: u32,
@@ -207,8 +220,7 @@ daos_export::export! { Der;
             Ok(move |context| async move {
                 pool.query(&context, false, Vec::new()).await?;
                 let map = pool.map();
-                let found = map.targets.iter().find(|target| target.rank.0 == rank && target.index == tgt);
-                let found = found.ok_or_else(|| Der::NONEXIST.err(format!("no target {tgt} at rank {rank}")))?;
+                let found = map.find_target(Rank(rank), tgt)?;
                 let tiers = pool.target_space(&context, Rank(rank)).await?;
                 let tiers = tiers.get(tgt as usize).copied().unwrap_or_default();
                 place.set(daos_target_info_t {

@@ -9,14 +9,15 @@ use std::ffi::{CStr, CString, c_char, c_int};
 /// What a failure was answered with, and why.
 struct Failure {
     rc: c_int,
-    cause: Option<Cause>,
-    reason: String,
+    error: Error,
 }
 
 thread_local! {
     static LAST: Cell<Option<Failure>> = const { Cell::new(None) };
     /// The reason that was told last.
     static TOLD: Cell<Option<CString>> = const { Cell::new(None) };
+    /// The caller shows the reasons of failures itself.
+    static IS_REPORTED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The C answer for a result.
@@ -27,13 +28,13 @@ pub(crate) fn answer(result: Result<()>) -> c_int {
         error = Der::INVAL.err(error.message()).with_cause(Cause::Underlying(Der::REC_SIZE));
     }
     tell(&error);
-    error.rc()
+    keep(error)
 }
 
 /// Logs a failure: loudly when it says something about the system rather than about the data.
 fn tell(error: &Error) {
-    note(error);
     match error.code() {
+        _ if IS_REPORTED.get() && !crate::log::is_configured() => {}
         Der::AGENT_COMM
         | Der::UNREACH
         | Der::TIMEDOUT
@@ -52,16 +53,11 @@ fn tell(error: &Error) {
     }
 }
 
-/// Notes a failure that is no routine answer.
-fn note(error: &Error) {
-    if !error.code().is_routine() {
-        keep(error);
-    }
-}
-
-/// Notes any failure.
-pub(crate) fn keep(error: &Error) {
-    put(Failure { rc: error.rc(), cause: error.known_cause(), reason: error.message().to_owned() });
+/// Keeps a failure for `daos_failure_reason`, and gives its return code. Nothing is copied: a missing key comes this way too.
+pub(crate) fn keep(error: Error) -> c_int {
+    let rc = error.rc();
+    put(Failure { rc, error });
+    rc
 }
 
 fn put(failure: Failure) {
@@ -76,20 +72,20 @@ fn take() -> Option<Failure> {
 daos_export::export! { Der;
     fn daos_failure_cause(rc: c_int) -> c_int {
         let Some(last) = take() else { return 0 };
-        let cause = last.cause.filter(|_| last.rc == rc);
+        let cause = last.error.known_cause().filter(|_| last.rc == rc);
         put(last);
         cause.map_or(0, Cause::number)
     }
 
     fn daos_failure_note_cause(cause: c_int) {
         if let Some(last) = take() {
-            put(Failure { cause: Cause::from_number(cause), ..last });
+            put(Failure { rc: last.rc, error: last.error.with_cause(Cause::from_number(cause)) });
         }
     }
 
     fn daos_failure_reason(rc: c_int) -> *const c_char {
-        let last = take().filter(|last| last.rc == rc && !last.reason.is_empty());
-        let Some(reason) = last.and_then(|last| CString::new(last.reason).ok()) else { return std::ptr::null() };
+        let last = take().filter(|last| last.rc == rc && !last.error.message().is_empty());
+        let Some(reason) = last.and_then(|last| CString::new(last.error.message()).ok()) else { return std::ptr::null() };
         let text = reason.as_ptr();
         TOLD.try_with(|told| told.set(Some(reason))).map_or(std::ptr::null(), |()| text)
     }
@@ -101,6 +97,10 @@ daos_export::export! { Der;
         // SAFETY: a C string by the contract of `c`.
         let reason = unsafe { CStr::from_ptr(reason) }.to_string_lossy().into_owned();
         tracing::warn!("libdfs answers errno {rc}: {reason}");
-        put(Failure { rc, cause: None, reason });
+        put(Failure { rc, error: Der::MISC.err(reason) });
+    }
+
+    fn daos_failure_set_reported(is_reported: bool) {
+        IS_REPORTED.set(is_reported);
     }
 }

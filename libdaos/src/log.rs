@@ -3,10 +3,17 @@
 
 use std::fs::OpenOptions;
 use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once};
 use tracing::level_filters::LevelFilter;
 
 static START: Once = Once::new();
+static IS_CONFIGURED: AtomicBool = AtomicBool::new(false);
+
+/// Whether the user has asked for a log.
+pub(crate) fn is_configured() -> bool {
+    IS_CONFIGURED.load(Ordering::Relaxed)
+}
 
 /// Begins to log; effective once.
 pub(crate) fn start() {
@@ -17,6 +24,7 @@ pub(crate) fn start() {
             }
             OpenOptions::new().create(true).append(true).open(path).ok()
         });
+        IS_CONFIGURED.store(file.is_some() || std::env::var_os("D_LOG_MASK").is_some(), Ordering::Relaxed);
         let unset = if file.is_some() { "WARN" } else { "ERR" };
         let level = level(&std::env::var("D_LOG_MASK").unwrap_or_else(|_| unset.to_owned()));
         let builder = tracing_subscriber::fmt().with_max_level(level).with_target(false);

@@ -27,8 +27,7 @@ use crate::tx::transaction::Transaction;
 use crate::tx::view::View;
 use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
-use daos_wire::object::ObjQueryKeyReply;
-use daos_wire::object::Summary;
+use daos_wire::object::{DATA_MAX_BYTES, ObjQueryKeyReply, Summary};
 use futures_util::StreamExt;
 use futures_util::future::join;
 use smallvec::smallvec;
@@ -121,7 +120,7 @@ impl Array {
     /// Creates an array of type ARRAY and opens it: writes its metadata.
     ///
     /// # Errors
-    /// `INVAL`: not an array type, or a size of 0; `EXIST`: it is there already; as [`Object::update`].
+    /// `INVAL`: not an array type, a size of 0, or a cell above 4 GiB; `EXIST`: it is there already; as [`Object::update`].
     pub async fn create(
         context: &Rc<Context>,
         view: impl Into<View>,
@@ -129,6 +128,10 @@ impl Array {
         cell_bytes: u64,
         chunk_cells: u64,
     ) -> Result<Arc<Array>> {
+        if cell_bytes > DATA_MAX_BYTES {
+            let text = format!("a cell of {cell_bytes} bytes can't be written; choose at most {DATA_MAX_BYTES}");
+            return Err(Der::INVAL.err(text));
+        }
         let array = Array::with_attributes(object, cell_bytes, chunk_cells)?;
         let mut metadata = [0u8; METADATA_BYTES];
         for (place, value) in metadata.chunks_exact_mut(8).zip([METADATA_MAGIC, cell_bytes, chunk_cells]) {

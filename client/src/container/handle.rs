@@ -107,6 +107,18 @@ impl Pool {
         }
     }
 
+    /// Checks that the pool can have a container with these properties, without creating one or asking for a key.
+    ///
+    /// # Errors
+    /// `INVAL`: a property's value, or too few fault domains; `NOTSUPPORTED`: an unsafe cipher; as [`Pool::query`].
+    pub async fn check_container_props(&self, context: &Rc<Context>, props: &[Prop]) -> Result<()> {
+        props::validate_all(props)?;
+        if let cipher @ 1.. = props::number(props, co::ENCRYPT) {
+            crate::frame::format::Cipher::algorithm(cipher)?;
+        }
+        self.surroundings_of_new(context, props).await.map(drop)
+    }
+
     /// Destroys a container; `force`: although it is open.
     ///
     /// # Errors

@@ -6,8 +6,11 @@ use crate::runtime::context::Context;
 use daos_common::oclass::{ObjectClass, Redundancy, Surroundings};
 use daos_common::pool_map::DomainKind;
 use daos_common::props::{Prop, PropValue, co, po};
-use daos_common::{Der, ObjectId, Result, oclass, props};
+use daos_common::{Der, Error, ObjectId, Result, oclass, props};
 use std::rc::Rc;
+
+/// The remedy where a pool has too few hosts, but enough engines.
+const BY_RANK: &str = "create the container with the property rd_lvl:rank, which counts engines instead of hosts";
 
 impl Container {
     /// The id for the 96 user bits in `user` (`daos_obj_generate_oid`): type `otype`, class `class`, or one chosen for
@@ -17,7 +20,25 @@ impl Container {
     /// `INVAL`: no such type or class, or the pool is too small for it. A class that was registered in the container and
     /// that this process has not seen yet is asked for: as [`Container::query`].
     pub fn generate_oid(&self, user: ObjectId, otype: u8, class: u32, hints: u32) -> Result<ObjectId> {
-        oclass::generate_oid(user, otype, self.resolve_class(class)?, hints, &self.surroundings()?)
+        let class = self.resolve_class(class)?;
+        let generate = |around: &Surroundings| oclass::generate_oid(user, otype, class, hints, around);
+        generate(&self.surroundings()?)
+            .map_err(|error| self.with_alternative(error, &|around| generate(around).is_ok()))
+    }
+
+    /// Adds to the refusal of a class which other container of this pool would take it.
+    #[cold]
+    fn with_alternative(&self, error: Error, fits: &dyn Fn(&Surroundings) -> bool) -> Error {
+        let factor = self.number_prop(co::REDUN_FAC).unwrap_or(0) as u32;
+        let fits_at = |level| fits(&Surroundings::of_pool(&self.pool.map(), level, factor, self.reserved_targets));
+        if fits_at(self.redundancy_level()) {
+            let grown = "a new container: this one counts the pool as it was before its extension";
+            error.with_message(format!("{}, or {grown}", error.message()))
+        } else if fits_at(DomainKind::Rank) {
+            error.with_message(format!("{}, or {BY_RANK}", error.message()))
+        } else {
+            error
+        }
     }
 
     /// That an object may be opened; whether it may be written only if it exists. That is so of a class below the redundancy factor in
@@ -75,19 +96,36 @@ impl Pool {
     /// # Errors
     /// `INVAL`: the pool is too small for the redundancy factor; as [`Pool::query`].
     pub(crate) async fn add_root(&self, context: &Rc<Context>, props: &mut Vec<Prop>) -> Result<()> {
+        let surroundings = self.surroundings_of_new(context, props).await?;
         if props::get(props, co::ROOTS).is_none() {
-            let level = DomainKind::of_property(props::number(props, co::REDUN_LVL));
-            let factor = match props::get(props, co::REDUN_FAC) {
-                Some(_) => props::number(props, co::REDUN_FAC),
-                None => props::number(&self.query(context, false, vec![po::REDUN_FAC]).await?.props, po::REDUN_FAC),
-            };
-            let factor = u32::try_from(factor).unwrap_or(0);
-            let surroundings = Surroundings::of_pool(&self.map(), level, factor, reserved_targets());
             let root = oclass::generate_oid(ObjectId::default(), 0, 0, 0, &surroundings)?;
             let roots = [root, ObjectId::default(), ObjectId::default(), ObjectId::default()];
             props.push(Prop { number: co::ROOTS, value: PropValue::Bytes(props::pack_roots(&roots)) });
         }
         Ok(())
+    }
+
+    /// What decides the classes in a new container with `props`. Ranks that are out count, since they may come back.
+    ///
+    /// # Errors
+    /// As [`Pool::add_root`].
+    pub(super) async fn surroundings_of_new(&self, context: &Rc<Context>, props: &[Prop]) -> Result<Surroundings> {
+        let factor = match props::get(props, co::REDUN_FAC) {
+            Some(_) => props::number(props, co::REDUN_FAC),
+            None => props::number(&self.query(context, false, vec![po::REDUN_FAC]).await?.props, po::REDUN_FAC),
+        };
+        let factor = u32::try_from(factor).unwrap_or(0);
+        let at = |level| Surroundings::of_pool(&self.map(), level, factor, reserved_targets());
+        let around = at(DomainKind::of_property(props::number(props, co::REDUN_LVL)));
+        if factor < around.domains {
+            return Ok(around);
+        }
+        let remedy = if factor < at(DomainKind::Rank).domains { BY_RANK } else { "use a pool on more hosts" };
+        Err(Der::INVAL.err(format!(
+            "rd_fac:{factor} needs {} fault domains, the pool has {}; lower rd_fac, or {remedy}",
+            u64::from(factor) + 1,
+            around.domains
+        )))
     }
 }
 

@@ -4,7 +4,7 @@
 //! whole, so a reader keeps the version it took.
 
 use crate::rpc::retry::TIMEOUT;
-use crate::rpc::send::meanwhile;
+use crate::rpc::send::{is_refusal, meanwhile};
 use crate::runtime::context::Context;
 use crate::runtime::fork::Shared;
 use crate::runtime::{fork, process};
@@ -60,7 +60,11 @@ pub struct Pool {
 pub async fn find(context: &Rc<Context>, name: &str) -> Result<PoolFindReply> {
     let body = PoolFindRequest { pool: name.to_owned() };
     let found = context.call_service(context.system().management_ranks(), Opcode::PoolFind, &body).await;
-    found.map(|(found, _)| found).map_err(|error| error.at(format_args!("pool {name:?}")))
+    let found = found.map_err(|error| match error.code() {
+        Der::NONEXIST => error.with_message("no such pool; `daos pool list` shows those that exist"),
+        _ => error,
+    });
+    found.map(|(found, _)| found).map_err(|error| error.at(format_args!("pool {}", name.escape_debug())))
 }
 
 /// Sends a request to the service of a pool on `ranks`. If others have taken their places since, the system says which, and they are
@@ -135,7 +139,7 @@ impl Pool {
             if let Err(error) = agent.notify_disconnect(context.system().name(), found.uuid, handle) {
                 tracing::debug!("the agent was not told of a handle that came to nothing: {error}");
             }
-            error.at(format_args!("connecting to pool {name:?}"))
+            error.at(format_args!("pool {}", name.escape_debug()))
         })?;
         let parts = PoolParts { uuid: found.uuid, handle, flags, props: reply.props };
         let pool = Pool::assemble(parts, reply.map, reply.service_ranks, Some(fork::depth()));
@@ -344,7 +348,9 @@ impl Pool {
         if ranks != known {
             *self.service_ranks.write() = ranks;
         }
-        let (reply, leader) = reply.map_err(|error| error.at(format_args!("pool {}", self.uuid)))?;
+        let (reply, leader) = reply.map_err(|error| {
+            if is_refusal(error.code()) { error } else { error.at(format_args!("pool {}", self.uuid)) }
+        })?;
         self.note_leader(leader);
         Ok(reply)
     }

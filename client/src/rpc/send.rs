@@ -18,7 +18,7 @@
 
 use super::retry::{Retry, TIMEOUT, is_elsewhere, may_repeat};
 use crate::runtime::context::Context;
-use daos_common::{Der, Rank, Result};
+use daos_common::{Der, Error, Rank, Result};
 use daos_fabric::{Peer, Reply, Request};
 use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
 use daos_wire::{Opcode, Right, decode, encode};
@@ -53,6 +53,23 @@ pub(crate) async fn meanwhile<F: Future, T>(future: F, work: impl FnOnce() -> T)
         Poll::Ready(output) => (output, done),
         Poll::Pending => (future.await, done),
     }
+}
+
+/// Whether a service's answer is about the request. Where the service runs is then of no help to the user.
+pub(crate) fn is_refusal(code: Der) -> bool {
+    matches!(code, Der::NONEXIST | Der::EXIST | Der::NO_PERM | Der::BUSY | Der::INVAL)
+}
+
+/// The error of an RPC as its caller sees it.
+#[cold]
+fn explain(error: Error, (rank, context, opcode): Addressee) -> Error {
+    let error = match error.code() {
+        code if context == 0 && is_refusal(code) => return error,
+        Der::NOSPACE if context > 0 && error.known_cause().is_none() => error.at("the pool is full"),
+        Der::UNREACH => error.or_remedy("`dmg system query` shows whether the rank runs, `dmg system start` starts it"),
+        _ => error,
+    };
+    error.at(format_args!("{opcode:?} at rank {rank}"))
 }
 
 impl Context {
@@ -96,7 +113,7 @@ impl Context {
                 if error.code() == Der::UNREACH {
                     self.system().forget_rank(rank);
                 }
-                error.at(format_args!("{opcode:?} at rank {rank}"))
+                explain(error, (rank, context, opcode))
             })
         })
     }

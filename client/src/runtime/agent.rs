@@ -99,7 +99,9 @@ impl Agent {
         Error::from_status(reply.status, format_args!("attaching to system {system:?} through {}", self.place()))?;
         let hint = reply.client_net_hint.unwrap_or_default();
         if hint.provider.is_empty() || reply.rank_uris.is_empty() {
-            return Err(Der::INVAL.err(format!("{}: the system has no ranks to talk to yet", self.place())));
+            return Err(Der::INVAL
+                .err("the system has no ranks to talk to yet; see `dmg system query`")
+                .at(self.place()));
         }
         let given = |text: String| (!text.is_empty()).then_some(text);
         Ok(AttachInfo {
@@ -212,12 +214,15 @@ impl Agent {
 
     fn exchange(&self, method: Method, body: Vec<u8>) -> Result<Vec<u8>> {
         let mut client = Client::connect(&self.socket).map_err(|error| match error.code() {
-            Der::NO_PERM | Der::EXCEEDS_PATH_LEN => error,
-            _ => Der::AGENT_COMM.err(format!(
-                "no daos_agent listens on {} (is it running? DAOS_AGENT_DRPC_DIR names its directory): {}",
-                self.socket.display(),
-                error.message()
+            Der::NO_PERM => error.or_remedy("open the runtime_dir of daos_agent to this user"),
+            Der::EXCEEDS_PATH_LEN => error,
+            Der::NONEXIST | Der::UNREACH => Der::AGENT_COMM.err(format!(
+                "no daos_agent listens on {}; start it (`systemctl start daos_agent`), or name its directory in \
+                 DAOS_AGENT_DRPC_DIR",
+                self.socket.display()
             )),
+            _ => Der::AGENT_COMM
+                .err(format!("daos_agent can't be reached: {}; check DAOS_AGENT_DRPC_DIR", error.message())),
         })?;
         client.set_timeout(Some(self.timeout))?;
         tracing::debug!("{method:?} to the agent");

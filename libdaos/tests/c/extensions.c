@@ -87,6 +87,26 @@ losses(daos_handle_t coh)
 	CHECK_RC(daos_cont_forget_losses(DAOS_HDL_INVAL, NULL), -DER_NO_HDL);
 }
 
+static void
+refusals(daos_handle_t poh)
+{
+	daos_prop_t  *prop = one_prop(DAOS_PROP_CO_REDUN_FAC, 0);
+	daos_handle_t coh;
+	bool          has_md_on_ssd;
+
+	STEP("a missing container and a redundancy that can't be had have reasons");
+	daos_failure_set_reported(true);
+	CHECK_RC(daos_cont_open(poh, "hmoe", DAOS_COO_RO, &coh, NULL, NULL), -DER_NONEXIST);
+	CHECK(strstr(daos_failure_reason(-DER_NONEXIST), "no such container") != NULL);
+	OK(daos_cont_check_props(poh, prop));
+	prop->dpp_entries[0].dpe_val = 4;
+	CHECK_RC(daos_cont_check_props(poh, prop), -DER_INVAL);
+	CHECK(strstr(daos_failure_reason(-DER_INVAL), "fault domains") != NULL);
+	CHECK_RC(daos_pool_has_md_on_ssd(DAOS_HDL_INVAL, &has_md_on_ssd), -DER_NO_HDL);
+	daos_failure_set_reported(false);
+	daos_prop_free(prop);
+}
+
 int
 main(void)
 {
@@ -102,6 +122,7 @@ main(void)
 	quotas(coh);
 	backups(poh, coh);
 	losses(coh);
+	refusals(poh);
 	OK(daos_cont_close(coh, NULL));
 	OK(daos_cont_destroy(poh, "extensions", 0, NULL));
 	daos_prop_free(encrypted);

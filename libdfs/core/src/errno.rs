@@ -25,12 +25,8 @@ pub fn answer(outcome: Result<()>) -> i32 {
 
 impl From<Error> for Errno {
     fn from(error: Error) -> Errno {
-        let errno = Errno(error.errno());
-        if !error.code().is_routine() {
-            // A thread that is ending has nobody to tell.
-            let _ = CAUSE.try_with(|cause| cause.set(Some(error)));
-        }
-        errno
+        // A missing key is how a missing file shows: its message would only confuse.
+        if error.code().is_routine() { Errno(error.errno()) } else { Errno::explained(error) }
     }
 }
 
@@ -47,6 +43,14 @@ impl From<std::io::Error> for Errno {
 }
 
 impl Errno {
+    /// The errno value of an error whose message is for the user, even if its code is routine.
+    pub fn explained(error: Error) -> Errno {
+        let errno = Errno(error.errno());
+        // A thread that is ending has nobody to tell.
+        let _ = CAUSE.try_with(|cause| cause.set(Some(error)));
+        errno
+    }
+
     /// The error that it was made of, if it is this thread's last; told once.
     pub fn cause(self) -> Option<Error> {
         CAUSE.try_with(std::cell::Cell::take).ok().flatten().filter(|error| error.errno() == self.0)

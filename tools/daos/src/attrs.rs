@@ -64,7 +64,7 @@ pub fn get(of: &impl Attributes, place: &str, names: &[String]) -> Result<Outcom
     let known = of.list()?;
     let (all, names) = (names.is_empty(), if names.is_empty() { &known } else { names });
     if let Some(missing) = names.iter().find(|name| !known.contains(name)) {
-        return Err(Der::NONEXIST.err(format!("there is no attribute {missing:?}")));
+        return Err(Der::NONEXIST.err(format!("there is no attribute {missing:?}; `list-attrs` shows them")));
     }
     let values = if names.is_empty() { Vec::new() } else { of.get(names)? };
     let found: Vec<(String, Option<Vec<u8>>)> = names.iter().cloned().zip(values.into_iter().map(Some)).collect();

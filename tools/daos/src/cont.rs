@@ -7,6 +7,7 @@ use daos_cli::{Outcome, acl};
 use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, Principal};
 use daos_common::data_format::DataFormat;
 use daos_common::label::check_label;
+use daos_common::oclass::ObjectClass;
 use daos_common::props::{self, CONT_LAYOUT_POSIX, CONT_LAYOUT_UNKNOWN, CONTAINER, Info, Kind, Settable, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, Result, flags};
@@ -32,6 +33,9 @@ impl Tool {
             let text =
                 "--chunk-size, --oclass, --dir-oclass, --file-oclass, --hints and --mode go only with --type POSIX";
             return Err(Der::INVAL.err(text));
+        }
+        if ObjectClass::from_id(attributes.dir_class).is_ok_and(ObjectClass::is_erasure) {
+            daos_cli::warn("--dir-oclass has no effect: directories can't be erasure-coded; choose a replicated class");
         }
         let pairs = wanted.attrs.as_deref().map_or(Ok(vec![]), options::pairs)?;
         let values = create_props(&wanted, layout)?;
@@ -134,7 +138,8 @@ impl Tool {
         for value in &values {
             let info = props::by_number(value.number)?;
             if info.settable != Settable::Always {
-                return Err(Der::INVAL.err(format!("property {:?} can't be changed after creation", info.key)));
+                let refusal = Der::INVAL.err(format!("property {:?} can't be changed after creation", info.key));
+                return Err(refusal.or_remedy("create a new container with it, and copy the data"));
             }
         }
         let mut list = PropList::from_values(&values)?;

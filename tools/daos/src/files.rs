@@ -59,7 +59,9 @@ pub fn error(errno: Errno) -> daos_common::Error {
     }
     let told = failure(errno);
     match errno {
-        Errno(libc::ENODATA) => Der::NONEXIST.err("it stands for no container, and lies in none"),
+        Errno(libc::ENODATA) => Der::NONEXIST.err("it stands for no container, and lies in none; name the pool and the container, or use `daos container link`"),
+        Errno(libc::ENOENT | libc::ENOTDIR) => daos_common::Error::from(told).or_remedy("check the path"),
+        Errno(libc::EEXIST) => daos_common::Error::from(told).or_remedy("choose another path"),
         Errno(libc::EINVAL) => Der::INVAL.err(told.to_string()),
         Errno(libc::ENOTSUP) => Der::NOTSUPPORTED.err(told.to_string()),
         _ => told.into(),

@@ -77,6 +77,7 @@ fn execute(cli: Cli) -> Result<Outcome> {
     if cleans_up(&cli.command) {
         interrupt::defer()?;
     }
+    daos_api::set_errors_reported(true);
     daos_api::init()?;
     let tool = Tool { system: cli.global.sys_name, json: cli.global.json };
     let result = tool.run(cli.command);

@@ -44,7 +44,7 @@ pub fn class(option: &str, name: Option<&str>) -> Result<u32> {
 pub fn chunk_size(text: Option<&str>) -> Result<u64> {
     let Some(text) = text else { return Ok(0) };
     match parse_size(text).map_err(|error| error.at("--chunk-size"))? {
-        0 => Err(Der::INVAL.err("--chunk-size: 0 bytes")),
+        0 => Err(Der::INVAL.err("--chunk-size: 0 bytes; give a size such as 1MiB, or leave it out")),
         bytes => Ok(bytes),
     }
 }

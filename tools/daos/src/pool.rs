@@ -57,6 +57,7 @@ impl Tool {
                 (0..info.targets.checked_div(info.engines).unwrap_or(0)).collect()
             }
         };
+        let md_on_ssd_active = handle.as_ref().has_md_on_ssd()?;
         let ask = |target: &u32| {
             let info = handle.as_ref().query_target(rank, *target)?;
             let usage = |(tier, media_type): (TierSpace, i32)| StorageTargetUsage {
@@ -65,7 +66,12 @@ impl Tool {
                 media_type,
             };
             let space = info.tiers.into_iter().zip(0..).map(usage).collect();
-            Ok(PoolQueryTargetInfo { state: info.state as i32, space, ..Default::default() })
+            Ok(PoolQueryTargetInfo {
+                state: info.state as i32,
+                space,
+                md_on_ssd_active,
+                mem_file_bytes: info.tiers[0].total,
+            })
         };
         let infos = targets.iter().map(ask).collect::<Result<_>>();
         let infos = infos.map_err(|error| error.at(format!("pool {pool}, rank {rank}")))?;
@@ -101,6 +107,8 @@ pub fn query(pool: &daos_api::Pool, mask: u64, service_ranks: &[u32]) -> Result<
         svc_ldr: info.leader,
         svc_reps: service_ranks.to_vec(),
         rebuild: Some(rebuild(info.rebuild, pool.as_ref().is_degraded()?)),
+        md_on_ssd_active: pool.as_ref().has_md_on_ssd()?,
+        mem_file_bytes: info.tiers[0].total,
         tier_stats: info.tiers.into_iter().zip(0..).map(usage).collect(),
         enabled_ranks: ranks(&enabled),
         disabled_ranks: ranks(&info.ranks),

@@ -45,5 +45,7 @@ impl Tool {
 fn by_name(cont: ContRef, name: Option<&str>) -> Result<u64> {
     let name = name.unwrap_or_default();
     let found = cont.snapshots()?.into_iter().find(|snapshot| snapshot.name == name && !name.is_empty());
-    found.map(|snapshot| snapshot.epoch).ok_or_else(|| Der::NONEXIST.err(format!("there is no snapshot {name:?}")))
+    found
+        .map(|snapshot| snapshot.epoch)
+        .ok_or_else(|| Der::NONEXIST.err(format!("there is no snapshot {name:?}; see `daos container list-snap`")))
 }

@@ -73,8 +73,8 @@ impl Tool {
         if let (Some(_), None, Some(file)) = (&from_cont, &to_cont, character_file) {
             character.save(file)?;
         }
-        let source_place = place(&from, from_cont.as_ref()).map_err(|error| Error::from(error).at(source))?;
-        let target_place = place(&to, to_cont.as_ref()).map_err(|error| Error::from(error).at(target))?;
+        let source_place = place(&from, from_cont.as_ref()).map_err(|error| of_path(error).at(source))?;
+        let target_place = place(&to, to_cont.as_ref()).map_err(|error| of_path(error).at(target))?;
         let counts = Counts::default();
         let job = Job { source: source_place, target: target_place, counts: &counts };
         job.run_with_meter(source, target, self.json)
@@ -141,14 +141,16 @@ pub fn address(text: &str) -> Result<Address> {
             let cont = Some(found.cont).filter(|cont| !cont.is_empty());
             return Ok(Address::Container(found.pool, cont, found.rest.unwrap_or_default()));
         }
-        Err(error) if text.to_lowercase().starts_with("daos:") => return Err(files::error(error).at(text)),
+        Err(error) if text.to_lowercase().starts_with("daos:") => {
+            return Err(files::error(error).or_remedy("write daos://POOL/CONTAINER/PATH").at(text));
+        }
         Err(_) => {}
     }
     if let Ok(whole) = path.canonicalize() {
         return Ok(Address::Machine(whole));
     }
     let above = uns::above(path);
-    let above = above.canonicalize().map_err(|error| Error::from(error).at(above.display()))?;
+    let above = above.canonicalize().map_err(|error| of_path(error).at(above.display()))?;
     let name = path.file_name().ok_or_else(|| Der::INVAL.err(format!("{text}: no path")))?;
     Ok(Address::Machine(above.join(name)))
 }
@@ -207,8 +209,9 @@ impl Job<'_> {
     fn run(self, source_text: &str) -> io::Result<()> {
         let Job { source, target, counts } = self;
         let threads = std::thread::available_parallelism().map_or(1, usize::from).clamp(THREADS_MIN, THREADS_MAX);
+        let missing = || io::Error::new(io::ErrorKind::NotFound, "the source does not exist; check its path");
         let kind = match &source.name {
-            Some(name) => source.directory.entry(name)?.ok_or(io::ErrorKind::NotFound)?.kind,
+            Some(name) => source.directory.entry(name)?.ok_or_else(missing)?.kind,
             None => Kind::Directory,
         };
         let target = target.descend(&source, source_text)?;
@@ -268,6 +271,14 @@ impl Place {
             }
             _ => Ok(self),
         }
+    }
+}
+
+/// The error of finding the directory above a path.
+fn of_path(error: io::Error) -> Error {
+    match error.kind() {
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => Error::from(error).or_remedy("check the path"),
+        _ => error.into(),
     }
 }
 

@@ -246,7 +246,9 @@ pub fn properties(of: &str, found: &[(&'static Property, Option<PropValue>)]) ->
             None => ("not set".to_string(), Value::Null),
             Some(value) => (props::print_value(info, value), prop_json(props::json_value(info, value))),
         };
-        table.row([format!("{} ({})", info.description, info.key), text]);
+        // Its description lists all types, and would double the width of the column.
+        let title = if info.number == props::co::LAYOUT_TYPE { "Layout Type" } else { info.description };
+        table.row([format!("{title} ({})", info.key), text]);
         list.push(json!({ "name": info.key, "description": info.description, "value": json }));
     }
     Outcome::new(json!(list), format!("Properties for {of}\n{}", table.render()))

@@ -75,7 +75,7 @@ const GRACE: Duration = Duration::from_secs(5);
 
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
-    if !arguments.first().is_some_and(mount_helper::is_called) {
+    if !arguments.first().is_some_and(mount_helper::is_called) || arguments[1..] == ["--version"] {
         return run(&arguments);
     }
     let is_done = mount_helper::translate(&arguments[1..]).and_then(|call| match call {
@@ -106,10 +106,7 @@ fn run(arguments: &[OsString]) -> ExitCode {
         true => serve(&options).map(|()| ExitCode::SUCCESS),
         false => background::launch(&arguments[1..]).map_err(Error::from),
     };
-    done.unwrap_or_else(|error| {
-        eprintln!("dfuse: {error}");
-        ExitCode::FAILURE
-    })
+    done.unwrap_or_else(|error| daos_cli::finish("dfuse", false, Err(error)))
 }
 
 /// Mounts, and serves until the mount ends.
@@ -126,8 +123,12 @@ fn serve(options: &Options) -> Result<()> {
         Wanted::System => wanted_at(options, &mountpoint)?,
         named => named,
     };
+    daos_api::set_errors_reported(true);
     daos_api::init()?;
-    let served = open(options, &wanted).and_then(|opened| serve_tree(options, opened, &mountpoint, signals));
+    let opened = open(options, &wanted);
+    // From here on programs get only errno values, and the log has the reasons.
+    daos_api::set_errors_reported(false);
+    let served = opened.and_then(|opened| serve_tree(options, opened, &mountpoint, signals));
     daos_api::fini()?;
     served
 }
@@ -143,7 +144,7 @@ fn wanted_at(options: &Options, mountpoint: &Path) -> Result<Wanted> {
         Err(Errno(libc::ENODATA)) => {
             Err(Der::INVAL.err(format!("{} stands for no container (daos container link makes it so)", path.display())))
         }
-        Err(errno) => Err(of_errno(errno).at(path.display())),
+        Err(errno) => Err(of_errno(errno).or_remedy("check the path").at(path.display())),
     }
 }
 
@@ -163,7 +164,7 @@ fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
     };
     let catalog = match wanted {
         Wanted::Container(pool, container) => {
-            let failed = |errno| of_errno(errno).at(format!("container {container} of {pool}"));
+            let failed = |errno| of_errno(errno).at(format!("container {container} of pool {pool}"));
             let volume = match &options.read_handles {
                 Some(path) => {
                     let handles = handle_file::read(path).and_then(|it| it.check(pool, container).map(|()| it));
@@ -272,13 +273,16 @@ fn check_mountpoint(path: &Path) -> Result<PathBuf> {
                 .err(format!("{} holds the socket of daos_agent, which dfuse needs: mount elsewhere", place())))
         }
         Ok((true, path)) => Ok(path),
-        Ok((false, _)) => Err(Der::NOTDIR.err(place())),
+        Ok((false, _)) => Err(Der::NOTDIR.err(format!("{} is not a directory; name an empty directory", place()))),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            Err(Der::NONEXIST.err(format!("{} does not exist; create it with mkdir", place())))
+        }
         Err(error) if error.raw_os_error() == Some(libc::ENOTCONN) => Err(Der::BUSY.err(format!(
-            "{} is left from a dfuse that ended without unmounting: fusermount3 -u {} frees it",
+            "{} is left from a dfuse that ended without unmounting; fusermount3 -u {} frees it",
             place(),
             path.display()
         ))),
-        Err(error) => Err(Error::from(error).at(place())),
+        Err(error) => Err(Error::from(error).or_remedy("name a directory of your own").at(place())),
     }
 }
 
@@ -318,5 +322,5 @@ fn explain(error: &std::io::Error, options: &Options, mountpoint: &Path) -> Erro
 }
 
 fn of_errno(errno: Errno) -> Error {
-    Error::from(std::io::Error::from_raw_os_error(errno.0))
+    errno.cause().unwrap_or_else(|| std::io::Error::from_raw_os_error(errno.0).into())
 }

@@ -151,7 +151,9 @@ impl Options {
             (Some(pool), Some(cont)) => Ok(Wanted::Container(pool, cont)),
             (Some(pool), None) => Ok(Wanted::Pool(pool)),
             (None, None) => Ok(Wanted::System),
-            (None, Some(cont)) => Err(Der::INVAL.err(format!("container {cont} was given without its pool"))),
+            (None, Some(cont)) => {
+                Err(Der::INVAL.err(format!("container {cont} was given without its pool; add --pool")))
+            }
         }
     }
 

@@ -37,7 +37,7 @@ impl<T> ByHost<T> {
         let code = if codes.iter().all(|code| *code == first) { first } else { Der::MISC };
         let texts: Vec<String> =
             self.errors.iter().map(|(host, error)| format!("{host}: {}", error.message())).collect();
-        Some(code.err(texts.join("; ")))
+        Some(code.err(texts.join(", ")))
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::errno::{Errno, Result};
 use crate::layout::ids::prop;
 use crate::layout::superblock::{Attributes, DEFAULT_CHUNK_BYTES};
-use crate::layout::{entry, hints, superblock};
+use crate::layout::{classes, entry, superblock};
 use crate::mount::dfs;
 use crate::mount::dfs::{Dfs, Ids, Moment, new_inode};
 use daos_api::{ContRef, Container, NO_TX, Object, ObjectMode, Pool, PoolRef, PropList, generate_oid};
@@ -20,7 +20,7 @@ pub fn create(pool: PoolRef, mut props: PropList, wanted: &Attributes) -> Result
         props.set_number(prop::LAYOUT_TYPE, prop::LAYOUT_POSIX);
     }
     let attributes = complete(wanted)?;
-    let uuid = Container::create(pool, &mut props)?;
+    let uuid = Container::create(pool, &mut props).map_err(Errno::explained)?;
     let made = fill(pool, uuid, &attributes);
     if made.is_err() {
         // A container without a superblock is of no use; the first error is the one to tell.
@@ -32,14 +32,7 @@ pub fn create(pool: PoolRef, mut props: PropList, wanted: &Attributes) -> Result
 /// Writes roots, superblock and root directory into a new container.
 fn fill(pool: PoolRef, uuid: Uuid, attributes: &Attributes) -> Result<Container> {
     let cont = Container::open(pool, &uuid.to_string(), flags::OPEN_RW as u32)?;
-    // It may be the pool's.
-    let mut props = PropList::query(&[prop::REDUN_FAC]);
-    cont.as_ref().query(&mut props)?;
-    let redundancy = props.number(prop::REDUN_FAC).unwrap_or(0);
-    [attributes.dir_class, attributes.file_class]
-        .into_iter()
-        .try_for_each(|class| dfs::check_class(class, redundancy))?;
-    let dir_hint = if attributes.hints.is_empty() { 0 } else { hints::parse(&attributes.hints, redundancy)?.0 };
+    let dir_hint = classes::check_defaults(cont.as_ref(), attributes)?;
     let root_of =
         |number: u64| generate_oid(cont.as_ref(), ObjectId { lo: 0, hi: number }, 0, attributes.dir_class, dir_hint);
     let (super_oid, root_oid) = (root_of(0)?, root_of(1)?);
@@ -99,7 +92,8 @@ pub fn connect(
 ) -> Result<Dfs> {
     let writable = open_flags & libc::O_ACCMODE == libc::O_RDWR && matches!(moment, Moment::Newest);
     let pool =
-        if writable { Pool::connect_as_permitted(pool_name, system) } else { Pool::connect(pool_name, system, false) }?;
+        if writable { Pool::connect_as_permitted(pool_name, system) } else { Pool::connect(pool_name, system, false) };
+    let pool = pool.map_err(Errno::explained)?;
     let bits = if writable { flags::OPEN_RW } else { flags::OPEN_RO } as u32;
     let opened = match Container::open(pool.as_ref(), cont_name, bits) {
         Err(error) if error.code() == Der::NONEXIST && open_flags & libc::O_CREAT != 0 => {
@@ -112,7 +106,7 @@ pub fn connect(
                 made => made?.1,
             }
         }
-        opened => opened?,
+        opened => opened.map_err(Errno::explained)?,
     };
     let epoch = moment.epoch(opened.as_ref())?;
     let mut wait = Duration::from_millis(1);

@@ -8,7 +8,7 @@ use crate::layout::entry::Inode;
 use crate::layout::ids::TYPE_FILE;
 use crate::layout::ids::prop;
 use crate::layout::superblock::Attributes;
-use crate::layout::{entry, superblock};
+use crate::layout::{classes, entry, superblock};
 use crate::mount::dfs;
 use crate::mount::dfs::{Dfs, Ids, new_inode};
 use crate::mount::node::Node;
@@ -23,6 +23,7 @@ use daos_common::ObjectId;
 pub fn write_superblock(cont: ContRef, wanted: &Attributes) -> Result<()> {
     let (object, root) = super_object(cont)?;
     let attributes = cont::complete(wanted)?;
+    classes::check_defaults(cont, &attributes)?;
     in_container(cont, TxMode::ReadWrite, |tx| {
         superblock::replace(&object, tx, &attributes)?;
         link_root(&object, tx, root).map(drop)

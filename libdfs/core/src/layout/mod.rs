@@ -1,6 +1,7 @@
 //! The stored format: superblock, directory entries and location records.
 
 pub mod acl;
+pub mod classes;
 pub mod entry;
 pub mod filter;
 pub mod hints;

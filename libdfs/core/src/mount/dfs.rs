@@ -11,14 +11,15 @@ use crate::layout::ids::prop;
 use crate::layout::ids::{TYPE_DIRECTORY, TYPE_FILE, TYPE_LOCKS};
 use crate::layout::location::Location;
 use crate::layout::superblock::{Attributes, MODE_BALANCED};
-use crate::layout::{entry, hints, superblock};
+use crate::layout::{classes, entry, hints, superblock};
 use daos_api::{
     AtSnapshot, ContInfo, ContRef, Container, NO_TX, Object, ObjectMode, Pool, PoolRef, PropList, TxRef, generate_oid,
 };
-use daos_common::ObjectId;
 use daos_common::head;
 use daos_common::ids::EPOCH_MAX;
 use daos_common::lost::RANGE_BITS;
+use daos_common::props::CONT_LAYOUTS;
+use daos_common::{Der, ObjectId};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use uuid::Uuid;
@@ -132,21 +133,6 @@ impl OidNumbers {
     }
 }
 
-/// That an object class tolerates as many failures as a redundancy factor says.
-///
-/// # Errors
-/// EINVAL.
-pub(crate) fn check_class(class: u32, redundancy: u64) -> Result<()> {
-    let tolerated =
-        |class| daos_common::oclass::ObjectClass::from_id(class).map(|it| u64::from(it.tolerated_failures()));
-    if redundancy > 0 && tolerated(class).is_ok_and(|it| it < redundancy) {
-        let name = daos_common::oclass::name(class);
-        let text = format!("object class {name} survives fewer failures than the container's rd_fac, {redundancy}");
-        return Err(daos_common::Der::INVAL.err(text).into());
-    }
-    Ok(())
-}
-
 impl Dfs {
     /// Mounts a POSIX container. `flags` are `O_RDONLY` or `O_RDWR`, with [`MODE_BALANCED`] for transactions.
     ///
@@ -164,7 +150,7 @@ impl Dfs {
         }
         // All mounts are balanced; who asks for a relaxed one is refused where upstream does so.
         if dfs.attributes.mode & !(flags as u32) & MODE_BALANCED != 0 {
-            return Errno::err(libc::EPERM);
+            return Err(Der::NO_PERM.err("the container's mode is balanced; mount it with DFS_BALANCED").into());
         }
         let root = entry::fetch(&dfs.super_object, dfs.tx, b"/")?.ok_or(Errno(libc::ENOENT))?;
         if root.kind() != libc::S_IFDIR {
@@ -195,7 +181,8 @@ impl Dfs {
         let root_object = Object::open_directory(cont, root_oid, mode)?;
         let kind = NodeKind::Directory(Directory::new(root_object, 0, 0));
         let root = Node::new(root_oid, Location::new(super_oid, b"/"), libc::S_IFDIR | 0o755, flags, kind);
-        let snapshot = (epoch != EPOCH_MAX).then(|| AtSnapshot::open(cont, epoch)).transpose()?;
+        let snapshot =
+            (epoch != EPOCH_MAX).then(|| AtSnapshot::open(cont, epoch)).transpose().map_err(Errno::explained)?;
         Ok(Dfs {
             pool,
             cont,
@@ -257,8 +244,8 @@ impl Dfs {
     /// # Errors
     /// EINVAL: the one that is asked for is below the factor.
     pub(crate) fn new_class(&self, asked: u32, inherited: [u32; 2]) -> Result<u32> {
-        check_class(asked, self.redundancy)?;
-        let fits = |class: &u32| *class != 0 && (self.redundancy == 0 || check_class(*class, self.redundancy).is_ok());
+        classes::check_redundancy(asked, self.redundancy)?;
+        let fits = |class: &u32| *class != 0 && classes::check_redundancy(*class, self.redundancy).is_ok();
         Ok([asked].into_iter().chain(inherited).find(fits).unwrap_or(0))
     }
 
@@ -360,8 +347,11 @@ impl Drop for Dfs {
 /// EINVAL: not a POSIX container; EIO: no roots.
 pub fn roots(cont: ContRef, props: &mut PropList) -> Result<(ContInfo, ObjectId, ObjectId)> {
     let info = cont.query(props)?;
-    if props.number(prop::LAYOUT_TYPE) != Some(prop::LAYOUT_POSIX) {
-        return Errno::err(libc::EINVAL);
+    let layout = props.number(prop::LAYOUT_TYPE);
+    if layout != Some(prop::LAYOUT_POSIX) {
+        let name = CONT_LAYOUTS.iter().find(|known| Some(known.1) == layout).map_or("unknown", |known| known.0);
+        let refusal = Der::INVAL.err(format!("the container's type is {name}, not POSIX, so it has no files"));
+        return Err(refusal.or_remedy("create one with `daos container create --type POSIX`").into());
     }
     let roots = props.roots().ok_or(Errno(libc::EIO))?;
     let (super_oid, root_oid) = (oid_at(&roots, 0), oid_at(&roots, 16));
@@ -446,7 +436,8 @@ impl<'a> Moment<'a> {
 /// The epoch of the snapshot of this name.
 fn find_snapshot(cont: ContRef, name: &str) -> Result<u64> {
     let found = cont.snapshots()?.into_iter().find(|snapshot| snapshot.name == name && !name.is_empty());
-    found.map(|snapshot| snapshot.epoch).ok_or(Errno(libc::ENOENT))
+    let missing = || Der::NONEXIST.err(format!("there is no snapshot {name:?}; see `daos container list-snap`"));
+    found.map(|snapshot| snapshot.epoch).ok_or_else(|| Errno::explained(missing()))
 }
 
 fn start_number(lo: u64) -> u32 {

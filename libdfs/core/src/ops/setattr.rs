@@ -6,9 +6,9 @@ use super::{lookup, size};
 use crate::errno::{Errno, Result};
 use crate::inode::links;
 use crate::inode::links::{Home, change_at_home};
+use crate::layout::classes;
 use crate::layout::entry;
 use crate::layout::entry::{Inode, Time};
-use crate::mount::dfs;
 use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, NodeKind};
 use daos_api::{ArrayStat, Extent, NO_TX, ObjectMode, TxRef, UpdateValue};
@@ -205,10 +205,12 @@ fn apply(dfs: &Dfs, node: &Node, change: Change, asks_object: bool) -> Result<St
 /// Sets what new entries of a directory inherit: chunk size or class; 0 for the container's.
 ///
 /// # Errors
-/// EPERM, ENOTSUP: not a directory; EINVAL: no such class.
+/// EPERM, ENOTSUP: not a directory; EINVAL: a class that [`classes::check`] refuses.
 pub fn set_inherited(dfs: &Dfs, node: &Node, chunk_bytes: Option<u64>, class: Option<u32>) -> Result<()> {
     dfs.check_writable()?;
-    let directory = node.directory().map_err(|_| Errno(libc::ENOTSUP))?;
+    let fixed =
+        "a file keeps the class and chunk size that it was created with; set them on a directory, or a new name";
+    let directory = node.directory().map_err(|_| daos_common::Der::NOTSUPPORTED.err(fixed))?;
     let mut fields = Vec::new();
     if let Some(chunk_bytes) = chunk_bytes {
         fields.push((entry::offset::CHUNK, chunk_bytes.to_ne_bytes().to_vec()));
@@ -216,7 +218,7 @@ pub fn set_inherited(dfs: &Dfs, node: &Node, chunk_bytes: Option<u64>, class: Op
     if let Some(class) = class {
         if class != 0 {
             ObjectClass::from_id(class)?;
-            dfs::check_class(class, dfs.redundancy)?;
+            classes::check(dfs.cont, class, dfs.redundancy)?;
         }
         fields.push((entry::offset::CLASS, class.to_ne_bytes().to_vec()));
     }

@@ -10,8 +10,8 @@ use crate::errno::{Errno, Result};
 use crate::layout::superblock::Attributes;
 use daos_api::{Container, PoolRef, PropList};
 use daos_common::acl::{Acl, Entry, Principal, perm};
-use daos_common::flags;
 use daos_common::props::co;
+use daos_common::{Der, flags};
 use std::fs;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
@@ -67,7 +67,7 @@ pub fn create_container(pool: PoolRef, mut wanted: Wanted) -> Result<Uuid> {
     if !wanted.props.has(co::LAYOUT_TYPE) {
         wanted.props.set_number(co::LAYOUT_TYPE, wanted.layout.into());
     }
-    Ok(Container::create(pool, &mut wanted.props)?)
+    Container::create(pool, &mut wanted.props).map_err(Errno::explained)
 }
 
 /// Makes a path for a container that is there.
@@ -76,7 +76,8 @@ pub fn create_container(pool: PoolRef, mut wanted: Wanted) -> Result<Uuid> {
 /// ENOENT: no such container; otherwise as [`create`].
 pub fn link(pool: PoolRef, cont: &str, path: &Path) -> Result<()> {
     let mut props = PropList::query(&[co::LAYOUT_TYPE]);
-    let uuid = Container::open(pool, cont, flags::OPEN_RO as u32)?.as_ref().query(&mut props)?.uuid;
+    let uuid =
+        Container::open(pool, cont, flags::OPEN_RO as u32).map_err(Errno::explained)?.as_ref().query(&mut props)?.uuid;
     let layout = props.number(co::LAYOUT_TYPE).unwrap_or(0) as u32;
     NewEntry::make(path, layout)?.link(pool, pool_uuid(pool)?, uuid)
 }
@@ -97,7 +98,9 @@ pub fn destroy(pool: PoolRef, path: &Path, force: bool) -> Result<()> {
     {
         return Errno::err(libc::EINVAL);
     }
-    let Some(layout) = found.layout else { return Ok(Container::destroy(pool, &found.cont, force)?) };
+    let Some(layout) = found.layout else {
+        return Container::destroy(pool, &found.cont, force).map_err(Errno::explained);
+    };
     let attribute = resolve::attribute(path)?;
     remove_entry(path, layout)?;
     let destroyed = Container::destroy(pool, &found.cont, force);
@@ -107,7 +110,7 @@ pub fn destroy(pool: PoolRef, path: &Path, force: bool) -> Result<()> {
         // As far as it can be had again, the path is what it was.
         let _ = entry.set_attribute(&attribute);
     }
-    Ok(destroyed?)
+    destroyed.map_err(Errno::explained)
 }
 
 /// A path that was just made; it is removed again unless a container gets linked to it.
@@ -120,7 +123,11 @@ struct NewEntry<'a> {
 impl<'a> NewEntry<'a> {
     fn make(path: &'a Path, layout: u32) -> Result<NewEntry<'a>> {
         match layout {
-            0 => return Errno::err(libc::EINVAL),
+            0 => {
+                return Err(Der::INVAL
+                    .err("a container without a type can't have a path; create it with --type")
+                    .into());
+            }
             POSIX => fs::DirBuilder::new().mode(0o775).create(path),
             _ => fs::File::options().write(true).create_new(true).mode(0o664).open(path).map(drop),
         }?;

@@ -156,7 +156,7 @@ where
             Der::RF => error.at(
                 "some data may have no copy in service then: wait until others are rebuilt, bring them back, or use -f",
             ),
-            Der::UNREACH => error.at("it must be up: dmg system start"),
+            Der::UNREACH => error.or_remedy("it must be up: dmg system start"),
             _ => error,
         });
         results.push((rank, done.as_ref().err().map(ToString::to_string)));

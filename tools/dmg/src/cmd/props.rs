@@ -37,7 +37,8 @@ impl Set {
         for change in &changes {
             let info = props::by_number(change.number)?;
             if info.settable != Settable::Always {
-                return Err(Der::INVAL.err(format!("property {:?} can't be changed after creation", info.key)));
+                let refusal = Der::INVAL.err(format!("property {:?} can't be changed after creation", info.key));
+                return Err(refusal.or_remedy("create a new pool with it"));
             }
         }
         let properties = changes.into_iter().map(to_wire).collect();

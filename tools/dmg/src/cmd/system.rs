@@ -170,7 +170,10 @@ fn absent(ranks: &str, hosts: &str) -> Option<Error> {
     let parts = [("ranks", ranks), ("hosts", hosts)];
     let texts: Vec<String> =
         parts.iter().filter(|(_, list)| !list.is_empty()).map(|(what, list)| format!("{what} {list}")).collect();
-    (!texts.is_empty()).then(|| Der::NONEXIST.err(format!("not in the system: {}", texts.join(", "))))
+    (!texts.is_empty()).then(|| {
+        Der::NONEXIST
+            .err(format!("not in the system: {}; `dmg system query -v` lists its ranks and hosts", texts.join(", ")))
+    })
 }
 
 /// A state as it is written for people.

@@ -41,8 +41,10 @@ pub fn run(config: Config) -> Result<()> {
     let keys = Watched::new(vec![path.clone()], move || keys::read(&path))?;
     let certificate = config.tls.clone().map(|files| Watched::new(files.to_vec(), move || tls::read(&files)));
     let certificate = certificate.transpose()?.map(Arc::new);
+    daos_api::set_errors_reported(true);
     daos_api::init()?;
     let gateway = Arc::new(Gateway::new(Arc::new(config), keys)?);
+    daos_api::set_errors_reported(false);
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .max_blocking_threads((cores * THREADS.0).max(THREADS.1))

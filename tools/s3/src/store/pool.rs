@@ -73,13 +73,28 @@ impl Connection {
     }
 }
 
+/// The configured properties of new buckets.
+fn bucket_props(config: &Config) -> PropList {
+    let mut props = PropList::new();
+    config.container_properties.iter().for_each(|(number, value)| props.set_number(*number, *value));
+    props
+}
+
 impl Buckets {
     /// Connects to the pool.
     ///
     /// # Errors
     /// `NONEXIST`, `NO_PERM`, `AGENT_COMM`.
     pub fn connect(config: Arc<Config>) -> daos_common::Result<Buckets> {
-        let connection = Mutex::new((Instant::now(), Arc::new(Connection::open(&config.pool)?)));
+        let connection = Connection::open(&config.pool)?;
+        // The buckets that exist are served all the same.
+        if let Err(error) = Container::check_props(connection.pool.as_ref().as_ref(), &mut bucket_props(&config)) {
+            tracing::error!(
+                "container_properties: no bucket can be created: {}",
+                daos_cli::printable(&error.to_string())
+            );
+        }
+        let connection = Mutex::new((Instant::now(), Arc::new(connection)));
         Ok(Buckets { config, connection, slots: Mutex::default(), swept: Mutex::default() })
     }
 
@@ -142,8 +157,7 @@ impl Buckets {
         if name.contains(".-") || name.contains("-.") {
             refuse!(InvalidBucketName, "A bucket's name is a host name: no hyphen stands beside a dot.");
         }
-        let mut props = PropList::new();
-        self.config.container_properties.iter().for_each(|(number, value)| props.set_number(*number, *value));
+        let mut props = bucket_props(&self.config);
         props.set_text(co::LABEL, name)?;
         props.set_bytes(co::ACL, &Acl::new(vec![Entry::allow(Principal::Owner, perm::CONT_ALL)])?.to_bytes());
         let (slot, pool) = (self.slot(name), connection.pool.as_ref().as_ref());
