@@ -13,6 +13,7 @@ from collections.abc import Callable
 from .errors import Der, PyDError
 from .library import daos
 from .memory import Memory, Pieces
+from .reasons import explained
 from .structs import ArrayIod, DaosHandle
 
 #: A longer append only reserves its range in the transaction, by writing the last byte.
@@ -57,4 +58,4 @@ def _write(array: int, tx: int, offset: int, address: int, size: int) -> int:
 
 def _check(code: int, path: str) -> None:
     if code != 0:
-        raise OSError(_ERRNOS.get(-code, errno.EIO), str(PyDError("failed to append", code)), path)
+        raise OSError(_ERRNOS.get(-code, errno.EIO), str(PyDError(explained("failed to append", code), code)), path)

@@ -30,4 +30,7 @@ def class_number(name):
     """
     if name in ("0", "OC_UNKNOWN"):
         return 0
-    return ObjClassID[name if name.startswith("OC_") else f"OC_{name}"].value
+    try:
+        return ObjClassID[name if name.startswith("OC_") else f"OC_{name}"].value
+    except KeyError:
+        raise KeyError(f"unknown object class {name!r}; write it like S1, SX, RP_2G1 or EC_4P2GX") from None

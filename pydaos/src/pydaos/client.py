@@ -6,6 +6,7 @@ import weakref
 from . import library
 from .errors import Der, check
 from .library import daos
+from .reasons import reported
 
 
 class DaosClient:
@@ -19,7 +20,8 @@ class DaosClient:
 
     def __new__(cls):
         if cls._instance is None:
-            check(daos.daos_init(), "Failed to initialize DAOS")
+            with reported():
+                check(daos.daos_init(), "Failed to initialize DAOS")
             instance = super().__new__(cls)
             instance.connected = True
             instance._end = weakref.finalize(instance, daos.daos_fini)

@@ -13,6 +13,7 @@ from . import library
 from .errors import check_errno
 from .library import dfs
 from .pool import container_uuid
+from .reasons import reported
 from .structs import DaosHandle
 
 
@@ -24,8 +25,9 @@ class Connection:
         if pool is None or cont is None or "\0" in name:
             raise ValueError(f"the labels or UUIDs of a pool and a container are needed, not {name!r}")
         mount, coh = ctypes.c_void_p(), DaosHandle()
-        check_errno(dfs.dfs_init(), name)
-        code = dfs.dfs_connect(os.fsencode(pool), None, os.fsencode(cont), flags, None, ctypes.byref(mount))
+        with reported():
+            check_errno(dfs.dfs_init(), name)
+            code = dfs.dfs_connect(os.fsencode(pool), None, os.fsencode(cont), flags, None, ctypes.byref(mount))
         if code != 0:
             dfs.dfs_fini()
         check_errno(code, name)

@@ -17,6 +17,7 @@ from .errors import Der, DObjNotFound, InvalidModeError, PyDError, check
 from .library import daos, duns
 from .pickling import refuse
 from .pool import container_uuid
+from .reasons import reported
 from .structs import IOV, Anchor, ContRoots, DaosHandle, DaosObjId, DaosPropertyEntry, DunsAttr, EpochRange
 
 _CONNECT_READ_ONLY = 1  # DAOS_PC_RO: the container's rights alone decide what may be written
@@ -46,7 +47,8 @@ class _Opened:
         self.pool, self.cont = pool, cont
         handle = DaosHandle()
         place = ctypes.byref(handle)
-        code = daos.daos_pool_connect2(pool.encode(), None, _CONNECT_READ_ONLY, place, None, None)
+        with reported():
+            code = daos.daos_pool_connect2(pool.encode(), None, _CONNECT_READ_ONLY, place, None, None)
         check(code, f"failed to connect to pool {pool}")
         poh = handle.cookie
         close_with(self, daos.daos_pool_disconnect, poh, None)
@@ -66,7 +68,8 @@ class _Opened:
             check(daos.daos_cont_query(self.coh, None, props, None), f"failed to query container {self.cont}")
             layout = daos.daos_prop_entry_get(props, _PROP_LAYOUT_TYPE)
             if not layout or DaosPropertyEntry.from_address(layout).dpe_val != _LAYOUT_PYTHON:
-                raise PyDError(f"container {self.cont} is not of type PYTHON", -Der.INVAL)
+                remedy = "create one with `daos container create --type PYTHON`, or use pydaos.dfs for files"
+                raise PyDError(f"container {self.cont} is not of type PYTHON; {remedy}", -Der.INVAL)
             roots = daos.daos_prop_entry_get(props, _PROP_ROOTS)
             address = roots and DaosPropertyEntry.from_address(roots).dpe_val
             root = ContRoots.from_address(address).cr_oids[0] if address else DaosObjId()
@@ -81,7 +84,7 @@ def _resolve(path):
     attributes = DunsAttr()
     code = duns.duns_resolve_path(os.fsencode(path), ctypes.byref(attributes))
     if code != 0:
-        raise OSError(code, "no container behind this path", path)
+        raise OSError(code, "no container behind this path; check it, or use `daos container link`", path)
     try:
         return attributes.da_pool.decode(), attributes.da_cont.decode()
     finally:
@@ -138,7 +141,7 @@ class DCont:
     def _creating(self, name: str, kind: int, cid: str):
         """The identifier of an object that the block fills. The name comes last: nobody finds one that is half made."""
         if name in self:
-            check(-Der.EXIST, f"failed to create {name}")
+            raise PyDError(f"failed to create {name}: it exists already; get() it, or choose another name", -Der.EXIST)
         oid = self._new_oid(_TYPE_ARRAY if kind == _ARRAY else _TYPE_DICTIONARY, cid)
         try:
             yield oid

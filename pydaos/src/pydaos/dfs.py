@@ -20,6 +20,7 @@ from .errors import check_errno as _raise
 from .library import dfs
 from .memory import Memory, Pieces
 from .pickling import refuse
+from .reasons import explained
 from .structs import Anchor, DaosHandle, DaosObjId, Dirent, Stat
 
 _REST_OF_FILE = (1 << 64) - 1  # DFS_MAX_FSIZE
@@ -338,10 +339,12 @@ class DfsFile(io.RawIOBase):
             with self.dfs.parent(path) as (parent, name):
                 arguments = (stat.S_IFREG | mode, flags, oclass, chunk_size, None)
                 code = dfs.dfs_open(self.dfs.handle, parent, name, *arguments, ctypes.byref(made))
+            if code == 0:
+                return made.value
+            why = explained(os.strerror(code), code)
             # EINVAL: a directory, or a symbolic link, which creating does not follow.
             if code != errno.EINVAL or not self.dfs.kind(path, follow=False):
-                _raise(code, path)
-                return made.value
+                raise OSError(code, why, path)
         try:
             node, kind = self.dfs._lookup(path, flags & ~os.O_CREAT)
         except FileNotFoundError:

@@ -4,6 +4,7 @@ import enum
 import os
 
 from .library import daos
+from .reasons import explained
 
 
 class Der(enum.IntEnum):
@@ -53,7 +54,7 @@ class DObjNotFound(Exception):
         self.name = name
 
     def __str__(self):
-        return f"Failed to open '{self.name}'"
+        return f"Failed to open '{self.name}': the container has no such object; list(container) shows the names"
 
 
 class InvalidModeError(ValueError):
@@ -63,10 +64,10 @@ class InvalidModeError(ValueError):
 def check(code, what):
     """Raises PyDError unless the code is 0; `what` says what failed."""
     if code != 0:
-        raise PyDError(what, code)
+        raise PyDError(explained(what, code), code)
 
 
 def check_errno(code: int, path: str) -> None:
     """Raises the OSError of an errno value, unless that is 0."""
     if code != 0:
-        raise OSError(code, os.strerror(code), path)
+        raise OSError(code, explained(os.strerror(code), code), path)

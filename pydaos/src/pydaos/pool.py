@@ -7,6 +7,7 @@ import uuid
 from .client import DaosClient
 from .errors import Der, check
 from .library import daos
+from .reasons import reported
 from .structs import ContInfo, DaosHandle, PoolContInfo
 
 _CONNECT_READ_ONLY = 1  # DAOS_PC_RO
@@ -19,10 +20,11 @@ def list_containers(pool):
     """
     DaosClient()
     handle, count = DaosHandle(), ctypes.c_uint64(0)
-    code = daos.daos_pool_connect2(pool.encode(), None, _CONNECT_READ_ONLY, ctypes.byref(handle), None, None)
+    with reported():
+        code = daos.daos_pool_connect2(pool.encode(), None, _CONNECT_READ_ONLY, ctypes.byref(handle), None, None)
     # DER_INVAL: no pool can have that name.
     if code in (-Der.NONEXIST, -Der.INVAL):
-        raise FileNotFoundError(errno.ENOENT, "no such pool", pool)
+        raise FileNotFoundError(errno.ENOENT, "no such pool; `daos pool list` shows those that exist", pool)
     check(code, f"failed to connect to pool {pool}")
     try:
         check(daos.daos_pool_list_cont(handle.cookie, ctypes.byref(count), None, None), "failed to count containers")

@@ -7,6 +7,7 @@ import threading
 from .. import library
 from ..client import DaosClient
 from ..pickling import refuse
+from ..reasons import reason
 from .daos_cref import IOV, DaosEvent, async_worker
 
 #: Names that scripts use, to functions.
@@ -66,6 +67,12 @@ class DaosApiError(Exception):
     """A function of the C API did not return 0; the message ends with its code."""
 
 
+def failure(what: str, code: int) -> DaosApiError:
+    """The exception for a code that a function has just returned. The reason comes first: scripts read the end."""
+    why = reason(code) or library.daos.d_errdesc(code).decode()
+    return DaosApiError(f"{why}. {what} returned non-zero. RC: {code}")
+
+
 class DaosContext:
     """The C library: the one in the folder `path`, or wherever it is found."""
 
@@ -95,7 +102,7 @@ def call(context, function, arguments, what, cb_func=None, owner=None):
     if cb_func is None:
         code = found(*arguments, None)
         if code != 0:
-            raise DaosApiError(f"{what} returned non-zero. RC: {code}")
+            raise failure(what, code)
         return
     parameters = [*arguments, DaosEvent()]
     threading.Thread(target=async_worker, args=(found, parameters, context, cb_func, owner)).start()
@@ -110,7 +117,7 @@ def handle_to_global(context, function, handle, what):
         glob.iov_buf = ctypes.addressof(content) if glob.iov_buf_len else None
         code = context.get_function(function)(handle, ctypes.byref(glob))
         if code != 0:
-            raise DaosApiError(f"{what} local2global returned non-zero. RC: {code}")
+            raise failure(f"{what} local2global", code)
     return glob.iov_len, glob.iov_buf_len, bytearray(content.raw)
 
 
@@ -121,7 +128,7 @@ def handle_from_global(context, function, above, iov_len, buf_len, buf, what):
     glob = IOV(ctypes.addressof(content), buf_len, iov_len)
     code = context.get_function(function)(*above, glob, ctypes.byref(handle))
     if code != 0:
-        raise DaosApiError(f"{what} global2local returned non-zero. RC: {code}")
+        raise failure(f"{what} global2local", code)
     return handle
 
 

@@ -7,7 +7,7 @@ import os
 
 from ..classes import ObjClassID
 from ..pickling import refuse
-from .context import DaosApiError, call
+from .context import DaosApiError, call, failure
 from .daos_cref import (
     DAOS_TX_NONE,
     IOV,
@@ -126,7 +126,7 @@ class DaosObj:
             self.container.coh, ctypes.byref(self.c_oid), 0, ctypes.c_uint32(number), 0, 0
         )
         if code != 0:
-            raise DaosApiError(f"Object generate oid returned non-zero. RC: {code}")
+            raise failure("Object generate oid", code)
 
     def open(self):
         """Opens it for reading and writing."""
