@@ -25,6 +25,7 @@ from pathlib import Path
 # Lowest first.
 LAYERS = {
     "common/src": "types security data_format props crc32c checksum layout pipeline telemetry uns wire",
+    "common/cli/src": "table progress advice property_help help manual acl pools rdma hardware generate support",
     "engine/vos/src": "types media index store ops dtx maintenance api",
     "engine/datapath/src": "runtime telemetry storage shard xstream io repair files background dtx object rebuild dispatch",
     "engine/src": "node membership process shards rsvc pool_db pool_map container pool service mgmt dispatch engine",
