@@ -1,6 +1,7 @@
-//! Some seeds of the simulator.
+//! Some seeds of the simulator. `make soak` and the `sim` targets run more.
 
 use daos_common::pool_map::ComponentState;
+use daos_seeds::short_or_long;
 use daos_sim::client::Client;
 use daos_sim::run::tell_alone;
 use daos_sim::world::World;
@@ -12,7 +13,7 @@ use std::time::Duration;
 #[test]
 fn stories() {
     // The last one: a target that had been rebuilt was a source while its clock was behind its data.
-    for seed in (1..=12).chain([3068]) {
+    for seed in short_or_long(2..=4, 1..=12).chain([3068]) {
         let outcome = tell_alone(seed, None, None).expect("a world");
         println!("seed {seed}: {outcome:?}");
         assert!(outcome.violations.is_empty(), "seed {seed}");
@@ -28,7 +29,7 @@ fn stories() {
 /// Aim: with ranks that stay dead, all that can be whole again is, and every command of an administrator ends.
 #[test]
 fn lasting_losses() {
-    for seed in 1..=6 {
+    for seed in short_or_long(3..=3, 1..=6) {
         let outcome = daos_sim::losses::tell_alone(seed, None).expect("a world");
         println!("seed {seed}: {outcome:?}");
         assert!(outcome.violations.is_empty() && outcome.faults > 0, "seed {seed}");
@@ -38,7 +39,7 @@ fn lasting_losses() {
 /// Aim: an erasure-coded group that has lost too many shards, one after another, has all its data when they are back.
 #[test]
 fn lost_shards_return() {
-    for seed in 1..=std::env::var("SEEDS").map_or(6, |seeds| seeds.parse().expect("a number")) {
+    for seed in 1..=std::env::var("SEEDS").map_or(short_or_long(3, 6), |seeds| seeds.parse().expect("a number")) {
         let outcome = daos_sim::returns::tell_alone(seed, None).expect("a world");
         assert!(outcome.violations.is_empty() && outcome.answered > 0, "seed {seed}: {outcome:?}");
     }
@@ -109,7 +110,7 @@ fn failing_services() {
 #[test]
 fn caches_stay_right() {
     // In seed 3 the pool map changes while a holder reads the size of a file whose head has moved.
-    for seed in [1, 3] {
+    for seed in short_or_long(3..=3, 1..=3) {
         let outcome = daos_sim::leases::tell_alone(seed, None).expect("a world");
         assert!(outcome.violations.is_empty() && outcome.answered > 1000, "seed {seed}: {outcome:?}");
     }
@@ -119,8 +120,21 @@ fn caches_stay_right() {
 #[test]
 fn background_work_is_invisible() {
     // Under 648 a pool of the older format rebuilds a directory that has never had a key.
-    for seed in [1, 2, 3, 648] {
+    for seed in (1..=short_or_long(1, 3)).chain([648]) {
         let outcome = daos_sim::background::tell_alone(seed, None).expect("a world");
         assert!(outcome.violations.is_empty() && outcome.faults >= 4, "seed {seed}: {outcome:?}");
+    }
+}
+
+/// Aim: each fail point is reached, and a fault there does no harm. `make sim-crossings` tries every fault at each.
+#[cfg(feature = "planted")]
+#[test]
+fn faults_at_fail_points() {
+    for (index, fail_point) in daos_failpoints::FailPoint::ALL.into_iter().enumerate() {
+        let cases = daos_sim::fault_matrix::Case::all().into_iter().filter(|case| case.fail_point() == fail_point);
+        // A prime stride, so that faults, workloads and classes all vary.
+        let case = cases.cycle().nth(7 * index).expect("a case");
+        let outcome = case.tell_alone(None).expect("a world");
+        assert!(outcome.violations.is_empty(), "{case}: {outcome:?}");
     }
 }

@@ -64,6 +64,9 @@ fn steps(more: &[Step]) -> impl Strategy<Value = Vec<(Step, u32)>> {
 }
 
 proptest! {
+    // `make soak` sets the variable.
+    #![proptest_config(ProptestConfig::with_cases(if std::env::var_os("FRESH_SEEDS").is_some() { 1024 } else { 64 }))]
+
     /// Aim: whatever fails, is given up, emptied or added, whoever is read by whatever map has every write; and when all ranks are back
     /// nothing is frozen or lost, and all shards are home again.
     #[test]

@@ -16,6 +16,11 @@ pub fn seed() -> u64 {
     choose(|name| std::env::var(name).ok())
 }
 
+/// The seeds or rounds of a test: `short` in `make test`, `long` in `make soak`.
+pub fn short_or_long<T>(short: T, long: T) -> T {
+    if std::env::var_os("FRESH_SEEDS").is_some() { long } else { short }
+}
+
 fn choose(variable: impl Fn(&str) -> Option<String>) -> u64 {
     match (variable("SEED"), variable("FRESH_SEEDS")) {
         (Some(given), _) => given.parse().expect("SEED is a number"),

@@ -213,7 +213,9 @@ fn local_health() {
 /// is declared dead. All do again when the sides have rejoined.
 #[test]
 fn a_split_suspends_read_leases_before_any_verdict() {
-    for (seed, (engines, side)) in (0..18).zip([(8, 4), (12, 4), (24, 12)].into_iter().cycle()) {
+    for (seed, (engines, side)) in
+        (0..daos_seeds::short_or_long(3, 18)).zip([(8, 4), (12, 4), (24, 12)].into_iter().cycle())
+    {
         let world = World::of(engines, seed, 0);
         let readers = || world.engines.iter().filter(|it| it.swim.lease.generation(it.runtime.now()).is_some()).count();
         world.pass(Duration::from_secs(5), &[]);
