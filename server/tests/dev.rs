@@ -3,15 +3,14 @@
 //!
 //! The other programs have to be built beside daos_server, as `make system` does.
 
+use daos_launcher::waiting::wait_until;
 use daos_server::base::sys;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 const SERVER: &str = env!("CARGO_BIN_EXE_daos_server");
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// `daos_server dev` with a small memory tier and a temporary directory of its own.
 fn dev(temp: &Path, rest: &[&str]) -> Command {
@@ -22,14 +21,8 @@ fn dev(temp: &Path, rest: &[&str]) -> Command {
 }
 
 fn wait(child: &mut Child) -> std::process::ExitStatus {
-    let deadline = Instant::now() + LIMIT;
-    loop {
-        if let Some(status) = child.try_wait().unwrap() {
-            return status;
-        }
-        assert!(Instant::now() < deadline, "daos_server dev didn't end");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_until("daos_server dev has exited", || child.try_wait().unwrap().is_some());
+    child.wait().unwrap()
 }
 
 /// Processes whose command line has `text`.
@@ -47,12 +40,7 @@ fn processes_with(text: &str) -> Vec<String> {
 
 /// Nothing of the system that used `temp` and `memory` is left.
 fn assert_gone(temp: &Path, memory: &Path) {
-    let deadline = Instant::now() + Duration::from_secs(5);
-    let marker = temp.to_str().unwrap();
-    while !processes_with(marker).is_empty() && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    assert_eq!(processes_with(marker), Vec::<String>::new());
+    wait_until("no process is left", || processes_with(temp.to_str().unwrap()).is_empty());
     assert_eq!(fs::read_dir(temp).unwrap().count(), 0, "left in {}", temp.display());
     assert!(!memory.exists(), "left: {}", memory.display());
 }
@@ -130,13 +118,9 @@ fn kept_system_comes_back() {
         // The second time it is killed.
         sys::signal(child.id(), if round == 1 { 9 } else { 2 });
         wait(&mut child);
-        let deadline = Instant::now() + Duration::from_secs(5);
-        while !processes_with(place).is_empty() {
-            assert!(Instant::now() < deadline, "left: {:?}", processes_with(place));
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        wait_until("no process is left", || processes_with(place).is_empty());
     }
-    assert!(pools.windows(2).all(|pair| pair[0] == pair[1]), "{pools:?}");
+    assert!(pools[0].len() == 1 && pools.windows(2).all(|pair| pair[0] == pair[1]), "{pools:?}");
 }
 
 /// Aim: wrong arguments are told at once.

@@ -3,6 +3,7 @@
 use crate::network::{cut, join};
 use crate::system::System;
 use clap::ValueEnum;
+use daos_launcher::Signal;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -70,12 +71,12 @@ impl Fault {
     pub fn happen(&self, system: &System) {
         let signal = |signal| self.hosts.iter().for_each(|host| send(system, *host, signal));
         match self.kind {
-            Kind::Kill => signal(libc::SIGKILL),
+            Kind::Kill => signal(Signal::KILL),
             Kind::Restart => self.hosts.iter().for_each(|host| system.restart(*host)),
             Kind::Stop => {
-                signal(libc::SIGSTOP);
+                signal(Signal::STOP);
                 std::thread::sleep(self.lasts);
-                signal(libc::SIGCONT);
+                signal(Signal::CONT);
             }
             Kind::Partition => {
                 cut(&self.hosts);
@@ -98,7 +99,7 @@ impl Fault {
     fn kill_meanwhile(&self, system: &System, step: usize) {
         let (after, host, pause) = self.kills[step];
         std::thread::sleep(after);
-        send(system, host, libc::SIGKILL);
+        send(system, host, Signal::KILL);
         std::thread::sleep(pause);
     }
 
@@ -112,9 +113,8 @@ impl Fault {
     }
 }
 
-fn send(system: &System, host: usize, signal: i32) {
+fn send(system: &System, host: usize, signal: Signal) {
     if let Some(pid) = system.engine(host) {
-        // SAFETY: a plain system call; the process is one of ours.
-        unsafe { libc::kill(pid, signal) };
+        daos_launcher::signal(pid, signal);
     }
 }

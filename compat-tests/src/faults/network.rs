@@ -44,11 +44,9 @@ pub fn join(hosts: &[usize]) {
     hosts.iter().for_each(|host| ip(&format!("link set port{host} master {INTERFACE}")));
 }
 
-/// A command that runs on a host: there are no other differences than its network.
-pub fn on_host(host: usize, program: &std::path::Path) -> Command {
-    let mut command = Command::new("nsenter");
-    command.arg(format!("--net=/run/netns/host{host}")).arg(program);
-    command
+/// The words before a command that runs on a host: there are no other differences than its network.
+pub fn on_host(host: usize) -> Vec<String> {
+    vec!["nsenter".into(), format!("--net=/run/netns/host{host}")]
 }
 
 fn ip(arguments: &str) {

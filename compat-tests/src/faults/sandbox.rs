@@ -71,19 +71,14 @@ fn enter_namespaces() {
 /// Makes the file systems that show what is inside, and empty ones where programs leave things for everybody.
 pub fn prepare() {
     // Here and not by the process outside, which is to see the folder of the run without the mounts in it.
-    // SAFETY: a plain system call; this process has one thread.
-    let rc = unsafe { libc::unshare(libc::CLONE_NEWNS) };
-    assert!(rc == 0, "a namespace for mounts: {}", std::io::Error::last_os_error());
-    // SAFETY: null pointers stand for what this change doesn't need.
-    let rc = unsafe { libc::mount(null(), c"/".as_ptr(), null(), libc::MS_REC | libc::MS_PRIVATE, null()) };
-    assert!(rc == 0, "private mounts: {}", std::io::Error::last_os_error());
+    daos_launcher::enter_mount_namespace().expect("a namespace for mounts");
     for (kind, place) in [("proc", "/proc"), ("sysfs", "/sys"), ("tmpfs", "/run"), ("tmpfs", "/dev/shm")] {
         mount(kind, Path::new(place));
     }
 }
 
 /// Mounts a file system that needs no device; it goes with the sandbox.
-pub fn mount(kind: &str, place: &Path) {
+fn mount(kind: &str, place: &Path) {
     let text = |bytes: &[u8]| CString::new(bytes).expect("no NUL");
     let (kind, place) = (text(kind.as_bytes()), text(place.as_os_str().as_bytes()));
     // SAFETY: the strings live through the call.

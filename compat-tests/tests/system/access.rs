@@ -3,8 +3,9 @@
 //!
 //! Each user is a process of its own with a user id of its own, which daos_agent vouches for by `client_user_map`.
 
-use crate::harness::{System, stage, text};
+use crate::harness::{System, is_root, stage, text};
 use daos_common::hex;
+use daos_launcher::Daemon;
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -25,13 +26,13 @@ const PEOPLE: [(&str, u32, &[&str]); 6] = [
 ];
 /// An entry of each kind.
 const KINDS: [&str; 5] = ["OWNER@", "GROUP@", "cid@", "guests@", "EVERYONE@"];
-/// How long daos_agent may take to listen.
+/// How long a condition is waited for.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A system whose users are those above.
 struct World {
     people: Vec<Person>,
-    agent: Child,
+    _agent: Daemon,
     folder: TempDir,
     system: System,
 }
@@ -46,7 +47,10 @@ struct Person {
 }
 
 impl World {
-    fn new() -> World {
+    fn new() -> Option<World> {
+        if !is_root("only root can act as other users") {
+            return None;
+        }
         let system = System::start(&["--size", "512M", "--data-size", "0"]);
         system.tool("dmg", &["pool", "destroy", "dev", "--recursive", "--force"]);
         // Every user must be able to read it.
@@ -58,7 +62,7 @@ impl World {
         fs::copy(env!("CARGO_BIN_EXE_access-probe"), folder.path().join("probe")).expect("the probe");
         let agent = start_agent(&system, folder.path());
         let people = PEOPLE.iter().map(|(name, uid, groups)| Person::new(folder.path(), name, *uid, groups)).collect();
-        World { people, agent, folder, system }
+        Some(World { people, _agent: agent, folder, system })
     }
 
     fn person(&mut self, name: &str) -> &mut Person {
@@ -84,7 +88,7 @@ impl World {
 
 impl Drop for World {
     fn drop(&mut self) {
-        for child in self.people.iter_mut().map(|person| &mut person.process).chain([&mut self.agent]) {
+        for child in self.people.iter_mut().map(|person| &mut person.process) {
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -92,7 +96,7 @@ impl Drop for World {
 }
 
 /// Starts an agent like the system's own that knows the users.
-fn start_agent(system: &System, folder: &Path) -> Child {
+fn start_agent(system: &System, folder: &Path) -> Daemon {
     let mut config = fs::read_to_string(system.dir().join("daos_agent.yml")).expect("the agent's configuration");
     config.push_str("\ncredential_config:\n  client_user_map:\n");
     for (name, uid, groups) in PEOPLE {
@@ -103,13 +107,9 @@ fn start_agent(system: &System, folder: &Path) -> Child {
     let (file, run) = (folder.join("agent.yml"), folder.join("run"));
     fs::write(&file, config).expect("a file");
     let mut command = system.command(stage().join("bin/daos_agent"));
-    command.arg("-o").arg(&file).arg("-s").arg(&run).arg("-l").arg(folder.join("agent.log")).stdout(Stdio::null());
-    let agent = command.spawn().expect("daos_agent runs");
-    let started = Instant::now();
-    while !run.join("daos_agent.sock").exists() {
-        assert!(started.elapsed() < LIMIT, "daos_agent does not listen");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    command.arg("-o").arg(&file).arg("-s").arg(&run).arg("-l").arg(folder.join("agent.log"));
+    let mut agent = Daemon::start(&mut command, &system.path("other_agent.out"));
+    agent.wait_until("the agent listens", || run.join("daos_agent.sock").exists());
     agent
 }
 
@@ -119,7 +119,7 @@ impl Person {
         command.uid(uid).gid(uid).env_clear().current_dir("/");
         command.env("LD_LIBRARY_PATH", folder).env("DAOS_AGENT_DRPC_DIR", folder.join("run"));
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = command.spawn().expect("the probe runs: this test needs root");
+        let mut process = command.spawn().expect("the probe runs");
         let tell = process.stdin.take().expect("piped");
         let hear = BufReader::new(process.stdout.take().expect("piped"));
         Person { name, groups, process, tell, hear }
@@ -197,7 +197,7 @@ fn lists(letters: &[&'static str], some: &'static str, more: &'static str) -> Ve
 /// Aim: each permission of a pool lets each kind of user do what it says, and nothing else.
 #[test]
 fn rights_on_pools() {
-    let mut world = World::new();
+    let Some(mut world) = World::new() else { return };
     world.make_pool("tank", &Acl(vec![("zoe@", "rw")]));
     let zoe = world.person("zoe");
     zoe.must("connect write tank");
@@ -239,7 +239,7 @@ fn rights_on_pools() {
 /// change the list.
 #[test]
 fn rights_on_containers() {
-    let mut world = World::new();
+    let Some(mut world) = World::new() else { return };
     // All may have containers open for writing, none may delete those of others by the pool's word.
     world.make_pool("tank", &Acl(vec![("EVERYONE@", "rc")]));
     for person in &mut world.people {
@@ -312,7 +312,7 @@ fn new_vault(ann: &mut Person) -> String {
 /// Aim: a handle from another process is good for what it was opened for, and for nothing when anything in it was changed.
 #[test]
 fn forged_handles() {
-    let mut world = World::new();
+    let Some(mut world) = World::new() else { return };
     let nobody_else = Acl(vec![("OWNER@", "rw")]);
     world.make_pool("tank", &nobody_else);
     world.make_pool("pond", &Acl(vec![("eve@", "rw")]));
@@ -402,7 +402,7 @@ impl Blob {
 /// Aim: what a killed process had open, even exclusively, is free again within seconds.
 #[test]
 fn handles_of_the_dead() {
-    let mut world = World::new();
+    let Some(mut world) = World::new() else { return };
     world.make_pool("tank", &Acl(vec![("OWNER@", "rw"), ("bob@", "rw")]));
     let ann = world.person("ann");
     ann.must("connect exclusive tank");

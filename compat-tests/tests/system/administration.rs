@@ -2,7 +2,6 @@
 
 use crate::engines::Engines;
 use crate::harness::{text, tree};
-use crate::membership::rank_of;
 use crate::moves::{check, query, settled, write};
 use daos_compat_tests::waiting::Waiting;
 use std::collections::BTreeSet;
@@ -18,8 +17,8 @@ fn refused(system: &Engines, arguments: &[&str], code: &str) {
 /// logs are in the folder and in the archive; a stopped system is erased, and its hosts begin anew.
 #[test]
 fn a_system_from_logs_to_its_end() {
-    let system = Engines::start(2);
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "512M"]);
+    let system = Engines::start_with_data_tier(2);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "128M"]);
     assert!(system.said("dmg", &["server-version"]).contains("DAOS Control Server v"));
     let networks = system.said("dmg", &["network", "scan", "--provider", "ofi+tcp"]);
     assert!(networks.contains("ofi+tcp") && networks.contains("lo"), "{networks}");
@@ -35,7 +34,7 @@ fn a_system_from_logs_to_its_end() {
     // These servers format what isn't formatted.
     system.wait_for("a new system", || system.states() == "0-1 Joined");
     assert!(!system.said("dmg", &["pool", "list"]).contains("tank"));
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "512M"]);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "128M"]);
 }
 
 fn logs_as_told(system: &Engines) {
@@ -62,9 +61,8 @@ fn logs_as_told(system: &Engines) {
 }
 
 fn metrics_of_engines(system: &Engines) {
-    let port =
-        system.read("server.yml").lines().find_map(|line| line.strip_prefix("telemetry_port: ").map(str::to_owned));
-    let place = ["--host", "127.0.0.1", "--port", &port.expect("a port")];
+    let port = system.hosts[0].config["telemetry_port"].to_string();
+    let place = ["--host", "127.0.0.1", "--port", &port];
     let listed = system.said("dmg", &[&["telemetry", "metrics", "list"][..], &place].concat());
     assert!(listed.contains("engine_io_latency_update_mean"), "{listed}");
     assert!(listed.contains("engine_io_ops_update_latency") && listed.contains("histogram"), "{listed}");
@@ -77,7 +75,7 @@ fn metrics_of_engines(system: &Engines) {
     let values = said["response"]["metric_sets"][0]["metrics"].as_array().expect("metrics");
     for index in 0..2 {
         let pid = f64::from(system.engine(index).expect("it runs"));
-        let rank = rank_of(system, index).to_string();
+        let rank = system.rank(index).to_string();
         let is_it = |value: &serde_json::Value| value["labels"]["rank"] == rank.as_str() && value["value"] == pid;
         assert!(values.iter().any(is_it), "rank {rank} is process {pid}: {said}");
     }
@@ -138,8 +136,8 @@ fn collected(system: &Engines) {
 /// storage was lost takes its old rank, and has all data of its pool again, from which it can be read.
 #[test]
 fn lost_storage_is_replaced() {
-    let system = Engines::start(3);
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "512M", "--nsvc", "1"]);
+    let system = Engines::start_with_data_tier(3);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "128M", "--nsvc", "1"]);
     system
         .said("daos", &["container", "create", "tank", "safe", "--type", "POSIX", "--properties", "rd_fac:1,rd_lvl:1"]);
     let all = query(&system)["total_targets"].as_u64().expect("a number");
@@ -147,10 +145,10 @@ fn lost_storage_is_replaced() {
 
     // Engine 0 has the system's database, and one has the pool's service.
     let leader = query(&system)["svc_ldr"].as_u64().expect("a rank");
-    let has_service = |index: &usize| u64::from(rank_of(&system, *index)) == leader;
+    let has_service = |index: &usize| u64::from(system.rank(*index)) == leader;
     let index = (1..3).find(|index| !has_service(index)).expect("another engine");
     let other = (0..3).find(|other| *other != index && !has_service(other)).expect("one more");
-    let [rank, other] = [index, other].map(|index| rank_of(&system, index).to_string());
+    let [rank, other] = [index, other].map(|index| system.rank(index).to_string());
     system.said("dmg", &["system", "set-prop", "self_heal:none"]);
     system.said("dmg", &["system", "stop", "--force", "--ranks", &rank]);
     std::thread::sleep(std::time::Duration::from_secs(15));
@@ -168,7 +166,7 @@ fn lost_storage_is_replaced() {
     std::fs::remove_file(system.path(&format!("bdev{index}"))).expect("removed");
     system.said("dmg", &["storage", "format", "--replace"]);
     system.wait_for("all joined", || system.states() == "0-2 Joined");
-    system.wait_for("it has its rank again", || rank_of(&system, index).to_string() == rank);
+    system.wait_for("it has its rank again", || system.rank(index).to_string() == rank);
     system.said("dmg", &["pool", "reintegrate", "tank", "--ranks", &rank]);
     settled(&system, all);
 

@@ -1,6 +1,8 @@
 //! Bad input and bad luck: each gets the proper code or a clear message, promptly, and loses nothing.
 
-use crate::harness::{System, compile, stage, text, tree};
+use crate::harness::{Stopped, System, compile, stage, text, tree};
+use daos_launcher::waiting::wait_until;
+use daos_launcher::{Service, config};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -83,31 +85,13 @@ fn agent_of_another_system() {
     let probe = probe(&system);
     let runtime = system.dir().join("a2");
     std::fs::create_dir(&runtime).expect("a folder");
-    let original = std::fs::read_to_string(find(system.dir(), "daos_agent.yml")).expect("the agent's configuration");
-    let mut changed: String = original
-        .lines()
-        .filter(|line| !line.starts_with("name:") && !line.starts_with("runtime_dir:"))
-        .map(|line| format!("{line}\n"))
-        .collect();
-    changed.push_str(&format!("name: elsewhere\nruntime_dir: {}\n", runtime.display()));
-    let config = runtime.join("agent.yml");
-    std::fs::write(&config, changed).expect("written");
-    let mut agent = system
-        .command(stage().join("bin/daos_agent"))
-        .arg("-o")
-        .arg(&config)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("it runs");
-    let socket = runtime.join("daos_agent.sock");
-    let started = Instant::now();
-    while !socket.exists() && started.elapsed() < PROMPT {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    let mut changed = config::parse(&system.read("daos_agent.yml"));
+    changed["name"] = "elsewhere".into();
+    changed["runtime_dir"] = serde_json::json!(runtime);
+    let agent = Service::new("daos_agent", system.path("other_agent.yml"), changed);
+    agent.start();
+    wait_until("the agent listens", || runtime.join("daos_agent.sock").exists());
     let output = promptly(system.command(&probe).env("DAOS_AGENT_DRPC_DIR", &runtime));
-    let _ = agent.kill();
-    let _ = agent.wait();
     let code = step(&output, "pool").or(step(&output, "init"));
     assert!(matches!(code, Some(-2038 | -1003)), "{code:?}: {}{}", text(&output.stdout), text(&output.stderr));
 }
@@ -118,16 +102,10 @@ fn dead_engine() {
     let system = System::start(&[]);
     let probe = probe(&system);
     // Stopped, the server restarts nothing; the agent still answers from what it knows.
-    for pid in system.processes("daos_server") {
-        // SAFETY: a plain system call.
-        unsafe { libc::kill(pid, libc::SIGSTOP) };
-    }
+    let server = Stopped::new(system.processes("daos_server")[0]);
     system.engines().into_iter().for_each(crate::harness::kill);
     let output = promptly(&mut system.command(&probe));
-    for pid in system.processes("daos_server") {
-        // SAFETY: a plain system call.
-        unsafe { libc::kill(pid, libc::SIGCONT) };
-    }
+    drop(server);
     let code = step(&output, "pool").or(step(&output, "init"));
     assert!(matches!(code, Some(-1006 | -1011)), "{code:?}: {}{}", text(&output.stdout), text(&output.stderr));
 }
@@ -158,27 +136,21 @@ fn damaged_store() {
         let file = find(system.dir(), "vos-0");
         let old = system.engines();
         // The file changes while no engine has it: the server is held until that is done.
-        for pid in system.processes("daos_server") {
-            // SAFETY: a plain system call.
-            unsafe { libc::kill(pid, libc::SIGSTOP) };
-        }
+        let server = Stopped::new(system.processes("daos_server")[0]);
         old.iter().copied().for_each(crate::harness::kill);
-        std::thread::sleep(Duration::from_millis(100));
+        wait_until("the engine has exited", || system.engines().is_empty());
         let store = std::fs::OpenOptions::new().write(true).open(&file).expect("the store's file");
         match damage {
             "truncate" => store.set_len(8192).expect("cut"),
             _ => std::os::unix::fs::FileExt::write_all_at(&store, &[0x5a; 65536], 0).expect("written"),
         }
         drop(store);
-        for pid in system.processes("daos_server") {
-            // SAFETY: a plain system call.
-            unsafe { libc::kill(pid, libc::SIGCONT) };
-        }
+        drop(server);
         system.wait_for_new_engine(&old, Duration::from_secs(30)).expect("the engine comes back");
         let output = promptly(&mut system.command(&probe));
         let results = ["pool", "cont", "update", "fetch"].map(|name| step(&output, name).unwrap_or(-1));
         assert!(results.iter().any(|code| *code != 0), "{damage}: nothing failed: {}", text(&output.stdout));
-        let logs = logs(system.dir());
+        let logs = system.logs();
         assert!(logs.contains("vos-0"), "{damage}: no log names the file:\n{logs}");
     }
 }
@@ -241,21 +213,4 @@ fn find(dir: &Path, name: &str) -> PathBuf {
         }
     }
     panic!("no {name} below {}", dir.display());
-}
-
-/// All logs of a system, one after another.
-pub fn logs(dir: &Path) -> String {
-    let mut all = String::new();
-    let mut folders = vec![dir.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(&folder).into_iter().flatten().flatten() {
-            let path = entry.path();
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "log") {
-                all.push_str(&std::fs::read_to_string(&path).unwrap_or_default());
-            }
-        }
-    }
-    all
 }

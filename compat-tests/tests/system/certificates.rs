@@ -8,7 +8,7 @@ use crate::harness::text;
 #[test]
 fn secured_system() {
     let system = Engines::start_secured(2);
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "512M"]);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "128M"]);
     system.said("daos", &["container", "create", "tank", "posix", "--type", "POSIX"]);
     system.said("dmg", &["pool", "query", "tank"]);
     let log = system.read("server.log");
@@ -38,7 +38,7 @@ fn secured_system() {
 #[test]
 fn renewal() {
     let system = Engines::start_secured(2);
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "512M"]);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "128M"]);
     system.said("daos_server", &["certs", "generate", &system.path("new").display().to_string()]);
     let (installed, new) = (system.path("daosCA/certs"), |name: &str| system.read(&format!("new/daosCA/certs/{name}")));
     let old = |name: &str| system.read(&format!("daosCA/certs/{name}"));

@@ -13,8 +13,8 @@ use std::path::PathBuf;
 /// A dry run changes nothing. Clients are kept out meanwhile, and get at everything afterwards.
 #[test]
 fn what_does_not_agree_is_found_and_mended() {
-    let mut system = Engines::start(3);
-    damage(&mut system);
+    let system = Engines::start(3);
+    damage(&system);
     let refused = system.tool("dmg", &["check", "enable"]);
     assert!(text(&refused.stderr).contains("dmg system stop"), "{}", text(&refused.stderr));
     system.said("dmg", &["system", "stop"]);
@@ -53,8 +53,8 @@ fn what_does_not_agree_is_found_and_mended() {
 
 /// Leaves a system in which `pond` has another label than it says itself, and a part of a container that was destroyed; and `tank` isn't
 /// known, has nothing on one rank, and one replica of three of its service.
-fn damage(system: &mut Engines) {
-    system.said("dmg", &["pool", "create", "pond", "--scm-size", "256M"]);
+fn damage(system: &Engines) {
+    system.said("dmg", &["pool", "create", "pond", "--scm-size", "128M"]);
     system.said("daos", &["container", "create", "pond", "doomed", "--type", "POSIX"]);
     let file = system.path("server.yml").display().to_string();
     system.said("daos", &["filesystem", "copy", "--src", &file, "--dst", "daos://pond/doomed/file"]);
@@ -73,7 +73,7 @@ fn damage(system: &mut Engines) {
     });
     system.said("daos", &["container", "destroy", "pond", "doomed"]);
     system.said("dmg", &["pool", "set-prop", "pond", "label:lake"]);
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "512M", "--nsvc", "3"]);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "128M", "--nsvc", "3"]);
     system
         .said("daos", &["container", "create", "tank", "safe", "--type", "POSIX", "--properties", "rd_fac:1,rd_lvl:1"]);
     moves::write(system, "safe", "file", 3);

@@ -1,6 +1,6 @@
 //! `daos filesystem copy` and paths that stand for containers, on a running system.
 
-use crate::harness::{System, text};
+use crate::harness::{System, is_root, text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, FileTimes, Permissions};
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
@@ -192,6 +192,9 @@ fn as_cp_keeps_it() {
         mknod null c 1 3 && truncate -s 1T image && echo end >>image && truncate -s 2T image && touch -d 1960-01-01 d";
     const SHOW: &str = r"find . -printf '%p %y %m %U:%G %n %T@ %l\n' -type f -printf '%p %s\n' | sort; stat -c %t:%T null;
         dd if=image skip=1T count=4 iflag=skip_bytes,count_bytes status=none; [ $(stat -c %b image) -lt 100 ]";
+    if !is_root("only root makes device files") {
+        return;
+    }
     let system = System::start_in_memory(&[]);
     let directory = tempfile::tempdir().expect("a directory");
     let shell = |script: &str| {

@@ -2,7 +2,9 @@
 //!
 //! Where the machine has no /dev/fuse these tests say so, and fail under `CI=true`.
 
-use crate::harness::{System, cannot_run, kill, processes, text};
+use crate::harness::{System, cannot_run, is_root, kill, processes, text};
+use daos_launcher::unmount;
+pub use daos_launcher::waiting::wait_until;
 use std::ffi::CString;
 use std::fs::{self, File, TryLockError};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -10,10 +12,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
-
-/// How long anything may take on a loaded machine.
-const LIMIT: Duration = Duration::from_secs(120);
+use std::time::Duration;
 
 /// A mount of the system's container; unmounted when this drops.
 pub struct Mount {
@@ -63,9 +62,7 @@ impl Mount {
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        let path = c_path(&self.folder);
-        // SAFETY: a plain system call on a live text; an error means that nothing is mounted any more.
-        unsafe { libc::umount2(path.as_ptr(), libc::MNT_DETACH) };
+        unmount(&self.folder);
     }
 }
 
@@ -75,19 +72,19 @@ fn c_path(path: &Path) -> CString {
 
 /// Whether this machine can mount; says so if not.
 pub fn there_is_fuse() -> bool {
-    let there = Path::new("/dev/fuse").exists();
-    if !there {
-        cannot_run("this machine has no /dev/fuse");
-    }
-    there
+    let device = File::options().read(true).write(true).open("/dev/fuse");
+    device.inspect_err(|error| cannot_run(&format!("/dev/fuse: {error}"))).is_ok()
 }
 
-pub fn wait_until(what: &str, mut done: impl FnMut() -> bool) {
-    let started = Instant::now();
-    while !done() {
-        assert!(started.elapsed() < LIMIT, "{what} did not happen");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+/// Whether this test can mount for all users, and act as them; says so if not.
+pub fn there_is_multi_user_fuse() -> bool {
+    there_is_fuse() && is_root("only root mounts for other users")
+}
+
+/// Gives this thread and its children mounts of their own, which end with them; says so if that can't be.
+pub fn there_are_private_mounts() -> bool {
+    let entered = daos_launcher::enter_mount_namespace();
+    entered.inspect_err(|error| cannot_run(&format!("no mount namespace: {error}"))).is_ok() && there_is_fuse()
 }
 
 /// The errno of a failed system call that returned `rc`; 0 if it did not fail.
@@ -114,7 +111,7 @@ fn lock_range(file: &File, kind: i32, start: i64, length: i64) -> i32 {
 /// renames know their flags, holes keep the size, large folders list whole while they are emptied.
 #[test]
 fn mounts_are_file_systems() {
-    if !there_is_fuse() {
+    if !there_is_multi_user_fuse() {
         return;
     }
     let system = System::start(&[]);
@@ -256,9 +253,7 @@ fn mounts_end() {
             // SAFETY: a plain system call.
             unsafe { libc::kill(process, libc::SIGTERM) };
         } else {
-            let path = c_path(&mount.folder);
-            // SAFETY: a plain system call on a live text.
-            assert_eq!(errno(unsafe { libc::umount2(path.as_ptr(), 0) }), 0);
+            assert!(system.command("umount").arg(&mount.folder).status().expect("umount runs").success());
         }
         wait_until("the end of dfuse", || !Path::new(&format!("/proc/{process}/exe")).exists());
         assert!(!mount.is_mounted());

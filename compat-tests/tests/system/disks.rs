@@ -3,6 +3,7 @@
 use crate::engines::Engines;
 use crate::harness::{cannot_run, text};
 use daos_compat_tests::waiting::Waiting;
+use daos_launcher::{Directory, config};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::process::Command;
 
@@ -43,7 +44,10 @@ fn claimed_and_discarded() {
     let Some(disk) = Disk::new() else { return cannot_run("losetup can't make a loop device") };
     let mounted = disk.claim().expect("nobody uses it");
     mounted.write_all_at(&vec![7; 64 << 20], 0).and_then(|()| mounted.sync_all()).expect("written");
-    let system = Engines::start_on_device(&disk.device);
+    let mut system = Engines::new(Directory::in_memory(), &[1]);
+    let tier = serde_json::json!({"class": "kdev", "bdev_list": [disk.device]});
+    config::add_tier(&mut system.hosts[0].config["engines"][0], tier);
+    system.boot_unformatted();
     let refused = system.tool("dmg", &["storage", "format", "--force"]);
     let said = text(&refused.stdout) + &text(&refused.stderr);
     assert!(!refused.status.success() && said.contains(&disk.device) && said.contains("mounted"), "{said}");

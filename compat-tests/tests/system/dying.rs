@@ -19,7 +19,7 @@ fn dying_clients_leave_nothing_half_done() {
     let seed = daos_seeds::seed().to_string();
     println!("seed {seed}");
     let system = Engines::start(2);
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "1G"]);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "256M"]);
     let program = compile(&tree().join("compat-tests/c/tx/dying.c"), &LIBRARIES, &system.path(""));
     // A container that nobody dies in is the measure.
     use_container(&system, &program, ["0", &seed]);

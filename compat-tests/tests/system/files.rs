@@ -1,6 +1,6 @@
 //! The file system beyond the C API (`src/files`), each check on a system of its own.
 
-use crate::harness::{System, text};
+use crate::harness::{System, metrics_numbers, text};
 
 fn holds(check: &str) {
     holds_on(&System::start(&[]), check);
@@ -69,15 +69,16 @@ fn thin_listings() {
 /// Runs a check that counts requests, on three engines with so many targets each.
 fn counts_hold(check: &str, targets: &str) {
     let system = System::start_in_memory(&["--engines", "3", "--targets", targets, "--size", "768M"]);
-    let status = system.command(env!("CARGO_BIN_EXE_file-checks")).arg(check).args(system.metrics_numbers()).status();
+    let status = system.command(env!("CARGO_BIN_EXE_file-checks")).arg(check).args(metrics_numbers(&system)).status();
     assert!(status.expect("it runs").success());
 }
 
-/// Aim: operations on a small file take the same few RPCs on 3 targets and on 48, in new and in classic containers.
+/// Aim: operations on a small file take the same few RPCs on 48 targets as on 3 (`make soak`), in new and in classic containers.
 #[test]
 fn small_files_cost_the_same_in_any_pool() {
-    counts_hold("rpcs", "1");
-    counts_hold("rpcs", "16");
+    for targets in daos_seeds::short_or_long(&["16"][..], &["1", "16"]) {
+        counts_hold("rpcs", targets);
+    }
 }
 
 /// Aim: without a hint, a large file and the small files of a large directory spread over the pool.

@@ -2,9 +2,10 @@
 //! send a byte a second, some that ask and don't read. Who works goes on, who comes gets in, and nothing stays behind.
 
 use crate::engines::{Engines, LIBRARIES};
-use crate::harness::{compile, text, tree};
+use crate::harness::{cannot_run, compile, text, tree};
 use daos_compat_tests::waiting::Waiting;
 use rustix::net::{AddressFamily, SendFlags, SocketAddrUnix, SocketType, connect, send, socket};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{BufRead, BufReader};
 use std::net::TcpStream;
 use std::os::fd::OwnedFd;
@@ -61,7 +62,7 @@ impl Drop for Over<'_> {
 }
 
 /// Descriptors and KiB of memory of a process.
-fn used(pid: u32) -> [usize; 2] {
+fn used(pid: i32) -> [usize; 2] {
     let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd")).expect("it runs").count();
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
     let memory = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next()?.parse().ok());
@@ -92,7 +93,7 @@ fn hold(words: &Words, open: &impl Fn() -> OwnedFd, made: &AtomicUsize, over: &A
 }
 
 /// Floods one listener of a system with a client at work.
-fn flood(system: &Engines, what: &str, daemon: u32, words: &Words, open: impl Fn() -> OwnedFd + Sync) {
+fn flood(system: &Engines, what: &str, daemon: i32, words: &Words, open: impl Fn() -> OwnedFd + Sync) {
     let records = compile(&tree().join("compat-tests/c/records.c"), &LIBRARIES, &system.path(""));
     let mut client = system.command(&records);
     let mut client = client.args(["write", "1"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it runs");
@@ -133,10 +134,17 @@ fn flood(system: &Engines, what: &str, daemon: u32, words: &Words, open: impl Fn
         loop {
             let is_whole = made.load(Ordering::Relaxed) == FLOOD;
             timed("dmg system query", &|| {
-                let output = system.tool("dmg", &["system", "query"]);
-                // While the flood arrives faster than a slow host accepts it, the kernel drops the SYNs of all.
-                let was_dropped = !is_whole && text(&output.stderr).contains("deadline has elapsed");
-                assert!(output.status.success() || was_dropped, "{}", text(&output.stderr));
+                // While the flood arrives faster than a slow host accepts it, the kernel drops the SYNs of all; and the last of it
+                // waits in the backlog. These attempts end long before the server closes idle connections.
+                for attempt in 1..=3 {
+                    let output = system.tool("dmg", &["system", "query"]);
+                    let said = text(&output.stderr);
+                    let timed_out = said.contains("deadline has elapsed") || said.contains("timed out");
+                    if output.status.success() || (timed_out && !is_whole) {
+                        break;
+                    }
+                    assert!(timed_out && attempt < 3, "{said}");
+                }
             });
             timed("a new client", &|| {
                 let output = system.command(&records).arg("verify").arg(&acked).output().expect("it runs");
@@ -166,16 +174,19 @@ fn flood(system: &Engines, what: &str, daemon: u32, words: &Words, open: impl Fn
 }
 
 fn flood_both(system: &Engines) {
+    // A login shell's soft limit is 1,024.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if maximum.is_some_and(|maximum| maximum < FLOOD as u64 + 100) {
+        return cannot_run("the hard limit on descriptors is too low for a flood");
+    }
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("the soft limit is raised");
     system.said("dmg", &["pool", "create", "tank", "--scm-size", "512M"]);
     system.said("daos", &["container", "create", "tank", "posix", "--type", "POSIX"]);
-    let [server, agent] = system.daemons();
-    let hosts = system.read("control.yml");
-    let port = hosts.lines().find_map(|line| line.strip_prefix("port: ")?.parse::<u16>().ok()).expect("a port");
-    flood(system, "control port", server, &of_port(), || {
-        TcpStream::connect(("127.0.0.1", port)).expect("accepted").into()
-    });
+    let server = &system.hosts[0];
+    let control = daos_launcher::config::address(&server.config);
+    flood(system, "control port", server.pid(), &of_port(), || TcpStream::connect(&control).expect("accepted").into());
     let address = SocketAddrUnix::new(system.path("run/daos_agent.sock")).expect("short");
-    flood(system, "agent's socket", agent, &of_socket(), || {
+    flood(system, "agent's socket", system.agent.pid(), &of_socket(), || {
         let stream = socket(AddressFamily::UNIX, SocketType::SEQPACKET, None).expect("a socket");
         connect(&stream, &address).expect("accepted");
         stream

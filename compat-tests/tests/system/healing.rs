@@ -8,10 +8,7 @@ use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::time::Duration;
 
-/// How long anything waited for may take on a loaded machine.
-const LIMIT: Duration = Duration::from_secs(150);
 const FILES: usize = 12;
 
 /// A system whose pool `dev` is on all ranks.
@@ -91,9 +88,6 @@ impl Site {
 }
 
 impl Waiting for Site {
-    const LIMIT: Duration = LIMIT;
-    const PAUSE: Duration = Duration::from_millis(200);
-
     fn diagnosis(&self) -> String {
         self.query().to_string()
     }

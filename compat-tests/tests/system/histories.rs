@@ -26,7 +26,7 @@ fn histories_are_serialisable() {
     let seconds = std::env::var("DAOS_TX_SECONDS").ok().and_then(|value| value.parse().ok()).unwrap_or(6);
     println!("seed {seed}, {seconds} s");
     let system = Engines::start(2);
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "1G"]);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "256M"]);
     system.said("daos", &["container", "create", "tank", "posix"]);
     let program = compile(&tree().join("compat-tests/c/tx/histories.c"), &LIBRARIES, &system.path(""));
     let init = system.command(&program).arg("init").output().expect("it runs");
@@ -43,6 +43,13 @@ fn histories_are_serialisable() {
         })
         .collect();
     kill_engines(&system, Duration::from_secs(seconds), seed);
+    // On a loaded machine those seconds may hold too few transactions.
+    system.wait_for("enough has committed", || {
+        let all: String = (0..PROCESSES).map(|process| system.read(&format!("history{process}"))).collect();
+        let of_kind = |kind: char| all.lines().filter(move |line| line.starts_with(kind));
+        let committed = |kind| of_kind(kind).filter(|line| line.split(' ').nth(2) == Some("o")).count();
+        committed('L') > 100 && committed('B') > 10 && of_kind('S').count() > 5
+    });
     workers.iter_mut().for_each(|worker| drop(worker.stdin.take()));
     let deadline = Instant::now() + END_LIMIT;
     for worker in &mut workers {

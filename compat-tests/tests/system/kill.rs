@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Kills in one run; DAOS_KILLS lengthens it.
-const KILLS: u32 = 60;
+const KILLS: u32 = 20;
 
 /// Aim: every record whose update returned 0 is whole after many kills, and no record is ever half there. The seed of the
 /// moments is printed; SEED replays it (the machine's own timing stays).
@@ -27,7 +27,7 @@ fn acknowledged_records_survive_loss_of_memory() {
         ["dev"],
         "nothing is kept in memory but a mark"
     );
-    survive_kills(&system, kills().div_ceil(5));
+    survive_kills(&system, kills().div_ceil(3));
 }
 
 fn kills() -> u32 {

@@ -1,4 +1,4 @@
-//! System tests: real daemons started by `daos_server dev`, real clients, from the staged programs and libraries.
+//! System tests: real daemons started by `daos-launcher`, real clients, from the staged programs and libraries.
 //!
 //! `make system` sets DAOS_STAGE to the stage; without it the tests say so and fail.
 
@@ -16,6 +16,7 @@ mod completion;
 mod contract;
 mod copy;
 mod csi;
+mod dev_systems;
 mod devices;
 mod dfuse;
 mod disks;
@@ -32,6 +33,7 @@ mod fork;
 mod harness;
 mod healing;
 mod histories;
+mod hosts;
 mod kill;
 mod libfabric;
 mod lost_data;
@@ -39,6 +41,7 @@ mod management;
 mod membership;
 mod messages;
 mod methods;
+mod mistakes;
 mod models;
 mod mount_conventions;
 mod mount_costs;

@@ -2,125 +2,39 @@
 //!
 //! `DAOS_LEADER_KILLS`: how often; 3 without.
 
-use crate::harness::{stage, text};
-use daos_compat_tests::waiting::Waiting;
+use daos_launcher::waiting::Waiting;
+use daos_launcher::{Cluster, Directory, Service, Signal, config, signal};
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::ops::Deref;
+use std::process::Output;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
 
 const REPLICAS: usize = 3;
 /// Length of a UUID as text; nothing else in a memory tier has such a name.
 const UUID_LENGTH: usize = 36;
-/// How long anything waited for may take on a loaded machine.
-const LIMIT: Duration = Duration::from_secs(120);
 
-/// The servers, in a folder of their own.
-struct Servers {
-    dir: TempDir,
-    ports: Vec<u16>,
-    running: Mutex<Vec<Child>>,
-}
+/// Three hosts with one target each.
+struct Servers(Cluster);
 
 impl Servers {
     fn start() -> Servers {
-        let dir = tempfile::Builder::new().prefix("daos").tempdir_in("/tmp").expect("a temporary folder");
-        // Held until all are known, so that they differ.
-        let held: Vec<_> =
-            (0..2 * REPLICAS).map(|_| std::net::TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let ports: Vec<u16> = held.iter().map(|listener| listener.local_addr().expect("bound").port()).collect();
-        drop(held);
-        let servers = Servers { dir, ports, running: Mutex::default() };
-        let control = format!(
-            "name: daos_server\nport: {}\nhostlist: [{}]\ntransport_config:\n  allow_insecure: true\n",
-            servers.ports[0],
-            servers.replicas()
-        );
-        std::fs::write(servers.path("control.yml"), control).expect("written");
-        for index in 0..REPLICAS {
-            for folder in ["run", "scm"] {
-                std::fs::create_dir(servers.path(&format!("{folder}{index}"))).expect("a folder");
-            }
-            std::fs::write(servers.path(&format!("server{index}.yml")), servers.configuration(index)).expect("written");
-            let child = servers.spawn(index);
-            servers.running().push(child);
-        }
-        servers.wait_for("all ranks joined", || servers.joined() == REPLICAS);
-        servers
-    }
-
-    fn replicas(&self) -> String {
-        let list: Vec<String> = self.ports[..REPLICAS].iter().map(|port| format!("'127.0.0.1:{port}'")).collect();
-        list.join(", ")
-    }
-
-    fn configuration(&self, index: usize) -> String {
-        let (place, replicas) = (self.dir.path().display(), self.replicas());
-        let (port, fabric) = (self.ports[index], self.ports[REPLICAS + index]);
-        format!(
-            "name: daos_server\nport: {port}\nmgmt_svc_replicas: [{replicas}]\ncontrol_iface: lo\nfault_path: \
-             /host{index}\nprovider: ofi+tcp\nsocket_dir: {place}/run{index}\ncontrol_log_file: \
-             {place}/server{index}.log\nengine_auto_restart_min_delay: 0\nsystem_ram_reserved: 1\ntransport_config:\n  \
-             allow_insecure: true\nengines:\n- targets: 1\n  nr_xs_helpers: 0\n  fabric_iface: lo\n  fabric_iface_port: \
-             {fabric}\n  log_file: {place}/engine{index}.log\n  env_vars: [DAOS_MD_CAP=128]\n  storage:\n  - class: \
-             ram\n    scm_mount: {place}/scm{index}\n    scm_size: 4\n"
-        )
-    }
-
-    fn spawn(&self, index: usize) -> Child {
-        let mut server = Command::new(stage().join("bin/daos_server"));
-        server.args(["start", "--auto-format", "-o"]).arg(self.path(&format!("server{index}.yml")));
-        server.env("LD_LIBRARY_PATH", stage().join("lib")).env("TMPDIR", self.dir.path());
-        server.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        server.spawn().expect("daos_server runs")
-    }
-
-    fn running(&self) -> std::sync::MutexGuard<'_, Vec<Child>> {
-        self.running.lock().expect("nobody panicked")
-    }
-
-    fn end(&self, index: usize) {
-        let mut running = self.running();
-        running[index].kill().expect("it runs");
-        running[index].wait().expect("it has ended");
-    }
-
-    fn signal(&self, index: usize, signal: i32) {
-        // SAFETY: a plain system call; the process isn't reaped while it is in the list.
-        unsafe { libc::kill(self.running()[index].id() as i32, signal) };
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+        let mut cluster = Cluster::new(Directory::in_memory(), &[1; REPLICAS]);
+        cluster.engine_configs().for_each(|engine| engine["targets"] = 1.into());
+        cluster.boot();
+        Servers(cluster)
     }
 
     fn dmg(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(stage().join("bin/dmg"));
-        command.env("DAOS_CONTROL_CONFIG", self.path("control.yml")).env("LD_LIBRARY_PATH", stage().join("lib"));
-        command.args(arguments).stdin(Stdio::null()).output().expect("dmg runs")
-    }
-
-    fn ask(&self, arguments: &[&str]) -> Option<Value> {
-        let output = self.dmg(&[&["--json"], arguments].concat());
-        let answer: Value = serde_json::from_slice(&output.stdout).ok()?;
-        answer.get("response").filter(|response| !response.is_null()).cloned()
-    }
-
-    fn joined(&self) -> usize {
-        let answer = self.ask(&["system", "query"]).unwrap_or_default();
-        let members = answer["members"].as_array().cloned().unwrap_or_default();
-        members.iter().filter(|member| member["state"] == "joined").count()
+        self.tool("dmg", arguments)
     }
 
     /// Number of the server that leads.
     fn leader(&self) -> Option<usize> {
         let answer = self.ask(&["system", "leader-query"])?;
-        let port = answer["current_leader"].as_str()?.rsplit_once(':')?.1.parse::<u16>().ok()?;
-        self.ports[..REPLICAS].iter().position(|known| *known == port)
+        self.hosts.iter().position(|host| answer["current_leader"] == config::address(&host.config))
     }
 
     /// Label, UUID and state of all pools.
@@ -138,33 +52,23 @@ impl Servers {
         names.filter(|name| name.len() == UUID_LENGTH).collect()
     }
 
-    fn logs(&self) -> String {
-        let read = |index| std::fs::read_to_string(self.path(&format!("server{index}.log"))).unwrap_or_default();
-        (0..REPLICAS).map(read).collect::<Vec<_>>().join("\n")
-    }
-
     /// `daos_server ms` on a host whose server is down.
     fn ms(&self, index: usize, arguments: &[&str]) {
         for arguments in [arguments, &["status"]] {
-            let mut command = Command::new(stage().join("bin/daos_server"));
-            command.arg("ms").args(arguments).arg("-o").arg(self.path(&format!("server{index}.yml")));
-            let output = command.stdin(Stdio::null()).output().expect("daos_server runs");
-            let said = text(&output.stdout);
-            assert!(output.status.success() && said.contains("DB Version"), "{said}{}", text(&output.stderr));
+            let file = self.hosts[index].file.to_string_lossy();
+            let said = self.said("daos_server", &[&["ms"], arguments, &["-o", &file]].concat());
+            assert!(said.contains("DB Version"), "{said}");
         }
     }
 
     /// Ends all servers, does something, and starts them again, `first` before the others.
     fn start_over(&self, first: usize, change: impl FnOnce(&Servers)) {
-        for child in self.running().iter_mut() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.hosts.iter().for_each(Service::kill);
         change(self);
         for index in std::iter::once(first).chain((0..REPLICAS).filter(|index| *index != first)) {
-            self.running()[index] = self.spawn(index);
+            self.hosts[index].start();
         }
-        self.wait_for("all ranks joined after a new start", || self.joined() == REPLICAS);
+        self.wait_until_joined();
     }
 
     /// Creates a pool, again until it is there.
@@ -185,34 +89,11 @@ impl Servers {
     }
 }
 
-impl Waiting for Servers {
-    const LIMIT: Duration = LIMIT;
-    const PAUSE: Duration = Duration::from_millis(50);
+impl Deref for Servers {
+    type Target = Cluster;
 
-    fn diagnosis(&self) -> String {
-        self.logs()
-    }
-}
-
-impl Drop for Servers {
-    fn drop(&mut self) {
-        for child in self.running().iter_mut() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-        for index in 0..REPLICAS {
-            unmount(&self.path(&format!("scm{index}")));
-        }
-    }
-}
-
-/// Unmounts what a server mounted. Engines end a moment after it.
-pub fn unmount(folder: &Path) {
-    let began = Instant::now();
-    let is_mounted = || std::fs::read_to_string("/proc/mounts").is_ok_and(|it| it.contains(&*folder.to_string_lossy()));
-    while is_mounted() && began.elapsed() < Duration::from_secs(10) {
-        let _ = Command::new("umount").arg(folder).stderr(Stdio::null()).status();
-        std::thread::sleep(Duration::from_millis(20));
+    fn deref(&self) -> &Cluster {
+        &self.0
     }
 }
 
@@ -263,18 +144,18 @@ fn leaders_are_killed() {
             // Every second one only stands still, and must not take itself for the leader when it goes on.
             let frozen = kill % 2 == 1;
             if frozen {
-                servers.signal(victim, libc::SIGSTOP);
+                signal(servers.hosts[victim].pid(), Signal::STOP);
             } else {
-                servers.end(victim);
+                servers.hosts[victim].kill();
             }
             let served = || finished.lock().expect("nobody panicked").iter().any(|began| *began > gone);
             servers.wait_for("another leader", || servers.leader().is_some_and(|leader| leader != victim));
             pauses.push(gone.elapsed());
             if frozen {
                 servers.wait_for("service without the one that stands still", || served() || worker.is_finished());
-                servers.signal(victim, libc::SIGCONT);
+                signal(servers.hosts[victim].pid(), Signal::CONT);
             } else {
-                servers.running()[victim] = servers.spawn(victim);
+                servers.hosts[victim].start();
             }
             servers.wait_for("service by all", || served() || worker.is_finished());
             servers.wait_for("all ranks joined again", || servers.joined() == REPLICAS || worker.is_finished());

@@ -3,6 +3,7 @@
 use crate::engines::Engines;
 use crate::harness::{kill, text};
 use daos_compat_tests::waiting::Waiting;
+use daos_launcher::{Signal, signal};
 use std::time::Instant;
 
 const ALL: &str = "0-2 Joined";
@@ -24,15 +25,15 @@ fn ranks_that_leave_and_come_back() {
 
 fn stands_still(system: &Engines, index: usize) {
     let victim = system.engine(index).expect("it runs");
-    let rank = rank_of(system, index);
+    let rank = system.rank(index);
     let without = (0..3).filter(|other| *other != rank).map(|other| other.to_string()).collect::<Vec<_>>();
     let without = format!("{rank} Excluded, {} Joined", without.join(if rank == 1 { "," } else { "-" }));
-    signal(victim, libc::SIGSTOP);
+    signal(victim, Signal::STOP);
     let began = Instant::now();
     system.wait_for("the rank is excluded", || system.states() == without);
     // The tests of SWIM bound this time, on a virtual clock.
     println!("rank {rank} was excluded after {:?}", began.elapsed());
-    signal(victim, libc::SIGCONT);
+    signal(victim, Signal::CONT);
     system.wait_for("another engine", || system.engine(index).is_some_and(|pid| pid != victim));
     system.wait_for("all joined again", || system.states() == ALL);
     let log = system.read(&format!("engine{index}.log"));
@@ -43,7 +44,7 @@ fn excluded_by_an_administrator(system: &Engines) {
     let said = system.said("dmg", &["system", "exclude", "--ranks", "2"]);
     assert!(said.contains("updated ranks: 2"), "{said}");
     assert_eq!(system.states(), "2 AdminExcluded, 0-1 Joined");
-    let index = (0..3).find(|index| rank_of(system, *index) == 2).expect("an engine of that rank");
+    let index = (0..3).find(|index| system.rank(*index) == 2).expect("an engine of that rank");
     system.wait_for("the engine stays down", || {
         system.engine(index).is_none() && system.read("server.log").contains("excluded by an administrator")
     });
@@ -53,16 +54,4 @@ fn excluded_by_an_administrator(system: &Engines) {
     assert_eq!(system.states(), "2 Excluded, 0-1 Joined");
     system.said("dmg", &["system", "start", "--ranks", "2"]);
     assert_eq!(system.states(), ALL);
-}
-
-/// The rank of an engine: they are given in the order in which engines join.
-pub fn rank_of(system: &Engines, index: usize) -> u32 {
-    let superblock = system.read(&format!("scm{index}/superblock"));
-    let rank = superblock.lines().find_map(|line| line.strip_prefix("rank: "));
-    rank.and_then(|rank| rank.parse().ok()).expect("a rank")
-}
-
-pub fn signal(pid: i32, signal: i32) {
-    // SAFETY: a plain system call.
-    unsafe { libc::kill(pid, signal) };
 }

@@ -6,7 +6,6 @@
 
 mod requests;
 
-use crate::bad_input::logs;
 use crate::harness::{System, text, tree};
 use daos_common::Der;
 use daos_proto::control::{Caller, Component, status::error_of};
@@ -158,7 +157,8 @@ impl World {
         let made = system.tool("dmg", &["pool", "create", "kept", "--scm-size", "64MiB"]);
         assert!(made.status.success(), "{}", text(&made.stderr));
         let config = std::fs::read_to_string(&system.environment["DAOS_CONTROL_CONFIG"]).expect("dmg's configuration");
-        let host = config.split('"').nth(1).expect("a host");
+        let config = daos_launcher::config::parse(&config);
+        let host = config["hostlist"][0].as_str().expect("a host");
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let channel = runtime.block_on(Caller::insecure(Component::Admin).connect(host)).expect("it listens");
         World { system, runtime, channel, targets: targets() }
@@ -487,7 +487,7 @@ fn every_method() {
     end_engines(&world);
     let left = processes();
     assert_eq!((&left[0], &left[1]), (&running[0], &running[1]), "daos_server or daos_agent ended");
-    let said = world.system.said() + &logs(world.system.dir());
+    let said = world.system.logs();
     // The second: a replica of a destroyed pool goes on.
     for words in ["panicked at", "cannot lead yet"] {
         assert!(!said.contains(words), "{}", said.lines().find(|line| line.contains(words)).unwrap_or_default());
@@ -517,7 +517,7 @@ fn call_well(world: &World, target: &Target) -> Option<String> {
         (Err((der, _)), Some((_, code, _))) if der.name() == *code => None,
         (answer, _) => {
             // An engine's answer has a code, and only its log the reason.
-            let logs = logs(world.system.dir());
+            let logs = world.system.logs();
             let logged = logs.lines().rfind(|line| line.contains(&target.name)).unwrap_or_default();
             Some(format!("{}: {:?} {logged:.500}", target.name, answer.map(drop)))
         }

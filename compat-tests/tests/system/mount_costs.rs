@@ -1,7 +1,7 @@
 //! What everyday commands on a mount cost in RPCs, those between engines and those for leases included.
 
 use crate::dfuse::{Mount, there_is_fuse};
-use crate::harness::{System, text};
+use crate::harness::{System, metrics_numbers, text};
 use crate::mount_leases::QUIET;
 use crate::tools::ask;
 use daos_compat_tests::requests::Engines;
@@ -63,7 +63,7 @@ fn counts_hold(targets: &str) {
         &["container", "create", "dev", "work", "--type", "POSIX", "--properties", "rd_fac:1,rd_lvl:rank"],
     );
     make_tree(&system);
-    let (numbers, point) = (system.metrics_numbers(), system.dir().join("mount"));
+    let (numbers, point) = (metrics_numbers(&system), system.dir().join("mount"));
     let engines = Engines { numbers: &numbers, daos_metrics: &|| system.command("daos_metrics") };
     fs::create_dir(&point).expect("a directory");
     let (mut mount, mut too_dear) = (None, Vec::new());
@@ -82,11 +82,10 @@ fn counts_hold(targets: &str) {
     assert_eq!(too_dear, []);
 }
 
-/// Aim: everyday commands take few RPCs for each small file, and no more on 48 targets than on 3.
+/// Aim: everyday commands take few RPCs for each small file, and no more on 48 targets than on 3 (`make soak`).
 #[test]
 fn everyday_commands() {
     if there_is_fuse() {
-        counts_hold("1");
-        counts_hold("16");
+        daos_seeds::short_or_long(&["16"][..], &["1", "16"]).iter().copied().for_each(counts_hold);
     }
 }

@@ -1,7 +1,7 @@
 //! Mounts that cache under leases: what other clients see, what a stopped holder costs them, and write-back.
 
-use crate::dfuse::{Mount, there_is_fuse, wait_until};
-use crate::harness::{Stopped, System, stage, text};
+use crate::dfuse::{Mount, there_are_private_mounts, there_is_fuse, there_is_multi_user_fuse, wait_until};
+use crate::harness::{Stopped, System, metrics_numbers, stage, text};
 use crate::pil4dfs::preloaded;
 use crate::tools::ask;
 use daos_compat_tests::requests::Engines;
@@ -14,7 +14,7 @@ use std::time::Duration;
 pub const QUIET: Duration = Duration::from_millis(400);
 
 fn requests_during(system: &System, work: impl FnOnce()) -> u64 {
-    let engines = Engines { numbers: &system.metrics_numbers(), daos_metrics: &|| system.command("daos_metrics") };
+    let engines = Engines { numbers: &metrics_numbers(system), daos_metrics: &|| system.command("daos_metrics") };
     engines.during(work).iter().sum()
 }
 
@@ -65,7 +65,7 @@ fn changes_of_libdfs_show_at_once() {
 /// Aim: an ordinary user's write takes away the set-id bits that another mount has set since the file was opened.
 #[test]
 fn writes_drop_set_id_bits_of_other_mounts() {
-    if !there_is_fuse() {
+    if !there_is_multi_user_fuse() {
         return;
     }
     let system = System::start_in_memory(&[]);
@@ -283,7 +283,7 @@ fn mounts_by_fstab() {
         mount -T fstab -o remount,rw point 2>&1 || echo "status $?"
         grep "$PWD/point" /proc/self/mounts
     "#;
-    if !there_is_fuse() {
+    if !there_are_private_mounts() {
         return;
     }
     let system = System::start_in_memory(&[]);

@@ -1,7 +1,7 @@
 //! POSIX ACLs, against those of a local file system. `compat-tests/files/acls.py` does the same in a directory of each, and prints all results.
 
-use crate::dfuse::{Mount, there_is_fuse};
-use crate::harness::{System, text, tree};
+use crate::dfuse::{Mount, there_is_multi_user_fuse};
+use crate::harness::{System, is_root, text, tree};
 use crate::pil4dfs::preloaded;
 use crate::tools::ask;
 use std::fs::{self, Permissions};
@@ -37,7 +37,7 @@ fn start() -> (System, PathBuf, String) {
 /// a copy, a snapshot and a backup.
 #[test]
 fn on_mounts_and_in_copies() {
-    if !there_is_fuse() {
+    if !there_is_multi_user_fuse() {
         return;
     }
     let (system, local, changes) = start();
@@ -69,6 +69,9 @@ fn on_mounts_and_in_copies() {
 /// Aim: libpil4dfs without a mount sets and inherits them alike.
 #[test]
 fn without_a_mount() {
+    if !is_root("only root gives files to other users") {
+        return;
+    }
     let (system, _, changes) = start();
     assert_same(&run(preloaded(&system, "python3"), &system.dir().join("mount/tree"), "change"), &changes, "changes");
 }

@@ -2,7 +2,7 @@
 
 use crate::dfuse::{Mount, there_is_fuse, wait_until};
 use crate::encryption::Site;
-use crate::harness::{System, text};
+use crate::harness::{System, metrics_numbers, text};
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
@@ -63,7 +63,7 @@ impl Limited {
     fn metric(&self, name: &str) -> u64 {
         let system = &self.site.system;
         let show = |number: String| text(&system.tool("daos_metrics", &["-S", &number, "-C", "-p", "pool"]).stdout);
-        let all: String = system.metrics_numbers().into_iter().map(show).collect();
+        let all: String = metrics_numbers(system).into_iter().map(show).collect();
         let lines = all.lines().filter(|line| line.contains(&format!("/quota/{name}_total/")));
         lines.map(|line| line.rsplit(',').next().and_then(|value| value.parse::<u64>().ok()).expect("a number")).sum()
     }

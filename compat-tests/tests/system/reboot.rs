@@ -1,16 +1,11 @@
 //! The configurations that a newcomer is given, over a reboot: all daemons are killed, and the memory tier is emptied.
 
-use crate::harness::{cannot_run, kill, processes, stage, text, tree};
-use crate::management::unmount;
-use daos_compat_tests::waiting::Waiting;
-use std::fs::{self, File};
-use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::Duration;
-use tempfile::TempDir;
+use crate::harness::{is_root, kill, stage, text, tree};
+use daos_launcher::waiting::{Waiting, wait_until};
+use daos_launcher::{Cluster, Directory, config, mount_tmpfs, unmount};
+use std::fs;
+use std::process::{Command, Output};
 
-/// How long a condition is waited for.
-const LIMIT: Duration = Duration::from_secs(120);
 /// The memory tier of a host with 4 GB of memory: half of it.
 const TMPFS_OPTIONS: &str = "size=1900m";
 /// What the daemons may use of the other half, KiB.
@@ -18,88 +13,51 @@ const DAEMONS_KIB_MAX: u64 = 1 << 20;
 
 /// One host: a configuration for /etc/daos, with its paths and ports moved to a temporary directory.
 struct Host {
-    dir: TempDir,
-    daemons: Vec<Child>,
+    system: Cluster,
 }
 
 impl Host {
     fn new(configuration: &str) -> Host {
-        let host = Host { dir: tempfile::tempdir_in("/var/tmp").expect("a temporary directory"), daemons: Vec::new() };
-        let listeners = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").expect("a free port"));
-        let [port, fabric] = listeners.each_ref().map(|listener| listener.local_addr().expect("bound").port());
-        let place = host.dir.path().display();
-        let common = format!("port: {port}\ntransport_config: {{allow_insecure: true}}\n");
-        let mut server = format!("{common}control_iface: lo\nsocket_dir: {place}\n");
-        for line in configuration.lines() {
-            match line.trim_start().split(':').next() {
-                Some("port" | "telemetry_port") => {}
-                Some("fabric_iface") => server.push_str("  fabric_iface: lo\n"),
-                Some("fabric_iface_port") => server.push_str(&format!("  fabric_iface_port: {fabric}\n")),
-                _ => {
-                    let moved = line.replace("/var/", &format!("{place}/var/"));
-                    server.push_str(&(moved.replace("/mnt/", &format!("{place}/mnt/")) + "\n"));
-                }
-            }
+        let mut system = Cluster::new(Directory::on_disk(), &[1]);
+        let place = system.dir().display();
+        let moved = configuration.replace("/var/log/daos/", "/var/log/").replace("/var/", &format!("{place}/"));
+        let mut given = config::parse(&moved.replace("/mnt/", &format!("{place}/mnt/")));
+        let own = &mut system.hosts[0].config;
+        for key in ["port", "telemetry_port", "control_iface", "socket_dir", "transport_config"] {
+            given[key] = own[key].take();
         }
-        let agent = format!("{common}access_points: [localhost]\nruntime_dir: {place}\n");
-        for (name, content) in [("daos_server.yml", server), ("daos_agent.yml", agent), ("daos_control.yml", common)] {
-            fs::write(host.path(name), content).expect("written");
+        for key in ["fabric_iface", "fabric_iface_port"] {
+            given["engines"][0][key] = own["engines"][0][key].take();
         }
+        *own = given;
         // The packages make these.
-        for directory in ["var/daos", "var/log/daos", "mnt/daos0"] {
-            fs::create_dir_all(host.path(directory)).expect("a directory");
+        for directory in ["daos", "log"] {
+            fs::create_dir(system.path(directory)).expect("a directory");
         }
-        host
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    fn command(&self, line: &str) -> Command {
-        let mut words = line.split_whitespace();
-        let mut command = Command::new(stage().join("bin").join(words.next().expect("a program")));
-        command.args(words).current_dir(self.dir.path()).stdin(Stdio::null());
-        command.env("DAOS_AGENT_DRPC_DIR", self.dir.path()).env("DAOS_CONTROL_CONFIG", self.path("daos_control.yml"));
-        command.env("LD_LIBRARY_PATH", stage().join("lib"));
-        command
+        Host { system }
     }
 
     fn try_run(&self, line: &str) -> Output {
-        self.command(line).output().expect("the tool runs")
+        let mut words = line.split_whitespace();
+        let mut command = self.system.command(words.next().expect("a program"));
+        command.args(words).current_dir(self.system.dir()).output().expect("the tool runs")
     }
 
     fn run(&self, line: &str) -> String {
         let output = self.try_run(line);
-        assert!(output.status.success(), "{line}: {}{}\n{}", text(&output.stdout), text(&output.stderr), self.logs());
+        assert!(output.status.success(), "{line}: {}{}", text(&output.stdout), text(&output.stderr));
         text(&output.stdout)
-    }
-
-    fn logs(&self) -> String {
-        let names = ["daos_server.stderr", "var/log/daos/daos_server.log", "var/log/daos/daos_engine.0.log"];
-        names.map(|name| fs::read_to_string(self.path(name)).unwrap_or_default()).join("\n")
     }
 
     /// Mounts an empty memory tier and starts the daemons, as systemd does.
     fn boot(&mut self) {
-        let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", TMPFS_OPTIONS, "tmpfs"]).arg(self.path("mnt/daos0"));
-        assert!(mount.status().expect("mount runs").success());
-        for daemon in ["daos_server", "daos_agent"] {
-            let stderr = File::create(self.path(&format!("{daemon}.stderr"))).expect("a file");
-            let mut command = self.command(&format!("{daemon} start -o {daemon}.yml"));
-            self.daemons.push(command.stdout(Stdio::null()).stderr(stderr).spawn().expect("the daemon runs"));
-        }
-        self.wait_for("the server listens", || self.try_run("dmg storage scan").status.success());
+        mount_tmpfs(&self.system.path("mnt/daos0"), TMPFS_OPTIONS);
+        self.system.boot_unformatted();
     }
 
     fn wait_until_serving(&self) {
-        self.wait_for("the rank joins", || text(&self.try_run("dmg system query").stdout).contains("Joined"));
-        self.wait_for("the agent serves", || self.try_run("daos system query").status.success());
-    }
-
-    fn engines(&self) -> Vec<i32> {
-        processes("daos_engine", &self.dir.path().to_string_lossy())
+        self.system.wait_until_joined();
+        self.system.wait_for("the agent serves", || self.try_run("daos system query").status.success());
     }
 
     /// Memory of the daemons beside the tmpfs, KiB.
@@ -108,33 +66,17 @@ impl Host {
             let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
             status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.split_whitespace().next()?.parse().ok())
         };
-        let pids = self.daemons.iter().map(|daemon| daemon.id() as i32).chain(self.engines());
+        let pids = [self.system.hosts[0].pid(), self.system.agent.pid()].into_iter().chain(self.system.engines());
         pids.map(|pid| anonymous(pid).expect("it runs")).sum()
     }
 
     /// Kills all daemons, and drops the memory tier with all that it holds.
-    fn power_off(&mut self) {
-        self.engines().into_iter().for_each(kill);
-        for mut daemon in self.daemons.drain(..) {
-            let _ = (daemon.kill(), daemon.wait());
-        }
-        self.engines().into_iter().for_each(kill);
-        unmount(&self.path("mnt/daos0"));
-    }
-}
-
-impl Waiting for Host {
-    const LIMIT: Duration = LIMIT;
-    const PAUSE: Duration = Duration::from_millis(50);
-
-    fn diagnosis(&self) -> String {
-        self.logs()
-    }
-}
-
-impl Drop for Host {
-    fn drop(&mut self) {
-        self.power_off();
+    fn power_off(&self) {
+        self.system.engines().into_iter().for_each(kill);
+        self.system.hosts[0].kill();
+        self.system.agent.kill();
+        wait_until("the engine has exited", || self.system.engines().is_empty());
+        unmount(&self.system.path("mnt/daos0"));
     }
 }
 
@@ -149,8 +91,7 @@ fn quick_start_command(words: &str) -> String {
 
 /// Boots a host with this configuration; `None` if this user can't.
 fn booted(configuration: &str) -> Option<Host> {
-    if !rustix::process::geteuid().is_root() {
-        cannot_run("only root mounts a tmpfs");
+    if !is_root("only root mounts a tmpfs") {
         return None;
     }
     let mut host = Host::new(configuration);
@@ -160,9 +101,13 @@ fn booted(configuration: &str) -> Option<Host> {
 
 fn files_survive_a_reboot(configuration: &str) {
     let Some(mut host) = booted(configuration) else { return };
-    assert!(host.run("daos_server config validate -o daos_server.yml").ends_with("pools survive a reboot\n"));
+    assert!(host.run("daos_server config validate -o server.yml").ends_with("pools survive a reboot\n"));
     let formatted = host.run("dmg storage format");
-    assert!(!formatted.contains("WARNING") && !host.logs().contains("memory only"), "{formatted}{}", host.logs());
+    assert!(
+        !formatted.contains("WARNING") && !host.system.logs().contains("memory only"),
+        "{formatted}{}",
+        host.system.logs()
+    );
     host.wait_until_serving();
     host.run(&quick_start_command("dmg pool create"));
     host.run(&quick_start_command("daos container create"));
@@ -170,18 +115,22 @@ fn files_survive_a_reboot(configuration: &str) {
     let files =
         [("small", b"Hello, DAOS\n".to_vec()), ("large", (0..3_000_000u32).map(|at| (at % 251) as u8).collect())];
     for (name, content) in &files {
-        fs::write(host.path(name), content).expect("written");
+        fs::write(host.system.path(name), content).expect("written");
         host.run(&format!("daos filesystem copy --src={name} --dst=daos://tank/files/{name}"));
     }
     assert!(host.daemons_kib() < DAEMONS_KIB_MAX, "{} KiB", host.daemons_kib());
 
     host.power_off();
-    assert_eq!(fs::read_dir(host.path("mnt/daos0")).expect("a directory").count(), 0, "the memory tier is empty");
+    assert_eq!(
+        fs::read_dir(host.system.path("mnt/daos0")).expect("a directory").count(),
+        0,
+        "the memory tier is empty"
+    );
     host.boot();
     host.wait_until_serving();
     for (name, content) in &files {
         host.run(&format!("daos filesystem copy --src=daos://tank/files/{name} --dst={name}.back"));
-        assert!(fs::read(host.path(&format!("{name}.back"))).expect("copied") == *content, "{name} differs");
+        assert!(fs::read(host.system.path(&format!("{name}.back"))).expect("copied") == *content, "{name} differs");
     }
 }
 
@@ -219,7 +168,7 @@ fn a_generated_configuration_is_durable() {
 #[test]
 fn memory_only_says_so() {
     let Some(mut host) = booted(&generated(&["--scm-only"])) else { return };
-    let at_start = fs::read_to_string(host.path("daos_server.stderr")).expect("its output");
+    let at_start = host.system.read("server.out");
     for said in [at_start, host.run("dmg storage format")] {
         assert!(said.contains("WARNING") && said.contains("engine 0 keeps data in memory only"), "{said}");
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 /// whole; with one of the ranks stopped everything can be read, and changes wait until it is back.
 #[test]
 fn replicas() {
-    let system = Engines::start(2);
+    let system = Engines::start_with_data_tier(2);
     system.said("dmg", &["pool", "create", "tank", "--scm-size", "1G", "--nvme-size", "2.2G"]);
     let redundant = ["--type", "POSIX", "--properties", "rd_fac:1,rd_lvl:1"];
     system.said("daos", &[&["container", "create", "tank", "posix"], &redundant[..]].concat());

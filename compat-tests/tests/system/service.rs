@@ -2,8 +2,8 @@
 
 use crate::engines::Engines;
 use crate::harness::text;
-use crate::membership::{rank_of, signal};
 use daos_compat_tests::waiting::Waiting;
+use daos_launcher::{Signal, signal};
 use std::time::Instant;
 
 /// The rank that leads the service, and its replicas.
@@ -20,16 +20,17 @@ fn service(system: &Engines) -> (u32, String) {
 #[test]
 fn service_survives_its_leader() {
     let system = Engines::start(3);
-    system.said("dmg", &["pool", "create", "tank", "--scm-size", "500M"]);
+    system.said("dmg", &["pool", "create", "tank", "--scm-size", "128M"]);
     let (_, replicas) = service(&system);
     assert_eq!(replicas, "[0,1,2]");
-    for round in 0..6 {
+    let rounds = daos_seeds::short_or_long(4, 6);
+    for round in 0..rounds {
         let (gone, _) = service(&system);
-        let engine = (0..3).find(|index| rank_of(&system, *index) == gone).expect("an engine of that rank");
+        let engine = (0..3).find(|index| system.rank(*index) == gone).expect("an engine of that rank");
         let pid = system.engine(engine).expect("it runs");
         let stands_still = round % 2 == 1;
         match stands_still {
-            true => signal(pid, libc::SIGSTOP),
+            true => signal(pid, Signal::STOP),
             false => drop(system.said("dmg", &["system", "stop", "--ranks", &gone.to_string()])),
         }
         let began = Instant::now();
@@ -43,14 +44,14 @@ fn service_survives_its_leader() {
         match stands_still {
             true => {
                 system.wait_for("the rank is excluded", || system.states().contains("Excluded"));
-                signal(pid, libc::SIGCONT);
+                signal(pid, Signal::CONT);
             }
             false => drop(system.said("dmg", &["system", "start", "--ranks", &gone.to_string()])),
         }
         system.wait_for("all ranks joined", || system.states() == "0-2 Joined");
     }
     let listed = system.said("daos", &["container", "list", "tank"]);
-    assert!((0..6).all(|round| listed.contains(&format!("round{round}"))), "{listed}");
+    assert!((0..rounds).all(|round| listed.contains(&format!("round{round}"))), "{listed}");
     destroyed_without_a_majority(&system);
 }
 

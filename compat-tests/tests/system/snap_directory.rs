@@ -223,7 +223,7 @@ fn snapshots_are_read_only() {
     for path in [at(".snap"), at(".snap/s"), directory, file.clone()] {
         refused.extend([
             errno(fs::set_permissions(&path, Permissions::from_mode(0o700))),
-            errno(chown(&path, Some(1), None)),
+            errno(chown(&path, Some(rustix::process::geteuid().as_raw().max(1)), None)),
         ]);
         refused.push(errno(File::open(&path).expect("open").set_modified(std::time::UNIX_EPOCH)));
         refused.push(errno(rustix::fs::setxattr(&path, "user.mark", b"x", XattrFlags::empty())));

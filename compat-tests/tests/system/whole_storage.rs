@@ -1,21 +1,24 @@
 //! Pools that take all there is, on memory that is mounted for them.
 
 use crate::engines::Engines;
-use crate::harness::cannot_run;
-use std::process::Command;
+use crate::harness::is_root;
+use daos_launcher::{Directory, mount_tmpfs};
 
 /// Aim: `--size 100%` is what really fits on a tmpfs, with and without huge pages, also when another pool has its part.
 #[test]
 fn whole_storage() {
-    if !rustix::process::geteuid().is_root() {
-        return cannot_run("only root mounts a tmpfs");
+    if !is_root("only root mounts a tmpfs") {
+        return;
     }
     for huge in ["never", "always"] {
-        let system = Engines::start_on(2, |folder| {
-            let options = format!("size=900m,huge={huge}");
-            let mount = Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs"]).arg(folder).status();
-            assert!(mount.expect("mount runs").success(), "{options}");
-        });
+        let mut system = Engines::new(Directory::on_disk(), &[2]);
+        system.add_data_tier();
+        // With the defaults, stores have their full size and are reserved whole.
+        system.engine_configs().for_each(|engine| engine["env_vars"] = serde_json::json!([]));
+        for memory in ["scm0", "scm1"] {
+            mount_tmpfs(&system.path(memory), &format!("size=900m,huge={huge}"));
+        }
+        system.boot();
         system.said("dmg", &["pool", "create", "--size", "100%", "whole"]);
         assert!(!system.tool("dmg", &["pool", "create", "--size", "100%", "more"]).status.success());
         system.said("dmg", &["pool", "destroy", "whole"]);

@@ -434,7 +434,7 @@ fn refusals() {
     fetch(&world, other, "d", vec![single("v", 1)], vec![1]).unwrap();
 }
 
-/// Aim: figures of the engine alone, over loopback, from one client thread; `cargo test --profile optimised -- --ignored figures`.
+/// Aim: figures of the engine alone, over loopback, from one client thread; `cargo test --release -- --ignored figures`.
 #[test]
 #[ignore = "a measurement; needs an idle machine and a release build"]
 fn figures() {

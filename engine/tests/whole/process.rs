@@ -1,6 +1,6 @@
 //! The program: exit status, messages, signals, and that nothing acknowledged is lost when it is killed.
 
-use super::world::{World, header, operation, signal};
+use super::world::{World, header, operation};
 use daos_common::{Iod, IodKind};
 use daos_fabric::Request;
 use daos_wire as wire;
@@ -44,14 +44,10 @@ fn signals() {
     let mut world = World::empty(|_| None);
     world.start_program();
     world.make_writable(0);
-    world.with_program(|child| signal(child, Signal::USR1));
+    world.signal(Signal::USR1);
     let log = world.dir.path().join("engine.log");
     let logged = || std::fs::read_to_string(&log).unwrap_or_default().contains("telemetry target-1: updates=0");
-    let waited = (0..500).any(|_| {
-        std::thread::sleep(Duration::from_millis(10));
-        logged()
-    });
-    assert!(waited, "{:?}", std::fs::read_to_string(&log));
+    daos_launcher::waiting::wait_until("the counters are logged", logged);
     world.stop();
 }
 

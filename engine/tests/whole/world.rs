@@ -11,6 +11,7 @@ use daos_engine::process::environment::Environment;
 use daos_engine::process::watch::Event;
 use daos_engine::service::state::Service;
 use daos_fabric::{Endpoint, FabricConfig, Reply, Request, Runtime};
+use daos_launcher::{Daemon, Directory, Signal};
 use daos_proto::drpc::{Client, Handler, Listener, Method, Module, Peer, Server, Status};
 use daos_proto::{Message, auth, mgmt, srv};
 use daos_vos::Durability;
@@ -19,17 +20,15 @@ use daos_wire::Opcode;
 use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
 use daos_wire::object::ObjHeader;
 use daos_wire::pool::{ContCreateRequest, ContOpenReply, ContOpenRequest, PoolConnectReply, PoolConnectRequest};
-use rustix::process::Signal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tempfile::TempDir;
 use uuid::Uuid;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -83,12 +82,12 @@ impl Handler for PlayedServer {
 /// The engine: in this process, or the program.
 enum Running {
     Here(Engine),
-    Program(Child),
+    Program(Daemon),
 }
 
 /// Engine, played server and client.
 pub struct World {
-    pub dir: Arc<TempDir>,
+    pub dir: Arc<Directory>,
     engine: Option<Running>,
     pub runtime: Runtime,
     _server: Server,
@@ -115,7 +114,7 @@ impl World {
 
     /// Without an engine yet.
     pub fn empty(write: impl FnOnce(&std::path::Path) -> Option<PathBuf>) -> World {
-        let dir = Arc::new(tempfile::tempdir().unwrap());
+        let dir = Arc::new(Directory::on_disk());
         for name in ["scm", "sock"] {
             std::fs::create_dir(dir.path().join(name)).unwrap();
         }
@@ -180,7 +179,7 @@ impl World {
         let mut command = self.command();
         command.env(name, value);
         command.env("D_LOG_FILE", self.dir.path().join("engine.log"));
-        self.engine = Some(Running::Program(command.spawn().unwrap()));
+        self.engine = Some(Running::Program(Daemon::start(&mut command, &self.dir.path().join("engine.out"))));
         self.welcome();
     }
 
@@ -229,20 +228,17 @@ impl World {
         match self.engine.take() {
             Some(Running::Here(engine)) => engine.stop(),
             Some(Running::Program(mut child)) => {
-                signal(&child, Signal::TERM);
-                let status = child.wait().unwrap();
+                let status = child.stop();
                 assert!(std::thread::panicking() || status.success(), "{status}");
             }
             None => {}
         }
     }
 
-    /// Does something with the running program.
-    pub fn with_program(&self, job: impl FnOnce(&Child)) {
-        match &self.engine {
-            Some(Running::Program(child)) => job(child),
-            _ => panic!("no program runs"),
-        }
+    /// Sends a signal to the running program.
+    pub fn signal(&self, signal: Signal) {
+        let Some(Running::Program(child)) = &self.engine else { panic!("no program runs") };
+        daos_launcher::signal(child.pid(), signal);
     }
 
     /// Has the program killed (SIGKILL) after `delay`; await the answer.
@@ -250,8 +246,7 @@ impl World {
         let Some(Running::Program(mut child)) = self.engine.take() else { panic!("no program runs") };
         std::thread::spawn(move || {
             std::thread::sleep(delay);
-            child.kill().unwrap();
-            child.wait().unwrap();
+            child.kill();
         })
     }
 
@@ -360,12 +355,6 @@ impl World {
         let (cont_handle, _) = self.open_cont(pool_handle, "box", flags::OPEN_RW).unwrap();
         (pool_handle, cont_handle)
     }
-}
-
-/// Sends a signal to a program.
-pub fn signal(child: &Child, signal: Signal) {
-    let pid = rustix::process::Pid::from_child(child);
-    rustix::process::kill_process(pid, signal).unwrap();
 }
 
 impl Drop for World {

@@ -1,5 +1,6 @@
 //! A server in this process, with engines that only speak dRPC: their process is a shell that sleeps.
 
+use daos_launcher::config as launcher;
 use daos_proto::Message;
 use daos_proto::control::{Caller, Component, Ctl, Mgmt};
 use daos_proto::ctl::{SmdDevReq, SmdDevResp, SmdDevice};
@@ -109,29 +110,20 @@ pub struct Host {
 
 /// The configuration of a host with `engines` engines below `dir`; the first replica is `replica`, or itself.
 pub async fn configure(dir: &Path, engines: usize, replica: Option<&str>) -> (ServerConfig, TcpListener) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let replica = replica.map_or_else(|| format!("127.0.0.1:{port}"), str::to_string);
-    let mut text = format!(
-        "name: test\nport: {port}\nmgmt_svc_replicas: ['{replica}']\nprovider: ofi+tcp\nsocket_dir: {}\nfault_path: \
-         /host{port}\nengine_auto_restart_min_delay: 0\ntransport_config:\n  allow_insecure: true\nengines:\n",
-        dir.display()
-    );
-    for index in 0..engines {
-        let mount = dir.join(format!("scm{index}"));
-        std::fs::create_dir_all(&mount).unwrap();
-        // Nothing is mounted on a folder that holds something.
-        std::fs::write(mount.join("test"), "").unwrap();
-        text.push_str(&format!(
-            "- targets: 2\n  fabric_iface: lo\n  fabric_iface_port: {}\n  storage:\n  - {{class: ram, scm_mount: {}, \
-             scm_size: 4}}\n  - {{class: file, bdev_list: [{}], bdev_size: 16}}\n",
-            31000 + index,
-            mount.display(),
-            dir.join(format!("bdev{index}")).display()
-        ));
-    }
+    let engine = |index| {
+        let mut engine = launcher::engine(dir, index);
+        launcher::add_tier(&mut engine, launcher::file_tier(dir, index, 16));
+        // Nothing is mounted on a directory that holds something.
+        std::fs::write(dir.join(format!("scm{index}/test")), "").unwrap();
+        engine
+    };
+    let mut server = launcher::server(dir, (0..engines).map(engine));
+    let address = launcher::address(&server);
+    server["name"] = "test".into();
+    server["mgmt_svc_replicas"] = [replica.unwrap_or(&address)].into();
+    let listener = TcpListener::bind(address).await.unwrap();
     let path = dir.join("daos_server.yml");
-    std::fs::write(&path, text).unwrap();
+    launcher::write(&path, &server);
     let mut config = config::load(&path).unwrap();
     let program = dir.join("engine.sh");
     std::fs::write(&program, "#!/bin/sh\nexec sleep 1000\n").unwrap();

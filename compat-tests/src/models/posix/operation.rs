@@ -4,6 +4,7 @@
 
 use super::local::Local;
 use crate::random::Random;
+use rustix::process::{getegid, geteuid};
 use serde::{Deserialize, Serialize};
 
 /// An entry: its directory, as names from the root, and its name there.
@@ -213,6 +214,10 @@ impl Source {
             }
             32 => Operation::SetSize { at: self.file(local), size: self.offset() },
             33 => Operation::SetMode { at: self.at(local), mode: 0o700 | self.random.below(0o1000) as u32 },
+            // The local file system lets only root give a file away.
+            34 if !geteuid().is_root() => {
+                Operation::SetOwner { at: self.at(local), uid: geteuid().as_raw(), gid: getegid().as_raw() }
+            }
             34 => Operation::SetOwner {
                 at: self.at(local),
                 uid: self.random.below(3) as u32,

@@ -9,10 +9,6 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::Duration;
-
-/// How long anything waited for may take on a loaded machine.
-const LIMIT: Duration = Duration::from_secs(120);
 
 pub struct Site {
     system: System,
@@ -102,10 +98,7 @@ impl Site {
     }
 }
 
-impl Waiting for Site {
-    const LIMIT: Duration = LIMIT;
-    const PAUSE: Duration = Duration::from_millis(100);
-}
+impl Waiting for Site {}
 
 fn succeeded(output: Output, what: &str) -> Vec<u8> {
     assert!(output.status.success(), "{what}: {}: {}", output.status, text(&output.stderr));

@@ -29,8 +29,12 @@ fn daos(system: &System, script: &str) {
 fn mounted<T>(system: &System, cont: &str, look: impl FnOnce(&Path) -> T) -> T {
     let directory = system.dir().join(cont);
     std::fs::create_dir_all(&directory).expect("a directory");
-    let mount = Mount::at(system, directory, &["dev", cont, "--disable-caching"]);
-    look(&mount.path(""))
+    let mount = Mount::at(system, directory.clone(), &["dev", cont, "--disable-caching"]);
+    let seen = look(&mount.path(""));
+    drop(mount);
+    // This also unmounts it in any mount namespace that was made meanwhile.
+    std::fs::remove_dir(directory).expect("the mount point is removed");
+    seen
 }
 
 /// Aim: after random changes, files and directories of a copy have the original's times, at present and in snapshots: also in an

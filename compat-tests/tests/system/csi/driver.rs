@@ -1,7 +1,7 @@
 //! The processes of `daos_csi`, and calls to them that block.
 
-use crate::dfuse::{there_is_fuse, wait_until};
-use crate::harness::{System, cannot_run, processes, stage};
+use crate::dfuse::wait_until;
+use crate::harness::{System, processes, stage};
 use daos_csi::csi::controller_client::ControllerClient;
 use daos_csi::csi::node_client::NodeClient;
 use daos_csi::csi::volume_capability::AccessType;
@@ -12,23 +12,11 @@ use daos_csi::csi::{
 };
 use daos_csi::tonic::transport::Channel;
 use daos_csi::tonic::{Response, Status};
-use rustix::mount::{MountPropagationFlags, mount_change};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
 pub const MIB: i64 = 1 << 20;
-
-/// Gives this thread and its children mounts of their own, which end with them; says so if that can't be.
-pub fn enter_mount_namespace() -> bool {
-    // SAFETY: a plain system call.
-    if unsafe { libc::unshare(libc::CLONE_NEWNS) } != 0 {
-        cannot_run("bind mounts need root");
-        return false;
-    }
-    mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC).expect("private mounts");
-    there_is_fuse()
-}
 
 /// How often a volume is mounted.
 pub fn mounts_of(id: &str) -> usize {

@@ -138,7 +138,7 @@ fn controller_refuses() {
 /// death new mounts work; and nothing but the volume is ever unmounted or removed.
 #[test]
 fn pods_mount_volumes() {
-    if !driver::enter_mount_namespace() {
+    if !crate::dfuse::there_are_private_mounts() {
         return;
     }
     let system = System::start_in_memory(&[]);
@@ -231,7 +231,7 @@ fn pods_mount_volumes() {
 #[test]
 fn daos_hangs_fills_up_and_goes() {
     use rustix::process::Signal;
-    if !driver::enter_mount_namespace() {
+    if !crate::dfuse::there_are_private_mounts() {
         return;
     }
     let system = System::start_in_memory(&["--size", "256M"]);

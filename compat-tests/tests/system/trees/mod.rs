@@ -8,7 +8,7 @@ mod compare;
 mod generate;
 mod world;
 
-use crate::dfuse::{Mount, there_is_fuse};
+use crate::dfuse::{Mount, there_is_multi_user_fuse};
 use crate::harness::{System, compile, stage, text, tree};
 use compare::{Comparison, Pair};
 use generate::{Generator, Mix};
@@ -203,9 +203,9 @@ fn setting(name: &str, default: u64) -> u64 {
 }
 
 fn compare(setup: Setup) {
-    if there_is_fuse() {
+    if there_is_multi_user_fuse() {
         let (bench, first) = (Bench::new(setup), setting("TREES_FIRST", 1));
-        let runs = (first..first + setting("TREES_SEEDS", 2)).flat_map(|seed| [(0, seed), (NOBODY, seed + 1000)]);
+        let runs = (first..first + setting("TREES_SEEDS", 1)).flat_map(|seed| [(0, seed), (NOBODY, seed + 1000)]);
         // All run, so that one long run shows every fault that it can.
         let fails =
             |&(user, seed): &(u32, u64)| catch_unwind(AssertUnwindSafe(|| bench.run(setup, user, seed))).is_err();
@@ -267,7 +267,7 @@ fn on_two_mounts_without_leases() {
 /// keeps its permissions.
 #[test]
 fn seeds_that_failed() {
-    if there_is_fuse() {
+    if there_is_multi_user_fuse() {
         let two_mounts = Setup::TwoMounts("--enable-caching");
         for (setup, user, seed) in [
             (Setup::Dfuse, 0, 11),

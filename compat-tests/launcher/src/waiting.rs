@@ -2,6 +2,15 @@
 
 use std::time::{Duration, Instant};
 
+/// Timeout of a wait. Only a hang reaches it, also on a loaded machine.
+pub const LIMIT: Duration = Duration::from_secs(150);
+
+/// Waits until a condition holds that is cheap to check. One that runs a program is for [`Waiting::wait_for`].
+pub fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let outcome = retry(LIMIT, Duration::from_millis(20), || holds().then_some(()).ok_or(()));
+    assert!(outcome.is_ok(), "{what}: not after {LIMIT:?}");
+}
+
 /// Repeats `attempt` until it succeeds.
 ///
 /// # Errors
@@ -19,9 +28,9 @@ pub fn retry<T, E>(limit: Duration, pause: Duration, mut attempt: impl FnMut() -
 /// A system under test.
 pub trait Waiting {
     /// How long a condition may take to hold.
-    const LIMIT: Duration;
-    /// The pause between two checks.
-    const PAUSE: Duration;
+    const LIMIT: Duration = LIMIT;
+    /// The pause between two checks. Most run a tool, and would take a whole core from other tests without it.
+    const PAUSE: Duration = Duration::from_millis(250);
 
     /// What helps to find out why a condition doesn't hold.
     fn diagnosis(&self) -> String {
