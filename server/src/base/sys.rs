@@ -62,6 +62,12 @@ pub fn adopt_orphans() {
     unsafe { libc::prctl(libc::PR_SET_CHILD_SUBREAPER, 1) };
 }
 
+/// Undoes an ignored SIGCHLD, which is inherited, and with which no child can be waited for.
+pub fn keep_exit_statuses() {
+    // SAFETY: the default action needs no handler.
+    unsafe { libc::signal(libc::SIGCHLD, libc::SIG_DFL) };
+}
+
 /// Sends `signal` to process `pid`; `false` when there is no such process of ours.
 pub fn signal(pid: u32, signal: i32) -> bool {
     match i32::try_from(pid) {

@@ -8,6 +8,7 @@ use crate::cli::{
 use crate::config::TierClass;
 use crate::engine::support;
 use crate::storage::format;
+use crate::storage::upstream::check_not_upstream;
 use crate::{certs, config};
 use daos_cli::generate::{Hardware, Interface};
 use daos_cli::hardware::{Machine, Nvme, Pmem};
@@ -119,7 +120,14 @@ fn mount_memory(file: &ConfigFile, user: Option<&str>) -> Result<String> {
         },
     };
     let mut done = String::new();
-    for engine in config.engines.iter().filter(|engine| engine.scm.class == TierClass::Ram) {
+    for (index, engine) in config.engines.iter().enumerate().filter(|(_, engine)| engine.scm.class == TierClass::Ram) {
+        // No failure: the unit runs this before the server, which has to start so that the storage can be formatted.
+        if let Err(error) = check_not_upstream(&config, index)
+            && engine.scm.mount.read_dir().is_ok_and(|mut entries| entries.next().is_some())
+        {
+            done.push_str(&format!("{}\n", error.message()));
+            continue;
+        }
         let note = format::prepare_mount(engine)?;
         let mount = &engine.scm.mount;
         std::os::unix::fs::chown(mount, owner, None).map_err(|error| Error::from(error).at(mount.display()))?;

@@ -4,6 +4,7 @@ use crate::base::durable;
 use crate::cli::MsCommand;
 use crate::config::ServerConfig;
 use crate::node::address;
+use crate::storage::upstream::check_not_upstream;
 use crate::system::ranks;
 use crate::system::replica::files::{Content, Database, Files, Image};
 use crate::system::replica::types::LogId;
@@ -103,6 +104,7 @@ async fn stopped(config: &ServerConfig) -> Result<(TcpListener, Place)> {
         }
         _ => error,
     })?;
+    check_not_upstream(config, 0)?;
     let place = address::place(config).await;
     place.map(|place| (port, place)).ok_or_else(|| {
         let replicas = config.replicas.join(", ");

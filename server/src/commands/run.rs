@@ -1,6 +1,7 @@
 //! What `start` and `dev` do, and the exit code they give. What shows and prepares this host is in [`host`].
 
 use super::{host, ms};
+use crate::base::sys;
 use crate::cli::{Cli, Command, StartArgs};
 use crate::config::{LogMask, ServerConfig};
 use crate::{config, daemon, dev, log};
@@ -20,6 +21,7 @@ const PROXY_VARIABLES: [&str; 4] = ["http_proxy", "https_proxy", "HTTP_PROXY", "
 pub fn run(cli: Cli) -> ExitCode {
     // Nothing here reads them (the gRPC client knows no proxies); children get a clean environment.
     let _ = (cli.allow_proxy, PROXY_VARIABLES);
+    sys::keep_exit_statuses();
     let outcome = match &cli.command {
         Command::Start(args) => start(&cli, args).map(|()| ExitCode::SUCCESS),
         Command::Dev(args) => runtime().and_then(|runtime| {

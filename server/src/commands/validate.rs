@@ -7,6 +7,7 @@ use crate::base::sys;
 use crate::config;
 use crate::config::{EngineConfig, ServerConfig, TierClass};
 use crate::storage::bdev;
+use crate::storage::upstream::check_not_upstream;
 use daos_cli::Outcome;
 use daos_cli::hardware::Machine;
 use daos_common::size::print_size_decimal;
@@ -56,6 +57,7 @@ fn host_warnings(config: &ServerConfig, machine: &Machine) -> Vec<String> {
     }
     for (index, engine) in config.engines.iter().enumerate() {
         warnings.extend(engine_warnings(engine).into_iter().map(|warning| format!("engine {index}: {warning}")));
+        warnings.extend(check_not_upstream(config, index).err().map(|error| error.message().to_string()));
     }
     let wanted = config.engines.iter().fold(0u64, |sum, engine| sum.saturating_add(engine.scm.bytes));
     if wanted > machine.memory_bytes() {

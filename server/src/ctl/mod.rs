@@ -412,7 +412,7 @@ fn refuse_running(instance: &Instance) -> Result<()> {
     match state {
         MemberState::AwaitFormat | MemberState::Stopped | MemberState::Errored | MemberState::Unknown => Ok(()),
         state => Err(Der::BUSY.err(format!(
-            "engine {} is {}; stop it first (dmg system stop)",
+            "engine {} is formatted already, and {}; to destroy its data, stop it first (dmg system stop)",
             instance.index,
             state.name()
         ))),

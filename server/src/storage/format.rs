@@ -12,8 +12,11 @@
 //! "auto_faulty":{"max_io_errs":10,"max_csum_errs":N},"neighbours":["/other"]}`; `bytes` is per device.
 
 use super::bdev;
+use super::names::{DEVICE_RECORDS, FORMAT_MARK, is_of_a_system};
 use super::ownership::{self, Inspected, Owner};
+use super::permissions::create_private_dir;
 use super::superblock::Superblock;
+use super::upstream::check_not_upstream;
 use crate::base::durable;
 use crate::base::mounts::{is_in_memory, mount_options};
 use crate::config::{AutoFaulty, BdevTier, EngineConfig, ServerConfig, TierClass};
@@ -25,12 +28,7 @@ use serde::{Deserialize, Serialize};
 use std::ffi::CString;
 use std::path::{Path, PathBuf};
 
-/// File name of the device list.
-pub const NVME_CONF: &str = "daos_nvme.conf";
-/// Has the engine format disks that only it can reach, whatever they hold.
-const FORMAT_MARK: &str = "daos_nvme.format";
-/// What the engine records of its devices.
-const DEVICE_RECORDS: [&str; 2] = ["daos_slots.json", "daos_devices.json"];
+pub use super::names::NVME_CONF;
 
 /// The device list that an engine is given.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -101,13 +99,16 @@ pub enum Consent {
 ///
 /// # Errors
 /// `EXIST` when it is formatted and not everything may go; `BUSY` when it holds data without being formatted;
-/// otherwise what the system says.
+/// `DF_INCOMPT` when it is upstream's; otherwise what the system says.
 pub fn format(config: &ServerConfig, index: usize, consent: Consent) -> Result<Formatted> {
     let reformat = consent == Consent::Everything;
     let (Some(engine), Some(home)) = (config.engines.get(index), config.superblock_dir(index)) else {
         return Err(Der::NONEXIST.err(format!("engine {index} isn't in the configuration")));
     };
     let mount = &engine.scm.mount;
+    if !reformat {
+        check_not_upstream(config, index)?;
+    }
     if Superblock::path(&home).exists() && !reformat {
         return Err(Der::EXIST.err(format!(
             "the storage of engine {index} at {} is formatted already; format again with --force (destroys the data)",
@@ -138,7 +139,7 @@ pub fn format(config: &ServerConfig, index: usize, consent: Consent) -> Result<F
     for name in DEVICE_RECORDS {
         remove_file(&home.join(name))?;
     }
-    std::fs::create_dir_all(&home).map_err(|error| Error::from(error).at(home.display()))?;
+    create_private_dir(&home).map_err(|error| Error::from(error).at(home.display()))?;
     remove_file(&Superblock::path(&home))?;
     write_nvme_conf(config, index)?;
     if reformat && uses_spdk(engine) {
@@ -161,11 +162,12 @@ fn check_files(config: &ServerConfig, engine: &EngineConfig, devices: &[Inspecte
 /// Removes what DAOS left on the storage of engine `index`, and blanks those devices that are its own.
 ///
 /// # Errors
-/// `NONEXIST`: no such engine; what the system says.
+/// `NONEXIST`: no such engine; `DF_INCOMPT`: the storage is upstream's; what the system says.
 pub fn erase(config: &ServerConfig, index: usize) -> Result<()> {
     let (Some(engine), Some(home)) = (config.engines.get(index), config.superblock_dir(index)) else {
         return Err(Der::NONEXIST.err(format!("engine {index} isn't in the configuration")));
     };
+    check_not_upstream(config, index)?;
     let devices = ownership::inspect(config, index);
     // Without it, the rest is of no use any more.
     remove_file(&Superblock::path(&home))?;
@@ -238,7 +240,7 @@ pub fn prepare_mount(engine: &EngineConfig) -> Result<String> {
             engine.scm.devices.join(", ")
         )));
     }
-    std::fs::create_dir_all(mount).map_err(|error| Error::from(error).at(place()))?;
+    create_private_dir(mount).map_err(|error| Error::from(error).at(place()))?;
     if std::fs::read_dir(mount).map_err(|error| Error::from(error).at(place()))?.next().is_some() {
         return Ok(format!("{} is a plain directory that holds something; it is used as it is", mount.display()));
     }
@@ -260,8 +262,8 @@ fn mount_tmpfs(engine: &EngineConfig) -> Result<(), Errno> {
         false => "always",
     };
     let options = match engine.scm.bytes {
-        0 => format!("mode=755,huge={huge}"),
-        bytes => format!("mode=755,size={bytes},huge={huge}"),
+        0 => format!("mode=700,huge={huge}"),
+        bytes => format!("mode=700,size={bytes},huge={huge}"),
     };
     let options = CString::new(options).map_err(|_| Errno::INVAL)?;
     mount("tmpfs", &engine.scm.mount, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, options.as_c_str())
@@ -289,11 +291,7 @@ fn clear(mount: &Path, reformat: bool) -> Result<()> {
     for entry in entries.flatten() {
         let name = entry.file_name();
         let name = name.to_string_lossy();
-        let ours = matches!(
-            name.as_ref(),
-            "superblock" | "superblock.new" | NVME_CONF | "control_raft" | "daos_sys" | "NEWBORNS" | "ZOMBIES"
-        ) || uuid::Uuid::parse_str(&name).is_ok();
-        if !ours {
+        if !is_of_a_system(&name) {
             continue;
         }
         if !reformat {

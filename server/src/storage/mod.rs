@@ -2,5 +2,8 @@
 
 pub(crate) mod bdev;
 pub mod format;
+mod names;
 mod ownership;
+pub(crate) mod permissions;
 pub mod superblock;
+pub(crate) mod upstream;

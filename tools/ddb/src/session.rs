@@ -9,6 +9,7 @@ use daos_common::{Der, Error, Result, hex};
 use daos_vos::{Durability, TxState, VosCont, VosPool};
 use serde_json::{Value, json};
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// Values of more bytes are shown in part.
@@ -177,7 +178,8 @@ impl<'a> Session<'a> {
         let dump = |out: &mut dyn Write| values::dump(&store.pool, &target, tier.as_ref(), store.target, out);
         if let Some(dst) = dst {
             let place = |error: std::io::Error| Error::from(error).at(dst.display());
-            let mut file = std::fs::File::create_new(dst).map_err(place)?;
+            let mut file =
+                std::fs::File::options().write(true).create_new(true).mode(0o600).open(dst).map_err(place)?;
             let bytes = dump(&mut file)?;
             return Ok(Outcome::new(json!({ "bytes": bytes }), format!("{bytes} bytes written to {}", dst.display())));
         }

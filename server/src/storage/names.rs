@@ -1,0 +1,16 @@
+//! Names of what DAOS keeps in an engine's directories, which may hold other things, too.
+
+/// The device list.
+pub const NVME_CONF: &str = "daos_nvme.conf";
+/// Has the engine format disks that only it can reach, whatever they hold.
+pub(super) const FORMAT_MARK: &str = "daos_nvme.format";
+/// What the engine records of its devices.
+pub(super) const DEVICE_RECORDS: [&str; 2] = ["daos_slots.json", "daos_devices.json"];
+/// Locked by the running engine.
+pub(super) const ENGINE_LOCK: &str = ".engine.lock";
+
+/// Whether an entry belongs to a formatted system: a pool, a database, the superblock or the device list.
+pub(super) fn is_of_a_system(name: &str) -> bool {
+    matches!(name, "superblock" | "superblock.new" | NVME_CONF | "control_raft" | "daos_sys" | "NEWBORNS" | "ZOMBIES")
+        || uuid::Uuid::parse_str(name).is_ok()
+}
