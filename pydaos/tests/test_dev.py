@@ -117,6 +117,27 @@ def test_the_system_ends_with_a_process_that_is_killed(script, tmp_path):
         time.sleep(0.05)
 
 
+def test_the_system_does_not_wait_for_the_workers_of_a_killed_process(script, tmp_path):
+    source = """
+        import time
+        dev()
+        if os.fork() == 0:
+            os.closerange(0, 3)
+            while not os.path.exists("done"):
+                time.sleep(0.05)
+            os._exit(0)
+        os.kill(os.getpid(), 9)
+        """
+    try:
+        script(source, code=-9)
+        deadline = time.monotonic() + 60
+        while systems(tmp_path):
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+    finally:
+        (tmp_path / "done").touch()
+
+
 def test_errors_name_their_cause(script):
     script("""
         with pytest.raises(RuntimeError, match="unexpected argument '--no-such"):

@@ -1,7 +1,7 @@
 """`pydaos.dev()`: a system of this process's own, run by `daos_server dev`.
 
-The server's command is a small Python program that reports its environment and then waits on a pipe. So the system
-ends with this process, however that ends.
+The server's command is a small Python program that reports its environment and then waits on a pipe. Forked children
+keep that open, so it watches this process too. The system ends with this process, however that ends.
 """
 
 from __future__ import annotations
@@ -21,7 +21,14 @@ from typing import NoReturn
 from . import bundle, client, library, streams
 from .pickling import refuse
 
-_KEEPER = "import json, os; print(json.dumps(dict(os.environ)), flush=True); os.read(0, 1)"
+_KEEPER = """
+import contextlib, json, os, select, sys
+with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+    owner = os.open(f"/proc/{sys.argv[1]}/stat", os.O_RDONLY)
+    print(json.dumps(dict(os.environ)), flush=True)
+    while not select.select([0], [], [], 0.5)[0] and os.pread(owner, 4096, 0).rpartition(b") ")[2][:1] != b"Z":
+        pass
+"""
 
 _running: DevSystem | None = None
 
@@ -69,7 +76,7 @@ class DevSystem:
         with tempfile.TemporaryFile("a+", errors="replace") as errors:
             # In a session of its own: Ctrl-C at a Python prompt is not meant for it.
             self._server = subprocess.Popen(
-                [*command, "--", sys.executable, "-I", "-S", "-c", _KEEPER],
+                [*command, "--", sys.executable, "-I", "-S", "-c", _KEEPER, os.readlink("/proc/self")],
                 bufsize=0,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
@@ -94,7 +101,7 @@ class DevSystem:
     def create_container(self, label: str | None = None, type: str = "POSIX") -> str:
         """Creates a container in the pool, of type PYTHON for `DCont`; its label. Raises RuntimeError."""
         label = label or f"{type.lower()}-{uuid.uuid4().hex[:12]}"
-        # All engines are on one host.
+        # In a system that release 0.3 made, all engines are one fault domain.
         self._daos("container", "create", self.pool, label, f"--type={type}", "--properties=rd_lvl:rank")
         return label
 

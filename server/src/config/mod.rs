@@ -221,9 +221,16 @@ pub struct ServerConfig {
     /// Accept an engine that comes back on another control address. Never set by a file: a system on one machine
     /// (`daos_server dev`) picks a free port at every start.
     pub allow_address_change: bool,
+    /// Whether each engine is a fault domain, as if it had a host of its own (`daos_server dev`).
+    pub engines_as_hosts: bool,
 }
 
 impl ServerConfig {
+    /// The fault path with which engine `index` joins.
+    pub fn fault_path_of(&self, index: usize) -> String {
+        if self.engines_as_hosts { format!("{}-{index:02}", self.fault_path) } else { self.fault_path.clone() }
+    }
+
     /// Where engine `index` keeps its superblock: beside its pools, or in the control metadata directory.
     pub fn superblock_dir(&self, index: usize) -> Option<PathBuf> {
         let engine = self.engines.get(index)?;

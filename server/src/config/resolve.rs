@@ -68,6 +68,7 @@ pub fn resolve(mut raw: RawServer, path: &Path) -> Result<ServerConfig> {
         auto_format: false,
         engine_program: None,
         allow_address_change: false,
+        engines_as_hosts: false,
     })
 }
 

@@ -4,7 +4,7 @@ use crate::base::sys;
 use daos_common::{Der, Error, Result};
 use std::ffi::OsString;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use tokio::process::{Child, Command};
@@ -131,11 +131,10 @@ impl UserCommand {
         let Some((program, arguments)) = command_line.split_first() else {
             return Err(Der::INVAL.err("no command after --"));
         };
-        let program = search(program, environment);
-        let mut command = std::process::Command::new(&program);
+        let mut command = std::process::Command::new(program);
         command.args(arguments).envs(environment.iter().cloned());
         sys::die_with_parent(&mut command);
-        Ok(UserCommand { child: spawn(command, &program)? })
+        Ok(UserCommand { child: spawn(command, Path::new(program))? })
     }
 
     /// Waits for its end; the exit code that stands for it.
@@ -159,17 +158,6 @@ impl UserCommand {
             let _ = self.child.kill().await;
         }
     }
-}
-
-/// A bare name is looked for on the PATH that the command will have.
-fn search(program: &OsString, environment: &Environment) -> PathBuf {
-    let plain = PathBuf::from(program);
-    if plain.components().count() != 1 {
-        return plain;
-    }
-    let path = environment.iter().find(|(name, _)| name == "PATH").map(|(_, value)| value.clone());
-    let places = path.iter().flat_map(std::env::split_paths);
-    places.map(|dir| dir.join(program)).find(|candidate| candidate.is_file()).unwrap_or(plain)
 }
 
 /// As a shell has it: the code, or 128 and the signal's number.

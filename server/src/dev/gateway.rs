@@ -42,11 +42,12 @@ impl Gateway {
     pub async fn start(program: &Path, wanted: Wanted<'_>, site: &Site, environment: &Environment) -> Result<Gateway> {
         let (config, keys, log) = (site.path("daos_s3.yml"), site.path("daos_s3.keys"), site.log("s3.log"));
         let Wanted { pool, port, container_properties, user } = wanted;
-        let mut text = format!("pool: {pool:?}\nlisten: 127.0.0.1:{port}\nlog_requests: true\n");
+        let mut settings =
+            serde_json::json!({"pool": pool, "listen": format!("127.0.0.1:{port}"), "log_requests": true});
         if !container_properties.is_empty() {
-            text.push_str(&format!("container_properties: {container_properties:?}\n"));
+            settings["container_properties"] = container_properties.into();
         }
-        std::fs::write(&config, text).map_err(|error| Error::from(error).at(config.display()))?;
+        site.write_yaml("daos_s3.yml", &settings)?;
         let mut ours: Environment = vec![("DAOS_S3_CONFIG".into(), config.clone().into())];
         let environment = [environment.clone(), ours.clone()].concat();
         if key_of(&keys, user).is_none() {
@@ -76,6 +77,7 @@ impl Gateway {
             ("AWS_EC2_METADATA_DISABLED", "true"),
         ];
         ours.extend(variables.map(|(name, value)| (name.into(), value.into())));
+        ours.extend(overrides(url));
         Ok(Gateway { child, environment: ours })
     }
 
@@ -90,10 +92,31 @@ impl Gateway {
     }
 }
 
+/// New values for those of the caller's variables that would send requests elsewhere.
+fn overrides(url: &str) -> Environment {
+    let first_of = |names: &[&str]| names.iter().find_map(|name| std::env::var(name).ok().filter(|it| !it.is_empty()));
+    let mut list = Environment::new();
+    if first_of(&["AWS_ENDPOINT_URL_S3"]).is_some() {
+        list.push(("AWS_ENDPOINT_URL_S3".into(), url.into()));
+    }
+    if first_of(&["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"]).is_some() {
+        let names = ["no_proxy", "NO_PROXY"];
+        let direct = match first_of(&names) {
+            Some(all) if all == "*" => all,
+            Some(others) => format!("{others},127.0.0.1"),
+            None => "127.0.0.1".to_owned(),
+        };
+        list.extend(names.map(|name| (name.into(), direct.clone().into())));
+    }
+    list
+}
+
 /// The first access key of a user in a file, and its secret.
 fn key_of(path: &Path, user: &str) -> Option<(String, String)> {
     let key = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [access, secret, name] if name == user && !access.starts_with('#') => Some((access.into(), secret.into())),
+        [access, secret, ref name @ ..] if name.join(" ").trim_matches('"') == user && !access.starts_with('#') => {
+            Some((access.into(), secret.into()))
+        }
         _ => None,
     };
     std::fs::read_to_string(path).ok()?.lines().find_map(key)

@@ -8,31 +8,35 @@
 //! takes what the programs take.
 
 mod children;
+mod claims;
+mod configuration;
+mod environment;
 mod gateway;
 mod site;
 
+use crate::base::mounts::is_in_memory;
 use crate::base::sys;
 use crate::cli::DevArgs;
+use crate::config::SYSTEM_NAME_MAX;
 use crate::config::resolve::check_log_mask;
-use crate::config::{
-    AutoFaulty, BdevRole, BdevTier, ControlMetadata, EngineConfig, LogMask, SYSTEM_NAME_MAX, ScmTier, ServerConfig,
-    TierClass,
-};
 use crate::engine::instance::Instance;
 use crate::engine::process::{PROGRAM as ENGINE, find_program};
 use crate::mgmt::pool_size::{DATA_TARGET_MIN, SCM_TARGET_MIN};
 use crate::system::member::MemberState;
+use crate::system::state::PoolState;
 use crate::{daemon, log};
 use children::{Agent, Environment, UserCommand, end_descendants, run_tool};
+use configuration::Owner;
+use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
-use daos_proto::control::{Component, TransportConfig};
+use daos_os::principals;
 use daos_proto::drpc::AGENT_SOCKET;
 use daos_proto::mgmt::{PoolCreateReq, PoolProperty, pool_property};
 use gateway::Gateway;
+use rustix::process::{Resource, getrlimit};
 use site::{Settings, Site};
-use std::ffi::OsString;
 use std::net::{Ipv4Addr, TcpListener as StdListener};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -40,26 +44,13 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Limit of the whole start.
 const START_LIMIT: Duration = Duration::from_secs(60);
-/// Network interface of the control plane.
-const INTERFACE: &str = "lo";
 /// Size of the data tier when none is given.
 const DATA_DEFAULT: u64 = 4 << 30;
-/// Variables of the caller's that engines get.
-const PASSED_ON: [&str; 8] = [
-    "DAOS_VOS_AGG_GAP",
-    "DAOS_FAULT_INJECTION",
-    "DAOS_DEVICE_TIMEOUT",
-    "RUST_BACKTRACE",
-    "FI_LOG_LEVEL",
-    "DAOS_LIBFABRIC",
-    "DAOS_REBUILD_DELAY",
-    "TMPDIR",
-];
 /// Where ports of engines are chosen: below those that Linux gives to outgoing connections, which would take one at any time.
 const PORTS: std::ops::Range<u16> = 20_000..31_000;
 /// Starts that are tried while other programs take the ports that were chosen.
 const STARTS_MAX: usize = 3;
-/// Property of the containers of several engines: else the shards of a group would have to be on different hosts.
+/// Property of the containers of several engines: in a system that release 0.3 or earlier made, they are one fault domain.
 const BY_RANK: &str = "rd_lvl:rank";
 /// Lines of a log shown when the start fails.
 const TAIL_LINES: usize = 15;
@@ -164,6 +155,11 @@ fn metadata_bytes(md_on_ssd: bool, scm_bytes: u64, targets: u32) -> u64 {
     if md_on_ssd { 2 * scm_bytes + u64::from(targets) * (128 << 20) } else { 0 }
 }
 
+/// The pool's part of the memory tier.
+fn pool_memory(scm_bytes: u64) -> u64 {
+    scm_bytes / 8 * 7
+}
+
 /// The pool's part of the data tier.
 fn pool_data(data_bytes: u64) -> u64 {
     data_bytes / 16 * 15
@@ -176,7 +172,7 @@ fn data_size(args: &DevArgs, site: &Site) -> u64 {
     let wanted = least_data(args.targets).max(DATA_DEFAULT) + metadata;
     match args.data_size {
         Some(size) => size,
-        None if args.md_on_ssd || site::has_room(&site.path(""), wanted * u64::from(args.engines)) => wanted,
+        None if args.md_on_ssd || site.claim_data_tier(wanted * u64::from(args.engines)) => wanted,
         None => 0,
     }
 }
@@ -197,17 +193,19 @@ async fn live(
     let ports = free_ports(settings.fabric_port, settings.more_engines + 2)?;
     chosen.clone_from(&ports);
     let settings = Settings { control_port: port, fabric_port: ports[0], ..settings };
-    let engines = (0..=settings.more_engines).zip(&ports).map(|(at, port)| engine(&settings, site, args, at, *port));
-    let mut config = configuration(&settings, site, engines.collect::<Result<_>>()?, debug);
+    let engines = (0..=settings.more_engines)
+        .zip(&ports)
+        .map(|(at, port)| configuration::engine(&settings, site, args, at, *port));
+    let mut config = configuration::server(&settings, site, engines.collect::<Result<_>>()?, debug);
     if let Some(port) = args.web_port {
         // The page has its figures from there.
         (config.web_port, config.telemetry_port) = (port, ports[ports.len() - 1]);
     }
     log::start(&config, false)?;
-    write_client_files(&settings, site)?;
+    configuration::write_client_files(&settings, site)?;
+    let environment = environment::of(args, site)?;
     let running = daemon::start(config, listener).await?;
     site.save(&settings)?;
-    let environment = environment(args, site);
     let mut agent = match Agent::start(&programs.agent, &site.path("daos_agent.yml"), &site.log("agent.log")) {
         Ok(agent) => agent,
         Err(error) => {
@@ -268,24 +266,47 @@ fn settings(args: &DevArgs, site: &Site) -> Result<Settings> {
         scm_bytes: args.size,
         data_bytes: data_size(args, site),
         md_on_ssd: args.md_on_ssd,
+        engines_as_hosts: args.engines > 1,
         control_port: args.port.unwrap_or(0),
         fabric_port: 0,
     };
-    let Some(found) = site.settings()? else { return Ok(asked) };
+    let Some(found) = site.settings()? else { return check_space(&asked, site).map(|()| asked) };
     let key = |one: &Settings| (one.name.clone(), one.more_engines, one.targets, one.scm_bytes, one.md_on_ssd);
     let same = key(&found) == key(&asked) && args.data_size.is_none_or(|size| size == found.data_bytes);
     if !same {
         eprintln!(
             "daos_server dev: the system here was made with --name {} --engines {} --targets {} --size {} \
-             --data-size {}; it stays so",
+             --data-size {}{}; it stays so",
             found.name,
             found.more_engines + 1,
             found.targets,
             found.scm_bytes,
-            found.data_bytes
+            found.data_bytes,
+            if found.md_on_ssd { " --md-on-ssd" } else { "" }
         );
     }
     Ok(found)
+}
+
+/// Checks that a new system fits, before its sizes are stored.
+fn check_space(settings: &Settings, site: &Site) -> Result<()> {
+    let pool_bytes = pool_memory(settings.scm_bytes);
+    let data_bytes = settings.data_bytes.saturating_mul(u64::from(settings.more_engines) + 1);
+    for (option, bytes, dir) in [("--size", pool_bytes, site.scm(0)?), ("--data-size", data_bytes, site.path(""))] {
+        let free = claims::free_bytes(&dir);
+        if bytes > free {
+            let [bytes, free] = [bytes, free].map(print_size_decimal);
+            let remedy = "lower it, or choose another --dir or TMPDIR";
+            return Err(Der::NOSPACE.err(format!("{option} needs {bytes} in {dir:?}, which has {free} free; {remedy}")));
+        }
+    }
+    let largest_file = settings.data_bytes.max(pool_bytes / u64::from(settings.targets));
+    if getrlimit(Resource::Fsize).current.is_some_and(|limit| limit < largest_file) {
+        let bytes = print_size_decimal(largest_file);
+        return Err(Der::NOSPACE
+            .err(format!("`ulimit -f` forbids files of {bytes}; raise it, or lower --size and --data-size")));
+    }
+    Ok(())
 }
 
 /// The port asked for, else the one of last time, else any free one.
@@ -321,123 +342,6 @@ fn free_ports(wanted: u16, count: u32) -> Result<Vec<u16>> {
     ports.map_err(|error| Error::from(error).at("no free port on 127.0.0.1"))
 }
 
-/// The configuration of engine number `index`.
-fn engine(settings: &Settings, site: &Site, args: &DevArgs, index: u32, fabric_port: u16) -> Result<EngineConfig> {
-    let data = BdevTier {
-        class: TierClass::File,
-        devices: vec![site.path(&format!("data{index}")).display().to_string()],
-        bytes: settings.data_bytes,
-        roles: match settings.md_on_ssd {
-            true => vec![BdevRole::Data, BdevRole::Meta, BdevRole::Wal],
-            false => Vec::new(),
-        },
-    };
-    Ok(EngineConfig {
-        targets: settings.targets,
-        xs_helpers: 0,
-        first_core: None,
-        pinned_numa_node: None,
-        modules: None,
-        provider: args.provider.clone(),
-        fabric_iface: args.fabric_iface.clone(),
-        fabric_port,
-        crt_timeout_s: 0,
-        disable_srx: false,
-        fabric_auth_key: None,
-        bypass_health_check: false,
-        log_mask: args.log_mask.clone(),
-        log_file: Some(site.log(&(site::numbered("engine", index) + ".log"))),
-        env_vars: Vec::new(),
-        env_pass_through: PASSED_ON.map(str::to_string).to_vec(),
-        scm: ScmTier {
-            class: TierClass::Ram,
-            mount: site.scm(index)?,
-            bytes: settings.scm_bytes,
-            hugepages_disabled: true,
-            devices: Vec::new(),
-        },
-        bdevs: if settings.data_bytes > 0 { vec![data] } else { Vec::new() },
-        auto_faulty: Some(AutoFaulty::default()),
-    })
-}
-
-/// What a file would say, made in memory: sizes may be smaller than a file allows.
-fn configuration(settings: &Settings, site: &Site, engines: Vec<EngineConfig>, debug: bool) -> ServerConfig {
-    let control = ControlMetadata { path: site.path("control"), device: None, allow_spdk_conf_override: false };
-    ServerConfig {
-        unused_keys: None,
-        path: PathBuf::new(),
-        name: settings.name.clone(),
-        port: settings.control_port,
-        control_iface: Some(INTERFACE.to_string()),
-        replicas: vec![format!("127.0.0.1:{}", settings.control_port)],
-        control_metadata: settings.md_on_ssd.then_some(control),
-        transport: TransportConfig::insecure(Component::Server),
-        client_cert_dir: PathBuf::new(),
-        fault_path: format!("/{}", sys::host_name()),
-        provider: engines.first().map(|engine| engine.provider.clone()),
-        core_dump_filter: 0x13,
-        socket_dir: site.run.clone(),
-        control_log_mask: if debug { LogMask::Debug } else { LogMask::Info },
-        control_log_file: Some(site.log("server.log")),
-        control_log_json: false,
-        telemetry_port: 0,
-        web_port: 0,
-        file_transfer_exec: None,
-        engine_auto_restart: true,
-        engine_restart_min_delay_s: 1,
-        client_env_vars: Vec::new(),
-        crt_timeout_s: 0,
-        disable_srx: false,
-        system_ram_reserved_gib: 1,
-        engines,
-        auto_format: true,
-        engine_program: None,
-        allow_address_change: true,
-    }
-}
-
-/// Configuration of agent and dmg.
-fn write_client_files(settings: &Settings, site: &Site) -> Result<()> {
-    let (name, port) = (&settings.name, settings.control_port);
-    // Quoted: a path may hold what YAML would take for something else.
-    let quote = |path: &Path| format!("{:?}", path.display().to_string());
-    let agent = format!(
-        "name: {name}\naccess_points: [\"127.0.0.1:{port}\"]\nport: {port}\nruntime_dir: {}\nlog_file: {}\n\
-         encryption_key_file: {}\ntransport_config:\n  allow_insecure: true\n{}",
-        quote(&site.run),
-        quote(&site.log("agent.log")),
-        quote(&site.master_keys()?),
-        user_map()
-    );
-    let control = format!(
-        "name: {name}\nport: {port}\nhostlist: [\"127.0.0.1:{port}\"]\ntransport_config:\n  allow_insecure: true\n"
-    );
-    for (file, text) in [("daos_agent.yml", agent), ("daos_control.yml", control)] {
-        let path = site.path(file);
-        std::fs::write(&path, text).map_err(|error| Error::from(error).at(path.display()))?;
-    }
-    Ok(())
-}
-
-/// A container's user may have no name on the machine: the agent then needs one for it.
-fn user_map() -> &'static str {
-    match user_name().is_some() {
-        true => "",
-        false => "credential_config:\n  client_user_map:\n    default:\n      user: nobody\n      group: nogroup\n",
-    }
-}
-
-/// Name of the user that runs this process.
-fn user_name() -> Option<String> {
-    daos_os::users::user_name(rustix::process::geteuid().as_raw()).ok().flatten()
-}
-
-/// Name of that user's group.
-fn group_name() -> Option<String> {
-    daos_os::users::group_name(rustix::process::getegid().as_raw()).ok().flatten()
-}
-
 /// From started processes to a pool and a container.
 async fn make_ready(
     args: &DevArgs,
@@ -451,6 +355,7 @@ async fn make_ready(
     for index in 0..=settings.more_engines {
         joined(running.server.instance(index)?).await?;
     }
+    site.release_data_claim();
     let has_pool = make_pool(args, running, settings).await?;
     agent.answers(&site.run.join(AGENT_SOCKET)).await?;
     if !has_pool {
@@ -478,7 +383,7 @@ async fn start_gateway(
         pool: &args.pool,
         port: args.s3_port.unwrap_or(0),
         container_properties: if settings.more_engines > 0 { BY_RANK } else { "" },
-        user: &user_name().unwrap_or_else(|| "nobody".to_string()),
+        user: &Owner::of_process()?.user,
     };
     Gateway::start(program, wanted, site, environment).await.map(Some)
 }
@@ -497,6 +402,10 @@ async fn joined(engine: &Instance) -> Result<()> {
 async fn make_pool(args: &DevArgs, running: &daemon::Running, settings: &Settings) -> Result<bool> {
     let server = &running.server;
     if server.leads().await {
+        // An earlier start may have been killed while it made the pool. The server undoes that.
+        while server.system()?.state().pool_by_label(&args.pool).is_some_and(|pool| pool.state != PoolState::Ready) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
         let state = server.system()?.state();
         if state.pool_by_label(&args.pool).is_some() {
             return Ok(true);
@@ -506,81 +415,26 @@ async fn make_pool(args: &DevArgs, running: &daemon::Running, settings: &Setting
             return Ok(false);
         }
     }
-    let user = user_name().unwrap_or_else(|| "nobody".to_string());
+    let owner = Owner::of_process()?;
     let metadata = metadata_bytes(settings.md_on_ssd, settings.scm_bytes, settings.targets);
     let label = PoolProperty { number: 1, value: Some(pool_property::Value::Strval(args.pool.clone())) };
     let request = PoolCreateReq {
         uuid: uuid::Uuid::new_v4().to_string(),
         sys: settings.name.clone(),
-        user: format!("{user}@"),
-        user_group: format!("{}@", group_name().unwrap_or_else(|| "nogroup".to_string())),
+        user: principals::of_name(&owner.user),
+        user_group: principals::of_name(&owner.group),
         // Whoever reaches the sockets may use it.
         acl: ["A::OWNER@:rw", "A:G:GROUP@:rw", "A::EVERYONE@:rw"].map(str::to_string).to_vec(),
         properties: vec![label],
         // The rest is for the pool service and the layout of the tiers.
         tier_bytes: vec![
-            settings.scm_bytes / 8 * 7,
+            pool_memory(settings.scm_bytes),
             pool_data(settings.data_bytes - metadata.min(settings.data_bytes)),
         ],
         ..Default::default()
     };
     let response = running.mgmt.lifecycle.pool_create(request).await?;
     Error::from_status(response.status, format!("creating pool {:?}", args.pool)).map(|()| true)
-}
-
-/// What programs need to use the system.
-fn environment(args: &DevArgs, site: &Site) -> Environment {
-    let mut list: Environment = vec![
-        ("DAOS_AGENT_DRPC_DIR".into(), site.run.clone().into()),
-        ("DAOS_POOL".into(), OsString::from(&args.pool)),
-        ("DAOS_CONT".into(), OsString::from(&args.cont)),
-        ("DAOS_CONTROL_CONFIG".into(), site.path("daos_control.yml").into()),
-    ];
-    let Some(bin) = std::env::current_exe().ok().and_then(|exe| exe.parent().map(Path::to_path_buf)) else {
-        return list;
-    };
-    list.push(("PATH".into(), prepend(&bin, "PATH")));
-    if let Some(lib) = libraries(&bin, site) {
-        list.push(("LD_LIBRARY_PATH".into(), prepend(&lib, "LD_LIBRARY_PATH")));
-    }
-    list
-}
-
-fn prepend(dir: &Path, variable: &str) -> OsString {
-    let old = std::env::var_os(variable).unwrap_or_default();
-    let rest = std::env::split_paths(&old).filter(|path| !path.as_os_str().is_empty() && path != dir);
-    std::env::join_paths(std::iter::once(dir.to_path_buf()).chain(rest)).unwrap_or(old)
-}
-
-/// Where the client libraries are: beside `bin` in an installation; in a build tree they lack their sonames, so that
-/// links are made.
-fn libraries(bin: &Path, site: &Site) -> Option<PathBuf> {
-    const LINKS: [(&str, &str); 7] = [
-        ("libdaos.so.2", "libdaos.so"),
-        ("libdaos.so", "libdaos.so"),
-        ("libgurt.so.4", "libgurt.so"),
-        ("libgurt.so", "libgurt.so"),
-        ("libdaos_common.so", "libdaos_common.so"),
-        ("libdfs.so", "libdfs.so"),
-        ("libduns.so", "libduns.so"),
-    ];
-    for dir in ["lib", "lib64"] {
-        let installed = bin.parent().map(|prefix| prefix.join(dir))?;
-        if installed.join("libdaos.so.2").exists() {
-            return Some(installed);
-        }
-    }
-    if !bin.join("libdaos.so").exists() {
-        return None;
-    }
-    let lib = site.path("lib");
-    std::fs::create_dir_all(&lib).ok()?;
-    for (link, file) in LINKS {
-        let place = lib.join(link);
-        let _ = std::fs::remove_file(&place);
-        std::os::unix::fs::symlink(bin.join(file), &place).ok()?;
-    }
-    Some(lib)
 }
 
 fn announce(args: &DevArgs, site: &Site, settings: &Settings, environment: &Environment, took: Duration) {
@@ -595,16 +449,23 @@ fn announce(args: &DevArgs, site: &Site, settings: &Settings, environment: &Envi
         let value = value.to_string_lossy().replace('\'', "'\\''");
         text.push_str(&format!("export {}='{value}'\n", name.to_string_lossy()));
     }
-    text.push_str(&format!("# Administration: dmg -o {}\n", site.path("daos_control.yml").display()));
+    text.push_str(&format!("# Administration: dmg -o {}\n", shown(&site.path("daos_control.yml"))));
     text.push_str(match (site.keeps, settings.md_on_ssd) {
         (false, _) => "# All data is removed at the end; --dir DIR --md-on-ssd keeps it, also over a reboot.\n",
         (true, false) => "# Without --md-on-ssd, metadata is never flushed: a power failure may lose the pool.\n",
+        (true, true) if is_in_memory(&site.path("")) => "# --dir is in memory: a reboot loses all data.\n",
         (true, true) => "",
     });
-    text.push_str(&format!("# Logs: {}\n# Ctrl-C ends it.\n", site.path("log").display()));
+    text.push_str("# There are no certificates: every user of this host can administer it, and so read its data.\n");
+    text.push_str(&format!("# Logs: {}\n# Ctrl-C ends it.\n", shown(&site.path("log"))));
     // The reader may have gone away; the system runs on.
     use std::io::Write;
     let _ = std::io::stdout().write_all(text.as_bytes()).and_then(|()| std::io::stdout().flush());
+}
+
+/// A path for a comment in what a shell may evaluate: on one line.
+fn shown(path: &std::path::Path) -> String {
+    path.to_string_lossy().escape_debug().to_string()
 }
 
 async fn foreground(agent: &mut Agent, gateway: Option<&mut Gateway>, signals: &mut Signals) -> Result<ExitCode> {
@@ -616,7 +477,14 @@ async fn foreground(agent: &mut Agent, gateway: Option<&mut Gateway>, signals: &
 }
 
 async fn command(args: &DevArgs, environment: &Environment, signals: &mut Signals) -> Result<ExitCode> {
-    let mut command = UserCommand::start(&args.command, environment)?;
+    let mut command = match UserCommand::start(&args.command, environment) {
+        Ok(command) => command,
+        // The system is sound, so its logs are of no help.
+        Err(error) => {
+            eprintln!("ERROR: daos_server: {}; check the command behind --", error.message());
+            return Ok(ExitCode::FAILURE);
+        }
+    };
     loop {
         tokio::select! {
             code = command.wait() => return Ok(ExitCode::from(code)),

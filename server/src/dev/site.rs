@@ -8,7 +8,7 @@
 //! | `control` | with `--md-on-ssd`: what must outlive the memory tier and is in no device |
 //! | `log/` | server.log, engine.log (engine1.log, ...), agent.log |
 //! | `run/` | dRPC sockets |
-//! | `lib/` | links by soname, when running from a build tree |
+//! | `run/links-*/` | links to programs that others on the `PATH` hide, and by soname to the libraries of a build tree |
 //! | `master_keys` | of encrypted containers |
 //! | `daos_agent.yml`, `daos_control.yml` | configuration of agent and dmg |
 //!
@@ -16,22 +16,27 @@
 //! memory tier in /dev/shm if there is room, and all of it is removed at the end. What a killed system left behind is
 //! removed by the next one: its lock is free.
 
+use super::claims::{self, Claim, PREFIX};
 use crate::base::durable;
+use crate::base::mounts::is_in_memory;
 use crate::cli::DevArgs;
 use daos_common::{Der, Error, Result};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
+use std::cell::Cell;
 use std::fs::File;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Start of the names of throw-away directories.
-const PREFIX: &str = "daos-dev-";
 /// The file that marks them: a `--dir` may have such a name, too.
 const THROW_AWAY: &str = "throw-away";
 /// Where memory can be had as files.
 const MEMORY_DIR: &str = "/dev/shm";
+/// The temporary directory where /tmp is in memory.
+const DISK_DIR: &str = "/var/tmp";
+/// Has the sockets where the system's own directory can't.
+const SHORT_DIR: &str = "/tmp";
 /// A directory younger than this may still be about to be locked.
 const YOUNG: Duration = Duration::from_secs(10);
 /// Longest directory of sockets, so that `daos_engine_<pid>.sock` fits 107 bytes.
@@ -54,6 +59,9 @@ pub struct Settings {
     /// Whether the data tier keeps the metadata.
     #[serde(default)]
     pub md_on_ssd: bool,
+    /// Whether each engine is a fault domain.
+    #[serde(default)]
+    pub engines_as_hosts: bool,
     /// Port of the control plane, last time.
     pub control_port: u16,
     /// Port of the first engine's fabric, last time.
@@ -71,6 +79,8 @@ pub struct Site {
     temporary: Vec<PathBuf>,
     /// Whether the system stays.
     pub keeps: bool,
+    data_claim: Cell<Option<Claim>>,
+    _memory_claim: Option<Claim>,
     _locks: Vec<File>,
 }
 
@@ -99,40 +109,95 @@ impl Site {
     /// # Errors
     /// `BUSY` when a system runs in `--dir`; what the file system says.
     pub fn open(args: &DevArgs) -> Result<Site> {
-        let temp = std::env::temp_dir();
-        sweep(&temp);
-        sweep(Path::new(MEMORY_DIR));
+        let temp = temporary_parent();
+        [temp.as_path(), Path::new(MEMORY_DIR), Path::new(SHORT_DIR)].into_iter().for_each(sweep);
         let mut locks = Vec::new();
         let mut temporary = Vec::new();
         let base = match &args.dir {
             Some(dir) => {
                 std::fs::create_dir_all(dir).map_err(|error| Error::from(error).at(dir.display()))?;
-                let dir = dir.canonicalize().map_err(|error| Error::from(error).at(dir.display()))?;
+                let dir = resolve(dir, "--dir")?;
+                check_nothing_is_replaced(&dir)?;
                 locks.push(lock(&dir)?);
                 dir
             }
             None => {
-                let dir = make_temporary(&temp, &mut locks)?;
+                let dir = make_temporary(&resolve(&temp, "TMPDIR")?, &mut locks)?;
                 temporary.push(dir.clone());
                 dir
             }
         };
         let mut scm = base.join("scm");
-        if args.dir.is_none() && has_room(Path::new(MEMORY_DIR), args.size.saturating_mul(args.engines.into())) {
-            let memory = make_temporary(Path::new(MEMORY_DIR), &mut locks)?;
-            scm = memory.join("scm");
+        let mut memory_claim = None;
+        // A host may have no /dev/shm, or a read-only one.
+        if args.dir.is_none()
+            && let Ok(memory) = make_temporary(Path::new(MEMORY_DIR), &mut locks)
+        {
+            let engine_bytes = args.size.saturating_add(daos_common::POOL_SERVICE_MIB << 20);
+            memory_claim = Claim::take(&memory, engine_bytes.saturating_mul(args.engines.into()));
+            if memory_claim.is_some() {
+                scm = memory.join("scm");
+            }
             temporary.push(memory);
         }
         let mut run = base.join("run");
-        if run.as_os_str().len() > SOCKET_DIR_MAX {
-            let short = make_temporary(Path::new("/tmp"), &mut locks)?;
+        if run.as_os_str().len() > SOCKET_DIR_MAX || run.to_string_lossy().contains(':') {
+            let short = make_temporary(Path::new(SHORT_DIR), &mut locks)?;
             run = short.join("run");
             temporary.push(short);
         }
         for dir in [&run, &base.join("log")] {
             make_private(dir)?;
         }
-        Ok(Site { base, scm, run, temporary, keeps: args.dir.is_some(), _locks: locks })
+        Ok(Site {
+            base,
+            scm,
+            run,
+            temporary,
+            keeps: args.dir.is_some(),
+            data_claim: Cell::new(None),
+            _memory_claim: memory_claim,
+            _locks: locks,
+        })
+    }
+
+    /// Claims space for the data tier until [`Site::release_data_claim`]; whether there is enough.
+    pub fn claim_data_tier(&self, bytes: u64) -> bool {
+        if self.keeps {
+            return claims::free_bytes(&self.base) > bytes.saturating_add(bytes / 4);
+        }
+        self.release_data_claim();
+        Claim::take(&self.base, bytes).map(|claim| self.data_claim.set(Some(claim))).is_some()
+    }
+
+    /// To be called when the engines have reserved their files.
+    pub fn release_data_claim(&self) {
+        self.data_claim.set(None);
+    }
+
+    /// An empty directory for links, fit for a search path.
+    ///
+    /// # Errors
+    /// What the file system says.
+    pub fn links(&self, kind: &str) -> Result<PathBuf> {
+        let dir = self.run.join(format!("links-{kind}"));
+        if dir.exists() {
+            std::fs::remove_dir_all(&dir).map_err(|error| Error::from(error).at(dir.display()))?;
+        }
+        make_private(&dir).map(|()| dir)
+    }
+
+    /// Writes a configuration file.
+    ///
+    /// # Errors
+    /// What the file system says.
+    pub fn write_yaml(&self, name: &str, content: &impl Serialize) -> Result<()> {
+        let path = self.path(name);
+        // Each value on the line of its key, where scripts look for it.
+        let options = serde_saphyr::ser_options! { prefer_block_scalars: false };
+        let text = serde_saphyr::to_string_with_options(content, options)
+            .map_err(|error| Der::MISC.err(format!("{name}: {error}")))?;
+        std::fs::write(&path, text).map_err(|error| Error::from(error).at(path.display()))
     }
 
     /// The directory of an engine's memory tier, which is made.
@@ -223,7 +288,8 @@ fn make_temporary(parent: &Path, locks: &mut Vec<File>) -> Result<PathBuf> {
 
 fn lock(dir: &Path) -> Result<File> {
     let path = dir.join("lock");
-    let file = File::create(&path).map_err(|error| Error::from(error).at(path.display()))?;
+    let file =
+        File::options().append(true).create(true).open(&path).map_err(|error| Error::from(error).at(path.display()))?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
         Err(_) => Err(Der::BUSY
@@ -233,16 +299,11 @@ fn lock(dir: &Path) -> Result<File> {
 
 /// Removes throw-away directories of systems that are gone.
 fn sweep(parent: &Path) {
-    for entry in std::fs::read_dir(parent).into_iter().flatten().flatten() {
-        if !entry.file_name().to_string_lossy().starts_with(PREFIX) {
-            continue;
-        }
-        let path = entry.path();
-        let age = entry.metadata().and_then(|metadata| metadata.modified()).ok().and_then(|time| time.elapsed().ok());
+    for path in claims::own_directories(parent) {
+        let age = path.metadata().and_then(|metadata| metadata.modified()).ok().and_then(|time| time.elapsed().ok());
         if age.is_none_or(|age| age < YOUNG) {
             continue;
         }
-        // One that isn't ours can't be opened for writing; it is left alone.
         let free = File::options()
             .write(true)
             .open(path.join("lock"))
@@ -253,10 +314,39 @@ fn sweep(parent: &Path) {
     }
 }
 
-/// Whether `bytes` fit in the file system of `dir`, with a quarter to spare.
-pub fn has_room(dir: &Path, bytes: u64) -> bool {
-    rustix::fs::statvfs(dir)
-        .is_ok_and(|stat| stat.f_bavail.saturating_mul(stat.f_frsize) > bytes.saturating_add(bytes / 4))
+/// Where throw-away systems lie. Unless `TMPDIR` says otherwise, that is on a disk: the data tier takes its space at once.
+fn temporary_parent() -> PathBuf {
+    if let Some(named) = std::env::var_os("TMPDIR").filter(|named| !named.is_empty()) {
+        return named.into();
+    }
+    let usual = PathBuf::from(SHORT_DIR);
+    let on_disk = Path::new(DISK_DIR);
+    let is_better = is_in_memory(&usual)
+        && !is_in_memory(on_disk)
+        && rustix::fs::access(on_disk, rustix::fs::Access::WRITE_OK).is_ok();
+    if is_better { on_disk.to_owned() } else { usual }
+}
+
+/// Checks that a directory in which no system has run has none of the files that each start writes.
+fn check_nothing_is_replaced(dir: &Path) -> Result<()> {
+    let has = |name: &&str| dir.join(name).exists();
+    match ["daos_agent.yml", "daos_control.yml", "daos_s3.yml"].into_iter().find(has) {
+        Some(name) if !["dev.json", "lock"].iter().any(has) => Err(Der::EXIST
+            .err(format!("--dir {dir:?} has a {name} of yours, which would be replaced; name a new directory"))),
+        _ => Ok(()),
+    }
+}
+
+/// The absolute path of a directory, which has to be fit for configuration files.
+fn resolve(dir: &Path, source: &str) -> Result<PathBuf> {
+    let resolved = dir.canonicalize().map_err(|error| Error::from(error).at(format!("{source} {dir:?}")))?;
+    match resolved.to_str() {
+        Some(_) => Ok(resolved),
+        None => {
+            Err(Der::INVAL
+                .err(format!("{source} {resolved:?} isn't UTF-8, so no configuration can name it; use another")))
+        }
+    }
 }
 
 #[cfg(test)]
@@ -288,6 +378,7 @@ mod tests {
             scm_bytes: 2,
             data_bytes: 3,
             md_on_ssd: true,
+            engines_as_hosts: true,
             control_port: 4,
             fabric_port: 5,
         };
@@ -296,6 +387,16 @@ mod tests {
         let again = Site::open(&args).unwrap();
         assert_eq!(again.settings().unwrap(), Some(settings));
         assert!(again.scm.starts_with(dir.path().canonicalize().unwrap()));
+    }
+
+    /// Aim: a directory with the user's own configuration is refused, also at the second try.
+    #[test]
+    fn files_of_the_user_are_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("daos_agent.yml"), "mine").unwrap();
+        for _ in 0..2 {
+            assert_eq!(Site::open(&args(&["--dir", dir.path().to_str().unwrap()])).err().unwrap().code(), Der::EXIST);
+        }
     }
 
     /// Aim: a throw-away system leaves nothing; socket paths stay short in deep directories.

@@ -92,7 +92,9 @@ impl PoolLifecycle {
         request.tier_ratio.clear();
         request.fault_domains = plan.fault_domains;
         add_scrub_defaults(&state, &mut request.properties);
-        add_redundancy(&mut request, domains::count(&state, &plan.pool.ranks) as u64);
+        // Engines that only stand for hosts fail together, so their pools have redundancy only on request.
+        let hosts = if self.server.config.engines_as_hosts { 1 } else { domains::count(&state, &plan.pool.ranks) };
+        add_redundancy(&mut request, hosts as u64);
         let outcome = self.create_on_engines(&request).await;
         match outcome {
             Ok(response) if response.status == 0 => self.finish_create(plan.pool, response).await,
@@ -182,7 +184,8 @@ impl PoolLifecycle {
             .ok_or_else(|| Der::INVAL.err("pool create: the label is missing; a pool needs one"))?;
         check_label(label).map_err(|error| error.at("pool create"))?;
         if let Some(other) = state.pool_by_label(label) {
-            return Err(Der::EXIST.err(format!("a pool with label {label:?} exists already ({})", other.uuid)));
+            let taken = Der::EXIST.err(format!("a pool with label {label:?} exists already ({})", other.uuid));
+            return Err(taken.or_remedy("choose another label"));
         }
         let ranks = choose_ranks(state, &request.ranks, request.num_ranks)?;
         self.check_redundancy(state, request, &ranks)?;
@@ -228,8 +231,15 @@ impl PoolLifecycle {
         if let Some(factor) = number_of(&request.properties, PROP_RD_FAC) {
             let hosts = domains::count(state, ranks) as u64;
             if factor.saturating_add(1) > hosts {
+                let by_rank = match factor < ranks.len() as u64 {
+                    true => format!(
+                        " and give containers rd_fac:{factor},rd_lvl:rank, which counts engines instead of hosts"
+                    ),
+                    false => String::new(),
+                };
                 return Err(Der::INVAL.err(format!(
-                    "pool create: redundancy factor {factor} needs {} fault domains; the pool's ranks lie in {hosts}",
+                    "pool create: redundancy factor {factor} needs {} fault domains; the pool's ranks lie in {hosts}; add hosts, \
+                     or lower rd_fac{by_rank}",
                     factor.saturating_add(1)
                 )));
             }
@@ -452,7 +462,9 @@ fn number_of(properties: &[PoolProperty], number: u32) -> Option<u64> {
 fn choose_ranks(state: &State, asked: &[u32], number: u32) -> Result<Vec<u32>> {
     let mut available = state.available_ranks();
     if available.is_empty() {
-        return Err(Der::NO_SERVICE.err("no engine has joined the system; a pool needs at least one"));
+        return Err(
+            Der::NO_SERVICE.err("no engine has joined the system; a pool needs at least one: see `dmg system query`")
+        );
     }
     if !asked.is_empty() {
         let mut ranks = asked.to_vec();

@@ -213,7 +213,8 @@ impl Pools {
         if let Some(label) = &label {
             check_label(label).map_err(|error| error.at("pool set-prop"))?;
             if let Some(other) = state.pool_by_label(label).filter(|other| other.uuid != pool.uuid) {
-                return Err(Der::EXIST.err(format!("a pool with label {label:?} exists already ({})", other.uuid)));
+                let taken = Der::EXIST.err(format!("a pool with label {label:?} exists already ({})", other.uuid));
+                return Err(taken.or_remedy("choose another label"));
             }
         }
         let response: PoolSetPropResp = self.pass_on(Method::PoolSetProp, request).await?;

@@ -5,8 +5,9 @@ use crate::base::version;
 use crate::engine::instance::{Instance, Wanted};
 use crate::engine::process::{self, Process};
 use crate::node::server::Server;
-use crate::storage::format;
 use crate::storage::superblock::Superblock;
+use crate::storage::upstream::check_not_upstream;
+use crate::storage::{format, permissions};
 use crate::supervisor::report;
 use crate::system::member::MemberState;
 use crate::system::replica::startup::History;
@@ -114,6 +115,8 @@ async fn await_storage(
         .superblock_dir(instance.index)
         .ok_or_else(|| Der::NONEXIST.err(format!("engine {} isn't in the configuration", instance.index)))?;
     loop {
+        check_not_upstream(config, instance.index)?;
+        permissions::make_private(config, instance.index);
         if let Some(superblock) = Superblock::read(&home, &config.name)? {
             if instance.index == 0 {
                 let was_member = superblock.rank().is_some() || instance.replaces();
@@ -252,7 +255,7 @@ async fn join(
     superblock.rank = response.rank;
     superblock.validrank = true;
     superblock.uri = ready.uri;
-    superblock.hostfaultdomain = server.config.fault_path.clone();
+    superblock.hostfaultdomain = server.config.fault_path_of(instance.index);
     superblock.incarnation = ready.incarnation;
     superblock.write(&home)?;
     let set_rank =

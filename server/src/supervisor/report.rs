@@ -37,7 +37,7 @@ pub async fn join_system(
         uri: ready.uri.clone(),
         nctxs: ready.nctxs,
         addr: server.address.clone(),
-        srv_fault_domain: server.config.fault_path.clone(),
+        srv_fault_domain: server.config.fault_path_of(index),
         idx: u32::try_from(index).unwrap_or(u32::MAX),
         incarnation: ready.incarnation,
         secondary_uris: ready.secondary_uris.clone(),

@@ -225,7 +225,11 @@ impl State {
             Ok(uuid) => self.pools.get(&uuid),
             Err(_) => self.pool_by_label(id),
         };
-        found.ok_or_else(|| Der::NONEXIST.err(format!("pool {id:?} doesn't exist in system {:?}", self.system)))
+        found.ok_or_else(|| {
+            Der::NONEXIST
+                .err(format!("pool {id:?} doesn't exist in system {:?}", self.system))
+                .or_remedy("`dmg pool list` shows the pools")
+        })
     }
 
     /// The pool that `id` names, if requests can be sent to it.

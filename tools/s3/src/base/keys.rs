@@ -58,8 +58,16 @@ fn read_text(path: &Path) -> Result<String> {
     daos_proto::text_file::read(path).map_err(|error| error.at(path.display()))
 }
 
+/// The fields before a comment. The third is in double quotes if it has spaces, as names in Active Directory may.
 fn fields(line: &str) -> impl Iterator<Item = &str> {
-    line.split_whitespace().take_while(|field| !field.starts_with('#'))
+    let mut rest = line;
+    (1..).map_while(move |number| {
+        let text = rest.trim_start();
+        let quoted = text.strip_prefix('"').filter(|_| number == 3).and_then(|text| text.split_once('"'));
+        let (field, after) = quoted.or_else(|| text.split_once(char::is_whitespace)).unwrap_or((text, ""));
+        rest = after;
+        (!text.is_empty() && !text.starts_with('#')).then_some(field)
+    })
 }
 
 fn parse(text: &str, path: &Path) -> Result<Keys> {
@@ -90,6 +98,7 @@ fn parse(text: &str, path: &Path) -> Result<Keys> {
 /// `NONEXIST`: no such user; as [`read`].
 pub fn add(path: &Path, user: &str) -> Result<(String, String)> {
     let user = User::find(user)?.name;
+    let user = if user.contains(char::is_whitespace) { format!("\"{user}\"") } else { user };
     let mut random = [0; 30];
     SystemRandom::new().fill(&mut random).map_err(|_| Der::IO.err("the kernel gives no random numbers"))?;
     let (access, secret) = (hex::encode(&random[..10]).to_uppercase(), hex::encode(&random[10..]));
@@ -167,6 +176,15 @@ mod tests {
         assert!(fs::read_to_string(&path).unwrap().starts_with('#'));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
         assert!(read(&path).unwrap_err().message().contains("chmod"));
+    }
+
+    /// Aim: quotes count only around a user's name.
+    #[test]
+    fn a_name_with_spaces() {
+        assert_eq!(
+            Vec::from_iter(fields(r#" A "secret "Dora Lee@corp" # "note""#)),
+            ["A", "\"secret", "Dora Lee@corp"]
+        );
     }
 
     /// Aim: a wrong line is named by its number, and its secret is in no message.
