@@ -224,10 +224,11 @@ impl Allocator {
         // More than one round is needed when the new units go to the contiguous part of the reserve.
         while tier == Tier::Arena && units > 0 && needed <= free && self.tail.units() > 0 {
             let missing = needed.saturating_sub(self.space.free_units());
-            self.tail.grow(&mut self.space, missing.max(units))?;
+            let grown = self.tail.grow(&mut self.space, missing.max(units));
             if let Some(unit) = self.space.take(units, keep, near) {
                 return Ok(Run { tier, unit, units });
             }
+            grown?;
         }
         let reserve = if tier == Tier::Arena { self.rebuild_units.0 } else { self.rebuild_units.1 };
         let error = full(tier, len, free * tier.unit());

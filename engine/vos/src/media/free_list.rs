@@ -42,6 +42,8 @@ pub(crate) struct Space {
     /// Units to hold in a row, and those that are: first, behind the last.
     to_hold: u64,
     held: (u64, u64),
+    /// Its owner can add units. That comes before joining runs, which scatters the next small ones.
+    pub(crate) can_grow: bool,
 }
 
 impl Space {
@@ -79,6 +81,7 @@ impl Space {
             by_len: BTreeSet::new(),
             to_hold: 0,
             held: (0, 0),
+            can_grow: false,
         }
     }
 
@@ -113,14 +116,15 @@ impl Space {
             self.hold(self.to_hold);
         }
         let found = self.find(units, near).or_else(|| {
-            if self.small_units == 0 && self.bumps.iter().all(|(start, end)| start == end) {
+            if self.can_grow || (self.small_units == 0 && self.bumps.iter().all(|(start, end)| start == end)) {
                 return None;
             }
             self.join_all();
             self.hold(self.to_hold);
             self.find(units, near)
         });
-        let found = found.or_else(|| if keep < self.to_hold { self.take_held(units) } else { None })?;
+        let found =
+            found.or_else(|| if keep < self.to_hold && !self.can_grow { self.take_held(units) } else { None })?;
         self.free -= units;
         Some(found)
     }

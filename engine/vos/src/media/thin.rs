@@ -55,6 +55,7 @@ impl Tail {
         let backed = self.map.back(self.end.min(self.start.saturating_add(units)) * UNIT);
         self.is_stuck = backed.is_err();
         self.release(space, self.map.backed_bytes() / UNIT);
+        space.can_grow = self.obtainable_units() > 0;
         backed
     }
 
