@@ -1,12 +1,13 @@
 # make demo       builds DAOS, starts a system from nothing, runs a C program and fio on it; KEEP=1 leaves it running
 # make stage      programs, libraries, headers and pkgconfig files in target/stage
-#                 PROFILE=release: the data path optimised, in target/stage-release. PROFILE=dist: what is installed and measured
-# make packages   Debian packages in target/packages; PROFILE=dist for those that are installed
-# make install    all that the packages have, to PREFIX=/usr/local, with DESTDIR before it; PROFILE=dist
-# make wheel, make tarball, make rpms  the same for any Linux with glibc 2.28, in target/packages; PROFILE=dist. They need micromamba
+#                 PROFILE=release: the optimised build that is shipped, in target/stage-release
+# make packages   Debian packages of that build, in target/packages
+# make install    all that the packages have, to PREFIX=/usr/local, with DESTDIR before it
+# make wheel, make tarball, make rpms  the same for any Linux with glibc 2.28, in target/packages. They need micromamba
 #
-# make check      format, lints, unit tests: some minutes
-# make test       that, rustdoc, system tests, short simulator runs, the ABI, compatibility with releases, the main consumers
+# make test       unit and system tests, short simulator runs, the ABI, compatibility with releases, the main consumers
+# make lint       format, linters, rustdoc and the book
+# make check      the linters and the unit tests: some minutes
 # make test-long  all other tests: hours
 # make fixtures NAME=release  records stored systems, formats and interfaces that later versions have to keep
 #
@@ -19,36 +20,47 @@
 #
 # docs/contributing.md has the parts of each tier, which are targets too, and their settings.
 
-PROFILE ?= dev
+# What is installed or measured is optimised, unless PROFILE says otherwise.
+PROFILE ?= $(if $(filter packages install wheel tarball rpms bench io500,$(MAKECMDGOALS)),release,dev)
+$(if $(filter dev demo release dist optimised,$(PROFILE)),,$(error PROFILE=$(PROFILE) is unknown: take dev, demo, release or dist))
 PACKAGES = $(CURDIR)/target/packages
 # Of docs, those with commands, in their order.
 PAGES = quickstart programs s3 monitoring
 STAGE = $(CURDIR)/target/stage$(if $(filter dev,$(PROFILE)),,-$(PROFILE))
-# The directory of cargo's output, and the profile that cargo builds first: `dist` is made from `optimised`.
-BUILT = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
-CARGO_PROFILE = $(PROFILE:dist=optimised)
+# The directory of cargo's output, and the profile that cargo builds first: `dist` is made from `release`. `optimised` is another name of that.
+BUILT = $(patsubst dev,debug,$(PROFILE:optimised=release))
+CARGO_PROFILE = $(patsubst dist,release,$(PROFILE:optimised=release))
 # Crates that only serve tests. Where tests follow, all is built at once: with another selection, dependencies have other features,
 # and half of the workspace is compiled twice.
-TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-fuzz daos-object-store daos-seeds daos-sim
+TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-fuzz daos-launcher daos-object-store daos-seeds daos-sim
 # More crates that a build without tests does without.
 LEFT_OUT =
-WITH_TESTS = --workspace --lib --bins --tests
+# The tests have the fail points compiled in, which do nothing outside the simulator. Clippy checks the code without them.
+FAIL_POINTS = --features daos-sim/planted
+WITH_TESTS = --workspace --lib --bins --tests $(FAIL_POINTS)
 WITHOUT_TESTS = --workspace $(addprefix --exclude ,$(TEST_CRATES) $(LEFT_OUT))
 WORKSPACE = $(if $(filter dev,$(PROFILE)),$(WITH_TESTS),$(WITHOUT_TESTS))
 # Runs a command that builds for glibc 2.28, in target/portable.
 PORTABLE = packaging/portable/toolchain.sh
-NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run --workspace --cargo-profile $(CARGO_PROFILE)
-SIM = cargo run -q --profile optimised -p daos-sim --features planted --
+NEXTEST = DAOS_STAGE=$(STAGE) cargo nextest run $(WITH_TESTS) --cargo-profile $(CARGO_PROFILE)
+SIM = cargo run -q --release -p daos-sim --features planted --
 
 # Properties get the same cases in each run, as other tests do from daos-seeds. `make soak` draws new ones.
 export PROPTEST_RNG_SEED ?= 1
 
+# An ordinary user's PATH lacks these on Debian, and the tests use ip and mkfs.
+export PATH := $(PATH):/usr/sbin:/sbin
+
+# The scripts in compat-tests/consumers that `make test` runs.
+CONSUMERS = pydaos s3 go fio pil4dfs dfuse
+
 # What `make test-long` runs.
 LONG = consumers-long costs counts drills upgrade ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long
+	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long from-git package-life
 
 .PHONY: help setup build stage harness check test test-long lint rustdoc unit system disk-drill abi released fixtures consumers io500 demo install \
-	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean $(LONG)
+	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean \
+	clippy linters environments scripts make-install destination $(CONSUMERS) $(LONG)
 
 # Each step keeps all cores busy by itself.
 .NOTPARALLEL:
@@ -57,11 +69,11 @@ help:
 	@sed -n '/^$$/q; s/^# \?//p' Makefile
 
 setup:
-	@scripts/setup.sh
+	@scripts/setup.sh test
 
 build:
 	@scripts/setup.sh build
-	@scripts/libfabric.sh $(or $(CARGO_TARGET_DIR),target)/$(BUILT:dist=optimised)
+	@scripts/libfabric.sh $(or $(CARGO_TARGET_DIR),target)/$(BUILT:dist=release)
 	cargo build $(WORKSPACE) --profile $(CARGO_PROFILE)
 	$(if $(filter dist,$(PROFILE)),packaging/dist/build.sh)
 
@@ -73,26 +85,31 @@ harness: WORKSPACE = $(WITH_TESTS)
 harness: setup stage
 
 check: lint unit
-	@echo "make check: all passed"
 
-test: check rustdoc system disk-drill abi released consumers
-	@echo "make test: all passed"
+# The system tests wait for much of their time, so the other steps run beside them.
+test: setup
+	@scripts/steps.py test setup environments harness stage "system | $(CONSUMERS) disk-drill | unit abi released scripts make-install"
 
-test-long:
-	@$(MAKE) --no-print-directory --keep-going $(LONG)
-	@echo "make test-long: all passed"
+test-long: setup
+	@scripts/steps.py test-long "$(LONG)"
 
-lint: harness
-	cargo fmt --all --check
+lint:
+	@scripts/setup.sh lint
+	@scripts/steps.py lint stage "clippy rustdoc | linters"
+
+clippy:
 	cargo clippy --workspace --all-targets --features daos-fuzz/targets -- -D warnings
+
+linters: stage
+	cargo fmt --all --check
 	scripts/lint.sh $(STAGE)
 	scripts/layers.py
 	scripts/repository.sh
 	scripts/promtool.sh check rules packaging/prometheus/alerts.yml
 	scripts/promtool.sh test rules packaging/prometheus/alerts_test.yml
 
-# With examples, dependencies have the features with which `lint` has checked them. libdaos-common has the library name of daos-common.
-rustdoc: setup
+# With examples, dependencies have the features with which `clippy` has checked them. libdaos-common has the library name of daos-common.
+rustdoc:
 	RUSTDOCFLAGS="-Dwarnings -Arustdoc::private_intra_doc_links" cargo doc --workspace --exclude libdaos-common --no-deps --lib --examples
 
 # .config/nextest.toml says which tests belong to which tier.
@@ -101,10 +118,8 @@ unit: harness
 
 # Tests of the fabric run with the system's libfabric, too.
 system: harness
-	@rm -f target/not-run.txt
 	$(NEXTEST) --profile system
 	DAOS_LIBFABRIC=libfabric.so.1 $(NEXTEST) -E 'package(daos-fabric)'
-	@[ ! -e target/not-run.txt ] || cat target/not-run.txt
 
 refusals: harness
 	$(NEXTEST) --run-ignored only -E 'test(refusals::)'
@@ -123,7 +138,7 @@ ageing: setup
 	compat-tests/ageing/run.sh $(CURDIR)/target/stage-release $(PARTS)
 
 abi: harness
-	@target/$(BUILT:dist=optimised)/abi-check --stage $(STAGE)
+	@target/$(BUILT:dist=release)/abi-check --stage $(STAGE)
 
 released: setup stage
 	compat-tests/released/run.sh $(STAGE)
@@ -139,8 +154,8 @@ fuzz: setup
 	fuzz/run.sh $(or $(FUZZ_SECONDS),120)
 
 soak: setup
-	@$(MAKE) --no-print-directory harness PROFILE=optimised
-	scripts/soak.sh $(CURDIR)/target/stage-optimised
+	@$(MAKE) --no-print-directory harness PROFILE=release
+	scripts/soak.sh $(CURDIR)/target/stage-release
 
 tsan: stage
 	compat-tests/tsan/run.sh $(STAGE)
@@ -175,7 +190,7 @@ sim-leases: setup
 
 # Needs root, or user namespaces; all that it starts is in namespaces of its own and ends with it.
 faults: harness
-	@DAOS_STAGE=$(STAGE) LD_LIBRARY_PATH=$(STAGE)/lib target/$(BUILT:dist=optimised)/faults \
+	@DAOS_STAGE=$(STAGE) LD_LIBRARY_PATH=$(STAGE)/lib target/$(BUILT:dist=release)/faults \
 		--rounds $(or $(ROUNDS),100) $(if $(SEED),--seed $(SEED)) $(FAULTS)
 
 mixed: setup
@@ -198,13 +213,23 @@ sim-growth: setup
 memcheck: harness
 	DAOS_STAGE=$(STAGE) compat-tests/valgrind.sh memcheck tests
 
-consumers: stage
-	compat-tests/consumers/fio.sh $(STAGE)
-	compat-tests/consumers/pil4dfs.sh $(STAGE)
-	compat-tests/consumers/dfuse.sh $(STAGE)
-	compat-tests/consumers/pydaos.sh $(STAGE)
-	compat-tests/consumers/go.sh $(STAGE)
-	compat-tests/consumers/s3.sh $(STAGE)
+consumers: $(CONSUMERS)
+
+$(CONSUMERS): stage
+	compat-tests/consumers/$@.sh $(STAGE)
+
+# What the consumers download, so that it doesn't fail after the build.
+environments: setup
+	@compat-tests/consumers/environment.sh pydaos s3 pjdfstest
+
+scripts:
+	python3 -B -m unittest discover compat-tests/setup
+
+make-install from-git: stage
+	compat-tests/installs/$@.sh $(STAGE)
+
+package-life: stage
+	compat-tests/installs/life.sh $(STAGE) $(PARTS)
 
 consumers-long: stage
 	compat-tests/consumers/romio.sh $(STAGE)
@@ -234,12 +259,8 @@ vol: stage
 	compat-tests/consumers/mpi.sh $(STAGE) HDF5
 	compat-tests/consumers/hdf5.sh $(STAGE) $(VOL_DAOS)
 
-# Figures want what is installed.
-io500:
-	@$(MAKE) --no-print-directory PROFILE=dist IOR="$(or $(IOR),$(error IOR has to name the folder with ior and mdtest))" io500-run
-
-.PHONY: io500-run
-io500-run: stage
+$(if $(filter io500,$(MAKECMDGOALS)),$(if $(IOR),,$(error IOR has to name the directory with ior and mdtest)))
+io500: stage
 	@compat-tests/consumers/io500.sh $(STAGE) "$(IOR)" $(IO500)
 
 adios2: stage
@@ -254,18 +275,22 @@ crates: stage
 demo:
 	@demo/make.sh
 
-install: build
+destination:
+	@packaging/destination.sh
+
+install: destination build
 	packaging/install.sh $(BUILT)
 
-# Those of `dist` have their debugging symbols in packages beside them.
-packages: build
-	scripts/install.sh debhelper python3-pip python3-setuptools python3-wheel
+# Those of optimised builds have their debugging symbols in packages beside them.
+packages:
+	@scripts/install.sh debhelper
+	@$(MAKE) --no-print-directory build PROFILE=$(PROFILE)
 	mkdir -p $(PACKAGES)
 	rm -f $(PACKAGES)/*.deb
-	$(if $(filter dist,$(PROFILE)),,DEB_BUILD_OPTIONS=noautodbgsym) BUILT=$(BUILT) PACKAGES=$(PACKAGES) debian/rules binary
+	$(if $(filter dev demo,$(PROFILE)),DEB_BUILD_OPTIONS=noautodbgsym) BUILT=$(BUILT) PACKAGES=$(PACKAGES) debian/rules binary
 
 portable:
-	@$(PORTABLE) $(MAKE) --no-print-directory build WORKSPACE="$(WITHOUT_TESTS)"
+	@$(PORTABLE) $(MAKE) --no-print-directory build PROFILE=$(PROFILE) WORKSPACE="$(WITHOUT_TESTS)"
 
 wheel tarball rpms: portable
 	$(PORTABLE) packaging/portable/$@.sh $(BUILT) $(PACKAGES)
@@ -283,11 +308,7 @@ quickstart: packages
 containers: packages
 	compat-tests/containers.sh $(PACKAGES)
 
-bench:
-	@$(MAKE) --no-print-directory PROFILE=dist bench-run
-
-.PHONY: bench-run
-bench-run: stage
+bench: stage
 	@tools/bench/run.sh $(STAGE) $(PARTS)
 
 bench-interception:
@@ -295,11 +316,11 @@ bench-interception:
 	@tools/bench/interception.sh $(CURDIR)/target/stage-release
 
 bench-s3:
-	@$(MAKE) --no-print-directory stage PROFILE=optimised
-	@SPEED=1 compat-tests/consumers/s3.sh $(CURDIR)/target/stage-optimised $(or $(SYSTEM),--data-size 8G)
+	@$(MAKE) --no-print-directory stage PROFILE=release
+	@SPEED=1 compat-tests/consumers/s3.sh $(CURDIR)/target/stage-release $(or $(SYSTEM),--data-size 8G)
 
 bench-table:
-	@LD_LIBRARY_PATH=target/stage-dist/lib target/stage-dist/bin/daos_bench table --into docs/performance.md
+	@LD_LIBRARY_PATH=target/stage-release/lib target/stage-release/bin/daos_bench table --into docs/performance.md
 
 # On tmpfs what is memory's; the data tier and the log on a disk.
 bench-rooms: setup
@@ -314,7 +335,7 @@ costs: setup
 	compat-tests/costs/run.sh $(CURDIR)/target/stage-release $(PARTS)
 
 counts: setup
-	@cargo run -q --profile optimised -p daos-counts -- tools/counts/counts.tsv $(if $(RENEW),--renew)
+	@cargo run -q --release -p daos-counts -- tools/counts/counts.tsv $(if $(RENEW),--renew)
 
 clean:
 	cargo clean

@@ -38,7 +38,7 @@ under="valgrind -q --tool=$tool $options --error-exitcode=9 --num-callers=40 \
 if [ "$program" = tests ]; then
     cd "$top"
     DAOS_STAGE=$stage DAOS_TEST_UNDER=$under CRASH_LIMIT=${CRASH_LIMIT:-600} \
-        cargo test --workspace --test system -- --test-threads=1 --nocapture no_call_crashes c_programs_hold
+        cargo test --workspace --features daos-sim/planted --test system -- --test-threads=1 --nocapture no_call_crashes c_programs_hold
     exit
 fi
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # make.sh: `make demo`. Says what it is about to do, builds target/stage-release and fio, and runs the demo.
-set -euo pipefail
+. "$(dirname "$0")/../scripts/strict.sh"
 cd "$(dirname "$0")/.."
 stage=$PWD/target/stage-release
 
@@ -11,10 +11,10 @@ It installs missing Debian packages with apt, and downloads crates and the sourc
 TXT
 step() { printf '\n[%s/4, %d:%02d] %s\n' "$1" $((SECONDS / 60)) $((SECONDS % 60)) "$2"; }
 
-step 1 "Debian packages"
-scripts/setup.sh build
+step 1 "the host, its packages, and the source of fio"
+scripts/setup.sh demo
 step 2 "DAOS: libfabric, then about 300 crates"
-make --no-print-directory stage PROFILE=release LEFT_OUT=daos-csi
+make --no-print-directory stage PROFILE=demo STAGE="$stage" LEFT_OUT=daos-csi
 step 3 "fio with its DFS engine"
 compat-tests/consumers/build.sh fio "$stage" >/dev/null
 step 4 "the demo"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # run.sh STAGE: a system from nothing, a C program built with plain cc, fio's DFS engine; KEEP=1 leaves the system running.
-set -euo pipefail
+. "$(dirname "$0")/../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # cannot-run.sh TEST REASON: says that a test can't run on this machine. Under CI=true that is a failure.
-# Also to a file, which `make system` shows: nextest hides the output of a test that passes.
+# Also to a file, which steps.py shows and counts: nextest hides the output of a test that passes.
 target=$(dirname "$0")/../target
 mkdir -p "$target"
 echo "NOT RUN: $1: $2" | tee -a "$target/not-run.txt" >&2

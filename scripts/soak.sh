@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # soak.sh STAGE: the randomised tests of `make test` with fresh seeds and at many times their length, built with the profile `optimised`.
 # About three hours. SOAK_DIVISOR=100 makes each a hundredth as long. docs/contributing.md says what the variables mean.
-set -euo pipefail
+. "$(dirname "$0")/strict.sh"
 DAOS_STAGE=$(realpath "$1")
 export DAOS_STAGE
 cd "$(dirname "$0")/.."
@@ -14,4 +14,4 @@ for setting in VOS_STEPS=10000000 VOS_HISTORY_STEPS=300000 VOS_CRASH_POINTS=1200
     length=$((${setting#*=} / ${SOAK_DIVISOR:-1}))
     export "${setting%=*}=$((length > 1 ? length : 2))"
 done
-cargo nextest run --workspace --cargo-profile optimised --profile soak
+cargo nextest run --workspace --lib --bins --tests --features daos-sim/planted --cargo-profile release --profile soak

@@ -6,7 +6,7 @@
 # do what they ask: it reads in steps only, one object at a time, and no attributes. What the released engine gets wrong on any DAOS
 # system is put right by adios2_init.cpp, which is loaded before it. It wants a pool and a container of fixed names and
 # a folder ./share for the object's id; the bulk of the data goes to files.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 mpich=$("$here/build.sh" mpich "$stage")

@@ -8,7 +8,7 @@
 # The consumers see a copy of STAGE at a fixed place, changed only where files differ: a new build of the libraries
 # costs nothing, a changed header rebuilds what includes it. Which libraries run is LD_LIBRARY_PATH's choice.
 # Several consumers can be built at the same time.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 name=$1 stage=$(realpath "$2")
 here=$(realpath "$(dirname "$0")")
 cache=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}
@@ -42,8 +42,7 @@ case $name in
 pjdfstest) # and the other programs of dfuse.sh, as Debian has them
     dir=$cache/pjdfstest/bin
     need fuse3 fio git sqlite3 python3
-    [ -x "$dir/pjdfstest" ] ||
-        nice cargo install --quiet --locked --root "$cache/pjdfstest" pjdfstest@0.2.2 >"$log" 2>&1 || fail
+    "$here/environment.sh" pjdfstest
     ;;
 speedtest) # SQLite's own benchmark
     need libsqlite3-dev
@@ -61,7 +60,7 @@ fio)
         grep -q 'DAOS File System (dfs) Engine *yes' "$log" || fail
     fi
     [ "$(cat .headers 2>/dev/null)" = "$headers" ] || touch engines/dfs.c
-    nice make -j2 fio >>"$log" 2>&1 || fail
+    make -j"$(nproc)" fio >>"$log" 2>&1 || fail
     echo "$headers" >.headers
     ;;
 mpich)
@@ -171,18 +170,17 @@ adios2)
         "-L$prefix/lib" -ldaos >>"$log" 2>&1 || fail
     ;;
 pydaos)
-    need python3-venv
+    "$here/environment.sh" pydaos
     dir=$cache/pydaos-python
-    packages=(setuptools wheel pytest numpy fsspec pandas pyarrow zarr dask)
-    if [ "$(cat "$dir/.packages" 2>/dev/null)" != "${packages[*]}" ]; then
-        { python3 -m venv "$dir" && "$dir/bin/pip" install "${packages[@]}"; } >"$log" 2>&1 || fail
-        echo "${packages[*]}" >"$dir/.packages"
-    fi
+    # Only when it has changed: another step may be using it.
+    sources=$(cd "$here/../../pydaos" && find pyproject.toml src -type f ! -name '*.pyc' | sort | xargs sha256sum)
+    [ "$(cat "$dir/.sources" 2>/dev/null)" != "$sources" ] || { echo "$dir" && exit; }
     # From a copy: building leaves files where it runs.
     copy=$(mktemp -d)
     trap 'rm -rf "$copy"' EXIT
     cp -r "$here"/../../pydaos/{pyproject.toml,README.md,src} "$copy"
-    "$dir/bin/pip" install --no-build-isolation --no-deps --force-reinstall "$copy" >>"$log" 2>&1 || fail
+    "$dir/bin/pip" install --no-build-isolation --no-deps --force-reinstall "$copy" >"$log" 2>&1 || fail
+    echo "$sources" >"$dir/.sources"
     ;;
 *)
     echo "build.sh: no consumer named $name (fio, mpich, hdf5, h5py, adios2, pydaos, pjdfstest, speedtest)" >&2

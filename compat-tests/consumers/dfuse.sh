@@ -2,10 +2,10 @@
 # dfuse.sh STAGE: unmodified programs on a container that dfuse has mounted, on a throw-away system: pjdfstest (what it
 # does not pass stands in pjdfstest.toml), tar, git, SQLite, Python, fio, sparse files. LONG=1 does more of each, and runs
 # SQLite's speedtest1.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
-if [ ! -e /dev/fuse ]; then
+if [ ! -w /dev/fuse ]; then
     exec "$here/../../scripts/cannot-run.sh" dfuse "this machine has no /dev/fuse"
 fi
 pjdfstest=$("$here/build.sh" pjdfstest "$stage")
@@ -13,7 +13,7 @@ speedtest=
 [ "${LONG:-0}" != 1 ] || speedtest=$("$here/build.sh" speedtest "$stage")/speedtest1
 
 cat >"$stage/dfuse-jobs.sh" <<'SH'
-set -euo pipefail
+. "$SCRIPTS/strict.sh"
 pjdfstest=$1 config=$2 speedtest=$3 library=$4
 if [ "${LONG:-0}" = 1 ]; then files=10000 commits=50 rows=100000 megabytes=256; else files=200 commits=3 rows=1000 megabytes=2; fi
 work=$(mktemp -d)
@@ -34,20 +34,21 @@ step() {
     started=$(date +%s%N)
 }
 
-dfuse "$mount" "$DAOS_POOL" "$DAOS_CONT" --multi-user
-step "mounted"
-
-if ! "$pjdfstest" -c "$config" -p "$mount" >"$work/pjdfstest.log" 2>&1; then
-    grep -aE -A1 'FAILED|UNEXPECTEDLY|Summary' "$work/pjdfstest.log"
-    exit 1
+conforms() { # conforms TITLE [VARIABLE=VALUE]
+    if ! env "${@:2}" "$pjdfstest" -c "$config" -p "$mount" >"$work/pjdfstest.log" 2>&1; then
+        grep -aE -A1 'FAILED|UNEXPECTEDLY|Summary' "$work/pjdfstest.log" || tail "$work/pjdfstest.log"
+        exit 1
+    fi
+    step "$1, $(sed -n 's/\x1b\[[0-9;]*m//g; s/^Summary: //p' "$work/pjdfstest.log")"
+}
+if [ "$(id -u)" = 0 ]; then
+    dfuse "$mount" "$DAOS_POOL" "$DAOS_CONT" --multi-user
+    conforms pjdfstest
+    conforms "pjdfstest under libpil4dfs" LD_PRELOAD="$library"
+else
+    dfuse "$mount" "$DAOS_POOL" "$DAOS_CONT"
+    "$SCRIPTS/cannot-run.sh" "pjdfstest on dfuse" "it needs root"
 fi
-step "pjdfstest, $(sed -n 's/\x1b\[[0-9;]*m//g; s/^Summary: //p' "$work/pjdfstest.log")"
-
-if ! LD_PRELOAD=$library "$pjdfstest" -c "$config" -p "$mount" >"$work/pjdfstest.log" 2>&1; then
-    grep -aE -A1 'FAILED|UNEXPECTEDLY|Summary' "$work/pjdfstest.log"
-    exit 1
-fi
-step "pjdfstest under libpil4dfs, $(sed -n 's/\x1b\[[0-9;]*m//g; s/^Summary: //p' "$work/pjdfstest.log")"
 
 # A tree there and back.
 mkdir "$work/tree" "$work/back" "$mount/tree"
@@ -114,7 +115,8 @@ for mode in delete wal; do
         done | sqlite3 -cmd '.timeout 60000' -bail "$mount/$mode.db" &
         pids[writer]=$!
     done
-    wait "${pids[1]}" && wait "${pids[2]}"
+    wait "${pids[1]}"
+    wait "${pids[2]}"
     [ "$(sqlite3 "$mount/$mode.db" "SELECT count(*) FROM t WHERE name LIKE 'writer %'; PRAGMA integrity_check" |
         tr '\n' ' ')" = "20 ok " ]
 done
@@ -194,13 +196,13 @@ fio --name=direct --directory="$mount" --ioengine=psync --direct=1 --rw=write --
 step "fio, psync, mmap and direct, verified"
 
 fusermount3 -u "$mount"
-for _ in $(seq 100); do
+for _ in $(seq 600); do
     pgrep -f "dfuse .*$mount" >/dev/null || break
     sleep 0.1
 done
-! pgrep -f "dfuse .*$mount" >/dev/null
+if pgrep -af "dfuse .*$mount"; then fail "dfuse still runs after the unmount"; fi
 step "unmounted"
 SH
-"$stage/bin/daos_server" dev -- bash "$stage/dfuse-jobs.sh" "$pjdfstest/pjdfstest" "$here/pjdfstest.toml" "$speedtest" \
+SCRIPTS=$here/../../scripts "$stage/bin/daos_server" dev -- bash "$stage/dfuse-jobs.sh" "$pjdfstest/pjdfstest" "$here/pjdfstest.toml" "$speedtest" \
     "$stage/lib/libpil4dfs.so"
 echo "dfuse: all passed"

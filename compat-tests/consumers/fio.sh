@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # fio.sh STAGE: fio's own dfs engine, unchanged, on a throw-away system: write and verify, read back, mixed, four jobs,
 # with processes and with threads.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 fio=$("$here/build.sh" fio "$stage")/fio
 
 cat >"$stage/fio-jobs.sh" <<'SH'
-set -euo pipefail
+. "$SCRIPTS/strict.sh"
 fio=$1
 run() {
     local title=$1
@@ -40,5 +40,5 @@ for model in 0 1; do
         --verify=crc32c --do_verify=1 --filename_format="b$model.\$jobnum"
 done
 SH
-"$stage/bin/daos_server" dev -- bash "$stage/fio-jobs.sh" "$fio"
+SCRIPTS=$here/../../scripts "$stage/bin/daos_server" dev -- bash "$stage/fio-jobs.sh" "$fio"
 echo "fio: all passed"

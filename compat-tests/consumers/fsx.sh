@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # fsx.sh STAGE: the file system exerciser (the crate fsx), with mappings, holes and copies, for OPERATIONS (1000000) operations on dfuse,
 # under each interception library over a mount, and under libpil4dfs without one. WAYS names some of those; SEED sets the operations.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 here=$(realpath "$(dirname "$0")")
 stage=$(realpath "$1")
 if [ -z "${FSX:-}" ]; then

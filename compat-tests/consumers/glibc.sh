@@ -2,7 +2,7 @@
 # glibc.sh STAGE [BUILT]: the process trees of tests/system/trees under both interception libraries, with the C libraries of EL8, EL9 and EL10
 # (conda-forge's sysroots, which hold the distributions' binaries) and of this machine. The client's libraries are those of `make portable`,
 # in target/portable/BUILT (debug); the servers and dfuse are STAGE's.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 cd "$(dirname "$0")/../.."
 work=$PWD/target/glibc
@@ -27,6 +27,6 @@ for version in 2.28 2.34 2.39 own; do
         [ "$($worker --version)" = "$version" ]
     fi
     echo "glibc $($worker --version)"
-    DAOS_STAGE=$stage TREES_WORKER=$worker TREES_LIBRARIES=$public/lib cargo nextest run --workspace -E 'test(/^trees::with_/)'
+    DAOS_STAGE=$stage TREES_WORKER=$worker TREES_LIBRARIES=$public/lib cargo nextest run --workspace --features daos-sim/planted -E 'test(/^trees::with_/)'
 done
 echo "glibc: all passed"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # grafana.sh: the dashboard has what Grafana's makers say that dashboards have (grafana-foundation-sdk), and nothing else.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 cd "$(dirname "$0")/../.."
 command -v npm > /dev/null || scripts/install.sh npm
 work=$(mktemp -d)

@@ -2,7 +2,7 @@
 # h5py.sh STAGE CONNECTOR: conda-forge's h5py on HDF5's DAOS connector through daos_hdf5, on a throw-away system: the commands of
 # docs/hdf5.md as they stand, the checks of vol_h5py.py in a local directory, some of them on a mount and without paths, and
 # h5py_launcher.py. CONNECTOR is the connector's library, or the directory that it was built or installed in.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 connector=$(realpath "$2")
 here=$(realpath "$(dirname "$0")")

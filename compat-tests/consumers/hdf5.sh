@@ -6,7 +6,7 @@
 #                      program of the connector's own that lies beside it, serial ones on one rank, parallel ones on two
 # VOL_WORDS="word ..." picks checks of vol_h5py.py, VOL_PROGRAMS="word ..." programs by their titles (and "h5py");
 # VOL_LIMIT_S=N gives each program so many seconds (900); VOL_LOGS=FOLDER keeps the output of every program.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 connector=${2:-}

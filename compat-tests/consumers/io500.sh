@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # io500.sh STAGE IOR [ARGUMENT...]: io500.py, with its arguments, on a throw-away system that has all data in memory. IOR is the folder
 # with the programs ior and mdtest, built as docs/mpi.md says. MPIEXEC names the launcher of their MPI, if it isn't the first on PATH.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 ior=$(realpath "$2")
 shift 2

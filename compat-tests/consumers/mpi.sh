@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # mpi.sh STAGE [SECTION...]: the commands that docs/mpi.md has under "MPI-IO", and under other sections that are named, as they stand, on a
 # throw-away system and in this folder. What the page has under "Building MPICH" is run by build.sh.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 shift
 here=$(realpath "$(dirname "$0")")

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # page.sh STAGE [FOLDER]: the page of `web_port` in a real browser, on a throw-away system that is written to and read. FOLDER gets pictures of
 # it, as a desk and as a phone see it.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 "$here/../../scripts/install.sh" chromium chromium-driver

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # parquet.sh STAGE: a Parquet file written and read by the crate `parquet`, in a container that the crate `object_store` reaches
 # through `daos-object-store`, on a throw-away system.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 built=$(dirname "$stage")/parquet

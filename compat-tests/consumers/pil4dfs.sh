@@ -2,14 +2,14 @@
 # pil4dfs.sh STAGE: heavier programs, unchanged, on a container below a folder through libpil4dfs.so: an archive of 2,000
 # files (FILES=10000 for a long run) in, checked and out again; a program built there by make; fio's psync and mmap engines
 # with verification; pjdfstest (what it does not pass stands in pjdfstest_pil4dfs.toml).
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 fio=$("$here/build.sh" fio "$stage")/fio
 pjdfstest=$("$here/build.sh" pjdfstest "$stage")/pjdfstest
 
 cat >"$stage/pil4dfs-jobs.sh" <<'SH'
-set -euo pipefail
+. "$SCRIPTS/strict.sh"
 fio=$1 library=$2 pjdfstest=$3 config=$4
 work=$(mktemp -d)
 chmod 755 "$work" # pjdfstest goes there as other users, too
@@ -64,6 +64,7 @@ for job in "psync --thread=0 --numjobs=4 --rw=randwrite --bs=4k --size=2m" "psyn
 done
 took "fio"
 
+[ "$(id -u)" = 0 ] || { "$SCRIPTS/cannot-run.sh" "pjdfstest under libpil4dfs" "it needs root"; exit; }
 # The names of all cases come from a run on the local file system. Left out are paths of 4095 bytes, which take a
 # second or two each.
 plain() { sed 's/\x1b\[[0-9;]*m//g' "$1"; }
@@ -76,6 +77,6 @@ if ! on "$pjdfstest" -c "$config" -p "$work/mount" "${cases[@]}" >"$work/pjdfste
 fi
 took "pjdfstest, $(plain "$work/pjdfstest.log" | sed -n 's/^Summary: //p')"
 SH
-"$stage/bin/daos_server" dev -- bash "$stage/pil4dfs-jobs.sh" "$fio" "$stage/lib/libpil4dfs.so" "$pjdfstest" \
+SCRIPTS=$here/../../scripts "$stage/bin/daos_server" dev -- bash "$stage/pil4dfs-jobs.sh" "$fio" "$stage/lib/libpil4dfs.so" "$pjdfstest" \
     "$here/pjdfstest_pil4dfs.toml"
 echo "pil4dfs: all passed"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # romio.sh STAGE: ROMIO's own test programs on its DAOS driver, unchanged, with daos: paths, on 2 and 4 ranks.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 here=$(realpath "$(dirname "$0")")
 install=$("$here/build.sh" mpich "$stage")
@@ -23,7 +23,7 @@ for test in "${tests[@]}"; do
 done
 
 cat >"$stage/romio-tests.sh" <<'SH'
-set -euo pipefail
+. "$SCRIPTS/strict.sh"
 mpiexec=$1 programs=$2
 shift 2
 failed=0 passed=0
@@ -54,4 +54,4 @@ done
 echo "ROMIO: $passed passed, $failed failed"
 [ $failed = 0 ]
 SH
-"$stage/bin/daos_server" dev -- env DAOS_BYPASS_DUNS=1 bash "$stage/romio-tests.sh" "$install/bin/mpiexec" "$programs" "${built[@]}"
+SCRIPTS=$here/../../scripts "$stage/bin/daos_server" dev -- env DAOS_BYPASS_DUNS=1 bash "$stage/romio-tests.sh" "$install/bin/mpiexec" "$programs" "${built[@]}"

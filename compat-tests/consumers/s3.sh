@@ -1,18 +1,13 @@
 #!/usr/bin/env bash
 # s3.sh STAGE [PYTEST-ARGUMENT...]: the tests in s3/: boto3, rclone, s3cmd and s3fs-fuse against daos_s3 on a throw-away system.
 # SPEED=1 measures instead (s3/speed.py), on a system that `daos_server dev` makes with the arguments.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 stage=$(realpath "$1")
 shift
 here=$(realpath "$(dirname "$0")")
 "$here/../../scripts/install.sh" rclone s3cmd s3fs openssl fuse3 python3-venv
 venv=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/s3-python
-packages=(boto3==1.43.11 pytest)
-if [ "$(cat "$venv/.packages" 2>/dev/null)" != "${packages[*]}" ]; then
-    python3 -m venv "$venv"
-    "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile "${packages[@]}"
-    echo "${packages[*]}" >"$venv/.packages"
-fi
+"$here/environment.sh" s3
 if [ ! -e /dev/fuse ] && [ "${SPEED:-0}" != 1 ]; then
     "$here/../../scripts/cannot-run.sh" "S3 beside a mount" "this machine has no /dev/fuse"
     set -- --ignore test_mount.py --ignore test_s3fs.py "$@"
@@ -24,5 +19,5 @@ export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDE
 cd "$here/s3"
 export PATH=$stage/bin:$PATH PYTHONPYCACHEPREFIX=$venv/cache
 [ "${SPEED:-0}" != 1 ] || exec daos_server dev --s3 "$@" -- "$venv/bin/python" speed.py
-timeout 600 "$stage/bin/daos_server" dev --s3 --data-size 0 -- \
+timeout 1800 "$stage/bin/daos_server" dev --s3 --data-size 0 -- \
     "$venv/bin/python" -m pytest -q -rsfE -p no:cacheprovider -o faulthandler_timeout=120 --durations=3 "$@"

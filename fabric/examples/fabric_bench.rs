@@ -1,4 +1,4 @@
-//! Prints what the fabric can do here: `cargo run --profile optimised -p daos-fabric --example fabric_bench [PROVIDER]`.
+//! Prints what the fabric can do here: `cargo run --release -p daos-fabric --example fabric_bench [PROVIDER]`.
 
 use daos_fabric::FabricConfig;
 use daos_fabric::bench::{

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Makes target/dist, what is installed and measured, after `cargo build --profile optimised`: the same programs and libraries, but those of the
+# Makes target/dist, the profile-guided build, after `cargo build --release`: the same programs and libraries, but those of the
 # data path are optimised as a whole, and by a profile of a short run of training.c.
 # It takes the llvm-profdata of the compiler's LLVM: rustup's (component llvm-tools), or Debian's, which is installed.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 work=$target/tuning
@@ -29,7 +29,7 @@ build() {
     RUSTFLAGS="${RUSTFLAGS:-} $flag" cargo build --profile dist --target "$host" --target-dir "$cargo" \
         -p daos-engine -p libdaos -p libdfs -p daos-bench "$@"
     mkdir -p "$folder"
-    find "$target/optimised" "$cargo/$host/dist" -maxdepth 1 -type f -executable -exec ln -f {} "$folder" \;
+    find "$target/release" "$cargo/$host/dist" -maxdepth 1 -type f -executable -exec ln -f {} "$folder" \;
 }
 
 build "$work/counting" "-Cprofile-generate=$work/counts" --lib --bin daos_engine
@@ -45,7 +45,7 @@ if [ "$of" != "$(cat "$work/profile.of" 2>/dev/null)" ]; then
     trap 'rm -rf "$system"' EXIT
     # In a folder of its own: the engine of a throw-away system is killed before it tells its counts.
     train() {
-        LD_LIBRARY_PATH=$stage/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH} "$stage/bin/daos_server" dev --dir "$system/dev" "$@"
+        DAOS_THIN_MEMORY=0 LD_LIBRARY_PATH=$stage/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH} "$stage/bin/daos_server" dev --dir "$system/dev" "$@"
         rm -rf "$system/dev"
     }
     rm -rf "$work/counts"

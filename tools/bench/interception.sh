@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # interception.sh STAGE: fio's rates on a mount, under each interception library, and without a mount, as fractions of what its dfs engine
 # reaches. One job with one request at a time, on one target in memory; the median of ROUNDS (5) ratios, each taken in turns of a second.
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 here=$(realpath "$(dirname "$0")")
 stage=$(realpath "$1")
 if [ -z "${FIO:-}" ]; then

@@ -4,7 +4,7 @@
 #   VOS_KEYS=10000000   dkeys in the store of part `store`: 4.5 GiB and a minute more
 #   SCALE=10            size of part `scale` in percent
 # What a part needs beside the system is installed (Redis, RocksDB) or built (fio with its dfs engine, once).
-set -euo pipefail
+. "$(dirname "$0")/../../scripts/strict.sh"
 tree=$(realpath "$(dirname "$0")/../..")
 stage=$(realpath "$1")
 shift
@@ -65,6 +65,8 @@ else
 fi
 
 export LD_LIBRARY_PATH=$stage/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH} PATH=$stage/bin:$PATH
+# As a site's engines do, these take their memory before the first write.
+export DAOS_THIN_MEMORY=0
 status=0
 bench=(daos_bench measure --results "$results")
 [ ${#ssd[@]} = 0 ] ||
