@@ -29,7 +29,8 @@ fn stories() {
 /// Aim: with ranks that stay dead, all that can be whole again is, and every command of an administrator ends.
 #[test]
 fn lasting_losses() {
-    for seed in short_or_long(3..=3, 1..=6) {
+    // Three seeds in a row have each redundancy factor.
+    for seed in 1..=short_or_long(3, 6) {
         let outcome = daos_sim::losses::tell_alone(seed, None).expect("a world");
         println!("seed {seed}: {outcome:?}");
         assert!(outcome.violations.is_empty() && outcome.faults > 0, "seed {seed}");
