@@ -51,7 +51,7 @@ export PROPTEST_RNG_SEED ?= 1
 # An ordinary user's PATH lacks these on Debian, and the tests use ip and mkfs.
 export PATH := $(PATH):/usr/sbin:/sbin
 
-# The scripts in compat-tests/consumers that `make test` runs.
+# The consumers that `make test` runs.
 CONSUMERS = pydaos s3 go fio pil4dfs dfuse
 
 # What `make test-long` runs.
@@ -215,8 +215,23 @@ memcheck: harness
 
 consumers: $(CONSUMERS)
 
-$(CONSUMERS): stage
-	compat-tests/consumers/$@.sh $(STAGE)
+pydaos: stage
+	compat-tests/consumers/pydaos.sh $(STAGE)
+
+s3: stage
+	compat-tests/consumers/s3.sh $(STAGE)
+
+go: stage
+	compat-tests/consumers/go.sh $(STAGE)
+
+fio: stage
+	compat-tests/consumers/fio.sh $(STAGE)
+
+pil4dfs: stage
+	compat-tests/consumers/pil4dfs.sh $(STAGE)
+
+dfuse: stage
+	compat-tests/consumers/dfuse.sh $(STAGE)
 
 # What the consumers download, so that it doesn't fail after the build.
 environments: setup
@@ -225,8 +240,11 @@ environments: setup
 scripts:
 	python3 -B -m unittest discover compat-tests/setup
 
-make-install from-git: stage
-	compat-tests/installs/$@.sh $(STAGE)
+make-install: stage
+	compat-tests/installs/make-install.sh $(STAGE)
+
+from-git: stage
+	compat-tests/installs/from-git.sh $(STAGE)
 
 package-life: stage
 	compat-tests/installs/life.sh $(STAGE) $(PARTS)
