@@ -21,13 +21,17 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<()> {
 /// # Errors
 /// As [`replace`].
 pub fn replace_private(path: &Path, content: &[u8]) -> Result<()> {
+    // The directory may be shared, and anybody may have put something under that name.
+    let _ = std::fs::remove_file(path.with_added_extension("new"));
     replace_for(None, path, content)
 }
 
 fn replace_for(owner: Option<u32>, path: &Path, content: &[u8]) -> Result<()> {
     let new = path.with_added_extension("new");
-    // What is left of an earlier attempt would keep its mode.
-    let _ = std::fs::remove_file(&new);
+    // What is left of an earlier attempt would keep its mode, and a link would lead elsewhere.
+    if new.is_file() || new.is_symlink() {
+        let _ = std::fs::remove_file(&new);
+    }
     write_and_rename(&new, path, content, owner).map_err(|error| {
         // On a full disk it would keep the last of the space.
         let _ = std::fs::remove_file(&new);
@@ -36,7 +40,9 @@ fn replace_for(owner: Option<u32>, path: &Path, content: &[u8]) -> Result<()> {
 }
 
 fn write_and_rename(new: &Path, path: &Path, content: &[u8], owner: Option<u32>) -> std::io::Result<()> {
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(new)?;
+    let mut options = File::options();
+    let mut file =
+        options.write(true).create(true).truncate(true).mode(0o600).custom_flags(libc::O_NOFOLLOW).open(new)?;
     // Root in a container or on NFS may lack the right; the file is then its own, as any other.
     let _ = fchown(&file, owner, None);
     file.write_all(content)?;
