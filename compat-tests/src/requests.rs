@@ -17,13 +17,13 @@ pub struct Engines<'a> {
 
 impl Engines<'_> {
     /// The requests that each target has answered.
-    fn requests(&self) -> Vec<u64> {
+    fn requests(&self, counters: &[&str]) -> Vec<u64> {
         let mut by_target = BTreeMap::new();
         for engine in self.numbers {
             let output = (self.daos_metrics)().args(["-C", "-S", engine]).output().expect("it runs");
             for line in String::from_utf8_lossy(&output.stdout).lines().filter_map(|line| line.split_once("/io/")) {
                 if let [name, target, value, ..] = line.1.split(['/', ',']).collect::<Vec<_>>()[..]
-                    && COUNTERS.contains(&name.trim_end_matches("_total"))
+                    && counters.contains(&name.trim_end_matches("_total"))
                 {
                     *by_target.entry((engine, target.to_owned())).or_default() +=
                         value.parse::<u64>().expect("a number");
@@ -35,9 +35,19 @@ impl Engines<'_> {
 
     /// Those during some work, in ascending order.
     pub fn during(&self, work: impl FnOnce()) -> Vec<u64> {
-        let before = self.requests();
+        self.count(&COUNTERS, work)
+    }
+
+    /// The same without fetches. A write to a file that has been open for ten seconds fetches its entry, so they depend on time.
+    pub fn writes_during(&self, work: impl FnOnce()) -> Vec<u64> {
+        self.count(&Vec::from_iter(COUNTERS.into_iter().filter(|name| *name != "fetches")), work)
+    }
+
+    fn count(&self, counters: &[&str], work: impl FnOnce()) -> Vec<u64> {
+        let before = self.requests(counters);
         work();
-        let mut added: Vec<u64> = self.requests().iter().zip(before).map(|(after, before)| after - before).collect();
+        let mut added: Vec<u64> =
+            self.requests(counters).iter().zip(before).map(|(after, before)| after - before).collect();
         added.sort_unstable();
         added
     }

@@ -96,8 +96,9 @@ pub fn spread(engines: &[String]) {
     );
 
     let files: Vec<Node> = (0..6 * FILES).map(|name| create(&dfs, &dir, &name.to_string())).collect();
-    let requests = engines
-        .during(|| files[5 * FILES..].iter().for_each(|file| io::write_at(&dfs, file, 0, &DATA).expect("a write")));
+    let requests = engines.writes_during(|| {
+        files[5 * FILES..].iter().for_each(|file| io::write_at(&dfs, file, 0, &DATA).expect("a write"))
+    });
     let mean = (2 * FILES / requests.len()) as u64;
     assert!(requests.iter().all(|count| (mean / 4..mean * 2).contains(count)), "{requests:?}");
 }
