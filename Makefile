@@ -86,9 +86,9 @@ harness: setup stage
 
 check: lint unit
 
-# The system tests wait for much of their time, so the other steps run beside them.
+# The system tests keep two cores busy by themselves. The other steps don't, and run in two lanes.
 test: setup
-	@scripts/steps.py test setup environments harness stage "system | $(CONSUMERS) disk-drill | unit abi released scripts make-install"
+	@scripts/steps.py test setup environments harness stage system "$(CONSUMERS) disk-drill | unit abi released scripts make-install"
 
 test-long: setup
 	@scripts/steps.py test-long "$(LONG)"

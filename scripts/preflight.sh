@@ -44,7 +44,7 @@ check_rust
 target=${CARGO_TARGET_DIR:-$PWD/target}
 mkdir -p "$target" 2>/dev/null || true
 case $goal in
-test) [ -d "$target/debug" ] || build_gib=10 ;;
+test) [ -d "$target/debug" ] || build_gib=6 ;;
 *) [ -d "$target/libfabric" ] || build_gib=3 ;;
 esac
 check_space "$target" "${build_gib:-1}" "free some space, take it over if sudo has made it, or move the sources"

@@ -8,7 +8,7 @@ here=$(realpath "$(dirname "$0")")
 "$here/../../scripts/install.sh" rclone s3cmd s3fs openssl fuse3 python3-venv
 venv=${DAOS_CONSUMERS:-$HOME/.cache/daos-consumers}/s3-python
 "$here/environment.sh" s3
-if [ ! -e /dev/fuse ] && [ "${SPEED:-0}" != 1 ]; then
+if [ ! -w /dev/fuse ] && [ "${SPEED:-0}" != 1 ]; then
     "$here/../../scripts/cannot-run.sh" "S3 beside a mount" "this machine has no /dev/fuse"
     set -- --ignore test_mount.py --ignore test_s3fs.py "$@"
 fi
