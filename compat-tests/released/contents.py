@@ -204,6 +204,9 @@ def write_settings() -> Manifest:
 
 
 def check_settings(settings: Manifest) -> None:
+    # Unlike the other containers, this one was stored with the default ACL, which admits only root.
+    if os.getuid() != 0 and f"daos container query {POOL} damaged" in settings:
+        run("dmg", "container", "set-owner", POOL, "damaged", "--user", run("id", "-un").strip())
     for query, answer in settings.items():
         said = run(*query.split())
         assert answer in said, f"{query}: {said}"

@@ -17,6 +17,8 @@ import traceback
 
 HERE, THERE = sys.argv[1:3]
 CHECKS = []
+#: A group that this user may give files to: not the primary one, if there is a choice.
+GROUP = 1234 if os.getuid() == 0 else min(set(os.getgroups()) - {os.getgid()}, default=os.getgid())
 
 
 def check(function):
@@ -224,14 +226,14 @@ def attributes_to_the_letter(here, there):
     os.unlink(here + "/link")
     same(os.readlink(there + "/second"), "nowhere")
     os.mkdir(here + "/shared")
-    os.chown(here + "/shared", -1, 1234)
+    os.chown(here + "/shared", -1, GROUP)
     os.chmod(here + "/shared", 0o3777)
     os.mkdir(here + "/shared/below")
     os.setxattr(here + "/shared", "user.empty", b"")
     os.utime(here + "/shared", (-1000, -1000))
     shared, below = os.stat(there + "/shared"), os.stat(there + "/shared/below")
     same((stat.S_IMODE(shared.st_mode), shared.st_mtime), (0o3777, -1000))
-    same((below.st_gid, below.st_mode & stat.S_ISGID), (1234, stat.S_ISGID))
+    same((below.st_gid, below.st_mode & stat.S_ISGID), (GROUP, stat.S_ISGID))
     same(os.getxattr(there + "/shared", "user.empty"), b"")
 
 

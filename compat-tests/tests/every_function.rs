@@ -30,7 +30,7 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) {
 fn called_by_c(source: &Path) -> BTreeSet<String> {
     let compiled = tempfile::NamedTempFile::new().expect("a temporary file");
     let mut cc = Command::new("cc");
-    cc.args(["-c", "-w", "-I"]).arg(tree().join("include")).arg(source).arg("-o").arg(compiled.path());
+    cc.args(["-c", "-w", "-D_GNU_SOURCE", "-I"]).arg(tree().join("include")).arg(source).arg("-o").arg(compiled.path());
     assert!(cc.status().expect("cc runs").success(), "{} does not compile", source.display());
     let bytes = std::fs::read(compiled.path()).expect("the object file");
     let file = object::File::parse(&*bytes).expect("an object file");

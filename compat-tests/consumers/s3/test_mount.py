@@ -94,7 +94,7 @@ def test_no_key_leaves_its_bucket(s3, bucket, mount):
 
 def test_directories_of_a_mount_stay(s3, bucket, mount):
     """Aim: only a DELETE of its own key removes a directory that a mount has made, and a mounted bucket isn't destroyed."""
-    (mount / "mine").mkdir()
+    (mount / "mine").mkdir(mode=0o755)
     s3.put_object(Bucket=bucket, Key="mine/implicit/k")
     s3.delete_object(Bucket=bucket, Key="mine/implicit/k")
     assert (os.listdir(mount / "mine"), keys(s3, bucket), keys(s3, bucket, Delimiter="/")) == ([], [], ["mine/"])

@@ -582,6 +582,9 @@ fn call_with_malice(world: &World, target: &Target) -> Vec<String> {
 
 /// Users other than root reach the agent, and nobody else, even where folders let them through.
 fn others_are_refused(world: &World) {
+    if !crate::harness::is_root("its check of the sockets acts as another user") {
+        return;
+    }
     let mut folder = world.socket(Door::Agent);
     while folder.pop() && folder.starts_with(world.system.dir()) {
         let _ = std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o755));
