@@ -6,7 +6,7 @@ stage=$PWD/target/stage-release
 
 cat <<'TXT'
 make demo: builds DAOS, starts a system from nothing, and runs a C program and fio on it.
-The first time this takes 9 to 15 minutes on two cores and 2 GB of disk; after that, seconds.
+The first time this takes 8 to 15 minutes on two cores and 2 GB of disk; after that, seconds.
 It installs missing Debian packages with apt, and downloads crates and the sources of libfabric and fio.
 TXT
 step() { printf '\n[%s/4, %d:%02d] %s\n' "$1" $((SECONDS / 60)) $((SECONDS % 60)) "$2"; }
