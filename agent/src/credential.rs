@@ -5,6 +5,7 @@
 //! the SHA-512 of the token: that guards against damage, not against forgery.
 
 use crate::config::{AgentConfig, MappedUser};
+use daos_common::acl::UNNAMED_GROUP;
 use daos_common::{Der, Error, Result};
 use daos_os::{principals, users};
 use daos_proto::Message;
@@ -104,7 +105,9 @@ fn sys(user: &str, group: &str, groups: &[String]) -> Sys {
 /// Vouches for somebody, now: servers take no credential that is old.
 fn sign(mut sys: Sys, config: &AgentConfig) -> Result<Credential> {
     sys.stamp = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());
-    let token = Token { flavor: Flavor::AuthSys as i32, data: sys.encode_to_vec() };
+    let has_unnamed_group = sys.groups.iter().any(|group| group.strip_suffix('@') == Some(UNNAMED_GROUP));
+    let flavor = if has_unnamed_group { Flavor::AuthSysUnnamedGroup } else { Flavor::AuthSys };
+    let token = Token { flavor: flavor as i32, data: sys.encode_to_vec() };
     let data = match config.caller.certificates()? {
         Some(certificates) => certificates.sign(&token.encode_to_vec())?,
         None => Sha512::digest(token.encode_to_vec()).to_vec(),
@@ -136,6 +139,13 @@ mod tests {
         assert!(!sys.machinename.is_empty() && !sys.machinename.contains('.'));
         assert_eq!(credential.verifier.unwrap().data, Sha512::digest(token.encode_to_vec()).to_vec());
         assert_eq!(credential.origin, "agent");
+    }
+
+    /// Aim: engines of release 0.3, which would give such a user all rights of `EVERYONE@`, get a flavor that they refuse.
+    #[test]
+    fn a_group_without_a_name_changes_the_flavor() {
+        let credential = Credentials::default().of(Peer { pid: 1, uid: 0, gid: 3_999_999_999 }, &config()).unwrap();
+        assert_eq!(credential.token.unwrap().flavor(), Flavor::AuthSysUnnamedGroup);
     }
 
     /// Aim: an unknown user id is refused, or stands as what the map says; the exact id before the default.

@@ -3,7 +3,7 @@
 use super::class::HIDDEN_PREFIX;
 use super::file_hints::FileHints;
 use crate::cache::table::Cache;
-use crate::container::{framing, oid};
+use crate::container::{framing, oid, owners};
 use crate::frame::format::Framer;
 use crate::pool::handle::Pool;
 use crate::runtime::context::Context;
@@ -147,7 +147,8 @@ impl Container {
             brief: true,
             layout: ObjectLayout::Compact,
         };
-        let reply: ContOpenReply = pool.call(context, Opcode::ContOpen, &body).await?;
+        let mut reply: ContOpenReply = pool.call(context, Opcode::ContOpen, &body).await?;
+        owners::canonicalize(&mut reply.props);
         let ContOpenReply { cont: uuid, label, props, scheme, founders, is_upgraded, .. } = reply.clone();
         if let Some(warning) = props::stored_as_written(&props) {
             tracing::warn!("container {uuid}: {warning}");
@@ -274,7 +275,9 @@ impl Container {
     /// `NO_HDL`: closed or evicted; `UNREACH`; `TIMEDOUT`.
     pub async fn query(&self, context: &Rc<Context>) -> Result<ContQueryReply> {
         let body = ContQueryRequest { pool: self.pool.uuid, cont_handle: self.handle, brief: true };
-        self.pool.call(context, Opcode::ContQuery, &body).await
+        let mut reply: ContQueryReply = self.pool.call(context, Opcode::ContQuery, &body).await?;
+        owners::canonicalize(&mut reply.props);
+        Ok(reply)
     }
 
     /// Asks for its quota, and for its usage if it has one.

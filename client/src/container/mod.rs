@@ -8,4 +8,5 @@ pub(crate) mod file_hints;
 pub(crate) mod framing;
 pub mod handle;
 pub mod oid;
+pub(crate) mod owners;
 pub mod placement;

@@ -182,7 +182,7 @@ pub fn check_principal(name: &str) -> Result<()> {
 #[doc(hidden)]
 pub const UNNAMED_GROUP: &str = ":unnamed";
 
-/// A principal as ACLs spell it. Credentials append `@` also to names with a domain, and so do owners that releases up to 0.3 stored.
+/// A principal as ACLs spell it. Credentials append `@` also to names with a domain, and so do stored owners.
 #[doc(hidden)]
 pub fn canonical(principal: &str) -> &str {
     principal
@@ -579,7 +579,10 @@ pub fn pool_access(acl: &Acl, owner: &Ownership, user: &User, open_flags: u64) -
     let writes = open_flags != flags::OPEN_RO;
     if !read || (writes && !create_cont && !delete_cont) {
         let mode = if writes { "read-write" } else { "read-only" };
-        return Err(Error::new(Der::NO_PERM, format!("the pool's ACL does not let {} connect {mode}", user.name)));
+        return Err(Error::new(
+            Der::NO_PERM,
+            format!("the pool's ACL does not let {} connect {mode}", canonical(&user.name)),
+        ));
     }
     Ok(PoolAccess { read, create_cont: writes && create_cont, delete_cont: writes && delete_cont })
 }
@@ -631,8 +634,9 @@ pub fn cont_access(acl: &Acl, owner: &Ownership, user: &User, open_flags: u64) -
     let owns = user.is_owner(owner);
     let implicit = if owns { perm::GET_ACL | perm::SET_ACL } else { 0 };
     let mut permissions = (acl.permissions(owner, user) | implicit) & perm::CONT_ALL;
-    let denied =
-        |what: &str| Err(Error::new(Der::NO_PERM, format!("the container's ACL does not let {} {what}", user.name)));
+    let denied = |what: &str| {
+        Err(Error::new(Der::NO_PERM, format!("the container's ACL does not let {} {what}", canonical(&user.name))))
+    };
     if open_flags & flags::OPEN_RO != 0 {
         permissions &= CONT_READS;
     } else if permissions & CONT_WRITES == 0 {

@@ -30,7 +30,7 @@ impl ContService {
         let (owner, acl) = props::security(&cont.props, props::CONT_SECURITY)?;
         let access = PoolAccess { read: true, create_cont: handle.create_cont, delete_cont: handle.delete_cont };
         if !acl::may_delete_cont(access, handle.flags, &acl, &owner, &user_of(&handle)) {
-            let refusal = Der::NO_PERM.err(format!("{} may not delete container {uuid}", handle.user));
+            let refusal = Der::NO_PERM.err(format!("{} may not delete container {uuid}", acl::canonical(&handle.user)));
             return Err(
                 refusal.or_remedy("that takes a read-write connection, and the right d in its ACL or the pool's")
             );

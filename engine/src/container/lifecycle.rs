@@ -32,7 +32,7 @@ impl ContService {
         if !handle.create_cont {
             return Err(Der::NO_PERM.err(format!(
                 "{} may not create containers: that takes a read-write connection and the right c in the pool's ACL; an \
-                 administrator grants it with `dmg pool update-acl`", handle.user)));
+                 administrator grants it with `dmg pool update-acl`", acl::canonical(&handle.user))));
         }
         if self.db.state.borrow().is_destroying(request.cont) {
             return Err(Der::BUSY.err(format!("container {} is being destroyed", request.cont)));

@@ -1,7 +1,7 @@
 //! Validation of client credentials, by daos_server.
 
 use crate::node::state::Node;
-use daos_common::acl::{User, canonical};
+use daos_common::acl::User;
 use daos_common::{Der, Error, Result};
 use daos_proto::drpc::Method;
 use daos_proto::{Message, auth};
@@ -12,7 +12,7 @@ const CREDENTIAL_MAX_BYTES: usize = 64 * 1024;
 /// A validated user and the machine it is on.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// Name and groups.
+    /// Name and groups as the credential spells them. They are stored so, because a leader of release 0.3 compares them literally.
     pub user: User,
     /// Short host name.
     pub machine: String,
@@ -32,7 +32,7 @@ pub async fn validate(node: &Node, credential: &[u8]) -> Result<Caller> {
     let answer: auth::ValidateCredResp = node.server.call(&node.home, Method::ValidateCreds, &request).await?;
     status(answer.status, "validation of the credential")?;
     let token = answer.token.ok_or_else(|| Der::PROTO.err("daos_server validated a credential without its token"))?;
-    if token.flavor() != auth::Flavor::AuthSys {
+    if !matches!(token.flavor(), auth::Flavor::AuthSys | auth::Flavor::AuthSysUnnamedGroup) {
         return Err(Der::NO_PERM.err("the credential is not of flavor AUTH_SYS"));
     }
     let identity = auth::Sys::decode(token.data.as_slice()).map_err(malformed)?;
@@ -43,9 +43,7 @@ pub async fn validate(node: &Node, credential: &[u8]) -> Result<Caller> {
     if identity.user.is_empty() {
         return Err(Der::NO_PERM.err("the credential names no user"));
     }
-    let name = canonical(&identity.user).to_owned();
-    let groups = groups.iter().map(|group| canonical(group).to_owned()).collect();
-    Ok(Caller { user: User { name, groups }, machine: identity.machinename })
+    Ok(Caller { user: User { name: identity.user, groups }, machine: identity.machinename })
 }
 
 /// The error that a `status` field of a dRPC body stands for.

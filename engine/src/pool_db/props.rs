@@ -86,9 +86,9 @@ pub fn for_new_container(asked: &[Prop], pool: &[Prop], owner: &Ownership) -> Re
             return Err(Der::INVAL.err(format!("property {:?} is set by the system only", info.key)));
         }
     }
-    if props::get(asked, co::OWNER).is_some() && props::text(asked, co::OWNER) != owner.user {
-        let text =
-            format!("{} can't make a container in the name of another user; set its owner afterwards", owner.user);
+    let creator = daos_common::acl::canonical(&owner.user);
+    if props::get(asked, co::OWNER).is_some() && props::text(asked, co::OWNER) != creator {
+        let text = format!("{creator} can't make a container in the name of another user; set its owner afterwards");
         return Err(Der::INVAL.err(text));
     }
     let is_safe = matches!(props::number(asked, co::ENCRYPT), ENCRYPT_GCM128 | ENCRYPT_GCM256);

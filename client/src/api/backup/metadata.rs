@@ -4,6 +4,7 @@
 
 use super::ledger;
 use crate::container::handle::Container;
+use crate::container::owners;
 use crate::runtime::context::Context;
 use daos_common::acl::{Acl, Entry, Principal, perm};
 use daos_common::hash::murmur64;
@@ -39,6 +40,7 @@ pub(super) fn copied_props(source: &[Prop], overrides: &[Prop]) -> Result<Vec<Pr
             copied.push(prop.clone());
         }
     }
+    owners::canonicalize(&mut copied);
     if !props::has_frames(source) {
         // The source is stored as written, whatever an older version has let these say.
         copied.retain(|prop| ![co::ENCRYPT, co::COMPRESS].contains(&prop.number));
@@ -147,4 +149,16 @@ pub(super) fn hash(attributes: &Attributes) -> u64 {
     attributes.iter().fold(0, |hash, (name, value)| {
         murmur64(&[hash, murmur64(name.as_bytes(), 0), murmur64(value, 0)].map(u64::to_le_bytes).concat(), 0)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: a stream is received that release 0.3 has sent of a container whose group has a domain.
+    #[test]
+    fn a_group_with_a_domain_is_copied() {
+        let group = |name: &str| [Prop { number: co::OWNER_GROUP, value: PropValue::Text(name.to_owned()) }];
+        assert_eq!(copied_props(&group("staff@corp@"), &[]).unwrap(), group("staff@corp"));
+    }
 }
