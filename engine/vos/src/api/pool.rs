@@ -149,6 +149,7 @@ impl VosPool {
     pub fn available(&self) -> TierBytes {
         let space = &mut self.inner.state.borrow_mut().space;
         space.settle();
+        space.probe_tail();
         TierBytes {
             arena: space.available_bytes(Tier::Arena, Room::Ordinary),
             blob: space.available_bytes(Tier::Blob, Room::Ordinary),

@@ -127,7 +127,7 @@ impl Allocator {
 
     /// Whether half of what is kept for punches is used, once `bytes` more are taken.
     pub(crate) fn is_short_of_removal_space(&self, bytes: u64) -> bool {
-        let free = self.space.free_units() + self.tail.obtainable_units();
+        let free = self.free_units(Tier::Arena);
         free.saturating_sub(bytes / UNIT) < self.kept(Room::Rebuild).midpoint(self.kept(Room::Punch))
     }
 
@@ -220,7 +220,11 @@ impl Allocator {
     fn reserve_from_tail(&mut self, tier: Tier, len: u64, keep: u64, near: Near) -> Result<Run> {
         let units = len.div_ceil(tier.unit());
         let needed = units.saturating_add(keep);
-        let free = self.free_units(tier);
+        // The file system is asked again even if it has refused before.
+        let free = match tier {
+            Tier::Arena => self.space.free_units() + self.tail.units(),
+            Tier::Blob => self.blob.free_units(),
+        };
         // More than one round is needed when the new units go to the contiguous part of the reserve.
         while tier == Tier::Arena && units > 0 && needed <= free && self.tail.units() > 0 {
             let missing = needed.saturating_sub(self.space.free_units());
@@ -279,9 +283,14 @@ impl Allocator {
         self.free_units(tier) * tier.unit()
     }
 
+    /// Finds out whether a file system that was full has space for the arena again.
+    pub(crate) fn probe_tail(&mut self) {
+        self.tail.probe(&mut self.space);
+    }
+
     fn free_units(&self, tier: Tier) -> u64 {
         match tier {
-            Tier::Arena => self.space.free_units() + self.tail.units(),
+            Tier::Arena => self.space.free_units() + self.tail.obtainable_units(),
             Tier::Blob => self.blob.free_units(),
         }
     }

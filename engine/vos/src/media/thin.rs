@@ -52,11 +52,29 @@ impl Tail {
     /// # Errors
     /// `NOSPACE`: the file system is full.
     pub(crate) fn grow(&mut self, space: &mut Space, units: u64) -> Result<()> {
-        let backed = self.map.back(self.end.min(self.start.saturating_add(units)) * UNIT);
+        let end = self.offset_after(units);
+        let backed = self.map.check_headroom(end).and_then(|()| self.map.back(end));
+        self.take_backed(space, backed)
+    }
+
+    /// The offset in the file behind so many of its units.
+    fn offset_after(&self, units: u64) -> u64 {
+        self.end.min(self.start.saturating_add(units)) * UNIT
+    }
+
+    /// Moves the units that have got blocks to the free lists, and notes whether all that were wanted have.
+    fn take_backed(&mut self, space: &mut Space, backed: Result<()>) -> Result<()> {
         self.is_stuck = backed.is_err();
         self.release(space, self.map.backed_bytes() / UNIT);
         space.can_grow = self.obtainable_units() > 0;
         backed
+    }
+
+    /// Tries to grow by one step, if the last attempt has failed.
+    pub(crate) fn probe(&mut self, space: &mut Space) {
+        if self.is_stuck && self.grow(space, 1).is_ok() {
+            tracing::info!("the file system of the memory tier has space again");
+        }
     }
 
     /// Moves all units before `end` to the free lists, for a prepared transaction that held them before a restart. They get their blocks
@@ -71,7 +89,8 @@ impl Tail {
     /// `NOSPACE`: the store must not be used.
     pub(crate) fn finish_opening(&mut self, space: &mut Space, reserve_units: u64) -> Result<()> {
         self.map.back(self.start * UNIT)?;
-        if let Err(error) = self.grow(space, reserve_units.saturating_sub(space.free_units())) {
+        let backed = self.map.back(self.offset_after(reserve_units.saturating_sub(space.free_units())));
+        if let Err(error) = self.take_backed(space, backed) {
             tracing::warn!("the store lacks its reserve for removals: {error}");
         }
         Ok(())

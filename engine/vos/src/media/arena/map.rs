@@ -19,6 +19,9 @@ use std::ptr::NonNull;
 /// The step in which a sparse file gets its blocks: a huge page.
 const BACKING_STEP_BYTES: u64 = 2 << 20;
 
+/// What a sparse file leaves of its file system as it grows: a restart writes small files, and deleting data frees no blocks.
+const HEADROOM_BYTES: u64 = 16 << 20;
+
 /// What a crash test sees of the arena's use.
 #[cfg(test)]
 #[derive(Clone, Debug)]
@@ -106,6 +109,23 @@ impl Map {
         self.backed.get()
     }
 
+    /// Checks that blocks up to `end` would leave the file system its headroom. One that tells no size passes.
+    ///
+    /// # Errors
+    /// `NOSPACE`; `IO`.
+    pub(crate) fn check_headroom(&self, end: u64) -> Result<()> {
+        let missing =
+            end.next_multiple_of(BACKING_STEP_BYTES).min(self.len).saturating_sub(self.file.metadata()?.blocks() * 512);
+        // SAFETY: the structure consists of integers.
+        let mut space: libc::statvfs = unsafe { std::mem::zeroed() };
+        // SAFETY: a valid descriptor, and a structure to fill.
+        let is_known = unsafe { libc::fstatvfs(self.file.as_raw_fd(), &mut space) } == 0 && space.f_blocks > 0;
+        if is_known && missing > 0 && space.f_bavail.saturating_mul(space.f_frsize) < missing + HEADROOM_BYTES {
+            return Err(file_system_full());
+        }
+        Ok(())
+    }
+
     /// Gives the file blocks up to `end` at least, so that no access before that can raise SIGBUS.
     ///
     /// # Errors
@@ -122,9 +142,7 @@ impl Map {
                 // A thin file gets its blocks in order, so this step has had them since an earlier start.
                 Err(_) if self.file.metadata().is_ok_and(|it| it.blocks() * 512 >= next) => self.backed.set(next),
                 Err(error) if matches!(error.raw_os_error(), Some(libc::ENOSPC | libc::EDQUOT | libc::ENOMEM)) => {
-                    return Err(Der::NOSPACE.err(
-                        "the file system of the memory tier is full, although the pool isn't; free space in it, or delete data",
-                    ));
+                    return Err(file_system_full());
                 }
                 Err(error) => return Err(Error::from(error).at("growing the arena")),
             }
@@ -214,6 +232,11 @@ pub(super) fn create_file(path: &Path, len: u64, durability: Durability, provisi
         let _ = std::fs::remove_file(path);
     }
     map
+}
+
+fn file_system_full() -> Error {
+    Der::NOSPACE
+        .err("the file system of the memory tier is full, although the pool isn't; free space in it, or delete data")
 }
 
 /// Unlike `posix_fallocate`, this never writes to the file, which may be in use.
