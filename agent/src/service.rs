@@ -49,14 +49,14 @@ impl Service {
         let credentials = Arc::clone(&self.credentials);
         let config = self.config.clone();
         let made = tokio::task::spawn_blocking(move || credentials.of(peer, &config)).await;
-        let answer = match made.unwrap_or_else(|_| Err(Der::MISC.err("the user lookup was cut off"))) {
-            Ok(credential) => GetCredResp { status: 0, cred: Some(credential) },
+        Ok(match made.unwrap_or_else(|_| Err(Der::MISC.err("the user lookup was cut off"))) {
+            Ok(credential) => GetCredResp { status: 0, cred: Some(credential) }.encode_to_vec(),
             Err(error) => {
                 tracing::error!(pid = peer.pid, uid = peer.uid, gid = peer.gid, %error, "credential refused");
-                GetCredResp { status: Der::MISC.rc(), cred: None }
+                let reason = Reason { rc: Der::MISC.rc(), text: error.message().to_owned() };
+                [GetCredResp { status: reason.rc, cred: None }.encode_to_vec(), reason.encode_to_vec()].concat()
             }
-        };
-        Ok(answer.encode_to_vec())
+        })
     }
 
     /// A notification has no answer body; whatever is wrong with it is the agent's to log, not the caller's failure.

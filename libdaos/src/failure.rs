@@ -35,6 +35,7 @@ pub(crate) fn answer(result: Result<()>) -> c_int {
 fn tell(error: &Error) {
     match error.code() {
         _ if IS_REPORTED.get() && !crate::log::is_configured() => {}
+        _ if error.known_cause() == Some(Cause::NoEndpoint) => tracing::error!("{error}"),
         Der::AGENT_COMM
         | Der::UNREACH
         | Der::TIMEDOUT

@@ -124,9 +124,7 @@ impl Agent {
     /// # Errors
     /// `AGENT_COMM`; what the agent answers; `NO_PERM`: it gave none.
     pub fn credential(&self) -> Result<Vec<u8>> {
-        let body = self.exchange(Method::RequestCreds, Vec::new())?;
-        let reply = auth::GetCredResp::decode(body.as_slice())
-            .map_err(|error| Der::PROTO.err(format!("{}: malformed credential: {error}", self.place())))?;
+        let reply: auth::GetCredResp = self.call(Method::RequestCreds, &())?;
         Error::from_status(reply.status, format_args!("asking {} for a credential", self.place()))?;
         let credential = reply.cred.ok_or_else(|| Der::NO_PERM.err(format!("{} gave no credential", self.place())))?;
         Ok(credential.encode_to_vec())

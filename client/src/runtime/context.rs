@@ -8,7 +8,7 @@ use super::confined::Confined;
 use super::operation::Slots;
 use super::system::System;
 use super::{fork, process};
-use daos_common::{Der, Rank, Result};
+use daos_common::{Cause, Der, Error, Rank, Result};
 use daos_fabric::{Endpoint, Peer, RemoteWaker, Runtime};
 use futures_channel::oneshot;
 use rustc_hash::FxHashMap;
@@ -44,16 +44,33 @@ struct Peers {
     resolved: FxHashMap<(Rank, u32), Peer>,
 }
 
+/// Adds to the failure of opening an endpoint those variables that are set and may have caused it.
+fn with_variables(error: Error) -> Error {
+    const NAMES: [&str; 8] = [
+        "D_PROVIDER",
+        "D_INTERFACE",
+        "D_DOMAIN",
+        "CRT_PHY_ADDR_STR",
+        "OFI_INTERFACE",
+        "OFI_DOMAIN",
+        "FI_TCP_PORT_LOW_RANGE",
+        "FI_TCP_PORT_HIGH_RANGE",
+    ];
+    let shown =
+        |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(|value| format!("{name}={value:?}"));
+    let set: Vec<String> = NAMES.into_iter().filter_map(shown).collect();
+    if set.is_empty() {
+        return error;
+    }
+    error.with_message(format!("{}; correct or unset {}", error.message(), set.join(", ")))
+}
+
 impl Context {
     fn open(system: Arc<System>) -> Result<Rc<Context>> {
         // The fabric's library has locks of its own.
         let _section = fork::section();
-        let endpoint = Endpoint::open(system.fabric()).inspect_err(|error| {
-            // Elsewhere that is about a call's arguments, and not worth a line.
-            if error.code() == Der::INVAL {
-                tracing::error!("{error}");
-            }
-        })?;
+        let endpoint =
+            Endpoint::open(system.fabric()).map_err(|error| with_variables(error).with_cause(Cause::NoEndpoint))?;
         Context::over(system, endpoint)
     }
 

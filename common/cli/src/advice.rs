@@ -13,6 +13,21 @@ pub(crate) fn with_advice(error: &Error) -> Error {
     code.and_then(advice).map_or_else(|| error.clone(), |remedy| error.clone().or_remedy(remedy))
 }
 
+/// Where to find a command that users often try at the wrong tool. `group` is the word before it.
+pub(crate) fn other_tool(tool: &str, group: &str, command: &str) -> Option<String> {
+    let (other, group) = match (tool, group, command) {
+        ("daos", "pool", "create" | "destroy" | "extend" | "evict" | "set-prop" | "get-acl" | "update-acl") => {
+            ("dmg", "pool")
+        }
+        ("daos", "system" | "sys", "start" | "stop") => ("dmg", "system"),
+        ("dmg", "container" | "cont", "create" | "destroy" | "list" | "query" | "get-acl" | "update-acl") => {
+            ("daos", "container")
+        }
+        _ => return None,
+    };
+    Some(format!("`{group} {command}` is not a command of {tool}; run `{other} {group} {command}`"))
+}
+
 /// Usual cause and remedy in one line; `None` where only the message can know.
 fn advice(code: Der) -> Option<&'static str> {
     Some(match code {

@@ -1,7 +1,9 @@
 //! Manual pages and completions for shells, made from the command tree of a tool.
 
 use crate::Outcome;
+use crate::advice::other_tool;
 use crate::help::{Help, with_help};
+use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, Command, Parser};
 use clap_complete::{Generator, Shell};
 use clap_mangen::Man;
@@ -35,7 +37,7 @@ pub fn parse_with_help<T: Parser>(
     let mut tool = with_help(with_version(T::command()), helps);
     let has_json = tool.get_arguments().any(|known| known.get_short() == Some('j') && known.get_long() == Some("json"));
     let json = has_json && flags.any(|flag| flag == "-j" || flag == "--json");
-    let matches = tool.try_get_matches_from_mut(arguments);
+    let matches = tool.try_get_matches_from_mut(&arguments);
     let parsed =
         matches.and_then(|mut matches| T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut tool)));
     parsed.map_err(|error| {
@@ -46,7 +48,11 @@ pub fn parse_with_help<T: Parser>(
             let _ = std::io::stdout()
                 .write_all(crate::envelope(&Outcome::default().with_failure(Some(failure))).as_bytes());
         }
-        let _ = error.print();
+        let misplaced = |words: &[OsString]| other_tool(tool.get_name(), words[0].to_str()?, words[1].to_str()?);
+        match arguments.windows(2).find_map(misplaced).filter(|_| error.kind() == ErrorKind::InvalidSubcommand) {
+            Some(message) => drop(writeln!(std::io::stderr(), "{}: {message}", tool.get_name())),
+            None => drop(error.print()),
+        }
         ExitCode::from(u8::from(error.use_stderr()))
     })
 }

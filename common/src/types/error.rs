@@ -237,6 +237,8 @@ pub enum Cause {
     QuotaExceeded,
     /// Another error led to this one, and the message quotes it.
     Underlying(Der),
+    /// This process can't open its endpoint of the fabric.
+    NoEndpoint,
 }
 
 impl Cause {
@@ -244,6 +246,7 @@ impl Cause {
     pub fn number(self) -> i32 {
         match self {
             Cause::QuotaExceeded => 1,
+            Cause::NoEndpoint => 2,
             Cause::Underlying(code) => code.rc(),
         }
     }
@@ -252,6 +255,7 @@ impl Cause {
     pub fn from_number(number: i32) -> Option<Cause> {
         match number {
             1 => Some(Cause::QuotaExceeded),
+            2 => Some(Cause::NoEndpoint),
             _ if number < 0 => Der::from_number(number).map(Cause::Underlying),
             _ => None,
         }
@@ -483,7 +487,7 @@ mod tests {
         assert_eq!(Der::NOSPACE.err("full").at("/data/quota exceeded.txt").errno(), 28);
         let wrapped = Error::from(std::io::Error::other(Der::RF.err("lost")));
         assert_eq!(wrapped.known_cause(), Some(Cause::Underlying(Der::RF)));
-        for cause in [Cause::QuotaExceeded, Cause::Underlying(Der::RF)] {
+        for cause in [Cause::QuotaExceeded, Cause::NoEndpoint, Cause::Underlying(Der::RF)] {
             assert_eq!(Cause::from_number(cause.number()), Some(cause));
         }
         assert_eq!([0, 1001, i32::MIN].map(Cause::from_number), [None; 3]);

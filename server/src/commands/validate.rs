@@ -29,6 +29,7 @@ pub fn run(file: Option<&Path>, machine: &Machine) -> Result<Outcome> {
     if let Some(error) = errors.find(|error| error.code() == Der::INVAL) {
         return Err(error.at(config.path.display()));
     }
+    check_ports(&config).map_err(|error| error.at(config.path.display()))?;
     let mut warnings = config.durability_warnings();
     let is_durable = warnings.is_empty() && !config.engines.is_empty();
     warnings.extend((0..config.engines.len()).filter_map(|index| config.dax_warning(index)));
@@ -46,6 +47,23 @@ pub fn run(file: Option<&Path>, machine: &Machine) -> Result<Outcome> {
     Ok(Outcome::new(json, text))
 }
 
+/// Checks that the server's own listeners have different ports.
+fn check_ports(config: &ServerConfig) -> Result<()> {
+    let listeners = listeners(config);
+    for (index, (key, port)) in listeners.iter().enumerate() {
+        if let Some((other, _)) = listeners[..index].iter().find(|(_, earlier)| earlier == port) {
+            return Err(Der::INVAL.err(format!("{other} and {key} are both {port}; give each its own")));
+        }
+    }
+    Ok(())
+}
+
+/// The server's own ports, by their keys.
+fn listeners(config: &ServerConfig) -> Vec<(&'static str, u16)> {
+    let all = [("port", config.port), ("telemetry_port", config.telemetry_port), ("web_port", config.web_port)];
+    all.into_iter().filter(|(_, port)| *port != 0).collect()
+}
+
 /// What would keep this host from running the configuration.
 fn host_warnings(config: &ServerConfig, machine: &Machine) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -57,6 +75,10 @@ fn host_warnings(config: &ServerConfig, machine: &Machine) -> Vec<String> {
     }
     for (index, engine) in config.engines.iter().enumerate() {
         warnings.extend(engine_warnings(engine).into_iter().map(|warning| format!("engine {index}: {warning}")));
+        // Only a warning: the fabric may have an address of its own, or ports that aren't TCP's.
+        if let Some((key, port)) = listeners(config).into_iter().find(|(_, port)| *port == engine.fabric_port) {
+            warnings.push(format!("engine {index}: fabric_iface_port and {key} are both {port}; give each its own"));
+        }
         warnings.extend(check_not_upstream(config, index).err().map(|error| error.message().to_string()));
     }
     let wanted = config.engines.iter().fold(0u64, |sum, engine| sum.saturating_add(engine.scm.bytes));
@@ -153,6 +175,15 @@ mod tests {
         {
             assert!(said.contains(part), "{part}: {said}");
         }
+    }
+
+    /// Aim: ports that would collide at the start are named.
+    #[test]
+    fn equal_ports_are_named() {
+        let error = validated(&format!("{ENGINE}telemetry_port: 10001\n")).unwrap_err();
+        assert!(error.message().contains("port and telemetry_port are both 10001"), "{error}");
+        let said = validated(&ENGINE.replace("31316", "10001")).unwrap().text;
+        assert!(said.contains("fabric_iface_port and port are both 10001"), "{said}");
     }
 
     /// Aim: the configuration that the packages install is valid and durable.
