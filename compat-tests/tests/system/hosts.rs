@@ -1,6 +1,6 @@
 //! Hosts with other users, an earlier installation, or an MPI.
 
-use crate::harness::{System, text};
+use crate::harness::{System, is_root, text};
 use daos_launcher::waiting::wait_until;
 use daos_launcher::{Cluster, Directory};
 use std::process::Command;
@@ -25,6 +25,18 @@ fn stored_data_is_private() {
     assert_eq!(shared(), "scm0/notes\n");
 }
 
+/// Aim: a link that another user leaves among the pools doesn't make the server change the permissions of what it points to.
+#[test]
+fn links_of_other_users_are_not_followed() {
+    if !is_root("it gives a link to another user") {
+        return;
+    }
+    let cluster = Cluster::start(1);
+    let script = "link=scm0/11111111-2222-4333-8444-555555555555; mkdir -m 755 public; ln -s ../public $link; chown -h 4242 $link";
+    cluster.restart(|cluster| drop(shell(cluster, script)));
+    assert_eq!(shell(&cluster, "stat -c %a public"), "755\n");
+}
+
 /// Aim: a server on upstream's storage says so and changes nothing, until a format is forced.
 #[test]
 fn storage_of_upstream_is_left_alone() {
@@ -40,9 +52,11 @@ fn storage_of_upstream_is_left_alone() {
     let before = state(&cluster);
     cluster.boot_unformatted();
     wait_until("the server names the cause", || cluster.logs().contains("formatted by upstream DAOS"));
-    let refused = cluster.tool("dmg", &["storage", "format"]);
-    let said = text(&refused.stdout) + &text(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("upstream DAOS"), "{said}");
+    for command in [["system", "query"], ["storage", "format"]] {
+        let refused = cluster.tool("dmg", &command);
+        let said = text(&refused.stdout) + &text(&refused.stderr);
+        assert!(!refused.status.success() && said.contains("upstream DAOS"), "{said}");
+    }
     assert_eq!(state(&cluster), before);
 
     cluster.said("dmg", &["storage", "format", "--force"]);
@@ -62,6 +76,11 @@ fn variables_for_an_mpi_leave_tcp_alone() {
         ("FI_PROVIDER", "^tcp"),
         ("FI_TCP_IFACE", "ib0"),
         ("FI_TCP_IO_URING", "1"),
+        ("FI_TCP_PROV_NAME", "other"),
+        ("FI_PROVIDER_PATH", "/opt/mpi/prov"),
+        ("FI_OFFLOAD_COLL_PROVIDER", "sharp"),
+        ("FI_HOOK", "perf"),
+        ("FI_HMEM", "cuda"),
         ("FI_MR_CACHE_MONITOR", "memhooks"),
     ] {
         let output = query(&[variable]);

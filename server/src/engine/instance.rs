@@ -43,6 +43,8 @@ impl Wanted {
 pub struct Status {
     /// Its state as far as this host knows.
     pub state: MemberState,
+    /// The code of its last failure.
+    pub failure: Option<Der>,
     /// Its rank, once it has one.
     pub rank: Option<u32>,
     /// Process id while it runs.
@@ -77,6 +79,7 @@ impl Instance {
         let (ready_in, ready_out) = mpsc::channel(4);
         let status = Status {
             state: MemberState::Unknown,
+            failure: None,
             rank: None,
             pid: None,
             socket: None,

@@ -130,6 +130,8 @@ pub struct Process {
     pub child: Child,
     /// Ends when the engine has closed its standard output.
     pub output: JoinHandle<()>,
+    /// Ends with its standard error: the message with which it has exited, if any.
+    pub fatal_error: JoinHandle<Option<String>>,
 }
 
 /// Starts engine `index`, `for_check`: for a check of the system. It dies with this process, is in a process group of its own (a Ctrl-C at the terminal is
@@ -163,11 +165,21 @@ pub fn spawn(config: &ServerConfig, index: usize, nvme_conf: Option<&Path>, for_
         command.spawn().map_err(|error| Error::from(error).at(format!("starting {}", program.display())))?;
     let (output, errors) = child.stdout.take().zip(child.stderr.take()).expect("both are piped");
     let output = tokio::spawn(copy_lines(output, move |line| tracing::info!("engine {index}: {line}")));
-    tokio::spawn(copy_lines(errors, move |line| tracing::error!("engine {index}: {line}")));
-    Ok(Process { child, output })
+    let fatal_error = tokio::spawn(async move {
+        let mut fatal_error = None;
+        copy_lines(errors, |line| {
+            tracing::error!("engine {index}: {line}");
+            if let Some(message) = line.strip_prefix("daos_engine: ") {
+                fatal_error = Some(message.to_owned());
+            }
+        })
+        .await;
+        fatal_error
+    });
+    Ok(Process { child, output, fatal_error })
 }
 
-async fn copy_lines(output: impl AsyncRead + Unpin, log: impl Fn(&str)) {
+async fn copy_lines(output: impl AsyncRead + Unpin, mut log: impl FnMut(&str)) {
     let mut reader = BufReader::new(output);
     let mut line = Vec::new();
     loop {

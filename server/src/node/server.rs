@@ -7,6 +7,7 @@ use super::health::Health;
 use crate::config::ServerConfig;
 use crate::engine::instance::Instance;
 use crate::system::System;
+use crate::system::member::MemberState;
 use crate::system::replica::Place;
 use crate::system::replica::startup::History;
 use crate::system::state::State;
@@ -76,9 +77,12 @@ impl Server {
         }
         let system = self.system.read().unwrap_or_else(PoisonError::into_inner);
         system.clone().ok_or_else(|| {
-            Der::NO_SERVICE.err(
-                "the management service isn't up yet: the storage of engine 0 isn't formatted; run `dmg storage format`",
-            )
+            let failed = self.instances.first().map(|it| it.status()).filter(|it| it.state == MemberState::Errored);
+            let cause = match failed {
+                Some(status) => format!("engine 0 has failed: {}", status.info),
+                None => "the storage of engine 0 isn't formatted; run `dmg storage format`".to_owned(),
+            };
+            Der::NO_SERVICE.err(format!("the management service isn't up yet: {cause}"))
         })
     }
 

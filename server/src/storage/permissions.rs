@@ -4,7 +4,7 @@ use super::names::{DEVICE_RECORDS, ENGINE_LOCK, is_of_a_system};
 use crate::config::{ServerConfig, TierClass};
 use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// The permission bits of group and others.
@@ -22,9 +22,18 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
 /// Takes all permissions of group and others from what engine `index` has stored. The directories that the configuration names are
 /// the administrator's, and keep theirs. A failure is logged: it is no reason to withhold the data.
 pub fn make_private(config: &ServerConfig, index: usize) {
-    // The administrator may have moved any of these behind a link.
-    for path in stored(config, index).iter().filter_map(|path| path.canonicalize().ok()) {
-        restrict_tree(&path);
+    let mount_owner = config.engines.get(index).and_then(|engine| engine.scm.mount.metadata().ok()).map(|it| it.uid());
+    let trusted = Vec::from_iter([0, rustix::process::geteuid().as_raw()].into_iter().chain(mount_owner));
+    for path in stored(config, index) {
+        match path.symlink_metadata() {
+            // Everybody can write to a tmpfs with the default mode, and so leave a link to anywhere.
+            Ok(entry) if !trusted.contains(&entry.uid()) => tracing::error!(
+                "{path:?} belongs to user {} and keeps its permissions; remove it, or give it to the user of daos_server",
+                entry.uid()
+            ),
+            // The administrator may have moved it behind a link.
+            _ => path.canonicalize().iter().for_each(|target| restrict_tree(target)),
+        }
     }
 }
 

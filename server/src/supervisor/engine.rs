@@ -49,6 +49,7 @@ pub async fn supervise(server: Arc<Server>, instance: Arc<Instance>) {
             Err(error) => error,
         };
         tracing::error!("engine {}: {reason}", instance.index);
+        instance.set(|status| status.failure = Some(reason.code()));
         instance.set_state(MemberState::Errored, reason.to_string());
         report::engine_died(&server, &instance, &reason);
         if !may_restart(&server, &reason) {
@@ -156,7 +157,8 @@ async fn run_engine(
     }
     let nvme_conf = format::write_nvme_conf(config, instance.index)?;
     let for_check = instance.for_check.load(Ordering::Relaxed);
-    let Process { mut child, output } = process::spawn(config, instance.index, nvme_conf.as_deref(), for_check)?;
+    let Process { mut child, output, fatal_error } =
+        process::spawn(config, instance.index, nvme_conf.as_deref(), for_check)?;
     let pid = child.id();
     let _files = pid.map(|pid| ProcessFiles { instance: instance.index, pid, socket_dir: &config.socket_dir });
     instance.set(|status| status.pid = pid);
@@ -172,7 +174,9 @@ async fn run_engine(
         tokio::select! {
             status = child.wait() => {
                 let status = status.map_err(|error| Error::from(error).at("waiting for the engine"))?;
-                return Err(Der::IO.err(format!("daos_engine ended unasked: {status}")));
+                let message = tokio::time::timeout(EXIT_GRACE, fatal_error).await.ok().and_then(|read| read.ok()?);
+                let cause = message.map(|message| format!(": {message}")).unwrap_or_default();
+                return Err(Der::IO.err(format!("daos_engine ended unasked: {status}{cause}")));
             }
             () = &mut stuck_in_exit => {
                 return Err(Der::IO.err("daos_engine ended unasked, and its process stays until a hung device answers"));
