@@ -23,6 +23,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+/// The directory that [`generate`] makes.
+pub const AUTHORITY: &str = "daosCA";
 /// How long certificates are good.
 const VALID: Duration = Duration::from_secs(1095 * 24 * 3600);
 /// How long before now they begin, for hosts whose clocks are behind.
@@ -35,7 +37,7 @@ const EARLIER: Duration = Duration::from_secs(3600);
 /// - EXIST: the directory is there already; nothing in it is changed
 /// - what the file system says, with the path
 pub fn generate(dir: &Path) -> Result<PathBuf> {
-    let home = dir.join("daosCA");
+    let home = dir.join(AUTHORITY);
     if home.exists() {
         return Err(Der::EXIST.err(format!(
             "{} is there already, and components may be using its certificates: name another folder, or remove it first",

@@ -357,9 +357,12 @@ pub struct DevArgs {
     /// Fabric provider, such as ofi+tcp;ofi_rxm, ofi+shm or ofi+verbs.
     #[arg(long, default_value = "ofi+tcp")]
     pub provider: String,
-    /// Network interface of the fabric. On any but lo, whoever reaches it has all rights: there are no certificates.
+    /// Network interface of the fabric. On any but lo, other hosts reach the system, too: see --secure.
     #[arg(long, default_value = "lo")]
     pub fabric_iface: String,
+    /// Use certificates that only this user can read; without, every user of this host has all rights. A system in --dir stays secure.
+    #[arg(long)]
+    pub secure: bool,
     /// System name.
     #[arg(long, default_value = "daos_server")]
     pub name: String,

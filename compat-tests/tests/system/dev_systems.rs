@@ -9,6 +9,11 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
 
+/// A shell function that prints the free space of the pool's memory tier.
+const FREE_MIB: &str = r#"free_mib() {
+    dmg -j pool query dev | python3 -c 'import json, sys; print(json.load(sys.stdin)["response"]["tier_stats"][0]["free"] >> 20)'
+}"#;
+
 /// `daos_server dev` from a directory of programs, without a data tier.
 fn dev(bin: &Path) -> Command {
     let mut command = Command::new(bin.join("daos_server"));
@@ -82,7 +87,7 @@ fn a_full_file_system_costs_no_data() {
     let start = |script: &str| {
         let mut command = dev(&stage().join("bin"));
         command.current_dir(dir.path()).args(["--size", "128M", "--dir", "memory/system"]);
-        run(&mut command, &format!("copy() {{ daos filesystem copy --src $1 --dst $2; }}\n{script}"))
+        run(&mut command, &format!("copy() {{ daos filesystem copy --src $1 --dst $2; }}\n{FREE_MIB}\n{script}"))
     };
     start(
         "head -c 20M /dev/urandom >file
@@ -90,14 +95,35 @@ fn a_full_file_system_costs_no_data() {
         cat /dev/zero >memory/other || truncate --size=-1M memory/other
         if copy file daos://dev/dev/second 2>said; then exit 1; fi
         grep -iE 'space|full' said
+        test $(free_mib) -lt 8
         copy daos://dev/dev/first back; cmp file back
         if grep 'ended unasked' memory/system/log/server.log; then exit 1; fi",
     );
     start(
         "copy daos://dev/dev/first again; cmp file again
         rm memory/other
-        copy file daos://dev/dev/third; copy daos://dev/dev/third last; cmp file last",
+        copy file daos://dev/dev/third; copy daos://dev/dev/third last; cmp file last
+        test $(free_mib) -gt 32",
     );
+}
+
+/// Aim: engines that together want more than their file system has leave enough of it for the next start.
+#[test]
+fn a_system_does_not_fill_its_own_file_system() {
+    if !is_root("it mounts a tmpfs") {
+        return;
+    }
+    let dir = Directory::on_disk();
+    let memory = dir.path().join("memory");
+    fs::create_dir(&memory).unwrap();
+    mount_tmpfs(&memory, "size=170M");
+    let mut command = dev(&stage().join("bin"));
+    command.current_dir(dir.path()).args(["--engines", "2", "--size", "128M", "--dir", "memory/system"]);
+    let script = "head -c 160M /dev/urandom >file
+        if daos filesystem copy --src file --dst daos://dev/dev/file 2>said; then exit 1; fi
+        grep 'file system of the memory tier is full' said
+        head -c 8M /dev/zero >memory/other";
+    run(&mut command, script);
 }
 
 /// Aim: a user of a directory service, with a domain and a group without a name, runs a system, owns what they make, and is admitted
@@ -159,4 +185,77 @@ fn a_killed_first_start_is_completed() {
     let lock = fs::File::open(dir.path().join("scm/.engine.lock")).unwrap();
     lock.lock().and_then(|()| lock.unlock()).expect("the engine has ended");
     run(&mut in_dir(), "daos container query dev dev");
+}
+
+/// Aim: without its keys, nobody administers a secure system or attaches an agent to it. An existing system can become secure, and stays so.
+#[test]
+fn a_secure_system_admits_only_who_has_its_keys() {
+    let dir = Directory::in_memory();
+    let start = |options: &[&str], script: &str| {
+        let mut command = dev(&stage().join("bin"));
+        command.current_dir(dir.path()).args(["--engines", "2", "--size", "128M", "--dir", "system"]).args(options);
+        run(&mut command, script)
+    };
+    start(
+        &[],
+        "echo data >file; daos filesystem copy --src file --dst daos://dev/dev/file; dmg -i pool list; chmod 755 system/run",
+    );
+    let script = r#"
+        rm -f back; daos filesystem copy --src daos://dev/dev/file --dst back; cmp file back
+        dmg pool list
+        test "$(stat -c %a "$DAOS_AGENT_DRPC_DIR")" = 700
+        if dmg -i pool list 2>said; then exit 1; fi
+        grep 'wants certificates' said
+        other=$(mktemp -d -p "$PWD")
+        daos_agent -o system/daos_agent.yml -i -s "$other" start >agent.out 2>&1 &
+        until test -S "$other/daos_agent.sock"; do kill -0 $!; sleep 0.05; done
+        if DAOS_AGENT_DRPC_DIR=$other daos pool query dev 2>said; then exit 1; fi
+        grep 'wants certificates' said"#;
+    start(&["--secure", "--s3"], script);
+    start(&[], script);
+}
+
+/// Aim: a mount that the command leaves is unmounted, and what was written to it is kept.
+#[test]
+fn mounts_end_before_the_system() {
+    let dir = Directory::in_memory();
+    let start = |script| run(dev(&stage().join("bin")).current_dir(dir.path()).args(["--dir", "system"]), script);
+    start("mkdir mnt; dfuse --enable-wb-cache mnt dev dev; exec 3>mnt/file; echo kept >&3; sleep 1000 &");
+    assert_eq!(fs::read_dir(dir.path().join("mnt")).unwrap().count(), 0);
+    assert_eq!(start("dfuse mnt dev dev; cat mnt/file"), "kept\n");
+}
+
+/// Aim: with metadata on SSD, too, the next start takes from other users what an older release has left to them.
+#[test]
+fn metadata_on_ssd_becomes_private() {
+    let dir = Directory::in_memory();
+    let start = |script: &str| {
+        let mut command = Command::new(stage().join("bin/daos_server"));
+        command.args(["dev", "--targets", "1", "--size", "32M", "--md-on-ssd", "--data-size", "1400M", "--dir", "."]);
+        run(command.current_dir(dir.path()), &format!("find control scm data0 -type f -perm /077 ! -empty; {script}"))
+    };
+    assert_eq!(start("chmod -R go+rX control scm data0"), "");
+    assert_eq!(start("find control -name rdb-pool -printf %f"), "rdb-pool");
+}
+
+/// Aim: the first line of the error says why an engine can't start.
+#[test]
+fn the_error_of_an_engine_is_shown() {
+    let output = dev(&stage().join("bin")).args(["--fabric-iface", "nosuch0", "--", "true"]).output().unwrap();
+    let said = text(&output.stderr);
+    assert!(said.lines().next().is_some_and(|line| line.contains("no network interface nosuch0")), "{said}");
+}
+
+/// Aim: a system that its user has taken out of service comes up, so that this can be undone.
+#[test]
+fn a_system_out_of_service_starts() {
+    let dir = Directory::in_memory();
+    let start = |script| run(dev(&stage().join("bin")).arg("--dir").arg(dir.path()), script);
+    start("dmg system stop; dmg check enable");
+    start("dmg check disable");
+    start("dmg system stop; dmg system exclude --ranks 0");
+    start("dmg system clear-exclude --ranks 0");
+    start("dmg pool update-acl dev --entry A::OWNER@:");
+    start("dmg pool update-acl dev --entry A::OWNER@:rw");
+    start("daos container query dev dev");
 }

@@ -34,7 +34,12 @@ pub struct TransportConfig {
 impl TransportConfig {
     /// That of a configuration which says nothing: certificates, at the usual place.
     pub fn new(component: Component) -> TransportConfig {
-        let file = |name: &str| Path::new(CERTIFICATES).join(name);
+        TransportConfig::in_directory(component, Path::new(CERTIFICATES))
+    }
+
+    /// With certificates that have the usual names in a directory.
+    pub fn in_directory(component: Component, directory: &Path) -> TransportConfig {
+        let file = |name: &str| directory.join(name);
         TransportConfig {
             component,
             allow_insecure: false,

@@ -2,6 +2,7 @@
 
 use crate::base::sys;
 use daos_common::{Der, Error, Result};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
@@ -11,6 +12,8 @@ use tokio::process::{Child, Command};
 
 /// How long a process may take to end after SIGTERM before it is killed.
 const GRACE: Duration = Duration::from_secs(2);
+/// The same for what the command has left running, which may have data to flush.
+const ORPHAN_GRACE: Duration = Duration::from_secs(10);
 /// Between two looks at something that can't be waited for.
 const LOOK: Duration = Duration::from_millis(2);
 
@@ -57,6 +60,11 @@ impl Agent {
             // The agent says nowhere that it listens, and its socket can't be waited for.
             tokio::time::sleep(LOOK).await;
         }
+    }
+
+    /// Its process, until that has ended.
+    pub fn pid(&self) -> Option<u32> {
+        self.child.id()
     }
 
     /// Waits until the agent ends.
@@ -164,6 +172,25 @@ impl UserCommand {
 fn exit_code(status: ExitStatus) -> u8 {
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
     u8::try_from(code).unwrap_or(1)
+}
+
+/// Asks what the command has left running to end while the system still serves it: a `dfuse` then flushes and unmounts.
+pub async fn end_orphans(is_daemon: impl Fn(u32) -> bool) {
+    let deadline = Instant::now() + ORPHAN_GRACE;
+    let mut asked = BTreeSet::new();
+    loop {
+        let orphans: Vec<u32> = own_children().into_iter().filter(|pid| !is_daemon(*pid)).collect();
+        if orphans.is_empty() || Instant::now() > deadline {
+            return;
+        }
+        for pid in orphans {
+            if asked.insert(pid) {
+                sys::signal(pid, libc::SIGTERM);
+            }
+            sys::reap(pid);
+        }
+        tokio::time::sleep(LOOK).await;
+    }
 }
 
 /// Kills every process that descends from this one, and collects them.

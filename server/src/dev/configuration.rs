@@ -113,8 +113,8 @@ pub fn server(settings: &Settings, site: &Site, engines: Vec<EngineConfig>, debu
         control_iface: Some(INTERFACE.to_string()),
         replicas: vec![format!("127.0.0.1:{}", settings.control_port)],
         control_metadata: settings.md_on_ssd.then_some(control),
-        transport: TransportConfig::insecure(Component::Server),
-        client_cert_dir: PathBuf::new(),
+        transport: transport(settings, site, Component::Server),
+        client_cert_dir: site.certificates().join("clients"),
         fault_path: format!("/{}", sys::host_name()),
         provider: engines.first().map(|engine| engine.provider.clone()),
         core_dump_filter: 0x13,
@@ -139,6 +139,20 @@ pub fn server(settings: &Settings, site: &Site, engines: Vec<EngineConfig>, debu
     }
 }
 
+fn transport(settings: &Settings, site: &Site, component: Component) -> TransportConfig {
+    match settings.secure {
+        true => TransportConfig::in_directory(component, &site.certificates()),
+        false => TransportConfig::insecure(component),
+    }
+}
+
+fn transport_keys(config: &TransportConfig) -> serde_json::Value {
+    match config.allow_insecure {
+        true => json!({"allow_insecure": true}),
+        false => json!({"ca_cert": config.ca_cert.to_str(), "cert": config.cert.to_str(), "key": config.key.to_str()}),
+    }
+}
+
 /// Writes the configuration of agent and dmg.
 pub fn write_client_files(settings: &Settings, site: &Site) -> Result<()> {
     let address = format!("127.0.0.1:{}", settings.control_port);
@@ -149,7 +163,7 @@ pub fn write_client_files(settings: &Settings, site: &Site) -> Result<()> {
         "runtime_dir": site.run.to_str(),
         "log_file": site.log("agent.log").to_str(),
         "encryption_key_file": site.master_keys()?.to_str(),
-        "transport_config": {"allow_insecure": true},
+        "transport_config": transport_keys(&transport(settings, site, Component::Agent)),
     });
     let owner = Owner::of_process()?;
     if owner.is_mapped {
@@ -160,7 +174,7 @@ pub fn write_client_files(settings: &Settings, site: &Site) -> Result<()> {
         "name": settings.name,
         "port": settings.control_port,
         "hostlist": [address],
-        "transport_config": {"allow_insecure": true},
+        "transport_config": transport_keys(&transport(settings, site, Component::Admin)),
     });
     site.write_yaml("daos_agent.yml", &agent)?;
     site.write_yaml("daos_control.yml", &control)

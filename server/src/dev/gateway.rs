@@ -81,6 +81,11 @@ impl Gateway {
         Ok(Gateway { child, environment: ours })
     }
 
+    /// Its process, until that has ended.
+    pub fn pid(&self) -> Option<u32> {
+        self.child.id()
+    }
+
     /// Waits until it ends.
     pub async fn ended(&mut self) -> String {
         self.child.wait().await.map_or_else(|error| error.to_string(), |status| status.to_string())

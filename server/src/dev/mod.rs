@@ -19,13 +19,13 @@ use crate::base::sys;
 use crate::cli::DevArgs;
 use crate::config::SYSTEM_NAME_MAX;
 use crate::config::resolve::check_log_mask;
-use crate::engine::instance::Instance;
+use crate::engine::instance::{Instance, Status};
 use crate::engine::process::{PROGRAM as ENGINE, find_program};
 use crate::mgmt::pool_size::{DATA_TARGET_MIN, SCM_TARGET_MIN};
 use crate::system::member::MemberState;
 use crate::system::state::PoolState;
 use crate::{daemon, log};
-use children::{Agent, Environment, UserCommand, end_descendants, run_tool};
+use children::{Agent, Environment, UserCommand, end_descendants, end_orphans, run_tool};
 use configuration::Owner;
 use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
@@ -202,6 +202,9 @@ async fn live(
         (config.web_port, config.telemetry_port) = (port, ports[ports.len() - 1]);
     }
     log::start(&config, false)?;
+    if settings.secure {
+        site.make_secure()?;
+    }
     configuration::write_client_files(&settings, site)?;
     let environment = environment::of(args, site)?;
     let running = daemon::start(config, listener).await?;
@@ -241,6 +244,9 @@ async fn live(
         Ok(Some(code)) => Ok(code),
         Err(error) => Err(error),
     };
+    let daemons = [agent.pid(), gateway.as_ref().and_then(Gateway::pid)];
+    let engines = || running.server.instances.iter().map(|engine| engine.status().pid);
+    end_orphans(|pid| engines().chain(daemons).any(|ours| ours == Some(pid))).await;
     if let Some(gateway) = gateway {
         gateway.stop().await;
     }
@@ -267,6 +273,7 @@ fn settings(args: &DevArgs, site: &Site) -> Result<Settings> {
         data_bytes: data_size(args, site),
         md_on_ssd: args.md_on_ssd,
         engines_as_hosts: args.engines > 1,
+        secure: args.secure,
         control_port: args.port.unwrap_or(0),
         fabric_port: 0,
     };
@@ -285,7 +292,7 @@ fn settings(args: &DevArgs, site: &Site) -> Result<Settings> {
             if found.md_on_ssd { " --md-on-ssd" } else { "" }
         );
     }
-    Ok(found)
+    Ok(Settings { secure: found.secure || args.secure, ..found })
 }
 
 /// Checks that a new system fits, before its sizes are stored.
@@ -352,13 +359,14 @@ async fn make_ready(
     settings: &Settings,
     environment: &Environment,
 ) -> Result<()> {
+    let mut is_complete = true;
     for index in 0..=settings.more_engines {
-        joined(running.server.instance(index)?).await?;
+        is_complete &= joined(running.server.instance(index)?).await?;
     }
     site.release_data_claim();
-    let has_pool = make_pool(args, running, settings).await?;
+    let pool = if is_complete { make_pool(args, running, settings).await? } else { Pool::Unavailable };
     agent.answers(&site.run.join(AGENT_SOCKET)).await?;
-    if !has_pool {
+    if pool == Pool::Unavailable {
         return Ok(());
     }
     let mut create = vec!["--json", "container", "create", &args.pool, &args.cont, "--type", "POSIX"];
@@ -366,8 +374,13 @@ async fn make_ready(
         create.extend(["--properties", BY_RANK]);
     }
     match run_tool(&programs.daos, &create, environment).await {
-        Err(error) if error.code() != Der::EXIST => Err(error),
-        _ => Ok(()),
+        Err(error) if error.code() == Der::EXIST => Ok(()),
+        // The user may have closed or filled the pool, and needs the system to undo that.
+        Err(error) if pool == Pool::Found => {
+            eprintln!("daos_server dev: {}", error.message());
+            Ok(())
+        }
+        outcome => outcome,
     }
 }
 
@@ -388,31 +401,53 @@ async fn start_gateway(
     Gateway::start(program, wanted, site, environment).await.map(Some)
 }
 
-async fn joined(engine: &Instance) -> Result<()> {
-    let mut watch = engine.watch();
-    let reached = watch.wait_for(|status| matches!(status.state, MemberState::Joined | MemberState::Errored)).await;
-    match reached {
-        Ok(status) if status.state == MemberState::Joined => Ok(()),
+/// Waits until an engine has joined; `false` if the user has excluded it.
+async fn joined(engine: &Instance) -> Result<bool> {
+    let is_settled = |status: &Status| match status.state {
+        MemberState::Joined => true,
+        // With that code it is started again, for the checker.
+        MemberState::Errored => status.failure != Some(Der::NOTAPPLICABLE),
+        _ => false,
+    };
+    match engine.watch().wait_for(is_settled).await {
+        Ok(status) if status.state == MemberState::Joined => Ok(true),
+        Ok(status) if status.failure == Some(Der::EXCLUDED) => {
+            eprintln!("daos_server dev: engine {}: {}", engine.index, status.info);
+            Ok(false)
+        }
         Ok(status) => Err(Der::NO_SERVICE.err(format!("the engine didn't come up: {}", status.info))),
         Err(_) => Err(Der::SHUTDOWN.err("the server ended")),
     }
 }
 
-/// Makes the pool unless it is there; whether it is then. It isn't where pools of the user's own have the space.
-async fn make_pool(args: &DevArgs, running: &daemon::Running, settings: &Settings) -> Result<bool> {
+/// What a start has done about the pool.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pool {
+    Created,
+    Found,
+    /// Pools of the user's own have the space, or the user has taken engines out of service.
+    Unavailable,
+}
+
+/// Creates the pool unless it is there.
+async fn make_pool(args: &DevArgs, running: &daemon::Running, settings: &Settings) -> Result<Pool> {
     let server = &running.server;
     if server.leads().await {
+        if server.system()?.state().checker.enabled {
+            eprintln!("daos_server dev: pools are out of service until `dmg check disable`");
+            return Ok(Pool::Unavailable);
+        }
         // An earlier start may have been killed while it made the pool. The server undoes that.
         while server.system()?.state().pool_by_label(&args.pool).is_some_and(|pool| pool.state != PoolState::Ready) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         let state = server.system()?.state();
         if state.pool_by_label(&args.pool).is_some() {
-            return Ok(true);
+            return Ok(Pool::Found);
         }
         if !state.pools.is_empty() {
             eprintln!("daos_server dev: the system here has other pools, so pool {:?} isn't made", args.pool);
-            return Ok(false);
+            return Ok(Pool::Unavailable);
         }
     }
     let owner = Owner::of_process()?;
@@ -434,7 +469,11 @@ async fn make_pool(args: &DevArgs, running: &daemon::Running, settings: &Setting
         ..Default::default()
     };
     let response = running.mgmt.lifecycle.pool_create(request).await?;
-    Error::from_status(response.status, format!("creating pool {:?}", args.pool)).map(|()| true)
+    if response.status == Der::NOSPACE.rc() {
+        let remedy = "lower --size or --data-size, or choose another --dir or TMPDIR";
+        return Err(Der::NOSPACE.err(format!("pool {:?} doesn't fit into the file system; {remedy}", args.pool)));
+    }
+    Error::from_status(response.status, format!("creating pool {:?}", args.pool)).map(|()| Pool::Created)
 }
 
 fn announce(args: &DevArgs, site: &Site, settings: &Settings, environment: &Environment, took: Duration) {
@@ -456,7 +495,9 @@ fn announce(args: &DevArgs, site: &Site, settings: &Settings, environment: &Envi
         (true, true) if is_in_memory(&site.path("")) => "# --dir is in memory: a reboot loses all data.\n",
         (true, true) => "",
     });
-    text.push_str("# There are no certificates: every user of this host can administer it, and so read its data.\n");
+    if !settings.secure {
+        text.push_str("# Without --secure, every user of this host can administer it, and so read its data.\n");
+    }
     text.push_str(&format!("# Logs: {}\n# Ctrl-C ends it.\n", shown(&site.path("log"))));
     // The reader may have gone away; the system runs on.
     use std::io::Write;

@@ -9,6 +9,7 @@
 //! | `log/` | server.log, engine.log (engine1.log, ...), agent.log |
 //! | `run/` | dRPC sockets |
 //! | `run/links-*/` | links to programs that others on the `PATH` hide, and by soname to the libraries of a build tree |
+//! | `run/daosCA/` | with `--secure`: certificates, new at each start |
 //! | `master_keys` | of encrypted containers |
 //! | `daos_agent.yml`, `daos_control.yml` | configuration of agent and dmg |
 //!
@@ -19,13 +20,14 @@
 use super::claims::{self, Claim, PREFIX};
 use crate::base::durable;
 use crate::base::mounts::is_in_memory;
+use crate::certs::{self, AUTHORITY};
 use crate::cli::DevArgs;
 use daos_common::{Der, Error, Result};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
-use std::fs::File;
-use std::os::unix::fs::DirBuilderExt;
+use std::fs::{File, Permissions};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -62,6 +64,9 @@ pub struct Settings {
     /// Whether each engine is a fault domain.
     #[serde(default)]
     pub engines_as_hosts: bool,
+    /// Whether it uses certificates.
+    #[serde(default)]
+    pub secure: bool,
     /// Port of the control plane, last time.
     pub control_port: u16,
     /// Port of the first engine's fabric, last time.
@@ -185,6 +190,26 @@ impl Site {
             std::fs::remove_dir_all(&dir).map_err(|error| Error::from(error).at(dir.display()))?;
         }
         make_private(&dir).map(|()| dir)
+    }
+
+    /// The directory of the certificates.
+    pub fn certificates(&self) -> PathBuf {
+        self.run.join(AUTHORITY).join("certs")
+    }
+
+    /// Makes the sockets private, and replaces the certificates so that those of a system that is kept don't expire.
+    ///
+    /// # Errors
+    /// What the file system says.
+    pub fn make_secure(&self) -> Result<()> {
+        // The agent vouches for whoever reaches its socket.
+        std::fs::set_permissions(&self.run, Permissions::from_mode(0o700))
+            .map_err(|error| Error::from(error).at(self.run.display()))?;
+        let old = self.run.join(AUTHORITY);
+        if old.exists() {
+            std::fs::remove_dir_all(&old).map_err(|error| Error::from(error).at(old.display()))?;
+        }
+        certs::generate(&self.run).map(drop)
     }
 
     /// Writes a configuration file.
@@ -379,6 +404,7 @@ mod tests {
             data_bytes: 3,
             md_on_ssd: true,
             engines_as_hosts: true,
+            secure: true,
             control_port: 4,
             fabric_port: 5,
         };
