@@ -2,7 +2,8 @@
 
 use crate::Scene;
 use daos_client::object::handle::OPEN_RW;
-use daos_client::{Array, Object, UserMemory, View};
+use daos_client::{Array, Object, Transaction, UserMemory, View};
+use daos_common::head::Seed;
 use daos_common::oclass::ObjectClass;
 use daos_common::pool_map::{ComponentState, Wanted};
 use daos_common::{Der, Iod, IodKind, ObjectId, Recx, flags};
@@ -225,5 +226,27 @@ fn an_outdated_replica_with_a_prepared_write() {
         scene.client.set_healthy().await.expect("a status");
         settle(scene, 4).await;
         assert_eq!(victim.read(1, 0..10).await, Err(Der::DATA_LOSS));
+    });
+}
+
+/// Aim: a small file that has lost nothing stays in its head for a reader at an earlier epoch, also after the loss is forgotten.
+#[test]
+fn a_sound_head_at_an_earlier_epoch() {
+    Scene::play(5, 3, "RP_3G1", async |scene| {
+        let context = &scene.client.context;
+        let container = &scene.client.container;
+        assert!(container.has_heads());
+        let plain = Victim::from(scene, 1000).object.oid();
+        let object = Object::open(container, Seed::from_hash_of(plain).give_to(plain), OPEN_RW).expect("an object");
+        let file = Victim { scene, object };
+        file.write(1, 0..10, 1).await;
+        lose_both(scene).await;
+        container.forget_losses(context).await.expect("no record");
+
+        let reader = Transaction::open(container, 0).expect("a transaction");
+        assert_eq!(file.read_in(View::In(reader.clone()), 1, 0..5).await, Ok(1));
+        scene.world.sleep(Duration::from_secs(2)).await;
+        file.write(1, 0..10, 2).await;
+        assert_eq!(file.read_in(View::At(reader.epoch().expect("an epoch")), 1, 5..10).await, Ok(1));
     });
 }

@@ -10,7 +10,7 @@ use daos_common::lost::data_loss;
 use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, Iod, Result, UnitOid};
 use daos_failpoints::planted::{self, Bug};
-use daos_vos::{GET_DKEY, GET_MAX, GET_RECX, VosCont};
+use daos_vos::{Between, GET_DKEY, GET_MAX, GET_RECX, Question, VosCont};
 use daos_wire::object::ObjQueryKeyReply;
 use daos_wire::tx::{TxPart, TxWrite};
 use std::rc::Rc;
@@ -35,10 +35,26 @@ pub(crate) struct Files<'a> {
 impl Files<'_> {
     /// Whether a head has moved by an epoch. One that may have been lost has, unless it was written: its file may be in the body.
     pub(crate) fn has_moved(&self, head: UnitOid, epoch: Epoch) -> Result<bool> {
-        if self.shard.map.predates_loss(self.cont, head.oid) && self.vos.snapshot_times(head, epoch)?.written == 0 {
+        if self.shard.map.predates_loss(self.cont, head.oid) && self.was_unwritten(head, epoch)? {
             return Ok(true);
         }
         self.vos.has_dkey(head, epoch, &MOVED_DKEY)
+    }
+
+    /// Whether a head may have had no write by an epoch. Where that isn't known, its file was empty, and so was the body.
+    #[cold]
+    fn was_unwritten(&self, head: UnitOid, epoch: Epoch) -> Result<bool> {
+        if self.vos.snapshot_times(head, Epoch::MAX)?.written == 0 {
+            return Ok(true);
+        }
+        // Past times are stored only for snapshots. At other epochs the versions tell.
+        if self.vos.snapshot_times(head, epoch)?.written > 0 || self.vos.times_at(head, epoch)?.0 > 0 {
+            return Ok(false);
+        }
+        // Aggregation leaves no version of an empty file. An unwritten head takes only the marker or a punch, so one that has had neither
+        // holds its file, and a reader that was sent to the body would go on to write there.
+        let since = Between { since: epoch, until: Epoch::MAX };
+        self.vos.is_overwritten(head, since, &MOVED_DKEY, Question::Exists)
     }
 
     /// # Errors
