@@ -56,7 +56,7 @@ CONSUMERS = pydaos s3 go fio pil4dfs dfuse
 
 # What `make test-long` runs.
 LONG = consumers-long costs counts drills upgrade ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long from-git package-life
+	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long from-git package-life copy-on-write
 
 .PHONY: help setup build stage harness check test test-long lint rustdoc unit system disk-drill abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean \
@@ -245,6 +245,9 @@ make-install: stage
 
 from-git: stage
 	compat-tests/installs/from-git.sh $(STAGE)
+
+copy-on-write: stage
+	compat-tests/installs/copy-on-write.sh $(STAGE)
 
 package-life: stage
 	compat-tests/installs/life.sh $(STAGE) $(PARTS)

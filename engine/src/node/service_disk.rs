@@ -5,7 +5,7 @@ use daos_common::{Der, Result};
 
 use daos_fabric::Runtime;
 use futures_channel::oneshot;
-use rustix::fs::{FallocateFlags, FlockOperation};
+use rustix::fs::{FallocateFlags, FlockOperation, IFlags, ioctl_getflags, ioctl_setflags};
 use rustix::io::Errno;
 use std::fs::File;
 use std::io;
@@ -57,6 +57,8 @@ pub trait ServiceDisk: Send + Sync {
         if space.f_blocks > 0 && space.f_bavail * space.f_frsize < bytes.saturating_sub(file.metadata()?.len()) {
             return Err(Errno::NOSPC.into());
         }
+        // On btrfs, reserved blocks are otherwise good for one write. It takes the flag of an empty file; others need none.
+        let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
         match rustix::io::retry_on_intr(|| rustix::fs::fallocate(file, FallocateFlags::empty(), 0, bytes)) {
             Err(Errno::OPNOTSUPP) => file.set_len(bytes),
             outcome => Ok(outcome?),

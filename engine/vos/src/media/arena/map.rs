@@ -1,7 +1,7 @@
 //! The mapping itself: file, lock, libpmem.
 
 use super::format::{HEADER_BYTES, Layout};
-use super::pmem;
+use super::{in_place, pmem};
 use crate::media::bytes::damaged;
 use crate::media::wal::PAGE_BYTES;
 use crate::types::{Durability, Provisioning};
@@ -116,11 +116,9 @@ impl Map {
     pub(crate) fn check_headroom(&self, end: u64) -> Result<()> {
         let missing =
             end.next_multiple_of(BACKING_STEP_BYTES).min(self.len).saturating_sub(self.file.metadata()?.blocks() * 512);
-        // SAFETY: the structure consists of integers.
-        let mut space: libc::statvfs = unsafe { std::mem::zeroed() };
-        // SAFETY: a valid descriptor, and a structure to fill.
-        let is_known = unsafe { libc::fstatvfs(self.file.as_raw_fd(), &mut space) } == 0 && space.f_blocks > 0;
-        if is_known && missing > 0 && space.f_bavail.saturating_mul(space.f_frsize) < missing + HEADROOM_BYTES {
+        let space = rustix::fs::fstatvfs(&self.file).ok().filter(|space| space.f_blocks > 0);
+        let free = space.map_or(u64::MAX, |space| space.f_bavail.saturating_mul(space.f_frsize));
+        if missing > 0 && free < missing + HEADROOM_BYTES {
             return Err(file_system_full());
         }
         Ok(())
@@ -135,6 +133,7 @@ impl Map {
         while self.backed.get() < end.min(self.len) {
             let start = self.backed.get();
             let next = (start + BACKING_STEP_BYTES).min(self.len);
+            in_place::unshare(&self.file, start..next);
             match reserve_blocks(&self.file, start, next - start) {
                 Ok(()) => self.backed.set(next),
                 // No thin file is made on such a file system. This one only looks sparse, as compressed files do.
@@ -219,6 +218,7 @@ pub(super) fn create_file(path: &Path, len: u64, durability: Durability, provisi
         .mode(0o600)
         .open(path)
         .map_err(|error| Error::from(error).at(path.display()))?;
+    in_place::disable_copy_on_write(&file);
     let map = lock(&file, path)
         .and_then(|()| match provisioning {
             // Only where the file system can reserve blocks later.

@@ -5,6 +5,7 @@
 //! reserved and nobody can reach yet ([`WriteLease`]), and values that a fetch pinned ([`ReadLease`]).
 
 pub(crate) mod format;
+mod in_place;
 pub(crate) mod lease;
 pub(crate) mod log;
 pub(crate) mod map;
