@@ -254,14 +254,22 @@ fn end_by_signal(signals: SigSet, mut unmounter: SessionUnmounter, mountpoint: &
     if signals.wait().is_err() {
         return;
     }
-    if let Ok(folder) = std::fs::File::open(mountpoint) {
-        let _ = nix::unistd::syncfs(&folder);
-    }
+    sync_mount(mountpoint);
     if let Err(error) = unmounter.unmount() {
         eprintln!("dfuse: unmounting {}: {error}", mountpoint.display());
     }
     std::thread::sleep(GRACE);
     std::process::exit(0);
+}
+
+/// Has the kernel write back the mount's pages. Another process waits for that: a thread of this one would keep the device open after a
+/// SIGKILL, and wait for an answer for ever. Failed writes are reported where they fail.
+fn sync_mount(mountpoint: &Path) {
+    match std::process::Command::new("sync").arg("-f").arg(mountpoint).env("PATH", "/usr/bin:/bin").spawn() {
+        Ok(mut sync) => drop(sync.wait()),
+        // The pages matter more.
+        Err(_) => drop(std::fs::File::open(mountpoint).map(nix::unistd::syncfs)),
+    }
 }
 
 fn check_mountpoint(path: &Path) -> Result<PathBuf> {
