@@ -66,7 +66,7 @@ fn listeners(config: &ServerConfig) -> Vec<(&'static str, u16)> {
 
 /// What would keep this host from running the configuration.
 fn host_warnings(config: &ServerConfig, machine: &Machine) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(missing_directory("control_log_file", config.control_log_file.as_deref()));
     if let Err(error) = Caller::new(&config.transport).certificates() {
         warnings.push(error.message().to_string());
     }
@@ -96,7 +96,15 @@ fn engine_warnings(engine: &EngineConfig) -> Vec<String> {
     let interface = missing_interface(&engine.fabric_iface).map(|problem| format!("fabric_iface {problem}"));
     let errors = devices(engine).filter_map(|(class, device)| bdev::check_name(class, device).err());
     let errors = errors.map(|error| error.message().to_string());
-    interface.into_iter().chain(missing_provider(&engine.provider)).chain(errors).collect()
+    let log = missing_directory("log_file", engine.log_file.as_deref());
+    interface.into_iter().chain(missing_provider(&engine.provider)).chain(errors).chain(log).collect()
+}
+
+fn missing_directory(key: &str, file: Option<&Path>) -> Option<String> {
+    let directory = file?.parent().filter(|directory| directory.is_absolute())?;
+    let is_missing = directory.try_exists().is_ok_and(|exists| !exists);
+    is_missing
+        .then(|| format!("{key}: this host has no directory {directory:?}; create it for the user of daos_server"))
 }
 
 fn devices(engine: &EngineConfig) -> impl Iterator<Item = (TierClass, &String)> {
@@ -150,6 +158,7 @@ mod tests {
             (ENGINE.to_string(), "class ram alone"),
             (format!("{ENGINE}  - {{class: file, bdev_list: [/var/data0], bdev_size: 8}}\n"), "class ram alone"),
             (on_file("/dev/shm/not/yet", "/var/data0"), "control_metadata.path /dev/shm/not/yet is on a tmpfs"),
+            (on_file("/mnt/daos0/control", "/var/data0"), "outside any scm_mount"),
             (on_file("/var/daos", "/dev/shm/data0"), "bdev_list /dev/shm/data0 is on a tmpfs"),
         ] {
             let outcome = validated(&text).unwrap();
@@ -167,12 +176,18 @@ mod tests {
         assert!(error.message().contains("data0 is not an absolute path"), "{error}");
         let foreign = on_file("/var/daos", "/nowhere/data0")
             .replace("ofi+tcp", "ofi+tpc")
-            .replace("iface: lo", "iface: nosuch0")
+            .replace("iface: lo", "iface: nosuch0\n  log_file: /nologs/engine.log")
             .replace("allow_insecure: true", "ca_cert: /nowhere/ca.crt")
             .replace("/mnt/daos0\n", "/mnt/daos0\n    scm_size: 1000000\n");
         let said = validated(&foreign).unwrap().text;
-        for part in ["\"nosuch0\"", "no provider \"ofi+tpc\"", "/nowhere/data0", "/nowhere/ca.crt", "scm_size adds up"]
-        {
+        for part in [
+            "\"nosuch0\"",
+            "no provider \"ofi+tpc\"",
+            "/nowhere/data0",
+            "/nologs",
+            "/nowhere/ca.crt",
+            "scm_size adds up",
+        ] {
             assert!(said.contains(part), "{part}: {said}");
         }
     }

@@ -39,7 +39,18 @@ impl ServerConfig {
         let control = self.control_metadata.iter().map(|metadata| ("control_metadata.path", metadata.path.as_path()));
         let files = engine.bdevs.iter().filter(|tier| tier.class == TierClass::File).flat_map(|tier| &tier.devices);
         let mut paths = control.chain(files.map(|file| ("bdev_list", Path::new(file))));
-        let (key, path) = paths.find(|(_, path)| is_in_memory(path))?;
-        Some(format!("{key} {} is on a tmpfs; choose a place on a disk", path.display()))
+        let (key, path) = paths.find(|(_, path)| is_in_memory(path) || self.will_be_mounted_over(path))?;
+        Some(format!("{key} {} is on a tmpfs; choose a place on a disk, outside any scm_mount", path.display()))
+    }
+
+    /// Whether a path is below a directory on which a format mounts a tmpfs: one that is empty or missing, and no mount point.
+    fn will_be_mounted_over(&self, path: &Path) -> bool {
+        let is_empty = |dir: &Path| std::fs::read_dir(dir).map_or(true, |mut entries| entries.next().is_none());
+        self.engines.iter().map(|engine| &engine.scm).any(|scm| {
+            scm.class == TierClass::Ram
+                && path.starts_with(&scm.mount)
+                && is_empty(&scm.mount)
+                && mounts::mount_options(&scm.mount).is_none()
+        })
     }
 }

@@ -180,7 +180,10 @@ async fn share_of_free(context: &Context, share: f64, ranks: &[u32]) -> Result<V
         }
     }
     let Some(scm) = scm.filter(|bytes| *bytes > 0) else {
-        return Err(Der::NOSPACE.err(format!("no free storage on ranks {}", ranks_text(ranks))));
+        let place = if ranks.is_empty() { "some engine".to_owned() } else { format!("ranks {}", ranks_text(ranks)) };
+        return Err(Der::NOSPACE.err(format!(
+            "no free storage on {place}: it is full, or isn't formatted; see `dmg storage query usage` and `dmg storage format`"
+        )));
     };
     let nvme = engine_ranks.iter().map(|rank| nvme_by_rank.get(rank).copied().unwrap_or(0)).min().unwrap_or(0);
     // The conversion saturates; f64 rounds to 2^-53 of the size.
