@@ -1,5 +1,6 @@
 //! `daos_server dev` on hosts, and for users, that aren't set up like ours.
 
+use crate::dfuse::there_is_fuse;
 use crate::harness::{System, is_root, stage, text};
 use daos_launcher::{Daemon, Directory, mount_tmpfs};
 use std::ffi::OsStr;
@@ -218,6 +219,9 @@ fn a_secure_system_admits_only_who_has_its_keys() {
 /// Aim: a mount that the command leaves is unmounted, and what was written to it is kept.
 #[test]
 fn mounts_end_before_the_system() {
+    if !there_is_fuse() {
+        return;
+    }
     let dir = Directory::in_memory();
     let start = |script| run(dev(&stage().join("bin")).current_dir(dir.path()).args(["--dir", "system"]), script);
     start("mkdir mnt; dfuse --enable-wb-cache mnt dev dev; exec 3>mnt/file; echo kept >&3; sleep 1000 &");
@@ -258,4 +262,54 @@ fn a_system_out_of_service_starts() {
     start("dmg pool update-acl dev --entry A::OWNER@:");
     start("dmg pool update-acl dev --entry A::OWNER@:rw");
     start("daos container query dev dev");
+}
+
+/// Aim: a copy of a system, started beside the original, has none of the original's addresses, not even for a rank that stays away.
+#[test]
+fn a_copy_does_not_reach_its_original() {
+    let dir = Directory::in_memory();
+    let start = |script| {
+        let mut command = dev(&stage().join("bin"));
+        run(command.current_dir(dir.path()).args(["--engines", "3", "--size", "64M", "--dir", "original"]), script)
+    };
+    start("dmg system stop; dmg system exclude --ranks 0; cp -a original copy");
+    start(
+        r#"dmg -j system query >first; daos_server dev --dir copy -- dmg -j system query >second
+        for file in first second; do grep -oE '127.0.0.1:[0-9]+' $file | sort -u >$file.ports; done
+        test $(wc -l <second.ports) = 4
+        test -z "$(comm -12 first.ports second.ports)""#,
+    );
+}
+
+/// Aim: a first start that fails doesn't fix the sizes, and a later one that fails removes nothing.
+#[test]
+fn a_failed_first_start_is_undone() {
+    let dir = Directory::in_memory();
+    let in_dir = |options: &[&str]| {
+        let mut command = dev(&stage().join("bin"));
+        command.arg("--dir").arg(dir.path()).args(options);
+        command
+    };
+    let fails = || !in_dir(&["--engines", "2", "--fabric-iface", "nosuch0", "--", "true"]).status().unwrap().success();
+    assert!(fails());
+    run(&mut in_dir(&[]), "daos container create dev kept; test $(dmg system query -v | grep -c Joined) = 1");
+    assert!(fails());
+    run(&mut in_dir(&[]), "daos container query dev kept");
+}
+
+/// Aim: a dfuse that can't end after SIGTERM, because its engine doesn't answer, does after SIGKILL.
+#[test]
+fn a_stuck_mount_can_be_killed() {
+    if !there_is_fuse() {
+        return;
+    }
+    let dir = Directory::in_memory();
+    let script = r#"
+        mkdir mnt; dfuse --foreground --disable-caching mnt dev dev & dfuse=$!
+        until mountpoint -q mnt; do kill -0 $dfuse; sleep 0.05; done
+        trap 'umount -f mnt || fusermount3 -uz mnt' EXIT
+        pkill -STOP -P $PPID daos_engine
+        kill $dfuse; sleep 1; kill -9 $dfuse
+        timeout 30 tail --pid $dfuse -s 0.05 -f /dev/null"#;
+    run(dev(&stage().join("bin")).current_dir(dir.path()), script);
 }

@@ -12,29 +12,25 @@ mod claims;
 mod configuration;
 mod environment;
 mod gateway;
+mod ready;
 mod site;
+mod sizes;
 
 use crate::base::mounts::is_in_memory;
 use crate::base::sys;
 use crate::cli::DevArgs;
 use crate::config::SYSTEM_NAME_MAX;
 use crate::config::resolve::check_log_mask;
-use crate::engine::instance::{Instance, Status};
 use crate::engine::process::{PROGRAM as ENGINE, find_program};
-use crate::mgmt::pool_size::{DATA_TARGET_MIN, SCM_TARGET_MIN};
-use crate::system::member::MemberState;
-use crate::system::state::PoolState;
+use crate::mgmt::pool_size::SCM_TARGET_MIN;
 use crate::{daemon, log};
-use children::{Agent, Environment, UserCommand, end_descendants, end_orphans, run_tool};
+use children::{Agent, Environment, UserCommand, end_descendants, end_orphans};
 use configuration::Owner;
-use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
-use daos_os::principals;
-use daos_proto::drpc::AGENT_SOCKET;
-use daos_proto::mgmt::{PoolCreateReq, PoolProperty, pool_property};
 use gateway::Gateway;
-use rustix::process::{Resource, getrlimit};
+use ready::{BY_RANK, make_ready};
 use site::{Settings, Site};
+use sizes::{check_space, data_size, least_data, metadata_bytes};
 use std::net::{Ipv4Addr, TcpListener as StdListener};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -44,14 +40,10 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Limit of the whole start.
 const START_LIMIT: Duration = Duration::from_secs(60);
-/// Size of the data tier when none is given.
-const DATA_DEFAULT: u64 = 4 << 30;
 /// Where ports of engines are chosen: below those that Linux gives to outgoing connections, which would take one at any time.
 const PORTS: std::ops::Range<u16> = 20_000..31_000;
 /// Starts that are tried while other programs take the ports that were chosen.
 const STARTS_MAX: usize = 3;
-/// Property of the containers of several engines: in a system that release 0.3 or earlier made, they are one fault domain.
-const BY_RANK: &str = "rd_lvl:rank";
 /// Lines of a log shown when the start fails.
 const TAIL_LINES: usize = 15;
 
@@ -69,6 +61,15 @@ impl Programs {
         let gateway = args.s3.then(|| find_program(gateway::PROGRAM)).transpose()?;
         Ok(Programs { agent: find_program("daos_agent")?, daos: find_program("daos")?, gateway })
     }
+}
+
+/// How far a start has come.
+struct Progress {
+    begin: Instant,
+    /// The ports that were chosen for its engines.
+    ports: Vec<u16>,
+    /// From then on it may hold users' data.
+    was_up: bool,
 }
 
 /// SIGINT and SIGTERM.
@@ -103,13 +104,18 @@ pub async fn run(args: DevArgs, debug: bool) -> Result<ExitCode> {
     let programs = Programs::find(&args)?;
     sys::adopt_orphans();
     let site = Site::open(&args)?;
+    let first_start = site.first_start(args.engines);
+    let mut progress = Progress { begin, ports: Vec::new(), was_up: false };
     let mut starts = 0;
     let outcome = loop {
         starts += 1;
-        let mut ports = Vec::new();
-        let outcome = live(&args, debug, &programs, &site, &mut signals, (begin, &mut ports)).await;
+        let outcome = live(&args, debug, &programs, &site, &mut signals, &mut progress).await;
         end_descendants().await;
-        match ports.into_iter().find(|port| outcome.is_err() && bind_loopback(*port).is_err()) {
+        match progress
+            .ports
+            .drain(..)
+            .find(|port| outcome.is_err() && !progress.was_up && bind_loopback(*port).is_err())
+        {
             Some(port) if starts < STARTS_MAX => {
                 tracing::warn!("another program has taken port {port}; starting again")
             }
@@ -117,6 +123,9 @@ pub async fn run(args: DevArgs, debug: bool) -> Result<ExitCode> {
         }
     };
     let outcome = outcome.map_err(|error| with_logs(error, &site));
+    if let Some(first_start) = first_start.filter(|_| outcome.is_err() && !progress.was_up) {
+        first_start.undo();
+    }
     site.close();
     outcome
 }
@@ -144,54 +153,23 @@ fn check(args: &DevArgs) -> Result<()> {
     Ok(())
 }
 
-/// Least size of the data tier: what a pool needs of it, and the rest that [`make_pool`] leaves.
-fn least_data(targets: u32) -> u64 {
-    (DATA_TARGET_MIN * u64::from(targets)).div_ceil(15) * 16
-}
-
-/// What the metadata of a pool takes of the data tier: the image and the log of each target.
-fn metadata_bytes(md_on_ssd: bool, scm_bytes: u64, targets: u32) -> u64 {
-    // Both are as large as the arena, the log of a small one 32 MiB; the rest is for whole clusters.
-    if md_on_ssd { 2 * scm_bytes + u64::from(targets) * (128 << 20) } else { 0 }
-}
-
-/// The pool's part of the memory tier.
-fn pool_memory(scm_bytes: u64) -> u64 {
-    scm_bytes / 8 * 7
-}
-
-/// The pool's part of the data tier.
-fn pool_data(data_bytes: u64) -> u64 {
-    data_bytes / 16 * 15
-}
-
-/// The data tier's size when none is given: the engine reserves the whole file at once, so that it is only made where
-/// there is room.
-fn data_size(args: &DevArgs, site: &Site) -> u64 {
-    let metadata = metadata_bytes(args.md_on_ssd, args.size, args.targets);
-    let wanted = least_data(args.targets).max(DATA_DEFAULT) + metadata;
-    match args.data_size {
-        Some(size) => size,
-        None if args.md_on_ssd || site.claim_data_tier(wanted * u64::from(args.engines)) => wanted,
-        None => 0,
-    }
-}
-
-/// One start of the system, and its life. Until it is up, `chosen` has the ports that it is to listen on.
+/// One start of the system, and its life.
 async fn live(
     args: &DevArgs,
     debug: bool,
     programs: &Programs,
     site: &Site,
     signals: &mut Signals,
-    (begin, chosen): (Instant, &mut Vec<u16>),
+    progress: &mut Progress,
 ) -> Result<ExitCode> {
     let settings = settings(args, site)?;
     let listener = control_listener(args, &settings).await?;
     let port = listener.local_addr().map_err(|error| Error::from(error).at("control port"))?.port();
+    // Who has taken the old control port may be a copy of this system, whose engines expect one of theirs at the old fabric port.
+    let wanted = if port == settings.control_port { settings.fabric_port } else { 0 };
     // The last one is for telemetry.
-    let ports = free_ports(settings.fabric_port, settings.more_engines + 2)?;
-    chosen.clone_from(&ports);
+    let ports = free_ports(wanted, settings.more_engines + 2)?;
+    progress.ports.clone_from(&ports);
     let settings = Settings { control_port: port, fabric_port: ports[0], ..settings };
     let engines = (0..=settings.more_engines)
         .zip(&ports)
@@ -218,7 +196,7 @@ async fn live(
     };
     let mut gateway = None;
     let ready = async {
-        make_ready(args, programs, &running, &mut agent, site, &settings, &environment).await?;
+        make_ready(args, &programs.daos, &running, &mut agent, site, &settings, &environment).await?;
         start_gateway(args, programs, site, &settings, &environment).await.map(|started| gateway = started)
     };
     let outcome = tokio::select! {
@@ -228,17 +206,15 @@ async fn live(
         },
         number = signals.next() => Ok(Some(signal_code(number))),
     };
-    if outcome.is_ok() {
-        chosen.clear();
-    }
+    progress.was_up = outcome.is_ok();
     let environment = [gateway.as_ref().map(|it| it.environment.clone()).unwrap_or_default(), environment].concat();
     let outcome = match outcome {
         Ok(None) if args.command.is_empty() => {
-            announce(args, site, &settings, &environment, begin.elapsed());
+            announce(args, site, &settings, &environment, progress.begin.elapsed());
             foreground(&mut agent, gateway.as_mut(), signals).await
         }
         Ok(None) => {
-            tracing::info!("ready after {} ms", begin.elapsed().as_millis());
+            tracing::info!("ready after {} ms", progress.begin.elapsed().as_millis());
             command(args, &environment, signals).await
         }
         Ok(Some(code)) => Ok(code),
@@ -295,27 +271,6 @@ fn settings(args: &DevArgs, site: &Site) -> Result<Settings> {
     Ok(Settings { secure: found.secure || args.secure, ..found })
 }
 
-/// Checks that a new system fits, before its sizes are stored.
-fn check_space(settings: &Settings, site: &Site) -> Result<()> {
-    let pool_bytes = pool_memory(settings.scm_bytes);
-    let data_bytes = settings.data_bytes.saturating_mul(u64::from(settings.more_engines) + 1);
-    for (option, bytes, dir) in [("--size", pool_bytes, site.scm(0)?), ("--data-size", data_bytes, site.path(""))] {
-        let free = claims::free_bytes(&dir);
-        if bytes > free {
-            let [bytes, free] = [bytes, free].map(print_size_decimal);
-            let remedy = "lower it, or choose another --dir or TMPDIR";
-            return Err(Der::NOSPACE.err(format!("{option} needs {bytes} in {dir:?}, which has {free} free; {remedy}")));
-        }
-    }
-    let largest_file = settings.data_bytes.max(pool_bytes / u64::from(settings.targets));
-    if getrlimit(Resource::Fsize).current.is_some_and(|limit| limit < largest_file) {
-        let bytes = print_size_decimal(largest_file);
-        return Err(Der::NOSPACE
-            .err(format!("`ulimit -f` forbids files of {bytes}; raise it, or lower --size and --data-size")));
-    }
-    Ok(())
-}
-
 /// The port asked for, else the one of last time, else any free one.
 async fn control_listener(args: &DevArgs, settings: &Settings) -> Result<TcpListener> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
@@ -349,41 +304,6 @@ fn free_ports(wanted: u16, count: u32) -> Result<Vec<u16>> {
     ports.map_err(|error| Error::from(error).at("no free port on 127.0.0.1"))
 }
 
-/// From started processes to a pool and a container.
-async fn make_ready(
-    args: &DevArgs,
-    programs: &Programs,
-    running: &daemon::Running,
-    agent: &mut Agent,
-    site: &Site,
-    settings: &Settings,
-    environment: &Environment,
-) -> Result<()> {
-    let mut is_complete = true;
-    for index in 0..=settings.more_engines {
-        is_complete &= joined(running.server.instance(index)?).await?;
-    }
-    site.release_data_claim();
-    let pool = if is_complete { make_pool(args, running, settings).await? } else { Pool::Unavailable };
-    agent.answers(&site.run.join(AGENT_SOCKET)).await?;
-    if pool == Pool::Unavailable {
-        return Ok(());
-    }
-    let mut create = vec!["--json", "container", "create", &args.pool, &args.cont, "--type", "POSIX"];
-    if settings.more_engines > 0 {
-        create.extend(["--properties", BY_RANK]);
-    }
-    match run_tool(&programs.daos, &create, environment).await {
-        Err(error) if error.code() == Der::EXIST => Ok(()),
-        // The user may have closed or filled the pool, and needs the system to undo that.
-        Err(error) if pool == Pool::Found => {
-            eprintln!("daos_server dev: {}", error.message());
-            Ok(())
-        }
-        outcome => outcome,
-    }
-}
-
 async fn start_gateway(
     args: &DevArgs,
     programs: &Programs,
@@ -399,81 +319,6 @@ async fn start_gateway(
         user: &Owner::of_process()?.user,
     };
     Gateway::start(program, wanted, site, environment).await.map(Some)
-}
-
-/// Waits until an engine has joined; `false` if the user has excluded it.
-async fn joined(engine: &Instance) -> Result<bool> {
-    let is_settled = |status: &Status| match status.state {
-        MemberState::Joined => true,
-        // With that code it is started again, for the checker.
-        MemberState::Errored => status.failure != Some(Der::NOTAPPLICABLE),
-        _ => false,
-    };
-    match engine.watch().wait_for(is_settled).await {
-        Ok(status) if status.state == MemberState::Joined => Ok(true),
-        Ok(status) if status.failure == Some(Der::EXCLUDED) => {
-            eprintln!("daos_server dev: engine {}: {}", engine.index, status.info);
-            Ok(false)
-        }
-        Ok(status) => Err(Der::NO_SERVICE.err(format!("the engine didn't come up: {}", status.info))),
-        Err(_) => Err(Der::SHUTDOWN.err("the server ended")),
-    }
-}
-
-/// What a start has done about the pool.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Pool {
-    Created,
-    Found,
-    /// Pools of the user's own have the space, or the user has taken engines out of service.
-    Unavailable,
-}
-
-/// Creates the pool unless it is there.
-async fn make_pool(args: &DevArgs, running: &daemon::Running, settings: &Settings) -> Result<Pool> {
-    let server = &running.server;
-    if server.leads().await {
-        if server.system()?.state().checker.enabled {
-            eprintln!("daos_server dev: pools are out of service until `dmg check disable`");
-            return Ok(Pool::Unavailable);
-        }
-        // An earlier start may have been killed while it made the pool. The server undoes that.
-        while server.system()?.state().pool_by_label(&args.pool).is_some_and(|pool| pool.state != PoolState::Ready) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        let state = server.system()?.state();
-        if state.pool_by_label(&args.pool).is_some() {
-            return Ok(Pool::Found);
-        }
-        if !state.pools.is_empty() {
-            eprintln!("daos_server dev: the system here has other pools, so pool {:?} isn't made", args.pool);
-            return Ok(Pool::Unavailable);
-        }
-    }
-    let owner = Owner::of_process()?;
-    let metadata = metadata_bytes(settings.md_on_ssd, settings.scm_bytes, settings.targets);
-    let label = PoolProperty { number: 1, value: Some(pool_property::Value::Strval(args.pool.clone())) };
-    let request = PoolCreateReq {
-        uuid: uuid::Uuid::new_v4().to_string(),
-        sys: settings.name.clone(),
-        user: principals::of_name(&owner.user),
-        user_group: principals::of_name(&owner.group),
-        // Whoever reaches the sockets may use it.
-        acl: ["A::OWNER@:rw", "A:G:GROUP@:rw", "A::EVERYONE@:rw"].map(str::to_string).to_vec(),
-        properties: vec![label],
-        // The rest is for the pool service and the layout of the tiers.
-        tier_bytes: vec![
-            pool_memory(settings.scm_bytes),
-            pool_data(settings.data_bytes - metadata.min(settings.data_bytes)),
-        ],
-        ..Default::default()
-    };
-    let response = running.mgmt.lifecycle.pool_create(request).await?;
-    if response.status == Der::NOSPACE.rc() {
-        let remedy = "lower --size or --data-size, or choose another --dir or TMPDIR";
-        return Err(Der::NOSPACE.err(format!("pool {:?} doesn't fit into the file system; {remedy}", args.pool)));
-    }
-    Error::from_status(response.status, format!("creating pool {:?}", args.pool)).map(|()| Pool::Created)
 }
 
 fn announce(args: &DevArgs, site: &Site, settings: &Settings, environment: &Environment, took: Duration) {
@@ -551,6 +396,11 @@ fn signal_code(number: i32) -> ExitCode {
 fn with_logs(error: Error, site: &Site) -> Error {
     daos_log::flush();
     let mut text = error.message().to_string();
+    if let Some(file) = site.foreign_file() {
+        text.push_str(&format!(
+            "; {file:?} belongs to another user, as after a run with sudo: `chown -R` the --dir to you"
+        ));
+    }
     for name in ["server.log", "engine.log", "agent.log", "s3.log"] {
         let content = std::fs::read(site.log(name)).unwrap_or_default();
         let content = String::from_utf8_lossy(&content);
@@ -561,17 +411,4 @@ fn with_logs(error: Error, site: &Site) -> Error {
         }
     }
     error.code().err(text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Aim: the least data tier is enough for a pool, whatever the number of targets.
-    #[test]
-    fn the_least_data_tier_holds_a_pool() {
-        for targets in 1..=64 {
-            assert!(pool_data(least_data(targets)) >= DATA_TARGET_MIN * u64::from(targets), "{targets} targets");
-        }
-    }
 }

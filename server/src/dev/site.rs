@@ -27,10 +27,12 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::fs::{File, Permissions};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// What each start writes anew.
+const REWRITTEN: [&str; 4] = ["daos_agent.yml", "daos_control.yml", "daos_s3.yml", "run/daosCA"];
 /// The file that marks them: a `--dir` may have such a name, too.
 const THROW_AWAY: &str = "throw-away";
 /// Where memory can be had as files.
@@ -271,6 +273,21 @@ impl Site {
         durable::replace(&self.path("dev.json"), &text)
     }
 
+    /// What a first start with so many engines is about to create; `None` if any of it is there.
+    pub fn first_start(&self, engines: u32) -> Option<FirstStart> {
+        let tiers = (0..engines).flat_map(|engine| [numbered("scm", engine), format!("data{engine}")]);
+        let others = ["control", "dev.json"].into_iter().chain(REWRITTEN).map(str::to_owned);
+        let paths: Vec<PathBuf> = tiers.chain(others).map(|name| self.path(&name)).collect();
+        let is_absent =
+            |path: &PathBuf| path.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
+        paths.iter().all(is_absent).then_some(FirstStart { paths })
+    }
+
+    /// A file of the system that belongs to another user, and that this one can't use.
+    pub fn foreign_file(&self) -> Option<PathBuf> {
+        ["dev.json", "control", "log", "run", "scm"].into_iter().find_map(|name| foreign_file(&self.path(name)))
+    }
+
     /// Removes what isn't to stay.
     pub fn close(self) {
         for dir in &self.temporary {
@@ -281,9 +298,35 @@ impl Site {
     }
 }
 
+/// The files and directories that this start creates.
+pub struct FirstStart {
+    paths: Vec<PathBuf>,
+}
+
+impl FirstStart {
+    /// Removes them after a start that has failed, so that the next can have other sizes.
+    pub fn undo(self) {
+        for path in self.paths.iter().filter(|path| path.exists()) {
+            if let Err(error) = if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) } {
+                eprintln!("daos_server dev: {} was not removed: {error}", path.display());
+            }
+        }
+    }
+}
+
 /// The name of something that each engine has.
 pub fn numbered(name: &str, engine: u32) -> String {
     if engine == 0 { name.to_owned() } else { format!("{name}{engine}") }
+}
+
+fn foreign_file(path: &Path) -> Option<PathBuf> {
+    let metadata = path.symlink_metadata().ok().filter(|metadata| !metadata.is_symlink())?;
+    if metadata.uid() != rustix::process::geteuid().as_raw()
+        && rustix::fs::access(path, rustix::fs::Access::WRITE_OK).is_err()
+    {
+        return Some(path.to_owned());
+    }
+    std::fs::read_dir(path).ok()?.flatten().find_map(|entry| foreign_file(&entry.path()))
 }
 
 fn make_private(dir: &Path) -> Result<()> {
@@ -355,8 +398,8 @@ fn temporary_parent() -> PathBuf {
 /// Checks that a directory in which no system has run has none of the files that each start writes.
 fn check_nothing_is_replaced(dir: &Path) -> Result<()> {
     let has = |name: &&str| dir.join(name).exists();
-    match ["daos_agent.yml", "daos_control.yml", "daos_s3.yml"].into_iter().find(has) {
-        Some(name) if !["dev.json", "lock"].iter().any(has) => Err(Der::EXIST
+    match REWRITTEN.into_iter().find(has) {
+        Some(name) if !["dev.json", "scm/dev"].iter().any(has) => Err(Der::EXIST
             .err(format!("--dir {dir:?} has a {name} of yours, which would be replaced; name a new directory"))),
         _ => Ok(()),
     }
@@ -420,6 +463,7 @@ mod tests {
     fn files_of_the_user_are_not_replaced() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("daos_agent.yml"), "mine").unwrap();
+        std::fs::write(dir.path().join("lock"), "").unwrap();
         for _ in 0..2 {
             assert_eq!(Site::open(&args(&["--dir", dir.path().to_str().unwrap()])).err().unwrap().code(), Der::EXIST);
         }

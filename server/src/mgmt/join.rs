@@ -1,5 +1,6 @@
 //! Engines joining the system, and events about them.
 
+use super::relocate::relocate_members;
 use crate::base::version;
 use crate::node::server::Server;
 use crate::system::membership::{CHANGING_EVENTS, on_event, on_join};
@@ -38,6 +39,9 @@ pub async fn join(server: &Server, request: JoinReq, peer: Option<IpAddr>) -> Re
     let local = peer.is_none();
     let founds = server.config.replicas.first() == Some(&address);
     let moves = server.config.allow_address_change;
+    if moves && local {
+        relocate_members(server, &address).await?;
+    }
     let enter = |state: &State| on_join(state, &request, (uuid, &address), founds, moves);
     let state = server.replica()?.commit(enter).await?;
     let member = state.member_by_uuid(uuid).ok_or_else(|| Der::MISC.err("join: the member got lost"))?;

@@ -22,6 +22,7 @@ pub mod join;
 mod pool;
 mod pool_ops;
 pub mod pool_size;
+mod relocate;
 pub(crate) mod replace;
 pub(crate) mod secret;
 mod selection;
