@@ -248,6 +248,7 @@ from-git: stage
 
 copy-on-write: stage
 	compat-tests/installs/copy-on-write.sh $(STAGE)
+	DAOS_THIN_MEMORY=0 DAOS_MD_CAP=16 compat-tests/installs/copy-on-write.sh $(STAGE)
 
 package-life: stage
 	compat-tests/installs/life.sh $(STAGE) $(PARTS)

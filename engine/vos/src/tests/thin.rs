@@ -1,6 +1,7 @@
 //! Thin provisioning.
 
 use super::{config, get, object, put, single};
+use crate::media::wal::PAGE_BYTES;
 use crate::{Durability, Format, VosPool};
 use daos_common::Der;
 use std::os::unix::fs::MetadataExt;
@@ -46,4 +47,17 @@ fn a_thin_store_grows_to_the_size_of_a_thick_one() {
         let value = get(&thin, &cont, object(number), 1, b"d", single(b"a", VALUE_BYTES)).unwrap();
         assert!(value == vec![number as u8; VALUE_BYTES as usize], "value {number}");
     }
+}
+
+/// Aim: copying a page that was never used takes no block, which a full tmpfs would answer with SIGBUS.
+#[test]
+fn an_unused_page_is_copied_without_a_block() {
+    let dir = tempfile::tempdir_in("/dev/shm").unwrap();
+    let path = dir.path().join("thin");
+    let thin = VosPool::create_thin(&config(&path, ARENA_BYTES), Format::NEWEST).unwrap();
+    let blocks = path.metadata().unwrap().blocks();
+    let mut page = [1; PAGE_BYTES as usize];
+    thin.take_page(ARENA_BYTES / PAGE_BYTES - 1, &mut page).unwrap();
+    assert!(page.iter().all(|byte| *byte == 0));
+    assert_eq!(path.metadata().unwrap().blocks(), blocks);
 }

@@ -1,7 +1,7 @@
 //! The mapping itself: file, lock, libpmem.
 
 use super::format::{HEADER_BYTES, Layout};
-use super::{in_place, pmem};
+use super::{blocks, pmem};
 use crate::media::bytes::damaged;
 use crate::media::wal::PAGE_BYTES;
 use crate::types::{Durability, Provisioning};
@@ -18,9 +18,6 @@ use std::ptr::NonNull;
 
 /// The step in which a sparse file gets its blocks: a huge page.
 const BACKING_STEP_BYTES: u64 = 2 << 20;
-
-/// What a sparse file leaves of its file system as it grows: a restart writes small files, and deleting data frees no blocks.
-const HEADROOM_BYTES: u64 = 16 << 20;
 
 /// What a crash test sees of the arena's use.
 #[cfg(test)]
@@ -116,9 +113,7 @@ impl Map {
     pub(crate) fn check_headroom(&self, end: u64) -> Result<()> {
         let missing =
             end.next_multiple_of(BACKING_STEP_BYTES).min(self.len).saturating_sub(self.file.metadata()?.blocks() * 512);
-        let space = rustix::fs::fstatvfs(&self.file).ok().filter(|space| space.f_blocks > 0);
-        let free = space.map_or(u64::MAX, |space| space.f_bavail.saturating_mul(space.f_frsize));
-        if missing > 0 && free < missing + HEADROOM_BYTES {
+        if missing > 0 && !blocks::leaves_headroom(&self.file, missing) {
             return Err(file_system_full());
         }
         Ok(())
@@ -133,7 +128,7 @@ impl Map {
         while self.backed.get() < end.min(self.len) {
             let start = self.backed.get();
             let next = (start + BACKING_STEP_BYTES).min(self.len);
-            in_place::unshare(&self.file, start..next);
+            blocks::unshare(&self.file, start..next);
             match reserve_blocks(&self.file, start, next - start) {
                 Ok(()) => self.backed.set(next),
                 // No thin file is made on such a file system. This one only looks sparse, as compressed files do.
@@ -218,7 +213,7 @@ pub(super) fn create_file(path: &Path, len: u64, durability: Durability, provisi
         .mode(0o600)
         .open(path)
         .map_err(|error| Error::from(error).at(path.display()))?;
-    in_place::disable_copy_on_write(&file);
+    blocks::disable_copy_on_write(&file);
     let map = lock(&file, path)
         .and_then(|()| match provisioning {
             // Only where the file system can reserve blocks later.
@@ -236,7 +231,7 @@ pub(super) fn create_file(path: &Path, len: u64, durability: Durability, provisi
 
 fn file_system_full() -> Error {
     Der::NOSPACE
-        .err("the file system of the memory tier is full, although the pool isn't; free space in it, or delete data")
+        .err("the file system of the memory tier is full, so the pool can't grow to its size; free space in it, or delete data")
 }
 
 /// Unlike `posix_fallocate`, this never writes to the file, which may be in use.
@@ -341,6 +336,7 @@ pub(super) fn map_file(path: &Path, file: File, len: u64, durability: Durability
     }
     let is_sparse = file.metadata().map_err(|error| Error::from(error).at(path.display()))?.blocks() * 512 < len;
     let backed = Cell::new(if is_sparse { 0 } else { len });
+    blocks::unshare(&file, 0..backed.get());
     let name = CString::new(path.as_os_str().as_bytes()).map_err(|_| Der::INVAL.err("a NUL in the store's path"))?;
     let mut mapped_len = 0usize;
     let mut is_pmem = 0;

@@ -4,8 +4,8 @@
 //! Two kinds of memory are used past such borrows and never touched through them meanwhile: space that an update
 //! reserved and nobody can reach yet ([`WriteLease`]), and values that a fetch pinned ([`ReadLease`]).
 
+mod blocks;
 pub(crate) mod format;
-mod in_place;
 pub(crate) mod lease;
 pub(crate) mod log;
 pub(crate) mod map;

@@ -167,10 +167,15 @@ impl Arena {
     pub(crate) fn take_page(&mut self, page: u64, into: &mut [u8; PAGE_BYTES as usize]) -> Result<()> {
         let off = page.saturating_mul(PAGE_BYTES);
         self.map.check(off, PAGE_BYTES)?;
-        // SAFETY: inside the mapping, and `into` is not. No reference to the page is made: parts of it may be leased to an
-        // update, whose data may just be arriving. Such bytes are in no committed value, so it doesn't matter how much
-        // of them is copied.
-        unsafe { std::ptr::copy_nonoverlapping(self.map.at(off), into.as_mut_ptr(), into.len()) };
+        if off < self.map.backed_bytes() {
+            // SAFETY: inside the mapping, and `into` is not. No reference to the page is made: parts of it may be leased to an
+            // update, whose data may just be arriving. Such bytes are in no committed value, so it doesn't matter how much
+            // of them is copied.
+            unsafe { std::ptr::copy_nonoverlapping(self.map.at(off), into.as_mut_ptr(), into.len()) };
+        } else {
+            // Reading a hole would need a block.
+            into.fill(0);
+        }
         if let Some(logged) = &mut self.logged {
             logged.pages.clear(page);
         }
@@ -200,6 +205,10 @@ impl Recovering {
     /// `DF_INVAL`: outside; `NOSPACE`: thin memory can't grow.
     pub(crate) fn put(&mut self, off: u64, bytes: &[u8]) -> Result<()> {
         self.map.check(off, bytes.len() as u64)?;
+        // The repair of a checkpoint may have written a page that was never used.
+        if off >= self.map.backed_bytes() && bytes.iter().all(|byte| *byte == 0) {
+            return Ok(());
+        }
         self.map.back(off + bytes.len() as u64)?;
         // SAFETY: inside the mapping, of which no reference exists; `bytes` is not part of it.
         unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), self.map.at(off), bytes.len()) };
