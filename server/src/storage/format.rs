@@ -291,7 +291,9 @@ fn clear(mount: &Path, reformat: bool) -> Result<()> {
     for entry in entries.flatten() {
         let name = entry.file_name();
         let name = name.to_string_lossy();
-        if !is_of_a_system(&name) {
+        // All that an interrupted format leaves; the next one replaces them. An engine that has run has left more.
+        let is_of_a_format = matches!(&*name, NVME_CONF | "superblock.new");
+        if !is_of_a_system(&name) || (is_of_a_format && !reformat) {
             continue;
         }
         if !reformat {
@@ -385,6 +387,21 @@ mod tests {
         let second = format(&config, 0, Consent::Everything).unwrap();
         assert_ne!(second.superblock.uuid, first.superblock.uuid);
         assert!(!pool.exists() && mount.join("notes.txt").exists());
+    }
+
+    /// Aim: a format that was cut off before its last step is repeated without force, unless an engine has run there.
+    #[test]
+    fn an_interrupted_format_is_repeated() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = sample(dir.path());
+        let mount = &config.engines[0].scm.mount;
+        std::fs::create_dir_all(mount.join("other")).unwrap();
+        for _ in 0..2 {
+            format(&config, 0, Consent::Nothing).unwrap();
+            std::fs::rename(mount.join("superblock"), mount.join("superblock.new")).unwrap();
+        }
+        std::fs::create_dir(mount.join("NEWBORNS")).unwrap();
+        assert_eq!(format(&config, 0, Consent::Nothing).unwrap_err().code(), Der::BUSY);
     }
 
     /// Two formatted engines with their memory tiers in `dir`, each with a data blob on its device file.

@@ -52,7 +52,8 @@ fn stored(config: &ServerConfig, index: usize) -> Vec<PathBuf> {
     paths
 }
 
-fn restrict_tree(path: &Path) {
+/// Takes all permissions of group and others from a file or a tree, if it exists. Links aren't followed.
+pub fn restrict_tree(path: &Path) {
     let restrict = || -> io::Result<()> {
         let metadata = path.symlink_metadata()?;
         let mode = metadata.permissions().mode();
