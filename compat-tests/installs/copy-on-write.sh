@@ -22,7 +22,13 @@ for kind in ${PARTS:-btrfs xfs}; do
     mount -o loop "$kind.image" disk
     mkdir "$kind"
     in_system "dfuse $kind dev dev; cp -r tree $kind"
-    [ "$kind" != xfs ] || cp -a --reflink=always disk/system disk/copy
+    if [ "$kind" = xfs ]; then
+        # As a power failure just after the stop.
+        xfs_io -x -c shutdown disk
+        umount disk
+        mount -o loop "$kind.image" disk
+        cp -a --reflink=always disk/system disk/copy
+    fi
     in_system "dfuse --disable-caching $kind dev dev
         engine=\$(ls disk/system/run/daos_engine_*)
         for size in 1M 4K; do sync -f disk; dd if=/dev/zero bs=\$size >>disk/other 2>/dev/null || true; done

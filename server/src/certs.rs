@@ -37,6 +37,24 @@ const EARLIER: Duration = Duration::from_secs(3600);
 /// - EXIST: the directory is there already; nothing in it is changed
 /// - what the file system says, with the path
 pub fn generate(dir: &Path) -> Result<PathBuf> {
+    let home = generate_own(dir)?;
+    for name in [Component::Server, Component::Agent, Component::Admin].map(Component::name) {
+        let key_path = home.join(format!("certs/{name}.key"));
+        let user = format!("daos_{name}");
+        if rustix::process::geteuid().is_root()
+            && let Some(owner) = users::user_id(&user).map_err(|error| Error::from(error).at(format!("user {user}")))?
+        {
+            chown(&key_path, Some(owner), None).map_err(|error| Error::from(error).at(key_path.display()))?;
+        }
+    }
+    Ok(home)
+}
+
+/// As [`generate`], but all files stay this user's.
+///
+/// # Errors
+/// As [`generate`].
+pub(crate) fn generate_own(dir: &Path) -> Result<PathBuf> {
     let home = dir.join(AUTHORITY);
     if home.exists() {
         return Err(Der::EXIST.err(format!(
@@ -63,12 +81,6 @@ pub fn generate(dir: &Path) -> Result<PathBuf> {
         let (certificate, key) = authority.certify(component, valid.clone())?;
         let key_path = certs.join(format!("{name}.key"));
         write(&key_path, 0o400, &key)?;
-        let user = format!("daos_{name}");
-        if rustix::process::geteuid().is_root()
-            && let Some(owner) = users::user_id(&user).map_err(|error| Error::from(error).at(format!("user {user}")))?
-        {
-            chown(&key_path, Some(owner), None).map_err(|error| Error::from(error).at(key_path.display()))?;
-        }
         write(&certs.join(format!("{name}.crt")), 0o644, &certificate)?;
         if component != Component::Server {
             write(&clients.join(format!("{name}.crt")), 0o644, &certificate)?;

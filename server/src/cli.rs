@@ -336,7 +336,8 @@ pub struct StartArgs {
 /// Flags of `dev`.
 #[derive(Args, Debug, Clone)]
 pub struct DevArgs {
-    /// Keep the system in this directory, and find it there again; without, everything is removed at the end.
+    /// Keep the system in this directory, and find it there again; without, everything is removed at the end. To survive a power
+    /// failure while it runs, it needs --md-on-ssd.
     #[arg(long)]
     pub dir: Option<PathBuf>,
     /// Engines, each with all targets and sizes that are given; replicas and erasure code take one for each shard of a group.

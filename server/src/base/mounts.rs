@@ -9,9 +9,26 @@ pub fn mount_options(path: &Path) -> Option<String> {
     table.lines().rfind(is_there)?.rsplit(' ').next().map(str::to_owned)
 }
 
+/// Removes a directory with all in it, unless something is mounted in there.
+///
+/// # Errors
+/// `ResourceBusy`, naming the mount point; what the file system says.
+pub fn remove_unmounted(dir: &Path) -> std::io::Result<()> {
+    let place = dir.canonicalize()?;
+    let table = std::fs::read("/proc/self/mountinfo")?;
+    let table = String::from_utf8_lossy(&table);
+    let mut mount_points = table.lines().filter_map(|line| line.split(' ').nth(4)).map(unescape);
+    match mount_points.find(|it| Path::new(it).starts_with(&place)) {
+        Some(found) => {
+            Err(std::io::Error::new(std::io::ErrorKind::ResourceBusy, format!("{found:?} is mounted; unmount it")))
+        }
+        None => std::fs::remove_dir_all(dir),
+    }
+}
+
 /// Undoes the octal escapes of the mount table.
 fn unescape(field: &str) -> String {
-    field.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\")
+    field.replace("\\040", " ").replace("\\011", "\t").replace("\\012", "\n").replace("\\134", "\\")
 }
 
 /// `f_type` of tmpfs and of ramfs.

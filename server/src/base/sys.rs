@@ -68,6 +68,14 @@ pub fn keep_exit_statuses() {
     unsafe { libc::signal(libc::SIGCHLD, libc::SIG_DFL) };
 }
 
+/// Whether this process ignores a signal, as it does SIGHUP under `nohup`.
+pub fn is_ignored(signal: i32) -> bool {
+    // SAFETY: all zeros are a valid `sigaction`.
+    let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
+    // SAFETY: without a new action, the call only fills `action`.
+    unsafe { libc::sigaction(signal, std::ptr::null(), &mut action) == 0 && action.sa_sigaction == libc::SIG_IGN }
+}
+
 /// Sends `signal` to process `pid`; `false` when there is no such process of ours.
 pub fn signal(pid: u32, signal: i32) -> bool {
     match i32::try_from(pid) {

@@ -177,11 +177,22 @@ fn exit_code(status: ExitStatus) -> u8 {
 /// Asks what the command has left running to end while the system still serves it: a `dfuse` then flushes and unmounts.
 pub async fn end_orphans(is_daemon: impl Fn(u32) -> bool) {
     let deadline = Instant::now() + ORPHAN_GRACE;
-    let mut asked = BTreeSet::new();
+    let orphans = || Vec::from_iter(children_of("self").into_iter().filter(|pid| !is_daemon(*pid)));
+    // All that run now. What they start from here on may be their way to end.
+    let mut asked = BTreeSet::from_iter(orphans().into_iter().flat_map(with_descendants));
+    for pid in &asked {
+        sys::signal(*pid, libc::SIGTERM);
+        sys::signal(*pid, libc::SIGCONT);
+    }
     loop {
-        let orphans: Vec<u32> = own_children().into_iter().filter(|pid| !is_daemon(*pid)).collect();
-        if orphans.is_empty() || Instant::now() > deadline {
+        let orphans = orphans();
+        if orphans.is_empty() {
             return;
+        }
+        if Instant::now() > deadline {
+            return eprintln!(
+                "daos_server dev: processes {orphans:?} still run {ORPHAN_GRACE:?} after the command, and are killed; what they haven't flushed is lost"
+            );
         }
         for pid in orphans {
             if asked.insert(pid) {
@@ -197,7 +208,7 @@ pub async fn end_orphans(is_daemon: impl Fn(u32) -> bool) {
 pub async fn end_descendants() {
     let deadline = Instant::now() + GRACE;
     loop {
-        let children = own_children();
+        let children = children_of("self");
         if children.is_empty() || Instant::now() > deadline {
             return;
         }
@@ -210,9 +221,18 @@ pub async fn end_descendants() {
     }
 }
 
-fn own_children() -> Vec<u32> {
+fn with_descendants(pid: u32) -> Vec<u32> {
+    children_of(pid).into_iter().flat_map(with_descendants).chain([pid]).collect()
+}
+
+/// Of a process by its name in `/proc`.
+fn children_of(process: impl std::fmt::Display) -> Vec<u32> {
     let mut list = Vec::new();
-    for task in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
+    // The `/proc` of another PID namespace has numbers that mean other processes here.
+    if !std::fs::read_link("/proc/self").is_ok_and(|own| own == Path::new(&std::process::id().to_string())) {
+        return list;
+    }
+    for task in std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten() {
         let text = std::fs::read_to_string(task.path().join("children")).unwrap_or_default();
         list.extend(text.split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
     }

@@ -2,7 +2,7 @@
 //!
 //! The server runs in this process as `daos_server start` runs it, from a configuration made here; engine and agent
 //! are the same programs as ever. A pool and a POSIX container are made ready. In the foreground the system runs until
-//! SIGINT or SIGTERM; with a command it runs as long as the command, whose exit code it hands on.
+//! SIGINT, SIGTERM or SIGHUP; with a command it runs as long as the command, whose exit code it hands on.
 //!
 //! Nothing is waited for by time: the engine's joining is watched, the agent's socket is tried, so that the start
 //! takes what the programs take.
@@ -72,16 +72,22 @@ struct Progress {
     was_up: bool,
 }
 
-/// SIGINT and SIGTERM.
+/// The signals that end a system.
 struct Signals {
     interrupt: Signal,
     terminate: Signal,
+    /// Unless it is ignored.
+    hangup: Option<Signal>,
 }
 
 impl Signals {
     fn new() -> Result<Signals> {
         let listen = |kind| signal(kind).map_err(|error| Error::from(error).at("signal handler"));
-        Ok(Signals { interrupt: listen(SignalKind::interrupt())?, terminate: listen(SignalKind::terminate())? })
+        Ok(Signals {
+            interrupt: listen(SignalKind::interrupt())?,
+            terminate: listen(SignalKind::terminate())?,
+            hangup: (!sys::is_ignored(libc::SIGHUP)).then(|| listen(SignalKind::hangup())).transpose()?,
+        })
     }
 
     /// The number of the next one.
@@ -89,6 +95,7 @@ impl Signals {
         tokio::select! {
             _ = self.interrupt.recv() => libc::SIGINT,
             _ = self.terminate.recv() => libc::SIGTERM,
+            Some(()) = async { self.hangup.as_mut()?.recv().await } => libc::SIGHUP,
         }
     }
 }
@@ -196,8 +203,13 @@ async fn live(
     };
     let mut gateway = None;
     let ready = async {
-        make_ready(args, &programs.daos, &running, &mut agent, site, &settings, &environment).await?;
-        start_gateway(args, programs, site, &settings, &environment).await.map(|started| gateway = started)
+        let is_usable = make_ready(args, &programs.daos, &running, &mut agent, site, &settings, &environment).await?;
+        progress.was_up = true;
+        match start_gateway(args, programs, site, &settings, &environment).await {
+            // Without a gateway, the command's S3 clients would go to another service.
+            Err(error) if !is_usable => Err(error.or_remedy("start without --s3, and put the pool back into service")),
+            started => started.map(|started| gateway = started),
+        }
     };
     let outcome = tokio::select! {
         ready = tokio::time::timeout(START_LIMIT, ready) => match ready {
@@ -206,7 +218,6 @@ async fn live(
         },
         number = signals.next() => Ok(Some(signal_code(number))),
     };
-    progress.was_up = outcome.is_ok();
     let environment = [gateway.as_ref().map(|it| it.environment.clone()).unwrap_or_default(), environment].concat();
     let outcome = match outcome {
         Ok(None) if args.command.is_empty() => {
@@ -228,7 +239,8 @@ async fn live(
     }
     agent.stop().await;
     stop(running, site).await;
-    outcome
+    let flushed = if site.keeps && !settings.md_on_ssd { site.flush(settings.more_engines + 1) } else { Ok(()) };
+    outcome.and_then(|code| flushed.map(|()| code))
 }
 
 async fn stop(running: daemon::Running, site: &Site) {
@@ -336,7 +348,9 @@ fn announce(args: &DevArgs, site: &Site, settings: &Settings, environment: &Envi
     text.push_str(&format!("# Administration: dmg -o {}\n", shown(&site.path("daos_control.yml"))));
     text.push_str(match (site.keeps, settings.md_on_ssd) {
         (false, _) => "# All data is removed at the end; --dir DIR --md-on-ssd keeps it, also over a reboot.\n",
-        (true, false) => "# Without --md-on-ssd, metadata is never flushed: a power failure may lose the pool.\n",
+        (true, false) => {
+            "# Without --md-on-ssd, metadata is flushed only at the end: a power failure before may lose the pool.\n"
+        }
         (true, true) if is_in_memory(&site.path("")) => "# --dir is in memory: a reboot loses all data.\n",
         (true, true) => "",
     });

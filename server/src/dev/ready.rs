@@ -7,6 +7,7 @@ use super::sizes::{metadata_bytes, pool_data, pool_memory};
 use crate::cli::DevArgs;
 use crate::daemon;
 use crate::engine::instance::{Instance, Status};
+use crate::supervisor::secret;
 use crate::system::member::MemberState;
 use crate::system::state::PoolState;
 use daos_common::{Der, Error, Result};
@@ -19,7 +20,7 @@ use std::time::Duration;
 /// Property of the containers of several engines: in a system that release 0.3 or earlier made, they are one fault domain.
 pub(super) const BY_RANK: &str = "rd_lvl:rank";
 
-/// From started processes to a pool and a container.
+/// From started processes to a pool and a container; whether they can be used.
 pub(super) async fn make_ready(
     args: &DevArgs,
     daos_tool: &Path,
@@ -28,29 +29,33 @@ pub(super) async fn make_ready(
     site: &Site,
     settings: &Settings,
     environment: &Environment,
-) -> Result<()> {
+) -> Result<bool> {
     let mut is_complete = true;
     for index in 0..=settings.more_engines {
         is_complete &= joined(running.server.instance(index)?).await?;
+    }
+    if settings.secure {
+        // The first engines may have joined before the last had the secret, and don't enforce it yet.
+        secret::refresh(&running.server).await?;
     }
     site.release_data_claim();
     let pool = if is_complete { make_pool(args, running, settings).await? } else { Pool::Unavailable };
     agent.answers(&site.run.join(AGENT_SOCKET)).await?;
     if pool == Pool::Unavailable {
-        return Ok(());
+        return Ok(false);
     }
     let mut create = vec!["--json", "container", "create", &args.pool, &args.cont, "--type", "POSIX"];
     if settings.more_engines > 0 {
         create.extend(["--properties", BY_RANK]);
     }
     match run_tool(daos_tool, &create, environment).await {
-        Err(error) if error.code() == Der::EXIST => Ok(()),
+        Err(error) if error.code() == Der::EXIST => Ok(true),
         // The user may have closed or filled the pool, and needs the system to undo that.
         Err(error) if pool == Pool::Found => {
             eprintln!("daos_server dev: {}", error.message());
-            Ok(())
+            Ok(false)
         }
-        outcome => outcome,
+        outcome => outcome.map(|()| true),
     }
 }
 

@@ -19,9 +19,10 @@
 
 use super::claims::{self, Claim, PREFIX};
 use crate::base::durable;
-use crate::base::mounts::is_in_memory;
+use crate::base::mounts::{is_in_memory, remove_unmounted};
 use crate::certs::{self, AUTHORITY};
 use crate::cli::DevArgs;
+use crate::storage::permissions::restrict_tree;
 use daos_common::{Der, Error, Result};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
@@ -97,17 +98,14 @@ impl Site {
     /// # Errors
     /// It can't be written.
     pub fn master_keys(&self) -> Result<PathBuf> {
-        use std::os::unix::fs::OpenOptionsExt;
         let path = self.path("master_keys");
-        let line = format!("dev {:032x}{:032x}\n", rand::random::<u128>(), rand::random::<u128>());
-        let made = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
-        match made
-            .and_then(|mut file| std::io::Write::write_all(&mut file, line.as_bytes()).and_then(|()| file.sync_all()))
-        {
-            Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
-                Err(Error::from(error).at(path.display()))
+        match path.symlink_metadata() {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                let line = format!("dev {:032x}{:032x}\n", rand::random::<u128>(), rand::random::<u128>());
+                durable::replace_private(&path, line.as_bytes()).map(|()| path)
             }
-            _ => Ok(path),
+            Err(error) => Err(Error::from(error).at(path.display())),
+            Ok(_) => Ok(path),
         }
     }
 
@@ -155,6 +153,10 @@ impl Site {
         }
         for dir in [&run, &base.join("log")] {
             make_private(dir)?;
+        }
+        // A copy may have lost their modes.
+        for keys in ["master_keys", "daos_s3.keys"] {
+            restrict_tree(&base.join(keys));
         }
         Ok(Site {
             base,
@@ -211,7 +213,7 @@ impl Site {
         if old.exists() {
             std::fs::remove_dir_all(&old).map_err(|error| Error::from(error).at(old.display()))?;
         }
-        certs::generate(&self.run).map(drop)
+        certs::generate_own(&self.run).map(drop)
     }
 
     /// Writes a configuration file.
@@ -273,11 +275,23 @@ impl Site {
         durable::replace(&self.path("dev.json"), &text)
     }
 
+    /// Writes the memory tiers of so many stopped engines to the disk, which they don't do themselves.
+    ///
+    /// # Errors
+    /// What the file system says.
+    pub fn flush(&self, engines: u32) -> Result<()> {
+        (0..engines).map(|engine| self.path(&numbered("scm", engine))).try_for_each(|scm| {
+            flush_tree(&scm).map_err(|error| Error::from(error).at(format!("flushing {}", scm.display())))
+        })
+    }
+
     /// What a first start with so many engines is about to create; `None` if any of it is there.
     pub fn first_start(&self, engines: u32) -> Option<FirstStart> {
         let tiers = (0..engines).flat_map(|engine| [numbered("scm", engine), format!("data{engine}")]);
-        let others = ["control", "dev.json"].into_iter().chain(REWRITTEN).map(str::to_owned);
-        let paths: Vec<PathBuf> = tiers.chain(others).map(|name| self.path(&name)).collect();
+        // In the order of their removal: left alone, the first would be taken for the user's.
+        let names =
+            REWRITTEN.into_iter().map(str::to_owned).chain(tiers).chain(["control", "dev.json"].map(str::to_owned));
+        let paths: Vec<PathBuf> = names.map(|name| self.path(&name)).collect();
         let is_absent =
             |path: &PathBuf| path.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
         paths.iter().all(is_absent).then_some(FirstStart { paths })
@@ -291,7 +305,7 @@ impl Site {
     /// Removes what isn't to stay.
     pub fn close(self) {
         for dir in &self.temporary {
-            if let Err(error) = std::fs::remove_dir_all(dir) {
+            if let Err(error) = remove_unmounted(dir) {
                 eprintln!("daos_server dev: {} was not removed: {error}", dir.display());
             }
         }
@@ -307,7 +321,7 @@ impl FirstStart {
     /// Removes them after a start that has failed, so that the next can have other sizes.
     pub fn undo(self) {
         for path in self.paths.iter().filter(|path| path.exists()) {
-            if let Err(error) = if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) } {
+            if let Err(error) = if path.is_dir() { remove_unmounted(path) } else { std::fs::remove_file(path) } {
                 eprintln!("daos_server dev: {} was not removed: {error}", path.display());
             }
         }
@@ -317,6 +331,25 @@ impl FirstStart {
 /// The name of something that each engine has.
 pub fn numbered(name: &str, engine: u32) -> String {
     if engine == 0 { name.to_owned() } else { format!("{name}{engine}") }
+}
+
+fn flush_tree(path: &Path) -> std::io::Result<()> {
+    let flush = || {
+        if path.is_dir() {
+            for entry in std::fs::read_dir(path)? {
+                let entry = entry?;
+                if entry.file_type().is_ok_and(|kind| kind.is_dir() || kind.is_file()) {
+                    flush_tree(&entry.path())?;
+                }
+            }
+        }
+        File::open(path)?.sync_all()
+    };
+    // What is gone or closed to this user has none of its writes.
+    flush().or_else(|error| match error.kind() {
+        std::io::ErrorKind::NotFound | std::io::ErrorKind::PermissionDenied => Ok(()),
+        _ => Err(error),
+    })
 }
 
 fn foreign_file(path: &Path) -> Option<PathBuf> {
@@ -377,7 +410,7 @@ fn sweep(parent: &Path) {
             .open(path.join("lock"))
             .is_ok_and(|file| flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok());
         if free && path.join(THROW_AWAY).exists() {
-            let _ = std::fs::remove_dir_all(&path);
+            let _ = remove_unmounted(&path);
         }
     }
 }

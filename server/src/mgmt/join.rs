@@ -39,8 +39,8 @@ pub async fn join(server: &Server, request: JoinReq, peer: Option<IpAddr>) -> Re
     let local = peer.is_none();
     let founds = server.config.replicas.first() == Some(&address);
     let moves = server.config.allow_address_change;
-    if moves && local {
-        relocate_members(server, &address).await?;
+    if moves {
+        relocate_members(server).await?;
     }
     let enter = |state: &State| on_join(state, &request, (uuid, &address), founds, moves);
     let state = server.replica()?.commit(enter).await?;

@@ -16,11 +16,12 @@ use std::net::SocketAddr;
 ///
 /// # Errors
 /// Those of the database.
-pub(super) async fn relocate_members(server: &Server, address: &str) -> Result<()> {
+pub(super) async fn relocate_members(server: &Server) -> Result<()> {
     let config = server.config.clone();
     let ports = tokio::task::spawn_blocking(move || ports_by_rank(&config)).await;
     for (rank, port) in ports.map_err(|_| Der::SHUTDOWN.err("the server ends"))? {
-        let change = |state: &State| relocated(state.members.get(&rank)?, address, port).map(Change::UpdateMember);
+        let change =
+            |state: &State| relocated(state.members.get(&rank)?, &server.address, port).map(Change::UpdateMember);
         if change(&server.replica()?.state()).is_some() {
             server.replica()?.commit(|state| Ok(change(state))).await?;
         }

@@ -42,8 +42,8 @@ pub async fn maintain(server: Arc<Server>) {
     }
 }
 
-/// When to do so again.
-async fn refresh(server: &Arc<Server>) -> Result<Duration> {
+/// Brings the engines up to date; when to do so again.
+pub(crate) async fn refresh(server: &Arc<Server>) -> Result<Duration> {
     let mut told = server.secrets.0.lock().await.clone();
     told.retain(|index, (holder, _)| {
         server.instances[*index].is_joined() && server.instances[*index].status().incarnation == holder.incarnation
