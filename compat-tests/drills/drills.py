@@ -406,14 +406,16 @@ def control_disk(site, row):
     # It comes back on a small disk, with a damaged snapshot.
     host.kill()
     files = {path: path.read_bytes() for path in host.database.iterdir()}
-    run(f"mount -t tmpfs -o size=1M none {host.database}")
+    run(f"mount -t tmpfs -o size=16M none {host.database}")
     for path, content in files.items():
         path.write_bytes(content.replace(b"tank", b"bank"))
     host.start()
     site.await_health()
     assert list(host.database.glob("*.damaged"))
     attempt(f"dd if=/dev/zero of={host.database}/filler")
-    run("dmg system set-attr while:full")
+    # More than the log has in reserve.
+    for turn in range(10):
+        run("dmg system set-attr " + ",".join(f"full{turn}.{number}:{number:01000}" for number in range(20)))
     site.await_fault("ms_replica", "No space left")
     assert f"control_disk: host {host.address}" in row.attempt("system health").stdout
     (host.database / "filler").unlink()

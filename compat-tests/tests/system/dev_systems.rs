@@ -96,7 +96,10 @@ fn a_full_file_system_costs_no_data() {
         cat /dev/zero >memory/other || truncate --size=-1M memory/other
         if copy file daos://dev/dev/second 2>said; then exit 1; fi
         grep -iE 'space|full' said
-        test $(free_mib) -lt 8
+        test $(free_mib) -lt 16
+        cat /dev/zero >memory/rest || true
+        for number in $(seq 20); do dmg system set-attr full:$(printf %01000d $number); done
+        rm memory/rest
         copy daos://dev/dev/first back; cmp file back
         if grep 'ended unasked' memory/system/log/server.log; then exit 1; fi",
     );
@@ -225,6 +228,9 @@ fn mounts_end_before_the_system() {
     let dir = Directory::in_memory();
     let start = |script| run(dev(&stage().join("bin")).current_dir(dir.path()).args(["--dir", "system"]), script);
     start("mkdir mnt; dfuse --enable-wb-cache mnt dev dev; exec 3>mnt/file; echo kept >&3; sleep 1000 &");
+    start(
+        "sh -c 'trap : TERM; dfuse --foreground mnt dev dev; :' & until test -e mnt/file; do kill -0 $!; sleep 0.05; done",
+    );
     assert_eq!(fs::read_dir(dir.path().join("mnt")).unwrap().count(), 0);
     assert_eq!(start("dfuse mnt dev dev; cat mnt/file"), "kept\n");
 }
@@ -236,9 +242,12 @@ fn metadata_on_ssd_becomes_private() {
     let start = |script: &str| {
         let mut command = Command::new(stage().join("bin/daos_server"));
         command.args(["dev", "--targets", "1", "--size", "32M", "--md-on-ssd", "--data-size", "1400M", "--dir", "."]);
-        run(command.current_dir(dir.path()), &format!("find control scm data0 -type f -perm /077 ! -empty; {script}"))
+        run(
+            command.current_dir(dir.path()),
+            &format!("find control scm data0 master_keys -type f -perm /077 ! -empty; {script}"),
+        )
     };
-    assert_eq!(start("chmod -R go+rX control scm data0"), "");
+    assert_eq!(start("chmod -R go+rX control scm data0 master_keys"), "");
     assert_eq!(start("find control -name rdb-pool -printf %f"), "rdb-pool");
 }
 
@@ -312,4 +321,31 @@ fn a_stuck_mount_can_be_killed() {
         kill $dfuse; sleep 1; kill -9 $dfuse
         timeout 30 tail --pid $dfuse -s 0.05 -f /dev/null"#;
     run(dev(&stage().join("bin")).current_dir(dir.path()), script);
+}
+
+/// Aim: a closed terminal ends a system in order, unless it runs under `nohup`.
+#[test]
+fn a_hangup_ends_a_system() {
+    let dir = Directory::in_memory();
+    for (disposition, code) in [("--default-signal=HUP", 129), ("--ignore-signal=HUP", 0)] {
+        let mut command = Command::new("env");
+        command.arg(disposition).arg(stage().join("bin/daos_server")).env("TMPDIR", dir.path());
+        command.args(["dev", "--data-size", "0", "--", "sh", "-c", "kill -HUP $PPID; sleep 2; dmg pool list"]);
+        assert_eq!(command.output().unwrap().status.code(), Some(code));
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+    }
+}
+
+/// Aim: the removal of a throw-away system spares what is mounted in its directory.
+#[test]
+fn mounted_files_are_not_removed() {
+    if !is_root("it mounts a directory") {
+        return;
+    }
+    let dir = Directory::in_memory();
+    let mut command = Command::new("unshare");
+    command.arg("--mount").arg(stage().join("bin/daos_server")).args(["dev", "--data-size", "0"]);
+    let script = "mkdir mine $DAOS_AGENT_DRPC_DIR/mnt; touch mine/file; mount --bind mine $DAOS_AGENT_DRPC_DIR/mnt";
+    run(command.current_dir(dir.path()).env("TMPDIR", dir.path()), script);
+    assert!(dir.path().join("mine/file").exists());
 }

@@ -39,6 +39,8 @@ const SCHEMA_ALONE: u32 = 1;
 const SCHEMA: u32 = 2;
 const MARK: &[u8; 4] = b"DSL2";
 const HEADER_BYTES: usize = 16;
+/// Kept allocated behind the end of the log, for it and for a new snapshot.
+const RESERVE_BYTES: u64 = 256 << 10;
 
 /// Which database it is.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -360,7 +362,9 @@ impl Files {
             Ok((file, bytes))
         };
         let (file, bytes) = open().map_err(|error| Error::from(error).at(path.display()))?;
-        Ok(LogFile { path, file, bytes })
+        let log = LogFile { path, file, bytes };
+        log.reserve();
+        Ok(log)
     }
 
     fn damaged(&self, name: &str, reason: impl std::fmt::Display) -> Error {
@@ -393,7 +397,25 @@ impl LogFile {
             return Err(Error::from(cut.err().unwrap_or(error)).at(self.path.display()));
         }
         self.bytes += content.len() as u64;
+        self.reserve();
         Ok(())
+    }
+
+    /// Replaces a file; if there is no space for that, again with the space that the log has in reserve.
+    ///
+    /// # Errors
+    /// Those of `replace`.
+    pub fn with_reserve<T>(&self, replace: impl Fn() -> Result<T>) -> Result<T> {
+        match replace() {
+            Err(error) if error.code() == Der::NOSPACE && self.file.set_len(self.bytes).is_ok() => replace(),
+            outcome => outcome,
+        }
+    }
+
+    /// Lets the service go on for a while after others have filled its file system: clients need it to find their pools, and
+    /// administrators to destroy one. If this fails, a later [`LogFile::add`] says so.
+    fn reserve(&self) {
+        let _ = rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::KEEP_SIZE, self.bytes, RESERVE_BYTES);
     }
 }
 

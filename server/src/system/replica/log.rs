@@ -46,7 +46,7 @@ impl Store {
     /// # Errors
     /// What the file system says.
     pub(super) fn save_snapshot(&mut self, image: &Image) -> Result<()> {
-        self.files.write_snapshot(image)?;
+        self.file.with_reserve(|| self.files.write_snapshot(image))?;
         self.imaged = image.last;
         self.compact()
     }
@@ -60,7 +60,7 @@ impl Store {
     }
 
     fn rewrite(&mut self) -> Result<()> {
-        self.file = self.files.write_log(&self.start, self.entries.values())?;
+        self.file = self.file.with_reserve(|| self.files.write_log(&self.start, self.entries.values()))?;
         Ok(())
     }
 }
