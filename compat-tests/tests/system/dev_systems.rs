@@ -288,6 +288,10 @@ fn a_copy_does_not_reach_its_original() {
         test $(wc -l <second.ports) = 4
         test -z "$(comm -12 first.ports second.ports)""#,
     );
+    start("dmg system stop; cp -a original later");
+    let mut later = dev(&stage().join("bin"));
+    let script = "if cmp original/daos_control.yml later/daos_control.yml; then exit 1; fi";
+    run(later.current_dir(dir.path()).args(["--dir", "later"]), script);
 }
 
 /// Aim: a first start that fails doesn't fix the sizes, and a later one that fails removes nothing.

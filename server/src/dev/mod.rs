@@ -262,6 +262,7 @@ fn settings(args: &DevArgs, site: &Site) -> Result<Settings> {
         md_on_ssd: args.md_on_ssd,
         engines_as_hosts: args.engines > 1,
         secure: args.secure,
+        directory: Some(site.path("")),
         control_port: args.port.unwrap_or(0),
         fabric_port: 0,
     };
@@ -280,7 +281,10 @@ fn settings(args: &DevArgs, site: &Site) -> Result<Settings> {
             if found.md_on_ssd { " --md-on-ssd" } else { "" }
         );
     }
-    Ok(Settings { secure: found.secure || args.secure, ..found })
+    // Mounts and tools of the original still use its ports, and must not find a copy there.
+    let is_elsewhere = found.directory.is_some() && found.directory != asked.directory;
+    let control_port = if is_elsewhere { 0 } else { found.control_port };
+    Ok(Settings { secure: found.secure || args.secure, directory: asked.directory, control_port, ..found })
 }
 
 /// The port asked for, else the one of last time, else any free one.

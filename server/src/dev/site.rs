@@ -70,6 +70,9 @@ pub struct Settings {
     /// Whether it uses certificates.
     #[serde(default)]
     pub secure: bool,
+    /// Where it ran last time. Releases up to 0.3 didn't store that.
+    #[serde(default)]
+    pub directory: Option<PathBuf>,
     /// Port of the control plane, last time.
     pub control_port: u16,
     /// Port of the first engine's fabric, last time.
@@ -481,6 +484,7 @@ mod tests {
             md_on_ssd: true,
             engines_as_hosts: true,
             secure: true,
+            directory: None,
             control_port: 4,
             fabric_port: 5,
         };
