@@ -122,8 +122,10 @@ upgrade_under_load() {
     [ "$(installed)" = "$(contents new)" ]
     check_private
     systemctl enable daos_s3
-    systemctl restart "${units[@]}"
+    systemctl restart daos_server daos_agent
     check_files
+    # Its start fails while the pool is away; `after_reboot` covers that systemd repeats it.
+    systemctl restart daos_s3
     # Now with this release's scripts on both sides.
     under_load reinstall
     python3 -c 'import fsspec; assert fsspec.open("daos://tank/files/1").open().read() == open("/root/written/1", "rb").read()'
