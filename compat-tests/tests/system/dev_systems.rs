@@ -273,7 +273,7 @@ fn a_system_out_of_service_starts() {
     start("daos container query dev dev");
 }
 
-/// Aim: a copy of a system, started beside the original, has none of the original's addresses, not even for a rank that stays away.
+/// Aim: a copy of a system, started beside the original, has none of the original's addresses, not even for an excluded rank.
 #[test]
 fn a_copy_does_not_reach_its_original() {
     let dir = Directory::in_memory();
