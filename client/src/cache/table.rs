@@ -21,6 +21,8 @@ pub const PROMISE_TIME: Duration = Duration::from_millis(40);
 const MARGIN: Duration = Duration::from_millis(100);
 /// By how much the clocks of two machines may drift apart in a term.
 const DRIFT: Duration = Duration::from_millis(10);
+/// Least time before an exclusive lease that was refused is asked for again.
+const BACKOFF_MIN: Duration = Duration::from_millis(4);
 /// How long nothing of an object is cached after a write that has timed out, and may still arrive.
 const DOUBT_TIME: Duration = Duration::from_secs(120);
 /// Memory of all contents, and of a lease without any.
@@ -68,6 +70,8 @@ struct Leased {
     promised_until: Option<Instant>,
     /// When it may be asked for again, in each mode.
     retry_at: [Option<Instant>; 2],
+    /// Since when the exclusive mode has been refused without a pause.
+    refused_since: Option<Instant>,
     /// Who waits for the answers that are under way.
     asking: Option<Vec<oneshot::Sender<()>>>,
     /// It was recalled while they were.
@@ -229,11 +233,13 @@ impl Table {
         let leased = self.leases.get_mut(&oid).expect("a lease that is being asked for is kept");
         leased.asking = None;
         let (until, mut is_changed) = (asked + TERM - DRIFT, false);
+        if answers.iter().any(|(_, token)| token.is_none()) {
+            leased.back_off(mode, now);
+        } else if mode == Mode::Exclusive {
+            leased.refused_since = None;
+        }
         for (to, token) in answers {
-            let Some(token) = *token else {
-                leased.retry_at[mode as usize] = leased.retry_at[mode as usize].max(Some(now + QUIET));
-                continue;
-            };
+            let Some(token) = *token else { continue };
             if self.watched.insert(*to, now + TERM).is_none() {
                 self.unwatched.push(*to);
                 self.server = None;
@@ -354,11 +360,31 @@ impl Leased {
         self.map_version == need.map_version && need.targets.iter().all(|to| self.grants.contains_key(to))
     }
 
+    /// Notes a refusal. Asking for the exclusive mode recalls the leases in its way, and they are usually released within milliseconds.
+    /// So the wait is as long as the refusals have lasted, up to [`QUIET`].
+    fn back_off(&mut self, mode: Mode, now: Instant) {
+        let wait = match mode {
+            Mode::Shared => QUIET,
+            Mode::Exclusive => {
+                let since = self.refused_since.filter(|_| self.is_backing_off(now)).unwrap_or(now);
+                self.refused_since = Some(since);
+                now.saturating_duration_since(since).clamp(BACKOFF_MIN, QUIET)
+            }
+        };
+        self.retry_at[mode as usize] = self.retry_at[mode as usize].max(Some(now + wait));
+    }
+
+    /// Whether another refusal of the exclusive mode would continue the last ones.
+    fn is_backing_off(&self, now: Instant) -> bool {
+        self.retry_at[Mode::Exclusive as usize].is_some_and(|retry_at| now < retry_at + QUIET)
+    }
+
     /// Whether nothing is lost if it is forgotten, but for its grants.
     fn is_idle(&self, now: Instant) -> bool {
         self.writes == 0
             && self.asking.is_none()
-            && self.retry_at[0].max(self.retry_at[1]).max(self.promised_until) <= Some(now)
+            && !self.is_backing_off(now)
+            && self.retry_at[0].max(self.promised_until) <= Some(now)
     }
 
     fn drop_grants(&mut self, counter: &mut u64) {
@@ -369,5 +395,37 @@ impl Leased {
     fn drop_contents(&mut self, counter: &mut u64) {
         *counter += 1;
         (self.contents, self.generation, self.version) = (Contents::default(), *counter, *counter);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use daos_common::Rank;
+
+    /// The milliseconds at which a writer asks for an exclusive lease that is always refused. It writes once in each of `writes`.
+    fn asked_at(table: &mut Table, start: Instant, writes: std::ops::Range<u64>) -> Vec<u64> {
+        let target = TxTarget { rank: Rank(0), target: 0 };
+        let need = Need { oid: ObjectId::default(), map_version: 1, targets: vec![target] };
+        let asks = |millisecond: &u64| {
+            let now = start + Duration::from_millis(*millisecond);
+            let is_asked = matches!(table.step(&need, Mode::Exclusive, now), Step::Ask(_));
+            if is_asked {
+                table.answered(need.oid, Mode::Exclusive, now, &[(target, None)], now);
+            }
+            let mut write = Write { oid: need.oid, scope: WriteScope::All, generation: 0, alone_at: None };
+            table.begin_write(&mut write);
+            table.end_write(&write, Outcome::Committed(1), now + Duration::from_millis(1));
+            is_asked
+        };
+        writes.filter(asks).collect()
+    }
+
+    /// Aim: a refused writer asks again soon, as the other lease may just have been recalled, and rarely while the contention lasts.
+    #[test]
+    fn refusals_of_the_exclusive_mode_back_off() {
+        let (mut table, start) = (Table::default(), Instant::now());
+        assert_eq!(asked_at(&mut table, start, 0..1000), [0, 4, 8, 16, 32, 64, 128, 256, 506, 756]);
+        assert_eq!(asked_at(&mut table, start, 2000..2010), [2000, 2004, 2008]);
     }
 }

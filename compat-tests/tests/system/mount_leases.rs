@@ -210,7 +210,6 @@ fn programs_do_not_wait_for_each_other() {
 #[test]
 fn gathered_writes_are_seen() {
     const LINES: u64 = 2000;
-    const BATCHES: usize = 3;
     if !there_is_fuse() {
         return;
     }
@@ -220,18 +219,14 @@ fn gathered_writes_are_seen() {
         mounts.each_ref().map(|mount| File::options().append(true).create(true).open(mount.path("log")).expect("open"));
     let mut expected = String::new();
     for turn in [0, 1, 0] {
-        let append = |_| {
-            std::thread::sleep(QUIET);
-            requests_during(&system, || {
-                for line in (0..LINES).map(|line| format!("line {line} of mount {turn}\n")) {
-                    logs[turn].write_all(line.as_bytes()).expect("written");
-                    expected += &line;
-                }
-            })
-        };
-        // While a lease is refused or late, each write is a request; how many those are depends on the host.
-        let too_many: Vec<u64> = (0..BATCHES).map(append).take_while(|requests| *requests >= LINES / 4).collect();
-        assert!(too_many.len() < BATCHES, "{too_many:?} requests");
+        std::thread::sleep(QUIET);
+        let requests = requests_during(&system, || {
+            for line in (0..LINES).map(|line| format!("line {line} of mount {turn}\n")) {
+                logs[turn].write_all(line.as_bytes()).expect("written");
+                expected += &line;
+            }
+        });
+        assert!(requests < LINES / 4, "{requests} requests");
         logs[turn].write_all(b"end\n").expect("written");
         expected += "end\n";
         assert!(fs::read_to_string(mounts[1 - turn].path("log")).expect("read") == expected);
