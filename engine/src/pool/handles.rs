@@ -30,7 +30,8 @@ impl PoolService {
             return Ok(self.connected());
         }
         let caller = credentials::validate(&cluster.node, &request.credential).await?;
-        // Another attempt may have succeeded while daos_server was asked.
+        self.unnamed_groups.admit(cluster, &self.db, &caller.user).await?;
+        // Another attempt may have succeeded while daos_server and the ranks were asked.
         if self.is_resend(&request)? {
             return Ok(self.connected());
         }

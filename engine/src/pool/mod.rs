@@ -5,4 +5,5 @@ mod metrics;
 pub(crate) mod query;
 pub mod service;
 pub mod settings;
+mod unnamed_groups;
 pub(crate) mod upgrade;

@@ -1,6 +1,7 @@
 //! [`PoolService`]: opening a replica, founding the service, and taking over as its leader.
 
 use super::metrics::ServiceGauges;
+use super::unnamed_groups::UnnamedGroups;
 use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::db::{LOOK, PoolDb};
@@ -32,6 +33,7 @@ pub struct PoolService {
     pub operations: ServiceOps,
     /// A task follows the upgrade.
     pub(super) upgrading: Cell<bool>,
+    pub(super) unnamed_groups: UnnamedGroups,
     _gauges: Rc<ServiceGauges>,
 }
 
@@ -59,6 +61,7 @@ impl PoolService {
             pool_map,
             containers,
             upgrading: Cell::new(false),
+            unnamed_groups: UnnamedGroups::default(),
             operations: ServiceOps::new(&cluster.node.pool_metrics, pool),
         });
         if own.db.replica.is_alone()
