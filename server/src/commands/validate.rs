@@ -5,7 +5,7 @@
 
 use crate::base::sys;
 use crate::config;
-use crate::config::{EngineConfig, ServerConfig, TierClass};
+use crate::config::{BdevTier, EngineConfig, ServerConfig, TierClass};
 use crate::storage::bdev;
 use crate::storage::upstream::check_not_upstream;
 use daos_cli::Outcome;
@@ -14,7 +14,8 @@ use daos_common::size::print_size_decimal;
 use daos_common::{Der, Result};
 use daos_proto::control::Caller;
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// Checks `file`, or the default one. A `fault_cb` in it is run, as at a start.
@@ -97,7 +98,28 @@ fn engine_warnings(engine: &EngineConfig) -> Vec<String> {
     let errors = devices(engine).filter_map(|(class, device)| bdev::check_name(class, device).err());
     let errors = errors.map(|error| error.message().to_string());
     let log = missing_directory("log_file", engine.log_file.as_deref());
-    interface.into_iter().chain(missing_provider(&engine.provider)).chain(errors).chain(log).collect()
+    let space = engine.bdevs.iter().filter_map(missing_space);
+    interface.into_iter().chain(missing_provider(&engine.provider)).chain(errors).chain(log).chain(space).collect()
+}
+
+/// Whether the files of a tier that don't exist yet are too large for their file systems.
+fn missing_space(tier: &BdevTier) -> Option<String> {
+    let mut needed_by_device = BTreeMap::<u64, u64>::new();
+    let mut new_files =
+        tier.devices.iter().map(Path::new).filter(|file| tier.class == TierClass::File && !file.exists());
+    new_files.find_map(|file| {
+        let directory = file.parent()?;
+        let needed = needed_by_device.entry(directory.metadata().ok()?.dev()).or_default();
+        *needed = needed.saturating_add(tier.bytes);
+        let space = rustix::fs::statvfs(directory).ok()?;
+        let free = space.f_bavail.saturating_mul(space.f_frsize);
+        (*needed > free).then(|| {
+            let [needed, free] = [*needed, free].map(print_size_decimal);
+            format!(
+                "bdev_size needs {needed} in {directory:?}, which has {free} free; lower it, or choose another place"
+            )
+        })
+    })
 }
 
 fn missing_directory(key: &str, file: Option<&Path>) -> Option<String> {
@@ -145,7 +167,7 @@ mod tests {
 
     fn on_file(control: &str, file: &str) -> String {
         format!(
-            "{ENGINE}  - {{class: file, bdev_list: [{file}], bdev_size: 8}}\ncontrol_metadata: {{path: {control}}}\n"
+            "{ENGINE}  - {{class: file, bdev_list: [{file}], bdev_size: 1}}\ncontrol_metadata: {{path: {control}}}\n"
         )
     }
 
@@ -190,6 +212,17 @@ mod tests {
         ] {
             assert!(said.contains(part), "{part}: {said}");
         }
+    }
+
+    /// Aim: a file that is yet to be made is compared with the free space, and one that exists isn't.
+    #[test]
+    fn a_file_that_does_not_fit_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("data0");
+        let text = on_file("/var/daos", file.to_str().unwrap()).replace("bdev_size: 1", "bdev_size: 100000000");
+        assert!(validated(&text).unwrap().text.contains("bdev_size needs"));
+        std::fs::write(&file, "").unwrap();
+        assert!(!validated(&text).unwrap().text.contains("bdev_size needs"));
     }
 
     /// Aim: ports that would collide at the start are named.
