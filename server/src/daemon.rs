@@ -12,6 +12,7 @@ use crate::mgmt::{Mgmt, PoolLifecycle};
 use crate::node::address::place_in_system;
 use crate::node::server;
 use crate::node::server::Server;
+use crate::storage::unflushed;
 use crate::supervisor::drpc::EngineCalls;
 use crate::supervisor::engine::supervise;
 use crate::supervisor::{group_map, secret};
@@ -58,9 +59,15 @@ pub struct Running {
 }
 
 impl Running {
-    /// Stops engines, then listeners, and waits for them.
-    pub async fn stop(self) {
+    /// Stops engines, then listeners, and waits for them. Then it flushes the memory tiers that lie on a disk.
+    ///
+    /// # Errors
+    /// A flush has failed.
+    pub async fn stop(self) -> Result<()> {
+        let config = self.server.config.clone();
         self.end(Wanted::Exit).await;
+        let flushed = tokio::task::spawn_blocking(move || unflushed::flush(&config)).await;
+        flushed.map_err(|error| Der::MISC.err(format!("flushing the memory tiers: {error}")))?
     }
 
     /// As [`Running::stop`], but kills the engines: what they hold isn't needed any more.

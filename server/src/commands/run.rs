@@ -155,8 +155,7 @@ async fn serve(config: ServerConfig) -> Result<()> {
     }
     let _ = sd_notify::notify(&[NotifyState::Stopping]);
     tracing::info!("stopping");
-    running.stop().await;
-    Ok(())
+    running.stop().await
 }
 
 fn signals(kind: SignalKind) -> Result<tokio::signal::unix::Signal> {

@@ -6,6 +6,13 @@ use super::{BdevRole, EngineConfig, ServerConfig, TierClass};
 use crate::base::mounts::{self, is_in_memory};
 use std::path::Path;
 
+impl EngineConfig {
+    /// Whether its metadata is in class `ram`, without a WAL.
+    pub(crate) fn keeps_metadata_in_ram_only(&self) -> bool {
+        self.scm.class == TierClass::Ram && !self.bdevs.iter().any(|tier| tier.roles.contains(&BdevRole::Meta))
+    }
+}
+
 impl ServerConfig {
     /// A warning for each engine that would lose its pools in a reboot.
     pub fn durability_warnings(&self) -> Vec<String> {
@@ -28,8 +35,7 @@ impl ServerConfig {
     }
 
     fn why_volatile(&self, engine: &EngineConfig) -> Option<String> {
-        let has_metadata_on_ssd = engine.bdevs.iter().any(|tier| tier.roles.contains(&BdevRole::Meta));
-        if engine.scm.class == TierClass::Ram && !has_metadata_on_ssd {
+        if engine.keeps_metadata_in_ram_only() {
             let remedy = "set control_metadata.path, and give it a tier of class file, kdev or nvme";
             return Some(format!("its metadata is in class ram alone; before formatting, {remedy}"));
         }

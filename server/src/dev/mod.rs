@@ -196,10 +196,7 @@ async fn live(
     site.save(&settings)?;
     let mut agent = match Agent::start(&programs.agent, &site.path("daos_agent.yml"), &site.log("agent.log")) {
         Ok(agent) => agent,
-        Err(error) => {
-            stop(running, site).await;
-            return Err(error);
-        }
+        Err(error) => return stop(running, site).await.and(Err(error)),
     };
     let mut gateway = None;
     let ready = async {
@@ -238,17 +235,17 @@ async fn live(
         gateway.stop().await;
     }
     agent.stop().await;
-    stop(running, site).await;
-    let flushed = if site.keeps && !settings.md_on_ssd { site.flush(settings.more_engines + 1) } else { Ok(()) };
-    outcome.and_then(|code| flushed.map(|()| code))
+    let stopped = stop(running, site).await;
+    outcome.and_then(|code| stopped.map(|()| code))
 }
 
-async fn stop(running: daemon::Running, site: &Site) {
-    match site.keeps {
-        true => running.stop().await,
-        // Its data is thrown away: nothing to write down in order.
-        false => running.kill().await,
+async fn stop(running: daemon::Running, site: &Site) -> Result<()> {
+    if site.keeps {
+        return running.stop().await;
     }
+    // Its data is thrown away: nothing to write down in order.
+    running.kill().await;
+    Ok(())
 }
 
 /// The settings of the system that is here, or those asked for.

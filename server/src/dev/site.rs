@@ -278,16 +278,6 @@ impl Site {
         durable::replace(&self.path("dev.json"), &text)
     }
 
-    /// Writes the memory tiers of so many stopped engines to the disk, which they don't do themselves.
-    ///
-    /// # Errors
-    /// What the file system says.
-    pub fn flush(&self, engines: u32) -> Result<()> {
-        (0..engines).map(|engine| self.path(&numbered("scm", engine))).try_for_each(|scm| {
-            flush_tree(&scm).map_err(|error| Error::from(error).at(format!("flushing {}", scm.display())))
-        })
-    }
-
     /// What a first start with so many engines is about to create; `None` if any of it is there.
     pub fn first_start(&self, engines: u32) -> Option<FirstStart> {
         let tiers = (0..engines).flat_map(|engine| [numbered("scm", engine), format!("data{engine}")]);
@@ -334,25 +324,6 @@ impl FirstStart {
 /// The name of something that each engine has.
 pub fn numbered(name: &str, engine: u32) -> String {
     if engine == 0 { name.to_owned() } else { format!("{name}{engine}") }
-}
-
-fn flush_tree(path: &Path) -> std::io::Result<()> {
-    let flush = || {
-        if path.is_dir() {
-            for entry in std::fs::read_dir(path)? {
-                let entry = entry?;
-                if entry.file_type().is_ok_and(|kind| kind.is_dir() || kind.is_file()) {
-                    flush_tree(&entry.path())?;
-                }
-            }
-        }
-        File::open(path)?.sync_all()
-    };
-    // What is gone or closed to this user has none of its writes.
-    flush().or_else(|error| match error.kind() {
-        std::io::ErrorKind::NotFound | std::io::ErrorKind::PermissionDenied => Ok(()),
-        _ => Err(error),
-    })
 }
 
 fn foreign_file(path: &Path) -> Option<PathBuf> {

@@ -12,7 +12,7 @@
 //! "auto_faulty":{"max_io_errs":10,"max_csum_errs":N},"neighbours":["/other"]}`; `bytes` is per device.
 
 use super::bdev;
-use super::names::{DEVICE_RECORDS, FORMAT_MARK, is_of_a_system};
+use super::names::{DEVICE_RECORDS, FORMAT_MARK, UNFLUSHED, is_of_a_system};
 use super::ownership::{self, Inspected, Owner};
 use super::permissions::create_private_dir;
 use super::superblock::Superblock;
@@ -309,7 +309,7 @@ fn clear(mount: &Path, reformat: bool) -> Result<()> {
         };
         removed.map_err(|error| Error::from(error).at(path.display()))?;
     }
-    Ok(())
+    remove_file(&mount.join(UNFLUSHED))
 }
 
 fn remove_file(path: &Path) -> Result<()> {

@@ -6,4 +6,5 @@ mod names;
 mod ownership;
 pub(crate) mod permissions;
 pub mod superblock;
+pub(crate) mod unflushed;
 pub(crate) mod upstream;

@@ -7,7 +7,7 @@ use crate::engine::process::{self, Process};
 use crate::node::server::Server;
 use crate::storage::superblock::Superblock;
 use crate::storage::upstream::check_not_upstream;
-use crate::storage::{format, permissions};
+use crate::storage::{format, permissions, unflushed};
 use crate::supervisor::report;
 use crate::system::member::MemberState;
 use crate::system::replica::startup::History;
@@ -154,6 +154,7 @@ async fn run_engine(
     while ready.try_recv().is_ok() {} // of an earlier process
     if let Some(engine) = config.engines.get(instance.index) {
         format::prepare_memory(config, engine)?;
+        unflushed::mark(engine)?;
     }
     let nvme_conf = format::write_nvme_conf(config, instance.index)?;
     let for_check = instance.for_check.load(Ordering::Relaxed);

@@ -202,7 +202,7 @@ impl Host {
         for fake in &self.fakes {
             fake.abort();
         }
-        tokio::time::timeout(LIMIT, self.running.stop()).await.expect("the server didn't stop");
+        tokio::time::timeout(LIMIT, self.running.stop()).await.expect("the server didn't stop").unwrap();
     }
 }
 
