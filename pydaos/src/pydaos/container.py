@@ -5,6 +5,7 @@ The layout is upstream's: the root is the container's first root object, its val
 
 import contextlib
 import ctypes
+import errno
 import itertools
 import os
 
@@ -17,7 +18,7 @@ from .errors import Der, DObjNotFound, InvalidModeError, PyDError, check
 from .library import daos, duns
 from .pickling import refuse
 from .pool import container_uuid
-from .reasons import reported
+from .reasons import reason, reported
 from .structs import IOV, Anchor, ContRoots, DaosHandle, DaosObjId, DaosPropertyEntry, DunsAttr, EpochRange
 
 _CONNECT_READ_ONLY = 1  # DAOS_PC_RO: the container's rights alone decide what may be written
@@ -84,7 +85,8 @@ def _resolve(path):
     attributes = DunsAttr()
     code = duns.duns_resolve_path(os.fsencode(path), ctypes.byref(attributes))
     if code != 0:
-        raise OSError(code, "no container behind this path; check it, or use `daos container link`", path)
+        why = reason(code) if code == errno.EINVAL else ""
+        raise OSError(code, why or "no container behind this path; check it, or use `daos container link`", path)
     try:
         return attributes.da_pool.decode(), attributes.da_cont.decode()
     finally:

@@ -49,7 +49,10 @@ impl Tool {
             false => Err(Der::INVAL.err(format!("{text} lies in a container: `daos filesystem copy` copies files"))),
         };
         let Address::Container(src_pool, Some(src_cont), path) = address(source)? else {
-            return Err(Der::INVAL.err(format!("{source} stands for no container")));
+            return Err(match uns::resolve_below(source.as_ref()).err().and_then(|errno| errno.cause()) {
+                Some(cause) => cause.at(format!("path {source}")),
+                None => Der::INVAL.err(format!("{source} stands for no container")),
+            });
         };
         whole(source, &path)?;
         let (dst_pool, label, link) = match address(target)? {

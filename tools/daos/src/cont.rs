@@ -244,7 +244,10 @@ type Owner<'a> = (Option<&'a str>, Option<u32>);
 pub fn pool_of(path: &Path) -> Result<String> {
     match uns::resolve(uns::above(path), uns::Options::default()) {
         Ok(found) => Ok(found.pool),
-        Err(_) => Err(Der::INVAL.err(format!("name a pool: {} lies in no container", path.display()))),
+        Err(errno) => Err(match errno.cause() {
+            Some(cause) => cause.at(format!("path {}", path.display())),
+            None => Der::INVAL.err(format!("name a pool: {} lies in no container", path.display())),
+        }),
     }
 }
 

@@ -144,7 +144,8 @@ pub fn address(text: &str) -> Result<Address> {
         Err(error) if text.to_lowercase().starts_with("daos:") => {
             return Err(files::error(error).or_remedy("write daos://POOL/CONTAINER/PATH").at(text));
         }
-        Err(_) => {}
+        // A mount of another system is among these, and is used as any file system.
+        Err(error) => drop(error.cause()),
     }
     if let Ok(whole) = path.canonicalize() {
         return Ok(Address::Machine(whole));

@@ -19,6 +19,7 @@ use daos_dfs::ops::removed::stale;
 use daos_dfs::ops::setattr;
 use daos_dfs::ops::setattr::Change;
 use daos_dfs::ops::xattr;
+use daos_dfs::uns::mount_system;
 use fuser::FopenFlags;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -239,7 +240,9 @@ pub fn open_unnamed(inode: Arc<Inode>, flags: i32) -> Handle {
 /// ENODATA, ERANGE (more than `limit` bytes); EOPNOTSUPP: a missing SELinux label, or
 /// `user.daos` of a view.
 pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
-    if inode.is_container_root() && name == links::XATTR {
+    if name == mount_system::XATTR.to_bytes() {
+        return mount_system::describe();
+    } else if inode.is_container_root() && name == links::XATTR {
         // With the value, or with none so that they look further up, programs would take a snapshot's path for the live container's.
         let is_view = inode.volume.is_view();
         return if is_view { Errno::err(libc::EOPNOTSUPP) } else { Ok(inode.volume.link_value().into_bytes()) };
@@ -296,7 +299,9 @@ pub fn remove_xattr(inode: &Inode, name: &[u8]) -> Result<()> {
 }
 
 fn is_reserved(inode: &Inode, name: &[u8]) -> bool {
-    name.starts_with(RESERVED_PREFIX) || (name == links::XATTR && inode.is_container_root())
+    name.starts_with(RESERVED_PREFIX)
+        || name == mount_system::XATTR.to_bytes()
+        || (name == links::XATTR && inode.is_container_root())
 }
 
 fn no_xattr(inode: &Inode, error: Errno) -> Errno {

@@ -295,8 +295,7 @@ fn check_mountpoint(path: &Path) -> Result<PathBuf> {
 }
 
 fn agent_directory() -> Option<PathBuf> {
-    let named = std::env::var_os("DAOS_AGENT_DRPC_DIR").filter(|directory| !directory.is_empty());
-    Path::new(named.as_deref().unwrap_or("/var/run/daos_agent".as_ref())).canonicalize().ok()
+    uns::mount_system::agent_directory().canonicalize().ok()
 }
 
 fn check_device(device: &Path) -> Result<()> {

@@ -3,8 +3,8 @@
 //! A path is a directory for a POSIX container and an empty file for any other, with the attribute [`crate::uns::resolve::XATTR`].
 //! Inside a dfuse mount both are entries of the mounted file system, and dfuse shows the container in their place.
 
-use super::resolve;
 use super::resolve::{LAYOUTS, Options};
+use super::{mount_system, resolve};
 use crate::admin::cont;
 use crate::errno::{Errno, Result};
 use crate::layout::superblock::Attributes;
@@ -122,6 +122,8 @@ struct NewEntry<'a> {
 
 impl<'a> NewEntry<'a> {
     fn make(path: &'a Path, layout: u32) -> Result<NewEntry<'a>> {
+        // With the dot, a symlink to a directory is followed.
+        mount_system::check_path(&resolve::above(path).join("."))?;
         match layout {
             0 => {
                 return Err(Der::INVAL

@@ -4,6 +4,7 @@
 //! attribute `user.daos` names pool and container by their UUIDs. Called by `libduns.so` and the tools.
 
 pub(crate) mod links;
+pub mod mount_system;
 pub(crate) mod resolve;
 
 pub use links::{POSIX, Wanted, create, create_container, destroy, link, pool_uuid};

@@ -1,5 +1,6 @@
 //! From a path to pool, container and the path within.
 
+use super::mount_system;
 use crate::errno::{Errno, Result};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -41,7 +42,7 @@ pub struct Resolved {
 /// Resolves a path.
 ///
 /// # Errors
-/// EINVAL: neither direct nor on a file system; ENODATA: no directory above it is a container's; errno of the look-ups.
+/// EINVAL: neither direct nor on a file system, or in a mount of another system; ENODATA: no directory above it is a container's; errno of the look-ups.
 pub fn resolve(path: &Path, options: Options) -> Result<Resolved> {
     let bytes = path.as_os_str().as_bytes();
     if bytes.is_empty() {
@@ -145,6 +146,7 @@ fn on_file_system(path: &Path, no_reverse_lookup: bool) -> Result<Resolved> {
         match attribute(at) {
             Ok(value) => {
                 let mut resolved = parse_attribute(&value)?;
+                mount_system::check_path(at)?;
                 let rest = real.strip_prefix(at).map_err(|_| Errno(libc::EIO))?.as_os_str().as_bytes();
                 resolved.rest = (!rest.is_empty()).then(|| [b"/", rest].concat());
                 return Ok(resolved);
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     fn resolved(path: &str) -> Result<Resolved> {
-        resolve(Path::new(path), Options { no_check_path: true, ..Options::default() })
+        direct(path.as_bytes(), false).ok_or(Errno(libc::EINVAL))
     }
 
     /// Aim: direct paths of each form, and what is none.
@@ -182,9 +184,8 @@ mod tests {
         assert_eq!(resolved("/pool/cont"), Err(Errno(libc::EINVAL)));
         assert_eq!(resolved("daos://bad name/cont"), Err(Errno(libc::EINVAL)));
         let uuids = "/f5a8e1b2-5c1f-4c3e-9a55-0d6b1b7c2d3e/01234567-89ab-cdef-0123-456789abcdef/x";
-        let options = Options { no_prefix: true, no_check_path: true, ..Options::default() };
-        assert_eq!(resolve(Path::new(uuids), options).unwrap().rest.as_deref(), Some(&b"/x"[..]));
-        assert!(resolve(Path::new("/pool/cont"), options).is_err());
+        assert_eq!(direct(uuids.as_bytes(), true).unwrap().rest.as_deref(), Some(&b"/x"[..]));
+        assert_eq!(direct(b"/pool/cont", true), None);
     }
 
     /// Aim: the attribute's value parses with and without NUL; other layouts and labels in it are refused.

@@ -11,6 +11,7 @@ use daos_common::flags;
 use daos_common::ids::EPOCH_MAX;
 use daos_dfs::direct::{self, Description};
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs::uns::mount_system;
 use daos_sys as sys;
 use std::ptr::null_mut;
 use std::sync::Mutex;
@@ -50,8 +51,10 @@ pub fn open(fd: i32) -> Result<(&'static Connection, Array)> {
     let (key, mut connections) = ((description.connection, process::generation()), locked(&CONNECTIONS));
     let connection = connections.iter().find(|(known, _)| *known == key).map(|(_, connection)| *connection);
     let connection = connection.unwrap_or_else(|| {
-        let made = connect(fd, &description).inspect_err(|Errno(errno)| {
-            let (container, error) = (description.container, std::io::Error::from_raw_os_error(*errno));
+        let made = connect(fd, &description).inspect_err(|errno| {
+            let container = description.container;
+            let plain = || std::io::Error::from_raw_os_error(errno.0).to_string();
+            let error = errno.cause().map_or_else(plain, |cause| cause.message().to_owned());
             report::say_once(format!("container {container} can't be opened ({error}): its files are left to dfuse"));
         });
         connections.push((key, made.ok().map(|made| &*Box::leak(Box::new(made)))));
@@ -78,6 +81,7 @@ pub fn close_all() {
 }
 
 fn connect(fd: i32, description: &Description) -> Result<Connection> {
+    check_system(fd)?;
     let system = Some(&description.system[..]).filter(|name| !name.is_empty());
     let with_own_rights = |bits: u64| -> Result<_> {
         let pool = Pool::connect(&description.pool.to_string(), system, false)?;
@@ -95,6 +99,16 @@ fn connect(fd: i32, description: &Description) -> Result<Connection> {
     }
     let queues = std::iter::repeat_with(Mutex::default).take(settings::get().queues.unwrap_or(0)).collect();
     Ok(Connection { container, pool, tx, queues })
+}
+
+/// A copy of the mount's system would accept its UUIDs, and the handles that were open when it was made.
+fn check_system(fd: i32) -> Result<()> {
+    let mut value = vec![0; mount_system::VALUE_MAX_BYTES];
+    let name = raw::address(mount_system::XATTR.as_ptr());
+    let arguments = [fd as u64, name, raw::address(value.as_mut_ptr()), value.len() as u64, 0, 0];
+    // SAFETY: the name ends with a NUL, and the kernel writes no more than the buffer's length.
+    let result = unsafe { raw::call(libc::SYS_fgetxattr, arguments) };
+    raw::checked(result).map_or(Ok(()), |length| mount_system::check(&value[..length as usize]))
 }
 
 /// Takes over dfuse's handles.
