@@ -109,6 +109,18 @@ def test_a_folder_keeps_what_was_written_also_to_open_files(script):
     """)
 
 
+def test_a_secure_system_serves_this_process_and_wants_certificates_of_others(script):
+    script("""
+        import subprocess
+        with dev(secure=True) as system:
+            fsspec.filesystem("daos").pipe(system.url + "/a", b"one")
+            assert fsspec.filesystem("daos").cat(system.url + "/a") == b"one"
+            subprocess.run(["dmg", "pool", "list"], check=True, capture_output=True)
+            refused = subprocess.run(["dmg", "--insecure", "pool", "list"], capture_output=True, text=True)
+            assert refused.returncode != 0 and "wants certificates" in refused.stderr, refused
+    """)
+
+
 def test_the_system_ends_with_a_process_that_is_killed(script, tmp_path):
     script("dev(); assert os.listdir('tmp'); os.kill(os.getpid(), 9)", code=-9)
     deadline = time.monotonic() + 60

@@ -7,6 +7,7 @@ use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Command;
 
@@ -219,7 +220,7 @@ fn a_secure_system_admits_only_who_has_its_keys() {
     start(&[], script);
 }
 
-/// Aim: a mount that the command leaves is unmounted, and what was written to it is kept.
+/// Aim: a mount that the command leaves is unmounted, and the writes that it has gathered are kept.
 #[test]
 fn mounts_end_before_the_system() {
     if !there_is_fuse() {
@@ -227,12 +228,21 @@ fn mounts_end_before_the_system() {
     }
     let dir = Directory::in_memory();
     let start = |script| run(dev(&stage().join("bin")).current_dir(dir.path()).args(["--dir", "system"]), script);
-    start("mkdir mnt; dfuse --enable-wb-cache mnt dev dev; exec 3>mnt/file; echo kept >&3; sleep 1000 &");
+    // The writer keeps its file open, and the command ends as soon as the last write has returned.
+    start(
+        r#"mkdir mnt; mkfifo written; dfuse --enable-wb-cache mnt dev dev
+        python3 -c 'import time
+file = open("mnt/file", "ab", buffering=0)
+for _ in range(500): file.write(b"kept\n")
+open("written", "w").close()
+time.sleep(1000)' &
+        cat written"#,
+    );
     start(
         "sh -c 'trap : TERM; dfuse --foreground mnt dev dev; :' & until test -e mnt/file; do kill -0 $!; sleep 0.05; done",
     );
     assert_eq!(fs::read_dir(dir.path().join("mnt")).unwrap().count(), 0);
-    assert_eq!(start("dfuse mnt dev dev; cat mnt/file"), "kept\n");
+    assert_eq!(start("dfuse mnt dev dev; cat mnt/file"), "kept\n".repeat(500));
 }
 
 /// Aim: with metadata on SSD, too, the next start takes from other users what an older release has left to them.
@@ -292,6 +302,78 @@ fn a_copy_does_not_reach_its_original() {
     let mut later = dev(&stage().join("bin"));
     let script = "if cmp original/daos_control.yml later/daos_control.yml; then exit 1; fi";
     run(later.current_dir(dir.path()).args(["--dir", "later"]), script);
+}
+
+/// Aim: tools and libraries under a copy don't take a path on the original's mount for the copy's container, although the UUIDs are equal.
+/// A second agent of the original resolves it.
+#[test]
+fn a_copy_does_not_claim_the_mounts_of_its_original() {
+    if !there_is_fuse() {
+        return;
+    }
+    let dir = Directory::in_memory();
+    let under_copy = r#"
+        refused() { if "$@" 2>said; then exit 1; fi; grep 'mount of another DAOS system' said; }
+        refused daos container query --path mnt
+        refused daos container destroy --force --path mnt/inner
+        refused daos container link dev inner --path mnt/again
+        refused daos container create --type POSIX --path mnt/new
+        refused daos container clone --src mnt --dst daos://dev/clone
+        refused daos filesystem get-attr --path mnt/file
+        refused dfuse --path mnt/inner empty
+        daos container query dev inner
+        daos filesystem copy --src mnt/file --dst back; grep -x later back
+        LD_PRELOAD=libioil.so dd if=mnt/file status=none | grep -x later
+        LD_PRELOAD=libpil4dfs.so dd of=mnt/file conv=notrunc status=none <<<final
+        daos filesystem copy --src daos://dev/dev/file --dst own; grep -x first own"#;
+    // The copy is made beside the mount, so that it has the handles that dfuse lends to the interception libraries.
+    let script = r#"
+        mkdir mnt empty other; dfuse mnt dev dev
+        daos container create dev inner --type POSIX --path mnt/inner
+        echo first >mnt/file; LD_PRELOAD=libioil.so dd if=mnt/file
+        pkill -STOP -P $PPID daos_engine; cp -a original copy; pkill -CONT -P $PPID daos_engine
+        echo later >mnt/file
+        daos_server dev --dir copy -- bash -euxo pipefail -c "$UNDER_COPY"
+        grep -x final mnt/file
+        daos_agent -o original/daos_agent.yml -s "$PWD/other" start >agent.out 2>&1 &
+        until test -S other/daos_agent.sock; do kill -0 $!; sleep 0.05; done
+        DAOS_AGENT_DRPC_DIR=$PWD/other daos container destroy --force --path mnt/inner"#;
+    let mut command = dev(&stage().join("bin"));
+    command.current_dir(dir.path()).env("UNDER_COPY", under_copy).env("LD_LIBRARY_PATH", stage().join("lib"));
+    run(command.args(["--size", "64M", "--dir", "original"]), script);
+}
+
+/// Aim: a memory tier on a disk that was in use when its host went down is refused until the user accepts that. One whose system was
+/// stopped, or only killed, starts.
+#[test]
+fn a_power_failure_is_not_passed_over() {
+    let dir = Directory::on_disk();
+    let in_dir = || {
+        let mut command = dev(&stage().join("bin"));
+        command.args(["--size", "64M", "--dir"]).arg(dir.path());
+        command
+    };
+    let kill = || {
+        let status = in_dir().args(["--", "sh", "-c", "kill -9 $PPID"]).status().unwrap();
+        assert_eq!(status.signal(), Some(9));
+        let lock = fs::File::open(dir.path().join("scm/.engine.lock")).unwrap();
+        lock.lock().expect("the engine has ended");
+    };
+    let marker = dir.path().join("scm/unflushed");
+    kill();
+    run(&mut in_dir(), "daos container create dev kept");
+    assert!(!marker.exists());
+
+    kill();
+    let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
+    fs::write(&marker, fs::read_to_string(&marker).unwrap().replace(boot_id.trim(), "an-earlier-boot")).unwrap();
+    for _ in 0..2 {
+        let output = in_dir().args(["--", "true"]).output().unwrap();
+        let said = text(&output.stderr);
+        assert!(!output.status.success() && said.lines().next().unwrap().contains("scm/unflushed"), "{said}");
+    }
+    fs::remove_file(&marker).unwrap();
+    run(&mut in_dir(), "daos container query dev kept");
 }
 
 /// Aim: a first start that fails doesn't fix the sizes, and a later one that fails removes nothing.
