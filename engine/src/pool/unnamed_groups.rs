@@ -11,15 +11,18 @@ use daos_wire::Opcode;
 use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
 use futures_util::lock::Mutex;
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 /// Engines limit the rights of such users since this version of the protocol.
 const LIMITED_SINCE: u16 = 26;
+/// How long a check holds. A rank can return with an older release, without any change of the pool map.
+const CHECK_TIME: Duration = Duration::from_secs(2);
 
-/// Checks the engines of one pool. It costs one broadcast for each version of the pool map, if such a user connects at all.
+/// Checks the engines of one pool. It costs one broadcast in [`CHECK_TIME`], while such users connect.
 #[derive(Default)]
 pub(super) struct UnnamedGroups {
-    /// The version of the map in which no older engine has answered. Locked during a broadcast, so that a job's connections share one.
-    checked_map: Mutex<Option<u32>>,
+    /// When it last found no older engine. Locked during a broadcast, so that a job's connections share one.
+    checked_at: Mutex<Option<Instant>>,
 }
 
 impl UnnamedGroups {
@@ -31,12 +34,11 @@ impl UnnamedGroups {
         if !user.groups.iter().any(|group| group.strip_suffix('@') == Some(UNNAMED_GROUP)) {
             return Ok(());
         }
-        let mut checked_map = self.checked_map.lock().await;
-        let map_version = db.map_version();
-        if *checked_map != Some(map_version) {
+        let mut checked_at = self.checked_at.lock().await;
+        if checked_at.is_none_or(|at| cluster.node.runtime.now() >= at + CHECK_TIME) {
             let answers = cluster.broadcast(&db.all_ranks(), Opcode::RankInfo, &RankInfoRequest::default()).await;
             check_versions(answers.into_iter().filter_map(|(_, answer)| answer.ok()))?;
-            *checked_map = Some(map_version);
+            *checked_at = Some(cluster.node.runtime.now());
         }
         Ok(())
     }
