@@ -119,13 +119,15 @@ fn serve(options: &Options) -> Result<()> {
     }
     let mountpoint = check_mountpoint(&options.mountpoint()?)?;
     check_device(Path::new("/dev/fuse"))?;
-    let wanted = match options.wanted()? {
-        Wanted::System => wanted_at(options, &mountpoint)?,
-        named => named,
-    };
+    let wanted = options.wanted()?;
     daos_api::set_errors_reported(true);
     daos_api::init()?;
-    let opened = open(options, &wanted);
+    // Once attached, so that a path on another mount is checked against the system that is then used.
+    let wanted = match wanted {
+        Wanted::System => wanted_at(options, &mountpoint),
+        named => Ok(named),
+    };
+    let opened = wanted.and_then(|wanted| open(options, &wanted));
     // From here on programs get only errno values, and the log has the reasons.
     daos_api::set_errors_reported(false);
     let served = opened.and_then(|opened| serve_tree(options, opened, &mountpoint, signals));
