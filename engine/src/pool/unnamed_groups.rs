@@ -18,7 +18,7 @@ const LIMITED_SINCE: u16 = 26;
 /// How long a check holds. A rank can return with an older release, without any change of the pool map.
 const CHECK_TIME: Duration = Duration::from_secs(2);
 
-/// Checks the engines of one pool. It costs one broadcast in [`CHECK_TIME`], while such users connect.
+/// Checks the engines of one pool. While such users connect, it costs one broadcast per [`CHECK_TIME`].
 #[derive(Default)]
 pub(super) struct UnnamedGroups {
     /// When it last found no older engine. Locked during a broadcast, so that a job's connections share one.

@@ -20,11 +20,11 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// What the marker of a tier says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
-    /// There is none.
+    /// No marker: the disk has every write.
     Flushed,
-    /// The page cache has what the disk lacks.
+    /// Marked in this boot: dirty pages are still in the page cache.
     Cached,
-    /// The page cache that had it is gone.
+    /// Marked in another boot: dirty pages may be lost.
     Unknown,
 }
 

@@ -53,7 +53,7 @@ pub fn describe() -> Result<Vec<u8>> {
 pub fn check(value: &[u8]) -> Result<()> {
     let text = String::from_utf8_lossy(value);
     let (agent, uris) = text.split_once('\n').unwrap_or((&text, ""));
-    // Who reaches no system can't open the wrong container, and may only want the names.
+    // A process without an agent may only want the UUIDs, so it isn't refused.
     if agent_identity().is_none_or(|own| own == agent) {
         return Ok(());
     }
@@ -79,7 +79,7 @@ fn agent_identity() -> Option<String> {
     agent_directory().metadata().ok().map(|directory| format!("{}:{}", directory.dev(), directory.ino()))
 }
 
-/// Paths can be resolved before the library is initialised.
+/// The system of this process's agent. Takes a reference of its own, because the program may not have called `daos_init` yet.
 fn own_system() -> Option<SystemInfo> {
     daos_api::init().ok()?;
     let info = daos_api::system_info(None);
