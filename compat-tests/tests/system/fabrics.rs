@@ -1,7 +1,8 @@
 //! Whole systems on other providers than `ofi+tcp`, and under the registration rules of RDMA adapters (`c/libfabric/strict.c`).
 
 use crate::engines::LIBRARIES;
-use crate::harness::{System, compile, stage, text, tree};
+use crate::harness::{System, compile, kill, stage, text, tree};
+use daos_launcher::waiting::wait_until;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -33,10 +34,20 @@ fn tcp_under_rxm() {
     works(&start("ofi+tcp;ofi_rxm", &[]));
 }
 
-/// Aim: a system works on shared memory, whose addresses are texts.
+/// Aim: a system works on shared memory, whose addresses are texts. The regions of a killed engine are removed, and no others.
 #[test]
 fn shared_memory() {
-    works(&start("ofi+shm", &[]));
+    let system = start("ofi+shm", &[]);
+    works(&system);
+    let has_regions = |pid: i32| {
+        let mut entries = std::fs::read_dir("/dev/shm").expect("a directory").flatten();
+        entries.any(|entry| entry.file_name().to_string_lossy().starts_with(&format!("{pid}:")))
+    };
+    let [killed, other] = system.engines()[..] else { panic!("two engines run") };
+    assert!(has_regions(killed));
+    kill(killed);
+    wait_until("its regions are gone", || !has_regions(killed));
+    assert!(has_regions(other));
 }
 
 /// Aim: a system works on a provider that opens a queue with a wait object, and then doesn't hand that out.

@@ -12,6 +12,7 @@ use crate::supervisor::report;
 use crate::system::member::MemberState;
 use crate::system::replica::startup::History;
 use daos_common::{Der, Error, Result};
+use daos_fabric::canonical_provider;
 use daos_proto::drpc::{Method, engine_socket};
 use daos_proto::mgmt::{JoinResp, SetRankReq};
 use daos_proto::srv::NotifyReadyReq;
@@ -161,7 +162,10 @@ async fn run_engine(
     let Process { mut child, output, fatal_error } =
         process::spawn(config, instance.index, nvme_conf.as_deref(), for_check)?;
     let pid = child.id();
-    let _files = pid.map(|pid| ProcessFiles { instance: instance.index, pid, socket_dir: &config.socket_dir });
+    let uses_shm =
+        config.engines.get(instance.index).is_some_and(|engine| canonical_provider(&engine.provider) == "ofi+shm");
+    let _files =
+        pid.map(|pid| ProcessFiles { instance: instance.index, pid, socket_dir: &config.socket_dir, uses_shm });
     instance.set(|status| status.pid = pid);
     tracing::info!("engine {}: started, pid {}", instance.index, pid.unwrap_or(0));
     let mut stuck_in_exit = std::pin::pin!(until_stuck_in_exit(pid, output));
@@ -277,11 +281,13 @@ async fn join(
     Ok(())
 }
 
-/// The dRPC socket and the metrics of an engine process. Both are removed on drop, since an engine that is killed leaves them behind.
+/// The dRPC socket, the metrics and the `ofi+shm` regions of an engine process. They are removed on drop, since an engine that is killed
+/// leaves them behind.
 struct ProcessFiles<'a> {
     instance: usize,
     pid: u32,
     socket_dir: &'a Path,
+    uses_shm: bool,
 }
 
 impl Drop for ProcessFiles<'_> {
@@ -289,13 +295,24 @@ impl Drop for ProcessFiles<'_> {
         if let Ok(instance) = u32::try_from(self.instance) {
             daos_metrics::remove_engine(instance, self.pid);
         }
-        let socket = engine_socket(self.socket_dir, self.pid);
-        if let Err(error) = std::fs::remove_file(&socket)
-            && error.kind() != ErrorKind::NotFound
-        {
-            tracing::warn!("engine {}: can't remove its socket {}: {error}", self.instance, socket.display());
+        // With another provider, such names belong to a process of another PID namespace.
+        let regions = self.uses_shm.then(|| shm_regions(self.pid)).into_iter().flatten();
+        for path in regions.chain([engine_socket(self.socket_dir, self.pid)]) {
+            if let Err(error) = std::fs::remove_file(&path)
+                && error.kind() != ErrorKind::NotFound
+            {
+                tracing::warn!("engine {}: can't remove {}: {error}", self.instance, path.display());
+            }
         }
     }
+}
+
+/// The regions of libfabric's provider `shm` for a process of this user. It names them `PID:UID:ENDPOINT`.
+fn shm_regions(pid: u32) -> impl Iterator<Item = PathBuf> {
+    let prefix = format!("{pid}:{}:", rustix::process::getuid().as_raw());
+    let is_region = move |name: &str| name.strip_prefix(&prefix).is_some_and(|number| number.parse::<u32>().is_ok());
+    let entries = std::fs::read_dir("/dev/shm").into_iter().flatten().flatten();
+    entries.filter(move |entry| entry.file_name().to_str().is_some_and(&is_region)).map(|entry| entry.path())
 }
 
 /// How long an engine may take to end after SIGTERM before it is killed.
