@@ -70,8 +70,8 @@ LAYERS = {
     ),
     "proto/src": "text_file yaml health connections drpc control",
     "tools/daos/src": (
-        "help options view interrupt latency files faults object_table attrs autotest backup check copy dfuse pool "
-        "snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem"
+        "help options view interrupt latency files faults object_table attrs autotest default_classes backup check "
+        "copy dfuse pool snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem"
     ),
     "tools/dfuse/src": (
         "sync options caching convert reply signals lock_flags background mount_helper borrowed lease pending "

@@ -1,6 +1,6 @@
 //! `daos container send` and `receive`: files, pipes and progress. The streams themselves are libdaos's work.
 
-use crate::{Tool, names};
+use crate::{Open, Tool, default_classes, names, open_cont};
 use daos_api::{PropList, ReceiveOptions, Selection, SnapshotName, StreamInfo, StreamProgress};
 use daos_cli::{Outcome, printable};
 use daos_common::props::CONTAINER;
@@ -82,7 +82,15 @@ impl Tool {
         let (handle, fd) = (self.connect(pool, true)?, widened(file.as_ref().map_or(stdin.as_fd(), File::as_fd)));
         let mut meter = Meter::new(format!("receiving {cont}"), wanted.progress, self.json);
         let received = handle.as_ref().receive_container(cont, options, fd, &mut |progress| meter.show(progress));
-        Ok(outcome("Received", cont, &received.map_err(place)?))
+        let mut outcome = outcome("Received", cont, &received.map_err(place)?);
+        // The receiver may lack the right or the key to read what has arrived.
+        if let Ok(copy) = open_cont(&handle, pool, cont, Open::Read)
+            && let Some(warning) = default_classes::restore_warning(handle.as_ref(), copy.as_ref())
+        {
+            outcome.remark = format!("WARNING: container {cont}: {warning}\n");
+            outcome.json["warning"] = warning.into();
+        }
+        Ok(outcome)
     }
 }
 

@@ -8,7 +8,7 @@
 
 use crate::preserve::Character;
 use crate::transfer::{Address, address, check_whole, plain};
-use crate::{Open, Tool, cont, files, open_cont};
+use crate::{Open, Tool, cont, default_classes, files, open_cont};
 use daos_api::NO_TX;
 use daos_api::PoolRef;
 use daos_api::{
@@ -17,14 +17,10 @@ use daos_api::{
 use daos_cli::{Meter, Outcome};
 use daos_common::acl::{Acl, Entry, Principal, perm};
 use daos_common::hash::murmur64;
-use daos_common::ids::EPOCH_MAX;
 use daos_common::label::check_label;
 use daos_common::props::{self, co};
 use daos_common::props::{Prop, PropValue};
 use daos_common::{Der, Error, ObjectId, Result};
-use daos_dfs::layout::classes;
-use daos_dfs::layout::superblock::MODE_BALANCED;
-use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::uns;
 use daos_sys::daos_handle_t;
 use serde_json::json;
@@ -78,7 +74,7 @@ impl Tool {
         let uuid = job.to_string();
         let made = || {
             let to = open_cont(&to_pool, &dst_pool, &uuid, Open::Write)?;
-            check_default_classes(from_pool.as_ref(), from.as_ref(), to.as_ref())?;
+            default_classes::check_clone(from_pool.as_ref(), from.as_ref(), to.as_ref())?;
             if !roots.is_empty() {
                 to.as_ref().set_props(&mut PropList::from_values(&roots)?)?;
             }
@@ -108,23 +104,6 @@ impl Tool {
         });
         let text = format!("Successfully created container {uuid} with {copied} objects\n");
         Ok(Outcome::new(json, text))
-    }
-}
-
-/// Checks that the clone of a POSIX container can place what its source gives to new files and directories.
-fn check_default_classes(pool: PoolRef, from: ContRef, to: ContRef) -> Result<()> {
-    // Other types have no defaults, and a damaged file system is cloned as it is.
-    let Ok(dfs) = Dfs::mount(pool, from, libc::O_RDONLY | MODE_BALANCED as i32, EPOCH_MAX) else { return Ok(()) };
-    let of_root = dfs.root.directory().map_or(0, |root| root.class());
-    let defaults = [dfs.attributes.class, dfs.attributes.dir_class, dfs.attributes.file_class, of_root];
-    let mut usable = defaults.into_iter().filter(|class| classes::check(from, *class, dfs.redundancy).is_ok());
-    match usable.find(|class| classes::check(to, *class, dfs.redundancy).is_err()) {
-        None => Ok(()),
-        Some(class) => Err(Der::INVAL.err(format!(
-            "the destination's pool is too small for its default object class {}; choose a larger pool, or use \
-             `daos filesystem copy`, which gives files new classes",
-            daos_common::oclass::name(class)
-        ))),
     }
 }
 

@@ -7,6 +7,7 @@ mod backup;
 mod check;
 mod clone;
 mod cont;
+mod default_classes;
 mod dfuse;
 mod faults;
 mod files;

@@ -243,7 +243,7 @@ impl Dfs {
     ///
     /// # Errors
     /// EINVAL: the one that is asked for is below the factor.
-    pub(crate) fn new_class(&self, asked: u32, inherited: [u32; 2]) -> Result<u32> {
+    pub fn new_class(&self, asked: u32, inherited: [u32; 2]) -> Result<u32> {
         classes::check_redundancy(asked, self.redundancy)?;
         let fits = |class: &u32| *class != 0 && classes::check_redundancy(*class, self.redundancy).is_ok();
         Ok([asked].into_iter().chain(inherited).find(fits).unwrap_or(0))
