@@ -1,7 +1,7 @@
 //! `daos_server dev` on hosts, and for users, that aren't set up like ours.
 
 use crate::dfuse::there_is_fuse;
-use crate::harness::{System, is_root, stage, text};
+use crate::harness::{System, is_root, stage, text, tree};
 use daos_launcher::{Daemon, Directory, mount_tmpfs};
 use std::ffi::OsStr;
 use std::fs;
@@ -321,6 +321,7 @@ fn a_copy_does_not_claim_the_mounts_of_its_original() {
         refused daos container clone --src mnt --dst daos://dev/clone
         refused daos filesystem get-attr --path mnt/file
         refused dfuse --path mnt/inner empty
+        refused /usr/bin/python3 -B -c 'import pydaos; pydaos.DCont(path="mnt/inner")'
         daos container query dev inner
         daos filesystem copy --src mnt/file --dst back; grep -x later back
         LD_PRELOAD=libioil.so dd if=mnt/file status=none | grep -x later
@@ -340,11 +341,12 @@ fn a_copy_does_not_claim_the_mounts_of_its_original() {
         DAOS_AGENT_DRPC_DIR=$PWD/other daos container destroy --force --path mnt/inner"#;
     let mut command = dev(&stage().join("bin"));
     command.current_dir(dir.path()).env("UNDER_COPY", under_copy).env("LD_LIBRARY_PATH", stage().join("lib"));
+    command.env("PYTHONPATH", tree().join("pydaos/src"));
     run(command.args(["--size", "64M", "--dir", "original"]), script);
 }
 
-/// Aim: a memory tier on a disk that was in use when its host went down is refused until the user accepts that. One whose system was
-/// stopped, or only killed, starts.
+/// Aim: a memory tier on a disk that was in use when its host went down is refused until the user accepts that, and so is its copy.
+/// One whose system was stopped, or only killed, starts.
 #[test]
 fn a_power_failure_is_not_passed_over() {
     let dir = Directory::on_disk();
@@ -367,8 +369,11 @@ fn a_power_failure_is_not_passed_over() {
     kill();
     let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
     fs::write(&marker, fs::read_to_string(&marker).unwrap().replace(boot_id.trim(), "an-earlier-boot")).unwrap();
-    for _ in 0..2 {
-        let output = in_dir().args(["--", "true"]).output().unwrap();
+    let copy = Directory::on_disk();
+    assert!(Command::new("cp").arg("-aT").args([dir.path(), copy.path()]).status().unwrap().success());
+    for place in [&dir, &dir, &copy] {
+        let mut command = dev(&stage().join("bin"));
+        let output = command.args(["--size", "64M", "--dir"]).arg(place.path()).args(["--", "true"]).output().unwrap();
         let said = text(&output.stderr);
         assert!(!output.status.success() && said.lines().next().unwrap().contains("scm/unflushed"), "{said}");
     }

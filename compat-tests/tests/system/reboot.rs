@@ -177,3 +177,24 @@ fn memory_only_says_so() {
     host.boot();
     assert!(text(&host.try_run("dmg system query").stderr).contains("dmg storage format"));
 }
+
+/// Aim: `daos_server start` refuses a memory tier on a disk that wasn't flushed before a reboot, and a format makes it usable again.
+#[test]
+fn an_unflushed_tier_is_refused_until_it_is_formatted() {
+    let cluster = Cluster::new(Directory::on_disk(), &[1]);
+    let marker = cluster.path("scm0/unflushed");
+    // An empty directory would get a tmpfs.
+    fs::create_dir(cluster.path("scm0/lost+found")).expect("a directory");
+    cluster.boot();
+    assert!(marker.exists());
+    cluster.hosts[0].stop();
+    assert!(!marker.exists());
+
+    fs::write(&marker, "an-earlier-boot\n").expect("a marker");
+    cluster.hosts[0].start();
+    cluster.wait_for("the tier is refused", || cluster.logs().contains("was not flushed"));
+    assert!(cluster.engines().is_empty());
+    cluster.wait_for("it is formatted", || cluster.tool("dmg", &["storage", "format", "--force"]).status.success());
+    cluster.wait_until_joined();
+    cluster.said("dmg", &["pool", "create", "tank", "--scm-size", "64MiB"]);
+}
