@@ -58,7 +58,7 @@ CONSUMERS = pydaos s3 go fio pil4dfs dfuse
 LONG = consumers-long costs counts drills upgrade ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long from-git package-life copy-on-write
 
-.PHONY: help setup build stage harness check test test-long lint rustdoc unit system disk-drill abi released fixtures consumers io500 demo install \
+.PHONY: help setup libfabric build stage harness check test test-long lint rustdoc unit system disk-drill abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean \
 	clippy linters environments scripts make-install destination $(CONSUMERS) $(LONG)
 
@@ -71,9 +71,11 @@ help:
 setup:
 	@scripts/setup.sh test
 
-build:
+libfabric:
 	@scripts/setup.sh build
 	@scripts/libfabric.sh $(or $(CARGO_TARGET_DIR),target)/$(BUILT:dist=release)
+
+build: libfabric
 	cargo build $(WORKSPACE) --profile $(CARGO_PROFILE)
 	$(if $(filter dist,$(PROFILE)),packaging/dist/build.sh)
 
@@ -88,7 +90,7 @@ check: lint unit
 
 # The system tests keep two cores busy by themselves. The other steps don't, and run in two lanes.
 test: setup
-	@scripts/steps.py test setup environments harness stage system "$(CONSUMERS) disk-drill | unit abi released scripts make-install"
+	@scripts/steps.py test setup "environments | libfabric" harness stage system "$(CONSUMERS) disk-drill | unit abi released scripts make-install"
 
 test-long: setup
 	@scripts/steps.py test-long "$(LONG)"

@@ -8,7 +8,8 @@ here=$(realpath "$(dirname "$0")")
 "$here/../../scripts/install.sh" fuse3 iproute2 procps xz-utils golang-go
 python=$("$here/../consumers/build.sh" pydaos "$stage")/bin/python
 export PATH=$stage/bin:$PATH LD_LIBRARY_PATH=$stage/lib PKG_CONFIG_PATH=$stage/lib/pkgconfig
-export PYTHONPATH=$here/../launcher PYTHONDONTWRITEBYTECODE=1
+# The environment is installed without bytecode, so each check would compile numpy again.
+export PYTHONPATH=$here/../launcher PYTHONPYCACHEPREFIX=${python%/bin/python}/cache
 
 if [ $# -gt 1 ]; then
     "$python" "$here/systems.py" record "$2"
