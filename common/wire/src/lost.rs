@@ -5,6 +5,10 @@ use daos_common::Epoch;
 use daos_common::lost::LostData;
 use serde::{Deserialize, Serialize};
 
+/// The container attribute in which the pool service keeps the epoch of the newest loss record that it has dropped: 8 bytes, little-endian.
+/// It is never listed, so no client copies or removes it. Release 0.3 doesn't write it.
+pub const LAST_LOSS_ATTRIBUTE: &str = "\u{1}daos.last_loss";
+
 /// A pool's map with its loss records. They are too large to be added to a message that older engines have to read.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct PoolLostReply {

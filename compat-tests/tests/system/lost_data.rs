@@ -110,3 +110,58 @@ fn damaged_files_are_listed_and_replaced() {
     site.run("daos filesystem fix-sb dev bare");
     site.run("daos filesystem check dev bare");
 }
+
+/// Goes on without the excluded ranks, and waits for the loss records.
+fn accept_loss(site: &Site, containers: &[&str], targets_left: u32) {
+    site.wait_for_rebuild(targets_left);
+    for cont in containers {
+        site.run(&format!("daos container set-prop dev {cont} status:healthy"));
+    }
+    for cont in containers {
+        site.wait_for("the loss is recorded", || {
+            site.attempt(&format!("daos container query dev {cont}")).0.contains("Lost data")
+        });
+    }
+    site.wait_for_rebuild(targets_left);
+}
+
+/// Aim: no snapshot from before a forgotten loss is the base of a stream, on either side. Later ones are.
+#[test]
+fn backups_begin_again_after_a_loss() {
+    let site = Site::start(3);
+    let dir = site.system.dir().display();
+    let send = |snap: &str, options: &str| {
+        site.run(&format!("daos container create-snap dev c --snap {snap}"));
+        site.attempt(&format!("daos container send dev c --snap {snap} --output {dir}/{snap}{options}"))
+    };
+    let receive =
+        |cont: &str, input: &str| site.attempt(&format!("daos container receive dev {cont} --input {dir}/{input}"));
+    let succeeds = |(said, succeeded): (String, bool)| assert!(succeeded, "{said}");
+    let is_refused =
+        |(said, succeeded): (String, bool)| assert!(!succeeded && said.contains("a whole stream"), "{said}");
+    site.run("daos container create dev c --type POSIX --properties rd_fac:0,rd_lvl:rank --dir-oclass RP_2G1 --file-oclass S1");
+    site.run(&format!("daos filesystem copy --src {dir}/files --dst daos://dev/c"));
+    succeeds(send("mon", ""));
+    succeeds(send("tue", " --from-snap mon"));
+    succeeds(receive("copy", "mon"));
+
+    site.run("dmg pool exclude dev --force --ranks 2");
+    accept_loss(&site, &["c", "copy"], 2);
+    // The second time there is no record to drop.
+    for cont in ["c", "c", "copy"] {
+        site.run(&format!("daos container forget-lost dev {cont}"));
+    }
+    is_refused(send("wed", " --from-snap tue"));
+    is_refused(receive("copy", "tue"));
+    is_refused(receive("copy", "tue --rollback"));
+
+    succeeds(send("thu", ""));
+    site.run(&format!("daos filesystem copy --src {dir}/files/1 --dst daos://dev/c/new"));
+    succeeds(send("fri", " --from-snap thu"));
+    succeeds(receive("again", "thu"));
+    succeeds(receive("again", "fri"));
+    site.run(&format!("daos filesystem copy --src daos://dev/again/new --dst {dir}/back"));
+    assert!(
+        fs::read(site.system.path("back")).expect("a file") == fs::read(site.system.path("files/1")).expect("a file")
+    );
+}

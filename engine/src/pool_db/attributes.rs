@@ -6,6 +6,7 @@ use crate::membership::cluster::Cluster;
 use crate::pool_db::db::PoolDb;
 use daos_common::acl::perm;
 use daos_common::{Der, Result, flags};
+use daos_wire::lost::LAST_LOSS_ATTRIBUTE;
 use daos_wire::pool::{AttrAction, AttrReply, AttrRequest};
 use uuid::Uuid;
 
@@ -27,7 +28,9 @@ impl Owner {
     fn names(self, state: &State) -> Vec<String> {
         match self {
             Owner::Pool => state.pool_attrs.keys().cloned().collect(),
-            Owner::Container(cont) => state.attr_names(cont, "").cloned().collect(),
+            Owner::Container(cont) => {
+                state.attr_names(cont, "").filter(|name| *name != LAST_LOSS_ATTRIBUTE).cloned().collect()
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use crate::pool_map::state::MapService;
 use daos_common::Result;
 use daos_common::health::{Losses, Scope, StoreLoss};
 use daos_common::pool_map::PoolMap;
-use daos_wire::lost::{ContLossesReply, PoolLostReply};
+use daos_wire::lost::{ContLossesReply, LAST_LOSS_ATTRIBUTE, PoolLostReply};
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 use uuid::Uuid;
@@ -84,7 +84,7 @@ impl MapService {
         Ok(ContLossesReply { epochs: state.lost.epochs(cont).collect(), is_pending })
     }
 
-    /// Drops the loss records of a container, if it has any.
+    /// Drops the loss records of a container, if it has any. The epoch of the newest stays, for backups.
     ///
     /// # Errors
     /// `NOTLEADER`; `NOSPACE`.
@@ -93,9 +93,12 @@ impl MapService {
             return Ok(());
         }
         let (mut map, mut lost) = (self.db.map(), self.db.state.borrow().lost.clone());
+        let newest = lost.epochs(cont).last().filter(|_| self.db.state.borrow().live_cont(cont).is_some());
+        let kept =
+            newest.map(|epoch| Change::ContAttr(cont, LAST_LOSS_ATTRIBUTE.into(), Some(epoch.to_le_bytes().into())));
         lost.forget(cont);
         map.next_version()?;
-        self.publish(cluster, map, self.losses(), vec![Change::Lost(lost)]).await?;
+        self.publish(cluster, map, self.losses(), kept.into_iter().chain([Change::Lost(lost)]).collect()).await?;
         tracing::warn!("pool {}: the loss records of container {cont} are dropped", self.db.pool);
         Ok(())
     }

@@ -9,6 +9,7 @@
 mod changes;
 mod columns;
 mod destination;
+mod last_loss;
 mod ledger;
 mod listing;
 mod metadata;

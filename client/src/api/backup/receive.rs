@@ -5,7 +5,7 @@
 use super::destination::{Destination, provisional};
 use super::ledger::{self, Ledger, Unfinished};
 use super::metadata::{self, Attributes};
-use super::{Progress, Summary, records};
+use super::{Progress, Summary, last_loss, records};
 use crate::api::times::TimesWriter;
 use crate::container::handle::Container;
 use crate::pool::handle::Pool;
@@ -228,6 +228,8 @@ impl Receiver<'_> {
         let arrived = match self.destination.checkpoint().filter(|_| resumes(&self.destination, &self.begin)) {
             Some(checkpoint) => {
                 let arrived = checkpoint.position.clone();
+                let base = self.destination.ledger.unfinished.as_ref().map_or(0, |unfinished| unfinished.base);
+                last_loss::check_destination(self.context, &self.destination.container, base).await?;
                 self.destination.return_to_checkpoint().await?;
                 props::merge(&mut self.destination.ledger.overrides, &self.options.overrides);
                 self.stage = Stage::BetweenFrames;
@@ -299,6 +301,7 @@ impl Receiver<'_> {
         }
         self.check_room_for_snapshot(&snapshots[..=at])?;
         let epoch = snapshots[at].0;
+        last_loss::check_destination(self.context, &self.destination.container, epoch).await?;
         match &self.destination.ledger.unfinished {
             Some(old) if old.subject == self.begin.subject() || self.options.rollback => Ok((epoch, true)),
             Some(_) => Err(another_is_unfinished()),

@@ -6,7 +6,7 @@
 use super::changes::{Changes, Page};
 use super::ledger::Ledger;
 use super::listing::{Between, Listing, explain};
-use super::{Progress, Summary, metadata, records};
+use super::{Progress, Summary, last_loss, metadata, records};
 use crate::api::times::with_times;
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object};
@@ -67,7 +67,8 @@ impl Pool {
     ///
     /// # Errors
     /// `NONEXIST`: the container or a snapshot; `INVAL`: the base isn't the older one, or token or file are of another stream;
-    /// `NO_PERM`; `RF`: the container is unclean; `NOTSUPPORTED`: an engine is too old; what fetches and the output answer.
+    /// `NO_PERM`; `RF`: the container is unclean; `DATA_LOSS`: it has a loss record, or has lost data since the base;
+    /// `NOTSUPPORTED`: an engine is too old; what fetches and the output answer.
     pub async fn send_container(
         self: &Arc<Self>,
         context: &Rc<Context>,
@@ -98,6 +99,9 @@ async fn send(
 ) -> Result<Summary> {
     let snapshots = Ledger::load(context, container).await?.snapshots(context, container).await?;
     let (between, mut begin) = select(container, &snapshots, selection)?;
+    if begin.base.is_some() {
+        last_loss::check_source(context, container, between.since).await?;
+    }
     count_objects(context, container, between, &mut begin).await?;
     let (name, objects_total) = (begin.snapshot.name.clone(), begin.objects);
     let is_posix = props::number(&begin.props, co::LAYOUT_TYPE) == props::CONT_LAYOUT_POSIX;
