@@ -368,9 +368,18 @@ impl Array {
     }
 
     async fn fetch_flagged(&self, context: &Rc<Context>, view: &View, part: &ChunkPart, flags: u64) -> Result<Fetched> {
-        let (iod, memory) = (self.iod(part.recxs.clone(), self.cell_bytes), std::slice::from_ref(&part.memory));
-        let mut found = self.object.fetch(context, view, flags, dkey_of(part.dkey), smallvec![iod], memory).await?;
-        Ok(found.pop().unwrap_or_default())
+        let fetch = || {
+            let iods = smallvec![self.iod(part.recxs.clone(), self.cell_bytes)];
+            self.object.fetch(context, view, flags, dkey_of(part.dkey), iods, std::slice::from_ref(&part.memory))
+        };
+        let mut found = fetch().await;
+        if found.as_ref().is_err_and(|error| error.code() == Der::DATA_LOSS)
+            && part.dkey != 1
+            && let Some(file) = File::of(&self.object)
+        {
+            found = Box::pin(file.reread_lost(context, view, async || fetch().await)).await;
+        }
+        Ok(found?.pop().unwrap_or_default())
     }
 
     /// Whether `part` has cells behind all that a fetch found, and before the array's end at `size`.

@@ -7,6 +7,7 @@ use crate::runtime::context::Context;
 use crate::runtime::fork::get_or_init;
 use crate::tx::view::View;
 use daos_common::head::{CELLS_AKEY, FIRST_DKEY};
+use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, Result};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -24,6 +25,8 @@ pub(crate) struct File<'a> {
 pub(crate) enum Whereabouts {
     NeverWritten,
     Head,
+    /// In its head, and it may be older than a loss: groups of its body may count as lost, although they held nothing.
+    HeadAfterLoss,
     Body,
 }
 
@@ -139,7 +142,28 @@ impl<'a> File<'a> {
                 self.note_moved_in(view, version);
                 Ok(Whereabouts::Body)
             }
-            found => Ok(if found?.max_epoch == 0 { Whereabouts::NeverWritten } else { Whereabouts::Head }),
+            Err(error) => Err(error),
+            Ok(found) if found.max_epoch == 0 => Ok(Whereabouts::NeverWritten),
+            // Nothing registers at a head. It has this reach only after a loss, or during a reintegration.
+            Ok(found) if found.reach == Some(Reach::All) => Ok(Whereabouts::HeadAfterLoss),
+            Ok(_) => Ok(Whereabouts::Head),
+        }
+    }
+
+    /// Settles a read of a later chunk that has met lost data: while the head has the file, that chunk is a hole.
+    ///
+    /// # Errors
+    /// As [`File::locate`]; those of the read.
+    pub(crate) async fn reread_lost<T: Default>(
+        self,
+        context: &Rc<Context>,
+        view: &View,
+        read: impl AsyncFnOnce() -> Result<T>,
+    ) -> Result<T> {
+        match self.locate(context, view).await? {
+            // It may have moved since, which makes the body sound.
+            Whereabouts::Body => read().await,
+            _ => Ok(T::default()),
         }
     }
 

@@ -166,8 +166,12 @@ impl File<'_> {
         let (writes, mut data) = (transaction.state().take_writes(is_of_contents), Vec::new());
         if !transaction.state().has_epoch() {
             self.move_to_body(context).await?;
-        } else if self.locate(context, &View::Newest).await? != Whereabouts::Body {
-            data = self.add_move(context, transaction, Whereabouts::Head).await?;
+        } else {
+            match self.locate(context, &View::Newest).await? {
+                Whereabouts::Body => {}
+                Whereabouts::NeverWritten => data = self.add_move(context, transaction, Whereabouts::Head).await?,
+                found => data = self.add_move(context, transaction, found).await?,
+            }
         }
         for Write { oid, mut route, mut change } in writes {
             if let Some(dkey) = dkey_of(&change).filter(|_| oid.is_head()) {
@@ -206,6 +210,10 @@ impl File<'_> {
             .unwrap_or_default()
             .present;
         fail_point!(HeadRead);
+        // In the same transaction: once another client has moved the file, the body has something to lose.
+        if found == Whereabouts::HeadAfterLoss && Box::pin(self.has_lost_empty_body(context)).await? {
+            Box::pin(self.body().forget_losses(context, view)).await?;
+        }
         // It gives an empty file its time, and spares the read of the rest of the stripe.
         self.body().punch_dkey(context, view, 0, FIRST_DKEY.into()).await?;
         if !present.is_empty() {
@@ -214,6 +222,23 @@ impl File<'_> {
             self.body().update(context, view, 0, FIRST_DKEY[..].into(), cells(present), &[memory]).await?;
         }
         Ok(data)
+    }
+
+    /// Whether the body of a file that is in a sound head counts as lost. Not if an outdated replica has contents from before a punch of
+    /// the file, which must stay unreadable.
+    async fn has_lost_empty_body(self, context: &Rc<Context>) -> Result<bool> {
+        let Object { container, oid, .. } = self.object;
+        // Who salvages may have found a damaged head.
+        if self.salvages() || container.losses(context).await?.epochs.is_empty() {
+            return Ok(false);
+        }
+        match self.body().is_empty(context, &View::Newest).await {
+            Err(error) if error.code() == Der::DATA_LOSS => {}
+            sound => return sound.map(|_| false),
+        }
+        let salvaging = Object::open(container, *oid, self.object.mode() | OPEN_SALVAGE)?;
+        let file = File::of(&salvaging).expect("the ID decides whether there is a head");
+        file.body().is_empty(context, &View::Newest).await
     }
 
     async fn mark_moved(self, context: &Rc<Context>, view: &View) -> Result<()> {

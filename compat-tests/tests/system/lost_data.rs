@@ -165,3 +165,58 @@ fn backups_begin_again_after_a_loss() {
         fs::read(site.system.path("back")).expect("a file") == fs::read(site.system.path("files/1")).expect("a file")
     );
 }
+
+/// Small files that aren't listed after a loss grow in several ways, and equal local files that get the same commands.
+fn grow_after_a_loss(factor: u32) {
+    const WAYS: [&str; 5] = [
+        "cat $LARGE >> $file",
+        "cat $LARGE > $file",
+        "truncate -s 3M $file",
+        "echo far | dd of=$file bs=1M seek=4 conv=notrunc",
+        "for n in 1 2 3 4; do dd if=$LARGE of=$file bs=512K seek=$n conv=notrunc & done; wait",
+    ];
+    if !there_is_fuse() {
+        return;
+    }
+    let site = Site::start(5);
+    let local = site.system.path("small");
+    fs::create_dir(&local).expect("a directory");
+    for number in 0..FILES {
+        fs::write(local.join(number.to_string()), content(&number.to_string())).expect("a file");
+    }
+    site.run(&format!(
+        "daos container create dev c --type POSIX --properties rd_fac:{factor},rd_lvl:rank --dir-oclass RP_3G1"
+    ));
+    site.run(&format!("daos filesystem copy --src {} --dst daos://dev/c", local.display()));
+    site.run("dmg pool exclude dev --force --ranks 3,4");
+    accept_loss(&site, &["c"], 3);
+
+    let lost = listed(&site);
+    let names = (0..FILES).map(|number| format!("small/{number}"));
+    let sound: Vec<String> = names.filter(|name| !lost.contains_key(name)).take(3 * WAYS.len()).collect();
+    assert!(sound.len() >= WAYS.len(), "{lost:?}");
+    fs::create_dir(site.system.path("mount")).expect("a directory");
+    let mount = Mount::at(&site.system, site.system.path("mount"), &["dev", "c", "--disable-caching"]);
+    let dir = site.system.dir().display();
+    for (name, way) in sound.iter().zip(WAYS.iter().cycle()) {
+        shell(
+            &mount,
+            &format!("for n in 1 2 3 4; do dd if={name} of={dir}/beyond bs=1M skip=$n; test ! -s {dir}/beyond; done"),
+        );
+        shell(&mount, &format!("LARGE={dir}/files/1; for file in {name} {dir}/{name}; do {way}; done"));
+        assert!(fs::read(mount.path(name)).expect(way) == fs::read(site.system.path(name)).expect("a file"), "{way}");
+    }
+    assert_eq!(listed(&site), lost);
+}
+
+/// Aim: [`grow_after_a_loss`] without redundancy, where every body has a lost group.
+#[test]
+fn sound_small_files_grow() {
+    grow_after_a_loss(0);
+}
+
+/// Aim: the same with replicated heads and erasure-coded bodies.
+#[test]
+fn sound_redundant_small_files_grow() {
+    grow_after_a_loss(1);
+}
