@@ -32,7 +32,10 @@ pub(super) async fn check_destination(context: &Rc<Context>, container: &Contain
     if last_loss(context, container).await? < Some(base) {
         return Ok(());
     }
-    Err(Der::DATA_LOSS.err("it has lost data that the stream builds on; receive a whole stream into a new container"))
+    Err(Der::DATA_LOSS.err(
+        "it has lost data that the stream builds on; discard an unfinished receive (--abort), and receive a whole \
+         stream into a new container",
+    ))
 }
 
 async fn last_loss(context: &Rc<Context>, container: &Container) -> Result<Option<Epoch>> {

@@ -10,6 +10,7 @@ use daos_common::acl::{Acl, Entry, Principal, perm};
 use daos_common::hash::murmur64;
 use daos_common::props::{self, Prop, PropValue, Settable, co};
 use daos_common::{Der, Result};
+use daos_wire::lost::LAST_LOSS_ATTRIBUTE;
 use daos_wire::pool::AttrAction;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -105,7 +106,8 @@ pub(super) async fn update_props(
 pub(super) async fn attributes(context: &Rc<Context>, container: &Container) -> Result<Attributes> {
     let read = || async {
         let mut names = container.raw_attributes(context, AttrAction::List).await?.names;
-        names.retain(|name| name != ledger::ATTRIBUTE);
+        // A pool service of release 0.3 lists the second, too.
+        names.retain(|name| name != ledger::ATTRIBUTE && name != LAST_LOSS_ATTRIBUTE);
         let mut found = Attributes::new();
         for names in names.chunks(ATTRIBUTES_AT_ONCE) {
             let values = container.raw_attributes(context, AttrAction::Get(names.to_vec())).await?.values;

@@ -13,6 +13,7 @@ use crate::runtime::context::Context;
 use daos_common::props::{self, Prop, co};
 use daos_common::{Der, Epoch, Error, ObjectId, Result, flags};
 use daos_wire::diff::Entry;
+use daos_wire::lost::LAST_LOSS_ATTRIBUTE;
 use daos_wire::stream::{Begin, Frame, Position, Reader, Snapshot, Times, Token};
 use std::fs::File;
 use std::io::{Seek, SeekFrom};
@@ -228,8 +229,7 @@ impl Receiver<'_> {
         let arrived = match self.destination.checkpoint().filter(|_| resumes(&self.destination, &self.begin)) {
             Some(checkpoint) => {
                 let arrived = checkpoint.position.clone();
-                let base = self.destination.ledger.unfinished.as_ref().map_or(0, |unfinished| unfinished.base);
-                last_loss::check_destination(self.context, &self.destination.container, base).await?;
+                self.check_nothing_lost().await?;
                 self.destination.return_to_checkpoint().await?;
                 props::merge(&mut self.destination.ledger.overrides, &self.options.overrides);
                 self.stage = Stage::BetweenFrames;
@@ -242,6 +242,8 @@ impl Receiver<'_> {
             self.stage = Stage::Writing;
             self.destination.take_checkpoint(&self.begin, Position::End).await?;
         }
+        // After the snapshot, which would pass for sound if it were newer than a loss during the receive.
+        self.check_nothing_lost().await?;
         self.stage = Stage::Finishing;
         let epoch = self.destination.checkpoint().map_or(0, |checkpoint| checkpoint.epoch);
         self.destination.take_props(&self.begin, &self.options.overrides).await?;
@@ -249,6 +251,12 @@ impl Receiver<'_> {
         self.destination.finish(name, &self.begin, &attributes, epoch).await?;
         let (cont, name) = (self.destination.container.uuid, self.begin.snapshot.name.clone());
         Ok(Summary { cont, epoch, name, progress: self.progress(self.begin.objects) })
+    }
+
+    /// Checks that the destination has lost nothing since the base of the unfinished receive.
+    async fn check_nothing_lost(&self) -> Result<()> {
+        let base = self.destination.ledger.unfinished.as_ref().map_or(0, |unfinished| unfinished.base);
+        last_loss::check_destination(self.context, &self.destination.container, base).await
     }
 
     /// That the properties can be had, before anything is written.
@@ -367,6 +375,8 @@ impl Receiver<'_> {
                 }
                 Frame::Times(objects) if is_behind => self.write_times(&objects).await?,
                 Frame::Times(_) => {}
+                // Release 0.3 may send it, but it is about the source.
+                Frame::Attribute { name, .. } if name == LAST_LOSS_ATTRIBUTE => {}
                 Frame::Attribute { name, value } => {
                     attribute_bytes += name.len() + value.len() + size_of::<(String, Vec<u8>)>();
                     if attribute_bytes > ATTRIBUTES_MAX_BYTES || name == ledger::ATTRIBUTE {
