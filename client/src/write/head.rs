@@ -192,6 +192,9 @@ impl File<'_> {
         transaction: &Arc<Transaction>,
         found: Whereabouts,
     ) -> Result<Vec<u8>> {
+        // Before the head is read: a write to it from then on restarts the transaction.
+        let body_counts_as_lost =
+            found == Whereabouts::HeadAfterLoss && Box::pin(self.has_lost_empty_body(context)).await?;
         let view = &View::In(transaction.clone());
         self.mark_moved(context, view).await?;
         if found == Whereabouts::NeverWritten {
@@ -211,7 +214,7 @@ impl File<'_> {
             .present;
         fail_point!(HeadRead);
         // In the same transaction: once another client has moved the file, the body has something to lose.
-        if found == Whereabouts::HeadAfterLoss && Box::pin(self.has_lost_empty_body(context)).await? {
+        if body_counts_as_lost {
             Box::pin(self.body().forget_losses(context, view)).await?;
         }
         // It gives an empty file its time, and spares the read of the rest of the stripe.
