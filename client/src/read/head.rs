@@ -150,7 +150,7 @@ impl<'a> File<'a> {
         }
     }
 
-    /// Settles a read of a later chunk that has met lost data: while the head has the file, that chunk is a hole.
+    /// Handles `DATA_LOSS` from a chunk after the first: while the file is in its head, that chunk is a hole.
     ///
     /// # Errors
     /// As [`File::locate`]; those of the read.

@@ -1,6 +1,7 @@
 //! Changes of a file that has a head (`daos_common::head`), and the move of its contents to the body.
 //!
 //! Cost of a move, once for each large file: a query and a transaction. If the head has data, also a fetch, and a write of that data.
+//! After a loss or during a reintegration, also an RPC to the pool service; with a loss record, listings of all groups of the body.
 
 use crate::object::handle::{OPEN_SALVAGE, Object};
 use crate::read::head::{File, Whereabouts};
@@ -192,7 +193,7 @@ impl File<'_> {
         transaction: &Arc<Transaction>,
         found: Whereabouts,
     ) -> Result<Vec<u8>> {
-        // Before the head is read: a write to it from then on restarts the transaction.
+        // Probe first: any write to the head between its read and the commit restarts the transaction.
         let body_counts_as_lost =
             found == Whereabouts::HeadAfterLoss && Box::pin(self.has_lost_empty_body(context)).await?;
         let view = &View::In(transaction.clone());
@@ -213,7 +214,7 @@ impl File<'_> {
             .unwrap_or_default()
             .present;
         fail_point!(HeadRead);
-        // In the same transaction: once another client has moved the file, the body has something to lose.
+        // Atomic with the move. Done separately, it could hide the loss of data that another client has moved to the body.
         if body_counts_as_lost {
             Box::pin(self.body().forget_losses(context, view)).await?;
         }
@@ -231,7 +232,7 @@ impl File<'_> {
     /// the file, which must stay unreadable.
     async fn has_lost_empty_body(self, context: &Rc<Context>) -> Result<bool> {
         let Object { container, oid, .. } = self.object;
-        // Who salvages may have found a damaged head.
+        // A salvage handle reads damaged heads without an error, so it can't tell that the body was empty.
         if self.salvages() || container.losses(context).await?.epochs.is_empty() {
             return Ok(false);
         }

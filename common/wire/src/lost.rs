@@ -6,7 +6,7 @@ use daos_common::lost::LostData;
 use serde::{Deserialize, Serialize};
 
 /// The container attribute in which the pool service keeps the epoch of the newest loss record that it has dropped: 8 bytes, little-endian.
-/// It is never listed, so no client copies or removes it. Release 0.3 doesn't write it.
+/// The service omits it from listings, so that clients don't copy or remove it. A service of release 0.3 lists it, and never writes it.
 pub const LAST_LOSS_ATTRIBUTE: &str = "\u{1}daos.last_loss";
 
 /// A pool's map with its loss records. They are too large to be added to a message that older engines have to read.

@@ -106,7 +106,7 @@ pub(super) async fn update_props(
 pub(super) async fn attributes(context: &Rc<Context>, container: &Container) -> Result<Attributes> {
     let read = || async {
         let mut names = container.raw_attributes(context, AttrAction::List).await?.names;
-        // A pool service of release 0.3 lists the second, too.
+        // A pool service of release 0.3 doesn't hide the loss epoch.
         names.retain(|name| name != ledger::ATTRIBUTE && name != LAST_LOSS_ATTRIBUTE);
         let mut found = Attributes::new();
         for names in names.chunks(ATTRIBUTES_AT_ONCE) {

@@ -242,7 +242,7 @@ impl Receiver<'_> {
             self.stage = Stage::Writing;
             self.destination.take_checkpoint(&self.begin, Position::End).await?;
         }
-        // After the snapshot, which would pass for sound if it were newer than a loss during the receive.
+        // A loss during the receive is older than the new snapshot, so later streams would accept that as their base.
         self.check_nothing_lost().await?;
         self.stage = Stage::Finishing;
         let epoch = self.destination.checkpoint().map_or(0, |checkpoint| checkpoint.epoch);
@@ -375,7 +375,7 @@ impl Receiver<'_> {
                 }
                 Frame::Times(objects) if is_behind => self.write_times(&objects).await?,
                 Frame::Times(_) => {}
-                // Release 0.3 may send it, but it is about the source.
+                // Release 0.3 may send the source's loss epoch, which must not replace the destination's.
                 Frame::Attribute { name, .. } if name == LAST_LOSS_ATTRIBUTE => {}
                 Frame::Attribute { name, value } => {
                     attribute_bytes += name.len() + value.len() + size_of::<(String, Vec<u8>)>();
