@@ -34,7 +34,7 @@ LAYERS = {
     "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",
     "common/wire/src": (
         "body history lease named_bytes object peers rights diff entries failure mgmt pipeline tx direct "
-        "quota shards stream pool rebuild lost"
+        "refusal place quota shards stream pool rebuild lost"
     ),
     "fabric/src": (
         "random timers wake launched buffer wire message types transport ofi state rpc rpc::batching "

@@ -12,7 +12,7 @@
 //! The head has one more replica than the file's class tolerates failures. It holds the whole file as long as that is one array within
 //! [`HEAD_BYTES`] of the first chunk. Before any other write, a transaction *moves* the contents to the object itself, the *body*, and
 //! leaves the dkey [`MOVED_DKEY`] in the head. So at each epoch the file is in one of the two, and a large file is laid out as its
-//! class says. A target answers TGT_RETRY to requests for a head that has moved.
+//! class says. `daos_wire::place` has the states and invariants of this *promotion*.
 //!
 //! Only clients and engines see heads: every API takes and lists the file's ID.
 

@@ -239,6 +239,9 @@ pub enum Cause {
     Underlying(Der),
     /// This process can't open its endpoint of the fabric.
     NoEndpoint,
+    /// Not part of the API: the number of a `daos_wire::refusal::Refusal`.
+    #[doc(hidden)]
+    Refusal(u8),
 }
 
 impl Cause {
@@ -247,6 +250,7 @@ impl Cause {
         match self {
             Cause::QuotaExceeded => 1,
             Cause::NoEndpoint => 2,
+            Cause::Refusal(number) => 0x100 | i32::from(number),
             Cause::Underlying(code) => code.rc(),
         }
     }
@@ -256,6 +260,7 @@ impl Cause {
         match number {
             1 => Some(Cause::QuotaExceeded),
             2 => Some(Cause::NoEndpoint),
+            0x100..0x200 => Some(Cause::Refusal(number as u8)),
             _ if number < 0 => Der::from_number(number).map(Cause::Underlying),
             _ => None,
         }
