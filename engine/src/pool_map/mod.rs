@@ -5,6 +5,7 @@ mod conditions;
 pub mod failed_targets;
 mod full;
 mod future_times;
+mod invariants;
 mod leases;
 mod lost;
 mod partitions;

@@ -61,7 +61,7 @@ impl MapService {
     ) -> Result<()> {
         cluster.node.clock.time().ok_or_else(daos_datapath::runtime::clock::not_set)?;
         let (old_map, old_losses) = (self.db.map(), self.losses());
-        assert!(map.version > old_map.version, "a changed map has a new version");
+        super::invariants::assert_successor(&old_map, &map);
         losses.retain(|cont| self.db.state.borrow().conts.get(&cont).is_some_and(|cont| !cont.destroying));
         losses.recover_where_safe(&map);
         if losses.begins_recovery(&map, (&old_losses, &old_map)) {

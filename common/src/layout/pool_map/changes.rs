@@ -1,16 +1,8 @@
 //! How a pool map changes: targets go and come back, and their shards move to others and home again.
 //!
-//! Who is away for a short time keeps its shards, and gets what it missed. Else they move, all at once:
-//!
-//! ```text
-//!                                     read                       written, too
-//!   begin: given up, back, drained    where they were            where they are to be, which is being filled
-//!   move_on, when all are filled      where they were to be      where they were: somebody may read by an older map
-//!   move_on, when all know            there                      —
-//! ```
-//!
-//! So at any time whoever is read, by whatever map, gets every write. For the same reason a target that an administrator
-//! excludes is first not read any more, and lost only when it knows.
+//! A target that is away for a short time keeps its shards, and gets what it missed. Otherwise they move, in the phases that the parent
+//! module shows, so that a shard gets every write as long as any map lets it be read. For the same reason a target that an administrator
+//! excludes first stops being read, and fails only once it knows that.
 
 use super::{ComponentState, DomainKind, PoolMap, Spared, Target, Wanted};
 use crate::types::error::{Der, Error, Result};

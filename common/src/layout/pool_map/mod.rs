@@ -3,6 +3,31 @@
 //! A map is made by the pool service ([`PoolMap::from_ranks`], [`PoolMap::from_fault_domains`]), changed by it
 //! ([`PoolMap::change`]), and sent to everyone; whoever takes one from the wire or from media calls
 //! [`PoolMap::validate`] before using it.
+//!
+//! # States of a target
+//!
+//! ```text
+//!                ┌────────── drain ──────────▶ Drain ───── moved ─────┐
+//!                │ ◀──────── cancel ─────────    │ fails              ▼
+//!   create ──▶ UpIn ──────── fails ──────────▶ Down ───── rebuilt ─▶ DownOut
+//!                ▲                              │ ▲                   │ ▲
+//!                │ rebuilt              returns ▼ │ fails     returns │ │ fails, while
+//!                └───────────────────────────── Up ◀──────────────────┘ │ spares are read
+//!                                    extend ──▶    ─────────────────────┘
+//! ```
+//!
+//! # Phases of a move
+//!
+//! A map describes two layouts. Reads use the first, which follows from each target's [`Target::spared`]. Writes also go to the second,
+//! which follows from [`Target::spared_too`]. All shards that move take these steps together ([`PoolMap::move_on`]):
+//!
+//! | phase | [`PoolMap::leaving`] | first layout | second layout | ends when |
+//! |---|---|---|---|---|
+//! | at rest | false | the only one | the same | a target is given up, drained or added, or returns |
+//! | rebuild | false | old | new | all targets have rebuilt their shards of the new one |
+//! | switch | true | new | old | all targets know this map, so nobody reads the old one |
+//!
+//! The pool service asserts the rules of `daos_engine`'s `pool_map::invariants` for each map that it publishes.
 
 pub(crate) mod changes;
 pub(crate) mod deprecated;
@@ -107,13 +132,14 @@ pub struct Target {
     pub in_version: u32,
     /// Map version at which it last went out; 0 if never.
     pub out_version: u32,
-    /// Of several that failed at once, this one was left out by others that were back at this version of the map; 0 if not.
+    /// Orders targets with the same `failure_seq`: the map version at which another of them returned, and could take writes that this one
+    /// missed; 0 if none has.
     pub behind: u32,
     /// Of one that is not whole: all that was written up to this epoch it holds, or finds out about when it is back.
     pub whole_until: Epoch,
-    /// Which of its shards others have in its place: there they are read.
+    /// Which of its shards are on spares in the layout that is read.
     pub spared: Spared,
-    /// The same of where they are written, too: where they move to, and afterwards where they were ([`PoolMap::leaving`]).
+    /// The same in the second layout, which is only written. It differs during a move.
     pub spared_too: Spared,
     /// Version at which others began to get its shards; by it, shards that have moved several times are found.
     pub spared_since: u32,
@@ -133,14 +159,14 @@ pub struct PoolMap {
     /// Version at which last changed where shards move to, or from whom they can be had. Who has all that it is to have by this one
     /// has what it needs for [`PoolMap::move_on`].
     pub moving_since: u32,
-    /// Shards that have moved are read where they were to be, and written, too, where they were: somebody may still read them there.
+    /// A move is in its last phase: the new layout is read, and the old one is still written for readers with an older map.
     pub leaving: bool,
     /// Version at which shards that had moved were last read in their new places; 0 if never.
     pub moved_in: u32,
     /// An administrator has filling wait. Whatever changes next has it go on.
     pub stopped: bool,
-    /// When this version was made; later than each before. Whoever works by it writes later: so whoever was there until it lacks
-    /// nothing that is older.
+    /// When this version was made; it grows with the version. Writes that are placed by this map get later epochs, so a target that this
+    /// version takes out has missed no write up to this epoch for that reason.
     pub made_at: Epoch,
 }
 
