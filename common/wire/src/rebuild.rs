@@ -75,6 +75,8 @@ pub struct RebuildPlanReply {
     pub destroyed: Vec<Uuid>,
     /// The pool's stores have the newest format, or are getting it. Since version 23.
     pub is_upgraded: bool,
+    /// They are still getting it, so no client relies on the reach of files yet. Since version 26.
+    pub is_upgrading: bool,
 }
 
 /// Tells that a target has all it missed, and all that it is to have.

@@ -57,9 +57,10 @@ impl MapService {
             cell: number(&cont.props, co::EC_CELL_SZ),
         });
         let props = self.db.props();
-        let is_upgraded = number(&props, po::GLOBAL_VERSION) >= POOL_VERSION
-            || number(&props, po::UPGRADE_STATUS) != UpgradeStatus::NotStarted as u64;
-        Ok(RebuildPlanReply { containers: containers.collect(), destroyed, is_upgraded })
+        let is_newest = number(&props, po::GLOBAL_VERSION) >= POOL_VERSION;
+        let is_upgrading = !is_newest && number(&props, po::UPGRADE_STATUS) != UpgradeStatus::NotStarted as u64;
+        let is_upgraded = is_newest || is_upgrading;
+        Ok(RebuildPlanReply { containers: containers.collect(), destroyed, is_upgraded, is_upgrading })
     }
 
     /// The target of a report that still counts.

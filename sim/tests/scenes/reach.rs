@@ -6,6 +6,7 @@ use daos_client::{Array, Object, UserMemory, View};
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::Layout;
+use daos_common::pool_map::Wanted;
 use daos_common::props::POOL_VERSION;
 use daos_common::{ObjectId, Result};
 use daos_sim::client::Client;
@@ -45,6 +46,10 @@ impl File {
     async fn write_far(&self) -> Result<u64> {
         let layout = self.array.object().layout()?;
         let chunk = (20..).find(|chunk| rank_of_chunk(&layout, *chunk) != HOME_RANK).expect("a chunk");
+        self.write_chunk(chunk).await
+    }
+
+    async fn write_chunk(&self, chunk: u64) -> Result<u64> {
         let (mut byte, ranges) = ([7], [Range { index: chunk * CHUNK_BYTES, cells: 1 }]);
         // SAFETY: `byte` outlives the operation, which is awaited here.
         let memory = unsafe { UserMemory::new([(byte.as_mut_ptr(), 1)]) };
@@ -115,6 +120,33 @@ fn an_upgrade_waits_for_home() {
         world.keep_down(HOME_RANK, false);
         world.sleep(Duration::from_secs(15)).await;
         assert_eq!((version().await, file.client.is_unclean().await), (Some(POOL_VERSION), Ok(true)));
+        file.client.set_healthy().await?;
+        assert_eq!(File::open(world, 1).await?.size().await, Ok(size));
+        Ok(())
+    });
+}
+
+/// Aim: while an upgrade waits for home, another rank of the file is reintegrated. The upgrade still has its shard registered.
+#[test]
+fn an_upgrade_holds_up_no_reintegration() {
+    play(async |world| {
+        world.create_old_pool("tank", RANKS, RANKS).await?;
+        let file = File::open(world, 0).await?;
+        let layout = file.array.object().layout()?;
+        let chunk_on = |rank| (20..).find(|chunk| rank_of_chunk(&layout, *chunk) == rank).expect("a chunk");
+        let size = file.write_chunk(chunk_on(2)).await?.max(file.write_chunk(chunk_on(3)).await?);
+        let want = async |rank, wanted| {
+            assert!(world.want("tank", rank, wanted).await);
+            world.sleep(Duration::from_secs(20)).await;
+        };
+        want(3, Wanted::Excluded).await;
+        want(HOME_RANK, Wanted::Excluded).await;
+        assert!(world.upgrade("tank").await);
+        want(3, Wanted::In).await;
+        let pool = file.client.container.pool().query(&file.client.context, false, Vec::new()).await?;
+        assert_eq!(pool.map.ranks_in_service().count() as u32, RANKS - 1);
+        want(HOME_RANK, Wanted::In).await;
+        assert_eq!(world.query_pool("tank").await.map(|pool| u64::from(pool.pool_layout_ver)), Some(POOL_VERSION));
         file.client.set_healthy().await?;
         assert_eq!(File::open(world, 1).await?.size().await, Ok(size));
         Ok(())

@@ -273,8 +273,11 @@ impl Rebuilding<'_> {
         let plan: RebuildPlanReply = self.target.service.get()?.rebuild_plan(pool, pull).await?;
         if plan.is_upgraded {
             upgrade::begin(self.target, self.shard).await?;
-            if self.own.state == ComponentState::Up && !self.shard.store()?.vos.is_upgraded()? {
-                upgrade::register(self.target, &Rc::downgrade(self.shard), Existing::Unprotected).await?;
+            // An upgrade that is under way waits for this target's registrations itself. Their homes may be out of service.
+            if self.own.state == ComponentState::Up && !plan.is_upgrading && !self.shard.store()?.vos.is_upgraded()? {
+                let registered =
+                    upgrade::register(self.target, &Rc::downgrade(self.shard), Existing::Unprotected).await;
+                registered.map_err(|error| error.at("it has missed the pool's upgrade"))?;
             }
         }
         if self.own.state == ComponentState::Up {
