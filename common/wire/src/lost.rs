@@ -25,4 +25,6 @@ pub struct ContLossesReply {
     pub epochs: Vec<Epoch>,
     /// A recovery is pending that will record another.
     pub is_pending: bool,
+    /// An epoch some seconds after the last loss that was accepted or recorded, even if release 0.3 has forgotten it. Since version 26.
+    pub all_before: Option<Epoch>,
 }

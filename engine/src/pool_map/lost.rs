@@ -81,7 +81,9 @@ impl MapService {
         let awaits_rebuild = |it: &Container| map.exceeds_factor(it.spread().level, it.factor(), 0, |_| true);
         let is_early = state.lost.knows(cont) && state.conts.get(&cont).is_some_and(awaits_rebuild);
         let is_pending = is_early || self.may_lose_data(&map, cont)?;
-        Ok(ContLossesReply { epochs: state.lost.epochs(cont).collect(), is_pending })
+        // The newest range of object numbers was taken from the clock, and rounded up.
+        let all_before = state.lost.knows(cont).then(|| state.lost.next_oid(cont, 0));
+        Ok(ContLossesReply { epochs: state.lost.epochs(cont).collect(), is_pending, all_before })
     }
 
     /// Drops the loss records of a container, if it has any. The epoch of the newest stays, for backups.

@@ -99,8 +99,9 @@ async fn send(
 ) -> Result<Summary> {
     let snapshots = Ledger::load(context, container).await?.snapshots(context, container).await?;
     let (between, mut begin) = select(container, &snapshots, selection)?;
+    let lost_at = last_loss::last_loss(context, container).await?;
     if begin.base.is_some() {
-        last_loss::check_source(context, container, between.since).await?;
+        last_loss::check_source(lost_at, between.since)?;
     }
     count_objects(context, container, between, &mut begin).await?;
     let (name, objects_total) = (begin.snapshot.name.clone(), begin.objects);
@@ -109,6 +110,9 @@ async fn send(
         Selection::Snapshot { append: true, .. } => append(out, begin)?,
         _ => (Writer::begin(out, begin.clone())?, begin.from),
     };
+    if from != Position::Start {
+        last_loss::check_source(lost_at, between.until)?;
+    }
     let batch = Batch::default();
     let mut sender = Sender { context, container, between, writer, batch, data: Vec::new(), objects_total, report };
     match &from {
@@ -121,6 +125,10 @@ async fn send(
     }
     for (name, value) in metadata::attributes(context, container).await? {
         sender.writer.write(&Frame::Attribute { name, value }, &[])?;
+    }
+    // Before the last frame, without which no receiver accepts the stream.
+    if last_loss::last_loss(context, container).await? != lost_at {
+        return Err(Der::DATA_LOSS.err("it has lost data while it was sent; send a whole stream of a new snapshot"));
     }
     sender.writer.write(&Frame::End, &[])?;
     let progress = Progress { objects: objects_total, objects_total, bytes: sender.writer.bytes() };
