@@ -179,13 +179,26 @@ impl TimesWriter {
         rows.sort_unstable();
         let of_dkeys = rows.chunk_by(|one, other| one.0.0 == other.0.0);
         let updates = of_dkeys.flat_map(|rows| rows.chunks(UPDATE_ROWS)).map(async |rows| {
-            let (mut iods, mut memory) = (Iods::new(), Vec::new());
+            let dkey = &rows[0].0.0[..];
+            let mut iods = Iods::new();
+            let mut memory = Vec::new();
+            let mut removed = Vec::new();
             for ((_, akey), row) in rows {
-                let bytes = row.as_ref().map_or(&[][..], |row| row);
-                iods.push(single(akey, bytes.len()));
-                memory.push(UserMemory::of_bytes(bytes));
+                if let Some(row) = row {
+                    iods.push(single(akey, ROW_BYTES));
+                    memory.push(UserMemory::of_bytes(row));
+                } else {
+                    removed.push(akey.clone());
+                }
             }
-            self.table.update(context, View::Newest, 0, rows[0].0.0[..].into(), iods, &memory).await
+            // An akey whose value alone is punched stays for good.
+            if !removed.is_empty() {
+                self.table.punch_akeys(context, View::Newest, 0, dkey.to_vec(), removed).await?;
+            }
+            if iods.is_empty() {
+                return Ok(());
+            }
+            self.table.update(context, View::Newest, 0, dkey.into(), iods, &memory).await
         });
         // All end before the first error is told: they use the memory of `rows`.
         stream::iter(updates).buffer_unordered(CONCURRENT_SHARDS).fold(Ok(()), async |all, one| all.and(one)).await

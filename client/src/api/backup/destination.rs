@@ -216,13 +216,24 @@ impl<'a> Destination<'a> {
         }
     }
 
+    /// Sets the quotas among the `chosen` properties. It comes before the data, which may need them.
+    ///
+    /// # Errors
+    /// As [`metadata::update_props`].
+    pub(super) async fn take_quotas(&self, chosen: &[Prop]) -> Result<()> {
+        let quotas: Vec<Prop> = chosen.iter().filter(|prop| metadata::QUOTAS.contains(&prop.number)).cloned().collect();
+        if quotas.is_empty() { Ok(()) } else { metadata::update_props(self.context, &self.container, quotas, 0).await }
+    }
+
     /// After the last checkpoint: takes the stream's properties, but for those that were changed here. `chosen` are taken in any case.
     ///
     /// # Errors
     /// As [`metadata::update_props`].
     pub(super) async fn take_props(&mut self, begin: &Begin, chosen: &[Prop]) -> Result<()> {
         let (context, container) = (self.context, &self.container);
-        let copied = metadata::copied_props(&begin.props, &self.ledger.overrides)?;
+        let mut copied = metadata::copied_props(&begin.props, &self.ledger.overrides)?;
+        // They were set when they were chosen, and may have been changed since.
+        copied.retain(|prop| !metadata::QUOTAS.contains(&prop.number));
         let has_key = |format: &Prop| {
             let format = DataFormat::parse(props::text(std::slice::from_ref(format), co::DATA_FORMAT));
             format

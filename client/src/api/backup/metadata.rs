@@ -20,6 +20,9 @@ const ATTRIBUTES_AT_ONCE: usize = 16;
 /// How often attributes are read again when one goes meanwhile.
 const ATTEMPTS_MAX: usize = 8;
 
+/// The properties that no stream brings, and that the destination may change between two.
+pub(super) const QUOTAS: [u32; 2] = [co::QUOTA_BYTES, co::QUOTA_OBJECTS];
+
 /// Values by name.
 pub(super) type Attributes = BTreeMap<String, Vec<u8>>;
 

@@ -237,6 +237,7 @@ impl Receiver<'_> {
             }
             None => self.start().await.map(|()| Position::Start)?,
         };
+        self.destination.take_quotas(&self.options.overrides).await?;
         let attributes = self.read_frames(arrived).await?;
         if self.destination.checkpoint().is_none_or(|checkpoint| checkpoint.position != Position::End) {
             self.stage = Stage::Writing;

@@ -71,3 +71,19 @@ fn a_copy_stays_readable() {
     (2..=4).for_each(|stream| receive(stream, &[2], 2));
     receive(5, &[2, 3], 3);
 }
+
+/// Aim: a quota that came with `--properties` can be changed, and later streams leave it so.
+#[test]
+fn a_changed_quota_stays() {
+    let site = Site::start(1);
+    let quota = || site.run("daos container get-prop dev copy quota_objects");
+    site.run("daos container create dev live");
+    (0..3).for_each(|number| send(&site, "live", number));
+    site.run("daos container receive dev copy --input s0 --properties quota_objects:111");
+    assert!(quota().contains("111"));
+    site.run("daos container set-prop dev copy quota_objects:222");
+    site.run("daos container receive dev copy --input s1");
+    assert!(quota().contains("222"));
+    site.run("daos container receive dev copy --input s2 --properties quota_objects:333");
+    assert!(quota().contains("333"));
+}
