@@ -9,9 +9,10 @@ use daos_common::head::{CELLS_AKEY, FIRST_DKEY, MOVED_DKEY};
 use daos_common::lost::data_loss;
 use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, Iod, Result, UnitOid};
-use daos_failpoints::planted::{self, Bug};
-use daos_vos::{Between, GET_DKEY, GET_MAX, GET_RECX, Question, VosCont};
+use daos_vos::{GET_DKEY, GET_MAX, GET_RECX, VosCont};
 use daos_wire::object::ObjQueryKeyReply;
+use daos_wire::place::MAY_PROMOTE;
+use daos_wire::refusal::Refusal;
 use daos_wire::tx::{TxPart, TxWrite};
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,43 +34,11 @@ pub(crate) struct Files<'a> {
 }
 
 impl Files<'_> {
-    /// Whether a head has moved by an epoch. One that may have been lost has, unless it was written: its file may be in the body.
-    pub(crate) fn has_moved(&self, head: UnitOid, epoch: Epoch) -> Result<bool> {
-        if self.shard.map.predates_loss(self.cont, head.oid) && self.was_unwritten(head, epoch)? {
-            return Ok(true);
-        }
-        self.vos.has_dkey(head, epoch, &MOVED_DKEY)
-    }
-
-    /// Whether a head may have had no write by an epoch. Where that isn't known, its file was empty, and so was the body.
-    #[cold]
-    fn was_unwritten(&self, head: UnitOid, epoch: Epoch) -> Result<bool> {
-        if self.vos.snapshot_times(head, Epoch::MAX)?.written == 0 {
-            return Ok(true);
-        }
-        // Past times are stored only for snapshots. At other epochs the versions tell.
-        if self.vos.snapshot_times(head, epoch)?.written > 0 || self.vos.times_at(head, epoch)?.0 > 0 {
-            return Ok(false);
-        }
-        // Aggregation leaves no version of an empty file. An unwritten head takes only the marker or a punch, so one that has had neither
-        // holds its file, and a reader that was sent to the body would go on to write there.
-        let since = Between { since: epoch, until: Epoch::MAX };
-        self.vos.is_overwritten(head, since, &MOVED_DKEY, Question::Exists)
-    }
-
-    /// # Errors
-    /// `TGT_RETRY`: the head has moved.
-    pub(crate) fn check_in_head(&self, head: UnitOid, epoch: Epoch) -> Result<()> {
-        if self.has_moved(head, epoch)? {
-            Err(Der::TGT_RETRY.err("the file has moved out of its head"))
-        } else {
-            Ok(())
-        }
-    }
-
     /// How far a file may reach, by a shard of its home. Registrations may have been lost, or be yet to come from a returning target.
+    /// Nothing registers at a head, so there it tells only whether the file predates a loss.
     pub(crate) fn reach(&self, home: UnitOid) -> Result<Reach> {
-        let is_unknown = self.shard.map.is_reintegrating() || self.shard.map.predates_loss(self.cont, home.oid);
+        let may_come = self.shard.map.is_reintegrating() && !home.oid.is_head();
+        let is_unknown = may_come || self.shard.map.predates_loss(self.cont, home.oid);
         if is_unknown { Ok(Reach::All) } else { self.vos.reach(home) }
     }
 
@@ -81,7 +50,7 @@ impl Files<'_> {
     /// Checks the [`LAYOUT_CONDITIONS`] of an update, or of a punch, which has no descriptors. Nobody else holds its locks.
     ///
     /// # Errors
-    /// `TGT_RETRY`: the file is elsewhere; `UPDATE_AGAIN`: it doesn't end there; `TX_BUSY`: it is being moved; `DATA_LOSS`.
+    /// A [`Refusal`]; `TX_BUSY`: the file is being promoted; `DATA_LOSS`.
     #[inline]
     pub(crate) fn check(&self, oid: UnitOid, flags: u64, iods: &[Iod]) -> Result<()> {
         if flags & LAYOUT_CONDITIONS == 0 { Ok(()) } else { self.check_each(oid, flags, iods) }
@@ -93,7 +62,7 @@ impl Files<'_> {
         {
             return Err(data_loss(oid.oid.file()));
         }
-        if flags & IN_HEAD != 0 && !planted::is(Bug::MovedHeadWritten) {
+        if flags & IN_HEAD != 0 {
             self.check_in_head(oid, Epoch::MAX)?;
             if !iods.is_empty() && self.dtx.files.moving.get(oid).is_some_and(|until| self.target.runtime.now() < until)
             {
@@ -101,17 +70,18 @@ impl Files<'_> {
             }
         }
         let allowed = Reach::allowed_by(flags);
-        if allowed != Reach::All && self.reach(oid)? > allowed && !planted::is(Bug::ReachNotChecked) {
-            return Err(Der::TGT_RETRY.err("the file has further redundancy groups"));
+        if allowed != Reach::All && self.reach(oid)? > allowed {
+            return Err(Refusal::BeyondReach.into());
         }
-        if flags & AT_END != 0 && !planted::is(Bug::EndNotChecked) {
+        if flags & AT_END != 0 {
             let ObjQueryKeyReply { dkey, recx, .. } = self.end(oid, Epoch::MAX)?;
             let start = iods.first().and_then(|iod| iod.recxs.first()).map(|first| first.idx);
             if dkey.is_some_and(|dkey| dkey != FIRST_DKEY) || start != Some(recx.map_or(0, |last| last.idx + last.nr)) {
-                return Err(Der::UPDATE_AGAIN.err("the file doesn't end where the append begins"));
+                return Err(Refusal::NotAtEnd.into());
             }
         }
-        Ok(())
+        // Last, so that an update which is refused anyway uses none of the allowance.
+        if flags & MAY_PROMOTE != 0 && oid.oid.is_head() { self.check_head_space(oid, iods) } else { Ok(()) }
     }
 
     /// As [`Files::check`], of all writes of a part.
@@ -121,7 +91,12 @@ impl Files<'_> {
     pub(crate) fn check_part(&self, part: &TxPart) -> Result<()> {
         part.writes.iter().try_for_each(|write| match write {
             TxWrite::Update { oid, flags, iods, .. } => self.check(*oid, *flags, iods),
-            TxWrite::Punch { oid, flags, .. } => self.check(*oid, *flags, &[]),
+            TxWrite::Punch { oid, dkeys, flags, .. } => {
+                if dkeys.is_empty() {
+                    self.forget_registration(*oid, &part.writes);
+                }
+                self.check(*oid, *flags, &[])
+            }
             _ => Ok(()),
         })
     }

@@ -2,5 +2,6 @@
 
 pub(crate) mod conditions;
 pub(crate) mod crowding;
+mod place;
 pub(crate) mod registration;
 pub(crate) mod unlink;

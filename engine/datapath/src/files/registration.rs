@@ -1,6 +1,6 @@
 //! Registers the groups of a file at its home (`daos_common::reach`).
 //!
-//! A shard that has no dkey registers before it gets one. That is no transaction: it is idempotent, and counts only when every shard of
+//! A new or punched shard registers before it gets a dkey. That is no transaction: it is idempotent, and counts only when every shard of
 //! home that takes writes has it, by one pool map. It waits for their locks, so a removal either sees it or makes it fail.
 //!
 //! Cost: for the first write to each further group of a file, one RPC to each shard of home.
@@ -56,7 +56,7 @@ impl Files<'_> {
     /// `INPROGRESS`: the grant is from a pool service of an older version, and is asked for anew.
     #[inline]
     pub(crate) fn unregistered(&self, grant: &Grant, oid: UnitOid, flags: u64) -> Result<Option<Unregistered>> {
-        if !may_need_registration(oid) || self.vos.has_dkey_records(oid)? {
+        if !may_need_registration(oid) || self.vos.is_in_use(oid)? {
             return Ok(None);
         }
         if self.shard.store()?.vos.format() < Format::V9 && !grant.layout.is_some_and(|it| it.is_upgraded) {
@@ -98,6 +98,23 @@ impl Files<'_> {
             }
         }
         Ok(all)
+    }
+
+    /// Has a shard that is about to be punched register again, since home is punched too. Not if other `writes` of the same transaction
+    /// need the registration: its next attempt would wait for a new one, and so on.
+    pub(crate) fn forget_registration(&self, oid: UnitOid, writes: &[TxWrite]) {
+        let table = &self.dtx.files.registered;
+        let needs_it = |write: &TxWrite| match write {
+            TxWrite::Update { oid: other, .. } => *other == oid,
+            TxWrite::Punch { oid: other, dkeys, .. } => *other == oid && !dkeys.is_empty(),
+            _ => false,
+        };
+        if may_need_registration(oid)
+            && matches!(table.get(oid), Some(Registered::Done(_)))
+            && !writes.iter().any(needs_it)
+        {
+            table.remove(oid);
+        }
     }
 
     /// Registers a shard. The caller holds no locks.
@@ -176,7 +193,7 @@ impl Home<'_> {
             Der::INPROGRESS.err(format!("object {}: the group of its first chunk can't be reached: {why}", oid.oid))
         };
         if !layout.can_read(home) {
-            return Err(away(&"too few of its targets are in service"));
+            return Err(away(&"too few of its targets are in service; reintegrate them, or set the container healthy"));
         }
         let ask = async |place: &ShardPlace| {
             let body = wire::encode(&ObjRegisterRequest { oid: UnitOid { shard: place.shard, ..oid }, ..request })?;

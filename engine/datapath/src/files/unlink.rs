@@ -7,6 +7,7 @@ use super::conditions::Files;
 use daos_common::{Epoch, ObjectId, Result, UnitOid, flags, head};
 use daos_wire as wire;
 use daos_wire::direct::encode_parts;
+use daos_wire::place::Place;
 use daos_wire::tx::{Peek, Precondition, ReadScope, TxPart, TxPartPlace, TxRead, TxWrite, Unlink, split_parts};
 
 impl Files<'_> {
@@ -59,6 +60,6 @@ impl Files<'_> {
         let Some(head) = file.and_then(head::of).filter(|head| head::is_beside(*head, oid.oid)) else {
             return Ok(None);
         };
-        Ok((!self.has_moved(UnitOid { oid: head, ..*oid }, Epoch::MAX)?).then_some((inode, head)))
+        Ok((self.place(UnitOid { oid: head, ..*oid }, Epoch::MAX)? == Place::Head).then_some((inode, head)))
     }
 }

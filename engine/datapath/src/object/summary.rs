@@ -6,6 +6,7 @@ use super::query;
 use super::session::Session;
 use crate::io::reply::decode;
 use crate::shard::leases::Access;
+use crate::shard::lost::LostShard;
 use crate::xstream::state::Target;
 use daos_common::head::{self, CELLS_AKEY, FIRST_DKEY};
 use daos_common::{Der, Epoch, Recx, Result, UnitOid, flags};
@@ -15,6 +16,8 @@ use daos_wire as wire;
 use daos_wire::object::{
     ObjFetchRequest, ObjHeader, ObjQueryKeyRequest, ObjQueryManyReply, ObjQueryManyRequest, Summary,
 };
+use daos_wire::place::Place;
+use daos_wire::refusal::Refusal;
 use daos_wire::tx::Peek;
 use std::rc::Rc;
 
@@ -47,7 +50,7 @@ pub(super) fn beside(
 
 /// Of the array in a shard, as it is now.
 pub(super) fn of_shard(target: &Rc<Target>, session: &Session, oid: UnitOid) -> Result<Summary> {
-    if session.shard.map.has_losses() || session.dtx.locks.blocks_read(oid, None, Epoch::MAX) {
+    if is_frozen_or_lost(session, oid)? || session.dtx.locks.blocks_read(oid, None, Epoch::MAX) {
         return Ok(Summary::Untold);
     }
     let leases = &session.shard.leases;
@@ -57,8 +60,12 @@ pub(super) fn of_shard(target: &Rc<Target>, session: &Session, oid: UnitOid) -> 
         return Ok(Summary::Untold);
     }
     let (files, mut count) = (session.files(target), Count::default());
-    if oid.oid.is_head() && files.has_moved(oid, Epoch::MAX)? {
-        return Ok(Summary::Moved);
+    if oid.oid.is_head() {
+        match files.place(oid, Epoch::MAX)? {
+            Place::Head => {}
+            Place::Unrecorded => return Ok(Summary::Untold),
+            Place::Body => return Ok(Summary::Moved),
+        }
     }
     if !session.cont.count_records(oid, Epoch::MAX, CELLS_AKEY, &mut count, COUNT_STEPS)? {
         return Ok(Summary::Untold);
@@ -66,6 +73,15 @@ pub(super) fn of_shard(target: &Rc<Target>, session: &Session, oid: UnitOid) -> 
     let mut found = files.end(oid, Epoch::MAX)?;
     (found.records, found.reach) = (count.records, Some(files.reach(oid)?));
     Ok(Summary::Found(found.into()))
+}
+
+/// Whether a key query of a shard would wait or fail. Losses of other groups and containers don't matter.
+fn is_frozen_or_lost(session: &Session, oid: UnitOid) -> Result<bool> {
+    let map = &session.shard.map;
+    let cont = session.grant.cont;
+    Ok(map.has_losses()
+        && (map.check_usable(cont, std::iter::once(oid)).is_err()
+            || LostShard::at(map, cont, &session.cont, oid, Epoch::MAX)?.is_some()))
 }
 
 /// The head of the file whose directory entry a fetch reads, if it is here.
@@ -93,7 +109,8 @@ pub(super) async fn query_many(target: &Rc<Target>, incoming: &Incoming) -> Resu
         request.header = ObjHeader { oid, flags, ..request.header };
         summaries.push(match query::answer(target, &request).await {
             Ok(found) => Summary::Found(found.into()),
-            Err(error) if error.code() == Der::TGT_RETRY => Summary::Moved,
+            Err(error) if Refusal::Promoted.matches(&error) => Summary::Moved,
+            Err(error) if Refusal::Unrecorded.matches(&error) => Summary::Untold,
             Err(error) if summaries.is_empty() => return Err(error),
             Err(_) => break,
         });

@@ -188,7 +188,9 @@ pub async fn punch(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> 
             if let Some(lost) = session.lost(request.header.epoch)? {
                 lost.check_punch(request.header.flags, &request.dkeys, &request.akeys)?;
             }
-            if !request.dkeys.is_empty() {
+            if request.dkeys.is_empty() {
+                session.files(target).forget_registration(session.oid, &[]);
+            } else {
                 session.require_registered(target, &request.header)?;
             }
             session.files(target).check(session.oid, request.header.flags, &[])?;

@@ -15,6 +15,8 @@ pub(crate) struct Hints {
     pub(crate) registered: Table<Registered>,
     /// Directories, and how many more heads fit beside them.
     pub(crate) vacancies: Table<Vacancies>,
+    /// Families of heads, and how much more they may store.
+    pub(crate) allowances: Table<Allowance>,
     /// Heads that take no updates until then, so that their move gets through.
     pub(crate) moving: Table<Instant>,
 }
@@ -31,6 +33,14 @@ pub(crate) enum Registered {
 pub(crate) struct Vacancies {
     pub(crate) left: usize,
     pub(crate) counted_at: Instant,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Allowance {
+    /// Bytes that may be written before the family is measured.
+    Left(u64),
+    /// It was found above its budget at this time.
+    UsedUp(Instant),
 }
 
 /// A bounded map that may forget.

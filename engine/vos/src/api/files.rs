@@ -57,9 +57,19 @@ impl VosCont {
             let mut tx = Tx::begin(state, Room::Cleanup)?;
             let mut object = self.cont.ensure_object(&mut tx, oid)?;
             require(!unless_punched || object.punches.is_empty(), "file")?;
-            if !object.registrations(&tx)?.iter().any(|(known, from)| *known >= reach && from.0 <= since) {
+            // Aggregation drops a punched object with the registrations from before its punch, so those don't count.
+            let life = object.punches.newest_epoch(&tx, Hlc(since))?..=Hlc(since);
+            let known = object.registrations(&tx)?;
+            if !known.iter().any(|(known, from)| *known >= reach && life.contains(from)) {
+                let epochs = known.iter().filter(|(known, _)| *known == reach).map(|(_, from)| *from);
+                // Snapshots need the first, and the present the last.
+                let first = epochs.clone().fold(Hlc(since), Hlc::min);
+                let last = epochs.fold(Hlc(since), Hlc::max);
                 object.marks(kind).remove_some(&mut tx, Hlc::MIN..=Hlc::MAX)?;
-                object.add_mark(&mut tx, kind, Hlc(since))?;
+                object.add_mark(&mut tx, kind, first)?;
+                if object.punches.newest_epoch(&tx, last)? > first {
+                    object.add_mark(&mut tx, kind, last)?;
+                }
             }
             tx.touch(oid, None);
             times::note_resync(&mut tx, &mut object, Hlc(changed.max(since)))?;
@@ -90,7 +100,20 @@ impl VosCont {
         })
     }
 
-    /// The number of such records, or `limit` if that is less.
+    /// Whether a shard has such a record, and was written after its last punch.
+    ///
+    /// # Errors
+    /// `DF_INVAL`.
+    pub fn is_in_use(&self, oid: UnitOid) -> Result<bool> {
+        self.inner.read(&self.cont, |mem| match self.cont.cached_object(mem, oid)? {
+            Some(object) if !object.dkeys.is_empty() => {
+                Ok(object.punches.is_empty() || object.punches.newest_epoch(mem, Hlc::MAX)? < object.written)
+            }
+            _ => Ok(false),
+        })
+    }
+
+    /// The number of a shard's dkey records, or `limit` if that is less.
     ///
     /// # Errors
     /// `DF_INVAL`.
@@ -103,16 +126,16 @@ impl VosCont {
         })
     }
 
-    /// The number of shards, and of their heads, whose IDs have their high half in a range; `limit` if that is less.
+    /// The first `limit` shards, and heads, whose IDs have their high half in a range.
     ///
     /// # Errors
     /// `DF_INVAL`.
-    pub fn count_shards(&self, hi: RangeInclusive<u64>, limit: usize) -> Result<usize> {
+    pub fn shards_in(&self, hi: RangeInclusive<u64>, limit: usize) -> Result<Vec<UnitOid>> {
         self.inner.read(&self.cont, |mem| {
             let entries = self.cont.objects(mem)?.iter_from(mem, Bound::Included(Probe::exact([*hi.start(), 0, 0])))?;
             let inside =
                 entries.take_while(|entry| !entry.as_ref().is_ok_and(|it| !hi.contains(&it.oid.oid.file().hi)));
-            inside.take(limit).try_fold(0, |count, entry| entry.map(|_| count + 1))
+            inside.take(limit).map(|entry| entry.map(|it| it.oid)).collect()
         })
     }
 }

@@ -212,15 +212,16 @@ impl Object {
         if self.has_marks { self.marks(kind).floor(mem, epoch) } else { Ok(None) }
     }
 
-    /// The reaches that are registered at it, ascending, each with the epoch since which it holds.
+    /// The reaches that are registered at it, ascending, each with the epoch since which it holds. One that was registered again after a
+    /// punch is there twice: with its first epoch and its last.
     pub(crate) fn registrations(&self, mem: &impl Mem) -> Result<Vec<(Reach, Hlc)>> {
-        let kinds =
-            MarkKind::REACHES.into_iter().filter(|_| self.has_marks && self.oid.oid.type_byte() == TYPE_BYTE_ARRAY);
-        kinds
-            .filter_map(|(reach, kind)| {
-                self.mark_at(mem, kind, Hlc::MAX).map(|found| found.map(|since| (reach, since))).transpose()
-            })
-            .collect()
+        let mut all = Vec::new();
+        if self.has_marks && self.oid.oid.type_byte() == TYPE_BYTE_ARRAY {
+            for (reach, kind) in MarkKind::REACHES {
+                all.extend(self.marks(kind).list(mem, Hlc::MIN..=Hlc::MAX, 2)?.into_iter().map(|since| (reach, since)));
+            }
+        }
+        Ok(all)
     }
 
     #[cold]
