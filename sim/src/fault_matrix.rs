@@ -134,13 +134,15 @@ impl Case {
                 for deed in [Deed::Killed, Deed::PowerLost, Deed::OtherKilled, Deed::StandsStill, Deed::OutAndIn] {
                     let works = match fail_point {
                         FailPoint::Registered | FailPoint::HeadRead => &[Work::Files][..],
-                        _ if is_of_parity => &[Work::Updates, Work::Reads, Work::Merging, Work::Files, Work::Classic],
+                        FailPoint::CellsReconstructed | FailPoint::RowsRead => {
+                            &[Work::Updates, Work::Reads, Work::Merging, Work::Files, Work::Classic]
+                        }
                         _ => &[Work::Updates, Work::Reads, Work::Merging, Work::Files],
                     };
                     for &work in works {
                         let way = match fail_point {
                             FailPoint::ShardLeaves | FailPoint::ShardLeft | FailPoint::OffersMade => Way::Home,
-                            // Deltas take a group with all shards in service.
+                            // Column updates take a group with all shards in service.
                             FailPoint::OldDataRead | FailPoint::ParityRead => Way::Spares,
                             // Whoever comes home gets its own shard from the one that stood for it.
                             FailPoint::CellsReconstructed => {

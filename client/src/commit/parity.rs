@@ -4,19 +4,19 @@
 //! is read first, unless whole rows are written. So it is one more thing that the commit has read, and one that changes in
 //! between restarts it.
 //!
-//! A plain update has two ways around that read ([`Shortcuts`]). A small one sends a parity delta (`daos_wire::tx`). Any other that
-//! begins at record 0 is mostly the first of its dkey, and has the precondition that the dkey is absent. If the leader refuses either,
-//! the update is sent again the usual way.
+//! A plain update may have the precondition that its dkey is absent instead ([`super::plan`]).
+//!
+//! Missing parity counts as zeros. So the parity of rows that a punch leaves empty is punched too, and takes no space.
 //!
 //! Every shard of a group gets each such change: those of other columns without their data. So any whole shard knows the keys and
-//! single values, and in a classic container all records. A compact one has [column updates](super::column) in the place of deltas.
+//! single values, and in a classic container all records. A compact one also has [column updates](super::column).
 
+use super::plan::RestOfRows;
 use super::staging::{Draft, Update};
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, OPEN_SALVAGE, Object};
-use crate::object::route::is_all_in_service;
 use crate::object::route::{Route, group_of};
-use crate::object::split::Akeys;
+use crate::object::split::{Akeys, Fetched};
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use crate::tx::sets::{Change, Committing, Parity, Read, Write};
@@ -26,13 +26,15 @@ use daos_common::oclass::ObjectClass;
 
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, UnitOid, flags};
 use daos_erasure::{Cell, Columns, Ranges, Rows, Settled, Stripes};
-use daos_failpoints::planted::Bug;
-use daos_failpoints::{fail_point, planted};
-use daos_wire::tx::{Precondition, ReadScope, TxDeltaRequest, TxWrite, with_data};
+use daos_failpoints::fail_point;
+use daos_wire::tx::{Precondition, ReadScope, TxWrite, with_data};
 use smallvec::smallvec;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+
+/// A shorter run of empty rows between others isn't worth an extent of its own.
+const PUNCHED_MIN_BYTES: u64 = 1024;
 
 /// What the writes do to one array, in order.
 struct Array<'a> {
@@ -58,58 +60,40 @@ struct Reads {
     epoch: Epoch,
     version: u32,
     reads: Vec<Read>,
-    shortcuts: Shortcuts,
-    /// Nothing was read, since the parity is a delta.
-    delta: Option<Stripes>,
+    rest: RestOfRows,
 }
 
-/// What may stand in for reading the rest of the rows.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Shortcuts {
-    /// A parity delta.
-    pub(crate) delta: bool,
-    /// The precondition that the dkey is absent.
-    pub(crate) absent: bool,
-    /// The same wherever the update begins: the array was just found not to exist.
-    pub(crate) is_new: bool,
-}
-
-/// Whether a commit is one that parity deltas are for: a small update of one array, whose group is all in service and doesn't move.
-pub(crate) fn suits_delta(container: &Container, work: &Committing) -> bool {
-    let [Write { oid, route, change: Change::Update { iods, .. } }] = &work.writes[..] else { return false };
-    let (Some(stripes), [iod @ Iod { kind: IodKind::Array, size: 1.., .. }]) = (container.stripes(*oid), &iods[..])
-    else {
-        return false;
-    };
-    !container.is_compact()
-        && iod.data_bytes().is_ok_and(|bytes| bytes <= TxDeltaRequest::BYTES_MAX)
-        && iod.recxs.iter().flat_map(|recx| stripes.cells(*recx)).nth(TxDeltaRequest::CELLS_MAX).is_none()
-        && is_all_in_service(&work.layouts[oid], *route)
+/// What was read of the rest of some rows.
+#[derive(Default)]
+struct Stored {
+    /// That of the cells, one behind the other; holes are zeros.
+    data: Vec<u8>,
+    /// The records that exist.
+    present: Vec<Recx>,
 }
 
 /// Adds the parity of what is to be committed, and what it took to read for that.
 ///
 /// # Errors
 /// `TX_RESTART`: the pool map has changed since the first read, or the epoch's state is no longer kept; as [`Object::fetch`].
-pub(crate) async fn complete(
+pub(super) async fn complete(
     context: &Rc<Context>,
     container: &Arc<Container>,
     work: &mut Committing,
-    shortcuts: Shortcuts,
+    rest: RestOfRows,
 ) -> Result<()> {
     let is_coded = |write: &Write| ObjectClass::from_id(write.oid.class()).is_ok_and(ObjectClass::is_erasure);
-    if !work.writes.iter().any(is_coded) || planted::is(Bug::ParityNotUpdated) {
+    if !work.writes.iter().any(is_coded) {
         return Ok(());
     }
     let memory: Vec<UserMemory> = work.writes.iter().map(|write| write.change.memory()).collect();
-    let shortcuts = Shortcuts { delta: shortcuts.delta && suits_delta(container, work), ..shortcuts };
-    let mut reads =
-        Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new(), shortcuts, delta: None };
+    let mut reads = Reads { epoch: work.read_epoch, version: work.read_version, reads: Vec::new(), rest };
     let mut parity = Vec::new();
     for array in arrays(container, work)? {
         Box::pin(array.parity(context, &memory, &mut reads, &mut parity)).await?;
     }
-    (work.parity, work.delta) = (parity, reads.delta);
+    assert!(work.parity.is_empty(), "parity is made once for each attempt");
+    work.parity = parity;
     work.reads.extend(reads.reads);
     (work.read_epoch, work.read_version) = (reads.epoch, reads.version);
     Ok(())
@@ -220,25 +204,58 @@ impl Array<'_> {
         if size == 0 {
             return Ok(());
         }
-        let is_alone = self.is_new || planted::is(Bug::RestOfStripeForgotten);
-        let mut missing = if is_alone { Vec::new() } else { self.missing(stripes, &rows) };
-        if reads.shortcuts.delta && !missing.is_empty() {
-            reads.delta = Some(stripes);
-            missing.clear();
-        }
-        if reads.shortcuts.absent
-            && !missing.is_empty()
-            && self.puts.iter().any(|put| (put.recx.idx == 0 || reads.shortcuts.is_new) && put.data.is_some())
-        {
+        let mut missing = if self.is_new { Vec::new() } else { self.missing(stripes, &rows) };
+        if reads.rest == RestOfRows::Absent && !missing.is_empty() {
             let scope = ReadScope::Presumed { dkey: self.dkey.into(), precondition: Precondition::Absent };
             reads.reads.push(Read { oid: self.object.oid(), route: self.route, scope });
             missing.clear();
         }
-        let old = if missing.is_empty() { Vec::new() } else { self.stored(context, size, &missing, reads).await? };
-        let (mut columns, mut old) = (Columns::new(stripes, &rows, size), &old[..]);
-        for cell in &missing {
-            columns.put(cell, old.split_off(..(cell.recx.nr * size) as usize).unwrap_or_default().into())?;
+        let stored =
+            if missing.is_empty() { Stored::default() } else { self.stored(context, size, &missing, reads).await? };
+        let mut rows = rows;
+        if self.puts.iter().any(|put| put.data.is_none()) {
+            let empty = self.empty_rows(stripes, &rows, &stored.present, size);
+            if !empty.is_empty() {
+                add(self.iod(0, empty.recxs()), vec![Rows::default(); stripes.parity() as usize]);
+                rows = ranges_of(rows.recxs().into_iter().flat_map(|some| empty.gaps(some)));
+            }
+            if rows.is_empty() {
+                return Ok(());
+            }
         }
+        let mut columns = Columns::new(stripes, &rows, size);
+        let mut old = &stored.data[..];
+        for cell in &missing {
+            let data = old.split_off(..(cell.recx.nr * size) as usize).expect("each missing cell was read");
+            for part in rows.inside(Recx { idx: cell.row, nr: cell.recx.nr }) {
+                let skipped = part.idx - cell.row;
+                let kept = Cell { recx: Recx { idx: cell.recx.idx + skipped, nr: part.nr }, row: part.idx, ..*cell };
+                columns.put(&kept, data[(skipped * size) as usize..][..(part.nr * size) as usize].into())?;
+            }
+        }
+        self.put_new(stripes, &rows, size, memory, &mut columns)?;
+        add(self.iod(size, rows.recxs()), codec.parity(&columns.slices())?);
+        Ok(())
+    }
+
+    /// Those of the rows that hold nothing afterwards, given the `present` records that aren't overwritten.
+    fn empty_rows(&self, stripes: Stripes, rows: &Settled, present: &[Recx], size: u64) -> Settled {
+        let written = self.puts.iter().filter(|put| put.data.is_some()).map(|put| &put.recx);
+        let cells = written.chain(present).flat_map(|recx| stripes.cells(*recx));
+        let used = ranges_of(cells.map(|cell| Recx { idx: cell.row, nr: cell.recx.nr }));
+        let gaps = |some: Recx| used.gaps(some).filter(move |gap| *gap == some || gap.nr * size >= PUNCHED_MIN_BYTES);
+        ranges_of(rows.recxs().into_iter().flat_map(gaps))
+    }
+
+    /// Puts the writes over the old contents of the rows, in their order.
+    fn put_new<'m>(
+        &self,
+        stripes: Stripes,
+        rows: &Settled,
+        size: u64,
+        memory: &'m [UserMemory],
+        columns: &mut Columns<'m>,
+    ) -> Result<()> {
         for Put { recx, data } in &self.puts {
             match data {
                 Some((write, at)) => {
@@ -258,7 +275,6 @@ impl Array<'_> {
                 }
             }
         }
-        add(self.iod(size, rows.recxs()), codec.parity(&columns.slices())?);
         Ok(())
     }
 
@@ -281,22 +297,21 @@ impl Array<'_> {
     async fn stored_size(&self, context: &Rc<Context>, reads: &mut Reads) -> Result<u64> {
         let recxs: Vec<Recx> = self.puts.iter().map(|put| put.recx).collect();
         let akeys = Akeys { iods: smallvec![self.iod(0, recxs)], rooms: smallvec![0], data: UserMemory::default() };
-        self.read(context, akeys, Vec::new(), reads).await
+        Ok(self.read(context, akeys, Vec::new(), reads).await?.size)
     }
 
-    /// The data of cells, one behind the other; holes are zeros.
-    async fn stored(&self, context: &Rc<Context>, size: u64, cells: &[Cell], reads: &mut Reads) -> Result<Vec<u8>> {
+    async fn stored(&self, context: &Rc<Context>, size: u64, cells: &[Cell], reads: &mut Reads) -> Result<Stored> {
         let recxs: Vec<Recx> = cells.iter().map(|cell| cell.recx).collect();
         let mut old = vec![0; recxs.iter().map(|recx| recx.nr * size).sum::<u64>() as usize];
         let data = UserMemory::of_buffer(&mut old);
         let akeys = Akeys { iods: smallvec![self.iod(size, recxs.clone())], rooms: smallvec![data.len()], data };
-        self.read(context, akeys, recxs, reads).await?;
+        let present = self.read(context, akeys, recxs, reads).await?.present;
         fail_point!(RowsRead);
-        Ok(old)
+        Ok(Stored { data: old, present })
     }
 
-    /// Reads at the commit's epoch, which the first read gives, and takes note of it; the size of a record.
-    async fn read(&self, context: &Rc<Context>, akeys: Akeys, recxs: Vec<Recx>, reads: &mut Reads) -> Result<u64> {
+    /// Reads at the commit's epoch, which the first read gives, and takes note of it.
+    async fn read(&self, context: &Rc<Context>, akeys: Akeys, recxs: Vec<Recx>, reads: &mut Reads) -> Result<Fetched> {
         let version = self.object.container().pool.map_version();
         if reads.version != 0 && reads.version != version {
             return Err(Der::TX_RESTART.err("the pool map has changed since the transaction's first read"));
@@ -306,8 +321,14 @@ impl Array<'_> {
         (reads.epoch, reads.version) = (epoch, version);
         let scope = ReadScope::Akey { dkey: self.dkey.to_vec(), akey: self.akey.to_vec(), recxs };
         reads.reads.push(Read { oid: self.object.oid(), route: self.route, scope });
-        Ok(found.first().map_or(0, |found| found.size))
+        Ok(found.into_iter().next().unwrap_or_default())
     }
+}
+
+fn ranges_of(extents: impl Iterator<Item = Recx>) -> Settled {
+    let mut ranges = Ranges::default();
+    extents.for_each(|recx| ranges.add(recx.idx, recx.idx + recx.nr));
+    ranges.settle()
 }
 
 /// The part of a cell that is in an extent.

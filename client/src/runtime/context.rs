@@ -34,8 +34,6 @@ pub struct Context {
     silent: RefCell<FxHashMap<Rank, Instant>>,
     /// An engine has refused a transaction with preconditions: it is of an older version.
     pub(crate) lacks_preconditions: Cell<bool>,
-    /// An engine has shown that it doesn't know parity deltas.
-    pub(crate) lacks_deltas: Cell<bool>,
 }
 
 /// Peers resolved so far, valid for one version of the system's addresses.
@@ -87,7 +85,6 @@ impl Context {
             slots: Slots::new(),
             silent: RefCell::default(),
             lacks_preconditions: Cell::new(false),
-            lacks_deltas: Cell::new(false),
             system,
         }))
     }

@@ -6,7 +6,7 @@ use crate::runtime::memory::UserMemory;
 use daos_common::placement::Layout;
 use daos_common::reach::Reach;
 use daos_common::{Epoch, Iod, Iods, Key, ObjectId, flags};
-use daos_erasure::{Rows, Stripes};
+use daos_erasure::Rows;
 use daos_wire::tx::{Peeked, ReadScope};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
@@ -93,12 +93,6 @@ pub(crate) struct Committing {
     pub(crate) layouts: Layouts,
     /// Of the erasure-coded objects that are written ([`crate::commit::parity`]).
     pub(crate) parity: Vec<Parity>,
-    /// That parity is a delta, of an array with this layout.
-    pub(crate) delta: Option<Stripes>,
-    /// It is sent as a column update.
-    pub(crate) is_column_update: bool,
-    /// The column of the update that it is, or was before a failure.
-    pub(crate) column: Option<u32>,
     /// The files whose punches are among the writes.
     pub(crate) removals: Vec<Removal>,
     pub(crate) unlink: Option<daos_wire::tx::Unlink>,
@@ -109,6 +103,10 @@ pub(crate) struct Committing {
 }
 
 impl Committing {
+    pub(crate) fn has_preconditions(&self) -> bool {
+        self.reads.iter().any(|read| read.scope.is_presumed())
+    }
+
     /// That of changes to an object outside any transaction, which wait for locks.
     pub(crate) fn of_object(object: &Object, writes: Vec<Write>) -> Committing {
         Committing {

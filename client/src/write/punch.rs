@@ -2,7 +2,7 @@
 
 use super::head::Fit;
 use crate::commit::own_writes::OwnWrites;
-use crate::commit::send::change_replicas;
+use crate::commit::single::change_group;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::CONCURRENT_SHARDS;
@@ -225,7 +225,7 @@ impl Object {
         let reply = match self.call_shard(context, request, encode).await {
             Err(error) if error.code() == Der::AGAIN => {
                 let change = Change::Punch { dkeys: dkeys.to_vec(), akeys: akeys.to_vec(), flags };
-                return Box::pin(change_replicas(self, context, running, route, change)).await;
+                return Box::pin(change_group(self, context, running, route, change)).await;
             }
             reply => reply?,
         };

@@ -10,7 +10,7 @@ use super::framed::FramedUpdate;
 use super::head::Fit;
 use super::split::SplitUpdate;
 use crate::commit::own_writes::OwnWrites;
-use crate::commit::send::change_replicas;
+use crate::commit::single::change_group;
 use crate::object::flags::check_update_flags;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
@@ -135,7 +135,7 @@ impl Object {
         let (dkey, data) = (dkey.into(), Data::Borrowed(data));
         end(
             own,
-            Box::pin(change_replicas(self, context, running, route, Change::Update { dkey, flags, iods, data })).await,
+            Box::pin(change_group(self, context, running, route, Change::Update { dkey, flags, iods, data })).await,
         )
     }
 

@@ -49,6 +49,16 @@ impl Settled {
         self.all.iter().map(|(lo, hi)| Recx { idx: *lo, nr: hi - lo }).collect()
     }
 
+    /// The parts of an extent that are in one of them.
+    pub fn inside(&self, recx: Recx) -> impl Iterator<Item = Recx> {
+        let end = recx.idx + recx.nr;
+        let first = self.all.partition_point(|(_, hi)| *hi <= recx.idx);
+        self.all[first..].iter().take_while(move |(lo, _)| *lo < end).map(move |&(lo, hi)| {
+            let idx = lo.max(recx.idx);
+            Recx { idx, nr: hi.min(end) - idx }
+        })
+    }
+
     /// The parts of an extent that are in none of them.
     pub fn gaps(&self, recx: Recx) -> impl Iterator<Item = Recx> {
         let end = recx.idx + recx.nr;
@@ -80,6 +90,8 @@ mod tests {
             let settled = ranges.settle();
             let all = |recxs: Vec<Recx>| recxs.into_iter().flat_map(|it| it.idx..it.idx + it.nr).collect::<Vec<_>>();
             prop_assert!(all(settled.recxs()).iter().eq(&set));
+            let inside = all(settled.inside(Recx { idx, nr }).collect());
+            prop_assert!(inside.iter().eq(set.range(idx..idx + nr)));
             let outside: Vec<u64> = (idx..idx + nr).filter(|at| !set.contains(at)).collect();
             prop_assert_eq!(all(settled.gaps(Recx { idx, nr }).collect()), outside);
         }

@@ -54,7 +54,7 @@ pub enum FailPoint {
     AllPrepared,
     /// It has decided, and nobody has heard.
     Decided,
-    /// The leader of an update by parity deltas has read what it overwrites, and has prepared nobody.
+    /// The leader of a column update has read what it overwrites, and has prepared nobody.
     OldDataRead,
     /// A parity shard has added its stored parity to a delta, and hasn't locked it.
     ParityRead,

@@ -158,19 +158,19 @@ fn partial_stripes_cost_one_flush() {
     costs("EC_2P1G1", 100, [6, 4]);
 }
 
-/// Aim: in a classic container, new data in a column that isn't the leader's takes no message more; overwriting it takes two, for the old data.
+/// Aim: in a classic container, a partial stripe takes two more messages, to read the other column.
 #[test]
-fn only_overwrites_read_old_data() {
+fn classic_partial_stripes_are_read() {
     play_classic(3, "EC_2P1G1", async |scene| {
         for dkey in 0..3 {
             scene.set(dkey, CELL, 1).await;
         }
-        for (byte, messages) in [(2, 6), (3, 8)] {
+        for byte in [2, 3] {
             let before = scene.messages();
             for number in 0..100 {
                 scene.fill_at(&scene.client, CELL + 40 * number, 40, byte).await;
             }
-            assert!(scene.messages() - before <= messages * 100 + 10, "{}", scene.messages() - before);
+            assert!(scene.messages() - before <= 8 * 100 + 10, "{}", scene.messages() - before);
             scene.client.object.verify(&scene.client.context, 0).await.expect("right parity");
         }
     });
@@ -178,7 +178,7 @@ fn only_overwrites_read_old_data() {
 
 /// Aim: clients that write different columns of the same rows at once, at random, leave right parity on both parity shards.
 #[test]
-fn concurrent_deltas_add_up() {
+fn concurrent_classic_updates_add_up() {
     play_classic(4, "EC_2P2G1", write_two_columns);
 }
 
@@ -205,7 +205,7 @@ async fn write_two_columns(scene: &Scene) {
     assert_eq!(scene.bytes(0, 0, 2 * CELL).await, [first, second].concat());
 }
 
-/// Aim: an update too large for a delta, at the start of a dkey that exists, keeps the parity of the rest.
+/// Aim: an update too large for a column update, at the start of a dkey that exists, keeps the parity of the rest.
 #[test]
 fn a_wrong_precondition_is_refused() {
     play(3, "EC_2P1G1", async |scene| {

@@ -18,6 +18,9 @@ use daos_wire::rebuild::{RebuildChange, RebuildCont};
 use daos_wire::tx::{TxWrite, with_data};
 use std::rc::Rc;
 
+/// Shorter runs of zeros in parity aren't worth an extent of their own.
+const PUNCHED_MIN_BYTES: u64 = 1024;
+
 /// Makes a shard from others.
 pub(super) struct Reconstruction<'a> {
     target: &'a Rc<Target>,
@@ -169,8 +172,34 @@ impl<'a> Reconstruction<'a> {
         if size == 0 || rows.is_empty() {
             return Ok(());
         }
+        let is_punch = iod.size == 0;
         let iod = Iod { size, recxs: rows.recxs(), ..iod.clone() };
-        self.put_decoded(self.own.parity(), epoch, dkey, iod, own).await
+        self.put_decoded(self.own.parity(), epoch, dkey, iod, own).await?;
+        if is_punch { self.punch_zeros(dkey, own) } else { Ok(()) }
+    }
+
+    /// Adds a punch of the zeros in the parity that was added last, so that aggregation frees them. Missing parity counts as zeros.
+    fn punch_zeros(&self, dkey: &[u8], own: &mut Vec<TxWrite>) -> Result<()> {
+        let Some(TxWrite::Update { iods, data, .. }) = own.last() else { unreachable!("parity was just added") };
+        // Poisoned chunks must stay unreadable.
+        if matches!(&own[..], [.., TxWrite::Sums(sums), _] if sums.verify(iods, data).is_err()) {
+            return Ok(());
+        }
+        let iod = &iods[0];
+        let rows = iod.recxs.iter().flat_map(|recx| recx.idx..recx.idx + recx.nr);
+        let mut zeros = Ranges::default();
+        for (row, record) in rows.zip(data.chunks(iod.size as usize)) {
+            if record.iter().all(|byte| *byte == 0) {
+                zeros.add(row, row + 1);
+            }
+        }
+        let mut recxs = zeros.settle().recxs();
+        recxs.retain(|run| run.nr * iod.size >= PUNCHED_MIN_BYTES);
+        if recxs.is_empty() {
+            return Ok(());
+        }
+        let punch = Iod { size: 0, recxs, ..iod.clone() };
+        self.put(self.own.parity(), dkey, vec![punch].into(), false, own)
     }
 
     /// Adds an update that has no data here.
