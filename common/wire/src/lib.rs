@@ -164,8 +164,8 @@ opcodes! {
     TxKept = 85, "Participant to leader: [`tx::TxKeptRequest`] → [`tx::TxKeptReply`].";
     TxValidate = 87, "Context of a target: [`tx::TxValidateRequest`] → (). Since version 17.";
     TxCommitted = 88, "Leader to participant: [`tx::TxCommittedRequest`] → (). Since version 19.";
-    TxCommitDelta = 89, "Context of the leader: [`tx::TxDeltaRequest`] → [`tx::TxCommitReply`]. Since version 20, as the next two.";
-    TxPrepareDelta = 90, "Leader to parity shard: as TxPrepare, but the part's parity is added to the stored one.";
-    TxOldData = 91, "Leader to data shard: [`tx::TxOldDataRequest`] → (), with the records as the payload.";
+    TxCommitDelta = 89, "Retired, and answered NOTSUPPORTED: a classic parity delta, from a client of release 0.2 or 0.3.";
+    TxPrepareDelta = 90, "Leader of a column update to parity shard: as TxPrepare, but the part's parity is added to the stored one.";
+    TxOldData = 91, "Retired, and answered NOTSUPPORTED: from the leader of a classic parity delta to a data shard.";
     TxStage = 86, "Context of a target: [`tx::TxStageRequest`] → ().";
 }

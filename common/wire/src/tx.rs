@@ -39,14 +39,11 @@
 //! milliseconds later ([`TxCommittedRequest`]). A request that meets its locks before that makes the participant ask at once. An update
 //! of three replicas so takes six messages.
 //!
-//! **Parity deltas.** The erasure code is linear, so a small update of a partial stripe needs nothing from the other columns. The client
-//! sends the parity of its data alone ([`TxDeltaRequest`]). The leader locks the rows. If records are overwritten, it adds the parity of
-//! their old data, which it has or gets from their shard ([`TxOldDataRequest`]). Each parity shard adds its stored parity, and prepares the
-//! sum as an ordinary update. It takes a group with all shards in service; after any refusal the client reads the rows instead.
-//!
-//! **Column updates** take their place in compact containers, and involve only the data shard and the p parity shards
-//! ([`TxColumnRequest`]). The data shard leads: it reads the old data, and sends each parity shard the parity of the difference. So parity
-//! is valid at every epoch, and nothing is encoded later. The other data shards are *bystanders*, and never hear of the update:
+//! **Column updates.** The erasure code is linear, so a small update of a partial stripe needs nothing from the other columns. In a
+//! compact container whose group is all in service, it involves only the data shard and the p parity shards
+//! ([`TxColumnRequest`]). The data shard leads: it reads the old data, and sends each parity shard the parity of the difference. That adds
+//! its stored parity, and prepares the sum as an ordinary update. So parity is valid at every epoch, and nothing is encoded later.
+//! The other data shards are *bystanders*, and never hear of the update:
 //!
 //! - A parity shard knows all records, and a data shard those of its column. Without a parity shard, clients and rebuild ask all data shards.
 //! - Every shard knows which keys exist. The first write to an array goes to all, and punching extents never removes a key.
@@ -424,19 +421,6 @@ impl TxDeltaRequest {
     pub const BYTES_MAX: u64 = crate::INLINE_MAX_BYTES as u64;
     /// Most cells that it writes to.
     pub const CELLS_MAX: usize = 16;
-}
-
-/// Asks a data shard for the records that a [`TxDeltaRequest`] overwrites; from the leader, which has them locked.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct TxOldDataRequest {
-    /// The transaction.
-    pub header: TxHeader,
-    /// The shard.
-    pub oid: UnitOid,
-    /// The dkey.
-    pub dkey: Key,
-    /// The array, and records of the shard's column.
-    pub iod: Iod,
 }
 
 /// What is to be told of the dkeys that the leader's part presumes: the beginning of an array of bytes.

@@ -141,7 +141,8 @@ impl Stranger {
                 sums: None,
                 regions: Vec::new(),
             }),
-            TxCommit | TxCommitDelta | TxCommitColumn => {
+            TxCommitDelta => encode(&pool),
+            TxCommit | TxCommitColumn => {
                 let header = TxHeader {
                     pool,
                     cont_handle,
@@ -157,14 +158,13 @@ impl Stranger {
                     TxPartPlace { target: TxTarget { rank: Rank(0), target: 0 }, len, groups: Default::default() };
                 match opcode {
                     TxCommit => encode(&TxCommitRequest { unlink: None, header, parts: vec![part], peek: None }),
-                    TxCommitColumn => encode(&TxColumnRequest {
+                    _ => encode(&TxColumnRequest {
                         header,
                         leader: part.target,
                         parity: Default::default(),
                         bystanders: Default::default(),
                         cell_records: 4096,
                     }),
-                    _ => encode(&TxDeltaRequest { header, parts: vec![part], cell_records: 4096 }),
                 }
             }
             TargetDestroy => encode(&TargetDestroyRequest { pool }),
@@ -192,7 +192,7 @@ impl Stranger {
                 |uri: &String, payload| self.ask(uri, opcode, body.clone(), payload).err().map(|error| error.code());
             let part = encode(&empty_part()).expect("encodable");
             let payloads: &[&[u8]] = match opcode {
-                Opcode::TxCommit | Opcode::TxCommitDelta | Opcode::TxCommitColumn => &[&part],
+                Opcode::TxCommit | Opcode::TxCommitColumn => &[&part],
                 _ if opcode.right() == Right::Credential => &[b"", b"forged"],
                 _ => &[b""],
             };
@@ -208,6 +208,8 @@ impl Stranger {
                 Right::Handle if matches!(opcode, Opcode::PoolDisconnect | Opcode::ContClose) => {
                     matches!(code, None | Some(Der::NO_HDL))
                 }
+                // Retired. Old clients fall back safely only after this code.
+                Right::Handle if opcode == Opcode::TxCommitDelta => *code == Some(Der::NOTSUPPORTED),
                 Right::Handle => *code == Some(Der::NO_HDL),
                 Right::Engine => *code == Some(Der::NO_PERM),
             };

@@ -2,7 +2,7 @@
 //!
 //! Cost: a local read of the old data, and the parity of the difference. Nothing is left to encode later.
 
-use super::delta::{CELL_RECORDS_MAX, add_stored};
+use super::delta::add_stored;
 use super::session::Session;
 use crate::shard::lost::LostShard;
 use crate::xstream::state::Target;
@@ -22,6 +22,8 @@ use std::rc::Rc;
 
 /// Room in an encoded part for all but its data.
 const AROUND_DATA_BYTES: usize = 512;
+/// Far above any `ec_cell_sz`, and small enough for a stripe's records to be counted.
+const CELL_RECORDS_MAX: u64 = 1 << 32;
 
 /// An update of records in one cell.
 pub(super) struct ColumnUpdate {
@@ -98,9 +100,9 @@ impl ColumnUpdate {
         parity: &[(TxTarget, &[u8])],
     ) -> Result<Vec<Vec<u8>>> {
         let exists = if planted::is(Bug::NewArrayUnannounced) { 0 } else { COND_AKEY_FETCH };
-        let (mut change, store) = (self.data.take(), (&*session.shard, session.cont, &session.opened));
+        let mut change = self.data.take();
         let sum = if planted::is(Bug::OldDataIgnored) { &mut [] } else { &mut change[..] };
-        add_stored(target, store, self.oid, &self.dkey, &self.iod, exists, sum).await?;
+        add_stored(target, session, self.oid, &self.dkey, &self.iod, exists, sum).await?;
         fail_point!(OldDataRead, target.address().rank, parity[0].0.rank);
         let first = self.oid.shard - self.cell.column + self.codec.stripes().columns();
         let deltas = self.codec.parity_of_column(self.cell.column, &change)?;

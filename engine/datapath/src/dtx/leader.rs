@@ -10,7 +10,6 @@
 //! participants that can't be reached find out by themselves.
 
 use super::column::ColumnUpdate;
-use super::delta::Delta;
 use super::out_of_line::Placing;
 use super::outcome::{News, deliver, tell_all, while_there};
 use super::session::Session;
@@ -29,8 +28,8 @@ use daos_vos::{Decision, Known, OutOfLine, TxState};
 use daos_wire as wire;
 use daos_wire::direct::SharedPrepare;
 use daos_wire::tx::{
-    Peek, Peeked, ReadScope, TxColumnRequest, TxCommitReply, TxCommitRequest, TxDeltaRequest, TxEpochReply, TxGroup,
-    TxHeader, TxOutcome, TxPart, TxPartPlace, TxParty, TxPrepareOf, TxTarget, TxWrite, split_parts,
+    Peek, Peeked, ReadScope, TxColumnRequest, TxCommitReply, TxCommitRequest, TxEpochReply, TxGroup, TxHeader,
+    TxOutcome, TxPart, TxPartPlace, TxParty, TxPrepareOf, TxTarget, TxWrite, split_parts,
 };
 use daos_wire::{Opcode, direct};
 use futures_channel::oneshot;
@@ -69,13 +68,6 @@ pub(super) async fn commit(target: &Rc<Target>, incoming: &Incoming) -> Result<A
     lead(target, &request, &payload, Kind::Plain).await
 }
 
-/// Commits an update by parity deltas.
-pub(super) async fn commit_delta(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
-    let TxDeltaRequest { header, parts, cell_records } = wire::decode(incoming.message.body())?;
-    let request = TxCommitRequest { header, parts, peek: None, unlink: None };
-    lead(target, &request, incoming.message.payload(), Kind::Delta { cell_records }).await
-}
-
 /// Commits a column update.
 pub(super) async fn commit_column(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer> {
     let (column, payload): (TxColumnRequest, _) =
@@ -98,7 +90,6 @@ fn group_of(column: &TxColumnRequest) -> TxGroup {
 #[derive(Clone, Copy)]
 enum Kind<'a> {
     Plain,
-    Delta { cell_records: u64 },
     Column(&'a TxColumnRequest),
 }
 
@@ -106,19 +97,13 @@ enum Kind<'a> {
 enum Parity<'a> {
     /// From the client, if there is any.
     Given,
-    Delta(Box<Delta>),
     Column(Box<ColumnUpdate>, &'a TxColumnRequest),
 }
 
 impl<'a> Parity<'a> {
-    fn of(target: &Target, session: &Session, kind: Kind<'a>, own: &mut TxPart, shards: usize) -> Result<Parity<'a>> {
+    fn of(target: &Target, session: &Session, kind: Kind<'a>, own: &mut TxPart) -> Result<Parity<'a>> {
         Ok(match kind {
             Kind::Plain => Parity::Given,
-            Kind::Delta { cell_records } => {
-                let delta = Delta::of(own, shards, cell_records)?;
-                own.reads.push(delta.rows_read());
-                Parity::Delta(delta.into())
-            }
             Kind::Column(request) => Parity::Column(ColumnUpdate::of(target, session, own, request)?.into(), request),
         })
     }
@@ -151,7 +136,7 @@ async fn lead(target: &Rc<Target>, request: &TxCommitRequest, payload: &[u8], ki
         return Err(Der::TX_RESTART.err("the pool map has changed since the transaction read"));
     }
     session.check_sums(target, &own)?;
-    let (parity, files) = (Parity::of(target, &session, kind, &mut own, parts.len())?, session.files(target));
+    let (parity, files) = (Parity::of(target, &session, kind, &mut own)?, session.files(target));
     let _admitted = session.admit(target, &own).await?;
     if let Some(TxWrite::Update { oid, flags, data, .. }) = own.writes.last() {
         files.check_crowding(*oid, *flags, data)?;
@@ -400,9 +385,6 @@ async fn commit_two_phase(
     // The parts of parity shards that have a delta, and where those begin.
     let (deltas, first_delta) = match &parts.parity {
         Parity::Given => (Vec::new(), usize::MAX),
-        Parity::Delta(delta) => {
-            (Box::pin(delta.with_old_data(target, session, header, parts.others)).await?, delta.first_parity())
-        }
         Parity::Column(update, _) => (Box::pin(update.parity_parts(target, session, parts.others)).await?, 0),
     };
     let targets: Vec<TxTarget> = parts.others.iter().map(|(to, _)| *to).collect();

@@ -2,7 +2,7 @@
 //!
 //! `daos_wire::tx` has the protocol, and VOS keeps what must survive a crash. Here are two-phase commit ([`leader`], [`participant`]),
 //! outcomes (`outcome`, [`deferred`], `status`, `settlement`), a leader's restart in a parallel commit (`resume`),
-//! parity deltas ([`delta`], `column`), large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the
+//! column updates (`column`, `delta`), large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the
 //! committed-DTX table (`committed`), and recovery after a restart ([`recovery`]).
 //!
 //! # Why reads stay valid
@@ -20,7 +20,7 @@ pub mod anchor;
 mod column;
 pub(crate) mod committed;
 pub mod deferred;
-pub mod delta;
+mod delta;
 pub mod leader;
 pub(crate) mod out_of_line;
 mod outcome;
@@ -63,12 +63,8 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
             return reply(target, incoming, outcome);
         }
         Opcode::TxCommit => Box::pin(leader::commit(target, &incoming)).await,
-        Opcode::TxCommitDelta => Box::pin(leader::commit_delta(target, &incoming)).await,
         Opcode::TxCommitColumn => Box::pin(leader::commit_column(target, &incoming)).await,
-        Opcode::TxOldData => match Box::pin(delta::old_data(target, &incoming)).await {
-            Ok((answer, body_len)) => return incoming.reply_whole(answer, body_len),
-            Err(error) => Err(error),
-        },
+        Opcode::TxCommitDelta | Opcode::TxOldData => return fail(target, incoming, &delta::retired()),
         Opcode::TxStatus => Box::pin(status::status(target, &incoming)).await,
         Opcode::TxKept => committed::kept(target, &incoming).map(Answer::Settled),
         Opcode::TxPrepare | Opcode::TxPrepareDelta => {

@@ -27,7 +27,7 @@ use daos_failpoints::planted::Bug;
 use daos_failpoints::{fail_point, planted};
 use daos_wire as wire;
 use daos_wire::tx::{
-    TxCommittedRequest, TxDecideRequest, TxEpochReply, TxHeader, TxOutcome, TxPart, TxPrepareRequest, TxStatusRequest,
+    TxCommittedRequest, TxDecideRequest, TxEpochReply, TxOutcome, TxPart, TxPrepareRequest, TxStatusRequest,
 };
 use daos_wire::{Opcode, direct};
 
@@ -95,12 +95,14 @@ async fn prepare_part(
     if vos.dtx().outcome(header.tx)?.is_some() {
         return Err(Der::INPROGRESS.err(format!("transaction {} is committed or led here", header.tx)));
     }
+    // Only now: a leader tells no abort to one that refuses, so an attempt that an older engine has prepared here is answered above.
+    let is_delta = incoming.opcode == Opcode::TxPrepareDelta as u16;
+    if is_delta && !promise.is_column_update() {
+        return Err(delta::retired());
+    }
     session.check_sums(target, &part)?;
     let _admitted = session.admit(target, &part).await?;
-    let (is_delta, mut rows_read) = (incoming.opcode == Opcode::TxPrepareDelta as u16, None);
-    if is_delta {
-        rows_read = Box::pin(read_parity(target, session, header, &promise, &mut part)).await?;
-    }
+    let rows_read = if is_delta { Some(Box::pin(read_parity(target, session, &mut part)).await?) } else { None };
     session.make_space_for_removal(target, header, &part).await;
     let mut far = session.move_out_of_line(target, header, &mut part, Placing::AllTiers).await?;
     let _room = session.shard.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;
@@ -189,22 +191,11 @@ impl RowsRead {
     }
 }
 
-/// Adds the stored parity to the delta in a part. Unless it is of a column update, its leader holds the rows, and the part reads them.
-async fn read_parity(
-    target: &Rc<Target>,
-    session: &Session,
-    header: &TxHeader,
-    promise: &Promise,
-    part: &mut TxPart,
-) -> Result<Option<RowsRead>> {
-    if !promise.is_column_update() {
-        session.until_free(target, (header, part), |locks| locks.blocks(part)).await?;
-        part.reads.extend(delta::rows_of(part));
-        return delta::add_stored_parity(target, session, part).await.map(|()| None);
-    }
+/// Adds the stored parity to the delta in a part.
+async fn read_parity(target: &Rc<Target>, session: &Session, part: &mut TxPart) -> Result<RowsRead> {
     session.until_rows_free(target, part).await?;
     let read = RowsRead { epoch: target.clock.now(), generation: session.opened.dtx.locks.generation() };
-    delta::add_stored_parity(target, session, part).await.map(|()| Some(read))
+    delta::add_stored_parity(target, session, part).await.map(|()| read)
 }
 
 /// Takes the leader's word. A transaction that is not prepared here has been dealt with before.
