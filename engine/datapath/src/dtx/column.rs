@@ -13,7 +13,6 @@ use daos_common::placement::ObjectLayout;
 use daos_common::{Der, Epoch, Iod, IodKind, Iods, Key, Recx, Result, UnitOid};
 use daos_erasure::{Cell, Codec, Stripes};
 use daos_failpoints::fail_point;
-use daos_failpoints::planted::{self, Bug};
 use daos_wire::direct;
 use daos_wire::tx::{TxColumnRequest, TxPart, TxTarget, TxWrite};
 use smallvec::smallvec;
@@ -99,10 +98,8 @@ impl ColumnUpdate {
         session: &Session,
         parity: &[(TxTarget, &[u8])],
     ) -> Result<Vec<Vec<u8>>> {
-        let exists = if planted::is(Bug::NewArrayUnannounced) { 0 } else { COND_AKEY_FETCH };
         let mut change = self.data.take();
-        let sum = if planted::is(Bug::OldDataIgnored) { &mut [] } else { &mut change[..] };
-        add_stored(target, session, self.oid, &self.dkey, &self.iod, exists, sum).await?;
+        add_stored(target, session, self.oid, &self.dkey, &self.iod, COND_AKEY_FETCH, &mut change).await?;
         fail_point!(OldDataRead, target.address().rank, parity[0].0.rank);
         let first = self.oid.shard - self.cell.column + self.codec.stripes().columns();
         let deltas = self.codec.parity_of_column(self.cell.column, &change)?;

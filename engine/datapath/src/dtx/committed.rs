@@ -5,14 +5,15 @@
 //! A participant asks about those that aren't named soon ([`TxKeptRequest`]), and takes over the telling if the leader is lost.
 
 use super::anchor::Anchor;
+use super::map::LiveMap;
 use super::outcome::{News, deliver};
-use super::resync::has_lost;
 use crate::runtime::log_scope::LogScope;
 use crate::shard::committed::forget;
 use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::transactions::Transactions;
 use crate::xstream::state::Target;
 use daos_common::{Epoch, Result};
+use daos_dtx::MapView;
 use daos_fabric::Incoming;
 use daos_wire as wire;
 use daos_wire::Opcode;
@@ -52,14 +53,15 @@ pub(super) fn tidy_later(dtx: &Transactions, target: &Rc<Target>, shard: &Rc<Poo
 /// Finds out about those that no leader has named for long.
 async fn ask_leaders(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, opened: &Opened) {
     let (mut questions, mut orphans) = (BTreeMap::<TxTarget, Vec<Uuid>>::new(), Vec::new());
+    let map = LiveMap { shard, cont };
     let now = target.runtime.now();
     for (tx, followed) in opened.dtx.committed.followed.borrow().iter() {
         if now.duration_since(followed.since) < OLD {
             continue;
         }
-        match has_lost(shard, followed.leader, followed.map_version) {
-            Some(_) => orphans.push((*tx, followed.clone())),
-            None => questions.entry(followed.leader).or_default().push(*tx),
+        match map.has_lost(followed.leader, followed.map_version) {
+            true => orphans.push((*tx, followed.clone())),
+            false => questions.entry(followed.leader).or_default().push(*tx),
         }
     }
     for (tx, followed) in orphans {

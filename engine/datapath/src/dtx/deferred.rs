@@ -21,7 +21,7 @@ const TICK: Duration = Duration::from_millis(4);
 pub const DELAY_MAX: Duration = TICK.saturating_mul(2);
 
 /// Has a commit told later.
-pub(super) fn defer(target: &Rc<Target>, session: &Session, (tx, epoch): (Uuid, Epoch), participants: Vec<TxTarget>) {
+pub(super) fn defer(target: &Rc<Target>, session: &Session, tx: Uuid, epoch: Epoch, participants: Vec<TxTarget>) {
     let outbox = &session.opened.dtx.outbox;
     outbox.add(tx, epoch, participants);
     if outbox.is_tended.replace(true) {

@@ -10,8 +10,7 @@ use crate::io::read::{Run, Source};
 use crate::xstream::state::Target;
 use daos_common::checksum::Sums;
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Key, Result, UnitOid, flags};
-use daos_failpoints::planted::Bug;
-use daos_failpoints::{fail_point, planted};
+use daos_failpoints::fail_point;
 use daos_wire::tx::{ReadScope, TxPart, TxRead, TxWrite};
 
 /// The answer to each step of a classic parity delta, which releases 0.2 and 0.3 send. Their leaders pass the code on to the client.
@@ -35,8 +34,7 @@ pub(super) async fn add_stored_parity(target: &Target, session: &Session, part: 
         verify_parity(part)?;
     }
     let ParityDelta { oid, dkey, iod, data } = delta_of(part)?;
-    let sum = if planted::is(Bug::DeltaNotAdded) { &mut [] } else { data };
-    add_stored(target, session, oid, dkey, iod, 0, sum).await?;
+    add_stored(target, session, oid, dkey, iod, 0, data).await?;
     fail_point!(ParityRead, target.address().rank);
     renew_sums(part)
 }

@@ -1,9 +1,9 @@
 //! Distributed transactions (DTX) on this target, as the leader of some and a participant in others.
 //!
-//! `daos_wire::tx` has the protocol, and VOS keeps what must survive a crash. Here are two-phase commit ([`leader`], [`participant`]),
-//! outcomes (`outcome`, [`deferred`], `status`, `settlement`), a leader's restart in a parallel commit (`resume`),
-//! column updates (`column`, `delta`), large values (`staging`, `out_of_line`), DTX resync after the loss of a leader (`resync`), the
-//! committed-DTX table (`committed`), and recovery after a restart ([`recovery`]).
+//! `daos_wire::tx` has the protocol, `daos_dtx` its decisions, and VOS keeps what must survive a crash. Here are two-phase commit
+//! ([`leader`], [`participant`]), outcomes (`outcome`, [`deferred`], `status`, `settlement`), the search for one that doesn't arrive
+//! (`watcher`, `inquiry`, `resume`), column updates (`column`, `delta`), large values (`staging`, `out_of_line`), the committed-DTX table
+//! (`committed`), and recovery after a restart ([`recovery`]).
 //!
 //! # Why reads stay valid
 //! A read at epoch R moves the engine's clock past R, and changes take their epoch when they are committed, so nothing
@@ -21,13 +21,14 @@ mod column;
 pub(crate) mod committed;
 pub mod deferred;
 mod delta;
+mod inquiry;
 pub mod leader;
+mod map;
 pub(crate) mod out_of_line;
 mod outcome;
 pub mod participant;
 pub mod recovery;
 pub(crate) mod resume;
-pub(crate) mod resync;
 pub mod session;
 mod settlement;
 mod staging;

@@ -3,8 +3,8 @@
 //! Those that are prepared hold their keys again before the first request comes in, and ask their leaders at once. Those
 //! that are committed are told to their participants again, or kept for them.
 
+use super::inquiry;
 use super::outcome::{News, deliver};
-use super::participant;
 use crate::dtx::committed;
 use crate::shard::committed::Followed;
 use crate::shard::pool_shard::{Opened, PoolShard};
@@ -55,7 +55,7 @@ fn take_up(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: Uuid, opened: &Open
             );
             opened.dtx.locks.restore(entry.tx, entry.epoch, &part);
             let (since, asking) =
-                (target.runtime.now(), participant::ask_for_outcome(target, shard, cont, entry.tx).into());
+                (target.runtime.now(), inquiry::ask_for_outcome(target, shard, cont, entry.tx).into());
             let prepared =
                 Prepared { promise, attempt: Cell::new(0), epoch: entry.epoch, part, since, asking, _admitted: None };
             opened.dtx.prepared.borrow_mut().insert(entry.tx, Rc::new(prepared));

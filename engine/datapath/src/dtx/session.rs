@@ -13,8 +13,6 @@ use crate::shard::quota::Admitted;
 use crate::xstream::state::Target;
 use daos_common::Error;
 use daos_common::{Der, Epoch, Result};
-use daos_failpoints::planted;
-use daos_failpoints::planted::Bug;
 use daos_vos::Priority;
 use daos_wire::tx::{TxHeader, TxPart, TxWrite, with_data};
 use futures_util::future::{Either, select};
@@ -282,9 +280,8 @@ impl Session {
             true => dtx.locks.take_free(header.tx, epoch, part)?,
             false => dtx.locks.take(header.tx, epoch, part)?,
         }
-        let reads = if planted::is(Bug::ReadsNotValidated) { &[] } else { part.reads.as_slice() };
         let valid =
-            vos.conflicts().validate(header.read_epoch, reads).and_then(|()| self.files(target).check_part(part));
+            vos.conflicts().validate(header.read_epoch, &part.reads).and_then(|()| self.files(target).check_part(part));
         if valid.is_err() {
             dtx.locks.give_back(header.tx);
         }

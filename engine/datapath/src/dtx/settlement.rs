@@ -4,10 +4,11 @@ use super::committed;
 use super::outcome::{News, deliver};
 use crate::shard::committed::Followed;
 use crate::shard::pool_shard::{Opened, PoolShard};
-use crate::shard::transactions::{Kept, Prepared, Promise, Transactions};
+use crate::shard::transactions::{Kept, Prepared, Transactions};
 use crate::xstream::state::Target;
 use daos_common::{Epoch, Result};
-use daos_failpoints::planted::{self, Bug};
+use daos_dtx::Promise;
+use daos_dtx::participant::Settlement;
 use daos_vos::Decision;
 use daos_wire::tx::{TxOutcome, TxWrite};
 use std::rc::Rc;
@@ -40,14 +41,10 @@ pub(super) fn settle(
 ) -> Result<()> {
     let (dtx, vos) = (&opened.dtx, &opened.vos);
     let Some(prepared) = find(dtx, tx) else { return Ok(()) };
-    match word.outcome {
-        TxOutcome::Undecided | TxOutcome::Prepared(_) => return Ok(()),
-        TxOutcome::Aborted if word.attempt < prepared.attempt.get() => return Ok(()),
-        TxOutcome::Aborted => drop(vos.dtx().abort_prepared(tx)?),
-        TxOutcome::Committed(_) if planted::is(Bug::LostCommit) => drop(vos.dtx().abort_prepared(tx)?),
-        // Committed before it was prepared: the message came late, all of it was done before.
-        TxOutcome::Committed(epoch) if epoch < prepared.epoch => drop(vos.dtx().abort_prepared(tx)?),
-        TxOutcome::Committed(epoch) => {
+    match prepared.held().settlement(word.outcome, word.attempt) {
+        Settlement::Keep => return Ok(()),
+        Settlement::Discard => drop(vos.dtx().abort_prepared(tx)?),
+        Settlement::Commit(epoch) => {
             let commit = Commit::new(target, prepared, (tx, epoch), word.found_at)?;
             let (decision, writes) = commit.for_store();
             vos.dtx().commit_decided(&decision, writes)?;
@@ -115,7 +112,7 @@ fn settle_batch(
 
 fn find(dtx: &Transactions, tx: Uuid) -> Option<Rc<Prepared>> {
     let prepared = dtx.prepared(tx)?;
-    let is_locked = dtx.locks.epoch_of(tx) == Some(prepared.epoch) || planted::is(Bug::KeysNotHeld);
+    let is_locked = dtx.locks.epoch_of(tx) == Some(prepared.epoch);
     assert!(is_locked, "transaction {tx} is prepared without its locks");
     Some(prepared)
 }

@@ -1,11 +1,12 @@
 //! Answers to questions about a transaction: from participants to the leader, among participants, and from a leader that resumes.
 
-use super::resync::{has_lost, orphaned};
+use super::map::LiveMap;
 use crate::io::reply::Answer;
 use crate::shard::pool_shard::Opened;
 use crate::shard::transactions::Led;
 use crate::xstream::state::Target;
-use daos_common::{Der, Result};
+use daos_common::Result;
+use daos_dtx::status::{Entry, Knowledge, Question, Response};
 use daos_fabric::Incoming;
 use daos_vos::TxState;
 use daos_wire as wire;
@@ -21,43 +22,38 @@ pub(super) async fn status(target: &Rc<Target>, incoming: &Incoming) -> Result<A
     let request: TxStatusRequest = wire::decode(incoming.message.body())?;
     let shard = target.shards.get(request.pool)?;
     shard.store()?;
+    // Before the answer: with this map, a prepare of the lost leader that is still on its way is refused.
     target.ensure_map(&shard, request.lost_in).await?;
-    let as_leader = request.lost_in == 0 && request.resumed == 0;
-    let lost_since = |version| has_lost(&shard, target.address(), version).is_some();
-    if as_leader && request.placed_by.is_some_and(lost_since) {
-        return Err(Der::STALE.err(format!("target {} has been lost since", target.index)));
-    }
+    let map = LiveMap { shard: &shard, cont: request.cont };
+    let question = Question { placed_by: request.placed_by, lost_in: request.lost_in, resumed: request.resumed };
+    question.check_authority(&map, target.address())?;
     let say = |outcome| wire::encode(&TxStatusReply { outcome });
     // What is not open has no transaction under way; it may hold one that is committed.
     let Some(Opened { vos, dtx }) = shard.existing(request.cont)? else {
         return say(TxOutcome::Aborted).map(Answer::Settled);
     };
     let prepared = dtx.prepared(request.tx);
-    let outcome = match vos.dtx().outcome(request.tx)? {
-        Some(entry) if entry.state == TxState::Committed && dtx.outbox.has(request.tx) => {
-            return say(TxOutcome::Committed(entry.epoch)).map(Answer::Now);
-        }
-        Some(entry) if entry.state == TxState::Committed => TxOutcome::Committed(entry.epoch),
-        _ if as_leader => match dtx.led.borrow_mut().get_mut(&request.tx) {
-            Some(Led::Running(waiting)) => {
-                waiting.push(oneshot::channel().0);
-                return say(TxOutcome::Undecided).map(Answer::Now);
-            }
-            _ if prepared.is_some_and(|it| it.promise.leader.target == target.address()) => TxOutcome::Undecided,
-            _ => TxOutcome::Aborted,
-        },
-        Some(entry) if request.resumed == 0 => TxOutcome::Prepared(entry.epoch),
-        // A part that another map has placed is left from an earlier attempt.
-        _ => match prepared.filter(|it| Some(it.promise.map_version) == request.placed_by) {
-            Some(it) if orphaned(&it.promise, &shard, request.cont).is_some() => {
-                return Err(Der::STALE.err("the leader has been lost since"));
-            }
-            Some(it) => {
-                it.attempt.set(it.attempt.get().max(request.resumed));
-                TxOutcome::Prepared(it.epoch)
-            }
-            None => TxOutcome::Aborted,
-        },
+    let known = Knowledge {
+        entry: vos.dtx().outcome(request.tx)?.map(|entry| match entry.state {
+            TxState::Prepared => Entry::Prepared(entry.epoch),
+            TxState::Committed => Entry::Committed(entry.epoch),
+        }),
+        held: prepared.as_ref().map(|it| it.held()),
+        is_running: matches!(dtx.led.borrow().get(&request.tx), Some(Led::Running(_))),
+        is_deferred: dtx.outbox.has(request.tx),
     };
-    say(outcome).map(Answer::Settled)
+    match question.answer(known, &map, target.address())? {
+        Response::Settled(outcome) => say(outcome).map(Answer::Settled),
+        Response::Deferred(epoch) => say(TxOutcome::Committed(epoch)).map(Answer::Now),
+        Response::Running => {
+            if let Some(Led::Running(waiting)) = dtx.led.borrow_mut().get_mut(&request.tx) {
+                waiting.push(oneshot::channel().0);
+            }
+            say(TxOutcome::Undecided).map(Answer::Now)
+        }
+        Response::Renewed { attempt, epoch } => {
+            prepared.expect("only a prepared part is renewed").attempt.set(attempt);
+            say(TxOutcome::Prepared(epoch)).map(Answer::Settled)
+        }
+    }
 }

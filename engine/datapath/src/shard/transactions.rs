@@ -4,10 +4,12 @@ use super::locks::Locks;
 use super::outbox::Outbox;
 use super::quota::Admitted;
 use super::{committed, staged};
-use daos_common::{Epoch, OperationId, UnitOid, stored};
+use daos_common::{Epoch, UnitOid, stored};
+use daos_dtx::Promise;
+use daos_dtx::participant::Held;
 use daos_fabric::Task;
 use daos_wire::direct::Put;
-use daos_wire::tx::{TxPart, TxParty, TxTarget};
+use daos_wire::tx::{TxPart, TxTarget};
 use futures_channel::oneshot;
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -74,36 +76,9 @@ pub(crate) struct Prepared {
     pub(crate) _admitted: Option<Admitted>,
 }
 
-/// What a participant knows of a transaction beside its part.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Promise {
-    pub(crate) leader: TxParty,
-    pub(crate) participants: Vec<TxParty>,
-    /// Version of the pool map that it was placed by.
-    pub(crate) map_version: u32,
-    pub(crate) operation: OperationId,
-}
-
-impl Promise {
-    /// The stored [`PreparedBody`] with an encoded part.
-    pub(crate) fn encode_with(&self, part: &[u8]) -> Vec<u8> {
-        let (Promise { leader, participants, map_version, operation }, mut out) =
-            (self, Vec::with_capacity(BODY_BYTES + part.len()));
-        out.push(stored::VERSION as u8);
-        leader.put(&mut out);
-        participants.put(&mut out);
-        (*map_version, *operation).put(&mut out);
-        part.put(&mut out);
-        out
-    }
-
-    /// The participants that prepare a part.
-    pub(crate) fn preparing(&self) -> impl Iterator<Item = &TxParty> + Clone {
-        self.participants.iter().filter(|party| !party.is_bystander())
-    }
-
-    pub(crate) fn is_column_update(&self) -> bool {
-        self.participants.last().is_some_and(TxParty::is_bystander)
+impl Prepared {
+    pub(crate) fn held(&self) -> Held<'_> {
+        Held { promise: &self.promise, attempt: self.attempt.get(), epoch: self.epoch }
     }
 }
 
@@ -114,6 +89,20 @@ pub(crate) struct PreparedBody<'a> {
     /// The part as it was sent, still encoded.
     #[serde(borrow, with = "serde_bytes")]
     pub(crate) part: &'a [u8],
+}
+
+impl PreparedBody<'_> {
+    /// As [`stored::encode`].
+    pub(crate) fn encode(promise: &Promise, part: &[u8]) -> Vec<u8> {
+        let Promise { leader, participants, map_version, operation } = promise;
+        let mut out = Vec::with_capacity(BODY_BYTES + part.len());
+        out.push(stored::VERSION as u8);
+        leader.put(&mut out);
+        participants.put(&mut out);
+        (*map_version, *operation).put(&mut out);
+        part.put(&mut out);
+        out
+    }
 }
 
 /// Body of a committed entry in VOS.
@@ -157,8 +146,8 @@ pub struct Certain(pub(crate) RefCell<VecDeque<(UnitOid, Epoch)>>);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use daos_common::{IodKind, Rank, checksum};
-    use daos_wire::tx::{Precondition, ReadScope, TxGroup, TxWrite};
+    use daos_common::{IodKind, OperationId, Rank, checksum};
+    use daos_wire::tx::{Precondition, ReadScope, TxGroup, TxParty, TxWrite};
 
     /// Aim: bodies are written as serde would, which reads them.
     #[test]
@@ -176,7 +165,7 @@ mod tests {
             Promise { leader: party(leader), participants: others.map(party).into(), map_version: 300, operation },
             &[7; 400],
         );
-        assert_eq!(promise.encode_with(part), stored::encode(&PreparedBody { promise, part }).unwrap());
+        assert_eq!(PreparedBody::encode(&promise, part), stored::encode(&PreparedBody { promise, part }).unwrap());
     }
 
     /// Aim: what is stored changes only with a new version and its fixtures.

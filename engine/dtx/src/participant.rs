@@ -1,0 +1,89 @@
+//! A prepared part: what a second prepare or an outcome does to it, and whom it asks.
+//!
+//! A leader may try a transaction again after it gave an attempt up. Attempts have growing numbers, so that a late message about one
+//! doesn't undo a later one.
+
+use crate::map::MapView;
+use crate::promise::Promise;
+use daos_common::Epoch;
+use daos_wire::tx::{TxOutcome, TxTarget};
+
+/// A part that is prepared on this target.
+#[derive(Clone, Copy)]
+pub struct Held<'a> {
+    /// Its parties.
+    pub promise: &'a Promise,
+    /// The latest attempt that it stands for; 0 after a restart.
+    pub attempt: Epoch,
+    /// Epoch of its entry.
+    pub epoch: Epoch,
+}
+
+/// A request to prepare.
+#[derive(Clone, Copy)]
+pub struct Proposal<'a> {
+    /// Its parties.
+    pub promise: &'a Promise,
+    /// Its attempt.
+    pub attempt: Epoch,
+    /// It is of a parallel commit.
+    pub is_parallel: bool,
+}
+
+/// What an outcome does to a prepared part.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Settlement {
+    /// It stays prepared.
+    Keep,
+    /// It is removed without effect.
+    Discard,
+    /// It is applied at this epoch.
+    Commit(Epoch),
+}
+
+/// How a prepared part that hears nothing finds its outcome.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Recovery {
+    /// It is the leader's own: [`crate::resume`].
+    Resume,
+    /// The leader is lost: [`crate::resync`].
+    Resync,
+    /// The leader knows.
+    AskLeader,
+}
+
+impl Held<'_> {
+    /// Whether it can stand for another prepare of its transaction. If not, it has to end first.
+    pub fn can_serve(&self, proposal: Proposal<'_>) -> bool {
+        // The epoch of a parallel commit follows from the entries, so each has to be of this attempt.
+        let fits =
+            if proposal.is_parallel { proposal.attempt == self.attempt } else { proposal.attempt >= self.attempt };
+        // What another leader says about its attempt would count for this one.
+        fits && proposal.promise.leader.target == self.promise.leader.target
+            && proposal.promise.is_column_update() == self.promise.is_column_update()
+    }
+
+    /// What the outcome of the attempts up to `attempt` does to it.
+    #[inline]
+    pub fn settlement(&self, outcome: TxOutcome, attempt: Epoch) -> Settlement {
+        match outcome {
+            TxOutcome::Undecided | TxOutcome::Prepared(_) => Settlement::Keep,
+            TxOutcome::Aborted if attempt < self.attempt => Settlement::Keep,
+            TxOutcome::Aborted => Settlement::Discard,
+            // Committed before it was prepared: the prepare came late, and all of it was done before.
+            TxOutcome::Committed(epoch) if epoch < self.epoch => Settlement::Discard,
+            TxOutcome::Committed(epoch) => Settlement::Commit(epoch),
+        }
+    }
+
+    /// How target `own` finds its outcome.
+    pub fn recovery(&self, map: &impl MapView, own: TxTarget) -> Recovery {
+        if self.promise.leader.target == own {
+            Recovery::Resume
+        } else if self.promise.is_orphaned(map) {
+            Recovery::Resync
+        } else {
+            Recovery::AskLeader
+        }
+    }
+}
