@@ -404,25 +404,6 @@ impl TxColumnRequest {
     pub const BYTES_MAX: u64 = 64 << 10;
 }
 
-/// Commits a plain update of one erasure-coded array by parity deltas. The payload is as of a [`TxCommitRequest`], with a part for each
-/// shard of the group in their order; none is staged.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct TxDeltaRequest {
-    /// The transaction.
-    pub header: TxHeader,
-    /// Where the parts lie in the payload.
-    pub parts: Vec<TxPartPlace>,
-    /// Records of a cell.
-    pub cell_records: u64,
-}
-
-impl TxDeltaRequest {
-    /// Most bytes that one writes: they all pass through the leader, which for more takes longer than reading the rows and staging.
-    pub const BYTES_MAX: u64 = crate::INLINE_MAX_BYTES as u64;
-    /// Most cells that it writes to.
-    pub const CELLS_MAX: usize = 16;
-}
-
 /// What is to be told of the dkeys that the leader's part presumes: the beginning of an array of bytes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Peek {
