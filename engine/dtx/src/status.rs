@@ -81,15 +81,20 @@ impl Question {
     /// The answer of target `own`.
     ///
     /// # Errors
-    /// `STALE`: a leader resumes that was lost meanwhile.
+    /// `STALE`: a leader resumes that was lost meanwhile; `INPROGRESS`: a resync meets the attempt of a new leader.
     pub fn answer(&self, known: Knowledge<'_>, map: &impl MapView, own: TxTarget) -> Result<Response> {
         let is_resuming = known.held.is_some_and(|held| held.promise.leader.target == own);
+        let has_leader = |held: Held<'_>| !map.has_lost(held.promise.leader.target, held.promise.map_version);
         Ok(match known.entry {
             Some(Entry::Committed(epoch)) if known.is_deferred => Response::Deferred(epoch),
             Some(Entry::Committed(epoch)) => Response::Settled(TxOutcome::Committed(epoch)),
             _ if self.is_to_leader() && known.is_running => Response::Running,
             _ if self.is_to_leader() && is_resuming => Response::Settled(TxOutcome::Undecided),
             _ if self.is_to_leader() => Response::Settled(TxOutcome::Aborted),
+            // The client has resent it to a new leader, who may still abort. That part is no vote for the lost leader's attempt.
+            Some(Entry::Prepared(_)) if self.resumed == 0 && known.held.map_or(known.is_running, has_leader) => {
+                return Err(Der::INPROGRESS.err("an attempt of another leader is prepared"));
+            }
             Some(Entry::Prepared(epoch)) if self.resumed == 0 => Response::Settled(TxOutcome::Prepared(epoch)),
             // A part that another map has placed is left from an earlier attempt.
             _ => match known.held.filter(|held| Some(held.promise.map_version) == self.placed_by) {
