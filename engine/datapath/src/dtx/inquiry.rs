@@ -47,6 +47,10 @@ pub(super) fn ask_for_outcome(target: &Rc<Target>, shard: &Rc<PoolShard>, cont: 
             drop(opened);
             let word = Box::pin(find_out(&target, &shard, cont, tx, &prepared)).await;
             let Some((_, opened)) = anchor.here() else { return };
+            // The part may have ended meanwhile. The answers say nothing of a later attempt that has taken its place.
+            if !opened.dtx.prepared(tx).is_some_and(|now| Rc::ptr_eq(&now, &prepared)) {
+                return;
+            }
             let settled = word.and_then(|word| settle(&target, &shard, cont, &opened, tx, word));
             opened.dtx.locks.asked(tx);
             if let Err(error) = settled {
