@@ -23,7 +23,7 @@
 //! that is it; if all have prepared, the leader may have told the client that it is committed, so it is, at the latest epoch
 //! that one of them has prepared it at; and if one knows nothing of it, the leader can't have decided, and never will, since
 //! nobody prepares anything placed by the older map any more. For that a client is told that a transaction was aborted only
-//! when all who prepared it know.
+//! when all who prepared it know, and a participant whose map has lost the leader takes no abort from it.
 //!
 //! Who isn't left may have refused. So of each redundancy group that the transaction reads or writes someone has to be left that
 //! speaks for it ([`TxParty::groups`]), else a return is waited for. For that all replicas check what was read of one. Of an

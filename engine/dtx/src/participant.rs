@@ -5,7 +5,7 @@
 
 use crate::map::MapView;
 use crate::promise::Promise;
-use daos_common::Epoch;
+use daos_common::{Der, Epoch, Result};
 use daos_wire::tx::{TxOutcome, TxTarget};
 
 /// A part that is prepared on this target.
@@ -74,6 +74,19 @@ impl Held<'_> {
             TxOutcome::Committed(epoch) if epoch < self.epoch => Settlement::Discard,
             TxOutcome::Committed(epoch) => Settlement::Commit(epoch),
         }
+    }
+
+    /// That an outcome from a leader still counts on target `own`. Once the leader is lost, this target may have answered a resync with
+    /// "prepared", and another may have committed on that.
+    ///
+    /// # Errors
+    /// `STALE`: it is an abort that comes too late. The leader must not report it; the resync decides.
+    #[inline]
+    pub fn check_told(&self, outcome: TxOutcome, map: &impl MapView, own: TxTarget) -> Result<()> {
+        if outcome == TxOutcome::Aborted && self.recovery(map, own) == Recovery::Resync {
+            return Err(Der::STALE.err("the leader has been lost, so the participants decide"));
+        }
+        Ok(())
     }
 
     /// How target `own` finds its outcome.

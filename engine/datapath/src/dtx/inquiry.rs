@@ -83,6 +83,7 @@ async fn find_out(
     match held.recovery(&map, target.address()) {
         Recovery::AskLeader => {
             let outcome = ask(&held.promise.leader, Question::to_leader(held.promise, &map)).await?;
+            held.check_told(outcome, &map, target.address())?;
             Ok(Word { outcome, attempt: held.attempt, found_at: 0 })
         }
         Recovery::Resume => {

@@ -4,6 +4,7 @@
 //! answer to this target's own question ([`super::inquiry`]), also after a restart.
 
 use super::inquiry::ask_for_outcome;
+use super::map::LiveMap;
 use super::out_of_line::Placing;
 use super::session::Session;
 use super::settlement::{Word, commit_deferred, settle};
@@ -199,6 +200,12 @@ pub(super) fn decide(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer>
     let shard = target.shards.get(request.pool)?;
     shard.store()?;
     if let Some(opened) = shard.known(request.cont) {
+        if request.outcome == TxOutcome::Aborted
+            && let Some(prepared) = opened.dtx.prepared(request.tx)
+        {
+            let map = LiveMap { shard: &shard, cont: request.cont };
+            prepared.held().check_told(request.outcome, &map, target.address())?;
+        }
         let word = Word { attempt: request.attempt, outcome: request.outcome, found_at: request.found_at };
         settle(target, &shard, request.cont, &opened, request.tx, word)?;
     }
