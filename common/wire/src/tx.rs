@@ -70,7 +70,8 @@
 //!
 //! A client that got no answer sends its TxCommit again, with the same identity: one that is committed gets the same
 //! answer, one that was aborted is tried anew. Each try of the leader's has a number of its own, its `attempt`, that
-//! grows: an abort, or an answer "aborted", that is late undoes the attempt that it was meant for and no later one.
+//! grows: an abort, or an answer "aborted", that is late undoes the attempt that it was meant for and no later one. The numbers of
+//! different leaders have no order, so TxDecide aborts only the very attempt that it names; any other part asks its leader.
 
 use super::object::{BulkDesc, ObjHeader};
 use daos_common::checksum::Sums;

@@ -76,6 +76,18 @@ impl Held<'_> {
         }
     }
 
+    /// That an abort which comes unasked can be judged. It doesn't name its leader, and a lost one may go on sending it. So only the
+    /// same attempt shows that it is meant for this part; an earlier one changes nothing.
+    ///
+    /// # Errors
+    /// `INPROGRESS`: it is of a later attempt, or a restart has lost the part's. The part ends by asking its own leader.
+    pub fn check_aborted_attempt(&self, attempt: Epoch) -> Result<()> {
+        if attempt > self.attempt {
+            return Err(Der::INPROGRESS.err("another attempt may be prepared, whose leader has to be asked"));
+        }
+        Ok(())
+    }
+
     /// That an outcome from a leader still counts on target `own`. Once the leader is lost, this target may have answered a resync with
     /// "prepared", and another may have committed on that.
     ///

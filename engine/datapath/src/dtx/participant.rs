@@ -205,6 +205,7 @@ pub(super) fn decide(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer>
         {
             let map = LiveMap { shard: &shard, cont: request.cont };
             prepared.held().check_told(request.outcome, &map, target.address())?;
+            prepared.held().check_aborted_attempt(request.attempt)?;
         }
         let word = Word { attempt: request.attempt, outcome: request.outcome, found_at: request.found_at };
         settle(target, &shard, request.cont, &opened, request.tx, word)?;
