@@ -29,7 +29,10 @@ LAYERS = {
     "engine/vos/src": "types media index store ops dtx maintenance api",
     "engine/datapath/src": "runtime telemetry storage shard xstream io repair files background dtx object rebuild dispatch",
     "engine/src": "node membership process shards rsvc pool_db pool_map container pool service mgmt dispatch engine",
-    "client/src": "runtime rpc frame pool cache container object lease tx read commit write api",
+    "client/src": (
+        "runtime rpc frame pool cache container object lease tx object::file::place read object::file::read commit write "
+        "object::file::promotion object::file::change object::file::repair object::file::stream api"
+    ),
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
     "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",
     "common/wire/src": (

@@ -14,10 +14,10 @@
 
 use super::times::with_times;
 use crate::object::anchor::Anchor;
+use crate::object::file::File;
 use crate::object::handle::{OPEN_SALVAGE, Object};
 use crate::object::split::Fetched;
 use crate::read::entries::cache_for;
-use crate::read::head::File;
 use crate::read::list::KeyList;
 use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
 use crate::runtime::context::Context;
@@ -344,12 +344,11 @@ impl Array {
     /// Whether the fetch of a read's first part may also tell that the array ends in it.
     fn may_fit_first_chunk(&self, view: &View, parts: &[ChunkPart], before: Option<(u64, Epoch)>) -> bool {
         let (object, [ChunkPart { dkey: 1, .. }, rest @ ..]) = (&self.object, parts) else { return false };
-        let is_in_head = || File::of(object).is_some_and(|file| !file.is_known_moved());
         matches!(view, View::Newest)
             && object.knows_reach()
             && !object.container.is_framed
             && before.is_none_or(|(size, _)| size <= self.chunk_cells())
-            && if is_in_head() {
+            && if object.is_assumed_small() {
                 rest.iter().all(|part| part.dkey != 1)
             } else {
                 rest.is_empty() && !object.has_column_updates()
@@ -368,18 +367,27 @@ impl Array {
     }
 
     async fn fetch_flagged(&self, context: &Rc<Context>, view: &View, part: &ChunkPart, flags: u64) -> Result<Fetched> {
-        let fetch = || {
-            let iods = smallvec![self.iod(part.recxs.clone(), self.cell_bytes)];
-            self.object.fetch(context, view, flags, dkey_of(part.dkey), iods, std::slice::from_ref(&part.memory))
+        let iod = || self.iod(part.recxs.clone(), self.cell_bytes);
+        self.fetch_chunk(context, view, flags, part.dkey, iod, std::slice::from_ref(&part.memory)).await
+    }
+
+    async fn fetch_chunk(
+        &self,
+        context: &Rc<Context>,
+        view: &View,
+        flags: u64,
+        dkey: u64,
+        iod: impl Fn() -> Iod,
+        memory: &[UserMemory],
+    ) -> Result<Fetched> {
+        let fetch = || self.object.fetch(context, view, flags, dkey_of(dkey), smallvec![iod()], memory);
+        let mut found = match fetch().await {
+            Err(error) => {
+                Box::pin(self.object.reread_lost(context, view, &dkey_of(dkey), error, async || fetch().await)).await?
+            }
+            Ok(found) => found,
         };
-        let mut found = fetch().await;
-        if found.as_ref().is_err_and(|error| error.code() == Der::DATA_LOSS)
-            && part.dkey != 1
-            && let Some(file) = File::of(&self.object)
-        {
-            found = Box::pin(file.reread_lost(context, view, async || fetch().await)).await;
-        }
-        Ok(found?.pop().unwrap_or_default())
+        Ok(found.pop().unwrap_or_default())
     }
 
     /// Whether `part` has cells behind all that a fetch found, and before the array's end at `size`.
@@ -664,16 +672,15 @@ impl Array {
 
     /// The extents of a chunk that hold data, from a cell on.
     async fn present(&self, context: &Rc<Context>, view: &View, dkey: u64, from: u64) -> Result<Vec<Recx>> {
-        let iod = self.iod(vec![Recx { idx: from, nr: self.chunk_cells() - from }], 0);
-        let mut found = self.object.fetch(context, view, 0, dkey_of(dkey), smallvec![iod], &[]).await?;
-        Ok(found.pop().unwrap_or_default().present)
+        let iod = || self.iod(vec![Recx { idx: from, nr: self.chunk_cells() - from }], 0);
+        Ok(self.fetch_chunk(context, view, 0, dkey, iod, &[]).await?.present)
     }
 
     async fn cell_exists(&self, context: &Rc<Context>, view: &View, dkey: u64, cell: u64) -> Result<bool> {
-        let iod = self.iod(vec![Recx { idx: cell, nr: 1 }], 0);
-        let found = self.object.fetch(context, view, 0, dkey_of(dkey), smallvec![iod], &[]).await?;
+        let iod = || self.iod(vec![Recx { idx: cell, nr: 1 }], 0);
+        let found = self.fetch_chunk(context, view, 0, dkey, iod, &[]).await?;
         // A fetch of sizes names the akey's record size, also for a hole: only present data counts.
-        Ok(found.first().is_some_and(|found| found.size > 0 && !found.present.is_empty()))
+        Ok(found.size > 0 && !found.present.is_empty())
     }
 
     fn iod(&self, recxs: Vec<Recx>, size: u64) -> Iod {

@@ -11,11 +11,10 @@ use crate::lease::acquire::need;
 use crate::object::handle::Object;
 use crate::read::entries::CachedDirectory;
 use crate::read::fan_out::CONCURRENT_SHARDS;
-use crate::read::head::File;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
-use daos_common::Result;
 use daos_common::reach::Reach;
+use daos_common::{ObjectId, Result};
 use daos_wire::lease::Mode;
 use daos_wire::stream::Times;
 use futures_util::{StreamExt, stream};
@@ -26,25 +25,15 @@ const ROUNDS: usize = 3;
 
 /// Where the size of a file is, as far as its handle knows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Extent {
-    Head,
-    Body(Reach),
+struct Extent {
+    /// The object that stores it.
+    part: ObjectId,
+    reach: Reach,
 }
 
 impl Extent {
-    fn of(file: &Object) -> Extent {
-        match File::of(file) {
-            Some(headed) if headed.is_known_moved() => Extent::Body(headed.body().known_reach()),
-            Some(_) => Extent::Head,
-            None => Extent::Body(file.known_reach()),
-        }
-    }
-
-    fn need(self, file: &Object) -> Option<Need> {
-        match self {
-            Extent::Head => need(File::of(file)?.head(), [0]),
-            Extent::Body(reach) => need(file, reach.groups(file.groups())),
-        }
+    fn of(part: &Object) -> Extent {
+        Extent { part: part.oid, reach: if part.groups() == 1 { Reach::Home } else { part.known_reach() } }
     }
 }
 
@@ -62,7 +51,8 @@ impl Miss<'_> {
     /// Whether a read may have gone beyond the extent. With a new pool map the handle forgets that the head has moved.
     fn has_moved(&self) -> bool {
         let file = self.array.object();
-        Extent::of(file) != self.extent || file.container.pool.map_version() != self.map_version
+        Extent::of(file.assumed_part(&View::Newest)) != self.extent
+            || file.container.pool.map_version() != self.map_version
     }
 }
 
@@ -94,7 +84,7 @@ pub(super) async fn stat_each(context: &Rc<Context>, cache: &Cache, arrays: &[&A
     let mut left: Vec<usize> = (0..arrays.len()).collect();
     for _ in 0..ROUNDS {
         let misses = lease(context, cache, arrays, &left, &mut stats).await;
-        let is_narrow = |miss: &&Miss<'_>| matches!(miss.extent, Extent::Head | Extent::Body(Reach::Home));
+        let is_narrow = |miss: &&Miss<'_>| miss.extent.reach == Reach::Home;
         let narrow = misses.iter().filter(is_narrow).map(|miss| miss.index).collect();
         let mut read = vec![None; arrays.len()];
         stat_together(context, &View::Newest, 0, arrays, narrow, &mut read).await;
@@ -143,8 +133,9 @@ async fn lease<'a>(
     let Some(container) = arrays.first().map(|first| &first.object().container) else { return Vec::new() };
     let map_version = container.pool.map_version();
     let with_need = |index: usize| {
-        let extent = Extent::of(arrays[index].object());
-        (index, extent, extent.need(arrays[index].object()))
+        let part = arrays[index].object().assumed_part(&View::Newest);
+        let extent = Extent::of(part);
+        (index, extent, need(part, extent.reach.groups(part.groups())))
     };
     let wanted: Vec<_> = indexes.iter().copied().filter(|index| !is_cached(*index)).map(with_need).collect();
     if wanted.is_empty() {
@@ -168,8 +159,8 @@ fn store(
     ticket: Ticket,
     ArrayStat { size, max_epoch, stored }: ArrayStat,
 ) {
-    let (file, chunk_cells) =
-        (miss.array.object().oid, (miss.extent != Extent::Head).then(|| miss.array.chunk_cells()));
+    let file = miss.array.object().oid;
+    let chunk_cells = (miss.extent.part == file).then(|| miss.array.chunk_cells());
     cache.lock().store(ticket, context.runtime().now(), |contents| {
         contents.put_file(file, FileStat { size, max_epoch, stored, chunk_cells })
     });

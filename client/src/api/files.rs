@@ -7,7 +7,6 @@ use crate::object::route::{Route, pick_but};
 use crate::pool::targets::TargetRequest;
 use crate::read::entries::CachedDirectory;
 use crate::read::fan_out::CONCURRENT_SHARDS;
-use crate::read::head::File;
 use crate::rpc::send::SILENCE;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
@@ -16,6 +15,7 @@ use daos_common::head::{self, CELLS_AKEY, FIRST_DKEY};
 use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, Iod, IodKind, Key, Recx, Result, flags};
 use daos_wire::object::{ObjHeader, ObjQueryManyReply, ObjQueryManyRequest, Summary};
+use daos_wire::refusal::Refusal;
 use daos_wire::tx::TxTarget;
 use daos_wire::{Opcode, decode, encode};
 use futures_util::{StreamExt, stream};
@@ -64,8 +64,7 @@ pub async fn fetch_entry(
     }
     let Some(file) = head::named_by(&inode.bytes(0, all.nr)) else { return Ok(None) };
     match found.summary {
-        Summary::Untold => {}
-        Summary::Moved => container.file_hints.note(file, |hint| hint.moved_by = Some(version)),
+        Summary::Untold | Summary::Moved => container.file_hints.note_summary(file, &found.summary, version),
         Summary::Found(end) => {
             let size = end.recx.map_or(0, |last| last.idx.saturating_add(last.nr));
             container.file_hints.note(file, |hint| hint.size = size);
@@ -125,8 +124,8 @@ impl Array {
                 .update(context, View::Newest, flags, FIRST_DKEY[..].into(), iods, std::slice::from_ref(memory))
                 .await
             {
-                Err(error) if error.code() == Der::UPDATE_AGAIN => idx = self.size(context, View::Newest).await?,
-                Err(error) if error.code() == Der::TGT_RETRY => break,
+                Err(error) if Refusal::NotAtEnd.matches(&error) => idx = self.size(context, View::Newest).await?,
+                Err(error) if Refusal::BeyondReach.matches(&error) => break,
                 Err(error) => return Err(error),
                 Ok(()) => {
                     object.container.file_hints.note(object.oid, |hint| hint.size = idx + nr);
@@ -178,8 +177,7 @@ pub(super) async fn stat_together(
     let (mut by_target, mut moved) = (BTreeMap::<_, Vec<Asked>>::new(), Vec::new());
     for index in indexes {
         let object = arrays[index].object();
-        let part =
-            File::of(object).map_or(object, |file| if file.is_moved_in(view) { file.body() } else { file.head() });
+        let part = object.assumed_part(view);
         if let Some((to, header)) = home_shard(part, epoch).filter(|_| object.knows_reach()) {
             by_target.entry((to, header.cont_handle, header.map_version)).or_default().push(Asked {
                 index,
@@ -194,16 +192,14 @@ pub(super) async fn stat_together(
     let asking = batches.map(async |(to, some)| (some, query_many(context, to, some).await.unwrap_or_default()));
     for (some, summaries) in stream::iter(asking).buffer_unordered(CONCURRENT_SHARDS).collect::<Vec<_>>().await {
         for (Asked { index, part, header }, summary) in some.iter().zip(summaries) {
-            match (summary, File::of(arrays[*index].object())) {
-                (Summary::Found(end), _) if part.is_whole_answer(&end) => {
-                    stats[*index] = Some(arrays[*index].told(*end))
-                }
-                (Summary::Found(end), _) => part.note_reach(end.reach),
-                (Summary::Moved, Some(file)) => {
-                    file.note_moved_in(view, header.map_version);
+            match summary {
+                Summary::Found(end) if part.is_whole_answer(&end) => stats[*index] = Some(arrays[*index].told(*end)),
+                Summary::Found(end) => part.note_reach(end.reach),
+                Summary::Moved => {
+                    arrays[*index].object().note_promoted(view, header.map_version);
                     moved.push(*index);
                 }
-                _ => {}
+                Summary::Untold => {}
             }
         }
     }

@@ -4,10 +4,10 @@
 //! large for the message.
 
 use crate::object::anchor::Anchor;
+use crate::object::file::File;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::FanOut;
-use crate::read::head::{File, Whereabouts};
 use crate::read::pipeline::LocalPipeline;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
@@ -133,12 +133,11 @@ pub async fn run_pipeline(
     if ObjectClass::from_id(object.oid().class()).is_ok_and(ObjectClass::is_erasure) {
         return Err(Der::NOTSUPPORTED.err(format!("object {}: a pipeline over an erasure-coded object", object.oid())));
     }
-    if let Some(file) = File::of(object)
-        && file.locate(context, &run.view).await? != Whereabouts::Body
-    {
-        anchor.eof |= anchor.group != 0;
+    if let Some(file) = File::of(object) {
+        let part = file.find_part(context, &run.view).await?;
+        anchor.eof |= (part.groups()..object.groups()).contains(&anchor.group);
         if !anchor.eof {
-            return Box::pin(run_pipeline(file.head(), context, run, anchor, keys, values)).await;
+            return Box::pin(run_pipeline(part, context, run, anchor, keys, values)).await;
         }
     }
     let groups = object.groups();

@@ -4,7 +4,7 @@
 //! epochs in the source, and queries answer with those until the object is changed here. Nothing in an object is rewritten, so this
 //! needs no encryption key. The table is an object, and is part of snapshots and rollback.
 //!
-//! Cost: a container with a table sends one fetch beside each query of times. Others send nothing.
+//! Cost: a container with a table sends one fetch beside each query of times, and one punch after each removal. Others send nothing.
 //!
 //! # Format
 //!
@@ -20,13 +20,12 @@ use super::cached_stats;
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_KEYS_EPOCH, OPEN_RO, OPEN_RW, Object};
 use crate::object::split::Akeys;
+use crate::object::times_table::{keys_of, open_table};
 use crate::read::entries::CachedDirectory;
 use crate::read::fan_out::CONCURRENT_SHARDS;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use crate::tx::view::View;
-use daos_common::hash::murmur64;
-use daos_common::ids::OTYPE_OIT;
 use daos_common::props::{Prop, PropValue, co};
 use daos_common::{Der, Epoch, Iod, IodKind, Iods, ObjectId, Result};
 use daos_wire::object::ObjQueryKeyReply;
@@ -74,18 +73,8 @@ impl Row {
     }
 }
 
-/// The dkey and akey of an object's row.
-fn keys_of(oid: ObjectId) -> ([u8; 1], Vec<u8>) {
-    let akey = [oid.lo.to_le_bytes(), oid.hi.to_le_bytes()].concat();
-    ([murmur64(&akey, 0) as u8], akey)
-}
-
 fn single(akey: &[u8], bytes: usize) -> Iod {
     Iod { akey: akey.into(), kind: IodKind::Single, size: bytes as u64, recxs: Vec::new(), flags: 0 }
-}
-
-fn open_table(container: &Arc<Container>, class: u32, mode: u32) -> Result<Arc<Object>> {
-    Object::open(container, ObjectId { lo: u64::MAX, hi: 0 }.with_class(OTYPE_OIT, class), mode)
 }
 
 /// The times in the answer to a key query.

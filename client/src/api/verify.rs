@@ -6,10 +6,10 @@
 //! It goes on after damage, so that the targets meet and repair all of it, and returns the first that it found.
 
 use crate::object::anchor::Anchor;
+use crate::object::file::File;
 use crate::object::handle::{Object, ShardRequest, Whom};
 use crate::object::route::{Route, is_damage};
 use crate::object::split::Akeys;
-use crate::read::head::{File, Whereabouts};
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use crate::tx::view::View;
@@ -67,11 +67,8 @@ impl Object {
     /// group is in service; `TX_RESTART`: versions of that epoch are merged; `UNREACH`; `TIMEDOUT`.
     pub async fn verify(&self, context: &Rc<Context>, epoch: Epoch) -> Result<Verified> {
         if let Some(file) = File::of(self) {
-            let (head, body) = (
-                Box::pin(file.head().verify(context, epoch)).await?,
-                Box::pin(file.body().verify(context, epoch)).await?,
-            );
-            return Ok(if file.locate(context, &epoch.into()).await? == Whereabouts::Body { body } else { head });
+            let verify = async |part: &Object| Box::pin(part.verify(context, epoch)).await;
+            return Box::pin(file.check_parts(context, &epoch.into(), verify)).await;
         }
         let verifier = Verifier { object: self, context };
         if !matches!(epoch, 0 | Epoch::MAX) {

@@ -21,7 +21,9 @@ pub(super) async fn widen(context: &Rc<Context>, container: &Arc<Container>, wor
         let layout = place(container, removal.file)?;
         let body = Object::at(container, removal.file, OPEN_RO | OPEN_NEVER_PUNCHED, layout.clone());
         let told = body.ask_reach(context, &View::Newest).await.ok();
-        removal.reach = Some(told.filter(|_| told > removal.reach).unwrap_or(Reach::All));
+        let wider = Some(told.filter(|_| told > removal.reach).unwrap_or(Reach::All));
+        assert!(wider > removal.reach, "each attempt is wider than the last, so they end");
+        removal.reach = wider;
         work.writes.retain(|write| !removal.has(write));
         work.writes.extend(removal.writes(|| layout.groups));
         work.layouts.insert(removal.file, layout);

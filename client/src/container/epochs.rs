@@ -43,7 +43,8 @@ impl Container {
         loop {
             let reply: ContProgressReply = self.pool.call(context, Opcode::ContRollback, &body).await?;
             if reply.done {
-                return Ok(());
+                // The new version of the pool map ends what this process has cached of the places of files.
+                return self.pool.refresh_map(context, self.pool.map_version()).await;
             }
             context.runtime().sleep(PAUSE).await;
         }

@@ -3,6 +3,8 @@
 use crate::runtime::fork::get_or_init;
 use daos_common::ObjectId;
 use daos_common::hash::mix;
+use daos_wire::object::Summary;
+use daos_wire::place::Place;
 use std::sync::{Mutex, OnceLock};
 
 const SLOTS: usize = 1024;
@@ -11,10 +13,17 @@ const SLOTS: usize = 1024;
 #[derive(Clone, Copy, Default)]
 pub(crate) struct FileHint {
     oid: ObjectId,
-    /// The version of the pool map under which its head was found to have moved. Only a rollback undoes that, and makes a new version.
-    pub(crate) moved_by: Option<u32>,
+    pub(crate) place: ToldPlace,
     /// Its size, as a guess for the next append.
     pub(crate) size: u64,
+}
+
+/// The place of a file, as its head has told it. Of two, the greater is the newer.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ToldPlace {
+    /// The version of the pool map before the request. The place holds as long as that does.
+    pub(crate) map_version: u32,
+    pub(crate) place: Place,
 }
 
 /// A direct-mapped cache. Nobody waits for a slot: after a fork its holder may be gone.
@@ -25,6 +34,17 @@ impl FileHints {
     pub(crate) fn get(&self, oid: ObjectId) -> FileHint {
         let found = self.0.get().and_then(|slots| slots[slot_of(oid)].try_lock().ok());
         found.map(|hint| *hint).filter(|hint| hint.oid == oid).unwrap_or_default()
+    }
+
+    /// Notes the place of a file, if a summary of its head tells one.
+    pub(crate) fn note_summary(&self, oid: ObjectId, summary: &Summary, map_version: u32) {
+        if matches!(summary, Summary::Moved) {
+            self.note_place(oid, ToldPlace { map_version, place: Place::Body });
+        }
+    }
+
+    pub(crate) fn note_place(&self, oid: ObjectId, told: ToldPlace) {
+        self.note(oid, |hint| hint.place = hint.place.max(told));
     }
 
     pub(crate) fn note(&self, oid: ObjectId, change: impl FnOnce(&mut FileHint)) {

@@ -138,8 +138,8 @@ impl Container {
         }
         let object = Object::open(self, oid, OPEN_RW | OPEN_NEVER_PUNCHED)?;
         let (group, _) = group_of(&*object.layout()?, object.route(dkey)?);
-        let head = object.headed.as_ref().map(|parts| Some(Need { oid: parts.head.oid, ..need(&parts.head, [0])? }));
-        let needs = head.into_iter().chain([need(&object, [Reach::home(object.groups()), group])]);
+        let other = object.other_part().map(|part| Some(Need { oid: part.oid, ..need(part, [0])? }));
+        let needs = other.into_iter().chain([need(&object, [Reach::home(object.groups()), group])]);
         let Some(needs) = needs.collect::<Option<Vec<_>>>() else { return Ok(false) };
         self.acquire(context, cache, &needs.iter().collect::<Vec<_>>(), Mode::Exclusive).await;
         let mut table = cache.lock();

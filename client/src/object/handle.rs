@@ -6,6 +6,7 @@
 //! all share the load. Changes of one are transactions ([`crate::commit::send`]), and so they are of an erasure-coded one
 //! ([`crate::commit::parity`]), whose arrays are read from several shards ([`crate::read::ec`]).
 
+use super::file::Parts;
 use super::listed_keys::Readahead;
 use super::route::{Route, beyond_redundancy, changes_by_transaction, is_damage, pick, pick_but, place};
 use crate::container::handle::Container;
@@ -13,7 +14,6 @@ use crate::pool::targets::TargetRequest;
 use crate::rpc::retry::Retry;
 use crate::runtime::context::Context;
 use crate::runtime::fork::{Shared, get_or_init};
-use daos_common::head;
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace, dkey_hash};
 use daos_common::reach::Reach;
@@ -28,8 +28,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 /// Opened for reading (`DAOS_OO_RO`).
 pub const OPEN_RO: u32 = 1 << 1;
@@ -54,8 +53,8 @@ pub struct Object {
     /// By the pool map of its opening: as long as that holds, no lock is taken.
     first: OnceLock<Arc<Layout>>,
     layout: Shared<Option<Arc<Layout>>>,
-    /// If it is a file with a head. Then it is placed only when its body is needed, which takes as long as it has shards.
-    pub(crate) headed: Option<Box<Headed>>,
+    /// If it is a file with a head.
+    pub(super) parts: Option<Box<Parts>>,
     /// The widest [`Reach`] that its home has told.
     reach: AtomicU8,
     /// If it is erasure-coded.
@@ -66,16 +65,6 @@ pub struct Object {
     pub(crate) must_exist: AtomicBool,
     /// An update has wrongly presumed that its dkey is new, so the next ones don't.
     pub(crate) is_rewritten: AtomicBool,
-}
-
-/// The parts of a file that has a head; neither has one itself.
-pub(crate) struct Headed {
-    pub(crate) head: Arc<Object>,
-    pub(crate) body: OnceLock<Arc<Object>>,
-    /// As [`crate::container::file_hints::FileHint::moved_by`]; 0 if it isn't known to have moved.
-    pub(crate) moved_by: AtomicU32,
-    /// An epoch at which it had moved, or 0.
-    pub(crate) moved_at: AtomicU64,
 }
 
 /// Who is asked.
@@ -136,20 +125,9 @@ impl Object {
         let oid = oid.file();
         // libdfs chooses the classes of new objects itself, and its old ones may be empty.
         let must_exist = container.check_class(oid)? && mode & (OPEN_KEYS_EPOCH | OPEN_NEVER_PUNCHED) == 0;
-        let object = match head::of(oid).filter(|_| container.has_heads()) {
+        let object = match Parts::of(container, oid, mode)? {
             None => Object::at(container, oid, mode, place(container, oid)?),
-            Some(head) => {
-                container.placer()?.geometry(oid)?;
-                let (head, (body, moved_by, moved_at)) =
-                    (Object::at(container, head, mode, place(container, head)?), Default::default());
-                Object::new(
-                    container,
-                    oid,
-                    mode,
-                    OnceLock::new(),
-                    Some(Box::new(Headed { head, body, moved_by, moved_at })),
-                )
-            }
+            parts => Object::new(container, oid, mode, OnceLock::new(), parts),
         };
         object.must_exist.store(must_exist, Ordering::Relaxed);
         Ok(object)
@@ -165,7 +143,7 @@ impl Object {
         oid: ObjectId,
         mode: u32,
         first: OnceLock<Arc<Layout>>,
-        headed: Option<Box<Headed>>,
+        parts: Option<Box<Parts>>,
     ) -> Arc<Object> {
         Arc::new(Object {
             container: container.clone(),
@@ -173,7 +151,7 @@ impl Object {
             mode,
             first,
             layout: Shared::new(None),
-            headed,
+            parts,
             reach: AtomicU8::default(),
             codec: OnceLock::new(),
             readahead: Readahead::new(),
@@ -266,14 +244,6 @@ impl Object {
     /// `INVAL`: the pool's map has become too small for its class; `NO_HDL`: its container's handle was closed.
     pub fn layout(&self) -> Result<Arc<Layout>> {
         self.borrow_layout().map(Cow::into_owned)
-    }
-
-    /// Where the shards of its head are now, if it has one.
-    ///
-    /// # Errors
-    /// As [`Object::layout`].
-    pub fn head_layout(&self) -> Result<Option<Arc<Layout>>> {
-        self.headed.as_ref().map(|parts| parts.head.layout()).transpose()
     }
 
     /// As [`Object::layout`].

@@ -160,9 +160,7 @@ impl<'a> CachedDirectory<'a> {
                                 FileStat { size, max_epoch: end.max_epoch, stored: end.records, chunk_cells: None },
                             );
                         }
-                        (Some(file), Summary::Moved) => {
-                            object.container.file_hints.note(file, |hint| hint.moved_by = Some(version))
-                        }
+                        (Some(file), other) => object.container.file_hints.note_summary(file, other, version),
                         _ => {}
                     }
                 }

@@ -4,14 +4,13 @@ use super::columns::{self, GroupQuery};
 use super::entries::CachedDirectory;
 use super::fan_out::FanOut;
 use super::framed::FramedRead;
-use super::head::{File, Whereabouts};
 use super::readahead::list_group;
 use crate::object::anchor::Anchor;
+use crate::object::file::File;
 use crate::object::handle::{Object, ShardRequest, Whom};
 use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
-use daos_common::reach::Reach;
 use daos_common::{Der, Epoch, IodKind, Keys, Result};
 use daos_wire::object::{
     ListKind, Listed, ListedRecx, ObjKeyAnchorReply, ObjKeyAnchorRequest, ObjListReply, ObjListRequest,
@@ -64,27 +63,8 @@ impl Object {
         if anchor.group >= groups {
             return Err(Der::INVAL.err(format!("object {}: the anchor is of another object", self.oid())));
         }
-        if let Some(file) = File::of(self).filter(|_| !anchor.eof && limit > 0)
-            && (anchor.group == Reach::home(groups) || anchor.group < Reach::home(groups) && !anchor.one_group)
-        {
-            let list = async |part: &Object| {
-                // A head has only the first chunk.
-                let position = if anchor.group == Reach::home(groups) { anchor.position.clone() } else { Vec::new() };
-                let mut next =
-                    if part.oid.is_head() { Anchor { position, ..Anchor::default() } } else { anchor.clone() };
-                let keys = Box::pin(part.list_dkeys(context, &view, &mut next, limit, room_bytes)).await?;
-                Ok((
-                    if part.oid.is_head() {
-                        Anchor { eof: matches!(keys, KeyList::Keys(_)), ..anchor.clone() }
-                    } else {
-                        next
-                    },
-                    keys,
-                ))
-            };
-            let (next, keys) = Box::pin(file.read(context, &view, list)).await?;
-            *anchor = next;
-            return Ok(keys);
+        if let Some(file) = File::of(self) {
+            return Box::pin(file.list_dkeys(context, &view, anchor, limit, room_bytes)).await;
         }
         let (mut keys, mut room) = (Keys::default(), room_bytes);
         let (mut fan_out, start) = (FanOut::new(groups), Anchor::default());
@@ -221,8 +201,8 @@ impl Object {
         let request = ShardRequest::new(route, Opcode::ObjKeyAnchor, 0, 0);
         let encode = |header| encode(&ObjKeyAnchorRequest { header, dkey: dkey.clone(), akey: akey.clone() });
         let part = match File::for_dkey(self, &dkey) {
-            Some(file) if file.locate(context, &View::Newest).await? != Whereabouts::Body => file.head(),
-            _ => self,
+            Some(file) => file.find_part(context, &View::Newest).await?,
+            None => self,
         };
         let reply = part.call_shard(context, request, encode).await?;
         let reply: ObjKeyAnchorReply = decode(reply.message.body())?;

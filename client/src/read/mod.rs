@@ -7,7 +7,6 @@ pub(crate) mod fan_out;
 pub mod fetch;
 pub(crate) mod framed;
 pub(crate) mod frames;
-pub(crate) mod head;
 pub mod list;
 pub(crate) mod pipeline;
 pub mod query;

@@ -3,9 +3,9 @@
 use super::columns::{self, GroupQuery};
 use super::fan_out::CONCURRENT_SHARDS;
 use super::framed::FramedRead;
-use super::head::File;
 use super::list::KeyList;
 use crate::object::anchor::Anchor;
+use crate::object::file::File;
 use crate::object::handle::{OPEN_NEVER_PUNCHED, Object, Whom};
 use crate::object::route::Route;
 use crate::runtime::context::Context;

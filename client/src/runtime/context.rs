@@ -6,6 +6,7 @@
 
 use super::confined::Confined;
 use super::operation::Slots;
+use super::single_flight::SingleFlight;
 use super::system::System;
 use super::{fork, process};
 use daos_common::{Cause, Der, Error, Rank, Result};
@@ -34,6 +35,8 @@ pub struct Context {
     silent: RefCell<FxHashMap<Rank, Instant>>,
     /// An engine has refused a transaction with preconditions: it is of an older version.
     pub(crate) lacks_preconditions: Cell<bool>,
+    /// The promotions of files, by the addresses of their handles.
+    pub(crate) promotions: SingleFlight<usize>,
 }
 
 /// Peers resolved so far, valid for one version of the system's addresses.
@@ -85,6 +88,7 @@ impl Context {
             slots: Slots::new(),
             silent: RefCell::default(),
             lacks_preconditions: Cell::new(false),
+            promotions: SingleFlight::default(),
             system,
         }))
     }

@@ -9,4 +9,5 @@ pub mod memory;
 pub(crate) mod metrics;
 pub(crate) mod operation;
 pub mod process;
+pub(crate) mod single_flight;
 pub mod system;

@@ -30,6 +30,7 @@ use crate::object::route::Route;
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use daos_common::{Der, Epoch, Error, Iods, Key, ObjectId, Result, flags};
+use daos_wire::place::Place;
 use daos_wire::tx::Unlink;
 use daos_wire::tx::{Peeked, ReadScope, TxEpochReply, TxEpochRequest};
 use daos_wire::{Opcode, decode, encode};
@@ -94,6 +95,8 @@ pub(crate) struct State {
     read_epoch: Epoch,
     /// Version of the pool map of the reads; 0 before the first.
     read_version: u32,
+    /// The oldest version of the pool map under which it was told the place of a file that it writes.
+    place_version: Option<u32>,
     /// When the first read was begun, if reads have an uncertainty window.
     uncertain_since: Option<Instant>,
     /// 0 until it is committed.
@@ -143,7 +146,7 @@ impl Reading {
             Ok(0) => Box::pin(transaction.choose_epoch(context, object, route, *life)).await?,
             Ok(epoch) => transaction.adopt_epoch(object, *life, epoch)?,
             // What was not found, or did not fit, is an answer too, but of which epoch?
-            Err(error) if matches!(error.code(), Der::NONEXIST | Der::REC2BIG | Der::TGT_RETRY) => {
+            Err(error) if matches!(error.code(), Der::NONEXIST | Der::REC2BIG) || Place::told_by(error).is_some() => {
                 Box::pin(transaction.choose_epoch(context, object, route, *life)).await?
             }
             Err(_) => return Ok(None),
@@ -192,6 +195,7 @@ impl Transaction {
             status: Status::Open,
             read_epoch: fixed.unwrap_or(0),
             read_version: 0,
+            place_version: None,
             uncertain_since: None,
             commit_epoch: 0,
             reads: FxHashSet::default(),
@@ -384,11 +388,7 @@ impl Transaction {
     /// As [`Transaction::add_update`].
     pub(crate) fn add_removal(&self, object: &Object, removal: Removal) -> Result<()> {
         for Write { oid, route, change } in removal.writes(|| object.groups()) {
-            self.add(
-                object.headed.as_ref().filter(|_| oid.is_head()).map_or(object, |parts| &parts.head),
-                route,
-                change,
-            )?;
+            self.add(object.other_part().filter(|part| part.oid == oid).unwrap_or(object), route, change)?;
         }
         self.state().removals.push(removal);
         Ok(())
@@ -403,11 +403,12 @@ impl Transaction {
     /// # Errors
     /// `NO_PERM`: it is not open; `NOTSUPPORTED`: its container has no heads.
     pub fn unlink(&self, unlink: Unlink) -> Result<()> {
-        if !self.container.upgrade().is_some_and(|container| container.has_heads()) {
+        let Some(container) = self.container.upgrade().filter(|container| container.has_heads()) else {
             return Err(Der::NOTSUPPORTED.err("the files of the container have no heads"));
-        }
+        };
         let mut state = self.state();
-        state.check_open().map(|()| state.unlink = Some(unlink))
+        // A restored file's original times go too, which takes its ID. Without this the leader refuses, and tells the inode.
+        state.check_open().map(|()| state.unlink = (container.times_class == 0).then_some(unlink))
     }
 
     /// Adds what is presumed instead of being read.
@@ -562,8 +563,17 @@ impl State {
         if self.status == Status::Open { std::mem::take(&mut self.outgrown) } else { BTreeMap::new() }
     }
 
+    /// Has the commit restart under any later pool map: a rollback may have changed the place of a file.
+    pub(crate) fn rely_on_map(&mut self, version: u32) {
+        self.place_version = Some(self.place_version.map_or(version, |known| known.min(version)));
+    }
+
     pub(crate) fn has_epoch(&self) -> bool {
         self.read_epoch != 0
+    }
+
+    pub(crate) fn writes(&self) -> &[Write] {
+        &self.writes
     }
 
     pub(crate) fn take_writes(&mut self, is_wanted: impl Fn(&Write) -> bool) -> Vec<Write> {
@@ -575,6 +585,7 @@ impl State {
         self.writes = Vec::new();
         (self.removals, self.unlink) = (Vec::new(), None);
         self.outgrown.clear();
+        self.place_version = None;
         self.layouts = Layouts::default();
         self.instead = Vec::new();
     }
@@ -602,6 +613,8 @@ impl State {
         let (reads, writes) = (std::mem::take(&mut self.reads), mark_removal(std::mem::take(&mut self.writes)));
         let reads = reads.into_iter().collect::<Vec<_>>();
         let (read_epoch, read_version) = if reads.is_empty() { (0, 0) } else { (self.read_epoch, self.read_version) };
+        let read_version =
+            self.place_version.into_iter().chain([read_version]).filter(|it| *it != 0).min().unwrap_or(0);
         let (layouts, removals, unlink) =
             (std::mem::take(&mut self.layouts), std::mem::take(&mut self.removals), self.unlink.take());
         Ok(Some(Committing {
@@ -617,6 +630,7 @@ impl State {
     }
 
     pub(crate) fn end_commit(&mut self, outcome: &Result<Epoch>, instead: Vec<Peeked>) {
+        assert!(outcome.is_err() || self.status == Status::Committing, "only a commit that has begun succeeds");
         self.instead = instead;
         self.status = match outcome {
             Ok(epoch) => {

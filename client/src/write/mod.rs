@@ -1,7 +1,7 @@
 //! Update and punch: sent directly, added to a transaction, or made one.
 
 pub(crate) mod framed;
-pub(crate) mod head;
 pub mod punch;
+pub(crate) mod punched;
 pub(crate) mod split;
 pub mod update;

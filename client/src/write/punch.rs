@@ -1,12 +1,11 @@
 //! Punches of objects and keys, and preconditions of transactions.
 
-use super::head::Fit;
 use crate::commit::own_writes::OwnWrites;
 use crate::commit::single::change_group;
+use crate::object::file::File;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::read::fan_out::CONCURRENT_SHARDS;
-use crate::read::head::File;
 use crate::runtime::context::Context;
 use crate::runtime::operation::Operation;
 use crate::tx::sets::{Change, Removal};
@@ -35,8 +34,7 @@ impl Object {
                 return Err(Der::NONEXIST.err(format!("object {} is empty", self.oid())));
             }
             if let Some(file) = File::of(self) {
-                let reach = (file.is_known_moved() || !self.knows_reach()).then(|| file.body().known_reach());
-                return transaction.add_removal(self, Removal { file: self.oid, head: Some(file.head().oid), reach });
+                return Box::pin(file.punch_in(context, transaction)).await;
             }
             if self.knows_reach() && self.groups() > 1 {
                 return transaction
@@ -82,7 +80,7 @@ impl Object {
         if let Some(file) = File::of(self) {
             let punch =
                 async |part: &Object, flags| Box::pin(part.punch_dkey(context, &view, flags, dkey.clone())).await;
-            return Box::pin(file.change(context, &view, Fit::of(&dkey, &[]), flags, punch)).await;
+            return Box::pin(file.change(context, &view, &dkey, &[], flags, punch)).await;
         }
         if let Some(transaction) = view.of_change()? {
             transaction.check_change(self)?;
@@ -142,7 +140,7 @@ impl Object {
             let punch = async |part: &Object, flags| {
                 Box::pin(part.punch_akeys(context, &view, flags, dkey.clone(), akeys.clone())).await
             };
-            return Box::pin(file.change(context, &view, Fit::of(&dkey, &[]), flags, punch)).await;
+            return Box::pin(file.change(context, &view, &dkey, &[], flags, punch)).await;
         }
         if let Some(transaction) = view.of_change()? {
             transaction.check_change(self)?;
@@ -190,7 +188,7 @@ impl Object {
         results.collect::<Vec<_>>().await.into_iter().collect()
     }
 
-    async fn punch_group(
+    pub(super) async fn punch_group(
         &self,
         context: &Rc<Context>,
         flags: u64,

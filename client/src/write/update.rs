@@ -7,16 +7,15 @@
 //! before it runs, so rare paths are boxed to keep it small.
 
 use super::framed::FramedUpdate;
-use super::head::Fit;
 use super::split::SplitUpdate;
 use crate::commit::own_writes::OwnWrites;
 use crate::commit::single::change_group;
+use crate::object::file::File;
 use crate::object::flags::check_update_flags;
 use crate::object::handle::{Object, ShardRequest};
 use crate::object::route::Route;
 use crate::object::split::{Akeys, Limits};
 use crate::read::fetch::DAMAGED_MAX;
-use crate::read::head::File;
 use crate::runtime::context::Context;
 use crate::runtime::memory::{Slices, UserMemory};
 use crate::runtime::metrics;
@@ -62,7 +61,7 @@ impl Object {
             let update = async |part: &Object, flags| {
                 Box::pin(part.update(context, &view, flags, dkey.clone(), iods.clone(), memory)).await
             };
-            return Box::pin(file.change(context, &view, Fit::of(&dkey, &iods), flags, update)).await;
+            return Box::pin(file.change(context, &view, &dkey, &iods, flags, update)).await;
         }
         let akeys = Akeys::new(iods, memory, |iod, given| {
             let bytes = iod.data_bytes()?;

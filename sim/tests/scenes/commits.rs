@@ -73,7 +73,7 @@ impl Scene {
     }
 
     /// Messages of clients and targets so far.
-    fn messages(&self) -> u64 {
+    pub(crate) fn messages(&self) -> u64 {
         let sent = self.world.network.sent();
         sent.iter()
             .filter(|(name, _)| name.contains("client") || name.contains("target"))

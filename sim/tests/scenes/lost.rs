@@ -15,7 +15,7 @@ use std::time::Duration;
 /// Records of a cell.
 const CELL: u64 = 4096;
 /// The ranks that are lost.
-const LOST: [u32; 2] = [3, 4];
+pub(crate) const LOST: [u32; 2] = [3, 4];
 
 /// A byte array with a single group, which has as many shards as can be on the ranks that are lost. Dkeys are its chunks.
 struct Victim<'a> {
@@ -85,7 +85,7 @@ fn iod(records: Range<u64>) -> Iod {
 }
 
 /// Waits until so many ranks are in service, and nothing is rebuilt.
-async fn settle(scene: &Scene, ranks: usize) {
+pub(crate) async fn settle(scene: &Scene, ranks: usize) {
     loop {
         scene.world.sleep(Duration::from_secs(1)).await;
         let pool = scene.client.container.pool().query(&scene.client.context, false, Vec::new()).await.expect("a pool");
@@ -104,7 +104,7 @@ async fn stop(scene: &Scene, rank: u32, down: usize) {
 }
 
 /// Loses both ranks, and accepts that.
-async fn lose_both(scene: &Scene) {
+pub(crate) async fn lose_both(scene: &Scene) {
     for rank in LOST {
         assert!(scene.world.want("tank", rank, Wanted::Excluded).await);
     }

@@ -9,6 +9,7 @@ mod management;
 mod overload;
 mod parity;
 mod partitions;
+mod places;
 mod reach;
 mod reading;
 mod rebuild;

@@ -12,12 +12,11 @@ use super::listing::{Between, Listing, explain};
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object, Whom};
 use crate::object::route::Route;
+use crate::object::times_table::TOUCHED_DKEY;
 use crate::read::columns::GroupQuery;
 use crate::read::fan_out::CONCURRENT_SHARDS;
-use crate::read::head::File;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
-use daos_common::head::{FIRST_DKEY, MOVED_DKEY};
 use daos_common::{Der, Epoch, Result};
 use daos_wire::diff::{ChangedShard, DiffAnchor, Entry, ObjDiffReply, ObjDiffRequest};
 use daos_wire::stream::Place;
@@ -33,9 +32,6 @@ const PAGE_ENTRIES: u32 = 2048;
 /// Objects, or groups, that are asked about at once.
 const CONCURRENT: usize = 32;
 
-/// A punch of this dkey only makes an object count as changed. It is a valid key in every order, and no file name or chunk number.
-const TOUCHED_DKEY: [u8; 8] = *b"/\0time\xfe\xff";
-
 /// Some changes of one group.
 pub(super) struct Page {
     /// Where they begin.
@@ -44,7 +40,7 @@ pub(super) struct Page {
     pub(super) punches: bool,
     /// Beginning with a dkey.
     pub(super) entries: Vec<Entry>,
-    /// It punches the first chunk in a head. The body may write that again, and the changes of one frame are applied in any order.
+    /// It punches a dkey that the next page may write again, and the changes of one frame are applied in any order.
     pub(super) ends_frame: bool,
 }
 
@@ -88,10 +84,10 @@ impl<'a> Changes<'a> {
         let mut groups = VecDeque::new();
         if let Some(place) = behind {
             let object = Object::open(container, place.oid, OPEN_RO)?;
-            if place.group >= groups_of(&object) {
+            if place.group >= object.stream_groups() {
                 return Err(Der::INVAL.err(format!("object {} has no group {} to resume in", place.oid, place.group)));
             }
-            for group in place.group..groups_of(&object) {
+            for group in place.group..object.stream_groups() {
                 let anchor = if group == place.group { place.anchor.clone() } else { DiffAnchor::default() };
                 let place = Place { group, anchor, ..*place };
                 groups.push_back(Group { object: object.clone(), place, punches: false, touches: false });
@@ -112,12 +108,7 @@ impl<'a> Changes<'a> {
                 if touches && reply.entries.is_empty() && reply.next.is_none() {
                     reply.entries.push(Entry::Dkey { key: TOUCHED_DKEY.into(), punched: true });
                 }
-                let ends_frame = File::of(&object).is_some()
-                    && place.group == 0
-                    && reply
-                        .entries
-                        .iter()
-                        .any(|entry| matches!(entry, Entry::Dkey { key, punched: true } if *key == FIRST_DKEY));
+                let ends_frame = object.may_rewrite(place.group, &reply.entries);
                 if let Some(anchor) = reply.next {
                     let rest = Group {
                         object,
@@ -155,14 +146,7 @@ impl<'a> Changes<'a> {
         let is_suspect = self.between.since != 0 && shards.iter().any(|shard| shard.punched);
         let punched = is_suspect && self.is_cleared(&object).await?;
         let touches = self.with_times && !shards.iter().any(|shard| shard.punched);
-        let number = |shard: &ChangedShard| {
-            if shard.oid.is_head() {
-                0
-            } else {
-                shard.shard / object.group_size() + u32::from(File::of(&object).is_some())
-            }
-        };
-        let mut numbers: Vec<u32> = shards.iter().map(number).collect();
+        let mut numbers: Vec<u32> = shards.iter().map(|shard| object.stream_group_of(shard)).collect();
         numbers.sort_unstable();
         numbers.dedup();
         let groups = numbers.into_iter().enumerate().map(|(at, group)| {
@@ -175,7 +159,7 @@ impl<'a> Changes<'a> {
     /// Whether nothing of the earlier state is left in any group.
     async fn is_cleared(&self, object: &Object) -> Result<bool> {
         let start = DiffAnchor::default();
-        let asked = (0..groups_of(object)).map(|group| self.diff(object, group, self.between.since, &start, 0));
+        let asked = (0..object.stream_groups()).map(|group| self.diff(object, group, self.between.since, &start, 0));
         let replies = stream::iter(asked).buffer_unordered(CONCURRENT_SHARDS);
         replies.try_fold(true, |all, reply| async move { Ok(all && reply.cleared) }).await
     }
@@ -197,34 +181,20 @@ impl<'a> Changes<'a> {
         anchor: &DiffAnchor,
         limit: u32,
     ) -> Result<ObjDiffReply> {
-        let (part, group) = match (File::of(object), group.checked_sub(1)) {
-            (None, _) => (object, group),
-            (Some(file), None) => (&**file.head(), 0),
-            (Some(_), Some(group)) => (object, group),
-        };
+        let stored = object.stored_group(group);
+        let part = stored.object;
         let ask = async |view: &View, whom: Whom| {
             let request = whom.request(Opcode::ObjDiff, 0, if let View::At(epoch) = view { *epoch } else { 0 });
             let encode = |header| encode(&ObjDiffRequest { header, since, anchor: anchor.clone(), limit });
             decode::<ObjDiffReply>(part.call_shard(self.context, request, encode).await?.message.body())
         };
         let view = &self.between.until.into();
-        let answers = GroupQuery { object: part, context: self.context, view, route: Route::Group(group) }
+        let answers = GroupQuery { object: part, context: self.context, view, route: Route::Group(stored.group) }
             .ask(ask)
             .await
             .map_err(explain)?;
         let mut reply = answers.merge(|all| columns::merge(part.oid(), all));
-        let mut is_mark = false;
-        reply.entries.retain(|entry| {
-            if let Entry::Dkey { key, .. } = entry {
-                is_mark = part.oid().is_head() && *key == MOVED_DKEY;
-            }
-            !is_mark
-        });
+        object.keep_visible(self.context, view, group, &mut reply.entries).await.map_err(explain)?;
         Ok(reply)
     }
-}
-
-/// The head of a file counts as its first group.
-fn groups_of(object: &Object) -> u32 {
-    object.groups() + u32::from(File::of(object).is_some())
 }

@@ -5,7 +5,7 @@
 
 use super::listing::explain;
 use crate::container::handle::Container;
-use crate::object::handle::{OPEN_RO, OPEN_RW, Object};
+use crate::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RO, OPEN_RW, Object};
 use crate::runtime::context::Context;
 use crate::runtime::memory::UserMemory;
 use crate::tx::view::View;
@@ -88,8 +88,10 @@ impl<'e> Work<'e> {
         for entry in entries {
             let (size, recx) = match entry {
                 Entry::Object { oid, punched } => {
-                    let opened = object.insert(Object::open(container, *oid, mode)?);
-                    work.punched.extend(punched.then(|| opened.clone()));
+                    object = Some(Object::open(container, *oid, mode)?);
+                    // As a removal, which leaves nothing of a file. No other handle is open that could have cached its place.
+                    work.punched
+                        .extend(punched.then(|| Object::open(container, *oid, mode | OPEN_NEVER_PUNCHED)).transpose()?);
                     continue;
                 }
                 Entry::Dkey { key, punched } => {

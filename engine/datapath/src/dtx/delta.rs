@@ -11,6 +11,7 @@ use crate::xstream::state::Target;
 use daos_common::checksum::Sums;
 use daos_common::{Der, Epoch, Error, Iod, IodKind, Key, Result, UnitOid, flags};
 use daos_failpoints::fail_point;
+use daos_wire::refusal::Refusal;
 use daos_wire::tx::{ReadScope, TxPart, TxRead, TxWrite};
 
 /// The answer to each step of a classic parity delta, which releases 0.2 and 0.3 send. Their leaders pass the code on to the client.
@@ -122,8 +123,10 @@ pub(super) async fn add_stored(
 }
 
 fn unreadable(error: Error) -> Error {
-    let code = if error.code() == Der::NONEXIST { Der::NEED_TX } else { Der::TX_RESTART };
-    code.err(format!("no parity delta can be made: {error}"))
+    match error.code() {
+        Der::NONEXIST => Refusal::NewArray.into(),
+        _ => Der::TX_RESTART.err(format!("no parity delta can be made: {error}")),
+    }
 }
 
 fn no_delta() -> Error {

@@ -8,6 +8,7 @@ use crate::layout::entry::{Inode, PATH_MAX, check_name};
 use crate::mount::dfs::{Dfs, Ids, new_inode};
 use crate::mount::node::{Directory, Node, NodeKind};
 use daos_api::NO_TX;
+use daos_common::ObjectId;
 use daos_common::flags;
 use daos_common::head::{self, Seed};
 
@@ -87,15 +88,10 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
 /// Makes the entry of a new file or directory. A file's head goes beside it, if its targets take that.
 fn insert_new(dfs: &Dfs, parent: &Node, name: &[u8], inode: &mut Inode) -> Result<()> {
     let (directory, xattrs) = (&parent.directory()?.object, acl::inherit(dfs, parent, inode)?);
-    // A file with an explicit class gets a head only if that class is the directory's. The head then has the same redundancy.
-    let may_have_head = head::of(inode.oid).is_some() || inode.oid.class() == parent.oid.class();
-    let beside = Seed::of(parent.oid)
-        .filter(|_| dfs.has_heads && inode.kind() == libc::S_IFREG && may_have_head)
-        .map(|seed| seed.give_to(inode.oid));
-    if let Some(oid) = beside
-        && head::of(oid).is_some_and(|head| head::is_beside(head, parent.oid))
+    if let Some(oid) = id_beside(dfs, parent, inode)
         && !dfs.crowded.spreads_next(parent.oid)
     {
+        // Before the entry exists: from then on another client may write the file.
         dfs.cont.note_new_file(oid)?;
         if entry::insert_beside(directory, name, &Inode { oid, ..inode.clone() }, &xattrs)? {
             inode.oid = oid;
@@ -104,6 +100,18 @@ fn insert_new(dfs: &Dfs, parent: &Node, name: &[u8], inode: &mut Inode) -> Resul
         dfs.crowded.note_refusal(parent.oid);
     }
     entry::insert(directory, NO_TX, name, flags::COND_DKEY_INSERT, inode, b"", &xattrs)
+}
+
+/// The ID with which a new file would have its head on the targets of its directory, if it can.
+fn id_beside(dfs: &Dfs, parent: &Node, inode: &Inode) -> Option<ObjectId> {
+    // A file with an explicit class gets a head only if that class is the directory's. The head then has the same redundancy.
+    let may_have_head = head::of(inode.oid).is_some() || inode.oid.class() == parent.oid.class();
+    if !dfs.has_heads || inode.kind() != libc::S_IFREG || !may_have_head {
+        return None;
+    }
+    let oid = Seed::of(parent.oid)?.give_to(inode.oid);
+    assert!(oid.lo == inode.oid.lo && oid.class() == inode.oid.class(), "a seed changes neither number nor class");
+    head::is_beside(head::of(oid)?, parent.oid).then_some(oid)
 }
 
 fn open_existing(dfs: &Dfs, parent: &Node, name: &[u8], kind: u32, open_flags: i32) -> Result<(Node, Inode)> {

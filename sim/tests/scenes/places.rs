@@ -1,0 +1,166 @@
+//! Files with heads in a pool with a past.
+
+use crate::Scene;
+use crate::lost::{LOST, lose_both, settle};
+use daos_client::api::array::Range;
+use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};
+use daos_client::{Array, Object, UserMemory, View};
+use daos_common::ObjectId;
+use daos_common::head::{HEAD_BYTES, Seed};
+use daos_common::ids::TYPE_BYTE_ARRAY;
+use daos_common::oclass::ObjectClass;
+use daos_common::placement::Layout;
+use daos_common::pool_map::Wanted;
+use std::sync::Arc;
+use std::time::Duration;
+
+const CHUNK: u64 = 1 << 20;
+
+/// A file as libdfs opens it.
+struct File<'a> {
+    scene: &'a Scene,
+    array: Arc<Array>,
+}
+
+impl File<'_> {
+    fn open(scene: &Scene, lo: u64) -> File<'_> {
+        let container = &scene.client.container;
+        let class = ObjectClass::from_name(scene.class).expect("a class").id();
+        let oid = container.generate_oid(ObjectId { lo, hi: 0 }, TYPE_BYTE_ARRAY, class, 0).expect("an ID");
+        let object = Object::open(container, Seed::from_hash_of(oid).give_to(oid), OPEN_RW | OPEN_NEVER_PUNCHED);
+        File { scene, array: Array::with_attributes(object.expect("an object"), 1, CHUNK).expect("an array") }
+    }
+
+    /// The first of whose head and body so many shards are on the ranks that get lost.
+    fn losing(scene: &Scene, shards: [usize; 2]) -> File<'_> {
+        let lost = |layout: Arc<Layout>| layout.shards.iter().filter(|it| LOST.contains(&it.rank.0)).count();
+        let fits = |file: &File| {
+            let object = file.array.object();
+            [object.head_layout().expect("a layout").expect("a head"), object.layout().expect("a layout")].map(lost)
+                == shards
+        };
+        (1000..3000).map(|lo| File::open(scene, lo)).find(fits).expect("one is there")
+    }
+
+    async fn write(&self, index: u64, data: &[u8]) {
+        let mut data = data.to_vec();
+        // SAFETY: `data` outlives the operation, which is awaited here.
+        let memory = unsafe { UserMemory::new([(data.as_mut_ptr(), data.len())]) };
+        let ranges = [Range { index, cells: data.len() as u64 }];
+        self.array.write(&self.scene.client.context, View::Newest, &ranges, &memory).await.expect("a write");
+    }
+
+    /// Its first 8 bytes at most.
+    async fn read(&self, view: View) -> Vec<u8> {
+        let mut data = vec![0; 8];
+        // SAFETY: as above.
+        let memory = unsafe { UserMemory::new([(data.as_mut_ptr(), data.len())]) };
+        let count = self.array.read(&self.scene.client.context, view, &[Range { index: 0, cells: 8 }], &memory).await;
+        data[..count.expect("a read").read as usize].to_vec()
+    }
+}
+
+/// Aim: a handle that has promoted a file leaves nothing in the body after a rollback.
+#[test]
+fn a_rollback_returns_a_file_to_its_head() {
+    Scene::play(3, 3, "RP_2G1", async |scene| {
+        let context = &scene.client.context;
+        let file = File::open(scene, 1000);
+        file.write(0, b"old").await;
+        let snapshot = scene.client.container.create_snapshot(context, String::new()).await.expect("a snapshot");
+        file.write(HEAD_BYTES, b"far").await;
+        scene.client.container.rollback(context, snapshot).await.expect("a rollback");
+        file.write(3, b"new").await;
+        assert_eq!(file.read(View::Newest).await, b"oldnew");
+        assert_eq!(file.array.object().is_split(context).await, Ok(false));
+    });
+}
+
+/// Aim: a file whose marker is lost is read from its body: before a writer adds another, in a snapshot from then, and after a rollback.
+#[test]
+fn a_lost_marker_is_written_again() {
+    Scene::play(5, 3, "RP_2G1", async |scene| {
+        let context = &scene.client.context;
+        let container = &scene.client.container;
+        let file = File::losing(scene, [2, 0]);
+        file.write(0, &[b'a'; HEAD_BYTES as usize + 1]).await;
+        lose_both(scene).await;
+        container.forget_losses(context).await.expect("no record");
+        assert_eq!(file.read(View::Newest).await, b"aaaaaaaa");
+        let snapshot = container.create_snapshot(context, String::new()).await.expect("a snapshot");
+        file.write(1, b"b").await;
+        assert_eq!(file.read(View::Newest).await, b"abaaaaaa");
+        assert_eq!(file.read(View::At(snapshot)).await, b"aaaaaaaa");
+        container.rollback(context, snapshot).await.expect("a rollback");
+        assert_eq!(file.read(View::Newest).await, b"aaaaaaaa");
+    });
+}
+
+/// Aim: a small file with a lost, empty body has holes behind its first chunk, and stays sound if it grows before the loss is recorded.
+#[test]
+fn a_sound_head_with_a_lost_body() {
+    Scene::play(5, 3, "RP_2G1", async |scene| {
+        let context = &scene.client.context;
+        let [small, growing] = [0, 1].map(|of_head| File::losing(scene, [of_head, 2]));
+        small.write(0, b"small").await;
+        growing.write(0, b"growing!").await;
+        for rank in LOST {
+            assert!(scene.world.want("tank", rank, Wanted::Excluded).await);
+        }
+        settle(scene, 3).await;
+        scene.client.set_healthy().await.expect("a status");
+        assert!(scene.client.container.losses(context).await.expect("an answer").is_pending);
+        growing.write(CHUNK, b"x").await;
+        settle(scene, 3).await;
+        assert_eq!(growing.array.size(context, View::Newest).await, Ok(CHUNK + 1));
+        assert_eq!(small.array.next_data(context, View::Newest, CHUNK).await, Ok(None));
+    });
+}
+
+/// Aim: after a loss, a read of a sound small file still learns its end in the same RPC.
+#[test]
+fn a_loss_costs_sound_files_nothing() {
+    Scene::play(5, 3, "RP_2G1", async |scene| {
+        let file = File::losing(scene, [0, 0]);
+        file.write(0, b"x").await;
+        lose_both(scene).await;
+        let before = scene.messages();
+        for _ in 0..100 {
+            assert_eq!(file.read(View::Newest).await, b"x");
+        }
+        assert!(scene.messages() - before < 300, "{}", scene.messages() - before);
+    });
+}
+
+/// Aim: files that are cut keep no parity for what is gone, also after a rebuild, and the rest can be decoded.
+#[test]
+fn holes_have_no_parity() {
+    const FILES: u64 = 40;
+    Scene::play(4, 3, "EC_2P1G1", async |scene| {
+        let context = &scene.client.context;
+        let used = async || {
+            scene.world.sleep(Duration::from_secs(20)).await;
+            scene.client.container.aggregate(context, 0).await.expect("aggregation");
+            let spaces = (0..3).map(|rank| scene.world.store("tank", rank).expect("a store").space());
+            spaces.map(|it| it.arena_total - it.arena_free + it.blob_total - it.blob_free).sum::<u64>()
+        };
+        let at_first = used().await;
+        let files: Vec<File> = (0..FILES).map(|number| File::open(scene, 1000 + number)).collect();
+        for file in &files {
+            file.write(0, &[7; HEAD_BYTES as usize + 1]).await;
+            for index in (4..HEAD_BYTES + 1).step_by(4000) {
+                file.array.punch(context, View::Newest, &[Range { index, cells: 4000 }]).await.expect("a hole");
+            }
+        }
+        // These three targets have half of the parity at most, which was 32 KiB for each file.
+        let limit = at_first + FILES * 6000;
+        assert!(used().await < limit);
+        assert!(scene.world.want("tank", 3, Wanted::Excluded).await);
+        settle(scene, 3).await;
+        assert!(used().await < limit);
+        for file in &files {
+            assert_eq!(file.read(View::Newest).await, [7; 4]);
+            file.array.object().verify(context, 0).await.expect("right parity");
+        }
+    });
+}
