@@ -138,6 +138,14 @@ daos_cont_losses(daos_handle_t coh, daos_epoch_t *epoch, bool *pending);
 int
 daos_cont_forget_losses(daos_handle_t coh, const daos_obj_id_t *oid);
 
+/** Whether a file is in its head while its body has data too, which only a handle with DAOS_OO_SALVAGE reads. */
+int
+daos_file_is_split(daos_handle_t coh, daos_obj_id_t oid, bool *is_split);
+
+/** Drops that data, and keeps what others read of the file. It needs a handle that is open exclusively. */
+int
+daos_file_mend_split(daos_handle_t coh, daos_obj_id_t oid);
+
 /** The version of the pool map with which a rebuild last began or ended, as far as this process knows; sends nothing. */
 int
 daos_cont_rebuild_version(daos_handle_t coh, uint32_t *version);

@@ -48,6 +48,30 @@ impl ContRef {
         check(rc, "daos_cont_forget_losses")
     }
 
+    /// For the checker: whether a file has hidden contents, which only [`Array::open_salvaging`] reads.
+    ///
+    /// # Errors
+    /// As [`Object::max_epoch`].
+    #[doc(hidden)]
+    pub fn is_split(self, file: ObjectId) -> Result<bool> {
+        let oid = sys::daos_obj_id_t { lo: file.lo, hi: file.hi };
+        let mut is_split = false;
+        // SAFETY: the place lives through the call.
+        check(unsafe { sys::daos_file_is_split(self.raw(), oid, &mut is_split) }, "daos_file_is_split")?;
+        Ok(is_split)
+    }
+
+    /// For the checker: drops those contents.
+    ///
+    /// # Errors
+    /// `NO_PERM`: the container isn't open exclusively; as [`Array::write_bytes`].
+    #[doc(hidden)]
+    pub fn mend_split(self, file: ObjectId) -> Result<()> {
+        let oid = sys::daos_obj_id_t { lo: file.lo, hi: file.hi };
+        // SAFETY: no pointers.
+        check(unsafe { sys::daos_file_mend_split(self.raw(), oid) }, "daos_file_mend_split")
+    }
+
     /// The version of the pool map with which a rebuild last began or ended, as far as this process knows; sends nothing. Object
     /// numbers that were allocated before may count as lost.
     ///

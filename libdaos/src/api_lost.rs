@@ -3,7 +3,7 @@
 use crate::c::Out;
 use crate::failure::answer;
 use crate::handles::CONTAINERS;
-use daos_client::object::handle::{OPEN_RW, OPEN_SALVAGE};
+use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RO, OPEN_RW, OPEN_SALVAGE};
 use daos_client::{Object, View, block_on};
 use daos_common::ObjectId;
 use daos_sys::{daos_handle_t, daos_obj_id_t};
@@ -34,6 +34,23 @@ daos_export::export! { Der;
                     None => container.forget_losses(&context).await,
                 }
             })
+        }))
+    }
+
+    fn daos_file_is_split(coh: daos_handle_t, oid: daos_obj_id_t, is_split: *mut bool) -> c_int {
+        // SAFETY: the contract of `c`.
+        let place = unsafe { Out::required(is_split, "is_split") };
+        answer(place.and_then(|place| {
+            let oid = ObjectId { lo: oid.lo, hi: oid.hi };
+            let file = Object::open(&CONTAINERS.get(coh.cookie)?, oid, OPEN_RO | OPEN_NEVER_PUNCHED)?;
+            block_on(|context| async move { file.is_split(&context).await }).map(|found| place.set(found))
+        }))
+    }
+
+    fn daos_file_mend_split(coh: daos_handle_t, oid: daos_obj_id_t) -> c_int {
+        answer(CONTAINERS.get(coh.cookie).and_then(|container| {
+            let file = Object::open(&container, ObjectId { lo: oid.lo, hi: oid.hi }, OPEN_RW)?;
+            block_on(|context| async move { file.mend_split(&context).await })
         }))
     }
 

@@ -17,7 +17,7 @@ const DATA: [u8; 3901] = [7; 3901];
 /// RPCs for each file on top of a limit: a transaction may meet the locks of the one before.
 const RETRIES: f64 = 0.02;
 
-fn engines_of(numbers: &[String]) -> Engines<'_> {
+pub fn engines_of(numbers: &[String]) -> Engines<'_> {
     Engines { numbers, daos_metrics: &|| Command::new("daos_metrics") }
 }
 

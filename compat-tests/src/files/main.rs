@@ -1,6 +1,6 @@
-//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|thin|space|head-classes|crowding`, and
-//! `damage WHAT` for tools to mend. `refusals|above-quota|full-pool CONTAINER...` run in the empty containers that they are given.
-//! `rpcs|spread ENGINE...` count requests at the engines that `daos_metrics` knows by these numbers.
+//! `file-checks`: what the file system does beyond the C API (`daos_dfs`): `file-checks links|append|follow|races|stale|paths|listing|thin|space|head-classes|crowding`,
+//! `rewritten|split|fill|fill-created`, and `damage WHAT` for tools to mend. `refusals|above-quota|full-pool CONTAINER...` run in the empty containers that they are given.
+//! `rpcs|spread|promotion ENGINE...` count requests at the engines that `daos_metrics` knows by these numbers.
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`; see `daos_server dev`), in a container of its own. Says what
 //! doesn't hold and exits with 1.
@@ -16,6 +16,7 @@ mod heads;
 mod links;
 mod listing;
 mod paths;
+mod places;
 mod races;
 mod refusals;
 mod space;
@@ -98,6 +99,11 @@ fn main() {
         Some("space") => space::run(),
         Some("head-classes") => heads::classes(),
         Some("crowding") => heads::crowding(),
+        Some("rewritten") => places::rewritten(),
+        Some("split") => places::split(),
+        Some("fill") => places::fill(0),
+        Some("fill-created") => places::fill(3000),
+        Some("promotion") => places::promotes_once(&arguments[2..]),
         Some("rpcs") => costs::rpcs(&arguments[2..]),
         Some("spread") => costs::spread(&arguments[2..]),
         Some("refusals") => refusals::run(&arguments[2..]),

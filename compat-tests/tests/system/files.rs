@@ -98,3 +98,22 @@ fn heads_keep_to_a_chosen_class() {
 fn heads_spread_early_when_space_is_short() {
     holds_on(&System::start_in_memory(&["--targets", "4", "--size", "256M"]), "crowding");
 }
+
+/// Aim: a directory of small files fills three quarters of a pool of small targets.
+#[test]
+fn small_files_fill_all_targets() {
+    for check in ["fill", "fill-created"] {
+        holds_on(&System::start_in_memory(&["--targets", "4", "--size", "128M"]), check);
+    }
+}
+
+/// Aim: the chunks of one write share a promotion; libdfs sees a file that the array API has replaced; split files keep both parts.
+#[test]
+fn files_have_one_place() {
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "2"]);
+    for check in ["promotion", "rewritten", "split"] {
+        let status =
+            system.command(env!("CARGO_BIN_EXE_file-checks")).arg(check).args(metrics_numbers(&system)).status();
+        assert!(status.expect("it runs").success(), "{check}");
+    }
+}

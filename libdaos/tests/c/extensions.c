@@ -82,6 +82,10 @@ losses(daos_handle_t coh)
 	OK(daos_cont_losses(coh, &epoch, &pending));
 	OK(daos_cont_rebuild_version(coh, &version));
 	CHECK(epoch == 0 && !pending && version > 0);
+	pending = true;
+	OK(daos_file_is_split(coh, oid, &pending));
+	CHECK(!pending);
+	CHECK_RC(daos_file_mend_split(coh, oid), -DER_NO_PERM);
 	CHECK_RC(daos_cont_scan_objects(coh, 1, NULL, NULL), -DER_INVAL);
 	CHECK_RC(daos_cont_losses(coh, NULL, &pending), -DER_INVAL);
 	CHECK_RC(daos_cont_forget_losses(DAOS_HDL_INVAL, NULL), -DER_NO_HDL);

@@ -35,13 +35,16 @@ impl Tool {
         let _ = writeln!(text, "{found}");
         let json = json!({
             "entries": found.entries, "leaked": found.leaked, "miscounted": found.miscounted, "damaged": found.damaged,
-            "lost": found.lost, "kept": found.kept, "messages": lines,
+            "lost": found.lost, "kept": found.kept, "split": found.split, "messages": lines,
         });
         let damaged = match found {
             Found { lost: 1.., .. } => Some(Der::DATA_LOSS.err("some objects have lost data")),
             Found { damaged: 1.., .. } => Some(Der::MISMATCH.err("replicas of some objects differ, or can't be read")),
             Found { kept: 1.., .. } => {
                 Some(Der::DATA_LOSS.err("nothing is removed from a container that has lost data: use relink"))
+            }
+            Found { split: 1.., .. } => {
+                Some(Der::MISMATCH.err("some files have hidden writes; --flags relink saves them"))
             }
             _ => None,
         };

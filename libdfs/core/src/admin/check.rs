@@ -1,13 +1,13 @@
-//! File system check: finds leaked objects and wrong link counts, and gathers statistics.
+//! File system check: finds leaked objects, wrong link counts and split files, and gathers statistics.
 //!
 //! A crash between the steps of a change in a relaxed mount leaves objects without a name. They are found by marking, in a
-//! table of all objects, what the directories lead to. Cost: a message for every few hundred entries and one for every
-//! object; memory for the ids of all directories and of the files with several names.
+//! table of all objects, what the directories lead to. Cost: a message for every few hundred entries and up to three for
+//! every object; memory for the ids of all directories and of the files with several names.
 //!
 //! A damaged object is reported, and the check goes on. Where names may be missing, what has none is never removed.
 
-use super::damage;
 use super::damage::Finding;
+use super::{damage, split};
 use crate::errno::{Errno, Result};
 use crate::inode::links;
 use crate::layout::entry;
@@ -20,7 +20,7 @@ use crate::ops::tree::{BATCH, walk};
 use crate::ops::{lookup, open};
 use daos_api::{Anchor, Array, Container, NO_TX, Object, ObjectMode, ObjectTable, PoolRef};
 use daos_common::{Der, ObjectId, flags};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 
 /// Open exclusively and revoke all other handles (`DAOS_COO_EVICT_ALL`).
@@ -35,7 +35,7 @@ pub struct Wanted {
     pub print: bool,
     /// Remove objects that no name leads to; set wrong numbers of names right.
     pub remove: bool,
-    /// Give such objects names in a new directory below `/lost+found`; set wrong numbers of names right.
+    /// Give such objects names in a new directory below `/lost+found`, and so the hidden writes of split files; set wrong numbers of names right.
     pub relink: bool,
     /// Compare the replicas of every object.
     pub verify: bool,
@@ -60,6 +60,8 @@ pub struct Found {
     pub lost: u64,
     /// Objects without a name that were to be removed or relinked, and were left as they are.
     pub kept: u64,
+    /// Files that have hidden writes, and were left so.
+    pub split: u64,
 }
 
 impl fmt::Display for Found {
@@ -70,6 +72,9 @@ impl fmt::Display for Found {
         }
         if self.kept > 0 {
             writeln!(f, "DFS checker: {} leaked OIDs are kept: their names may be in a damaged directory", self.kept)?;
+        }
+        if self.split > 0 {
+            writeln!(f, "DFS checker: {} files have hidden writes; relink saves them in /lost+found", self.split)?;
         }
         writeln!(f, "DFS checker: Number of files with a wrong number of names = {}", self.miscounted)?;
         write!(f, "DFS checker: Number of leaked OIDs in namespace = {}", self.leaked)
@@ -97,7 +102,19 @@ pub fn check(pool: PoolRef, name: &str, wanted: &Wanted, say: &mut dyn FnMut(Str
     let dfs = Dfs::mount(pool, cont.as_ref(), libc::O_RDWR | MODE_BALANCED as i32, u64::MAX)?;
     let table = ObjectTable::new(cont.as_ref())?;
     let (found, names, reported) = Default::default();
-    let mut check = Check { dfs: &dfs, table, wanted, say, found, names, reported, has_losses, has_unlisted: false };
+    let mut check = Check {
+        dfs: &dfs,
+        table,
+        wanted,
+        say,
+        found,
+        names,
+        reported,
+        has_losses,
+        has_unlisted: false,
+        split: BTreeMap::new(),
+        directory: None,
+    };
     check.mark(dfs.super_oid, damage::SUPERBLOCK)?;
     check.mark(dfs.root.oid, b"/")?;
     check.mark_below(dfs.root.oid, b"/")?;
@@ -107,6 +124,7 @@ pub fn check(pool: PoolRef, name: &str, wanted: &Wanted, say: &mut dyn FnMut(Str
         check.count_names()?;
         check.remove()?;
     }
+    check.separate_split()?;
     Ok(check.found)
 }
 
@@ -124,6 +142,10 @@ struct Check<'a> {
     has_losses: bool,
     /// Some directory couldn't be listed.
     has_unlisted: bool,
+    /// The entries of split files.
+    split: BTreeMap<ObjectId, Inode>,
+    /// The new directory below `/lost+found`, once there is one.
+    directory: Option<Node>,
 }
 
 impl Check<'_> {
@@ -176,12 +198,41 @@ impl Check<'_> {
                 self.mark(shared, path)?;
             }
             match damage::own_object(inode) {
-                Some(oid) => self.mark(oid, path),
+                Some(oid) => self.mark(oid, path).and_then(|()| self.look_for_split(inode, path)),
                 None => Ok(self.table.mark(inode.oid).map(drop)?),
             }
         })?;
         self.has_unlisted |= !unlisted.is_empty();
         unlisted.into_iter().for_each(|finding| self.report(finding));
+        Ok(())
+    }
+
+    fn look_for_split(&mut self, entry: &Inode, path: &[u8]) -> Result<()> {
+        let oid = entry.oid;
+        if entry.kind() != libc::S_IFREG || self.reported.contains(&oid) || self.split.contains_key(&oid) {
+            return Ok(());
+        }
+        match self.dfs.cont.is_split(oid) {
+            Ok(false) => {}
+            Ok(true) => {
+                (self.say)(Finding::of(oid, path, Der::MISMATCH.err("has hidden writes"))?.to_string());
+                self.split.insert(oid, entry.clone());
+            }
+            Err(error) => self.report(Finding::of(oid, path, error)?),
+        }
+        Ok(())
+    }
+
+    /// Saves the hidden writes of split files, if that is wanted.
+    fn separate_split(&mut self) -> Result<()> {
+        if !self.wanted.relink {
+            self.found.split = self.split.len() as u64;
+            return Ok(());
+        }
+        for entry in std::mem::take(&mut self.split).into_values() {
+            let inode = links::resolve(self.dfs, NO_TX, entry.clone())?.unwrap_or(entry);
+            split::separate(self.dfs, &inode, self.lost_and_found()?)?;
+        }
         Ok(())
     }
 
@@ -218,7 +269,7 @@ impl Check<'_> {
             if !check.knows_all_names() {
                 check.found.kept += u64::from(check.wanted.remove || check.wanted.relink);
             } else if check.wanted.remove {
-                Object::open(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
+                Object::open_file(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
             }
             Ok(())
         })
@@ -250,7 +301,6 @@ impl Check<'_> {
             // A second name that the file doesn't count would take its data with it.
             return self.remove();
         }
-        let mut directory = None;
         self.each_unmarked(|check, oid| {
             check.leaked(oid)?;
             let inode = match inodes.remove(&oid) {
@@ -260,16 +310,19 @@ impl Check<'_> {
                 }
                 None => check.inode_for(oid)?,
             };
-            let directory = match &mut directory {
-                Some(directory) => directory,
-                none => none.insert(check.make_directory()?),
-            };
+            check.look_for_split(&inode, b"")?;
+            let directory = check.lost_and_found()?;
             let (object, name) = (&directory.directory()?.object, oid.to_string());
             entry::insert(object, NO_TX, name.as_bytes(), NEW_NAME, &inode, b"", &[])
         })
     }
 
     /// The new directory below `/lost+found`.
+    fn lost_and_found(&mut self) -> Result<&Node> {
+        let directory = self.directory.take().map_or_else(|| self.make_directory(), Ok)?;
+        Ok(self.directory.insert(directory))
+    }
+
     fn make_directory(&mut self) -> Result<Node> {
         let dfs = self.dfs;
         let make = |parent: &Node, name: &[u8]| {

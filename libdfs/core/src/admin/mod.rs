@@ -5,3 +5,4 @@ pub mod cont;
 pub mod damage;
 pub mod global;
 pub mod repair;
+mod split;
