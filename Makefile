@@ -32,7 +32,7 @@ BUILT = $(patsubst dev,debug,$(PROFILE:optimised=release))
 CARGO_PROFILE = $(patsubst dist,release,$(PROFILE:optimised=release))
 # Crates that only serve tests. Where tests follow, all is built at once: with another selection, dependencies have other features,
 # and half of the workspace is compiled twice.
-TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-fuzz daos-launcher daos-object-store daos-seeds daos-sim
+TEST_CRATES = daos-compat-tests daos-counts daos-formats daos-fuzz daos-launcher daos-model daos-object-store daos-seeds daos-sim
 # More crates that a build without tests does without.
 LEFT_OUT =
 # The tests have the fail points compiled in, which do nothing outside the simulator. Clippy checks the code without them.
@@ -55,7 +55,7 @@ export PATH := $(PATH):/usr/sbin:/sbin
 CONSUMERS = pydaos s3 go fio pil4dfs dfuse
 
 # What `make test-long` runs.
-LONG = consumers-long costs counts drills upgrade ageing sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+LONG = consumers-long costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long from-git package-life copy-on-write
 
 .PHONY: help setup libfabric build stage harness check test test-long lint rustdoc unit system disk-drill abi released fixtures consumers io500 demo install \
@@ -161,6 +161,9 @@ soak: setup
 
 tsan: stage
 	compat-tests/tsan/run.sh $(STAGE)
+
+model:
+	cargo test --release -p daos-model -- --ignored --nocapture --test-threads 1
 
 # Runs the simulator's seeds with some options. A process keeps some memory of each run: a hundred seeds at a time.
 SIM_SEEDS = first=$(or $(FIRST),1); left=$(or $(SEEDS),1000); while [ $$left -gt 0 ]; do \

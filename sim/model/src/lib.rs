@@ -1,0 +1,9 @@
+//! Model checks of the protocols with stateright: every interleaving within stated bounds, where the simulator samples some.
+//!
+//! The models call the product's own decisions, and restate only the I/O around them. Each has planted errors, which must give
+//! counterexamples. `make test` runs small bounds, and `make model` the ignored tests too. The crate has nothing but tests.
+#![cfg(test)]
+
+mod check;
+mod commit;
+mod promotion;
