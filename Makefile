@@ -106,6 +106,7 @@ linters: stage
 	cargo fmt --all --check
 	scripts/lint.sh $(STAGE)
 	scripts/layers.py
+	git apply --check sim/planted/*.patch
 	scripts/repository.sh
 	scripts/promtool.sh check rules packaging/prometheus/alerts.yml
 	scripts/promtool.sh test rules packaging/prometheus/alerts_test.yml
@@ -209,7 +210,7 @@ sim-crossings: setup
 
 sim-planted: export DAOS_MD_CAP = 16
 sim-planted: setup
-	$(SIM) --planted --seeds $(or $(SEEDS),2000)
+	sim/planted/run.sh --planted --seeds $(or $(SEEDS),2000)
 
 sim-growth: ENGINES ?= 8,16,32,64,128,256,512
 sim-growth: setup
