@@ -6,9 +6,9 @@
 //! ```text
 //! client ── TxCommit(parts) ──▶ leader ── TxPrepare(part) ──▶ each other participant
 //!                                  │  every one: lock the keys, check that nothing read has changed since the read
-//!                                  │  epoch, try the writes, keep the part durably; answer with its clock
+//!                                  │  epoch, try the writes, keep the part durably; answer with its epoch
 //!                                  ▼
-//!                               decision: epoch = the latest of all clocks; own part applied and the decision kept
+//!                               decision: epoch = the latest of all answers; own part applied and the decision kept
 //!                                  │  in one step of the store, durable before anybody hears of it
 //!        ◀── reply(epoch) ─────────┤
 //!                                  └── TxDecide(commit, epoch) ──▶ each other participant: apply, unlock

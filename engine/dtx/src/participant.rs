@@ -55,9 +55,9 @@ pub enum Recovery {
 impl Held<'_> {
     /// Whether it can stand for another prepare of its transaction. If not, it has to end first.
     pub fn can_serve(&self, proposal: Proposal<'_>) -> bool {
-        // The epoch of a parallel commit follows from the entries, so each has to be of this attempt.
-        let fits =
-            if proposal.is_parallel { proposal.attempt == self.attempt } else { proposal.attempt >= self.attempt };
+        // The epoch of a commit follows from the entries, so each has to be later than the attempt.
+        let fits = proposal.attempt == self.attempt
+            || !proposal.is_parallel && (self.attempt..self.epoch).contains(&proposal.attempt);
         // What another leader says about its attempt would count for this one.
         fits && proposal.promise.leader.target == self.promise.leader.target
             && proposal.promise.is_column_update() == self.promise.is_column_update()

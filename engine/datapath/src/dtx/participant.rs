@@ -60,7 +60,7 @@ async fn prepare_part(
     commit_deferred(target, &session.shard, session.cont, &session.opened, &committed)?;
     let proposal = Proposal { promise: &promise, attempt, is_parallel };
     if let Some(known) = dtx.prepared(header.tx) {
-        return prepare_again(target, session, header, &known, proposal);
+        return prepare_again(session, header, &known, proposal);
     }
     // Only now: a leader tells no abort to one that refuses, so an attempt that is held here has to be answered above.
     let is_delta = incoming.opcode == Opcode::TxPrepareDelta as u16;
@@ -85,7 +85,7 @@ async fn prepare_part(
     }
     // Another attempt may have come during the waits. From here on nothing else runs.
     if let Some(known) = dtx.prepared(header.tx) {
-        return prepare_again(target, session, header, &known, proposal);
+        return prepare_again(session, header, &known, proposal);
     }
     check_current(target, session, header, &promise, &part)?;
     let changed = match is_delta {
@@ -93,10 +93,8 @@ async fn prepare_part(
         false => (!far.is_empty()).then(|| direct::encode_placed(&part, encoded)),
     };
     let encoded = PreparedBody::encode(&promise, changed.as_deref().unwrap_or(encoded));
-    if is_parallel {
-        // So that the participants' epochs alone give that of the commit.
-        target.clock.merge(attempt)?;
-    }
+    // So that the participants' epochs alone give that of the commit. A two-phase commit goes on with a clock that is too far behind.
+    target.clock.merge(attempt).or_else(|error| if is_parallel { Err(error) } else { Ok(()) })?;
     let epoch = session.take(target, header, &part)?;
     vos.dtx()
         .prepare_with(header.tx, epoch, &encoded, &part.writes, &mut far)
@@ -109,23 +107,17 @@ async fn prepare_part(
     let held = Prepared { promise, attempt: attempt.into(), epoch, part, since, asking: OnceCell::new(), _admitted };
     await_outcome(target, session, header.tx, held);
     fail_point!(PartPrepared, target.address().rank, _leader);
-    Ok(direct::encode(&TxEpochReply { epoch: if is_parallel { epoch } else { target.clock.now() } }))
+    Ok(direct::encode(&TxEpochReply { epoch }))
 }
 
 /// Answers a prepare of a transaction that is prepared already.
-fn prepare_again(
-    target: &Target,
-    session: &Session,
-    header: &TxHeader,
-    known: &Prepared,
-    proposal: Proposal<'_>,
-) -> Result<Vec<u8>> {
+fn prepare_again(session: &Session, header: &TxHeader, known: &Prepared, proposal: Proposal<'_>) -> Result<Vec<u8>> {
     session.check_map(header, &known.part)?;
     if !known.held().can_serve(proposal) {
         return Err(Der::INPROGRESS.err(format!("transaction {}: another try is prepared", header.tx)));
     }
     known.attempt.set(proposal.attempt);
-    Ok(direct::encode(&TxEpochReply { epoch: if proposal.is_parallel { known.epoch } else { target.clock.now() } }))
+    Ok(direct::encode(&TxEpochReply { epoch: known.epoch }))
 }
 
 /// The checks that a wait would put out of date.
