@@ -33,7 +33,8 @@
 //! **Parallel commit.** With a WAL, prepare and decision would be two flushes in a row. So where every group survives the loss of any one
 //! participant, the leader prepares its own part while the others prepare theirs. The transaction is committed once all have, at the latest
 //! of their epochs; the leader answers then, and its decision is flushed later. A leader that restarts with such a part asks the
-//! participants and comes to the same outcome. An abort is durable at the leader before anybody hears of it.
+//! participants and comes to the same outcome. An abort is durable at the leader before anybody hears of it. If a participant
+//! is lost as well, its vote is missing, so all that are left may commit at an earlier epoch than the client was told.
 //!
 //! **Deferred commit.** The commit of a plain update travels with the leader's next prepare to each participant, or in a batch some
 //! milliseconds later ([`TxCommittedRequest`]). A request that meets its locks before that makes the participant ask at once. An update
@@ -533,7 +534,7 @@ pub struct TxStatusRequest {
     /// prepared from then on. 0 to the leader.
     pub lost_in: u32,
     /// From a leader that resumes a parallel commit after its restart: its attempt, so that aborts of earlier ones no longer count.
-    /// Else 0. Since version 19.
+    /// `Epoch::MAX` if a participant was lost, so that commits from before the restart no longer count either. Else 0. Since version 19.
     pub resumed: Epoch,
 }
 

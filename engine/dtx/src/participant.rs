@@ -8,6 +8,9 @@ use crate::promise::Promise;
 use daos_common::{Der, Epoch, Result};
 use daos_wire::tx::{TxOutcome, TxTarget};
 
+/// The attempt of a part whose leader has resumed after a loss. See [`Held::check_committed_attempt`].
+pub const RESUMED_AFTER_LOSS: Epoch = Epoch::MAX;
+
 /// A part that is prepared on this target.
 #[derive(Clone, Copy)]
 pub struct Held<'a> {
@@ -84,6 +87,19 @@ impl Held<'_> {
     pub fn check_aborted_attempt(&self, attempt: Epoch) -> Result<()> {
         if attempt > self.attempt {
             return Err(Der::INPROGRESS.err("another attempt may be prepared, whose leader has to be asked"));
+        }
+        Ok(())
+    }
+
+    /// That a commit which the leader may not have flushed still counts. A leader that resumes without a lost participant's vote
+    /// may find another epoch than before its restart, and a message of then may still arrive.
+    ///
+    /// # Errors
+    /// `INPROGRESS`: it may be such a message. The part ends by the new decision, or by asking.
+    #[inline]
+    pub fn check_committed_attempt(&self, attempt: Epoch) -> Result<()> {
+        if self.attempt == RESUMED_AFTER_LOSS && attempt != RESUMED_AFTER_LOSS {
+            return Err(Der::INPROGRESS.err("the leader has restarted since, and has to be asked"));
         }
         Ok(())
     }

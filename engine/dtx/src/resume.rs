@@ -4,7 +4,7 @@
 //! them. They keep a commit until it has heard, so a transaction that none of them knows was aborted.
 
 use crate::map::MapView;
-use crate::participant::Held;
+use crate::participant::{Held, RESUMED_AFTER_LOSS};
 use crate::promise::{Promise, speak_for_all};
 use crate::status::{Question, known_commit};
 use daos_common::pool_map::ComponentState;
@@ -45,6 +45,9 @@ impl<'a> Resume<'a> {
         let placed_by = Some(promise.map_version);
         let question = match is_orphaned {
             true => Question { placed_by, lost_in: map.version(), resumed: 0 },
+            false if promise.preparing().any(|party| map.has_lost(party.target, promise.map_version)) => {
+                Question { placed_by, lost_in: 0, resumed: RESUMED_AFTER_LOSS }
+            }
             // A leader prepares at the epoch that numbers its attempt.
             false => Question { placed_by, lost_in: 0, resumed: held.epoch },
         };

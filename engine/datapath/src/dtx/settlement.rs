@@ -41,6 +41,9 @@ pub(super) fn settle(
 ) -> Result<()> {
     let (dtx, vos) = (&opened.dtx, &opened.vos);
     let Some(prepared) = find(dtx, tx) else { return Ok(()) };
+    if word.found_at == 0 && matches!(word.outcome, TxOutcome::Committed(_)) {
+        prepared.held().check_committed_attempt(word.attempt)?;
+    }
     match prepared.held().settlement(word.outcome, word.attempt) {
         Settlement::Keep => return Ok(()),
         Settlement::Discard => drop(vos.dtx().abort_prepared(tx)?),
@@ -97,6 +100,9 @@ fn settle_batch(
     let mut batch = Vec::with_capacity(commits.len());
     for &(tx, epoch) in commits {
         let Some(prepared) = find(dtx, tx) else { continue };
+        if prepared.held().check_committed_attempt(0).is_err() {
+            return false;
+        }
         let Ok(commit) = Commit::new(target, prepared, (tx, epoch), 0) else { return false };
         batch.push(commit);
     }
@@ -180,7 +186,9 @@ impl Commit {
                     leader.target,
                     leader.rank
                 );
-                let news = News { tx, attempt: Epoch::MAX, outcome: TxOutcome::Committed(epoch), found_at };
+                // Resumed without a loss, it is the first decision again, and another restart may forget it too.
+                let attempt = if found_at == 0 { prepared.epoch } else { Epoch::MAX };
+                let news = News { tx, attempt, outcome: TxOutcome::Committed(epoch), found_at };
                 deliver(target, shard, cont, news, others);
             }
             Kept::Followed { leader, participants, map_version } => {
