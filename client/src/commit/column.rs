@@ -21,6 +21,7 @@ pub(super) fn request(
     work: &Committing,
     column: u32,
     header: TxHeader,
+    is_resent: bool,
 ) -> Result<Option<(TxColumnRequest, Vec<u8>)>> {
     let [Write { oid, route, change: change @ Change::Update { dkey, flags, iods, .. } }] = &work.writes[..] else {
         unreachable!("a column update is planned for a single update");
@@ -47,6 +48,7 @@ pub(super) fn request(
         parity: parity.iter().map(target).collect(),
         bystanders: columns.iter().filter(|place| *place != own).map(target).collect(),
         cell_records: stripes.cell_records(),
+        is_resent,
     };
     Ok(Some((request, encode_behind(room, &TxPart { target: target(own), reads: Vec::new(), writes })?)))
 }

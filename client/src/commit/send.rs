@@ -21,7 +21,7 @@ use daos_wire::direct::encode_parts;
 use daos_wire::place::Place;
 use daos_wire::refusal::Refusal;
 use daos_wire::tx::{
-    PARTS_MAX_BYTES, Peek, Precondition, ReadScope, TxCommitReply, TxCommitRequest, TxHeader, TxTarget,
+    PARTS_MAX_BYTES, Peek, Precondition, ReadScope, TxCommitReply, TxCommitRequest, TxHeader, TxTarget, is_busy,
 };
 use daos_wire::{Opcode, decode, encode};
 use std::rc::Rc;
@@ -61,6 +61,7 @@ pub(super) async fn commit(
         return Err(has_to_read());
     }
     let (mut retry, mut is_first) = (Retry::patient(context), true);
+    let mut is_resent = false;
     loop {
         let map_version = renew(container, &mut work.layouts)?;
         let header = header_of(container, work, operation, map_version);
@@ -70,8 +71,8 @@ pub(super) async fn commit(
             operation: operation.id(),
             timeout: retry.limit() / 2,
         });
-        let Message { leader, opcode, body, payload } = match message(container, work, protocol, header, staging).await
-        {
+        let made = message(container, work, protocol, header, is_resent, staging).await;
+        let Message { leader, opcode, body, payload } = match made {
             Err(error) if error.code() == Der::UNREACH => {
                 Box::pin(container.pool.look_for_map(context)).await;
                 retry.patiently(context, error).await.map_err(beyond_redundancy)?;
@@ -109,6 +110,7 @@ pub(super) async fn commit(
             }
             Err(error) => error.at(format_args!("transaction {}", operation.transaction())),
         };
+        is_resent |= !is_busy(error.code());
         if !Box::pin(container.pool.was_stale(context, map_version, &error)).await? {
             Box::pin(container.pool.back_off(context, &mut retry, error)).await?;
         }
@@ -145,12 +147,15 @@ async fn message(
     work: &Committing,
     protocol: Protocol,
     header: TxHeader,
+    is_resent: bool,
     staging: Option<Staging<'_>>,
 ) -> Result<Option<Message>> {
     let mut drafts = match protocol {
         Protocol::AllShards { tried_column } => parts(container, work, tried_column)?,
         Protocol::Column(index) => {
-            let Some((request, payload)) = column::request(container, work, index, header)? else { return Ok(None) };
+            let Some((request, payload)) = column::request(container, work, index, header, is_resent)? else {
+                return Ok(None);
+            };
             let body = encode(&request)?;
             return Ok(Some(Message { leader: request.leader, opcode: Opcode::TxCommitColumn, body, payload }));
         }
@@ -165,7 +170,7 @@ async fn message(
     // It has to fit when it is sent again, too.
     check_size(staged + payload.len() as u64)?;
     let leader = parts.first().map(|place| place.target).ok_or_else(|| Der::INVAL.err("nothing to commit"))?;
-    let body = encode(&TxCommitRequest { header, parts, peek: peek(work), unlink: work.unlink.clone() })?;
+    let body = encode(&TxCommitRequest { header, parts, peek: peek(work), unlink: work.unlink.clone(), is_resent })?;
     Ok(Some(Message { leader, opcode: Opcode::TxCommit, body, payload }))
 }
 

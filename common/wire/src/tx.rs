@@ -73,6 +73,9 @@
 //! answer, one that was aborted is tried anew. Each try of the leader's has a number of its own, its `attempt`, that
 //! grows: an abort, or an answer "aborted", that is late undoes the attempt that it was meant for and no later one. The numbers of
 //! different leaders have no order, so TxDecide aborts only the very attempt that it names; any other part asks its leader.
+//!
+//! Parts and late prepares of an attempt without an answer may be left, and a resync would commit them. So a participant refuses the
+//! prepare of an operation that it has carried out, and a leader refuses a resend for good only after a [`TxFence`] at each participant.
 
 use super::object::{BulkDesc, ObjHeader};
 use daos_common::checksum::Sums;
@@ -372,6 +375,13 @@ pub struct TxCommitRequest {
     pub peek: Option<Peek>,
     /// It removes a directory entry that the client hasn't read. Since version 23.
     pub unlink: Option<Unlink>,
+    /// It was sent before, and failed with an error other than [`is_busy`]. Since version 26.
+    pub is_resent: bool,
+}
+
+/// Whether an error only asks to come back later, and leaves nothing of the attempt behind.
+pub fn is_busy(code: Der) -> bool {
+    matches!(code, Der::TX_BUSY | Der::OVERLOAD_RETRY)
 }
 
 /// Has the leader add the punch of the head that a directory entry names (`daos_common::head`). The transaction punches the entry, and
@@ -399,6 +409,8 @@ pub struct TxColumnRequest {
     pub bystanders: Vec<TxTarget>,
     /// Records of a cell.
     pub cell_records: u64,
+    /// As [`TxCommitRequest::is_resent`].
+    pub is_resent: bool,
 }
 
 impl TxColumnRequest {
@@ -536,6 +548,17 @@ pub struct TxStatusRequest {
     /// From a leader that resumes a parallel commit after its restart: its attempt, so that aborts of earlier ones no longer count.
     /// `Epoch::MAX` if a participant was lost, so that commits from before the restart no longer count either. Else 0. Since version 19.
     pub resumed: Epoch,
+    /// From a leader that is about to refuse a resend, which was placed by version `lost_in`. Since version 26.
+    pub fence: Option<TxFence>,
+}
+
+/// Has a participant refuse the prepares of a transaction that are still on their way. One with a newer pool map answers STALE.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TxFence {
+    /// [`TxHeader::cont_handle`].
+    pub cont_handle: Uuid,
+    /// The attempts up to this one are over.
+    pub attempt: Epoch,
 }
 
 /// Asks the leader which committed transactions it still tells others about; from a participant.

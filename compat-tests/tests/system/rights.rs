@@ -157,8 +157,15 @@ impl Stranger {
                 let part =
                     TxPartPlace { target: TxTarget { rank: Rank(0), target: 0 }, len, groups: Default::default() };
                 match opcode {
-                    TxCommit => encode(&TxCommitRequest { unlink: None, header, parts: vec![part], peek: None }),
+                    TxCommit => encode(&TxCommitRequest {
+                        unlink: None,
+                        header,
+                        parts: vec![part],
+                        peek: None,
+                        is_resent: false,
+                    }),
                     _ => encode(&TxColumnRequest {
+                        is_resent: false,
                         header,
                         leader: part.target,
                         parity: Default::default(),

@@ -13,7 +13,7 @@
 
 use crate::promise::speak_for_all;
 use daos_common::{Der, Epoch, Error, Result};
-use daos_wire::tx::{TxPartPlace, TxWrite};
+use daos_wire::tx::{TxPartPlace, TxWrite, is_busy};
 
 /// Most parts of a parallel commit: their redundancy groups are compared pair by pair.
 const PARALLEL_PARTS_MAX: usize = 64;
@@ -223,6 +223,10 @@ fn reason(votes: &[Result<Epoch>]) -> Error {
     let errors = || votes.iter().filter_map(|vote| vote.as_ref().err());
     let spoken = errors().find(|error| error.code() == Der::TX_RESTART).or_else(|| errors().find(|e| !is_silence(e)));
     match (spoken, errors().next()) {
+        // "Busy" would tell the client that nothing is left of this attempt.
+        (Some(error), _) if is_busy(error.code()) && errors().any(is_inconclusive) => {
+            Der::INPROGRESS.err(error.message())
+        }
         (Some(error), _) => error.clone(),
         (None, Some(silent)) => Der::INPROGRESS.err(format!("a participant does not answer: {silent}")),
         (None, None) => Der::MISC.into(),

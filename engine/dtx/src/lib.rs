@@ -7,11 +7,13 @@
 //! |---|---|
 //! | [`leader`] | the commit protocol, the leader's states, what is durable in each, and the outcome of the votes |
 //! | [`participant`] | what a second prepare, or an outcome, does to a prepared part |
+//! | [`fence`] | which prepares are late, and when the refusal of a resend may be reported |
 //! | [`status`] | the answer to a question about a transaction |
 //! | [`resume`] | the outcome of a parallel commit whose leader has restarted |
 //! | [`resync`] | the outcome of a transaction whose leader is lost |
 #![forbid(unsafe_code)]
 
+pub mod fence;
 pub mod leader;
 mod map;
 pub mod participant;

@@ -62,9 +62,14 @@ fn commit(world: &World, handle: Uuid, tx: Uuid, read_epoch: Epoch, parts: Vec<T
     let context = 1 + parts[0].target.target as usize;
     let parts = parts.into_iter().enumerate().map(|(group, part)| (part, vec![group_of(group as u32)].into()));
     let (parts, payload) = encode_parts(parts);
-    let body =
-        wire::encode(&TxCommitRequest { unlink: None, header: tx_header(handle, tx, read_epoch), parts, peek: None })
-            .unwrap();
+    let body = wire::encode(&TxCommitRequest {
+        unlink: None,
+        header: tx_header(handle, tx, read_epoch),
+        parts,
+        peek: None,
+        is_resent: false,
+    })
+    .unwrap();
     let reply = world.send(context, Opcode::TxCommit as u16, body, &[&payload])?;
     Ok(wire::decode::<TxCommitReply>(reply.body())?.epoch)
 }
@@ -93,7 +98,7 @@ fn tell(world: &World, index: u32, cont: Uuid, tx: Uuid, attempt: Epoch, outcome
 }
 
 fn ask_outcome(world: &World, index: u32, cont: Uuid, tx: Uuid) -> TxOutcome {
-    let request = TxStatusRequest { pool: POOL, cont, tx, placed_by: None, lost_in: 0, resumed: 0 };
+    let request = TxStatusRequest { pool: POOL, cont, tx, placed_by: None, lost_in: 0, resumed: 0, fence: None };
     world.ask::<_, TxStatusReply>(1 + index as usize, Opcode::TxStatus, &request).unwrap().outcome
 }
 
@@ -450,7 +455,13 @@ fn nonsense_is_refused() {
     let raw = |lens: &[u64], payload: &[u8]| {
         let parts =
             lens.iter().map(|len| TxPartPlace { target: target(0), len: *len, groups: Default::default() }).collect();
-        let request = TxCommitRequest { unlink: None, header: tx_header(handle, Uuid::new_v4(), 0), parts, peek: None };
+        let request = TxCommitRequest {
+            unlink: None,
+            header: tx_header(handle, Uuid::new_v4(), 0),
+            parts,
+            peek: None,
+            is_resent: false,
+        };
         code(world.send(1, Opcode::TxCommit as u16, wire::encode(&request).unwrap(), &[payload]))
     };
     assert_eq!(raw(&[], &[]), Der::INVAL);

@@ -314,8 +314,8 @@ structs! {
     TxPart { target, reads, writes }
     TxPartPlace { target, len, groups }
     TxHeader { pool, cont_handle, map_version, tx, operation, read_epoch, read_version, waits }
-    TxCommitRequest { header, parts, peek, unlink }
-    TxColumnRequest { header, leader, parity, bystanders, cell_records }
+    TxCommitRequest { header, parts, peek, unlink, is_resent }
+    TxColumnRequest { header, leader, parity, bystanders, cell_records, is_resent }
     TxPrepareRequest { header, leader, attempt, participants, heard, committed, is_deferred, is_parallel }
     TxEpochReply { epoch }
 }

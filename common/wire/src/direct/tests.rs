@@ -142,8 +142,9 @@ proptest! {
         let parts = parts.into_iter().map(|(TxParty { target, groups }, len)| TxPartPlace { target, len, groups }).collect();
         let [akey, mask] = keys;
         let (peek, unlink) = (akey.map(|akey| Peek { akey: akey.into(), bytes: number }), mask.map(|mask| Unlink { mask, except: Vec::new() }));
-        agrees(&TxCommitRequest { header: header.clone(), parts, peek, unlink }, &damages);
-        agrees(&TxColumnRequest { header, leader, parity, bystanders, cell_records: number }, &damages);
+        let is_resent = number % 2 == 1;
+        agrees(&TxCommitRequest { header: header.clone(), parts, peek, unlink, is_resent }, &damages);
+        agrees(&TxColumnRequest { header, leader, parity, bystanders, cell_records: number, is_resent }, &damages);
     }
 
     /// Aim: the same of a prepare, in both its forms, and of its reply.

@@ -76,7 +76,8 @@ async fn find_out(
     let held = prepared.held();
     let ask = async |party: &TxParty, question: Question| -> Result<TxOutcome> {
         let Question { placed_by, lost_in, resumed } = question;
-        let body = wire::encode(&TxStatusRequest { pool: shard.pool, cont, tx, placed_by, lost_in, resumed })?;
+        let request = TxStatusRequest { pool: shard.pool, cont, tx, placed_by, lost_in, resumed, fence: None };
+        let body = wire::encode(&request)?;
         let reply = target.peers.call(party.target, Opcode::TxStatus, &body, &[], TIMEOUT).await?;
         Ok(wire::decode::<TxStatusReply>(reply.message.body())?.outcome)
     };

@@ -17,9 +17,11 @@ use crate::shard::transactions::{Prepared, PreparedBody};
 use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Result};
 use daos_dtx::Promise;
+use daos_dtx::fence::is_superseded;
 use daos_dtx::participant::Proposal;
 use daos_fabric::Incoming;
 use daos_failpoints::fail_point;
+use daos_vos::Known;
 use daos_wire as wire;
 use daos_wire::tx::{TxCommittedRequest, TxDecideRequest, TxEpochReply, TxHeader, TxOutcome, TxPart, TxPrepareRequest};
 use daos_wire::{Opcode, direct};
@@ -88,6 +90,7 @@ async fn prepare_part(
         return prepare_again(session, header, &known, proposal);
     }
     check_current(target, session, header, &promise, &part)?;
+    check_not_late(&session.opened, header, attempt)?;
     let changed = match is_delta {
         true => Some(direct::encode(&part)),
         false => (!far.is_empty()).then(|| direct::encode_placed(&part, encoded)),
@@ -143,6 +146,19 @@ fn check_current(
         // Else it has one group, which its leader has registered.
         let files = session.files(target);
         files.require_registered(files.unregistered_of(&session.grant, part)?)?;
+    }
+    Ok(())
+}
+
+/// Refuses an attempt whose client may have its answer already: a resync could commit it.
+fn check_not_late(Opened { vos, dtx }: &Opened, header: &TxHeader, attempt: Epoch) -> Result<()> {
+    let is_over = match vos.resends().operation(header.operation)? {
+        Known::New => false,
+        Known::Done(epoch) => is_superseded(attempt, epoch),
+        Known::Over => true,
+    };
+    if is_over || dtx.fence(header.tx).is_some_and(|fence| fence.stops(header.map_version, attempt)) {
+        return Err(Der::INPROGRESS.err(format!("transaction {}: this attempt is over", header.tx)));
     }
     Ok(())
 }

@@ -2,15 +2,16 @@
 
 use super::map::LiveMap;
 use crate::io::reply::Answer;
-use crate::shard::pool_shard::Opened;
+use crate::shard::pool_shard::{Opened, PoolShard};
 use crate::shard::transactions::Led;
 use crate::xstream::state::Target;
 use daos_common::Result;
+use daos_dtx::fence::Fence;
 use daos_dtx::status::{Entry, Knowledge, Question, Response};
 use daos_fabric::Incoming;
 use daos_vos::TxState;
 use daos_wire as wire;
-use daos_wire::tx::{TxOutcome, TxStatusReply, TxStatusRequest};
+use daos_wire::tx::{TxFence, TxOutcome, TxStatusReply, TxStatusRequest};
 use futures_channel::oneshot;
 use std::rc::Rc;
 
@@ -24,6 +25,9 @@ pub(super) async fn status(target: &Rc<Target>, incoming: &Incoming) -> Result<A
     shard.store()?;
     // Before the answer: with this map, a prepare of the lost leader that is still on its way is refused.
     target.ensure_map(&shard, request.lost_in).await?;
+    if let Some(fence) = request.fence {
+        set_fence(target, &shard, &request, fence).await?;
+    }
     let map = LiveMap { shard: &shard, cont: request.cont };
     let question = Question { placed_by: request.placed_by, lost_in: request.lost_in, resumed: request.resumed };
     question.check_authority(&map, target.address())?;
@@ -56,4 +60,16 @@ pub(super) async fn status(target: &Rc<Target>, incoming: &Incoming) -> Result<A
             say(TxOutcome::Prepared(epoch)).map(Answer::Settled)
         }
     }
+}
+
+async fn set_fence(target: &Rc<Target>, shard: &PoolShard, request: &TxStatusRequest, fence: TxFence) -> Result<()> {
+    let opened = match shard.existing(request.cont)? {
+        Some(opened) => opened,
+        // A late prepare would make it too. The handle shows that it isn't destroyed.
+        None => shard.opened(target.grant(request.pool, fence.cont_handle).await?.1.cont)?,
+    };
+    // By a newer map, a resync may have committed the transaction and forgotten it.
+    shard.check_map_version(request.lost_in)?;
+    opened.dtx.set_fence(request.tx, Fence { map_version: request.lost_in, attempt: fence.attempt });
+    Ok(())
 }

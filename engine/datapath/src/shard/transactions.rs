@@ -6,6 +6,7 @@ use super::quota::Admitted;
 use super::{committed, staged};
 use daos_common::{Epoch, UnitOid, stored};
 use daos_dtx::Promise;
+use daos_dtx::fence::Fence;
 use daos_dtx::participant::Held;
 use daos_fabric::Task;
 use daos_wire::direct::Put;
@@ -21,6 +22,8 @@ use uuid::Uuid;
 
 /// Room for a body, besides the part in it.
 const BODY_BYTES: usize = 96;
+/// Fences that a container keeps. The oldest makes way for a new one.
+const FENCES_MAX: usize = 4096;
 
 /// The transactions of one container on this target.
 #[derive(Default)]
@@ -47,6 +50,8 @@ pub struct Transactions {
     pub(crate) outbox: Outbox,
     /// This target's own prepared entries whose outcome a rebuild replaces, with their epochs.
     pub(crate) abandoned: RefCell<Vec<(Uuid, Epoch)>>,
+    /// Of those whose resend was refused.
+    fences: RefCell<FxHashMap<Uuid, Fence>>,
 }
 
 impl Transactions {
@@ -57,6 +62,21 @@ impl Transactions {
 
     pub(crate) fn prepared(&self, tx: Uuid) -> Option<Rc<Prepared>> {
         self.prepared.borrow().get(&tx).cloned()
+    }
+
+    pub(crate) fn fence(&self, tx: Uuid) -> Option<Fence> {
+        self.fences.borrow().get(&tx).copied()
+    }
+
+    pub(crate) fn set_fence(&self, tx: Uuid, fence: Fence) {
+        let mut fences = self.fences.borrow_mut();
+        let fence = fences.remove(&tx).map_or(fence, |before| before.max(fence));
+        if fences.len() == FENCES_MAX
+            && let Some((&oldest, _)) = fences.iter().min_by_key(|(_, fence)| **fence)
+        {
+            fences.remove(&oldest);
+        }
+        fences.insert(tx, fence);
     }
 }
 

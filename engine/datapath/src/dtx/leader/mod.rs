@@ -2,6 +2,7 @@
 //!
 //! `daos_dtx::leader` chooses the protocol, and has the leader's states with what is durable in each.
 
+mod fence;
 mod one_phase;
 mod parts;
 mod running;
@@ -15,6 +16,7 @@ use crate::io::reply::Answer;
 use crate::io::validate::check_part;
 use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Error, Result};
+use daos_dtx::fence::is_definite;
 use daos_dtx::leader::{Progress, Protocol};
 use daos_fabric::Incoming;
 use daos_wire as wire;
@@ -54,8 +56,8 @@ pub(super) async fn commit_column(target: &Rc<Target>, incoming: &Incoming) -> R
         .into_iter()
         .chain(column.parity.iter().map(|to| place(*to, 0)))
         .collect();
-    let request =
-        TxCommitRequest { header: TxHeader { waits: true, ..column.header }, parts, peek: None, unlink: None };
+    let header = TxHeader { waits: true, ..column.header };
+    let request = TxCommitRequest { header, parts, peek: None, unlink: None, is_resent: column.is_resent };
     lead(target, &request, payload, Some(&column)).await
 }
 
@@ -87,7 +89,11 @@ async fn lead(
         }
     };
     let parts = Parts { request, own: encoded, others, bytes: payload.len(), column };
-    run(target, &session, &parts, &mut own, running).await
+    let answer = run(target, &session, &parts, &mut own, running).await;
+    if answer.as_ref().is_err_and(is_definite) {
+        fence::earlier_attempts(target, &session, &parts).await?;
+    }
+    answer
 }
 
 /// Admits the leader's part, and carries out one attempt.
@@ -152,7 +158,8 @@ async fn run(
         Err(error) if error.code() == Der::TX_RESTART => {
             files.note_restart(own);
             let Some(peek) = &parts.request.peek else { return Err(error) };
-            refuse(session, own, peek, error).map(Answer::Settled)
+            let refusal = refuse(session, own, peek, error)?;
+            fence::earlier_attempts(target, session, parts).await.map(|()| Answer::Settled(refusal))
         }
         Err(error) => Err(Box::pin(session.relieve(target, header, parts.own, error)).await),
         answer => answer,
