@@ -3,6 +3,7 @@
 use super::state::*;
 use super::{Commit, Planted};
 use daos_common::Der;
+use daos_dtx::fence::check_answer;
 use daos_dtx::leader::{Circumstances, Progress, Protocol, State, may_have_prepared, tally};
 use daos_wire::tx::{TxPartPlace, TxParty, TxWrite};
 
@@ -10,13 +11,11 @@ impl Commit {
     /// A client's request arrives, placed by `map`. A refusal for now changes nothing, and is no step.
     pub(super) fn send(&self, world: &mut World, tx: TxId, map: Map) -> Option<()> {
         let leader = map.members().find(|id| *id >= self.first_leader(tx))?;
-        let is_left = |shard: &Shard| shard.held(tx).is_some_and(|part| part.placement.leader == leader);
-        let is_late = |it: &Message| it.tx == tx && it.from == leader && matches!(it.body, Body::Prepare { .. });
-        let overlaps = world.shards.0.iter().any(is_left) || world.network.iter().any(is_late);
         let client = &mut world.clients[tx];
         let shard = &mut world.shards[leader];
         client.has_resent = client.has_sent;
         client.awaits = None;
+        client.fencing = None;
         client.map = map;
         world.resends += u8::from(client.has_resent);
         shard.map = shard.map.max(map);
@@ -28,18 +27,16 @@ impl Commit {
         {
             shard.flush();
             client.acknowledged = shard.store[tx].applied;
+            client.latest_voter = None;
             world.event = Some(Event::ResendRecognised);
             return Some(());
         }
         if shard.memory[tx].aborting.is_some() || map < shard.map {
             return None;
         }
-        if overlaps {
-            client.overlapped_at.get_or_insert(leader);
-        }
         if shard.blocks(tx) {
             shard.flush();
-            client.is_refused = true;
+            self.refuse(world, leader, tx);
             return (!self.waits()).then_some(());
         }
         self.begin(world, tx, Placement { leader, map });
@@ -95,9 +92,15 @@ impl Commit {
                 self.make_durable(shard, progress);
                 if client.awaits.take_if(|leader| *leader == at).is_some() {
                     client.acknowledged = Some(part.epoch);
+                    let mut latest = part
+                        .placement
+                        .participants()
+                        .zip(&votes)
+                        .filter(|(_, vote)| vote.as_ref().ok() == Some(&epoch));
+                    client.latest_voter = latest.next().filter(|_| latest.next().is_none()).map(|(id, _)| id);
                 }
                 world.event = client.has_resent.then_some(Event::ResendCommitted);
-                world.tell_commit(at, tx, part);
+                world.tell_commit(at, tx, part, false);
             }
             Err(error) => {
                 shard.store[tx].entry = None;
@@ -119,6 +122,51 @@ impl Commit {
         Some(())
     }
 
+    /// Reports an abort if all have heard of it.
+    pub(super) fn end_abort(&self, world: &mut World, at: ShardId, tx: TxId) {
+        let is_untold = |it: &Message| it.from == at && it.tx == tx && world.is_awaited(*it);
+        if world.shards[at].memory[tx].aborting.is_some() && !world.network.iter().any(is_untold) {
+            world.shards[at].memory[tx].aborting = None;
+            if world.clients[tx].awaits.take_if(|leader| *leader == at).is_some() {
+                self.refuse(world, at, tx);
+            }
+        }
+    }
+
+    /// Refuses a request for good, or begins to fence if it is a resend.
+    fn refuse(&self, world: &mut World, leader: ShardId, tx: TxId) {
+        let client = &mut world.clients[tx];
+        if !client.has_resent || self.has(Planted::RefusalNotFenced) {
+            client.is_refused = true;
+            return;
+        }
+        let fence = SmallFence { map: client.map, attempt: world.shards[leader].clock };
+        let is_awaited = Each(SHARDS.map(|id| id != leader && client.map.lost != Some(id)));
+        client.fencing = Some(Fencing { fence, is_awaited });
+    }
+
+    /// A participant gets a fence. After an answer that doesn't do, the client can only resend.
+    pub(super) fn fence(&self, world: &mut World, at: ShardId, tx: TxId) -> Option<()> {
+        let Fencing { fence, mut is_awaited } = world.clients[tx].fencing.take()?;
+        let shard = &mut world.shards[at];
+        if fence.map < shard.map && !self.has(Planted::StaleFenceAccepted) {
+            return None;
+        }
+        shard.memory[tx].fence = shard.memory[tx].fence.max(Some(fence));
+        let answer = self.answer(world, at, tx, fence.real().question());
+        if check_answer(answer.map(Outcome::real).ok_or_else(|| Der::INPROGRESS.into())).is_err() {
+            return Some(());
+        }
+        is_awaited[at] = false;
+        if is_awaited.0.contains(&true) {
+            world.clients[tx].fencing = Some(Fencing { fence, is_awaited });
+        } else {
+            world.clients[tx].is_refused = true;
+            world.event = Some(Event::ResendRefused);
+        }
+        Some(())
+    }
+
     fn make_durable(&self, shard: &mut Shard, progress: Progress) {
         if progress.must_be_durable().is_some_and(|record| !self.has(Planted::NotFlushed(record))) {
             shard.flush();
@@ -127,9 +175,9 @@ impl Commit {
 }
 
 impl World {
-    /// Sends a commit to all other parties. A deferred one is just a message that arrives late.
-    pub(super) fn tell_commit(&mut self, from: ShardId, tx: TxId, part: Part) {
-        let body = Body::Commit { epoch: part.epoch, is_found: from != part.placement.leader };
+    /// Sends a commit to all other parties. A deferred one is just a message that arrives late. A final one has a `found_at`.
+    pub(super) fn tell_commit(&mut self, from: ShardId, tx: TxId, part: Part, is_final: bool) {
+        let body = Body::Commit { epoch: part.epoch, is_found: from != part.placement.leader, is_final };
         for to in part.placement.map.members().filter(|to| *to != from) {
             self.post(Message { tx, from, to, body });
         }
@@ -163,16 +211,6 @@ impl World {
         self.count_vote(message, Vote::Silent);
         if self.shards[message.from].memory[message.tx].aborting.take().is_some() {
             self.clients[message.tx].awaits.take_if(|leader| *leader == message.from);
-        }
-    }
-
-    /// Reports an abort if all have heard of it.
-    pub(super) fn end_abort(&mut self, at: ShardId, tx: TxId) {
-        let is_untold = |it: &Message| it.from == at && it.tx == tx && self.is_awaited(*it);
-        if self.shards[at].memory[tx].aborting.is_some() && !self.network.iter().any(is_untold) {
-            self.shards[at].memory[tx].aborting = None;
-            let client = &mut self.clients[tx];
-            client.is_refused |= client.awaits.take_if(|leader| *leader == at).is_some();
         }
     }
 }

@@ -12,13 +12,16 @@
 //! logical, and survive a crash, as does a shard's map. Not modelled: read sets, erasure coding and bystanders, a second loss,
 //! reintegration, accepted losses, failing stores, and older releases. Of liveness, only that recovery *can* always end is checked.
 //!
-//! # Known gaps
-//! The protocol violates the invariants in two cases. They are exempted here, and a test prints their counterexamples.
+//! A client's request arrives before its resend, or never. Fences and the resend table never drop an entry for its age.
 //!
-//! 1. A leader takes a resend while parts or prepares of an attempt that it has forgotten are left, and is lost. A resync may commit that
-//!    attempt, although the resend was refused, or was committed and its entries are forgotten. Such runs are not explored.
-//! 2. A commit may be found again at an earlier epoch if the leader of a two-phase commit is lost, or a participant of a parallel one
-//!    whose leader restarts. The client, or a shard that gets the first decision late, then has another epoch than the rest.
+//! # Known gap
+//! The client of a parallel commit may be told a later epoch than the shards end up with. That takes two faults: the leader crashes before
+//! its decision is flushed or told, and the one participant that voted the latest epoch is lost. Nobody who is left knows that epoch, and
+//! to keep it would take the second flush that a parallel commit saves. Only this case is exempted, and a test prints it.
+//!
+//! The write is still applied once, at one epoch on all shards in service, and a read at the acknowledged epoch sees it. But so does a
+//! read or a snapshot between the two epochs, even if the lost shard has answered the same read without the write. And the next write of
+//! the key may get an epoch below the acknowledged one.
 
 mod leader;
 mod participant;
@@ -32,7 +35,8 @@ use state::*;
 use stateright::{Model, Property};
 
 const ATOMIC: &str = "what one shard has applied, all have applied or prepared";
-const SAME_EPOCH: &str = "a commit has one epoch";
+const SAME_EPOCH: &str = "all shards in service commit at one epoch";
+const TOLD_EPOCH: &str = "the client is told the epoch of the commit";
 const DURABLE: &str = "an acknowledged commit is never undone";
 const ABORT_STANDS: &str = "a reported abort never commits";
 const ONCE: &str = "a transaction is applied once";
@@ -69,7 +73,7 @@ enum Planted {
     /// The leader skips one flush of `Progress::must_be_durable`.
     NotFlushed(Record),
     ResumePresumesAbort,
-    /// A participant of a parallel commit votes with its clock, not with the stored epoch.
+    /// A participant votes with its clock, not with the stored epoch.
     VoteIsClock,
     /// An abort counts for all attempts.
     AttemptIgnored,
@@ -88,7 +92,21 @@ enum Planted {
     LostLeaderAborts,
     /// An abort counts for all smaller attempts, whoever led them, as in release 0.3.
     ForeignAbortTaken,
-    /// No change of the protocol: lifts the exemptions of the known gaps.
+    /// A participant's entry may be older than the attempt, as in a two-phase commit of release 0.3.
+    EntryBeforeAttempt,
+    /// An entry stands for an attempt that is later than its epoch, likewise.
+    OldEntryServes,
+    /// A commit from before the leader's restart counts after that has resumed with a loss, as in release 0.3.
+    ForgottenDecisionTaken,
+    /// A participant doesn't look into the resend table, as in release 0.3.
+    PreparedAfterCommit,
+    /// A resend is refused at once, as in release 0.3.
+    RefusalNotFenced,
+    /// A participant answers a fence, but accepts a late prepare.
+    FenceIgnored,
+    /// A participant answers the fence of a leader that its map has lost.
+    StaleFenceAccepted,
+    /// No change of the protocol: lifts the exemption of the known gap.
     KnownGap,
 }
 
@@ -100,6 +118,7 @@ enum Action {
     Decide { at: ShardId, tx: TxId },
     Ask { at: ShardId, tx: TxId, whom: ShardId },
     Conclude { at: ShardId, tx: TxId },
+    Fence { at: ShardId, tx: TxId },
     Forget { at: ShardId, tx: TxId },
     Flush(ShardId),
     Crash(ShardId),
@@ -131,6 +150,7 @@ impl Commit {
             let Memory { running, round, .. } = shard.memory[tx];
             actions.extend(running.map(|_| Action::Decide { at, tx }));
             actions.extend(round.map(|_| Action::Conclude { at, tx }));
+            actions.extend(world.clients[tx].fencing.filter(|it| it.is_awaited[at]).map(|_| Action::Fence { at, tx }));
             actions.extend(self.may_forget(world, at, tx).then_some(Action::Forget { at, tx }));
             let is_open = |whom: &ShardId| {
                 *whom != at && round.map_or(shard.held(tx).is_some(), |it| it.answers[*whom].is_none())
@@ -142,8 +162,11 @@ impl Commit {
     /// Whether a few turns of a fair schedule leave no survivor with anything under way.
     fn can_end(&self, mut world: World) -> bool {
         const TURNS_MAX: usize = 6;
-        let is_idle =
-            |shard: &Shard| each(|tx| shard.store[tx].prepared().is_none() && shard.memory[tx] == Memory::default());
+        let is_idle = |shard: &Shard| {
+            each(|tx| {
+                shard.store[tx].prepared().is_none() && Memory { fence: None, ..shard.memory[tx] } == Memory::default()
+            })
+        };
         for at in SHARDS {
             world = self.next_state(&world, Action::LearnMap(at)).unwrap_or(world);
         }
@@ -165,15 +188,12 @@ impl Commit {
         false
     }
 
-    fn has_one_epoch(&self, world: &World, tx: TxId) -> bool {
-        let is_promised = world.map.lost.is_none_or(|lost| self.has_wal && lost == self.first_leader(tx));
-        if !is_promised && !self.has(Planted::KnownGap) {
-            return true;
-        }
-        let mut epochs = world.survivors().filter_map(|shard| shard.store[tx].applied);
-        let first = epochs.next();
-        let told = world.clients[tx].acknowledged;
-        epochs.chain(told).all(|epoch| first.is_none_or(|first| first == epoch))
+    fn is_told_epoch(&self, world: &World, tx: TxId) -> bool {
+        let client = &world.clients[tx];
+        let Some(told) = client.acknowledged else { return true };
+        let is_vote_lost = world.map.lost.is_some() && world.map.lost == client.latest_voter;
+        let is_in_gap = self.has_wal && client.is_decision_lost && is_vote_lost && !self.has(Planted::KnownGap);
+        epochs(world, tx).all(|epoch| epoch == told || is_in_gap && epoch < told)
     }
 }
 
@@ -222,6 +242,7 @@ impl Model for Commit {
             Action::Decide { at, tx } => self.decide(&mut world, at, tx)?,
             Action::Ask { at, tx, whom } => self.ask(&mut world, at, tx, whom)?,
             Action::Conclude { at, tx } => self.conclude(&mut world, at, tx)?,
+            Action::Fence { at, tx } => self.fence(&mut world, at, tx)?,
             Action::Forget { at, tx } => {
                 world.shards[at].store[tx].entry = None;
                 world.shards[at].disk[tx].entry = None;
@@ -235,7 +256,7 @@ impl Model for Commit {
             Action::LearnMap(at) => world.shards[at].map = world.map,
         }
         for at in SHARDS {
-            TXS.into_iter().for_each(|tx| world.end_abort(at, tx));
+            TXS.into_iter().for_each(|tx| self.end_abort(&mut world, at, tx));
             // With no crash left, states that differ only in what is flushed have the same future.
             if world.faults == self.faults {
                 world.shards[at].flush();
@@ -245,8 +266,7 @@ impl Model for Commit {
     }
 
     fn within_boundary(&self, world: &World) -> bool {
-        let is_in_gap = world.map.lost.is_some() && world.clients.0.iter().any(|it| it.overlapped_at == world.map.lost);
-        world.faults <= self.faults && (!is_in_gap || self.has(Planted::KnownGap))
+        world.faults <= self.faults
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
@@ -256,7 +276,8 @@ impl Model for Commit {
             always(ATOMIC, |_, world| {
                 each(|tx| !is_applied(world, tx) || world.survivors().all(|it| it.store[tx].has_writes()))
             }),
-            always(SAME_EPOCH, |model, world| each(|tx| model.has_one_epoch(world, tx))),
+            always(SAME_EPOCH, |_, world| each(|tx| epochs(world, tx).min() == epochs(world, tx).max())),
+            always(TOLD_EPOCH, |model, world| each(|tx| model.is_told_epoch(world, tx))),
             always(DURABLE, |_, world| {
                 each(|tx| {
                     world.clients[tx].acknowledged.is_none() || world.survivors().all(|it| it.disk[tx].has_writes())
@@ -276,6 +297,7 @@ impl Model for Commit {
             sometimes("a resync aborts", |_, world| world.event == Some(Event::ResyncAborted)),
             sometimes("a late abort is ignored", |_, world| world.event == Some(Event::LateAbortIgnored)),
             sometimes("a resend is recognised", |_, world| world.event == Some(Event::ResendRecognised)),
+            sometimes("a resend is refused", |_, world| world.event == Some(Event::ResendRefused)),
             sometimes("a new attempt commits", |_, world| world.event == Some(Event::ResendCommitted)),
         ]
     }
@@ -283,6 +305,10 @@ impl Model for Commit {
 
 fn each(holds: impl Fn(TxId) -> bool) -> bool {
     TXS.into_iter().all(holds)
+}
+
+fn epochs(world: &World, tx: TxId) -> impl Iterator<Item = Tick> {
+    world.survivors().filter_map(move |shard| shard.store[tx].applied)
 }
 
 fn is_applied(world: &World, tx: TxId) -> bool {

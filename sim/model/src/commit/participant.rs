@@ -3,6 +3,8 @@
 use super::state::*;
 use super::{Commit, Planted};
 use daos_common::Epoch;
+use daos_dtx::MapView;
+use daos_dtx::fence::is_superseded;
 use daos_dtx::participant::{Proposal, Settlement};
 use daos_wire::tx::TxOutcome;
 
@@ -33,8 +35,9 @@ impl Commit {
                 self.settle(world, to, tx, Word { outcome: TxOutcome::Aborted, attempt, is_found: false })?;
                 world.event = world.shards[to].held(tx).map(|_| Event::LateAbortIgnored);
             }
-            Body::Commit { epoch, is_found } => {
-                self.settle(world, to, tx, Word { outcome: TxOutcome::Committed(epoch.into()), attempt: 0, is_found })?;
+            Body::Commit { epoch, is_found, is_final } => {
+                let attempt = if is_final { Epoch::MAX } else { 0 };
+                self.settle(world, to, tx, Word { outcome: TxOutcome::Committed(epoch.into()), attempt, is_found })?;
             }
         }
         world.shards[to].flush();
@@ -51,16 +54,26 @@ impl Commit {
             None if shard.store[tx].entry.is_some() => return Some(Vote::InProgress),
             _ if is_stale => return Some(Vote::Stale),
             Some(part) if part.held(shard.memory[tx].attempt).can_serve(proposal) => part.epoch,
+            Some(part) if self.has(Planted::OldEntryServes) && part.placement == placement => part.epoch,
             Some(_) => return Some(Vote::InProgress),
-            None if shard.blocks(tx) => return (!self.waits()).then_some(Vote::Conflict),
+            None if shard.blocks(tx) && self.waits() => return None,
+            None if self.is_late(shard, tx, placement.map, attempt) => return Some(Vote::InProgress),
+            None if shard.blocks(tx) => return Some(Vote::Conflict),
             None => {
-                let epoch = shard.tick_after(if is_parallel { attempt } else { 0 });
+                let epoch = shard.tick_after(if self.has(Planted::EntryBeforeAttempt) { 0 } else { attempt });
                 shard.store[tx].entry = Some(Entry::Prepared(Part { placement, epoch }));
                 epoch
             }
         };
         shard.memory[tx].attempt = attempt;
-        Some(Vote::Prepared(if is_parallel && !self.has(Planted::VoteIsClock) { epoch } else { shard.tick_after(0) }))
+        Some(Vote::Prepared(if self.has(Planted::VoteIsClock) { shard.tick_after(0) } else { epoch }))
+    }
+
+    fn is_late(&self, shard: &Shard, tx: TxId, map: Map, attempt: Tick) -> bool {
+        let done = shard.store[tx].applied.filter(|_| !self.has(Planted::PreparedAfterCommit));
+        let fence = shard.memory[tx].fence.filter(|_| !self.has(Planted::FenceIgnored));
+        done.is_some_and(|epoch| is_superseded(attempt.into(), epoch.into()))
+            || fence.is_some_and(|fence| fence.real().stops(map.version(), attempt.into()))
     }
 
     /// Applies an outcome; `None` if it is refused.
@@ -71,6 +84,9 @@ impl Commit {
         if !word.is_found && !self.has(Planted::LostLeaderAborts) {
             held.check_told(word.outcome, &shard.map, target(at)).ok()?;
         }
+        if matches!(word.outcome, TxOutcome::Committed(_)) && !self.has(Planted::ForgottenDecisionTaken) {
+            held.check_committed_attempt(word.attempt).ok()?;
+        }
         match held.settlement(word.outcome, word.attempt) {
             Settlement::Keep => return Some(()),
             Settlement::Discard => shard.store[tx].entry = None,
@@ -78,7 +94,8 @@ impl Commit {
                 let part = Part { epoch: epoch as Tick, ..part };
                 if word.is_found || part.placement.leader == at {
                     shard.apply(tx, part.epoch, Entry::Led(part));
-                    world.tell_commit(at, tx, part);
+                    let has_losses = shard.map != part.placement.map;
+                    world.tell_commit(at, tx, part, word.is_found || has_losses);
                 } else {
                     shard.apply(tx, part.epoch, Entry::Followed(part));
                 }

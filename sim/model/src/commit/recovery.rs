@@ -4,6 +4,7 @@ use super::participant::Word;
 use super::state::*;
 use super::{Commit, Planted};
 use daos_common::{Der, Epoch};
+use daos_dtx::MapView;
 use daos_dtx::participant::Recovery;
 use daos_dtx::resume::Resume;
 use daos_dtx::resync::Resync;
@@ -14,19 +15,24 @@ impl World {
     /// A shard crashes and restarts.
     pub(super) fn crash(&mut self, at: ShardId) {
         self.faults += 1;
+        for tx in TXS {
+            self.clients[tx].is_decision_lost |= self.shards[at].store[tx].applied != self.shards[at].disk[tx].applied;
+        }
         self.shards[at].store = self.shards[at].disk;
         self.shards[at].memory = Each::default();
-        // A prepare fails with its connection. Outcomes are sent again.
+        // A prepare fails with its connection. Outcomes are sent again, unless their sender has forgotten them.
         for message in std::mem::take(&mut self.network) {
+            let decided = self.shards[message.from].store[message.tx].applied;
             match message.body {
                 Body::Prepare { .. } if message.to == at => self.count_vote(message, Vote::Silent),
+                Body::Commit { epoch, .. } if message.to == at && decided != Some(epoch) => {}
                 _ => self.network.push(message),
             }
         }
         for tx in TXS {
             self.clients[tx].awaits.take_if(|leader| *leader == at);
             if let Some(Entry::Led(part)) = self.shards[at].store[tx].entry {
-                self.tell_commit(at, tx, part);
+                self.tell_commit(at, tx, part, true);
             }
         }
     }
@@ -54,9 +60,9 @@ impl Commit {
         Some(())
     }
 
-    fn answer(&self, world: &mut World, at: ShardId, tx: TxId, question: Question) -> Option<Outcome> {
+    pub(super) fn answer(&self, world: &mut World, at: ShardId, tx: TxId, question: Question) -> Option<Outcome> {
         let shard = &mut world.shards[at];
-        if question.lost_in != 0 {
+        if question.lost_in > shard.map.version() {
             shard.map = world.map;
         }
         question.check_authority(&shard.map, target(at)).ok()?;

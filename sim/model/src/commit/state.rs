@@ -2,6 +2,7 @@
 
 use daos_common::pool_map::ComponentState;
 use daos_common::{Der, Epoch, OperationId, Rank, Result};
+use daos_dtx::fence::Fence;
 use daos_dtx::leader::Progress;
 use daos_dtx::participant::Held;
 use daos_dtx::{MapView, Promise, Standing};
@@ -45,6 +46,7 @@ pub enum Event {
     LateAbortIgnored,
     ResendRecognised,
     ResendCommitted,
+    ResendRefused,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -91,6 +93,21 @@ pub struct Memory {
     /// The attempt whose abort is being told.
     pub aborting: Option<Tick>,
     pub round: Option<Round>,
+    pub fence: Option<SmallFence>,
+}
+
+/// A small [`Fence`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SmallFence {
+    pub map: Map,
+    pub attempt: Tick,
+}
+
+/// A refusal that waits for its fences.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Fencing {
+    pub fence: SmallFence,
+    pub is_awaited: Each<bool, 3>,
 }
 
 /// An attempt at its leader.
@@ -136,8 +153,12 @@ pub struct Client {
     pub acknowledged: Option<Tick>,
     pub is_refused: bool,
     pub has_resent: bool,
-    /// A leader that took a resend while parts or prepares of its earlier attempt were left.
-    pub overlapped_at: Option<ShardId>,
+    /// Of the request that it waits for.
+    pub fencing: Option<Fencing>,
+    /// For the invariants: the participant whose vote alone gave the acknowledged epoch.
+    pub latest_voter: Option<ShardId>,
+    /// For the invariants: a crash has lost a decision to commit.
+    pub is_decision_lost: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -152,7 +173,7 @@ pub struct Message {
 pub enum Body {
     Prepare { attempt: Tick, map: Map },
     Abort { attempt: Tick },
-    Commit { epoch: Tick, is_found: bool },
+    Commit { epoch: Tick, is_found: bool, is_final: bool },
 }
 
 /// The pool map: version 1 has all shards, and version 2 has lost one.
@@ -222,7 +243,8 @@ impl Stored {
 
 impl Part {
     pub fn held(self, attempt: Tick) -> Held<'static> {
-        Held { promise: self.placement.promise(), attempt: attempt.into(), epoch: self.epoch.into() }
+        let attempt = if attempt == Tick::MAX { Epoch::MAX } else { attempt.into() };
+        Held { promise: self.placement.promise(), attempt, epoch: self.epoch.into() }
     }
 }
 
@@ -275,6 +297,12 @@ impl MapView for Map {
 
     fn accepted(&self) -> Option<u32> {
         None
+    }
+}
+
+impl SmallFence {
+    pub fn real(self) -> Fence {
+        Fence { map_version: self.map.version(), attempt: self.attempt.into() }
     }
 }
 

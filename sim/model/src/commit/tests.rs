@@ -18,7 +18,7 @@ fn refute_with(error: Planted, model: Commit, invariant: &'static str) {
 /// Aim: the invariants hold for one client with one fault, and for two without any; each path of recovery is taken.
 #[test]
 fn holds_within_small_bounds() {
-    exhaust(&[parallel(Work::Single, 1, 1), parallel(Work::Queued, 0, 0), parallel(Work::Crossing, 0, 0)]);
+    exhaust(&[parallel(Work::Single, 1, 1), parallel(Work::Queued, 0, 0), parallel(Work::Crossing, 0, 1)]);
 }
 
 /// Aim: the invariants hold for two clients with two faults, and for one with three.
@@ -30,11 +30,10 @@ fn holds_within_large_bounds() {
         Commit { checks_termination: true, ..parallel(Work::Single, 2, 2) },
         Commit { checks_termination: true, ..two_phase(Work::Single, 2, 1) },
         parallel(Work::Queued, 2, 1),
-        parallel(Work::Crossing, 2, 0),
-        parallel(Work::Crossing, 1, 1),
+        parallel(Work::Crossing, 2, 1),
         two_phase(Work::Single, 3, 1),
         two_phase(Work::Queued, 1, 1),
-        two_phase(Work::Crossing, 1, 1),
+        two_phase(Work::Crossing, 2, 1),
     ]);
 }
 
@@ -58,14 +57,19 @@ fn planted_errors_are_found() {
     refute_with(Planted::LostLeaderAborts, model, ATOMIC);
     refute_with(Planted::ForeignAbortTaken, model, DURABLE);
     refute_with(Planted::RoundOutlivesPart, model, DURABLE);
+    refute_with(Planted::VoteIsClock, two_phase(Work::Single, 1, 0), SAME_EPOCH);
+    refute_with(Planted::EntryBeforeAttempt, two_phase(Work::Single, 1, 0), SAME_EPOCH);
+    refute_with(Planted::OldEntryServes, two_phase(Work::Single, 2, 1), TOLD_EPOCH);
+    refute_with(Planted::ForgottenDecisionTaken, model, SAME_EPOCH);
+    refute_with(Planted::PreparedAfterCommit, parallel(Work::Single, 2, 1), ONCE);
+    for error in [Planted::RefusalNotFenced, Planted::FenceIgnored, Planted::StaleFenceAccepted] {
+        refute_with(error, parallel(Work::Crossing, 2, 1), ABORT_STANDS);
+    }
 }
 
-/// Aim: the known gaps are still there. Whoever closes one takes its exemption out of the model.
+/// Aim: the known gap is still there. Whoever closes it takes its exemption out of the model.
 #[test]
 #[ignore = "make model"]
-fn known_gaps_have_counterexamples() {
-    refute_with(Planted::KnownGap, parallel(Work::Crossing, 2, 1), ABORT_STANDS);
-    refute_with(Planted::KnownGap, parallel(Work::Single, 2, 1), ONCE);
-    refute_with(Planted::KnownGap, parallel(Work::Single, 2, 0), SAME_EPOCH);
-    refute_with(Planted::KnownGap, two_phase(Work::Single, 1, 0), SAME_EPOCH);
+fn known_gap_has_a_counterexample() {
+    refute_with(Planted::KnownGap, parallel(Work::Single, 2, 0), TOLD_EPOCH);
 }
