@@ -72,6 +72,10 @@ impl<'a> Resume<'a> {
         let mut unaware = Vec::new();
         for (party, answer) in self.asked.iter().zip(answers) {
             match answer? {
+                // A vote is later than its attempt. This is left from an earlier one, which a resync would commit at another epoch.
+                TxOutcome::Prepared(other) if self.question.resumed != 0 && other < self.held.epoch => {
+                    unaware.push(*party)
+                }
                 TxOutcome::Prepared(other) => {
                     epoch = epoch.max(other);
                     ready.push(*party);

@@ -86,7 +86,8 @@ impl Commit {
                 if !self.has(Planted::AttemptNotRenewed) {
                     shard.memory[tx].attempt = attempt as Tick;
                 }
-                TxOutcome::Prepared(epoch)
+                let is_raised = self.has(Planted::OldEntryResumed) && attempt != Epoch::MAX;
+                TxOutcome::Prepared(if is_raised { epoch.max(attempt) } else { epoch })
             }
         };
         shard.flush();

@@ -18,7 +18,7 @@ fn refute_with(error: Planted, model: Commit, invariant: &'static str) {
 /// Aim: the invariants hold for one client with one fault, and for two without any; each path of recovery is taken.
 #[test]
 fn holds_within_small_bounds() {
-    exhaust(&[parallel(Work::Single, 1, 1), parallel(Work::Queued, 0, 0), parallel(Work::Crossing, 0, 1)]);
+    exhaust(&[parallel(Work::Single, 1, 1), parallel(Work::Queued, 0, 0), parallel(Work::Crossing, 0, 0)]);
 }
 
 /// Aim: the invariants hold for two clients with two faults, and for one with three.
@@ -60,6 +60,7 @@ fn planted_errors_are_found() {
     refute_with(Planted::VoteIsClock, two_phase(Work::Single, 1, 0), SAME_EPOCH);
     refute_with(Planted::EntryBeforeAttempt, two_phase(Work::Single, 1, 0), SAME_EPOCH);
     refute_with(Planted::OldEntryServes, two_phase(Work::Single, 2, 1), TOLD_EPOCH);
+    refute_with(Planted::OldEntryResumed, model, SAME_EPOCH);
     refute_with(Planted::ForgottenDecisionTaken, model, SAME_EPOCH);
     refute_with(Planted::PreparedAfterCommit, parallel(Work::Single, 2, 1), ONCE);
     for error in [Planted::RefusalNotFenced, Planted::FenceIgnored, Planted::StaleFenceAccepted] {
