@@ -30,12 +30,6 @@ impl Fence {
     }
 }
 
-/// Whether an attempt began before its transaction was committed at `epoch`.
-#[inline]
-pub fn is_superseded(attempt: Epoch, epoch: Epoch) -> bool {
-    attempt <= epoch
-}
-
 /// Whether an error is final, so that asking again is of no use.
 pub fn is_definite(error: &Error) -> bool {
     let code = error.code();

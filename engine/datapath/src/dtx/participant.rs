@@ -17,7 +17,6 @@ use crate::shard::transactions::{Prepared, PreparedBody};
 use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Result};
 use daos_dtx::Promise;
-use daos_dtx::fence::is_superseded;
 use daos_dtx::participant::Proposal;
 use daos_fabric::Incoming;
 use daos_failpoints::fail_point;
@@ -152,11 +151,7 @@ fn check_current(
 
 /// Refuses an attempt whose client may have its answer already: a resync could commit it.
 fn check_not_late(Opened { vos, dtx }: &Opened, header: &TxHeader, attempt: Epoch) -> Result<()> {
-    let is_over = match vos.resends().operation(header.operation)? {
-        Known::New => false,
-        Known::Done(epoch) => is_superseded(attempt, epoch),
-        Known::Over => true,
-    };
+    let is_over = vos.resends().operation(header.operation)? != Known::New;
     if is_over || dtx.fence(header.tx).is_some_and(|fence| fence.stops(header.map_version, attempt)) {
         return Err(Der::INPROGRESS.err(format!("transaction {}: this attempt is over", header.tx)));
     }

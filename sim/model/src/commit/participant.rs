@@ -4,7 +4,6 @@ use super::state::*;
 use super::{Commit, Planted};
 use daos_common::Epoch;
 use daos_dtx::MapView;
-use daos_dtx::fence::is_superseded;
 use daos_dtx::participant::{Proposal, Settlement};
 use daos_wire::tx::TxOutcome;
 
@@ -70,9 +69,9 @@ impl Commit {
     }
 
     fn is_late(&self, shard: &Shard, tx: TxId, map: Map, attempt: Tick) -> bool {
-        let done = shard.store[tx].applied.filter(|_| !self.has(Planted::PreparedAfterCommit));
+        let looks_up = !self.has(Planted::PreparedAfterCommit) && !self.has(Planted::ResendNotLookedUp);
         let fence = shard.memory[tx].fence.filter(|_| !self.has(Planted::FenceIgnored));
-        done.is_some_and(|epoch| is_superseded(attempt.into(), epoch.into()))
+        looks_up && shard.store[tx].applied.is_some()
             || fence.is_some_and(|fence| fence.real().stops(map.version(), attempt.into()))
     }
 
