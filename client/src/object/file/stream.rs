@@ -4,8 +4,8 @@ use super::File;
 use crate::object::handle::Object;
 use crate::runtime::context::Context;
 use crate::tx::view::View;
-use daos_common::Result;
 use daos_common::head::{FIRST_DKEY, MOVED_DKEY};
+use daos_common::{Der, Result};
 use daos_wire::diff::{ChangedShard, Entry};
 use daos_wire::place::Place;
 use std::rc::Rc;
@@ -39,7 +39,7 @@ impl Object {
     /// Drops those changes of a group that readers of the file don't see: the marker, and the body of a split file.
     ///
     /// # Errors
-    /// As [`Object::query_key`].
+    /// `MISMATCH`: that body has more than the first chunk; as [`Object::query_key`].
     pub(crate) async fn keep_visible(
         &self,
         context: &Rc<Context>,
@@ -57,6 +57,13 @@ impl Object {
                 !is_marker
             });
         } else if file.assumed_place(view) == Place::Head && file.locate(context, view).await?.place == Place::Head {
+            // A promotion replaces only the first chunk. Later ones would show then, and be in no difference.
+            if has_later_data(entries) {
+                return Err(Der::MISMATCH.err(format!(
+                    "object {}: it has hidden writes; run `daos filesystem check --flags relink`, and send a new snapshot",
+                    self.oid
+                )));
+            }
             tracing::warn!(
                 "object {}: it has hidden writes, which aren't sent; `daos filesystem check` saves them",
                 self.oid
@@ -71,4 +78,12 @@ impl Object {
         let punches_first = |entry: &Entry| matches!(entry, Entry::Dkey { key, punched: true } if *key == FIRST_DKEY);
         File::of(self).is_some() && number == 0 && entries.iter().any(punches_first)
     }
+}
+
+fn has_later_data(entries: &[Entry]) -> bool {
+    let mut dkeys = entries.chunk_by(|_, next| !matches!(next, Entry::Dkey { .. }));
+    dkeys.any(|of_dkey| {
+        !matches!(&of_dkey[0], Entry::Dkey { key, .. } if *key == FIRST_DKEY)
+            && of_dkey.iter().any(|entry| matches!(entry, Entry::Extent { size: 1.., .. }))
+    })
 }

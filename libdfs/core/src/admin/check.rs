@@ -269,6 +269,10 @@ impl Check<'_> {
             if !check.knows_all_names() {
                 check.found.kept += u64::from(check.wanted.remove || check.wanted.relink);
             } else if check.wanted.remove {
+                // A punch alone would reach only the head of such a file.
+                if check.dfs.cont.is_split(oid)? {
+                    check.dfs.cont.mend_split(oid)?;
+                }
                 Object::open_file(check.dfs.cont, oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
             }
             Ok(())
