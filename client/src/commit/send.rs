@@ -9,6 +9,7 @@ use super::plan::RestOfRows;
 use super::staging::{Draft, Staging, UNSTAGED_MAX_BYTES};
 use super::{column, frames, parity, read_only, removal};
 use crate::container::handle::Container;
+use crate::object::handle::Object;
 use crate::object::route::{self, beyond_redundancy};
 use crate::pool::targets::TargetRequest;
 use crate::rpc::retry::Retry;
@@ -47,13 +48,15 @@ pub(super) enum Sent {
     Degraded,
 }
 
-/// Sends a commit until it is answered. Targets that know the operation have carried it out.
+/// Sends a commit until it is answered. Targets that know the operation have carried it out. A change outside any transaction
+/// names its `only_object`.
 pub(super) async fn commit(
     context: &Rc<Context>,
     container: &Arc<Container>,
     work: &mut Committing,
     protocol: Protocol,
     operation: &Operation,
+    only_object: Option<&Object>,
 ) -> Result<Sent> {
     let presumes = work.has_preconditions();
     let has_to_read = || Der::TX_RESTART.err("an engine of an older version can't check what a transaction presumes");
@@ -61,9 +64,11 @@ pub(super) async fn commit(
         return Err(has_to_read());
     }
     let (mut retry, mut is_first) = (Retry::patient(context), true);
-    let mut is_resent = false;
     loop {
         let map_version = renew(container, &mut work.layouts)?;
+        if let Some(body) = only_object.filter(|it| it.must_confirm_place(work.writes[0].change.flags(), map_version)) {
+            Box::pin(body.confirm_place(context)).await?;
+        }
         let header = header_of(container, work, operation, map_version);
         let staging = std::mem::take(&mut is_first).then(|| Staging {
             context,
@@ -71,7 +76,7 @@ pub(super) async fn commit(
             operation: operation.id(),
             timeout: retry.limit() / 2,
         });
-        let made = message(container, work, protocol, header, is_resent, staging).await;
+        let made = message(container, work, protocol, header, operation.is_resent.get(), staging).await;
         let Message { leader, opcode, body, payload } = match made {
             Err(error) if error.code() == Der::UNREACH => {
                 Box::pin(container.pool.look_for_map(context)).await;
@@ -110,7 +115,7 @@ pub(super) async fn commit(
             }
             Err(error) => error.at(format_args!("transaction {}", operation.transaction())),
         };
-        is_resent |= !is_busy(error.code());
+        operation.is_resent.update(|before| before || !is_busy(error.code()));
         if !Box::pin(container.pool.was_stale(context, map_version, &error)).await? {
             Box::pin(container.pool.back_off(context, &mut retry, error)).await?;
         }
@@ -185,7 +190,8 @@ pub(crate) async fn commit_with_parity(
 ) -> Result<Epoch> {
     parity::complete(context, container, work, RestOfRows::Read).await?;
     loop {
-        let error = match commit(context, container, work, Protocol::ALL_SHARDS, &Operation::begin(context)).await {
+        let error = match commit(context, container, work, Protocol::ALL_SHARDS, &Operation::begin(context), None).await
+        {
             Ok(Sent::Committed(epoch)) => return Ok(epoch),
             Ok(Sent::Degraded) => unreachable!("only a column update needs a whole group"),
             Err(error) => error,

@@ -6,6 +6,7 @@ use super::send::{Protocol, Sent, commit};
 use crate::object::handle::Object;
 use crate::object::route::{Route, is_all_in_service};
 use crate::read::fetch::DAMAGED_MAX;
+use crate::rpc::retry::Retry;
 use crate::runtime::context::Context;
 use crate::runtime::operation::Operation;
 use crate::tx::sets::{Change, Committing, Write};
@@ -29,7 +30,8 @@ pub(crate) async fn change_group(
 ) -> Result<Epoch> {
     let dkey = if object.is_rewritten.load(Relaxed) { Dkey::Exists } else { Dkey::Unknown };
     let learned = Learned { dkey, avoids_column: false };
-    let mut attempts = Attempts { object, context, operation, learned, tried_column: None, restarts: 0, damaged: 0 };
+    let mut attempts =
+        Attempts { object, context, operation, learned, tried_column: None, restarts: 0, contended: None, damaged: 0 };
     let mut writes = vec![Write { oid: object.oid(), route, change }];
     loop {
         let mut work = Committing::of_object(object, writes);
@@ -53,6 +55,8 @@ struct Attempts<'a> {
     learned: Learned,
     tried_column: Option<u32>,
     restarts: usize,
+    /// From the first restart on.
+    contended: Option<Retry>,
     damaged: u32,
 }
 
@@ -90,7 +94,10 @@ impl Attempts<'_> {
                 Protocol::AllShards { tried_column: self.tried_column }
             }
         };
-        match commit(self.context, container, work, protocol, &self.operation).await.map_err(Failure::Committing)? {
+        match commit(self.context, container, work, protocol, &self.operation, Some(self.object))
+            .await
+            .map_err(Failure::Committing)?
+        {
             Sent::Committed(epoch) => Ok(epoch),
             Sent::Degraded => Err(Failure::Degraded),
         }
@@ -123,7 +130,12 @@ impl Attempts<'_> {
                 tracing::warn!("{error}; it is sent again");
                 self.damaged += 1;
             }
-            Der::TX_RESTART if self.restarts < RESTARTS_MAX => {
+            Der::TX_RESTART => {
+                // The caller has no transaction to restart, so only the timeout ends it.
+                let waited = self.contended.get_or_insert_with(|| Retry::new(self.context));
+                if self.restarts >= RESTARTS_MAX && waited.is_over() {
+                    return Err(Der::TIMEDOUT.err(format!("other writers keep changing the same stripe: {error}")));
+                }
                 self.restarts += 1;
                 self.context.runtime().sleep(pause_before(self.restarts as u32, Uuid::new_v4().as_u64_pair().0)).await;
             }

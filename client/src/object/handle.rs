@@ -28,7 +28,7 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 
 /// Opened for reading (`DAOS_OO_RO`).
 pub const OPEN_RO: u32 = 1 << 1;
@@ -45,6 +45,9 @@ pub const OPEN_NEVER_PUNCHED: u32 = 1 << 29;
 /// In no header: reads give what is left of lost data, in the place of DATA_LOSS.
 pub const OPEN_SALVAGE: u32 = 1 << 28;
 
+/// The answer to a change that has to wait for [`Object::confirm_place`]. No engine sends this code.
+pub(crate) const UNCONFIRMED: Der = Der::NOT_RESUME;
+
 /// An open object.
 pub struct Object {
     pub(crate) container: Arc<Container>,
@@ -55,6 +58,8 @@ pub struct Object {
     layout: Shared<Option<Arc<Layout>>>,
     /// If it is a file with a head.
     pub(super) parts: Option<Box<Parts>>,
+    /// Of a body: the newest version of the pool map under which a writer knew it to have the file. Else 0.
+    pub(super) placed_by: AtomicU32,
     /// The widest [`Reach`] that its home has told.
     reach: AtomicU8,
     /// If it is erasure-coded.
@@ -94,6 +99,7 @@ impl Whom {
 }
 
 /// A request to one shard.
+#[derive(Clone, Copy)]
 pub(crate) struct ShardRequest<'a> {
     /// Whether the target may write to the caller's memory.
     pub(crate) writes_back: bool,
@@ -152,6 +158,7 @@ impl Object {
             first,
             layout: Shared::new(None),
             parts,
+            placed_by: AtomicU32::new(0),
             reach: AtomicU8::default(),
             codec: OnceLock::new(),
             readahead: Readahead::new(),
@@ -297,9 +304,8 @@ impl Object {
         loop {
             let timeout = if std::mem::take(&mut is_first) { retry.limit() } else { retry.remaining() };
             let layout = self.borrow_layout()?;
-            let is_change = matches!(request.opcode, Opcode::ObjUpdate | Opcode::ObjPunch);
-            if is_change && changes_by_transaction(&layout, self.oid, request.route) {
-                return Err(Der::AGAIN.err(format!("object {}: several targets have it", self.oid)));
+            if matches!(request.opcode, Opcode::ObjUpdate | Opcode::ObjPunch) {
+                self.check_direct_change(&layout, &request)?;
             }
             for rank in context.silent_ranks() {
                 silent.extend(layout.shards.iter().filter(|place| place.rank == rank).map(|place| place.shard));
@@ -358,6 +364,18 @@ impl Object {
             silent.clone_from(&damaged);
             Box::pin(self.container.pool.back_off(context, &mut retry, error)).await?;
         }
+    }
+
+    /// # Errors
+    /// `AGAIN`: it takes a transaction; [`UNCONFIRMED`]: [`Object::must_confirm_place`].
+    fn check_direct_change(&self, layout: &Layout, request: &ShardRequest<'_>) -> Result<()> {
+        if changes_by_transaction(layout, self.oid, request.route) {
+            return Err(Der::AGAIN.err(format!("object {}: several targets have it", self.oid)));
+        }
+        if self.must_confirm_place(request.flags, layout.version) {
+            return Err(UNCONFIRMED.err(format!("object {}: its place is known only by an older pool map", self.oid)));
+        }
+        Ok(())
     }
 
     pub(crate) fn header(&self, layout: &Layout, place: &ShardPlace, request: &ShardRequest<'_>) -> ObjHeader {

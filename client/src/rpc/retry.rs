@@ -60,6 +60,11 @@ impl Retry {
         self.limit.saturating_sub(self.spent()).max(Duration::from_millis(1))
     }
 
+    /// Whether the operation has had its time.
+    pub(crate) fn is_over(&self) -> bool {
+        self.spent() >= self.limit
+    }
+
     /// Waits before another attempt, or gives the error back because there must be none.
     pub(crate) async fn after(&mut self, context: &Rc<Context>, error: Error) -> Result<()> {
         self.excuse_absence(context);

@@ -20,6 +20,8 @@ pub(crate) struct Operation {
     context: Rc<Context>,
     slot: u32,
     sequence: u32,
+    /// An earlier attempt to commit it may have left something, under this plan or another.
+    pub(crate) is_resent: Cell<bool>,
 }
 
 impl Slots {
@@ -41,7 +43,7 @@ impl Operation {
         let slots = context.slots();
         let (slot, sequence) =
             slots.free.borrow_mut().pop().unwrap_or_else(|| (slots.made.replace(slots.made.get() + 1), 1));
-        Operation { context: context.clone(), slot, sequence }
+        Operation { context: context.clone(), slot, sequence, is_resent: Cell::new(false) }
     }
 
     /// Its identity, the same in every resend.

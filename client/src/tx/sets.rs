@@ -51,6 +51,11 @@ pub(crate) fn mark_removal(mut writes: Vec<Write>) -> Vec<Write> {
 }
 
 impl Change {
+    pub(crate) fn flags(&self) -> u64 {
+        let (Change::Update { flags, .. } | Change::Punch { flags, .. }) = self;
+        *flags
+    }
+
     /// Whether it only removes keys, values or extents.
     fn is_punch(&self) -> bool {
         !matches!(self, Change::Update { iods, .. } if iods.iter().any(|iod| iod.size != 0))

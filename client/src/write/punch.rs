@@ -1,5 +1,6 @@
 //! Punches of objects and keys, and preconditions of transactions.
 
+use super::direct::change_shard;
 use crate::commit::own_writes::OwnWrites;
 use crate::commit::single::change_group;
 use crate::object::file::File;
@@ -220,7 +221,7 @@ impl Object {
             let (dkeys, akeys) = (dkeys.to_vec(), akeys.to_vec());
             encode(&ObjPunchRequest { header, operation, dkeys, akeys })
         };
-        let reply = match self.call_shard(context, request, encode).await {
+        let reply = match change_shard(self, context, request, encode).await {
             Err(error) if error.code() == Der::AGAIN => {
                 let change = Change::Punch { dkeys: dkeys.to_vec(), akeys: akeys.to_vec(), flags };
                 return Box::pin(change_group(self, context, running, route, change)).await;

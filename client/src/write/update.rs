@@ -6,6 +6,7 @@
 //! Cost: one RPC, a memory registration for RMA, and the allocations of the encoded request. An operation's future is moved a few times
 //! before it runs, so rare paths are boxed to keep it small.
 
+use super::direct::change_shard;
 use super::framed::FramedUpdate;
 use super::split::SplitUpdate;
 use crate::commit::own_writes::OwnWrites;
@@ -179,7 +180,7 @@ impl Object {
                 let (header, data, sums) = (&header, &path, sums.as_ref());
                 encode(&ObjUpdateOf { header, operation, dkey, iods, data, sums })
             };
-            match self.call_shard(context, request, encode).await {
+            match change_shard(self, context, request, encode).await {
                 Err(error) if error.code() == Der::CSUM && damaged < DAMAGED_MAX => {
                     tracing::warn!("{error}; it is sent again");
                     damaged += 1;

@@ -11,6 +11,9 @@ use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::Layout;
 use daos_common::pool_map::Wanted;
+use futures_util::future::join;
+use futures_util::poll;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,6 +77,37 @@ fn a_rollback_returns_a_file_to_its_head() {
         assert_eq!(file.read(View::Newest).await, b"oldnew");
         assert_eq!(file.array.object().is_split(context).await, Ok(false));
     });
+}
+
+/// A client that hasn't heard of a rollback, as when processes share the container handle, writes two chunks at once.
+async fn write_after_anothers_rollback(scene: &Scene) {
+    let context = &scene.client.context;
+    let container = &scene.client.container;
+    let file = File::open(scene, 1000);
+    file.write(0, b"old").await;
+    let snapshot = container.create_snapshot(context, String::new()).await.expect("a snapshot");
+    file.write(HEAD_BYTES, b"far").await;
+    let version = container.pool().map().version;
+    // The request is sent, and its answer ignored.
+    let mut rollback = pin!(container.rollback(context, snapshot));
+    assert!(poll!(rollback.as_mut()).is_pending());
+    scene.world.sleep(Duration::from_secs(3)).await;
+    assert_eq!(container.pool().map().version, version);
+    join(file.write(CHUNK, b"far"), file.write(3, b"new")).await;
+    assert_eq!(file.read(View::Newest).await, b"oldnew\0\0");
+    assert_eq!(file.array.size(context, View::Newest).await, Ok(CHUNK + 3));
+}
+
+/// Aim: [`write_after_anothers_rollback`] without redundancy.
+#[test]
+fn a_stale_place_is_confirmed() {
+    Scene::play(3, 3, "S2", write_after_anothers_rollback);
+}
+
+/// Aim: the same with parity.
+#[test]
+fn a_stale_place_is_confirmed_with_parity() {
+    Scene::play(3, 3, "EC_2P1G1", write_after_anothers_rollback);
 }
 
 /// Aim: a file whose marker is lost is read from its body: before a writer adds another, in a snapshot from then, and after a rollback.

@@ -1,6 +1,6 @@
 //! Updates and punches of a file: they follow [`Place::step`].
 
-use super::File;
+use super::{File, IN_BODY};
 use crate::object::handle::Object;
 use crate::runtime::context::Context;
 use crate::tx::sets::Removal;
@@ -13,6 +13,7 @@ use daos_wire::place::{Fit, MAY_PROMOTE, Place, Step};
 use daos_wire::refusal::Refusal;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 impl File<'_> {
     /// Runs a change of a dkey on the part that has the file, which is promoted first if need be. A punch has no descriptors.
@@ -51,9 +52,9 @@ impl File<'_> {
         flags: u64,
         change: impl AsyncFn(&Object, u64) -> Result<()>,
     ) -> Result<()> {
-        let mut map_version = self.map_version();
+        let map_version = self.map_version();
         let mut place = self.assumed_place(&View::Newest);
-        // Each step leads towards the body. Only a rollback leads back.
+        // Each step leads towards the body.
         loop {
             match place.step(fit) {
                 Step::WriteHead => match change(self.head(), in_head(flags) | MAY_PROMOTE).await {
@@ -69,17 +70,8 @@ impl File<'_> {
                     place = Place::Body;
                 }
                 Step::WriteBody => {
-                    let outcome = change(self.body(), flags).await;
-                    if !self.has_returned(context, map_version).await? {
-                        return outcome;
-                    }
-                    map_version = self.map_version();
-                    place = Place::Head;
-                    if outcome.is_ok() {
-                        // The body has taken it. So that both parts don't keep contents, it is repeated there after a promotion.
-                        Box::pin(self.promote_over_remains(context)).await?;
-                        place = Place::Body;
-                    }
+                    self.body().placed_by.fetch_max(map_version, Relaxed);
+                    return change(self.body(), flags | IN_BODY).await;
                 }
             }
         }
@@ -144,6 +136,21 @@ impl File<'_> {
         let reach = has_body.then(|| self.body().known_reach());
         transaction.add_removal(self.object, Removal { file: self.object.oid, head: Some(self.head().oid), reach })?;
         if keeps_marker { self.add_marker(context, view).await } else { Ok(()) }
+    }
+}
+
+impl Object {
+    /// Makes sure that this body has its file under the newest pool map, before a change is sent by that. A rollback may have returned the
+    /// file to its head. It is promoted again then, so the change stays one operation, which its targets recognise if they have had it.
+    ///
+    /// # Errors
+    /// As [`File::promote`].
+    pub(crate) async fn confirm_place(&self, context: &Rc<Context>) -> Result<()> {
+        let map_version = self.container.pool.map_version();
+        let file = Object::open(&self.container, self.oid, self.mode())?;
+        Box::pin(File::of(&file).expect("only a body has a place to confirm").promote(context)).await?;
+        self.placed_by.fetch_max(map_version, Relaxed);
+        Ok(())
     }
 }
 

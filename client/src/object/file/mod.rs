@@ -26,7 +26,11 @@ use daos_common::head::{self, FIRST_DKEY};
 use daos_common::placement::Layout;
 use daos_common::{ObjectId, Result};
 use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
+
+/// The flag of a change that relies on the body having the file. Engines ignore it.
+const IN_BODY: u64 = daos_wire::place::MAY_PROMOTE << 1;
 
 /// What a handle holds of a file with a head.
 pub(crate) struct Parts {
@@ -109,6 +113,12 @@ impl Object {
     /// As [`Object::layout`].
     pub fn head_layout(&self) -> Result<Option<Arc<Layout>>> {
         self.other_part().map(Object::layout).transpose()
+    }
+
+    /// Whether a change with these flags needs [`Object::confirm_place`] before it is sent by a version of the pool map.
+    #[inline]
+    pub(crate) fn must_confirm_place(&self, flags: u64, map_version: u32) -> bool {
+        flags & IN_BODY != 0 && (1..map_version).contains(&self.placed_by.load(Relaxed))
     }
 
     /// The object with another ID in which it may be stored.

@@ -23,13 +23,6 @@ use smallvec::smallvec;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// What the first chunk of the body holds while the file is in its head.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum FirstChunk {
-    Empty,
-    Remains,
-}
-
 impl File<'_> {
     /// Makes the place [`Place::Body`]. Operations of this handle and context share one transaction.
     ///
@@ -37,15 +30,10 @@ impl File<'_> {
     /// `TIMEDOUT`: other writers keep restarting it; as [`Transaction::commit`].
     pub(super) async fn promote(self, context: &Rc<Context>) -> Result<()> {
         let handle = std::ptr::from_ref(self.parts).addr();
-        context.promotions.run(handle, self.promote_alone(context, FirstChunk::Empty)).await
+        context.promotions.run(handle, self.promote_alone(context)).await
     }
 
-    /// As [`File::promote`], of a file whose body has wrongly been written. The first chunk there is replaced.
-    pub(super) async fn promote_over_remains(self, context: &Rc<Context>) -> Result<()> {
-        self.promote_alone(context, FirstChunk::Remains).await
-    }
-
-    async fn promote_alone(self, context: &Rc<Context>, first_chunk: FirstChunk) -> Result<()> {
+    async fn promote_alone(self, context: &Rc<Context>) -> Result<()> {
         let retry = Retry::new(context);
         let map_version = self.map_version();
         let transaction = Transaction::open(&self.object.container, 0)?;
@@ -53,9 +41,7 @@ impl File<'_> {
             let found = self.locate(context, &View::Newest).await?;
             let added = match found.place {
                 Place::Body => return Ok(()),
-                Place::Head if found.has_contents || first_chunk == FirstChunk::Remains => {
-                    self.add_copy(context, &transaction, found).await
-                }
+                Place::Head if found.has_contents => self.add_copy(context, &transaction, found).await,
                 Place::Head | Place::Unrecorded => {
                     self.add_without_copy(context, &transaction).await.map(|()| Vec::new())
                 }
@@ -67,7 +53,7 @@ impl File<'_> {
             let place = match outcome {
                 Ok(()) => Place::Body,
                 Err(error) if error.code() != Der::TX_RESTART => Place::told_by(&error).ok_or(error)?,
-                Err(error) if retry.remaining().is_zero() => {
+                Err(error) if retry.is_over() => {
                     let oid = self.object.oid;
                     return Err(Der::TIMEDOUT.err(format!("object {oid} can't be moved out of its head: {error}")));
                 }

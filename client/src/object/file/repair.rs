@@ -85,6 +85,6 @@ impl Object {
             }
         }
         // The body keeps its records, which the removal of a file in its head would leave behind.
-        file.promote_over_remains(context).await
+        file.promote(context).await
     }
 }
