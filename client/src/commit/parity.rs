@@ -22,6 +22,7 @@ use crate::runtime::memory::UserMemory;
 use crate::tx::sets::{Change, Committing, Parity, Read, Write};
 use crate::tx::view::View;
 use daos_common::checksum::{Scheme, Sums};
+use daos_common::head::{CELLS_AKEY, FIRST_DKEY};
 use daos_common::oclass::ObjectClass;
 
 use daos_common::{Der, Epoch, Iod, IodKind, Recx, Result, UnitOid, flags};
@@ -46,6 +47,8 @@ struct Array<'a> {
     size: u64,
     /// It was punched before: nothing older is left.
     is_new: bool,
+    /// It has no record from this one on, which the commit checks.
+    end: u64,
     puts: Vec<Put>,
 }
 
@@ -109,7 +112,7 @@ fn arrays<'a>(container: &Arc<Container>, work: &'a Committing) -> Result<Vec<Ar
         if object.codec().is_none() {
             continue;
         }
-        let Change::Update { dkey, iods, .. } = &write.change else {
+        let Change::Update { dkey, iods, flags, .. } = &write.change else {
             for array in &mut arrays {
                 if array.is_punched_by(write)? {
                     (array.puts, array.size, array.is_new) = (Vec::new(), 0, true);
@@ -128,7 +131,16 @@ fn arrays<'a>(container: &Arc<Container>, work: &'a Committing) -> Result<Vec<Ar
                 Some(index) => *index,
                 None => {
                     let (object, route, puts) = (object.clone(), write.route, Vec::new());
-                    let mut array = Array { object, route, dkey, akey: &iod.akey, size: 0, is_new: false, puts };
+                    let mut array = Array {
+                        object,
+                        route,
+                        dkey,
+                        akey: &iod.akey,
+                        size: 0,
+                        is_new: false,
+                        end: end_by(*flags, dkey, iods),
+                        puts,
+                    };
                     for punch in &punches {
                         array.is_new |= array.is_punched_by(punch)?;
                     }
@@ -278,14 +290,14 @@ impl Array<'_> {
         Ok(())
     }
 
-    /// What is in these rows and not written, cell by cell.
+    /// What may be in these rows and is not written, cell by cell.
     fn missing(&self, stripes: Stripes, rows: &Settled) -> Vec<Cell> {
         let mut written = Ranges::default();
         self.puts.iter().for_each(|put| written.add(put.recx.idx, put.recx.idx + put.recx.nr));
         let (written, mut missing) = (written.settle(), Vec::new());
         for rows in rows.iter() {
             for column in 0..stripes.columns() {
-                for cell in stripes.in_column(column, rows.clone()) {
+                for cell in stripes.in_column(column, rows.clone()).filter(|cell| cell.recx.idx < self.end) {
                     missing.extend(written.gaps(cell.recx).filter_map(|gap| part_of(&cell, &gap)));
                 }
             }
@@ -322,6 +334,16 @@ impl Array<'_> {
         let scope = ReadScope::Akey { dkey: self.dkey.to_vec(), akey: self.akey.to_vec(), recxs };
         reads.reads.push(Read { oid: self.object.oid(), route: self.route, scope });
         Ok(found.into_iter().next().unwrap_or_default())
+    }
+}
+
+/// Where an array ends by the condition of an append, which so needn't read what is behind.
+fn end_by(flags: u64, dkey: &[u8], iods: &[Iod]) -> u64 {
+    match iods {
+        [iod] if flags & flags::AT_END != 0 && dkey == FIRST_DKEY && iod.akey[..] == *CELLS_AKEY => {
+            iod.recxs.first().map_or(u64::MAX, |first| first.idx)
+        }
+        _ => u64::MAX,
     }
 }
 

@@ -5,7 +5,7 @@
 //! On a small target that many heads would take most of the space. So the heads of one seed, a *family*, also have a budget of bytes.
 //! Beyond it, new files get other seeds, and those that were created empty are promoted when they grow.
 //!
-//! Cost, on targets under 4 GiB: a table lookup for each write of a head, and a sample of the family whenever its allowance is used up.
+//! Cost, on targets under 2 GiB: a table lookup for each write of a head, and a sample of the family whenever its allowance is used up.
 
 use super::conditions::Files;
 use crate::shard::files::{Allowance, Vacancies};
@@ -21,14 +21,14 @@ const HEADS_MAX: usize = 4096;
 /// On a target that is half full, they may grow to this part of the free space.
 const PART_OF_FREE: u64 = 16;
 /// The budget of a family is this part of the target.
-const PART_OF_TARGET: u64 = 16;
+const PART_OF_TARGET: u64 = 8;
 /// A family is first measured when this part of its budget has been written.
-const PART_UNMEASURED: u64 = 8;
+const PART_UNMEASURED: u64 = 16;
 /// Heads that are measured, and the steps for each.
 const SAMPLES: usize = 32;
 const SAMPLE_STEPS: usize = 256;
-/// A file up to this size stays in its head: its marker would take much of that.
-const UNPROMOTED_BYTES: u64 = 1024;
+/// A file up to this size stays in its head: the space isn't worth the RPCs that a body costs.
+const UNPROMOTED_BYTES: u64 = 8 << 10;
 /// How long a count holds.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
