@@ -770,10 +770,18 @@ fn metadata_iod() -> Iod {
 /// Runs all to their end, so that none touches the caller's memory afterwards; the first error, if there is one.
 async fn finish_all<T>(work: impl IntoIterator<Item = impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
     let stream = futures_util::stream::iter(work).buffer_unordered(CONCURRENT_CHUNKS);
-    stream.collect::<Vec<_>>().await.into_iter().collect()
+    all_or_cause(stream.collect().await)
 }
 
 async fn finish_all_in_order<T>(work: impl IntoIterator<Item = impl Future<Output = Result<T>>>) -> Result<Vec<T>> {
     let stream = futures_util::stream::iter(work).buffered(CONCURRENT_CHUNKS);
-    stream.collect::<Vec<_>>().await.into_iter().collect()
+    all_or_cause(stream.collect().await)
+}
+
+/// Once a part has failed their transaction, the others get `NO_PERM`. The caller has to hear that it is to restart.
+fn all_or_cause<T>(outcomes: Vec<Result<T>>) -> Result<Vec<T>> {
+    match outcomes.iter().filter_map(|it| it.as_ref().err()).find(|error| error.code() == Der::TX_RESTART) {
+        Some(restart) => Err(restart.clone()),
+        None => outcomes.into_iter().collect(),
+    }
 }
