@@ -128,8 +128,9 @@ pub(super) async fn aggregate_shard(
                 tracing::error!("target {}: container {uuid}: old operations are not forgotten: {error}", target.index);
             }
         }
+        let is_due = history.is_due(goal) || is_loss_forgotten(&strong, &history);
         drop(strong);
-        if !history.is_due(goal) {
+        if !is_due {
             continue;
         }
         if pace == Pace::Background || !history.allows_background() || !history.is_complete() {
@@ -187,6 +188,11 @@ async fn aggregate_container(
     }
 }
 
+/// Whether the punches can go that were kept for a loss record.
+fn is_loss_forgotten(shard: &PoolShard, history: &History) -> bool {
+    history.kept_for_loss.get() && matches!(shard.map.lost_groups(history.cont), Ok(None))
+}
+
 /// One slice of aggregation, and the rewrite that it may end with.
 ///
 /// # Errors
@@ -199,7 +205,14 @@ pub(crate) async fn step(shard: &PoolShard, history: &History, until: Epoch) -> 
         return Ok(Progress::Held);
     }
     let Some(opened) = shard.existing(history.cont)? else { return Ok(Progress::Done) };
-    opened.vos.set_lost_groups(shard.map.lost_groups(history.cont)?);
+    if is_loss_forgotten(shard, history) {
+        // Later passes skip what wasn't written since.
+        opened.vos.set_aggregated_stretches(&[])?;
+        history.forget_passes();
+    }
+    let lost = shard.map.lost_groups(history.cont)?;
+    history.kept_for_loss.set(lost.is_some());
+    opened.vos.set_lost_groups(lost);
     // Older versions may be stale, and yet to be discarded by the rebuild.
     opened.vos.set_coalescing_floor(shard.map.get().filter(|_| shard.rebuilding.get()).map(|map| map.made_at));
     let goal = goal(&store.vos, until);

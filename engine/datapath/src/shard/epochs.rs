@@ -45,6 +45,8 @@ pub struct History {
     pass_bound: Cell<Epoch>,
     /// Held from a step of aggregation to the end of its rewrite.
     pub(crate) aggregating: Mutex<()>,
+    /// Passes have kept punches for a loss record.
+    pub(crate) kept_for_loss: Cell<bool>,
     discard: RefCell<Option<(Epoch, Discard)>>,
 }
 
@@ -90,6 +92,7 @@ impl History {
             passes: RefCell::default(),
             pass_bound: Cell::new(0),
             aggregating: Mutex::new(()),
+            kept_for_loss: Cell::new(false),
             discard: RefCell::new(None),
         }
     }
