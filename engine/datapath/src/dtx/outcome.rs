@@ -93,6 +93,8 @@ async fn tell(anchor: &Anchor, to: TxTarget, news: News) -> bool {
         };
         match told {
             Ok(_) => return true,
+            // The participants decide. A later attempt to tell it would find nothing prepared, and seem to succeed.
+            Err(error) if outcome == TxOutcome::Aborted && error.code() == Der::STALE => return false,
             Err(error) => tracing::debug!("transaction {tx}: {error}"),
         }
         if outcome == TxOutcome::Aborted && anchor.shard.upgrade().is_some_and(|shard| has_failed(&shard, to)) {

@@ -20,7 +20,7 @@ use daos_dtx::Promise;
 use daos_dtx::participant::Proposal;
 use daos_fabric::Incoming;
 use daos_failpoints::fail_point;
-use daos_vos::Known;
+use daos_vos::{Known, TxState};
 use daos_wire as wire;
 use daos_wire::tx::{TxCommittedRequest, TxDecideRequest, TxEpochReply, TxHeader, TxOutcome, TxPart, TxPrepareRequest};
 use daos_wire::{Opcode, direct};
@@ -203,9 +203,11 @@ pub(super) fn decide(target: &Rc<Target>, incoming: &Incoming) -> Result<Answer>
     let shard = target.shards.get(request.pool)?;
     shard.store()?;
     if let Some(opened) = shard.known(request.cont) {
-        if request.outcome == TxOutcome::Aborted
-            && let Some(prepared) = opened.dtx.prepared(request.tx)
-        {
+        let is_abort = request.outcome == TxOutcome::Aborted;
+        if is_abort && opened.vos.dtx().outcome(request.tx)?.is_some_and(|entry| entry.state == TxState::Committed) {
+            return Err(Der::STALE.err(format!("transaction {} was committed without this leader", request.tx)));
+        }
+        if is_abort && let Some(prepared) = opened.dtx.prepared(request.tx) {
             let map = LiveMap { shard: &shard, cont: request.cont };
             prepared.held().check_told(request.outcome, &map, target.address())?;
             prepared.held().check_aborted_attempt(request.attempt)?;

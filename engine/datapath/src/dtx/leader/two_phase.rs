@@ -222,7 +222,10 @@ impl Attempt<'_> {
             return session.shard.check_map_version(request.header.map_version).err().unwrap_or(error);
         }
         match select(heard, Box::pin(target.runtime.sleep(REFUSAL_TIMEOUT))).await {
-            Either::Left((Ok(()), _)) => error,
+            // By a newer map, a resync may have committed it and forgotten that.
+            Either::Left((Ok(()), _)) => {
+                session.shard.check_map_version(request.header.map_version).err().unwrap_or(error)
+            }
             _ => Der::INPROGRESS.err(format!("not all know yet that a transaction is aborted: {error}")),
         }
     }
