@@ -290,6 +290,7 @@ impl Table {
     /// Puts back what is known afterwards.
     pub(crate) fn end_write(&mut self, write: &Write, outcome: Outcome, now: Instant) {
         let leased = self.leases.get_mut(&write.oid).expect("a lease that is being written under is kept");
+        assert!(leased.writes > 0, "each write ends once");
         let was_alone = write.alone_at == Some(leased.version);
         self.counter += 1;
         (leased.version, leased.writes) = (self.counter, leased.writes - 1);

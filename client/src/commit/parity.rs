@@ -245,6 +245,7 @@ impl Array<'_> {
                 columns.put(&kept, data[(skipped * size) as usize..][..(part.nr * size) as usize].into())?;
             }
         }
+        assert!(old.is_empty(), "all that was read belongs to a missing cell");
         self.put_new(stripes, &rows, size, memory, &mut columns)?;
         add(self.iod(size, rows.recxs()), codec.parity(&columns.slices())?);
         Ok(())

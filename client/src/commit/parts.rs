@@ -113,6 +113,7 @@ pub(super) fn parts(container: &Container, work: &Committing, tried_column: Opti
         let layout = &work.layouts[&write.oid];
         let group = Group::of(layout, write.oid, write.route);
         let places = shards(container, work, tried_column, write.oid, write.route)?;
+        assert!(places.iter().all(|place| !place.failed), "no part goes to a target that is out");
         let knows_all =
             |place: &ShardPlace| (place.shard % layout.group_size) as usize >= container.leading_shard(layout);
         for place in places.iter().copied() {

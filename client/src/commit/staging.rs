@@ -94,7 +94,10 @@ impl Draft {
 
     /// The part, with all data that isn't staged, and its groups.
     pub(crate) fn finish(mut self) -> (TxPart, TxGroups) {
+        // From the end, since an insertion moves the later writes.
         for large in self.large.iter().rev() {
+            let is_waiting = matches!(&self.part.writes[large.at], TxWrite::Update { data, .. } if data.is_empty());
+            assert!(is_waiting, "large data goes to the update that lacks it");
             if let Some(id) = large.staged {
                 self.part.writes.insert(large.at, TxWrite::Staged(id));
             } else if let TxWrite::Update { data, .. } = &mut self.part.writes[large.at] {

@@ -61,7 +61,13 @@ impl Drop for Operation {
     fn drop(&mut self) {
         // A slot whose sequences are used up is not used again.
         if let Some(next) = self.sequence.checked_add(1) {
-            self.context.slots().free.borrow_mut().push((self.slot, next));
+            let slots = self.context.slots();
+            let mut free = slots.free.borrow_mut();
+            assert!(
+                free.len() < slots.made.get() as usize,
+                "a slot is freed once, or two operations would share an ID"
+            );
+            free.push((self.slot, next));
         }
     }
 }

@@ -146,6 +146,7 @@ pub(crate) struct Removal {
 impl Removal {
     /// Its punches; `groups` tells the number of the body's.
     pub(crate) fn writes(self, groups: impl FnOnce() -> u32) -> Vec<Write> {
+        assert!(self.head.is_some() || self.reach.is_some(), "a removal punches some part of its file");
         let punch = |oid, group, flags| Write {
             oid,
             route: Route::Group(group),

@@ -248,6 +248,7 @@ impl ContService {
             return Err(Der::INVAL.err("no object numbers asked for"));
         }
         let first = self.db.state.borrow().lost.next_oid(handle.cont, cont.next_oid);
+        assert!(first >= cont.next_oid, "no object number is given out twice");
         let next = first.checked_add(request.count);
         cont.next_oid = next.ok_or_else(|| Der::OVERFLOW.err("no object numbers are left in the container"))?;
         let highest = Prop { number: co::ALLOCED_OID, value: PropValue::Number(cont.next_oid) };

@@ -99,6 +99,7 @@ impl MapService {
         let kept =
             newest.map(|epoch| Change::ContAttr(cont, LAST_LOSS_ATTRIBUTE.into(), Some(epoch.to_le_bytes().into())));
         lost.forget(cont);
+        assert!(lost.knows(cont), "the places of files still depend on their age");
         map.next_version()?;
         self.publish(cluster, map, self.losses(), kept.into_iter().chain([Change::Lost(lost)]).collect()).await?;
         tracing::warn!("pool {}: the loss records of container {cont} are dropped", self.db.pool);

@@ -171,6 +171,7 @@ impl MapService {
             damaged.extend(self.may_lose_data(&map, *cont)?.then_some(*cont));
             is_lossy |= losses.thaw(*cont);
         }
+        // Before the step: only the old map tells where the shards of groups without enough sources are.
         if moves && !map.leaving {
             self.freeze(&map, &mut losses, skipped, &self.scopes(|level| Scope::of_move(&map, level)));
         }

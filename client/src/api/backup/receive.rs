@@ -245,6 +245,10 @@ impl Receiver<'_> {
         }
         // A loss during the receive is older than the new snapshot, so later streams would accept that as their base.
         self.check_nothing_lost().await?;
+        assert!(
+            self.destination.checkpoint().is_some_and(|it| it.position == Position::End),
+            "all objects have arrived"
+        );
         self.stage = Stage::Finishing;
         let epoch = self.destination.checkpoint().map_or(0, |checkpoint| checkpoint.epoch);
         self.destination.take_props(&self.begin, &self.options.overrides).await?;
@@ -394,6 +398,7 @@ impl Receiver<'_> {
     async fn write(&mut self, entries: &[Entry]) -> Result<()> {
         // An akey keeps its kind and record size until aggregation has dropped all its versions, as it has in the source.
         let is_clash = |error: &Error| matches!(error.code(), Der::REC_SIZE | Der::NO_PERM);
+        assert!(self.destination.ledger.unfinished.is_some(), "the ledger tells of a receive before that writes");
         let (container, data) = (&self.destination.container, self.reader.data());
         self.stage = Stage::Writing;
         let mut outcome = records::apply(self.context, container, entries, data).await;

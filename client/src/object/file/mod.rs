@@ -50,6 +50,7 @@ impl Parts {
     /// As [`Object::open`].
     pub(super) fn of(container: &Arc<Container>, oid: ObjectId, mode: u32) -> Result<Option<Box<Parts>>> {
         let Some(head) = head::of(oid).filter(|_| container.has_heads()) else { return Ok(None) };
+        assert_eq!(head.file(), oid, "listings and removals find a file by the ID of its head");
         // A class that doesn't fit is refused now, and not when the file grows.
         container.placer()?.geometry(oid)?;
         let head = Object::at(container, head, mode, route::place(container, head)?);

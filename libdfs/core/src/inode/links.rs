@@ -264,6 +264,7 @@ impl Released {
 /// # Errors
 /// What the object calls give.
 pub(crate) fn release(dfs: &Dfs, tx: TxRef, (directory, name): (&Object, &[u8]), entry: &Inode) -> Result<Released> {
+    assert!(daos_api::is_transaction(tx), "a name and its file go in one transaction");
     moves::remove(dfs, tx, entry)?;
     let shared = Home::shared_by(dfs, entry)?;
     let left = shared.as_ref().map(|home| entry::fetch(&home.object, tx, SHARED_INODE)).transpose()?.flatten();

@@ -124,6 +124,7 @@ impl OidNumbers {
             self.hi = self.hi.wrapping_add(OID_STEP);
             let number =
                 ObjectId { lo: self.lo + (self.left >> self.hi_bits), hi: u64::from(self.hi) % (1 << self.hi_bits) };
+            assert!(self.left >> self.hi_bits < self.lows, "a mount uses only the numbers that it was given");
             // The superblock's object and the root directory.
             if number.lo != 0 || number.hi > 1 {
                 return Some(number);

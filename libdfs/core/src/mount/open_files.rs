@@ -102,6 +102,7 @@ impl Held {
             state.removals += 1;
             return Removal::Closed(self.clone(), file);
         }
+        assert_eq!(state.removals, 0, "nobody gets a hold while a removal counts on there being none");
         state.holders += 1;
         Removal::Open(Hold { table: self.clone(), file })
     }
@@ -123,7 +124,7 @@ impl Held {
     /// Changes a file's state, and forgets it when nobody needs it; its orphan, if that is to be destroyed now.
     fn leave(&self, file: ObjectId, change: impl FnOnce(&mut File)) -> Option<Orphan> {
         let mut files = self.files();
-        let state = files.get_mut(&file)?;
+        let state = files.get_mut(&file).expect("a file is known while it is held or being removed");
         change(state);
         if state.holders + state.removals == 0 { files.remove(&file)?.orphan } else { None }
     }
@@ -143,7 +144,7 @@ impl Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        if let Some(orphan) = self.table.leave(self.file, |state| state.holders -= 1) {
+        if let Some(orphan) = self.table.leave(self.file, |state| state.holders = one_less(state.holders)) {
             self.table.destroy(self.file, orphan);
         }
     }
@@ -152,7 +153,7 @@ impl Drop for Hold {
 impl Drop for Removal {
     fn drop(&mut self) {
         if let Removal::Closed(table, file) = self {
-            table.leave(*file, |state| state.removals -= 1);
+            table.leave(*file, |state| state.removals = one_less(state.removals));
             table.removal_ended.notify_all();
         }
     }
@@ -165,6 +166,7 @@ impl Dfs {
             |files: &mut FxHashMap<ObjectId, File>| files.get(&file).is_some_and(|it| it.removals > 0);
         let files = self.held.removal_ended.wait_while(self.held.files(), is_being_removed);
         files.unwrap_or_else(PoisonError::into_inner).entry(file).or_default().holders += 1;
+        // After the count: removals that begin from now on spare the file, and earlier ones are waited for.
         if self.held.blind_removals.try_write().is_err() && self.held.process == std::process::id() {
             drop(self.held.blind_removals.write());
         }
@@ -183,6 +185,10 @@ impl Dfs {
     pub fn destroy_orphan(&self, file: ObjectId) -> Result<()> {
         destroy(self.cont, file, self.shared_inode_oid(file))
     }
+}
+
+fn one_less(count: usize) -> usize {
+    count.checked_sub(1).expect("each hold and each removal ends once")
 }
 
 fn destroy(cont: ContRef, file: ObjectId, shared: ObjectId) -> Result<()> {
