@@ -1,5 +1,5 @@
 //! `api-models`: random calls of the C API against plain models in memory (`api-models object|array|kv|pipeline`), or
-//! against a local file system (`api-models posix`).
+//! against a local file system (`api-models posix`; `posix-tree` continues with a tree that both sides already hold).
 //!
 //! Runs on the system that the environment names (`DAOS_POOL`, `DAOS_CONT`; see `daos_server dev`). `SEED` replays a run,
 //! `STEPS` lengthens it, and `COPIES` (2 to 6) makes objects replicated. It prints the seed first and says at which step a call and its model part.
@@ -30,8 +30,9 @@ fn main() {
         "kv" => (kv::run, 1500),
         "pipeline" => (pipeline::run, 300),
         "posix" => (posix::run, 1200),
+        "posix-tree" => (posix::run_tree, 300),
         _ => {
-            eprintln!("usage: api-models object|array|kv|pipeline|posix");
+            eprintln!("usage: api-models object|array|kv|pipeline|posix|posix-tree");
             std::process::exit(2);
         }
     };

@@ -49,7 +49,7 @@ fn exists(dkey: &Dkey) -> bool {
     dkey.values().any(|akey| akey.exists)
 }
 
-/// Runs the model on one object of each kind of keys.
+/// Runs the model on one object of each kind of keys, and removes them.
 pub fn run(session: &Session, random: &mut Random, steps: u64) {
     let types = [DAOS_OT_MULTI_HASHED, DAOS_OT_MULTI_UINT64, DAOS_OT_MULTI_LEXICAL, DAOS_OT_DKEY_UINT64];
     for otype in types {
@@ -60,10 +60,12 @@ pub fn run(session: &Session, random: &mut Random, steps: u64) {
         for step in 0..steps / types.len() as u64 {
             world.step(random, &format!("type {otype} step {step}"));
         }
-        // SAFETY: a plain call.
-        ok(unsafe { daos_obj_close(oh, null_mut()) }, "close");
-        // SAFETY: as above.
-        ok(unsafe { daos_obj_verify(session.coh, oid, u64::MAX) }, "verify");
+        // SAFETY: plain calls.
+        unsafe {
+            ok(daos_obj_verify(session.coh, oid, u64::MAX), "verify");
+            ok(daos_obj_punch(oh, DAOS_TX_NONE, 0, null_mut()), "punch");
+            ok(daos_obj_close(oh, null_mut()), "close");
+        }
         world.snapshots.iter().for_each(|(snapshot, _)| session.drop_snapshot(snapshot));
     }
 }

@@ -160,6 +160,20 @@ pub fn run_client(arguments: &[String]) {
     client.mounted.disconnect();
 }
 
+/// Runs `steps` calls below the path `TREE`, and compares all that is there. The container `DAOS_CONT` and
+/// the local directory `LOCAL_ROOT` must hold the same tree at that path; both keep it for the next run.
+pub fn run_tree(_: &Session, random: &mut Random, steps: u64) {
+    let variable = |name: &str| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
+    let place = Place { container: variable("DAOS_CONT"), balanced: true, folder: variable("LOCAL_ROOT") };
+    let base: Vec<String> = variable("TREE").split('/').map(str::to_owned).collect();
+    let _library = Library::open();
+    let mut client = place.client("", random.word());
+    client.source.base.clone_from(&base);
+    client.run(steps, "");
+    tree::compare(&mut client, &base).unwrap_or_else(|difference| panic!("in the end: {difference}"));
+    client.mounted.disconnect();
+}
+
 /// Runs `steps` calls in all, and kills some clients, in containers of each mode: all at the same time, since most of it is
 /// waiting for answers.
 pub fn run(_: &Session, random: &mut Random, steps: u64) {
