@@ -55,10 +55,10 @@ export PATH := $(PATH):/usr/sbin:/sbin
 CONSUMERS = pydaos s3 go fio pil4dfs dfuse
 
 # What `make test-long` runs.
-LONG = consumers-long costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
+LONG = consumers-long histories costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
 	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long from-git package-life copy-on-write
 
-.PHONY: help setup libfabric build stage harness check test test-long lint rustdoc unit system disk-drill abi released fixtures consumers io500 demo install \
+.PHONY: help setup libfabric build stage harness check test test-long lint rustdoc unit system disk-drill histories-short abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean \
 	clippy linters environments scripts make-install destination $(CONSUMERS) $(LONG)
 
@@ -88,9 +88,9 @@ harness: setup stage
 
 check: lint unit
 
-# The system tests keep two cores busy by themselves. The other steps don't, and run in two lanes.
+# The system tests and the histories keep two cores busy by themselves. The other steps don't, and run in two lanes.
 test: setup
-	@scripts/steps.py test setup "environments | libfabric" harness stage system "$(CONSUMERS) disk-drill | unit abi released scripts make-install"
+	@scripts/steps.py test setup "environments | libfabric" harness stage system histories-short "$(CONSUMERS) disk-drill | unit abi released scripts make-install"
 
 test-long: setup
 	@scripts/steps.py test-long "$(LONG)"
@@ -139,6 +139,15 @@ upgrade: setup stage
 ageing: setup
 	@$(MAKE) --no-print-directory stage PROFILE=release
 	compat-tests/ageing/run.sh $(CURDIR)/target/stage-release $(PARTS)
+
+# All pasts side by side: each ends with half a minute of waiting for space.
+histories-short: harness
+	compat-tests/histories/run.sh $(STAGE) target/$(BUILT:dist=release)/api-models --seeds 2 --jobs 7
+
+histories: harness
+	@$(MAKE) --no-print-directory stage PROFILE=release
+	compat-tests/histories/run.sh $(CURDIR)/target/stage-release target/$(BUILT:dist=release)/api-models \
+		--seeds $(or $(SEEDS),200) --first $(or $(FIRST),1) $(if $(PASTS),--pasts $(PASTS))
 
 abi: harness
 	@target/$(BUILT:dist=release)/abi-check --stage $(STAGE)
