@@ -11,7 +11,7 @@ from content import DATA
 from files import TOP, sizes_below
 from history import History, containers
 from launcher import ask, attempt, run, wait_for
-from mount import KIB, MIB, Mount
+from mount import KIB, MIB, Mount, Node
 from subject import POOL, Loss, Subject, ask_daos, snapshots
 from tree import TREE
 
@@ -188,18 +188,21 @@ class Full(History):
 
     def happen(self) -> None:
         run(f"daos container create {POOL} ballast --type POSIX --properties rd_fac:0 --file-oclass SX --chunk-size 64KiB")
-        with Mount(POOL, "ballast") as mount, mount.create("ballast") as file:
-            offset = 0
-            while not is_refused(partial(file.write, offset, DATA[:MIB])):
-                offset += MIB
-        self.each("in the full pool", self.change_until_refused)
+        with Mount(POOL, "ballast") as mount, mount.create("ballast") as ballast:
+            self.each("in the full pool", partial(self.change_until_refused, ballast))
         run(f"daos container destroy {POOL} ballast")
         third = self.pool_mib * MIB // TARGETS_PER_RANK // 3
         wait_for("the space is back", lambda: ask(f"pool query {POOL}")["tier_stats"][0]["min"] > third)
 
-    def change_until_refused(self, subject: Subject) -> None:
-        assert is_refused(partial(subject.files.run, 5000)), "the pool is not full"
-        subject.log.append("refused")
+    def change_until_refused(self, ballast: Node, subject: Subject) -> None:
+        """Changes may free space, so the ballast grows again between them."""
+        for _ in range(50):
+            while not is_refused(partial(ballast.write, ballast.size(), DATA[:MIB])):
+                pass
+            if is_refused(partial(subject.files.run, 20)):
+                subject.log.append("refused")
+                return
+        raise AssertionError("no call was refused")
 
 
 class Released(History):
