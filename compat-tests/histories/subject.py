@@ -143,6 +143,7 @@ class Subject:
             if self.loss is Loss.RECORDED:
                 self.mount.destroy_snapshot(snapshot.epoch)
                 return
+            self.stream.unlink(missing_ok=True)
             run(whole)
         assert self.loss is not Loss.RECORDED, "a container with a loss record was sent"
         run(f"daos container receive {self.backup_pool} {self.copy} --input {self.stream}")
