@@ -79,7 +79,6 @@ impl MapService {
             changes.push(Change::Losses(losses.clone()));
         }
         map.make_at(cluster.node.clock.now());
-        assert!(map.made_at >= old_map.made_at, "the times of maps are in the order of their versions");
         changes.push(Change::Map(map.clone()));
         self.save_watermarks();
         changes.extend(self.first_watermarks(map.targets.iter().skip(old_map.targets.len()).map(|target| target.id))?);

@@ -165,8 +165,8 @@ pub struct PoolMap {
     pub moved_in: u32,
     /// An administrator has filling wait. Whatever changes next has it go on.
     pub stopped: bool,
-    /// When this version was made; it grows with the version. Writes that are placed by this map get later epochs, so a target that this
-    /// version takes out has missed no write up to this epoch for that reason.
+    /// When this version was made; it grows with the version, unless a wrong clock is corrected.
+    /// Writes that are placed by this map get later epochs, so a target that it takes out has got all earlier ones.
     pub made_at: Epoch,
 }
 
