@@ -95,7 +95,10 @@ impl MapService {
             return Ok(());
         }
         let (mut map, mut lost) = (self.db.map(), self.db.state.borrow().lost.clone());
-        let newest = lost.epochs(cont).last().filter(|_| self.db.state.borrow().live_cont(cont).is_some());
+        // After release 0.3 only the range of object numbers is left, which may be far ahead of the clock.
+        let has_epoch = self.db.state.borrow().cont_attrs.contains_key(&(cont, LAST_LOSS_ATTRIBUTE.to_owned()));
+        let bound = (!has_epoch).then(|| lost.next_oid(cont, 0).min(cluster.node.clock.now()));
+        let newest = lost.epochs(cont).last().or(bound).filter(|_| self.db.state.borrow().live_cont(cont).is_some());
         let kept =
             newest.map(|epoch| Change::ContAttr(cont, LAST_LOSS_ATTRIBUTE.into(), Some(epoch.to_le_bytes().into())));
         lost.forget(cont);
