@@ -325,6 +325,10 @@ fn large_values() {
     world.start();
     assert_eq!(free(&world), used([units, 3 * units], &before));
     tell(&world, 1, cont, kept, 10, TxOutcome::Committed(prepared)).unwrap();
+    assert_eq!(code(tell(&world, 1, cont, kept, 10, TxOutcome::Aborted)), Der::STALE);
+    // The restart has lost the number of the attempt, so an abort counts only once the leader has repeated that.
+    assert_eq!(code(tell(&world, 1, cont, lost, 10, TxOutcome::Aborted)), Der::INPROGRESS);
+    prepare(&world, handle, lost, 9, (0, 10), &part(handle, 1, &[], &[("z", &one)])).unwrap();
     tell(&world, 1, cont, lost, 10, TxOutcome::Aborted).unwrap();
     let read = |index, dkey| get(&world, handle, index, dkey, 0).unwrap();
     assert!(read(0, "x") == one && read(1, "x") == one && read(1, "z").is_empty());
