@@ -22,8 +22,9 @@ CONTAINER_BYTES = 24 * KIB
 #: For each target: what transactions leave for half a minute. Only the check of empty containers waits for that to go.
 DTX_BYTES = 192 * KIB
 #: Objects, dkeys and akeys on all shards of an empty container: superblock and root directory, and in a copy their times.
+#: Three replicas have 39; the table of times has 12, and an object on each of up to 10 targets.
 #: This finds leaks that are too small for `CONTAINER_BYTES`.
-CONTAINER_RECORDS = 60
+CONTAINER_RECORDS = 61
 #: Engines free space in the background. Only a leak reaches this.
 LIMIT_S = 120
 

@@ -77,6 +77,12 @@ fn single(akey: &[u8], bytes: usize) -> Iod {
     Iod { akey: akey.into(), kind: IodKind::Single, size: bytes as u64, recxs: Vec::new(), flags: 0 }
 }
 
+/// Whether a backup carries an object's times. libdfs reads none of its lock tables, and they vanish without the punch that drops a row.
+pub(super) fn are_kept(oid: ObjectId) -> bool {
+    const LOCK_TABLE_TYPE: u8 = 7;
+    oid.type_byte() != LOCK_TABLE_TYPE
+}
+
 /// The times in the answer to a key query.
 fn times_of(reply: &ObjQueryKeyReply) -> Times {
     Times { written: reply.max_epoch, keys_changed: reply.max_epoch.saturating_sub(reply.keys_age) }

@@ -9,6 +9,7 @@
 
 use super::columns;
 use super::listing::{Between, Listing, explain};
+use crate::api::times;
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object, Whom};
 use crate::object::route::Route;
@@ -145,7 +146,7 @@ impl<'a> Changes<'a> {
         let object = Object::open(self.container, oid, OPEN_RO)?;
         let is_suspect = self.between.since != 0 && shards.iter().any(|shard| shard.punched);
         let punched = is_suspect && self.is_cleared(&object).await?;
-        let touches = self.with_times && !shards.iter().any(|shard| shard.punched);
+        let touches = self.with_times && times::are_kept(oid) && !shards.iter().any(|shard| shard.punched);
         let mut numbers: Vec<u32> = shards.iter().map(|shard| object.stream_group_of(shard)).collect();
         numbers.sort_unstable();
         numbers.dedup();

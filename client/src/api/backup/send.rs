@@ -7,7 +7,7 @@ use super::changes::{Changes, Page};
 use super::ledger::Ledger;
 use super::listing::{Between, Listing, explain};
 use super::{Progress, Summary, last_loss, metadata, records};
-use crate::api::times::with_times;
+use crate::api::times::{are_kept, with_times};
 use crate::container::handle::Container;
 use crate::object::handle::{OPEN_RO, Object};
 use crate::pool::handle::Pool;
@@ -317,10 +317,15 @@ impl Sender<'_> {
     }
 
     async fn times(&self, oid: ObjectId) -> Result<(ObjectId, Option<Times>)> {
+        if !are_kept(oid) {
+            return Ok((oid, None));
+        }
         let (object, view) = (Object::open(self.container, oid, OPEN_RO)?, View::At(self.between.until));
         let query = || object.query_key(self.context, &view, 0, Vec::new(), Vec::new());
         let (found, times) = with_times(&object, self.context, &view, query).await.map_err(explain)?;
-        Ok((oid, (found.punched_at < found.max_epoch).then_some(times)))
+        // A file that has lost all its data has no time, and must not get that of the receive.
+        let is_removed = found.punched_at != 0 && found.punched_at >= found.max_epoch;
+        Ok((oid, (!is_removed).then_some(times)))
     }
 
     /// Adds an entry, and moves the place behind it. A frame ends only behind one that changes something.

@@ -57,9 +57,14 @@ pub(crate) fn changed_shards(
         last = Some(oid.file());
         if object.written > since && !object.oid.is_parity() {
             let punched = object.view(mem, until)?.floor.epoch > since;
-            // An empty object has times too, unless it was punched.
-            let has_new_times =
-                object.stores_times && !punched && Hlc(times::in_snapshot(mem, &object, until)?.written) > since;
+            // An empty object has times too. A copy has to get them, and to lose them with a punch.
+            let has_new_times = object.stores_times
+                && match punched {
+                    true => {
+                        Hlc(times::in_snapshot(mem, &object, since)?.written) > object.view(mem, since)?.floor.epoch
+                    }
+                    false => Hlc(times::in_snapshot(mem, &object, until)?.written) > since,
+                };
             if has_new_times || object.exists(mem, until)? || object.exists(mem, since)? {
                 shards.push(ChangedShard { oid, shard, punched });
             }
