@@ -31,7 +31,7 @@ LAYERS = {
     "engine/src": "node membership process shards rsvc pool_db pool_map container pool service mgmt dispatch engine",
     "client/src": (
         "runtime rpc frame pool cache container object lease tx object::file::place read object::file::read commit write "
-        "object::file::promotion object::file::change object::file::repair object::file::stream api"
+        "object::file::unused_body object::file::promotion object::file::change object::file::repair object::file::stream api"
     ),
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
     "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",

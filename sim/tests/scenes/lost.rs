@@ -95,7 +95,7 @@ pub(crate) async fn settle(scene: &Scene, ranks: usize) {
     }
 }
 
-async fn stop(scene: &Scene, rank: u32, down: usize) {
+pub(crate) async fn stop(scene: &Scene, rank: u32, down: usize) {
     // No commit is left deferred.
     scene.world.sleep(Duration::from_secs(1)).await;
     scene.world.kill(rank);

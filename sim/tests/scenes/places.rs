@@ -1,16 +1,16 @@
 //! Files with heads in a pool with a past.
 
 use crate::Scene;
-use crate::lost::{LOST, lose_both, settle};
+use crate::lost::{LOST, lose_both, settle, stop};
 use daos_client::api::array::Range;
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};
 use daos_client::{Array, Object, UserMemory, View};
-use daos_common::ObjectId;
 use daos_common::head::{HEAD_BYTES, Seed};
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::oclass::ObjectClass;
 use daos_common::placement::Layout;
 use daos_common::pool_map::Wanted;
+use daos_common::{Der, ObjectId};
 use futures_util::future::join;
 use futures_util::poll;
 use std::pin::pin;
@@ -46,11 +46,15 @@ impl File<'_> {
     }
 
     async fn write(&self, index: u64, data: &[u8]) {
+        self.try_write(index, data).await.expect("a write");
+    }
+
+    async fn try_write(&self, index: u64, data: &[u8]) -> Result<(), Der> {
         let mut data = data.to_vec();
         // SAFETY: `data` outlives the operation, which is awaited here.
         let memory = unsafe { UserMemory::new([(data.as_mut_ptr(), data.len())]) };
         let ranges = [Range { index, cells: data.len() as u64 }];
-        self.array.write(&self.scene.client.context, View::Newest, &ranges, &memory).await.expect("a write");
+        self.array.write(&self.scene.client.context, View::Newest, &ranges, &memory).await.map_err(|error| error.code())
     }
 
     /// Its first 8 bytes at most.
@@ -148,6 +152,31 @@ fn a_sound_head_with_a_lost_body() {
         settle(scene, 3).await;
         assert_eq!(growing.array.size(context, View::Newest).await, Ok(CHUNK + 1));
         assert_eq!(small.array.next_data(context, View::Newest, CHUNK).await, Ok(None));
+    });
+}
+
+/// Aim: with a head from before its promotion, a file's later data neither shows nor is dropped, until it is truncated to 0.
+#[test]
+fn an_outdated_head_hides_its_body() {
+    Scene::play(5, 1, "RP_2G1", async |scene| {
+        let context = &scene.client.context;
+        let file = File::losing(scene, [2, 0]);
+        file.write(0, b"old").await;
+        stop(scene, LOST[0], 1).await;
+        file.write(3 * CHUNK, b"hidden").await;
+        stop(scene, LOST[1], 2).await;
+        scene.world.keep_down(LOST[0], false);
+        settle(scene, 4).await;
+        scene.client.set_healthy().await.expect("a status");
+        settle(scene, 4).await;
+        scene.client.container.forget_losses(context).await.expect("no record");
+
+        assert_eq!(file.read(View::Newest).await, b"old");
+        assert_eq!(file.try_write(HEAD_BYTES, b"x").await, Err(Der::MISMATCH));
+        assert_eq!(file.array.object().is_split(context).await, Ok(true));
+        file.array.set_size(context, View::Newest, 0).await.expect("a truncation");
+        file.write(HEAD_BYTES, b"x").await;
+        assert_eq!(file.array.size(context, View::Newest).await, Ok(HEAD_BYTES + 1));
     });
 }
 

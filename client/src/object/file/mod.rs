@@ -8,7 +8,7 @@
 //! | `place` | asking for the place, and caching it |
 //! | `read`, `change` | reads and changes |
 //! | `promotion` | the transaction that moves the contents from head to body |
-//! | `repair` | files that have lost data, or have contents in both parts |
+//! | `unused_body`, `repair` | files that have lost data, or have contents in both parts |
 //! | `stream` | the parts in a backup stream |
 
 mod change;
@@ -17,6 +17,7 @@ mod promotion;
 mod read;
 mod repair;
 mod stream;
+mod unused_body;
 
 use super::handle::{OPEN_NEVER_PUNCHED, OPEN_SALVAGE, Object};
 use super::route;

@@ -10,14 +10,17 @@ use daos_common::reach::Reach;
 use daos_common::{Epoch, Result};
 use daos_wire::place::Place;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// What a head has answered.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Located {
     pub(super) place: Place,
-    /// The file is in its head, and has been written.
-    pub(super) has_contents: bool,
+    /// The last change of a file that is in its head; 0 if there was none.
+    pub(super) written: Epoch,
+    /// That change was its removal.
+    pub(super) is_removed: bool,
     /// It is in its head, and may be older than a loss: groups of its body may count as lost, although they held nothing.
     pub(super) predates_loss: bool,
 }
@@ -79,7 +82,8 @@ impl<'a> File<'a> {
         match Box::pin(self.head().query_key(context, view, 0, Vec::new(), CELLS_AKEY.to_vec())).await {
             Ok(found) => Ok(Located {
                 place: Place::Head,
-                has_contents: found.max_epoch != 0,
+                written: found.max_epoch,
+                is_removed: found.punched_at != 0 && found.punched_at >= found.max_epoch,
                 predates_loss: found.reach == Some(Reach::All),
             }),
             Err(error) => {
@@ -97,9 +101,14 @@ impl<'a> File<'a> {
 
     /// Whether any group of the body has a dkey, even a group that has lost data.
     pub(super) async fn body_has_remains(self, context: &Rc<Context>, view: &View) -> Result<bool> {
+        let remains = self.remains()?;
+        Ok(!Box::pin(remains.is_empty(context, view)).await?)
+    }
+
+    /// The body, opened to read what is left of it.
+    pub(super) fn remains(self) -> Result<Arc<Object>> {
         let Object { container, oid, .. } = self.object;
-        let body = Object::at(container, *oid, self.object.mode() | OPEN_SALVAGE, self.body().layout()?);
-        Ok(!Box::pin(body.is_empty(context, view)).await?)
+        Ok(Object::at(container, *oid, self.object.mode() | OPEN_SALVAGE, self.body().layout()?))
     }
 }
 

@@ -1,10 +1,11 @@
 //! Promotion: one transaction copies a file's contents from its head to its body, and writes the marker.
 //!
 //! Cost, once for each large file: a query and a transaction. If the head has data, also a fetch, and a write of that data. For a file
-//! that predates a loss, also an RPC to the pool service; while that loss is on record, listings of all groups of the body.
+//! that predates a loss, also a query of all groups of the body.
 
 use super::File;
 use super::place::Located;
+use super::unused_body::{UnusedBody, has_hidden_writes};
 use crate::object::handle::Object;
 use crate::rpc::retry::Retry;
 use crate::runtime::context::Context;
@@ -18,6 +19,7 @@ use daos_common::lost::FORGET_DKEY;
 use daos_common::{Der, Iod, IodKind, ObjectId, Recx, Result, flags};
 use daos_failpoints::fail_point;
 use daos_wire::place::Place;
+use daos_wire::refusal::Refusal;
 use daos_wire::tx::Precondition;
 use smallvec::smallvec;
 use std::rc::Rc;
@@ -41,7 +43,7 @@ impl File<'_> {
             let found = self.locate(context, &View::Newest).await?;
             let added = match found.place {
                 Place::Body => return Ok(()),
-                Place::Head if found.has_contents => self.add_copy(context, &transaction, found).await,
+                Place::Head if found.written != 0 => self.add_copy(context, &transaction, found).await,
                 Place::Head | Place::Unrecorded => {
                     self.add_without_copy(context, &transaction).await.map(|()| Vec::new())
                 }
@@ -112,7 +114,9 @@ impl File<'_> {
     async fn add_copy(self, context: &Rc<Context>, transaction: &Arc<Transaction>, found: Located) -> Result<Vec<u8>> {
         assert_eq!(found.place, Place::Head, "the copy replaces the first chunk of the body");
         // Probe first: any write to the head between its read and the commit restarts the transaction.
-        let body_counts_as_lost = found.predates_loss && Box::pin(self.has_lost_empty_body(context)).await?;
+        // A salvage handle reads damaged heads without an error, so it can't tell what the body should have.
+        let is_suspect = found.predates_loss && !self.salvages();
+        let body = if is_suspect { Box::pin(self.probe_body(context)).await? } else { UnusedBody::default() };
         let view = &View::In(transaction.clone());
         // The head is written first, so that its target leads and sees who is in the way.
         self.add_empty_promotion(context, view).await?;
@@ -123,8 +127,19 @@ impl File<'_> {
         let mut fetched = self.head().fetch(context, view, 0, FIRST_DKEY[..].into(), whole, &all).await?;
         let present = fetched.pop().unwrap_or_default().present;
         fail_point!(HeadRead);
+        if let Some(hidden_at) = body.hidden_at {
+            // They may be those of a client that has promoted it since the transaction's epoch.
+            if self.locate(context, &View::Newest).await?.place != Place::Head {
+                return Err(Refusal::Promoted.into());
+            }
+            // They would show in the file, and only a later truncation to 0 says that they aren't wanted.
+            if !present.is_empty() || found.written < hidden_at {
+                return Err(has_hidden_writes(self.object.oid));
+            }
+            Box::pin(self.punch_remains(context, view)).await?;
+        }
         // Atomic with the promotion. Done separately, it could hide the loss of data that another client has copied to the body.
-        if body_counts_as_lost {
+        if body.counts_as_lost {
             Box::pin(self.body().forget_losses(context, view)).await?;
         }
         // It gives an empty file its time, and spares the read of the rest of the stripe.
@@ -135,24 +150,6 @@ impl File<'_> {
             self.body().update(context, view, 0, FIRST_DKEY[..].into(), cells(present), &[memory]).await?;
         }
         Ok(data)
-    }
-
-    /// Whether the body of a file that is in a sound head counts as lost. Not if an outdated replica has contents from before a punch of
-    /// the file, which must stay unreadable.
-    async fn has_lost_empty_body(self, context: &Rc<Context>) -> Result<bool> {
-        // A salvage handle reads damaged heads without an error, so it can't tell that the body was empty.
-        if self.salvages() {
-            return Ok(false);
-        }
-        let losses = self.object.container.losses(context).await?;
-        if losses.epochs.is_empty() && !losses.is_pending {
-            return Ok(false);
-        }
-        // This waits for frozen groups, whose loss is yet to be recorded.
-        match self.body().is_empty(context, &View::Newest).await {
-            Err(error) if error.code() == Der::DATA_LOSS => Ok(!self.body_has_remains(context, &View::Newest).await?),
-            sound => sound.map(|_| false),
-        }
     }
 
     /// Writes the marker in the place of the head's contents.

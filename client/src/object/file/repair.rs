@@ -4,19 +4,12 @@
 //! and an outdated replica of a head may be from before the promotion. Ordinary handles read the head, and salvage handles the body.
 
 use super::File;
-use crate::object::anchor::Anchor;
 use crate::object::handle::{OPEN_SALVAGE, Object};
-use crate::read::list::KeyList;
-use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
 use crate::runtime::context::Context;
 use crate::tx::view::View;
-use daos_common::head::CELLS_AKEY;
 use daos_common::{Der, Result, flags};
 use daos_wire::place::Place;
 use std::rc::Rc;
-
-/// Chunks that are listed and punched at once.
-const BATCH: u32 = 256;
 
 impl File<'_> {
     /// As [`Object::forget_losses`]. A head that has lost its marker gets it again.
@@ -51,15 +44,8 @@ impl Object {
     /// As [`Object::query_key`].
     pub async fn is_split(&self, context: &Rc<Context>) -> Result<bool> {
         let Some(file) = File::of(self) else { return Ok(false) };
-        let view = &View::Newest;
-        if file.locate(context, view).await?.place != Place::Head {
-            return Ok(false);
-        }
-        match file.body().query_key(context, view, GET_MAX | GET_DKEY | GET_RECX, Vec::new(), CELLS_AKEY.to_vec()).await
-        {
-            Err(error) if error.code() == Der::DATA_LOSS => file.body_has_remains(context, view).await,
-            end => Ok(end?.recx.is_some()),
-        }
+        Ok(file.locate(context, &View::Newest).await?.place == Place::Head
+            && file.probe_body(context).await?.hidden_at.is_some())
     }
 
     /// Replaces the contents in the body of a split file with those of its head. Any other object stays as it is.
@@ -75,15 +61,7 @@ impl Object {
         if !self.is_split(context).await? {
             return Ok(());
         }
-        let body = Object::at(&self.container, self.oid, self.mode() | OPEN_SALVAGE, self.layout()?);
-        let mut anchor = Anchor::default();
-        while !anchor.eof {
-            let listed = body.list_dkeys(context, View::Newest, &mut anchor, BATCH, u64::from(BATCH) * 8).await?;
-            let KeyList::Keys(chunks) = listed else { return Err(self.malformed()) };
-            if !chunks.is_empty() {
-                body.punch_dkeys(context, View::Newest, 0, chunks.iter().map(<[u8]>::to_vec).collect()).await?;
-            }
-        }
+        file.punch_remains(context, &View::Newest).await?;
         // The body keeps its records, which the removal of a file in its head would leave behind.
         file.promote(context).await
     }

@@ -56,9 +56,12 @@ impl Object {
                 }
                 !is_marker
             });
-        } else if file.assumed_place(view) == Place::Head && file.locate(context, view).await?.place == Place::Head {
-            // A promotion replaces only the first chunk. Later ones would show then, and be in no difference.
-            if has_later_data(entries) {
+        } else if file.assumed_place(view) == Place::Head
+            && let found = file.locate(context, view).await?
+            && found.place == Place::Head
+        {
+            // Release 0.3 replaces only the first chunk when it promotes. Later ones would show then, and be in no difference.
+            if !found.is_removed && has_later_data(entries) {
                 return Err(Der::MISMATCH.err(format!(
                     "object {}: it has hidden writes; run `daos filesystem check --flags relink`, and send a new snapshot",
                     self.oid
