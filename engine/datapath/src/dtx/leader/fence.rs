@@ -30,6 +30,8 @@ async fn ask_all(target: &Target, session: &Session, parts: &Parts<'_>) -> Resul
     let TxHeader { pool, cont_handle, map_version, tx, .. } = parts.request.header;
     let attempt = target.clock.now();
     let Question { placed_by, lost_in, resumed } = Fence { map_version, attempt }.question();
+    // Before any wait: the first request may be late too, and would begin a later attempt.
+    session.opened.dtx.set_fence(tx, Fence { map_version, attempt });
     let fence = Some(TxFence { cont_handle, attempt });
     let body = wire::encode(&TxStatusRequest { pool, cont: session.cont, tx, placed_by, lost_in, resumed, fence })?;
     let ask = async |to| {

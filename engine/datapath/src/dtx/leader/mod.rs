@@ -88,6 +88,9 @@ async fn lead(
             return committed_at(epoch).map(Answer::Settled);
         }
     };
+    if !request.is_resent && session.opened.dtx.fence(request.header.tx).is_some() {
+        return Err(Der::CANCELED.err("a transaction whose resend has been refused"));
+    }
     let parts = Parts { request, own: encoded, others, bytes: payload.len(), column };
     let answer = run(target, &session, &parts, &mut own, running).await;
     if answer.as_ref().is_err_and(is_definite) {
