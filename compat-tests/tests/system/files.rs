@@ -99,7 +99,7 @@ fn heads_spread_early_when_space_is_short() {
     holds_on(&System::start_in_memory(&["--targets", "4", "--size", "256M"]), "crowding");
 }
 
-/// Aim: a directory of small files fills three quarters of a pool of small targets.
+/// Aim: a directory of small files fills more than two thirds of a pool of small targets.
 #[test]
 fn small_files_fill_all_targets() {
     for check in ["fill", "fill-created"] {

@@ -5,7 +5,7 @@
 //! On a small target that many heads would take most of the space. So the heads of one seed, a *family*, also have a budget of bytes.
 //! Beyond it, new files get other seeds, and those that were created empty are promoted when they grow.
 //!
-//! Cost, on targets under 2 GiB: a table lookup for each write of a head, and a sample of the family whenever its allowance is used up.
+//! Cost, on targets under 2.5 GiB: a table lookup for each write of a head, and a sample of the family whenever its allowance is used up.
 
 use super::conditions::Files;
 use crate::shard::files::{Allowance, Vacancies};
@@ -21,7 +21,7 @@ const HEADS_MAX: usize = 4096;
 /// On a target that is half full, they may grow to this part of the free space.
 const PART_OF_FREE: u64 = 16;
 /// The budget of a family is this part of the target.
-const PART_OF_TARGET: u64 = 8;
+const PART_OF_TARGET: u64 = 10;
 /// A family is first measured when this part of its budget has been written.
 const PART_UNMEASURED: u64 = 16;
 /// Heads that are measured, and the steps for each.
