@@ -38,7 +38,13 @@ impl PoolService {
     /// # Errors
     /// `NOTSUPPORTED`: a rank is of an older release; `NOSPACE`: a target is too full; a rank doesn't answer.
     pub async fn upgrade(self: &Rc<Self>, cluster: &Rc<Cluster>) -> Result<()> {
-        cluster.require_version(&self.db.all_ranks(), UPGRADES_SINCE).await?;
+        cluster.require_version(&self.db.all_ranks(), UPGRADES_SINCE).await.map_err(|error| match error.code() {
+            Der::NOTSUPPORTED => error,
+            _ => error.with_message(format!(
+                "{}; start it: an upgrade checks the release of each rank that is in service or has a service replica",
+                error.message()
+            )),
+        })?;
         let is_newest = props::number(&self.db.props(), po::GLOBAL_VERSION) >= POOL_VERSION;
         if is_newest && !self.has_status(UpgradeStatus::Failed) {
             return Ok(());
