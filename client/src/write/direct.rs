@@ -16,7 +16,7 @@ pub(super) async fn change_shard(
 ) -> Result<Reply> {
     loop {
         match object.call_shard(context, request, &encode).await {
-            Err(error) if error.code() == UNCONFIRMED && object.must_confirm_place(request.flags, u32::MAX) => {
+            Err(error) if error.code() == UNCONFIRMED && object.relies_on_place(request.flags) => {
                 Box::pin(object.confirm_place(context)).await?;
             }
             outcome => return outcome,

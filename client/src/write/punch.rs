@@ -1,6 +1,7 @@
 //! Punches of objects and keys, and preconditions of transactions.
 
 use super::direct::change_shard;
+use super::punched::drop_times;
 use crate::commit::own_writes::OwnWrites;
 use crate::commit::single::change_group;
 use crate::object::file::File;
@@ -58,10 +59,14 @@ impl Object {
                 Err(error) => return Err(error),
             }
         }
-        match absent {
-            Some(error) if !found => Err(error),
-            _ => Ok(()),
+        if let Some(error) = absent.filter(|_| !found) {
+            return Err(error);
         }
+        // A receive drops the rows itself, many at once.
+        if self.container.times_class != 0 && self.container.flags & flags::OPEN_STORED == 0 {
+            Box::pin(drop_times(context, &self.container, self.oid.file())).await;
+        }
+        Ok(())
     }
 
     /// Punches one dkey.

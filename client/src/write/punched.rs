@@ -50,9 +50,7 @@ impl Punched {
             }
         }
         for oid in self.restored {
-            if let Err(error) = drop_row(context, container, oid).await {
-                tracing::info!("object {oid}: its original times stay stored: {error}");
-            }
+            drop_times(context, container, oid).await;
         }
     }
 }
@@ -60,6 +58,13 @@ impl Punched {
 async fn touch_home(context: &Rc<Context>, container: &Arc<Container>, oid: ObjectId) -> Result<()> {
     let file = Object::open(container, oid, OPEN_RW)?;
     file.punch_group(context, 0, Route::Group(Reach::home(file.groups())), &[TOUCHED_DKEY.into()], &[]).await
+}
+
+/// Drops the original times of an object that was punched. They no longer count, so a failure costs only their space.
+pub(super) async fn drop_times(context: &Rc<Context>, container: &Arc<Container>, oid: ObjectId) {
+    if let Err(error) = drop_row(context, container, oid).await {
+        tracing::info!("object {oid}: its original times stay stored: {error}");
+    }
 }
 
 async fn drop_row(context: &Rc<Context>, container: &Arc<Container>, oid: ObjectId) -> Result<()> {

@@ -47,6 +47,10 @@ impl SplitUpdate<'_> {
         let transaction = Transaction::open(object.container(), ZERO_COPY)?;
         let memory = akeys.memory_of_each();
         for _ in 0..RESTARTS_MAX {
+            if object.relies_on_place(flags) {
+                transaction.state().rely_on_map(object.container.pool.map_version());
+                Box::pin(object.confirm_place(context)).await?;
+            }
             let (view, iods) = (View::In(transaction.clone()), akeys.iods.clone());
             let mut outcome = Box::pin(object.update(context, view, flags, dkey.into(), iods, &memory)).await;
             if outcome.is_ok() {

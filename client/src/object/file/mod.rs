@@ -117,10 +117,16 @@ impl Object {
         self.other_part().map(Object::layout).transpose()
     }
 
+    /// Whether it is a body, and a change with these flags is right only while it has the file.
+    #[inline]
+    pub(crate) fn relies_on_place(&self, flags: u64) -> bool {
+        flags & IN_BODY != 0 && self.placed_by.load(Relaxed) != 0
+    }
+
     /// Whether a change with these flags needs [`Object::confirm_place`] before it is sent by a version of the pool map.
     #[inline]
     pub(crate) fn must_confirm_place(&self, flags: u64, map_version: u32) -> bool {
-        flags & IN_BODY != 0 && (1..map_version).contains(&self.placed_by.load(Relaxed))
+        self.relies_on_place(flags) && self.placed_by.load(Relaxed) < map_version
     }
 
     /// The object with another ID in which it may be stored.

@@ -27,8 +27,8 @@ impl File<'_> {
                 }
             }
             Err(error) => return Err(error),
-            // A sound head keeps its contents, whatever the body has.
-            Ok(found) if found.place == Place::Head => {}
+            // A sound head keeps its contents and its time, whatever the body has.
+            Ok(found) if found.place == Place::Head => return self.body().forget_losses(context, view).await,
             Ok(_) => self.add_marker(context, view).await?,
         }
         self.body().forget_losses(context, view).await?;
