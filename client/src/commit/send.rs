@@ -9,6 +9,7 @@ use super::plan::RestOfRows;
 use super::staging::{Draft, Staging, UNSTAGED_MAX_BYTES};
 use super::{column, frames, parity, read_only, removal};
 use crate::container::handle::Container;
+use crate::object::file::File;
 use crate::object::handle::Object;
 use crate::object::route::{self, beyond_redundancy};
 use crate::pool::targets::TargetRequest;
@@ -67,7 +68,7 @@ pub(super) async fn commit(
     loop {
         let map_version = renew(container, &mut work.layouts)?;
         if let Some(body) = only_object.filter(|it| it.must_confirm_place(work.writes[0].change.flags(), map_version)) {
-            Box::pin(body.confirm_place(context)).await?;
+            Box::pin(File::confirm_place(body, context)).await?;
         }
         let header = header_of(container, work, operation, map_version);
         let staging = std::mem::take(&mut is_first).then(|| Staging {

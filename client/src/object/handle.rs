@@ -45,7 +45,7 @@ pub const OPEN_NEVER_PUNCHED: u32 = 1 << 29;
 /// In no header: reads give what is left of lost data, in the place of DATA_LOSS.
 pub const OPEN_SALVAGE: u32 = 1 << 28;
 
-/// The answer to a change that has to wait for [`Object::confirm_place`]. No engine sends this code.
+/// The answer to a change that has to wait for `File::confirm_place`. No engine sends this code.
 pub(crate) const UNCONFIRMED: Der = Der::NOT_RESUME;
 
 /// An open object.

@@ -1,6 +1,5 @@
 //! Update and punch: sent directly, added to a transaction, or made one.
 
-mod direct;
 pub(crate) mod framed;
 pub mod punch;
 pub(crate) mod punched;

@@ -1,11 +1,10 @@
 //! Punches of objects and keys, and preconditions of transactions.
 
-use super::direct::change_shard;
 use super::punched::drop_times;
 use crate::commit::own_writes::OwnWrites;
 use crate::commit::single::change_group;
 use crate::object::file::File;
-use crate::object::handle::{Object, ShardRequest};
+use crate::object::handle::{Object, ShardRequest, UNCONFIRMED};
 use crate::object::route::Route;
 use crate::read::fan_out::CONCURRENT_SHARDS;
 use crate::runtime::context::Context;
@@ -226,7 +225,15 @@ impl Object {
             let (dkeys, akeys) = (dkeys.to_vec(), akeys.to_vec());
             encode(&ObjPunchRequest { header, operation, dkeys, akeys })
         };
-        let reply = match change_shard(self, context, request, encode).await {
+        let outcome = loop {
+            match self.call_shard(context, request, &encode).await {
+                Err(error) if error.code() == UNCONFIRMED && self.relies_on_place(flags) => {
+                    Box::pin(File::confirm_place(self, context)).await?
+                }
+                outcome => break outcome,
+            };
+        };
+        let reply = match outcome {
             Err(error) if error.code() == Der::AGAIN => {
                 let change = Change::Punch { dkeys: dkeys.to_vec(), akeys: akeys.to_vec(), flags };
                 return Box::pin(change_group(self, context, running, route, change)).await;

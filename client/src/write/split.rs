@@ -1,5 +1,6 @@
 //! Updates that take several RPCs.
 
+use crate::object::file::File;
 use crate::object::handle::Object;
 use crate::object::route::Route;
 use crate::object::split::{Akeys, Limits};
@@ -49,7 +50,7 @@ impl SplitUpdate<'_> {
         for _ in 0..RESTARTS_MAX {
             if object.relies_on_place(flags) {
                 transaction.state().rely_on_map(object.container.pool.map_version());
-                Box::pin(object.confirm_place(context)).await?;
+                Box::pin(File::confirm_place(object, context)).await?;
             }
             let (view, iods) = (View::In(transaction.clone()), akeys.iods.clone());
             let mut outcome = Box::pin(object.update(context, view, flags, dkey.into(), iods, &memory)).await;

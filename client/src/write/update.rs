@@ -6,14 +6,13 @@
 //! Cost: one RPC, a memory registration for RMA, and the allocations of the encoded request. An operation's future is moved a few times
 //! before it runs, so rare paths are boxed to keep it small.
 
-use super::direct::change_shard;
 use super::framed::FramedUpdate;
 use super::split::SplitUpdate;
 use crate::commit::own_writes::OwnWrites;
 use crate::commit::single::change_group;
 use crate::object::file::File;
 use crate::object::flags::check_update_flags;
-use crate::object::handle::{Object, ShardRequest};
+use crate::object::handle::{Object, ShardRequest, UNCONFIRMED};
 use crate::object::route::Route;
 use crate::object::split::{Akeys, Limits};
 use crate::read::fetch::DAMAGED_MAX;
@@ -180,13 +179,18 @@ impl Object {
                 let (header, data, sums) = (&header, &path, sums.as_ref());
                 encode(&ObjUpdateOf { header, operation, dkey, iods, data, sums })
             };
-            match change_shard(self, context, request, encode).await {
+            match self.call_shard(context, request, encode).await {
+                Err(error) if error.code() == UNCONFIRMED && self.relies_on_place(flags) => {}
                 Err(error) if error.code() == Der::CSUM && damaged < DAMAGED_MAX => {
                     tracing::warn!("{error}; it is sent again");
                     damaged += 1;
                     *running = Operation::begin(context);
+                    continue;
                 }
                 outcome => break outcome,
+            }
+            if let Err(error) = Box::pin(File::confirm_place(self, context)).await {
+                break Err(error);
             }
         };
         drop(exposed);

@@ -137,19 +137,17 @@ impl File<'_> {
         transaction.add_removal(self.object, Removal { file: self.object.oid, head: Some(self.head().oid), reach })?;
         if keeps_marker { self.add_marker(context, view).await } else { Ok(()) }
     }
-}
 
-impl Object {
-    /// Makes sure that this body has its file under the newest pool map, before a change is sent by that. A rollback may have returned the
+    /// Makes sure that a body has its file under the newest pool map, before a change is sent by that. A rollback may have returned the
     /// file to its head. It is promoted again then, so the change stays one operation, which its targets recognise if they have had it.
     ///
     /// # Errors
     /// As [`File::promote`].
-    pub(crate) async fn confirm_place(&self, context: &Rc<Context>) -> Result<()> {
-        let map_version = self.container.pool.map_version();
-        let file = Object::open(&self.container, self.oid, self.mode())?;
+    pub(crate) async fn confirm_place(body: &Object, context: &Rc<Context>) -> Result<()> {
+        let map_version = body.container.pool.map_version();
+        let file = Object::open(&body.container, body.oid, body.mode())?;
         Box::pin(File::of(&file).expect("only a body has a place to confirm").promote(context)).await?;
-        self.placed_by.fetch_max(map_version, Relaxed);
+        body.placed_by.fetch_max(map_version, Relaxed);
         Ok(())
     }
 }

@@ -123,7 +123,7 @@ impl Object {
         flags & IN_BODY != 0 && self.placed_by.load(Relaxed) != 0
     }
 
-    /// Whether a change with these flags needs [`Object::confirm_place`] before it is sent by a version of the pool map.
+    /// Whether a change with these flags needs [`File::confirm_place`] before it is sent by a version of the pool map.
     #[inline]
     pub(crate) fn must_confirm_place(&self, flags: u64, map_version: u32) -> bool {
         self.relies_on_place(flags) && self.placed_by.load(Relaxed) < map_version
