@@ -13,6 +13,7 @@ use daos_dfs::mount::dfs::{Dfs, Ids};
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::open::OpenRequest;
 use daos_dfs::ops::{self, io, lookup, size, space};
+use daos_launcher::waiting::wait_until;
 
 const CHUNK: u64 = 1 << 20;
 
@@ -113,7 +114,11 @@ pub fn split() {
             .expect("a punch");
         other.as_ref().aggregate().expect("aggregation");
         write_array(&other, oid, NO_TX, 0, b"visible");
-        stale.write_bytes(NO_TX, &[(2, b"hidden"), (3 * CHUNK, b"far")]).expect("a write");
+        // A target refuses the write for as long as it has the record of the punch.
+        wait_until("the punch is aggregated", || {
+            other.as_ref().aggregate().expect("aggregation");
+            stale.write_bytes(NO_TX, &[(2, b"hidden"), (3 * CHUNK, b"far")]).is_ok()
+        });
         oid
     };
     let Place { pool, cont, name } = place;
