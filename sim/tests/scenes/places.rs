@@ -155,7 +155,7 @@ fn a_sound_head_with_a_lost_body() {
     });
 }
 
-/// Aim: with a head from before its promotion, a file's later data neither shows nor is dropped, until it is truncated to 0.
+/// Aim: with a head from before its promotion, a file's later data neither shows nor is dropped, whatever is done to the head.
 #[test]
 fn an_outdated_head_hides_its_body() {
     Scene::play(5, 1, "RP_2G1", async |scene| {
@@ -173,10 +173,9 @@ fn an_outdated_head_hides_its_body() {
 
         assert_eq!(file.read(View::Newest).await, b"old");
         assert_eq!(file.try_write(HEAD_BYTES, b"x").await, Err(Der::MISMATCH));
+        file.array.punch(context, View::Newest, &[Range { index: 0, cells: 3 }]).await.expect("a hole");
+        assert_eq!(file.try_write(HEAD_BYTES, b"x").await, Err(Der::MISMATCH));
         assert_eq!(file.array.object().is_split(context).await, Ok(true));
-        file.array.set_size(context, View::Newest, 0).await.expect("a truncation");
-        file.write(HEAD_BYTES, b"x").await;
-        assert_eq!(file.array.size(context, View::Newest).await, Ok(HEAD_BYTES + 1));
     });
 }
 

@@ -127,16 +127,10 @@ impl File<'_> {
         let mut fetched = self.head().fetch(context, view, 0, FIRST_DKEY[..].into(), whole, &all).await?;
         let present = fetched.pop().unwrap_or_default().present;
         fail_point!(HeadRead);
-        if let Some(hidden_at) = body.hidden_at {
-            // They may be those of a client that has promoted it since the transaction's epoch.
-            if self.locate(context, &View::Newest).await?.place != Place::Head {
-                return Err(Refusal::Promoted.into());
-            }
-            // They would show in the file, and only a later truncation to 0 says that they aren't wanted.
-            if !present.is_empty() || found.written < hidden_at {
-                return Err(has_hidden_writes(self.object.oid));
-            }
-            Box::pin(self.punch_remains(context, view)).await?;
+        if body.has_data {
+            // It may be that of a client that has promoted the file since the transaction's epoch.
+            let is_split = self.locate(context, &View::Newest).await?.place == Place::Head;
+            return Err(if is_split { has_hidden_writes(self.object.oid) } else { Refusal::Promoted.into() });
         }
         // Atomic with the promotion. Done separately, it could hide the loss of data that another client has copied to the body.
         if body.counts_as_lost {

@@ -44,8 +44,7 @@ impl Object {
     /// As [`Object::query_key`].
     pub async fn is_split(&self, context: &Rc<Context>) -> Result<bool> {
         let Some(file) = File::of(self) else { return Ok(false) };
-        Ok(file.locate(context, &View::Newest).await?.place == Place::Head
-            && file.probe_body(context).await?.hidden_at.is_some())
+        Ok(file.locate(context, &View::Newest).await?.place == Place::Head && file.probe_body(context).await?.has_data)
     }
 
     /// Replaces the contents in the body of a split file with those of its head. Any other object stays as it is.
@@ -61,7 +60,7 @@ impl Object {
         if !self.is_split(context).await? {
             return Ok(());
         }
-        file.punch_remains(context, &View::Newest).await?;
+        file.punch_remains(context).await?;
         // The body keeps its records, which the removal of a file in its head would leave behind.
         file.promote(context).await
     }

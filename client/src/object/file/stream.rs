@@ -39,7 +39,7 @@ impl Object {
     /// Drops those changes of a group that readers of the file don't see: the marker, and the body of a split file.
     ///
     /// # Errors
-    /// `MISMATCH`: that body has more than the first chunk; as [`Object::query_key`].
+    /// `MISMATCH`: a promotion would reveal data of that body; as [`Object::query_key`].
     pub(crate) async fn keep_visible(
         &self,
         context: &Rc<Context>,
@@ -60,8 +60,10 @@ impl Object {
             && let found = file.locate(context, view).await?
             && found.place == Place::Head
         {
-            // Release 0.3 replaces only the first chunk when it promotes. Later ones would show then, and be in no difference.
-            if !found.is_removed && has_later_data(entries) {
+            // A promotion replaces only the first chunk, and only if the head was written. The rest would show then, and be in no
+            // difference.
+            let would_show = if found.written == 0 { has_data(entries) } else { has_later_data(entries) };
+            if !found.is_removed && would_show {
                 return Err(Der::MISMATCH.err(format!(
                     "object {}: it has hidden writes; run `daos filesystem check --flags relink`, and send a new snapshot",
                     self.oid
@@ -85,8 +87,9 @@ impl Object {
 
 fn has_later_data(entries: &[Entry]) -> bool {
     let mut dkeys = entries.chunk_by(|_, next| !matches!(next, Entry::Dkey { .. }));
-    dkeys.any(|of_dkey| {
-        !matches!(&of_dkey[0], Entry::Dkey { key, .. } if *key == FIRST_DKEY)
-            && of_dkey.iter().any(|entry| matches!(entry, Entry::Extent { size: 1.., .. }))
-    })
+    dkeys.any(|of_dkey| !matches!(&of_dkey[0], Entry::Dkey { key, .. } if *key == FIRST_DKEY) && has_data(of_dkey))
+}
+
+fn has_data(entries: &[Entry]) -> bool {
+    entries.iter().any(|entry| matches!(entry, Entry::Extent { size: 1.., .. }))
 }

@@ -8,7 +8,7 @@ use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
 use crate::runtime::context::Context;
 use crate::tx::view::View;
 use daos_common::head::CELLS_AKEY;
-use daos_common::{Der, Epoch, Error, ObjectId, Result};
+use daos_common::{Der, Error, ObjectId, Result};
 use std::rc::Rc;
 
 /// Chunks that are listed and punched at once.
@@ -19,8 +19,8 @@ const BATCH: u32 = 256;
 pub(super) struct UnusedBody {
     /// It has a place in a group that is on record as lost.
     pub(super) counts_as_lost: bool,
-    /// Its last change, if it has data: the file is split.
-    pub(super) hidden_at: Option<Epoch>,
+    /// The file is split.
+    pub(super) has_data: bool,
 }
 
 impl File<'_> {
@@ -29,16 +29,16 @@ impl File<'_> {
     /// # Errors
     /// As [`Object::query_key`].
     pub(super) async fn probe_body(self, context: &Rc<Context>) -> Result<UnusedBody> {
-        let hidden_at = async |body: &Object| -> Result<_> {
+        let has_data = async |body: &Object| -> Result<_> {
             let last = GET_MAX | GET_DKEY | GET_RECX;
             let end = Box::pin(body.query_key(context, View::Newest, last, Vec::new(), CELLS_AKEY.to_vec())).await?;
-            Ok(end.recx.map(|_| end.max_epoch))
+            Ok(end.recx.is_some())
         };
-        Ok(match hidden_at(self.body()).await {
+        Ok(match has_data(self.body()).await {
             Err(error) if error.code() == Der::DATA_LOSS => {
-                UnusedBody { counts_as_lost: true, hidden_at: hidden_at(&*self.remains()?).await? }
+                UnusedBody { counts_as_lost: true, has_data: has_data(&*self.remains()?).await? }
             }
-            sound => UnusedBody { counts_as_lost: false, hidden_at: sound? },
+            sound => UnusedBody { counts_as_lost: false, has_data: sound? },
         })
     }
 
@@ -46,14 +46,14 @@ impl File<'_> {
     ///
     /// # Errors
     /// As [`Object::punch_dkeys`].
-    pub(super) async fn punch_remains(self, context: &Rc<Context>, view: &View) -> Result<()> {
+    pub(super) async fn punch_remains(self, context: &Rc<Context>) -> Result<()> {
         let body = self.remains()?;
         let mut anchor = Anchor::default();
         while !anchor.eof {
             let listed = body.list_dkeys(context, View::Newest, &mut anchor, BATCH, u64::from(BATCH) * 8).await?;
             let KeyList::Keys(chunks) = listed else { return Err(body.malformed()) };
             if !chunks.is_empty() {
-                body.punch_dkeys(context, view, 0, chunks.iter().map(<[u8]>::to_vec).collect()).await?;
+                body.punch_dkeys(context, View::Newest, 0, chunks.iter().map(<[u8]>::to_vec).collect()).await?;
             }
         }
         Ok(())
