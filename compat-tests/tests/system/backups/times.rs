@@ -94,3 +94,26 @@ fn stored_times_are_received() {
     wanted.insert(2, ("d/set", [1_000_000_000_000_000_000, 1_798_379_397_526_783_852]));
     assert_eq!(found, wanted);
 }
+
+/// Aim: files without data keep their times in a copy, also in a pool that isn't upgraded.
+#[test]
+fn emptied_files_of_an_old_pool() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    daos(
+        &system,
+        "dmg pool destroy dev --recursive --force; dmg pool create dev --scm-size 64M --properties global_version:4,rd_fac:0",
+    );
+    daos(&system, "daos cont create dev live --type POSIX");
+    for (round, base) in ["", "--from-snap 0"].into_iter().enumerate() {
+        let script = "cd live; touch never; echo x | dd of=far bs=1M seek=2; sleep 0.1; truncate -s 0 far never";
+        let original = mounted(&system, "live", |top| {
+            succeeds(&system, &format!("{script}; mkdir .snap/{round}"));
+            times(top)
+        });
+        daos(&system, &format!("daos cont send dev live --snap {round} {base} | daos cont receive dev copy"));
+        assert_eq!(mounted(&system, "copy", times), original, "round {round}");
+    }
+}

@@ -58,13 +58,10 @@ pub(crate) fn changed_shards(
         if object.written > since && !object.oid.is_parity() {
             let punched = object.view(mem, until)?.floor.epoch > since;
             // An empty object has times too. A copy has to get them, and to lose them with a punch.
-            let has_new_times = object.stores_times
-                && match punched {
-                    true => {
-                        Hlc(times::in_snapshot(mem, &object, since)?.written) > object.view(mem, since)?.floor.epoch
-                    }
-                    false => Hlc(times::in_snapshot(mem, &object, until)?.written) > since,
-                };
+            let has_new_times = match punched {
+                true => Hlc(times::in_snapshot(mem, &object, since)?.written) > object.view(mem, since)?.floor.epoch,
+                false => Hlc(times::in_snapshot(mem, &object, until)?.written) > since,
+            };
             if has_new_times || object.exists(mem, until)? || object.exists(mem, since)? {
                 shards.push(ChangedShard { oid, shard, punched });
             }
