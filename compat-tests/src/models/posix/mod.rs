@@ -15,8 +15,6 @@ mod tree;
 
 use crate::c::Session;
 use crate::random::Random;
-use daos_api::Pool;
-use daos_dfs::admin::check::{Wanted, check};
 use local::Local;
 use mounted::Mounted;
 use operation::{At, Operation, Source};
@@ -61,10 +59,12 @@ impl Place {
     /// Has the file system checked: every object has a name, and as many as it says.
     fn check(&self) {
         let pool = std::env::var("DAOS_POOL").expect("DAOS_POOL is set");
-        let pool = Pool::connect(&pool, None, true).expect("the pool");
-        let wanted = Wanted { print: true, evict: true, ..Wanted::default() };
-        let found = check(pool.as_ref(), &self.container, &wanted, &mut |line| println!("{line}")).expect("a check");
-        assert_eq!((found.leaked, found.miscounted), (0, 0), "objects without names in {}", self.container);
+        // By the tool: linked in, the checker would keep this program from loading the libraries of earlier releases.
+        let arguments = ["filesystem", "check", &pool, &self.container, "--flags", "print,evict"];
+        let output = Command::new("daos").args(arguments).output().expect("daos is on PATH");
+        let said = String::from_utf8_lossy(&output.stdout);
+        let is_sound = said.contains("wrong number of names = 0") && said.contains("leaked OIDs in namespace = 0");
+        assert!(output.status.success() && is_sound, "{}: {output:?}", self.container);
     }
 
     /// Starts this program again as one client.
