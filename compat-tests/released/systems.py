@@ -49,9 +49,19 @@ def upgrade(system: DevSystem) -> None:
     wait_for("the upgrade has ended", lambda: not old_pools(system))
 
 
+def pack(directory: Path, archive: Path) -> None:
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as temporary:
+        copy = Path(temporary) / "copy"
+        excluded = [f"--exclude={pattern}" for pattern in NOT_KEPT]
+        owner = ["--owner=0", "--group=0", "--numeric-owner"]
+        # The engines allocate their files whole; in the copy their zeros are holes.
+        subprocess.run(["cp", "-a", "--sparse=always", directory, copy], check=True)
+        subprocess.run(["tar", "-cJf", archive, "--sparse", *owner, *excluded, "-C", copy, "."], check=True)
+
+
 def record(name: str, archive: Path) -> None:
     with tempfile.TemporaryDirectory(dir="/var/tmp") as temporary:
-        directory, copy = Path(temporary).resolve() / "system", Path(temporary) / "copy"
+        directory = Path(temporary).resolve() / "system"
         with dev_system(directory, *SYSTEMS[name], "--size=256M") as system:
             contents(system, "write")
             if name.endswith("killed"):
@@ -61,11 +71,7 @@ def record(name: str, archive: Path) -> None:
         if "--md-on-ssd" in SYSTEMS[name]:
             for memory in directory.glob("scm*"):
                 shutil.rmtree(memory)
-        excluded = [f"--exclude={pattern}" for pattern in NOT_KEPT]
-        owner = ["--owner=0", "--group=0", "--numeric-owner"]
-        # The engines allocate their files whole; in the copy their zeros are holes.
-        subprocess.run(["cp", "-a", "--sparse=always", directory, copy], check=True)
-        subprocess.run(["tar", "-cJf", archive, "--sparse", *owner, *excluded, "-C", copy, "."], check=True)
+        pack(directory, archive)
 
 
 def check(archive: Path, action: str = "check") -> None:
