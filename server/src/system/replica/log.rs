@@ -141,7 +141,9 @@ impl Log {
         self.0.pending.borrow_mut().extend(affects.map(|reach| (ticket, reach)));
         let (store, done) = (self.0.store.clone(), self.0.done.clone());
         self.0.disk.submit(move || {
-            if done.borrow().is_ok() {
+            let last = done.borrow().clone();
+            if let Ok(last) = last {
+                assert_eq!(last.0 + 1, ticket.0, "writes end in order, since a ticket stands for all before it");
                 let outcome = job(&mut store.lock().unwrap_or_else(PoisonError::into_inner));
                 done.send_modify(|done| *done = outcome.map(|()| ticket));
             }
