@@ -101,6 +101,7 @@ fn main() {
         Some("crowding") => heads::crowding(),
         Some("rewritten") => places::rewritten(),
         Some("split") => places::split(),
+        Some("lost-chunk-size") => places::lost_chunk_size(),
         Some("fill") => places::fill(0),
         Some("fill-created") => places::fill(3000),
         Some("promotion") => places::promotes_once(&arguments[2..]),

@@ -142,6 +142,30 @@ pub fn split() {
     assert!(read(&format!("/lost+found/d/{oid}.hidden")) == hidden);
 }
 
+/// `relink` names the files whose contents depend on a chunk size that it can't know.
+pub fn lost_chunk_size() {
+    let place = costs::container(None);
+    let [_, doubtful] = [4096, 4097].map(|bytes| {
+        let dfs = place.mount(false);
+        let flags = libc::O_CREAT | libc::O_RDWR;
+        let owner = Ids::of_process();
+        let request = OpenRequest { mode: libc::S_IFREG, flags, class: 0, chunk_bytes: 4096, target: None, owner };
+        let file = ops::open::open(&dfs, &dfs.root, b"file", request).expect("a file").0;
+        io::write_at(&dfs, &file, 0, &noise(bytes)).expect("a write");
+        Object::open(place.cont.as_ref(), dfs.root.oid, ObjectMode::ReadWrite)
+            .and_then(|root| root.punch_dkey(NO_TX, 0, b"file"))
+            .expect("a punch");
+        file.oid
+    });
+    let Place { pool, cont, name } = place;
+    drop(cont);
+    let mut lines = Vec::new();
+    let wanted = Wanted { relink: true, ..Wanted::default() };
+    check::check(pool.as_ref(), &name, &wanted, &mut |line| lines.push(line)).expect("a check");
+    lines.retain(|line| line.contains("its longest chunk has 4096"));
+    assert!(lines.len() == 1 && lines[0].contains(&doubtful.to_string()), "{lines:?}");
+}
+
 /// One directory of small files fills the pool, whether each is written at once, or all are created first.
 pub fn fill(created_first: usize) {
     let place = Place::new(false);

@@ -111,7 +111,7 @@ fn small_files_fill_all_targets() {
 #[test]
 fn files_have_one_place() {
     let system = System::start_in_memory(&["--engines", "3", "--targets", "2"]);
-    for check in ["promotion", "rewritten", "split"] {
+    for check in ["promotion", "rewritten", "split", "lost-chunk-size"] {
         let status =
             system.command(env!("CARGO_BIN_EXE_file-checks")).arg(check).args(metrics_numbers(&system)).status();
         assert!(status.expect("it runs").success(), "{check}");

@@ -349,13 +349,21 @@ impl Check<'_> {
     }
 
     /// An inode for an object whose entry is lost.
-    fn inode_for(&self, oid: ObjectId) -> Result<Inode> {
+    fn inode_for(&mut self, oid: ObjectId) -> Result<Inode> {
         let mode = if is_file(oid) { libc::S_IFREG | 0o600 } else { libc::S_IFDIR | 0o700 };
         let mut inode = new_inode(mode, oid, Ids::of_process());
         inode.chunk_bytes = self.dfs.attributes.chunk_bytes;
         if is_file(oid) {
             // The chunk size stood in the entry. What lies far behind in a chunk says that it is larger than usual.
-            inode.chunk_bytes = inode.chunk_bytes.max(longest_chunk(self.dfs, oid)?);
+            let Chunks { longest, has_later } = chunks_of(self.dfs, oid)?;
+            inode.chunk_bytes = inode.chunk_bytes.max(longest);
+            if has_later && longest != self.dfs.attributes.chunk_bytes {
+                (self.say)(format!(
+                    "DFS checker: file {oid}: its chunk size is lost, and its data may be at wrong offsets: {} bytes are assumed, and \
+                     its longest chunk has {longest}; `daos filesystem fix-entry --chunk-size` sets another",
+                    inode.chunk_bytes
+                ));
+            }
         }
         Ok(inode)
     }
@@ -464,16 +472,27 @@ fn is_file(oid: ObjectId) -> bool {
     daos_common::oclass::is_array_type(oid.type_byte())
 }
 
-/// The furthest end of data in any chunk of a file.
-fn longest_chunk(dfs: &Dfs, oid: ObjectId) -> Result<u64> {
+/// What a file's data shows of its chunk size.
+#[derive(Default)]
+struct Chunks {
+    /// The furthest end of data in any chunk.
+    longest: u64,
+    /// There is data behind the first, so the chunk size matters.
+    has_later: bool,
+}
+
+fn chunks_of(dfs: &Dfs, oid: ObjectId) -> Result<Chunks> {
     let object = Object::open_salvaging(dfs.cont, oid)?;
-    let (mut anchor, mut longest) = (Anchor::default(), 0);
+    let mut anchor = Anchor::default();
+    let mut chunks = Chunks::default();
     while !anchor.is_eof() {
         for dkey in object.list_dkeys(NO_TX, &mut anchor, BATCH, 8)?.iter() {
-            longest = longest.max(object.last_record_end(NO_TX, dkey, b"0")?);
+            let end = object.last_record_end(NO_TX, dkey, b"0")?;
+            chunks.longest = chunks.longest.max(end);
+            chunks.has_later |= end > 0 && dkey != daos_common::head::FIRST_DKEY;
         }
     }
-    Ok(longest)
+    Ok(chunks)
 }
 
 /// The time as a name for a directory: `2026-12-17-15:04:05` of the local zone.
