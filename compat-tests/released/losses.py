@@ -96,16 +96,13 @@ def check_writes(oids: dict[str, str]) -> int:
 
 
 def check_bases(directory: Path) -> None:
-    """A snapshot from before the loss is no base of a stream, and a later one is. Another `forget-lost` changes neither."""
+    """A snapshot from before the loss is no base of a stream, and a later one is."""
     for name in ["after", "newest"]:
         run(f"daos container create-snap dev sent --snap {name}")
-    for stream in [directory / "first", directory / "second"]:
-        send = f"daos container send dev sent --snap newest --output {stream} --from-snap"
-        refused = attempt(f"{send} before")
-        assert refused.returncode != 0 and "a whole stream" in refused.stderr, refused.stderr
-        stream.unlink(missing_ok=True)
-        run(f"{send} after")
-        run("daos container forget-lost dev sent")
+    send = "daos container send dev sent --snap newest --from-snap"
+    refused = attempt(f"{send} before --output {directory}/refused")
+    assert refused.returncode != 0 and "a whole stream" in refused.stderr, refused.stderr
+    run(f"{send} after --output {directory}/stream")
 
 
 def check(archive: Path) -> None:

@@ -147,6 +147,10 @@ fn backups_begin_again_after_a_loss() {
 
     site.run("dmg pool exclude dev --force --ranks 2");
     accept_loss(&site, &["c", "copy"], 2);
+    let warns = |cont| {
+        text(&site.system.tool("daos", &["container", "list-lost", "dev", cont]).stderr).contains("original times")
+    };
+    assert_eq!(["c", "copy"].map(warns), [false, true]);
     // The second time there is no record to drop.
     for cont in ["c", "c", "copy"] {
         site.run(&format!("daos container forget-lost dev {cont}"));

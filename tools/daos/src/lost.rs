@@ -20,6 +20,12 @@ impl Tool {
             if !has_record(cont)? {
                 return Ok(Outcome::new(json!({ "complete": true, "objects": [] }), "No data is lost."));
             }
+            if has_original_times(cont)? {
+                daos_cli::warn(
+                    "the container was received from a backup, and may have lost original times: sound files then show the time of \
+                     the receive; receive it again to get them back",
+                );
+            }
             let by_path = lost_paths(pool, cont, u64::MAX)?;
             let is_complete = by_path.is_some();
             let found = by_path.map_or_else(|| lost_objects(cont), Ok)?;
@@ -85,6 +91,12 @@ pub fn add_paths(pool: PoolRef, cont: ContRef, epoch: u64, findings: &mut [Findi
         true => damage::add_paths(pool, cont, epoch, findings).map_err(files::error),
         false => Ok(()),
     }
+}
+
+fn has_original_times(cont: ContRef) -> Result<bool> {
+    let mut class = PropList::query(&[co::TIMES_CLASS]);
+    cont.query(&mut class)?;
+    Ok(class.number(co::TIMES_CLASS).is_some_and(|class| class != 0))
 }
 
 fn is_posix(cont: ContRef) -> Result<bool> {

@@ -108,7 +108,8 @@ fn emptied_files_of_an_old_pool() {
     );
     daos(&system, "daos cont create dev live --type POSIX");
     for (round, base) in ["", "--from-snap 0"].into_iter().enumerate() {
-        let script = "cd live; touch never; echo x | dd of=far bs=1M seek=2; sleep 0.1; truncate -s 0 far never";
+        let script =
+            "cd live; touch never; echo x | dd of=far bs=1M seek=2 status=none; sleep 0.1; truncate -s 0 far never";
         let original = mounted(&system, "live", |top| {
             succeeds(&system, &format!("{script}; mkdir .snap/{round}"));
             times(top)
