@@ -55,6 +55,8 @@ class Files:
         self.log = log
         self.contents: Contents = {}
         self.handles: dict[str, Node] = {}
+        #: Some changes are made while a transaction reads at an older epoch.
+        self.has_readers = True
 
     def populate(self) -> None:
         """Makes a file of each range of sizes in each of three directories, whose heads are on different targets."""
@@ -85,6 +87,8 @@ class Files:
 
     def run(self, steps: int) -> None:
         weights = {self.change: 10, self.change_under_reader: 4, self.rewrite: 1, self.replace: 1, self.rename: 1, self.close: 1}
+        if not self.has_readers:
+            del weights[self.change_under_reader]
         for step in self.random.choices(list(weights), list(weights.values()), k=steps):
             path = self.any_path()
             step(path)

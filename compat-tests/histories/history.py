@@ -70,6 +70,9 @@ class History:
                 # Engines store more about a container that has snapshots, which hides some faults. These are first sent at the end.
                 for subject in self.subjects[1::2]:
                     subject.is_backed_up = False
+                # A container ends at its first failure, so frequent faults of transactions would hide rare ones of plain writes.
+                for subject in self.subjects[3::4]:
+                    subject.files.has_readers = False
                 self.each("before the past", self.populate)
                 self.happen()
                 half = math.ceil(len(rounds) / 2)

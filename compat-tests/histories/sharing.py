@@ -9,7 +9,6 @@ import multiprocessing
 from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
-from random import Random
 
 from content import draw, expect, resized, written
 from files import HEAD_BYTES, Files
@@ -17,11 +16,13 @@ from launcher import LIMIT_S
 from mount import KIB, Mount, Node
 from pydaos.errors import PyDError
 
-CLIENTS = 3
+CLIENTS = 5
 SLOTS_PER_CLIENT = 3
 #: Of each client, to a file that stays in its head and to another. The former are cheap, and their races are narrow.
-SMALL_FILE_WRITES = 16
-LARGE_FILE_WRITES = 5
+SMALL_FILE_WRITES = 10
+LARGE_FILE_WRITES = 3
+#: In place of the former, where no transactions read. Then the smallest files are shared.
+BURST_WRITES = 90
 #: One in so many writes is made while the same handle reads at an older epoch.
 READER_EVERY = 8
 
@@ -40,6 +41,7 @@ class Plan:
     before: bytes
     #: For each client, its offsets and data in order.
     writes: list[list[tuple[int, bytes]]]
+    has_readers: bool
 
     def after(self) -> bytes:
         content = self.before
@@ -49,14 +51,18 @@ class Plan:
         return content
 
 
-def draw_plan(random: Random, path: str, content: bytes) -> Plan:
-    end = max(len(content), random.choice([KIB, KIB, KIB, HEAD_BYTES, HEAD_BYTES + 20 * KIB, 300 * KIB]))
+def draw_plan(files: Files, path: str) -> Plan:
+    random = files.random
+    content = files.contents[path]
+    ends = [KIB, KIB, KIB, HEAD_BYTES, HEAD_BYTES + 20 * KIB, 300 * KIB] if files.has_readers else [KIB]
+    end = max(len(content), random.choice(ends))
     cuts = sorted(random.sample(range(end), 2 * CLIENTS * SLOTS_PER_CLIENT))
-    count = SMALL_FILE_WRITES if end < HEAD_BYTES else LARGE_FILE_WRITES
+    small_count = SMALL_FILE_WRITES if files.has_readers else BURST_WRITES
+    count = small_count if end < HEAD_BYTES else LARGE_FILE_WRITES
     length_max = random.choice([16, 200, 6 * KIB])
     slots = [(low, min(high - low, length_max)) for low, high in zip(cuts[::2], cuts[1::2], strict=True)]
     chosen = [random.choices(slots[client::CLIENTS], k=count) for client in range(CLIENTS)]
-    return Plan(path, content, [[(offset, draw(random, length)) for offset, length in own] for own in chosen])
+    return Plan(path, content, [[(offset, draw(random, length)) for offset, length in own] for own in chosen], files.has_readers)
 
 
 def write_under_reader(mount: Mount, file: Node, offset: int, data: bytes) -> Iterator[Read]:
@@ -73,7 +79,7 @@ def carry_out(mount: Mount, plan: Plan, client: int) -> Iterator[Read]:
     content = plan.before
     with mount.open(plan.path) as file:
         for offset, data in plan.writes[client]:
-            if data[0] % READER_EVERY == 0:
+            if plan.has_readers and data[0] % READER_EVERY == 0:
                 yield from write_under_reader(mount, file, offset, data)
             else:
                 file.write(offset, data)
@@ -109,7 +115,8 @@ class Clients(ProcessPoolExecutor):
 
     def share(self, files: Files, count: int) -> None:
         """Has some files shared. The model's own handles stay open meanwhile, and must see the result."""
-        plans = [draw_plan(files.random, path, files.contents[path]) for path in files.random.sample(list(files.contents), count)]
+        by_size = sorted(files.contents, key=lambda path: len(files.contents[path]))
+        plans = [draw_plan(files, path) for path in files.random.sample(by_size if files.has_readers else by_size[: 2 * count], count)]
         for plan in plans:
             files.check(plan.path)
         running = [self.submit(run_client, files.mount.pool, files.mount.label, plans, client) for client in range(CLIENTS)]
