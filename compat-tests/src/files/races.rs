@@ -31,6 +31,17 @@ pub fn run() {
         (1..=ROUNDS).filter(|round| is_moved(mover, &start, &removals, *round)).count()
     });
     println!("{moves} of {ROUNDS} files were moved in time");
+    scope(|scope| {
+        [(mover, 0), (remover, libc::O_TRUNC)].map(|(dfs, flags)| drop(scope.spawn(move || recreate(dfs, flags))))
+    });
+}
+
+/// `O_CREAT` gives a file, also while another mount removes the name.
+fn recreate(dfs: &Dfs, flags: i32) {
+    for _ in 0..ROUNDS {
+        open(dfs, &dfs.root, "lock", libc::O_CREAT | libc::O_RDWR | flags).expect("a file");
+        assert!([0, libc::ENOENT].contains(&errno(names::remove(dfs, &dfs.root, b"lock", false))));
+    }
 }
 
 /// Moves a file while the other thread removes it; whether this was quicker.

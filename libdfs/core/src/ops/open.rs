@@ -56,6 +56,13 @@ pub fn open(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_>) -> 
 }
 
 fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_>) -> Result<(Node, Inode)> {
+    // Only a name whose inode is lost uses them up.
+    const ATTEMPTS: usize = 100;
+    (0..ATTEMPTS).find_map(|_| try_create(dfs, parent, name, request).transpose()).unwrap_or(Errno::err(libc::ENOENT))
+}
+
+/// `None`: the name was taken, and has been removed since.
+fn try_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_>) -> Result<Option<(Node, Inode)>> {
     let directory = parent.directory()?;
     let kind = request.mode & libc::S_IFMT;
     let mut inode = if kind == libc::S_IFREG {
@@ -71,15 +78,18 @@ fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_
             let open_flags = (request.flags & !libc::O_ACCMODE) | libc::O_RDWR;
             let mut node = Node::from_inode(dfs, parent.oid, name, &inode, Vec::new(), open_flags)?;
             node.flags = request.flags;
-            Ok((node, inode))
+            Ok(Some((node, inode)))
         }
         Err(Errno(libc::EEXIST)) if request.flags & libc::O_EXCL == 0 => {
-            open_existing(dfs, parent, name, kind, request.flags)
+            match open_existing(dfs, parent, name, kind, request.flags) {
+                Err(Errno(libc::ENOENT)) => Ok(None),
+                opened => opened.map(Some),
+            }
         }
         // Space is checked before the name, and opening or truncating what exists needs none.
         Err(full @ Errno(libc::ENOSPC | libc::EDQUOT)) if request.flags & libc::O_EXCL == 0 => {
             let opened = open_existing(dfs, parent, name, kind, request.flags);
-            opened.map_err(|error| if error == Errno(libc::ENOENT) { full } else { error })
+            opened.map(Some).map_err(|error| if error == Errno(libc::ENOENT) { full } else { error })
         }
         Err(error) => Err(error),
     }
