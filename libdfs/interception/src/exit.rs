@@ -2,19 +2,24 @@
 
 use crate::hook::frame::Frame;
 use crate::hook::raw;
+use crate::hook::stack::on_own_stack;
 use crate::{mounted, process, report, settings, standalone, teardown};
 
 /// The end of the process: what is mapped is written, connections are closed.
 pub fn exit(frame: &mut Frame) {
     if !process::is_borrower() {
         frame.hold_signals();
-        process::busy(|| {
-            standalone::leave();
-            report::summarise();
-        });
-        report::flush();
-        process::busy(disconnect);
+        on_own_stack(leave).unwrap_or_else(|_| leave());
     }
+}
+
+fn leave() {
+    process::busy(|| {
+        standalone::leave();
+        report::summarise();
+    });
+    report::flush();
+    process::busy(disconnect);
 }
 
 fn disconnect() {

@@ -7,3 +7,4 @@ pub mod frame;
 pub mod patch;
 pub mod raw;
 mod sites;
+pub mod stack;
