@@ -7,6 +7,7 @@ use super::metrics::ClientMetrics;
 use daos_common::{Der, Rank, Result};
 use daos_fabric::FabricConfig;
 use daos_wire::mgmt::RankInfoReply;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +19,8 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(60);
 const MOVES_TIMEOUT: Duration = Duration::from_secs(1);
 /// The least time between two such questions.
 const MOVES_INTERVAL: Duration = Duration::from_secs(1);
+/// The soft limit on descriptors that a client of a TCP fabric takes, as upstream's does.
+const TCP_DESCRIPTORS: u64 = 128 * 1024;
 /// Tiny ranges that one array call may have, unless `DAOS_ARRAY_LIST_IO_LIMIT` says otherwise.
 const LIST_IO_LIMIT: usize = 16 * 1024;
 
@@ -32,6 +35,14 @@ fn list_io_limit() -> usize {
             LIST_IO_LIMIT
         }
     }
+}
+
+/// Raises the soft limit to [`TCP_DESCRIPTORS`], or as far as the hard one allows.
+fn raise_descriptor_limit() {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let current = current.map(|current| current.max(TCP_DESCRIPTORS).min(maximum.unwrap_or(u64::MAX)));
+    // Refused: it goes with what it has.
+    let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
 }
 
 /// An attached system. Shared by every context of the process; what it caches is plain data.
@@ -65,7 +76,12 @@ impl System {
         let info = agent.attach("")?;
         fork::set_variables(&info.variables);
         let metrics = ClientMetrics::start(&agent, &info.system);
-        Ok(System { metrics, ..System::new(agent, info, identity) })
+        let system = System { metrics, ..System::new(agent, info, identity) };
+        // Each endpoint has a socket for each target.
+        if system.provider().contains("tcp") {
+            raise_descriptor_limit();
+        }
+        Ok(system)
     }
 
     pub(crate) fn new(agent: Agent, info: AttachInfo, identity: u64) -> System {
