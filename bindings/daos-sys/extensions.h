@@ -77,6 +77,10 @@ int
 daos_cont_promise_stat(daos_handle_t coh, daos_obj_id_t oid, daos_size_t chunk_size, daos_array_stbuf_t *stbuf,
 		       daos_size_t *stored, uint64_t *generation);
 
+/** The generation alone, of a file whose size was just asked for. It is also known while the handle writes. 0: no lease. */
+int
+daos_array_generation(daos_handle_t oh, uint64_t *generation);
+
 /** Has the cache hold entries of a directory. */
 int
 daos_obj_prefetch_entries(daos_handle_t oh, uint32_t nr, const daos_key_t *names);

@@ -1,7 +1,7 @@
 //! The metadata cache that dfuse has its container handles keep under leases.
 
 use crate::descriptors::{iov, iov_mut, sgl};
-use crate::{ArrayStat, ContRef, Object, check};
+use crate::{Array, ArrayStat, ContRef, Object, check};
 use daos_common::{ObjectId, Result};
 use daos_sys as sys;
 
@@ -20,6 +20,16 @@ pub enum Promised<const BYTES: usize> {
 
 fn raw(oid: ObjectId) -> sys::daos_obj_id_t {
     sys::daos_obj_id_t { lo: oid.lo, hi: oid.hi }
+}
+
+impl Array {
+    /// The generation of a file whose size was just asked for, if it is leased. Nothing is sent.
+    pub fn generation(&self) -> Option<Generation> {
+        let mut generation = 0;
+        // SAFETY: the place lives through the call.
+        unsafe { sys::daos_array_generation(self.raw(), &mut generation) };
+        (generation != 0).then_some(Generation(generation))
+    }
 }
 
 impl ContRef {

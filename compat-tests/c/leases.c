@@ -45,6 +45,19 @@ promised_size(daos_obj_id_t oid)
 	return generation == 0 ? -1 : (long)stbuf.st_size;
 }
 
+/* The generation of the file's lease, or 0. */
+static uint64_t
+generation_of_file(void)
+{
+	daos_handle_t array;
+	uint64_t      generation;
+
+	OK(daos_array_open_with_attr(cont, file_id, DAOS_TX_NONE, DAOS_OO_RO, 1, CHUNK, &array, NULL));
+	OK(daos_array_generation(array, &generation));
+	OK(daos_array_close(array, NULL));
+	return generation;
+}
+
 /* Whether both names and the file's size get into the cache, and so does a new file beside them. */
 static bool
 is_cached(long size)
@@ -55,7 +68,7 @@ is_cached(long size)
 		OK(daos_obj_prefetch_entries(directory, 2, names));
 		OK(daos_cont_note_new_file(cont, unused));
 		if (promised(&names[0]) == INODE_BYTES && promised(&names[1]) == 0 && promised_size(file_id) == size &&
-		    promised_size(unused) == 0)
+		    promised_size(unused) == 0 && generation_of_file() != 0)
 			return true;
 	}
 	return false;
@@ -114,6 +127,7 @@ main(void)
 	/* Nobody answers recalls yet, so the write waits until the lease has expired. */
 	OK(dfs_punch(dfs, file, 7, DFS_MAX_FSIZE));
 	CHECK_RC(promised_size(file_id), -1);
+	CHECK_RC(generation_of_file(), 0);
 
 	OK(daos_eq_create(&queue));
 	OK(daos_event_init(&serving, queue, NULL));

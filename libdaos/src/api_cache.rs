@@ -3,7 +3,7 @@
 use crate::c::{Length, Out, SgList, key, null};
 use crate::call::Call;
 use crate::failure::answer;
-use crate::handles::{CONTAINERS, OBJECTS};
+use crate::handles::{ARRAYS, CONTAINERS, OBJECTS};
 use daos_client::api::files::prefetch_entries;
 use daos_common::{Key, ObjectId};
 use daos_sys::{d_sg_list_t, daos_array_stbuf_t, daos_event_t, daos_handle_t, daos_key_t, daos_obj_id_t, daos_size_t};
@@ -78,6 +78,16 @@ daos_export::export! { Der;
                 stored.set(found.stored);
                 generation.set(found.generation.0);
             }
+            Ok(())
+        }))
+    }
+
+    /// Gives the generation of the lease on a file, as far as its last stat has found it to reach; 0 if there is none.
+    fn daos_array_generation(oh: daos_handle_t, generation: *mut u64) -> c_int {
+        answer(ARRAYS.get(oh.cookie).and_then(|array| {
+            // SAFETY: the contract of `c`.
+            let generation = unsafe { Out::required(generation, "generation") }?;
+            generation.set(array.generation(Instant::now()).map_or(0, |found| found.0));
             Ok(())
         }))
     }

@@ -6,7 +6,7 @@
 use super::array::{Array, ArrayStat};
 use super::files::stat_together;
 use crate::cache::contents::FileStat;
-use crate::cache::table::{Cache, Need, Ticket};
+use crate::cache::table::{Cache, Generation, Need, Ticket};
 use crate::lease::acquire::need;
 use crate::object::handle::Object;
 use crate::read::entries::CachedDirectory;
@@ -19,6 +19,7 @@ use daos_wire::lease::Mode;
 use daos_wire::stream::Times;
 use futures_util::{StreamExt, stream};
 use std::rc::Rc;
+use std::time::Instant;
 
 /// A file is looked for at its head, at its home, and within its reach.
 const ROUNDS: usize = 3;
@@ -53,6 +54,17 @@ impl Miss<'_> {
         let file = self.array.object();
         Extent::of(file.assumed_part(&View::Newest)) != self.extent
             || file.container.pool.map_version() != self.map_version
+    }
+}
+
+impl Array {
+    /// The generation of a lease on all of the file that its last stat has found. Unlike a cached stat, that is also known while this
+    /// handle writes. Nothing is sent.
+    pub fn generation(&self, now: Instant) -> Option<Generation> {
+        let cache = self.object().container.cache()?;
+        let part = self.object().assumed_part(&View::Newest);
+        let need = need(part, Extent::of(part).reach.groups(part.groups()))?;
+        cache.lock().generation(&need, now)
     }
 }
 

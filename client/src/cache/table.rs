@@ -170,6 +170,12 @@ impl Table {
         Some(Ticket { oid: need.oid, version: leased.version })
     }
 
+    /// The generation of a lease that is held.
+    pub(crate) fn generation(&self, need: &Need, now: Instant) -> Option<Generation> {
+        let leased = self.leases.get(&need.oid).filter(|leased| leased.lasts(now) && leased.covers(need))?;
+        Some(Generation(leased.generation))
+    }
+
     /// Until when a lease is exclusive.
     pub(crate) fn exclusive_until(&self, need: &Need) -> Option<Instant> {
         let leased = self.leases.get(&need.oid).filter(|leased| leased.covers(need))?;
