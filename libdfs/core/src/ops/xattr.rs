@@ -102,16 +102,20 @@ pub fn list(dfs: &Dfs, node: &Node) -> Result<Vec<u8>> {
 
 /// Reads the stored value; its size, and the inode.
 pub(super) fn fetch(dfs: &Dfs, node: &Node, akey: &[u8], room: &mut [u8]) -> Result<(usize, entry::Inode)> {
+    // A replaced file keeps its attributes for as long as its contents.
+    let tx = node.tracked.liveness.past().unwrap_or(dfs.tx);
     loop {
         let (shared, home) = (node.shared(), Home::known(dfs, node, ObjectMode::ReadOnly)?);
         let mut value = [(akey, FetchValue::Single { room: &mut *room, size: 0 })];
         // The inode comes along to tell whether this is the place.
-        let inode = match entry::fetch_with(home.object(), dfs.tx, home.dkey(), &mut value) {
+        let inode = match entry::fetch_with(home.object(), tx, home.dkey(), &mut value) {
             Err(Errno(libc::E2BIG)) => return Errno::err(libc::ERANGE),
+            // That version is no longer kept.
+            Err(Errno(libc::ERESTART)) if node.tracked.liveness.past().is_some() => return Errno::err(libc::ENOENT),
             other => other?,
         };
         let Some(inode) = inode.filter(|inode| inode.oid == node.oid && inode.shared() == shared) else {
-            Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly)?;
+            Home::find(dfs, tx, node, ObjectMode::ReadOnly)?;
             continue;
         };
         return match value[0].1 {
