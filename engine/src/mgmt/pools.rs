@@ -148,6 +148,20 @@ pub(super) fn parse(uuid: &str) -> Result<Uuid> {
     Uuid::parse_str(uuid).map_err(|_| Der::INVAL.err(format!("{uuid:?} is not a UUID")))
 }
 
+/// Whether a call has the same outcome if an earlier leader has done a part of it.
+fn may_repeat(method: Method) -> bool {
+    matches!(
+        method,
+        Method::PoolEvict
+            | Method::PoolUpgrade
+            | Method::PoolQuery
+            | Method::PoolQueryTargets
+            | Method::PoolGetProp
+            | Method::PoolGetAcl
+            | Method::ListContainers
+    )
+}
+
 /// Carries out a call about a pool whose service is on this rank.
 ///
 /// # Errors
@@ -162,7 +176,7 @@ pub async fn call_here(service: &Rc<Service>, method: Method, body: &[u8]) -> Re
             let pool = service.pool(parse(request.place().0)?)?;
             match pool.db.answer($job(service.clone(), pool.clone(), request)).await {
                 // The next leader is asked to finish it.
-                Err(error) if error.code() == Der::NOTLEADER && method == Method::PoolEvict => return Err(error),
+                Err(error) if error.code() == Der::NOTLEADER && may_repeat(method) => return Err(error),
                 outcome => done(method, outcome),
             }
         }};
