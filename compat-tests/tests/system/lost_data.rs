@@ -224,3 +224,52 @@ fn sound_small_files_grow() {
 fn sound_redundant_small_files_grow() {
     grow_after_a_loss(1);
 }
+
+/// Aim: sound files can be locked, linked and removed while open, though the objects for that count as lost. Files that have lost their
+/// shared inodes hide no other names, and don't come back with older permissions.
+#[test]
+fn hard_links_and_locks_after_a_loss() {
+    if !there_is_fuse() {
+        return;
+    }
+    let site = Site::start(3);
+    site.run("daos container create dev c --type POSIX --properties rd_fac:1,rd_lvl:rank --dir-oclass RP_2G1 --file-oclass RP_3G1");
+    fs::create_dir(site.system.path("mount")).expect("a directory");
+    let mount = || Mount::at(&site.system, site.system.path("mount"), &["dev", "c"]);
+    let for_each = |mount: &Mount, line: &str| shell(mount, &format!("for n in $(seq 30); do {line}; done"));
+    let before = mount();
+    for_each(&before, "echo $n >plain$n; echo $n >open$n; echo $n >one$n; ln one$n two$n; chmod 600 one$n");
+    before.end();
+    site.run(&format!("dmg pool exclude dev --force --ranks {}", ranks_beside_the_root(&site)));
+    accept_loss(&site, &["c"], 1);
+
+    let during = mount();
+    let lost = listed(&site);
+    assert!(!lost.is_empty(), "one shared inode in three is lost");
+    assert_eq!(fs::read_dir(during.path("")).expect("a listing").map_while(Result::ok).count(), 120);
+    for_each(&during, "flock plain$n sh -c \"! flock -n plain$n true\"; ln plain$n new$n; grep -qx $n new$n");
+    for_each(&during, "{ rm open$n; grep -qx $n; } <open$n");
+    assert_eq!(listed(&site), lost);
+    during.end();
+
+    site.run("daos container forget-lost dev c");
+    let (said, succeeded) = site.attempt("daos filesystem check dev c");
+    assert!(!succeeded && said.contains("has 2 names and says 0"), "{said}");
+    assert!(site.run("daos filesystem check dev c --flags relink").contains("has lost its owner"));
+    for_each(&mount(), "grep -qx $n one$n; test $(stat -c %a.%h two$n) = 600.2");
+}
+
+/// Two ranks of three, without which superblock and root directory still have a replica each.
+fn ranks_beside_the_root(site: &Site) -> String {
+    let ask = |arguments: &[&str]| crate::tools::ask(&site.system, "daos", arguments);
+    let objects = ask(&["container", "list-objects", "dev", "c"]);
+    let is_root =
+        |oid: &&str| oid.strip_suffix(".0").and_then(|hi| hi.parse::<u64>().ok()).is_some_and(|hi| (hi as u32) < 2);
+    let roots = objects.as_array().expect("a list").iter().filter_map(Value::as_str).filter(is_root);
+    let layouts: Vec<String> =
+        roots.map(|oid| ask(&["object", "query", "dev", "c", "--oid", oid]).to_string()).collect();
+    assert_eq!(layouts.len(), 2, "{objects}");
+    let has_both = |rank: &u32| layouts.iter().all(|layout| layout.contains(&format!("\"rank\":{rank}")));
+    let kept = (0..3).find(has_both).unwrap_or_else(|| panic!("{layouts:?}"));
+    format!("{},{}", (kept + 1) % 3, (kept + 2) % 3)
+}

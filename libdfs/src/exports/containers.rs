@@ -34,7 +34,7 @@ export! { Errno;
             println!("DFS checker: Start ({})", check::time_name());
             let found = check::check(PoolRef::from_raw(poh), cont, &wanted, &mut |line| println!("{line}"))?;
             println!("DFS checker: Done! (runtime: {} sec)\n{found}", began.elapsed().as_secs());
-            if found.damaged > 0 || found.kept > 0 || found.split > 0 {
+            if found.damaged > 0 || found.kept > 0 || found.split > 0 || found.leaves_miscounted(&wanted) {
                 return Errno::err(libc::EIO);
             }
             Ok(())

@@ -46,6 +46,9 @@ impl Tool {
             Found { split: 1.., .. } => {
                 Some(Der::MISMATCH.err("some files have hidden writes; --flags relink saves them"))
             }
+            _ if found.leaves_miscounted(&wanted) => {
+                Some(Der::MISMATCH.err("some files have a wrong number of names; --flags relink sets it right"))
+            }
             _ => None,
         };
         Ok(Outcome::new(json, text).with_failure(damaged))

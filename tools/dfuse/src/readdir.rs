@@ -8,7 +8,7 @@ use crate::snapshots;
 use crate::sync::locked;
 use crate::tree::Tree;
 use daos_api::Snapshot;
-use daos_dfs::errno::Result;
+use daos_dfs::errno::{Errno, Result};
 use daos_dfs::ops::listing::Listing;
 use daos_dfs::ops::lookup;
 use std::sync::Arc;
@@ -87,7 +87,18 @@ pub fn names_with_inodes(tree: &Tree, handle: &Handle, position: u64, add: &mut 
         }
         let (behind, names): (Vec<u64>, Vec<&[u8]>) =
             listed.into_iter().take(LOOKED_UP).map(|(behind, (name, _))| (behind, &name[..])).unzip();
-        let found = lookup::lookup_each(&volume.dfs, &directory.node, &names, volume.open_flags() | libc::O_NOFOLLOW)?;
+        let found =
+            match lookup::lookup_each(&volume.dfs, &directory.node, &names, volume.open_flags() | libc::O_NOFOLLOW) {
+                // One of them is damaged, which must not hide the others.
+                Err(Errno(libc::EIO)) => {
+                    let listed = listing.from(&volume.dfs, &directory.node, position)?;
+                    listed.into_iter().all(|(behind, (name, entry))| {
+                        add_looked_up(tree, (name, entry.mode), behind + FIRST, None, add)
+                    });
+                    return Ok(());
+                }
+                found => found?,
+            };
         match behind.last() {
             Some(last) if found.iter().all(Option::is_none) => position = *last,
             _ => break behind.into_iter().zip(found).filter_map(|(behind, found)| Some((behind, found?))),

@@ -64,6 +64,14 @@ pub struct Found {
     pub split: u64,
 }
 
+impl Found {
+    /// Whether wrong numbers of names were left so. With too low a number, a file goes before its last name.
+    #[doc(hidden)]
+    pub fn leaves_miscounted(&self, wanted: &Wanted) -> bool {
+        self.miscounted > 0 && !wanted.remove && !wanted.relink
+    }
+}
+
 impl fmt::Display for Found {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "DFS checker: marked {} files/directories", self.entries)?;
@@ -250,9 +258,16 @@ impl Check<'_> {
                 continue;
             }
             self.found.miscounted += 1;
-            self.tell(|| format!("file {} has {count} names and says {}", entry.oid, says.unwrap_or(0)));
+            (self.say)(format!("file {} has {count} names and says {}", entry.oid, says.unwrap_or(0)));
             if (self.wanted.remove || self.wanted.relink) && self.knows_all_names() {
-                match links::set_count(self.dfs, &entry, count) {
+                // For a shared inode that is lost. The entry has the permissions of the day when it was linked, which may be wider.
+                let Ids { uid, gid } = Ids::of_process();
+                let mode = if entry.kind() == libc::S_IFLNK { entry.mode } else { entry.kind() | 0o600 };
+                match links::set_count(self.dfs, &Inode { mode, uid, gid, ..entry.clone() }, count) {
+                    Ok(()) if says.is_none() => (self.say)(format!(
+                        "file {} has lost its owner, permissions and extended attributes; only user {uid} may use it now",
+                        entry.oid
+                    )),
                     // Its shared inode was removed: the names lead to nothing, and can be removed too.
                     Err(Errno(libc::ENOENT)) => self.tell(|| format!("file {} is lost", entry.oid)),
                     set => set?,

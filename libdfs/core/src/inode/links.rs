@@ -21,6 +21,7 @@ use crate::mount::open_files::Removal;
 use crate::mount::transact::{at_one_epoch, in_transaction, presuming};
 use daos_api::{Extent, Object, ObjectMode, Presumed, TxRef, UpdateValue};
 use daos_common::flags;
+use daos_common::lost::FORGET_DKEY;
 
 /// Object and dkey where the attributes of a file, directory or symlink are: its entry or its shared inode.
 pub struct Home {
@@ -232,15 +233,12 @@ pub(crate) fn store_shared(
 ) -> Result<u64> {
     let oid = dfs.shared_inode_oid(inode.oid);
     let field = inode.share(oid);
-    entry::insert(
-        &Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?,
-        tx,
-        SHARED_INODE,
-        flags,
-        inode,
-        target,
-        xattrs,
-    )?;
+    let object = Object::open(dfs.cont, oid, ObjectMode::ReadWrite)?;
+    // It has the number of an existing file, so after a loss it may count as lost, though it has held nothing.
+    if daos_api::is_transaction(tx) {
+        object.punch_dkey(tx, 0, &FORGET_DKEY)?;
+    }
+    entry::insert(&object, tx, SHARED_INODE, flags, inode, target, xattrs)?;
     Ok(field)
 }
 

@@ -15,12 +15,7 @@ pub(crate) fn record(dfs: &Dfs, tx: TxRef, inode: &mut Inode, location: Location
     let above = if inode.kind() == libc::S_IFDIR { dfs.parents.chain(location.parent) } else { Vec::new() };
     let chain = pack(&[vec![location], above].concat());
     inode.note_location_record();
-    Ok(side_object(dfs, inode.oid, ObjectMode::ReadWrite)?.update(
-        tx,
-        flags::WITH_PUNCH,
-        DKEY,
-        &[(AKEY, UpdateValue::Single(&chain))],
-    )?)
+    Ok(side_object(dfs, inode.oid)?.update(tx, flags::WITH_PUNCH, DKEY, &[(AKEY, UpdateValue::Single(&chain))])?)
 }
 
 /// Removes in `tx` the record of an entry that is removed, if it has one.
@@ -28,18 +23,18 @@ pub(crate) fn remove(dfs: &Dfs, tx: TxRef, entry: &Inode) -> Result<()> {
     if !entry.has_location_record() {
         return Ok(());
     }
-    Ok(side_object(dfs, entry.oid, ObjectMode::ReadWrite)?.punch_dkey(tx, 0, DKEY)?)
+    Ok(side_object(dfs, entry.oid)?.punch_dkey(tx, 0, DKEY)?)
 }
 
 /// The recorded chain of a file or directory; empty if it was never renamed.
 pub(crate) fn read(dfs: &Dfs, tx: TxRef, oid: ObjectId) -> Result<Vec<Location>> {
     let mut bytes = vec![0; CHAIN_MAX_BYTES];
     let mut akeys = [(AKEY, FetchValue::Single { room: &mut bytes, size: 0 })];
-    side_object(dfs, oid, ObjectMode::ReadOnly)?.fetch(tx, 0, DKEY, &mut akeys)?;
+    dfs.read_side_object(dfs.lock_table_oid(oid), |object| object.fetch(tx, 0, DKEY, &mut akeys))?;
     let FetchValue::Single { size, .. } = akeys[0].1 else { return Errno::err(libc::EIO) };
     Ok(unpack(&bytes[..size]))
 }
 
-fn side_object(dfs: &Dfs, oid: ObjectId, mode: ObjectMode) -> Result<Object> {
-    Ok(Object::open(dfs.cont, dfs.lock_table_oid(oid), mode)?)
+fn side_object(dfs: &Dfs, oid: ObjectId) -> Result<Object> {
+    Ok(Object::open(dfs.cont, dfs.lock_table_oid(oid), ObjectMode::ReadWrite)?)
 }

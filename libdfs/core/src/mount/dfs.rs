@@ -286,6 +286,21 @@ impl Dfs {
         self.beside(file, TYPE_LOCKS)
     }
 
+    /// Reads an object of locks or location records; if it counts as lost, what is left of it. Sound files have such objects too, and
+    /// their users cope with missing records.
+    pub(crate) fn read_side_object<T>(
+        &self,
+        oid: ObjectId,
+        mut read: impl FnMut(&Object) -> daos_common::Result<T>,
+    ) -> Result<T> {
+        match read(&Object::open(self.cont, oid, ObjectMode::ReadOnly)?) {
+            Err(error) if error.code() == daos_common::Der::DATA_LOSS => {
+                Ok(read(&Object::open_salvaging(self.cont, oid)?)?)
+            }
+            outcome => Ok(outcome?),
+        }
+    }
+
     fn beside(&self, file: ObjectId, kind: u8) -> ObjectId {
         let class = self.root.oid.class();
         // Classes without an ordinal have one group anyway.

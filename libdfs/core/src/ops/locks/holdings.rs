@@ -89,6 +89,11 @@ impl Holdings {
         doubted.is_some_and(|locks| locks.held.iter().any(|(_, lock)| is_owner(lock.owner)))
     }
 
+    /// The locks that are held on a file.
+    pub fn held(&self, file: ObjectId) -> impl Iterator<Item = Lock> {
+        self.files.get(&file).into_iter().flat_map(|locks| locks.held.iter()).map(|(_, lock)| lock)
+    }
+
     /// Whether one of these owners has lost a lock on a file.
     pub fn has_lost(&self, file: ObjectId, is_owner: impl Fn(u64) -> bool) -> bool {
         self.files.get(&file).is_some_and(|locks| locks.lost.iter().any(|(_, lock)| is_owner(lock.owner)))

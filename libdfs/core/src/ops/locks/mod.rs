@@ -117,6 +117,11 @@ impl Locks {
         !holdings.is_in_doubt(file, |_| true) && !holdings.has_lost(file, |_| true)
     }
 
+    /// The exclusive locks that an owner holds on a file. Sends nothing.
+    pub fn held_exclusively(&self, file: ObjectId, owner: u64) -> Vec<Lock> {
+        self.holdings().held(file).filter(|lock| lock.owner == owner && lock.exclusive).collect()
+    }
+
     /// Checks that an owner still has its locks on a file. Sends nothing while heartbeats are on time; after a gap it reclaims the
     /// locks, unless another client has removed them.
     ///
@@ -170,8 +175,7 @@ impl Locks {
         if let Some(mut table) = self.delegated(dfs, file, session)? {
             return first_blocker(dfs, NO_TX, &mut table, session, lock);
         }
-        let object = Object::open(dfs.cont, dfs.lock_table_oid(file), ObjectMode::ReadOnly)?;
-        in_transaction(dfs, |tx| first_blocker(dfs, tx, &mut read(&object, tx)?, session, lock))
+        in_transaction(dfs, |tx| first_blocker(dfs, tx, &mut read(dfs, file, tx)?, session, lock))
     }
 
     /// Gives back what an owner has locked from `first` to `last`.
@@ -414,7 +418,7 @@ fn change_if<T>(
 ) -> Result<T> {
     let object = Object::open(dfs.cont, dfs.lock_table_oid(file), ObjectMode::ReadWrite)?;
     in_transaction(dfs, |tx| {
-        let before = read(&object, tx)?;
+        let before = read(dfs, file, tx)?;
         let mut table = before.clone();
         let result = work(tx, &mut table)?;
         if !is_stored(&before, &table) {
@@ -430,10 +434,10 @@ fn change_if<T>(
     })
 }
 
-fn read(object: &Object, tx: TxRef) -> Result<Table> {
+fn read(dfs: &Dfs, file: ObjectId, tx: TxRef) -> Result<Table> {
     let mut room = vec![0; table::BYTES_MAX];
     let mut akeys = [(TABLE_AKEY, FetchValue::Single { room: &mut room, size: 0 })];
-    object.fetch(tx, 0, TABLE_DKEY, &mut akeys)?;
+    dfs.read_side_object(dfs.lock_table_oid(file), |object| object.fetch(tx, 0, TABLE_DKEY, &mut akeys))?;
     let FetchValue::Single { size, .. } = akeys[0].1 else { return Errno::err(libc::EIO) };
     Table::unpack(&room[..size]).ok_or(Errno(libc::EIO))
 }
@@ -452,6 +456,6 @@ fn first_blocker(dfs: &Dfs, tx: TxRef, table: &mut Table, session: ObjectId, loc
 /// Whether a session was renewed within the lease before the epoch that the transaction reads at.
 fn is_alive(dfs: &Dfs, tx: TxRef, session: ObjectId) -> Result<bool> {
     let now = daos_api::read_epoch(tx)?;
-    let renewed = Object::open(dfs.cont, session, ObjectMode::ReadOnly)?.max_epoch(NO_TX)?;
+    let renewed = dfs.read_side_object(session, |object| object.max_epoch(NO_TX))?;
     Ok(renewed != 0 && hlc::to_unix(now).saturating_sub(hlc::to_unix(renewed)) < LEASE)
 }
