@@ -176,12 +176,12 @@ fn dfuse_user(path: &Path) -> Result<Option<u32>> {
     Ok(daos_api::dfuse::user(std::os::fd::AsFd::as_fd(&fs::File::open(resolve::above(path))?))?)
 }
 
-/// Lets a user read and write a container, and see its properties.
+/// Lets a user read and write a container, and see its properties and the ACL, by which dfuse admits other users.
 fn give_access(pool: PoolRef, cont: Uuid, uid: u32) -> Result<()> {
     if uid == daos_api::host::effective_ids().0 {
         return Ok(());
     }
-    let permissions = perm::READ | perm::WRITE | perm::GET_PROP;
+    let permissions = perm::READ | perm::WRITE | perm::GET_PROP | perm::GET_ACL;
     let entry = Entry::allow(Principal::User(daos_api::host::principal(uid)?), permissions);
     let cont = Container::open(pool, &cont.to_string(), flags::OPEN_RW as u32)?;
     Ok(cont.as_ref().update_acl(&Acl::new(vec![entry])?)?)
