@@ -77,10 +77,11 @@ LAYERS = {
         "copy dfuse pool snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem"
     ),
     "tools/dfuse/src": (
-        "sync options caching convert reply signals lock_flags background mount_helper borrowed lease pending "
+        "sync log watchdog system_call pages page_writes appends "
+        "options caching convert reply signals truncation lock_flags background mount_helper borrowed lease pending "
         "routes snapshot_list threads queues recalls volume handle_file links rights inodes catalog handles "
         "kernel revalidate views coherence locks write_back tree data files ioctl snapshots readdir answers "
-        "service"
+        "locking shutdown service"
     ),
     "tools/dmg/src": "config log metrics size help context cmd cli",
     "tools/s3/src": "base auth store api server",

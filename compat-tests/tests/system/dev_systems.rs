@@ -397,7 +397,7 @@ fn a_failed_first_start_is_undone() {
     run(&mut in_dir(&[]), "daos container query dev kept");
 }
 
-/// Aim: a dfuse that can't end after SIGTERM, because its engine doesn't answer, does after SIGKILL.
+/// Aim: a dfuse that can't end after SIGTERM, because its engine doesn't take a mapped page, does after SIGKILL.
 #[test]
 fn a_stuck_mount_can_be_killed() {
     if !there_is_fuse() {
@@ -405,9 +405,12 @@ fn a_stuck_mount_can_be_killed() {
     }
     let dir = Directory::in_memory();
     let script = r#"
-        mkdir mnt; dfuse --foreground --disable-caching mnt dev dev & dfuse=$!
+        mkdir mnt; dfuse --foreground mnt dev dev & dfuse=$!
         until mountpoint -q mnt; do kill -0 $dfuse; sleep 0.05; done
         trap 'umount -f mnt || fusermount3 -uz mnt' EXIT
+        echo old >mnt/file
+        coproc python3 -uc 'import mmap, os; page = mmap.mmap(os.open("mnt/file", os.O_RDWR), 1); page[0] = 1; print(); os.read(0, 1)'
+        read -r <&"${COPROC[0]}"
         pkill -STOP -P $PPID daos_engine
         kill $dfuse; sleep 1; kill -9 $dfuse
         timeout 30 tail --pid $dfuse -s 0.05 -f /dev/null"#;

@@ -1,7 +1,7 @@
 //! The state of a mount, and the replies that several kinds of requests share.
 
 use crate::catalog::{Catalog, Found, Item};
-use crate::coherence::{self, Occasion};
+use crate::coherence;
 use crate::convert;
 use crate::data::Data;
 use crate::files;
@@ -9,13 +9,16 @@ use crate::handles::{Handle, Handles};
 use crate::inodes::Inode;
 use crate::ioctl::Ioctls;
 use crate::locks::LockDesk;
+use crate::pages::{Mark, Occasion};
 use crate::queues::Transfers;
 use crate::reply::answered;
+use crate::rights::{Admissions, Use};
 use crate::threads::Threads;
 use crate::tree::{Content, Tree};
 use crate::write_back::WriteBack;
 use daos_dfs::errno;
 use daos_dfs::mount::dfs::Ids;
+use daos_dfs::ops::attr::Stat;
 use fuser::{FileAttr, FileHandle, Generation, INodeNo, Owner, ReplyAttr, ReplyCreate, ReplyEntry};
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,6 +56,8 @@ pub struct Answers {
     pub data: Data,
     pub ioctls: Ioctls,
     pub manner: Manner,
+    pub threads: Arc<Threads>,
+    admissions: Admissions,
 }
 
 impl Answers {
@@ -72,8 +77,28 @@ impl Answers {
             write_back: write_back.is_enabled(),
             is_read_only: manner.is_read_only,
         };
-        let data = Data::new(Transfers::new(threads, manner.queues), desk.clone(), write_back.clone());
-        Answers { tree, handles, desk, write_back, data, ioctls, manner }
+        let data = Data::new(
+            Transfers::new(threads.clone(), manner.queues),
+            desk.clone(),
+            write_back.clone(),
+            tree.kernel.clone(),
+        );
+        Answers { tree, handles, desk, write_back, data, ioctls, manner, threads, admissions: Admissions::default() }
+    }
+
+    /// Checks that the caller may use an inode's container. What was mounted is open to all users of the mount, but any of them can
+    /// make a link to any other container.
+    ///
+    /// # Errors
+    /// EACCES.
+    pub fn admit(&self, caller: Caller, number: INodeNo, wanted: Use) -> errno::Result<()> {
+        let Some(inode) = self.tree.inodes.get(number.0) else { return Ok(()) };
+        let volume = inode.volume.live();
+        if self.tree.links.is_mounted(volume) {
+            return Ok(());
+        }
+        let (uid, gid) = caller.uid.zip(caller.gid).ok_or(errno::Errno(libc::EACCES))?;
+        self.admissions.check(volume, Ids { uid, gid }, wanted)
     }
 
     /// The handle of a request for a file's contents; EIO as [`LockDesk::check`].
@@ -105,7 +130,12 @@ impl Answers {
     pub fn reply_entry(&self, found: errno::Result<Arc<Inode>>, reply: ReplyEntry) {
         let inode = answered!(reply, found);
         let (attributes, timeout) = self.entry_attributes(&inode);
-        reply.entry_with_ttls(&timeout, &self.tree.name_timeout(&inode), &attributes, GENERATION);
+        reply.entry_with_ttls(
+            &unless_acl_is_cached(&inode, timeout),
+            &self.tree.name_timeout(&inode),
+            &attributes,
+            GENERATION,
+        );
     }
 
     /// Answers with a new file, opened with `O_*` flags. `creator` is the thread, if the file has a name.
@@ -115,7 +145,7 @@ impl Answers {
         let timeout = if timeout.is_zero() { timeout } else { timeout.min(inode.name_timeout()) };
         // Without a timeout, the kernel asks for the attributes again before the open returns. These are good enough for that.
         inode.known().created_by = creator.filter(|thread| timeout.is_zero() && *thread != 0);
-        reply.created(&timeout, &attributes, GENERATION, FileHandle(handle), files::cache_flags(&inode, flags));
+        reply.created(&timeout, &attributes, GENERATION, FileHandle(handle), coherence::open_flags(&inode, flags));
     }
 
     /// The attributes that come with a name, and their timeout. They can't have another `st_ino` than the inode's number.
@@ -126,13 +156,26 @@ impl Answers {
             // A lookup can't fail any more. Attributes that aren't promised are asked for again.
             let _ = files::stat(inode);
         }
-        let (attributes, timeout) = coherence::attributes(&self.tree.kernel, inode, Occasion::Look);
+        let asked = inode.known().pages.mark();
+        let (attributes, timeout) =
+            coherence::attributes(&self.tree.kernel, inode, inode.stat(), asked, Occasion::Entry);
         (attributes, if inode.number == inode.shown_number { timeout } else { Duration::ZERO })
     }
 
-    /// Answers with attributes and without a name.
-    pub fn reply_attributes(&self, inode: &Inode, occasion: Occasion, timeout_max: Duration, reply: ReplyAttr) {
-        let (attributes, timeout) = coherence::attributes(&self.tree.kernel, inode, occasion);
+    /// Answers without a name, with attributes that were read after `asked`.
+    pub fn reply_attributes(
+        &self,
+        inode: &Inode,
+        stat: Stat,
+        asked: Mark,
+        occasion: Occasion,
+        timeout_max: Duration,
+        reply: ReplyAttr,
+    ) {
+        let (attributes, mut timeout) = coherence::attributes(&self.tree.kernel, inode, stat, asked, occasion);
+        if occasion == Occasion::Change {
+            timeout = unless_acl_is_cached(inode, timeout);
+        }
         let timeout = if timeout_max.is_zero() { timeout_max } else { timeout };
         reply.attr(&timeout, &FileAttr { ino: INodeNo(inode.shown_number), ..attributes });
     }
@@ -146,9 +189,15 @@ impl Answers {
         owner: Owner,
         content: Content<'_>,
     ) -> errno::Result<Arc<Inode>> {
+        self.admit(caller, parent, Use::Write)?;
         let parent = self.tree.directory_to_fill(caller.thread, parent.0)?;
         self.tree.make(&parent, name, files::without_umask(&parent, mode, umask)?, ids(owner), content)
     }
+}
+
+/// The timeout of attributes that the kernel hasn't asked for. It drops a cached ACL when it asks, and would else keep it for as long.
+fn unless_acl_is_cached(inode: &Inode, timeout: Duration) -> Duration {
+    if inode.known().has_told_acl { Duration::ZERO } else { timeout }
 }
 
 /// The owner of something new.

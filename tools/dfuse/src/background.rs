@@ -1,11 +1,16 @@
 //! Serving in the background: the program starts itself again, detached, and ends when that says that the mount is ready.
 
+use crate::log::log;
 use nix::unistd;
 use std::io::{BufRead, BufReader, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
 /// Tells the program that it is the one in the background.
 pub const FLAG: &str = "--detached";
+const JOURNAL: &str = "/run/systemd/journal/stdout";
 const READY: &str = "ready";
 
 /// Starts the program again with these arguments and waits until its mount is ready. If it fails, it has said why.
@@ -28,7 +33,7 @@ pub fn launch(arguments: &[std::ffi::OsString]) -> std::io::Result<ExitCode> {
     }
     let status = child.wait()?;
     if status.code().is_none() {
-        eprintln!("dfuse: the process in the background ended before the mount was ready: {status}");
+        log!("the process in the background ended before the mount was ready: {status}");
     }
     Ok(ExitCode::FAILURE)
 }
@@ -43,7 +48,7 @@ pub fn detach() -> std::io::Result<()> {
     Ok(())
 }
 
-/// Tells who launched this that the mount is ready. Later messages go to the file that D_LOG_FILE names, if it does.
+/// Tells who launched this that the mount is ready. Later messages go to the file that D_LOG_FILE names, or else to the journal.
 ///
 /// # Errors
 /// What the system calls give.
@@ -55,6 +60,32 @@ pub fn ready() -> std::io::Result<()> {
     let log = std::env::var_os("D_LOG_FILE").map(|path| std::fs::File::options().append(true).create(true).open(path));
     unistd::chdir("/")?;
     unistd::dup2_stdout(&null)?;
-    unistd::dup2_stderr(log.and_then(Result::ok).as_ref().unwrap_or(&null))?;
+    let log = log.and_then(Result::ok).map(OwnedFd::from).or_else(|| open_journal(Path::new(JOURNAL)).ok());
+    unistd::dup2_stderr(log.unwrap_or_else(|| null.into()))?;
     Ok(())
+}
+
+/// A stream whose lines become entries of systemd's journal.
+fn open_journal(socket: &Path) -> std::io::Result<OwnedFd> {
+    let mut stream = UnixStream::connect(socket)?;
+    // Identifier, unit, priority (warning), no level prefixes, and no copies for syslog, the kernel's log and the console.
+    stream.write_all(b"dfuse\n\n4\n0\n0\n0\n0\n")?;
+    Ok(stream.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::net::UnixListener;
+
+    /// Aim: journald gets the seven lines of its header before the first message.
+    #[test]
+    fn journal_header() {
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join("stdout");
+        let journal = UnixListener::bind(&socket).unwrap();
+        std::fs::File::from(open_journal(&socket).unwrap()).write_all(b"message\n").unwrap();
+        let text = std::io::read_to_string(journal.accept().unwrap().0).unwrap();
+        assert_eq!((text.lines().next(), text.lines().nth(7)), (Some("dfuse"), Some("message")));
+    }
 }

@@ -1,5 +1,6 @@
 //! How long the kernel may rely on what it was told: by the container's attributes, else short times.
 
+use crate::log::log;
 use daos_api::ContRef;
 use daos_common::Result;
 use std::time::Duration;
@@ -69,7 +70,7 @@ impl Caching {
         let value =
             |name| there.iter().position(|other| other == name).map(|at| values[at].clone()).unwrap_or_default();
         let values = NAMES.map(value);
-        Ok(Caching::read(&values, |name, value| eprintln!("dfuse: container attribute {name}: {value:?} is no value")))
+        Ok(Caching::read(&values, |name, value| log!("container attribute {name}: {value:?} is no value")))
     }
 
     /// Whether the kernel keeps contents at all.

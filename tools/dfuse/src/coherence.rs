@@ -3,54 +3,53 @@
 //! Under leases, that is a moment for which the mount has a promise ([`daos_dfs::ops::promise`]), and otherwise no time at all. So nothing
 //! has to be taken back from the kernel at a recall, which could wait for requests that in turn wait for another mount.
 //!
-//! # Pages
-//! The kernel asks for attributes before it reads from its pages, and drops them all if the mtime differs from the last one. The mount's own
-//! writes change that, too, though they have gone through the pages. While only this mount has changed an open file, the kernel therefore
-//! keeps the old mtime: it is given that one before reads, and other answers are marked as overtaken, so that they reach only the program.
+//! The kernel asks for attributes before it reads from its pages. Stale ones are dropped then, and when a lock is taken
+//! ([`crate::pages`]). That waits for the file's reads and writes, so it runs only where [`crate::threads`] lets a request wait.
+//!
+//! Cost: when another client has extended an open file, a read of its last byte.
 
 use crate::convert;
-use crate::inodes::{Inode, Pages};
+use crate::inodes::Inode;
 use crate::kernel::Kernel;
+use crate::pages::{Answer, LastChange, Mark, Occasion, Seen, Step, Version};
+use crate::sync::locked;
+use crate::system_call::may_map;
 use daos_api::Generation;
+use daos_common::hlc;
+use daos_dfs::layout::entry::Time;
 use daos_dfs::mount::node::NodeKind;
-use daos_dfs::ops::attr::Stat;
-use daos_dfs::ops::promise;
-use fuser::FileAttr;
-use std::time::Duration;
+use daos_dfs::ops::attr::{self, Stat};
+use daos_dfs::ops::{io, promise};
+use fuser::{FileAttr, FopenFlags};
+use std::time::{Duration, Instant};
 
-/// The size of a file with more chunks and groups than this is costly to ask for before each read.
-const WIDE: u64 = 16;
-/// How long its pages are then used without a lease.
-const WIDE_TIME: Duration = Duration::from_secs(1);
+/// More than the clocks of two engines can differ by, in seconds.
+const SKEW_S: u64 = 2;
 
-/// Why the kernel is told attributes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Occasion {
-    /// A lookup, or a program's stat.
-    Look,
-    /// It is about to read.
-    Read,
-    /// It has changed them, and takes the mtime without a look at its pages.
-    Change,
-}
-
-/// The attributes that were last read of an inode as the kernel gets them, and their timeout.
-pub fn attributes(kernel: &Kernel, inode: &Inode, occasion: Occasion) -> (FileAttr, Duration) {
-    let (mut stat, mut timeout) = (inode.stat(), inode.attribute_timeout());
-    if inode.volume.is_leased() {
-        let promised = (!timeout.is_zero()).then(|| promise::stat(&inode.volume.dfs, &inode.node)).flatten();
-        let promised = promised.filter(|(promised, _)| *promised == stat).map(|(_, generation)| generation);
-        timeout = match promised {
-            Some(_) => timeout,
-            // The kernel checks a directory's permissions at each use. Only its times may be behind then.
-            None if inode.is_directory() && promise::permissions(&inode.volume.dfs, &inode.node, &stat) => timeout,
-            None if occasion == Occasion::Read && !timeout.is_zero() && is_wide(inode, &stat) => WIDE_TIME,
-            None => Duration::ZERO,
-        };
-        if matches!(inode.node.kind, NodeKind::File(_))
-            && !keep_pages(kernel, inode, occasion, promised.flatten(), &mut stat)
-        {
-            timeout = Duration::ZERO;
+/// Attributes as the kernel gets them, and their timeout. They were read after `asked`.
+pub fn attributes(
+    kernel: &Kernel,
+    inode: &Inode,
+    mut stat: Stat,
+    asked: Mark,
+    occasion: Occasion,
+) -> (FileAttr, Duration) {
+    let began = Instant::now();
+    let mut timeout = inode.attribute_timeout();
+    let is_promised = !timeout.is_zero() && is_promised(inode, &stat);
+    // The kernel checks a directory's permissions at each use. Only its times may be behind then.
+    let has_permissions = || inode.is_directory() && promise::permissions(&inode.volume.dfs, &inode.node, &stat);
+    if inode.volume.is_leased() && !is_promised && !timeout.is_zero() && !has_permissions() {
+        timeout = Duration::ZERO;
+    }
+    if matches!(inode.node.kind, NodeKind::File(_)) {
+        let answer = revalidate_pages(kernel, inode, &stat, is_promised, asked, occasion);
+        // The promise has been running while that waited.
+        timeout = if answer == Answer::Cached { timeout.saturating_sub(began.elapsed()) } else { Duration::ZERO };
+        match answer {
+            Answer::WithMtime(mtime) => stat.mtime = mtime,
+            Answer::Overtaken => kernel.drop_attributes(inode),
+            Answer::Cached | Answer::Uncached => {}
         }
     }
     let mut told = convert::attributes(inode.number, &stat);
@@ -61,44 +60,122 @@ pub fn attributes(kernel: &Kernel, inode: &Inode, occasion: Occasion) -> (FileAt
     (told, timeout)
 }
 
-fn is_wide(inode: &Inode, stat: &Stat) -> bool {
-    u64::from(inode.node.oid.groups()) > WIDE && stat.size / WIDE > stat.block_bytes
+fn is_promised(inode: &Inode, stat: &Stat) -> bool {
+    inode.volume.is_leased()
+        && promise::stat(&inode.volume.dfs, &inode.node).is_some_and(|(promised, _)| promised == *stat)
 }
 
-/// Has the kernel keep a file's pages if they are up to date, and drop them otherwise. Whether it may cache the attributes.
-fn keep_pages(
+/// The version of a file whose attributes were just read.
+fn version(inode: &Inode, stat: &Stat) -> Version<Generation> {
+    let file = inode.node.file().ok().filter(|_| inode.volume.is_leased());
+    // Each group takes epochs from its own engine's clock, so for a moment a write to another chunk may get a lower one.
+    let is_recent = hlc::to_unix(stat.object_epoch).as_secs().abs_diff(Time::now().seconds) <= SKEW_S;
+    let may_hide_change = is_recent && stat.size > stat.block_bytes && inode.volume.is_live();
+    let epoch = match may_hide_change {
+        false => Some(LastChange::Settled(stat.object_epoch)),
+        // Without leases, pages may be late anyway.
+        true => (!inode.volume.is_leased()).then_some(LastChange::Recent(stat.object_epoch)),
+    };
+    Version { generation: file.and_then(|it| it.generation()), epoch }
+}
+
+fn revalidate_pages(
     kernel: &Kernel,
     inode: &Inode,
+    stat: &Stat,
+    is_promised: bool,
+    asked: Mark,
     occasion: Occasion,
-    generation: Option<Generation>,
-    stat: &mut Stat,
-) -> bool {
+) -> Answer {
     let mut known = inode.known();
-    let (is_open, current) =
-        (known.opens > 0, generation.map_or(Pages::OfItsTime, |it| Pages::Current(it, stat.mtime)));
-    match (known.pages, occasion) {
-        (Pages::Current(since, mtime), Occasion::Read | Occasion::Look)
-            if is_open && Some(since) == generation && mtime != stat.mtime =>
-        {
-            drop(known);
-            if occasion == Occasion::Read {
-                stat.mtime = mtime
-            } else {
-                kernel.drop_attributes(inode)
-            }
-            return false;
-        }
-        (Pages::Current(since, _), Occasion::Change) if Some(since) == generation => known.pages = current,
-        (Pages::Suspect, Occasion::Read) => {
-            stat.mtime.nanos ^= 1;
-            known.pages = Pages::OfItsTime;
-            return false;
-        }
-        (Pages::Suspect, _) | (_, Occasion::Change) if is_open => {
-            known.pages = Pages::Suspect;
-            return false;
-        }
-        _ => known.pages = current,
+    if known.opens == 0 {
+        // The next open looks at the pages.
+        return known.pages.told(stat);
     }
-    true
+    drop(known);
+    let seen = Seen { stat, version: version(inode, stat), is_promised, asked };
+    if occasion == Occasion::Change {
+        let is_dropping = inode.dropping.try_lock().is_err();
+        let pages = &mut inode.known().pages;
+        pages.changed(stat);
+        let are_valid = !is_dropping && (!pages.is_filled() || pages.are_valid(seen.version));
+        return if are_valid { Answer::Cached } else { Answer::Uncached };
+    }
+    // A lookup holds its directory's lock, so it doesn't wait.
+    let dropping =
+        if occasion == Occasion::Entry { inode.dropping.try_lock().ok() } else { Some(locked(&inode.dropping)) };
+    if dropping.is_none() {
+        return inode.known().pages.overtake();
+    }
+    let step = inode.known().pages.step(seen, occasion);
+    let mut last_byte = [0];
+    match step {
+        Step::Answer(answer) => return answer,
+        // It is damaged, or has shrunk again.
+        Step::DropAndExtend if io::read_at(&inode.volume.dfs, &inode.node, stat.size - 1, &mut last_byte) != Ok(1) => {
+            if occasion == Occasion::Lock {
+                drop_all(kernel, inode);
+                return Answer::Uncached;
+            }
+            return inode.known().pages.leave_to_kernel(seen, occasion);
+        }
+        Step::Drop | Step::DropAndExtend => {}
+    }
+    inode.known().pages.begin_drop(Some(seen));
+    kernel.drop_pages(inode);
+    // Only now: the last of the old pages had zeros behind the old end.
+    if step == Step::DropAndExtend && inode.known().pages.begin_extension(seen) {
+        kernel.extend(inode, stat.size, last_byte[0]);
+    }
+    Answer::Uncached
+}
+
+/// Drops pages of a file whose version isn't known. The caller holds [`Inode::dropping`].
+fn drop_all(kernel: &Kernel, inode: &Inode) {
+    inode.known().pages.begin_drop(None);
+    kernel.drop_pages(inode);
+}
+
+/// Has the thread that has got a lock see all that was written before, also in mappings.
+pub fn after_lock(kernel: &Kernel, inode: &Inode, thread: u32) {
+    let pages = inode.known().pages.clone();
+    let is_leased = inode.volume.is_leased();
+    // Under a lease the next read needs these attributes anyway, and finds them cached. A mapping never asks for the size.
+    let needs_stat = pages.has_generation() || may_map(thread, inode.number);
+    let stat = needs_stat.then(|| attr::stat_node(&inode.volume.dfs, &inode.node)).and_then(Result::ok);
+    if stat.is_none() || !is_leased {
+        let _dropping = locked(&inode.dropping);
+        let is_filled = inode.known().pages.is_filled();
+        if is_filled {
+            drop_all(kernel, inode);
+        } else if !is_leased {
+            kernel.drop_attributes(inode);
+        }
+    }
+    if let Some(stat) = stat {
+        revalidate_pages(kernel, inode, &stat, false, pages.mark(), Occasion::Lock);
+    }
+}
+
+/// How the kernel may cache the contents of a file that is being opened with `flags`, and whose attributes were just read.
+pub fn open_flags(inode: &Inode, flags: i32) -> FopenFlags {
+    let caching = inode.volume.caching();
+    // An append goes where the file ends when it arrives, which the page cache can't know.
+    let is_direct = !caching.any_data() || flags & libc::O_APPEND != 0;
+    let stat = inode.stat();
+    let version = version(inode, &stat);
+    let is_dropping = inode.dropping.try_lock().is_err();
+    let mut known = inode.known();
+    let is_young = known.cached_since.elapsed() < caching.data && !caching.data_while_open;
+    // If they count as dropped, another open may be yet to drop them.
+    if !is_direct && !is_dropping && is_young && known.pages.is_filled() && known.pages.are_valid(version) {
+        return FopenFlags::FOPEN_KEEP_CACHE;
+    }
+    known.cached_since = Instant::now();
+    // The kernel drops them after the answer, and other handles may read them until then.
+    if known.opens == 1 {
+        let asked = known.pages.mark();
+        known.pages.begin_drop(Some(Seen { stat: &stat, version, is_promised: false, asked }));
+    }
+    if is_direct { FopenFlags::FOPEN_DIRECT_IO | FopenFlags::FOPEN_PARALLEL_DIRECT_WRITES } else { FopenFlags::empty() }
 }

@@ -3,10 +3,15 @@
 //! The first few wait on their serving threads: a write's data goes from the kernel's buffer to the engines as it is, and a read is made
 //! into a buffer that the thread keeps. Further ones go to [event queues](crate::queues) and are answered from their completions.
 
+use crate::appends::{Action, Piece};
 use crate::handles::Handle;
+use crate::kernel::{Kernel, in_thread};
 use crate::locks::LockDesk;
+use crate::page_writes::PageWrite;
+use crate::pages::Path;
 use crate::queues::{self, Lane, Transfers};
 use crate::reply::answered;
+use crate::sync::locked;
 use crate::write_back::WriteBack;
 use daos_dfs::errno::Result;
 use daos_dfs::ops::gather::Position;
@@ -30,6 +35,10 @@ pub struct Io {
     pub thread: u32,
     /// Where in the file.
     pub offset: u64,
+    /// Whether the kernel's pages have the data.
+    pub path: Path,
+    /// Of a buffered write.
+    pub _in_flight: Option<PageWrite>,
 }
 
 /// What reads and writes are answered from.
@@ -37,6 +46,7 @@ pub struct Data {
     transfers: Transfers,
     desk: Arc<LockDesk>,
     write_back: Arc<WriteBack>,
+    kernel: Kernel,
 }
 
 impl Io {
@@ -44,17 +54,49 @@ impl Io {
     fn check_locks(&self, desk: &LockDesk) -> Result<()> {
         desk.check(self.number, &self.handle, self.thread)
     }
+
+    fn end_read(&self, desk: &LockDesk, data: &[u8], wanted: usize, reply: ReplyData) {
+        answered!(reply, self.check_locks(desk));
+        if data.len() < wanted && self.path == Path::Buffered {
+            self.handle.inode.known().pages.note_short_read(self.offset + data.len() as u64);
+            if self.handle.inode.truncations.is_pending() {
+                let inode = self.handle.inode.clone();
+                let data = data.to_vec();
+                return in_thread(move || {
+                    inode.truncations.wait();
+                    reply.data(&data);
+                });
+            }
+        }
+        reply.data(data);
+    }
+
+    fn end_write(&self, desk: &LockDesk, written: Result<()>, bytes: usize, reply: ReplyWrite) {
+        let written = written.and_then(|()| self.check_locks(desk));
+        let mut known = self.handle.inode.known();
+        known.pages.end_write();
+        if written.is_ok() {
+            known.pages.extend(self.offset + bytes as u64);
+        }
+        if written.is_err() || self.path == Path::Direct {
+            known.pages.outdate();
+        }
+        drop(known);
+        answered!(reply, written);
+        reply.written(bytes as u32);
+    }
 }
 
 impl Data {
     /// Of a mount.
-    pub fn new(transfers: Transfers, desk: Arc<LockDesk>, write_back: Arc<WriteBack>) -> Data {
-        Data { transfers, desk, write_back }
+    pub fn new(transfers: Transfers, desk: Arc<LockDesk>, write_back: Arc<WriteBack>, kernel: Kernel) -> Data {
+        Data { transfers, desk, write_back, kernel }
     }
 
     /// Answers a read.
     pub fn read(&self, request: Io, size: usize, reply: ReplyData) {
         let inode = request.handle.inode.clone();
+        inode.known().pages.begin_read(request.path);
         self.write_back.flush(&inode);
         let _blocked = match self.transfers.lane() {
             Lane::Here(blocked) => blocked,
@@ -66,8 +108,7 @@ impl Data {
                         reply,
                         io::read_queued(&inode.volume.dfs, &inode.node, &queue, request.offset, size).await
                     );
-                    answered!(reply, request.check_locks(&desk));
-                    reply.data(&data);
+                    request.end_read(&desk, &data, size, reply);
                 });
             }
         };
@@ -78,40 +119,74 @@ impl Data {
             }
             let got =
                 answered!(reply, io::read_at(&inode.volume.dfs, &inode.node, request.offset, &mut buffer[..size]));
-            answered!(reply, request.check_locks(&self.desk));
-            reply.data(&buffer[..got]);
+            request.end_read(&self.desk, &buffer[..got], size, reply);
         });
     }
 
-    /// Answers a write with these `O_*` flags.
-    pub fn write(&self, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
-        let (inode, len) = (request.handle.inode.clone(), data.len() as u32);
-        let position = if flags & libc::O_APPEND != 0 { Position::End } else { Position::At(request.offset) };
-        if flags & (libc::O_APPEND | libc::O_DIRECT) != 0 {
-            // It has passed the kernel's pages.
-            inode.known().pages.forget_generation();
-        }
-        let may_wait = flags & (libc::O_DSYNC | libc::O_DIRECT) == 0;
+    /// Answers a write with these `O_*` flags that may be an append. It may wait for other requests.
+    pub fn write_or_append(&self, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
+        let inode = &request.handle.inode;
+        let piece = Piece { thread: request.thread, offset: request.offset, data, flags, path: request.path };
+        let action = locked(&request.handle.appends).action(piece, inode.number);
+        let appended = match &action {
+            Action::Write => return self.write(request, data, flags, reply),
+            Action::Append => Some(data),
+            Action::AppendWhole(whole) => Some(&whole[..]),
+            Action::Acknowledge => None,
+        };
         let _io = inode.leases.begin_kernel_io(request.handle.role());
-        if !answered!(reply, self.write_back.gather(&request.handle, position, data, may_wait)) {
-            let dfs = &inode.volume.dfs;
-            match (position, self.transfers.lane()) {
-                (Position::End, _) => _ = answered!(reply, io::append_bytes(dfs, &inode.node, data)),
-                (Position::At(offset), Lane::Here(_blocked)) => {
-                    answered!(reply, io::write_at(dfs, &inode.node, offset, data))
-                }
-                (Position::At(offset), Lane::Queued(queue)) => {
-                    let (desk, data, inode) = (self.desk.clone(), data.to_vec(), inode.clone());
-                    return queues::start(async move {
-                        let _io = inode.leases.begin_kernel_io(request.handle.role());
-                        answered!(reply, io::write_queued(&inode.volume.dfs, &inode.node, &queue, offset, data).await);
-                        answered!(reply, request.check_locks(&desk));
-                        reply.written(len);
-                    });
-                }
+        inode.known().pages.begin_write(request.path);
+        let written = appended.map_or(Ok(()), |data| self.append(&request.handle, data, flags));
+        let written = written.and_then(|()| request.check_locks(&self.desk));
+        if written.is_err() {
+            locked(&request.handle.appends).note_failure();
+        }
+        inode.known().pages.outdate();
+        // The kernel is about to raise the size, which would show the zeros in the last page. A buffered write has that page locked.
+        let has_pages = inode.known().pages.is_filled() || inode.dropping.try_lock().is_err();
+        if request.path == Path::Direct && has_pages {
+            self.kernel.drop_range(inode, request.offset..=u64::MAX);
+        }
+        request.end_write(&self.desk, written, data.len(), reply);
+    }
+
+    fn append(&self, handle: &Handle, data: &[u8], flags: i32) -> Result<()> {
+        if !self.write_back.gather(handle, Position::End, data, may_wait(flags))? {
+            io::append_bytes(&handle.inode.volume.dfs, &handle.inode.node, data)?;
+        }
+        Ok(())
+    }
+
+    /// Answers a write at its offset.
+    pub fn write(&self, request: Io, data: &[u8], flags: i32, reply: ReplyWrite) {
+        let inode = request.handle.inode.clone();
+        let _io = inode.leases.begin_kernel_io(request.handle.role());
+        inode.known().pages.begin_write(request.path);
+        let gathered = self.write_back.gather(&request.handle, Position::At(request.offset), data, may_wait(flags));
+        if gathered != Ok(false) {
+            return request.end_write(&self.desk, gathered.map(drop), data.len(), reply);
+        }
+        match self.transfers.lane() {
+            Lane::Here(_blocked) => {
+                let written = io::write_at(&inode.volume.dfs, &inode.node, request.offset, data);
+                request.end_write(&self.desk, written, data.len(), reply);
+            }
+            Lane::Queued(queue) => {
+                let desk = self.desk.clone();
+                let data = data.to_vec();
+                queues::start(async move {
+                    let inode = &request.handle.inode;
+                    let _io = inode.leases.begin_kernel_io(request.handle.role());
+                    let bytes = data.len();
+                    let written = io::write_queued(&inode.volume.dfs, &inode.node, &queue, request.offset, data).await;
+                    request.end_write(&desk, written, bytes, reply);
+                });
             }
         }
-        answered!(reply, request.check_locks(&self.desk));
-        reply.written(len);
     }
+}
+
+/// Whether a write with these flags may be gathered.
+fn may_wait(flags: i32) -> bool {
+    flags & (libc::O_DSYNC | libc::O_DIRECT) == 0
 }

@@ -1,8 +1,9 @@
-//! What requests about one inode mean: its attributes, opening it, and how the kernel may cache its contents.
+//! What requests about one inode mean: its attributes, and opening it.
 
 use crate::handles::Handle;
-use crate::inodes::{Inode, Pages, Standing};
+use crate::inodes::{Inode, Standing};
 use crate::links;
+use crate::log::log;
 use crate::revalidate::has_moved;
 use crate::tree::{Content, Tree};
 use daos_dfs::errno::{Errno, Result};
@@ -20,7 +21,6 @@ use daos_dfs::ops::setattr;
 use daos_dfs::ops::setattr::Change;
 use daos_dfs::ops::xattr;
 use daos_dfs::uns::mount_system;
-use fuser::FopenFlags;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -71,6 +71,16 @@ pub fn change(inode: &Inode, change: Change) -> Result<Stat> {
     };
     inode.known().stat = stat.clone();
     Ok(stat)
+}
+
+/// Empties a file for an open with `O_TRUNC`.
+///
+/// # Errors
+/// As [`change`].
+pub fn truncate_at_open(inode: &Inode) -> Result<()> {
+    let stat = change(inode, Change { size: Some(0), ..Change::default() })?;
+    inode.known().pages.changed(&Stat { size: 0, ..stat });
+    Ok(())
 }
 
 /// Brings the mode up to date before a write. Without a lease on the directory it does so once in [`MODE_TIME`]: all writers of its
@@ -153,27 +163,6 @@ pub fn revalidate(tree: &Tree, thread: u32, inode: &Inode) -> Result<bool> {
     Ok(inode.stat() != before.stat)
 }
 
-/// How the kernel may cache the contents of a file that is being opened with `flags`, and whose attributes were just read.
-pub fn cache_flags(inode: &Inode, flags: i32) -> FopenFlags {
-    let caching = inode.volume.caching();
-    // An append goes where the file ends when it arrives, which the page cache can't know.
-    if !caching.any_data() || flags & libc::O_APPEND != 0 {
-        return FopenFlags::FOPEN_DIRECT_IO | FopenFlags::FOPEN_PARALLEL_DIRECT_WRITES;
-    }
-    if caching.data_while_open {
-        return FopenFlags::empty();
-    }
-    // The epoch is never later than the first page that is cached from now on: if it is still the object's newest at another opening,
-    // nothing has changed since.
-    let mut known = inode.known();
-    let newest = known.stat.object_epoch;
-    if known.cached.is_some_and(|(epoch, since)| epoch == newest && since.elapsed() < caching.data) {
-        return FopenFlags::FOPEN_KEEP_CACHE;
-    }
-    (known.cached, known.pages) = (Some((newest, Instant::now())), Pages::OfItsTime);
-    FopenFlags::empty()
-}
-
 /// The mode of a new entry of a directory: the umask counts unless that has a default ACL, which libdfs then applies.
 ///
 /// # Errors
@@ -214,9 +203,7 @@ pub fn create(
         let stat = found.stat();
         let is_own = owner.uid == 0 || (stat.uid == owner.uid && stat.mode & 0o600 == 0o600);
         let opened = match found.node.kind {
-            NodeKind::File(_) if is_own && flags & libc::O_TRUNC != 0 => {
-                change(&found, Change { size: Some(0), ..Change::default() }).map(drop)
-            }
+            NodeKind::File(_) if is_own && flags & libc::O_TRUNC != 0 => truncate_at_open(&found),
             NodeKind::File(_) if is_own => Ok(()),
             _ => Errno::err(libc::ESTALE),
         };
@@ -250,7 +237,12 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     if inode.volume.is_snapshot_directory() {
         return Errno::err(libc::ENODATA);
     } else if let Some(which) = Which::of_xattr(name) {
-        return match acl::get(&inode.volume.dfs, &inode.node, which) {
+        inode.known().has_told_acl = true;
+        let get = || acl::get(&inode.volume.dfs, &inode.node, which);
+        // A stat finds out whether it has been replaced since the lookup, and can still be read.
+        let found = get()
+            .or_else(|error| if error == Errno(libc::ENOENT) { stat(inode).and_then(|_| get()) } else { Err(error) });
+        return match found {
             Err(Errno(libc::ENOENT)) if is_removed_here(inode) => Errno::err(libc::ENODATA),
             acl => Ok(acl.map_err(stale)?.ok_or(Errno(libc::ENODATA))?.pack()),
         };
@@ -258,6 +250,8 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     let mut value = vec![0; limit.min(entry::XATTR_MAX)];
     let size = match xattr::get(&inode.volume.dfs, &inode.node, name, &mut value) {
         Err(Errno(libc::ENODATA)) if name == SELINUX => return Errno::err(libc::EOPNOTSUPP),
+        // The kernel asks before it truncates or writes, and those find out what has become of the file.
+        Err(Errno(libc::ENOENT)) if name == b"security.capability" => return Errno::err(libc::ENODATA),
         size => size.map_err(|error| no_xattr(inode, error))?,
     };
     value.truncate(size);
@@ -323,9 +317,7 @@ pub fn set_xattr(thread: u32, is_root: bool, inode: &Inode, name: &[u8], value: 
         return Errno::err(libc::EPERM);
     } else if is_link && !value.ends_with(b"\0") && inode.known().listed_by == Some(thread) {
         // `rsync -X` lists a new directory's attributes and sets them before it fills it. A root's value has no NUL, unlike a link's.
-        eprintln!(
-            "dfuse: user.daos is not copied: the copy would be a link to the original (daos container link makes one)"
-        );
+        log!("user.daos is not copied: the copy would be a link to the original (daos container link makes one)");
         return Errno::err(libc::EPERM);
     } else if is_link {
         links::check_new(&inode.volume, &inode.node, value)?;

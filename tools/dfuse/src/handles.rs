@@ -1,5 +1,6 @@
 //! Open files and directories, by the handle numbers that the kernel has.
 
+use crate::appends::Appends;
 use crate::inodes::Inode;
 use crate::lease::Role;
 use crate::snapshot_list::Shown;
@@ -27,6 +28,8 @@ pub struct Handle {
     pub is_reopened: bool,
     /// Failures of gathered writes that it has heard of, or that were before it.
     pub failures_told: AtomicU64,
+    /// Locked while a write that may be an append is looked at.
+    pub appends: Mutex<Appends>,
     role: Mutex<Role>,
 }
 
@@ -48,6 +51,7 @@ impl Handle {
             is_writable,
             is_reopened,
             failures_told,
+            appends: Mutex::default(),
             role: Mutex::new(Role::Watcher),
         }
     }

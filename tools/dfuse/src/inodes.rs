@@ -6,12 +6,14 @@
 
 use crate::caching::Caching;
 use crate::lease::Leases;
+use crate::page_writes::PageWrites;
+use crate::pages::Pages;
 use crate::pending::Pending;
 use crate::routes::Route;
+use crate::truncation::Truncations;
 use crate::volume::Volume;
 use daos_api::Generation;
 use daos_common::ObjectId;
-use daos_dfs::layout::entry::Time;
 use daos_dfs::layout::location::Location;
 use daos_dfs::mount::node::{Node, NodeKind};
 use daos_dfs::ops::attr::Stat;
@@ -42,6 +44,12 @@ pub struct Inode {
     pub leases: Leases,
     /// Its gathered writes.
     pub pending: Pending,
+    /// Held while its pages count as dropped, but aren't yet. Reads and writes never take it.
+    pub dropping: Mutex<()>,
+    /// What reads of its pages have to wait for.
+    pub page_writes: Arc<PageWrites>,
+    /// What short ones have to wait for.
+    pub truncations: Truncations,
     known: Mutex<Known>,
 }
 
@@ -50,10 +58,12 @@ pub struct Inode {
 pub struct Known {
     /// Attributes.
     pub stat: Stat,
-    /// Last change of the contents when the kernel began to cache them, and when that was looked at.
-    pub cached: Option<(u64, Instant)>,
-    /// Under leases, what the kernel's pages are known to be.
-    pub pages: Pages,
+    /// When an open last had the kernel drop a file's pages.
+    pub cached_since: Instant,
+    /// What those are known to be.
+    pub pages: Pages<Generation>,
+    /// The kernel has asked for its ACL, and may have that cached.
+    pub has_told_acl: bool,
     /// The name under which the kernel has it, and whether it was known to have others.
     pub told: (Location, bool),
     /// The route on which the kernel was last told of it. A directory's never changes.
@@ -95,27 +105,6 @@ pub enum Standing {
     Superseded,
     /// The directory is a link to a container that can't be opened. It can only be removed.
     BrokenLink,
-}
-
-/// What the kernel's pages of a file are known to be.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Pages {
-    /// As the file was at the mtime that the kernel has.
-    #[default]
-    OfItsTime,
-    /// Up to date as long as this generation lasts; the kernel has this mtime.
-    Current(Generation, Time),
-    /// Perhaps older than its mtime.
-    Suspect,
-}
-
-impl Pages {
-    /// Notes a change of this mount that has not gone through them.
-    pub fn forget_generation(&mut self) {
-        if let Pages::Current(..) = self {
-            *self = Pages::OfItsTime;
-        }
-    }
 }
 
 impl Inode {
@@ -324,9 +313,10 @@ impl Inodes {
 fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route, node: Node, stat: Stat) -> Arc<Inode> {
     let told = (node.location(), node.shared().is_some());
     let known = Known {
+        cached_since: Instant::now(),
+        pages: Pages::new(&stat),
+        has_told_acl: false,
         stat,
-        cached: None,
-        pages: Pages::default(),
         told,
         route,
         entered_at: None,
@@ -349,6 +339,9 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         volume: volume.clone(),
         leases: Leases::default(),
         pending: Pending::default(),
+        dropping: Mutex::default(),
+        page_writes: Arc::default(),
+        truncations: Truncations::default(),
         known: Mutex::new(known),
     })
 }

@@ -5,6 +5,7 @@
 //!
 //! Cost: one more round trip to look up a directory whose inode was changed since it was made.
 
+use crate::log::log;
 use crate::sync::locked;
 use crate::volume::{Access, Volume};
 use daos_common::ObjectId;
@@ -82,6 +83,12 @@ impl Links {
         volume
     }
 
+    /// Whether a container is the mounted one, or one of the mounted pool or system.
+    pub fn is_mounted(&self, volume: &Arc<Volume>) -> bool {
+        let is_it = |known: &Weak<Volume>| std::ptr::eq(known.as_ptr(), Arc::as_ptr(volume));
+        volume.salt == 0 || locked(&self.open).get(&Way::default()).is_some_and(|volumes| volumes.iter().any(is_it))
+    }
+
     /// The containers that are open by a way.
     pub fn reached_by(&self, way: Way) -> Vec<Arc<Volume>> {
         locked(&self.open).get(&way).into_iter().flatten().filter_map(Weak::upgrade).collect()
@@ -105,10 +112,7 @@ pub fn target_of(volume: &Volume, directory: &Node) -> Result<Option<Resolved>> 
     };
     if target.is_some() && !is_empty(volume, directory)? {
         let name = directory.location().name;
-        eprintln!(
-            "dfuse: the container link \"{}\" holds files: it is followed once they are moved out",
-            name.escape_ascii()
-        );
+        log!("the container link \"{}\" holds files: it is followed once they are moved out", name.escape_ascii());
         return Ok(None);
     }
     Ok(target)

@@ -12,12 +12,12 @@
 
 use crate::handles::Handle;
 use crate::inodes::Inode;
+use crate::log::log;
 use crate::signals;
 use crate::volume::Volume;
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::ops::locks::Lock;
 use daos_dfs::ops::locks::{Blocker, Lease, RENEW_EVERY};
-use fuser::ReplyEmpty;
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
@@ -31,6 +31,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// How long after a close its RELEASE is waited for. The kernel sends that behind the program's back, which may have asked for the
 /// lock again by then.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// Gets the outcome of a request for a lock. It must not wait.
+pub type Granted = Box<dyn FnOnce(Result<()>) + Send>;
 
 /// The locks of a mount.
 #[derive(Default)]
@@ -67,7 +70,7 @@ struct Wait {
     inode: Arc<Inode>,
     handle: u64,
     lock: Lock,
-    reply: ReplyEmpty,
+    reply: Granted,
     /// The thread that waits.
     thread: u32,
     /// Owner of the lock in the way, if it is held through this mount.
@@ -88,17 +91,12 @@ impl LockDesk {
         }
     }
 
-    /// Takes a lock and answers when it has it. EDEADLK if programs of this mount would wait for each other for ever.
-    pub fn lock(&self, inode: Arc<Inode>, handle: u64, lock: Lock, thread: u32, reply: ReplyEmpty) {
-        let blocker = match self.acquire(&inode, handle, lock) {
-            Ok(None) => return reply.ok(),
-            Ok(Some(blocker)) => blocker,
-            Err(error) => return reply.error(fuser::Errno::from_i32(error.0)),
-        };
+    /// Waits for a lock that `blocker` is in the way of. EDEADLK if programs of this mount would wait for each other for ever.
+    pub fn wait(&self, inode: Arc<Inode>, handle: u64, lock: Lock, blocker: Blocker, thread: u32, reply: Granted) {
         let mut queue = self.queue();
         let behind = behind(&blocker);
         if lock.first != FLOCK_BYTE && queue.would_wait_for_itself(lock.owner, behind) {
-            return reply.error(fuser::Errno::EDEADLK);
+            return reply(Errno::err(libc::EDEADLK));
         }
         let due = Instant::now() + PAUSE_MIN;
         queue.waits.push(Wait { inode, handle, lock, reply, thread, behind, pause: PAUSE_MIN, due });
@@ -128,8 +126,8 @@ impl LockDesk {
         let mut queue = self.queue();
         let holder = queue.holders.get_mut(&inode.number).into_iter().flatten().find(|it| it.owner == owner);
         if holder.is_some_and(|holder| !std::mem::replace(&mut holder.is_reported, true)) {
-            eprintln!(
-                "dfuse: the lease of a lock on \"{}\" ran out: its holder gets EIO until it unlocks or reopens the file",
+            log!(
+                "the lease of a lock on \"{}\" ran out: its holder gets EIO until it unlocks or reopens the file",
                 inode.node.location().name.escape_ascii()
             );
         }
@@ -272,7 +270,11 @@ impl LockDesk {
         answer
     }
 
-    fn acquire(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<Option<Blocker>> {
+    /// Takes a lock through a handle; else what is in its way.
+    ///
+    /// # Errors
+    /// As [`LockDesk::try_lock`].
+    pub fn acquire(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<Option<Blocker>> {
         if !inode.volume.dfs.writable {
             return Errno::err(libc::ENOLCK);
         }
@@ -315,27 +317,27 @@ impl LockDesk {
 /// Keeps the lease of a container's locks.
 fn renew(volume: &Volume) {
     match volume.locks.renew(&volume.dfs) {
-        Ok(Lease::Lapsed) => eprintln!("dfuse: out of touch for too long: other clients may have got locks held here"),
+        Ok(Lease::Lapsed) => log!("out of touch for too long: other clients may have got locks held here"),
         Ok(Lease::Kept) => {}
-        Err(Errno(errno)) => eprintln!("dfuse: keeping locks: {}", std::io::Error::from_raw_os_error(errno)),
+        Err(Errno(errno)) => log!("keeping locks: {}", std::io::Error::from_raw_os_error(errno)),
     }
 }
 
 /// Asks for a lock again; the wait, if it goes on.
 fn ask_again(desk: &LockDesk, mut wait: Wait) -> Option<Wait> {
     if signals::is_interrupted(wait.thread) {
-        wait.reply.error(fuser::Errno::EINTR);
+        (wait.reply)(Errno::err(libc::EINTR));
         return None;
     }
     match desk.ask(&wait.inode, wait.handle, wait.lock) {
-        Ok(None) => wait.reply.ok(),
+        Ok(None) => (wait.reply)(Ok(())),
         Ok(Some(blocker)) => {
             wait.behind = behind(&blocker);
             wait.pause = (wait.pause * 2).min(PAUSE_MAX);
             wait.due = Instant::now() + wait.pause;
             return Some(wait);
         }
-        Err(error) => wait.reply.error(fuser::Errno::from_i32(error.0)),
+        Err(error) => (wait.reply)(Err(error)),
     }
     None
 }

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod answers;
+mod appends;
 mod background;
 mod borrowed;
 mod caching;
@@ -22,9 +23,13 @@ mod kernel;
 mod lease;
 mod links;
 mod lock_flags;
+mod locking;
 mod locks;
+mod log;
 mod mount_helper;
 mod options;
+mod page_writes;
+mod pages;
 mod pending;
 mod queues;
 mod readdir;
@@ -34,14 +39,18 @@ mod revalidate;
 mod rights;
 mod routes;
 mod service;
+mod shutdown;
 mod signals;
 mod snapshot_list;
 mod snapshots;
 mod sync;
+mod system_call;
 mod threads;
 mod tree;
+mod truncation;
 mod views;
 mod volume;
+mod watchdog;
 mod write_back;
 
 use answers::{Answers, Manner};
@@ -50,7 +59,7 @@ use daos_common::{Der, Error, Result};
 use daos_dfs::errno::Errno;
 use daos_dfs::mount::dfs::Moment;
 use daos_dfs::uns;
-use fuser::{Config, MountOption, Session, SessionACL, SessionUnmounter};
+use fuser::{Config, MountOption, Session, SessionACL};
 use locks::LockDesk;
 use mount_helper::Call;
 use nix::sys::signal::{SigSet, Signal};
@@ -62,7 +71,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use threads::Threads;
 use tree::Tree;
 use volume::{Access, Volume};
@@ -70,11 +79,16 @@ use write_back::WriteBack;
 
 /// Version of the library's interface that this is built for.
 const API_VERSION: &str = "2.8.0";
-/// How long programs may go on using a mount that was ended by a signal.
-const GRACE: Duration = Duration::from_secs(5);
+/// Between two attempts to reach the system.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
+    if let [name, parent] = &arguments[..]
+        && name == watchdog::NAME
+    {
+        return watchdog::watch(parent).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     if !arguments.first().is_some_and(mount_helper::is_called) || arguments[1..] == ["--version"] {
         return run(&arguments);
     }
@@ -121,18 +135,45 @@ fn serve(options: &Options) -> Result<()> {
     check_device(Path::new("/dev/fuse"))?;
     let wanted = options.wanted()?;
     daos_api::set_errors_reported(true);
-    daos_api::init()?;
+    let deadline = Instant::now() + options.mount_timeout()?;
+    until_reachable(deadline, daos_api::init)?;
     // Once attached, so that a path on another mount is checked against the system that is then used.
     let wanted = match wanted {
         Wanted::System => wanted_at(options, &mountpoint),
         named => Ok(named),
     };
-    let opened = wanted.and_then(|wanted| open(options, &wanted));
+    let opened = wanted.and_then(|wanted| until_reachable(deadline, || open(options, &wanted)));
     // From here on programs get only errno values, and the log has the reasons.
     daos_api::set_errors_reported(false);
     let served = opened.and_then(|opened| serve_tree(options, opened, &mountpoint, signals));
     daos_api::fini()?;
     served
+}
+
+/// Repeats a step while the agent, the servers or the pool may be yet to start.
+fn until_reachable<T>(deadline: Instant, step: impl Fn() -> Result<T>) -> Result<T> {
+    const PASSING: [Der; 8] = [
+        Der::AGENT_COMM,
+        Der::UNREACH,
+        Der::TIMEDOUT,
+        Der::UNINIT,
+        Der::AGAIN,
+        Der::OOG,
+        Der::NOTLEADER,
+        Der::NOTREPLICA,
+    ];
+    loop {
+        match step() {
+            Err(error) if PASSING.contains(&error.code()) && Instant::now() < deadline => {
+                // Signals are blocked, and nobody waits for them yet.
+                if signals::is_ending() {
+                    return Err(error);
+                }
+                std::thread::sleep(RETRY_PAUSE);
+            }
+            outcome => return outcome,
+        }
+    }
 }
 
 /// The container that `--path` or else the mount point stands for; the whole system for a plain mount point.
@@ -203,34 +244,39 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     let (desk, kernel) = (Arc::new(LockDesk::default()), tree.kernel.clone());
     let (threads, write_back) = (Threads::new(threads), WriteBack::start(options.write_back(), kernel.clone())?);
     let answers = Arc::new(Answers::new(tree, desk.clone(), write_back, threads.clone(), manner));
-    let service = Service { answers, threads: threads.clone() };
+    let weak_answers = Arc::downgrade(&answers);
+    let service = Service { answers };
     let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
         .map_err(|error| explain(&error, options, mountpoint))?;
     kernel.connect(session.notifier());
+    // Without a request to the mount, which isn't served yet.
+    let device = rustix::fs::statx(CWD, mountpoint, AtFlags::STATX_DONT_SYNC, StatxFlags::empty());
+    let connection = device.map(|stat| stat.stx_dev_minor).ok();
     // Only root may; the default of 128 KiB is just slower.
-    let _ = raise_readahead(mountpoint);
+    let _ = connection.map(raise_readahead);
+    // Without one, `umount -f` has to do its work.
+    let _watchdog = connection.map(watchdog::Watchdog::start);
     let unmounter = session.unmount_callable();
     let place = mountpoint.to_owned();
     std::thread::Builder::new()
         .name("dfuse-signals".into())
-        .spawn(move || end_by_signal(signals, unmounter, &place))?;
+        .spawn(move || shutdown::end_by_signal(signals, &weak_answers, unmounter, &place))?;
     let keeper = locks::start(desk.clone())?;
     if options.detached {
         background::ready()?;
     }
     // The containers are closed when the session drops the service.
     let ran = session.run();
-    threads.close();
+    // First, since it hands work to the spare threads.
     desk.close();
     let _ = keeper.join();
+    threads.close();
     Ok(ran?)
 }
 
 /// Lets the kernel read ahead by whole transfers. FUSE itself can only lower the limit.
-fn raise_readahead(mountpoint: &Path) -> std::io::Result<()> {
-    // Without a request to the mount, which isn't served yet.
-    let stat = rustix::fs::statx(CWD, mountpoint, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())?;
-    let setting = format!("/sys/class/bdi/{}:{}/read_ahead_kb", stat.stx_dev_major, stat.stx_dev_minor);
+fn raise_readahead(connection: u32) -> std::io::Result<()> {
+    let setting = format!("/sys/class/bdi/0:{connection}/read_ahead_kb");
     std::fs::write(setting, (2 * convert::TRANSFER_MAX / 1024).to_string())
 }
 
@@ -249,29 +295,6 @@ fn config(options: &Options, is_writable: bool) -> Result<Config> {
     config.n_threads = Some(options.threads()?);
     config.clone_fd = true;
     Ok(config)
-}
-
-/// Ends the mount when a signal says so: written pages first, then the mount, then, if programs go on using it, the process.
-fn end_by_signal(signals: SigSet, mut unmounter: SessionUnmounter, mountpoint: &Path) {
-    if signals.wait().is_err() {
-        return;
-    }
-    sync_mount(mountpoint);
-    if let Err(error) = unmounter.unmount() {
-        eprintln!("dfuse: unmounting {}: {error}", mountpoint.display());
-    }
-    std::thread::sleep(GRACE);
-    std::process::exit(0);
-}
-
-/// Has the kernel write back the mount's pages. Another process waits for that: a thread of this one would keep the device open after a
-/// SIGKILL, and wait for an answer for ever. Failed writes are reported where they fail.
-fn sync_mount(mountpoint: &Path) {
-    match std::process::Command::new("sync").arg("-f").arg(mountpoint).env("PATH", "/usr/bin:/bin").spawn() {
-        Ok(mut sync) => drop(sync.wait()),
-        // The pages matter more.
-        Err(_) => drop(std::fs::File::open(mountpoint).map(nix::unistd::syncfs)),
-    }
 }
 
 fn check_mountpoint(path: &Path) -> Result<PathBuf> {

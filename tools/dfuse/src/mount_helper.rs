@@ -73,6 +73,8 @@ pub fn translate(arguments: &[OsString]) -> Result<Call> {
             _ => return Err(wrong(&format!("{} is not supported", flag.display()))),
         }
     }
+    // Last, since the first value counts. At boot the servers may come later, and systemd gives a mount 90 seconds.
+    translated.extend(["-o".into(), "mount_timeout=60".into()]);
     let lists = || translated.windows(2).filter(|pair| pair[0] == "-o").map(|pair| pair[1].to_string_lossy());
     let has = |option: &str| lists().any(|list| list.split(',').any(|item| item == option));
     if is_fake {
@@ -114,6 +116,9 @@ mod tests {
             );
         }
         assert_eq!(options("tank /mnt").unwrap().unwrap().wanted().unwrap(), Wanted::Pool("tank".into()));
+        let timeout = |line| options(line).unwrap().unwrap().mount_timeout().ok().map(|it| it.as_secs());
+        let lines = ["tank /mnt", "tank /mnt -o mount_timeout=0", "tank /mnt -o mount_timeout=1m"];
+        assert_eq!(lines.map(timeout), [Some(60), Some(0), None]);
         assert!(options("tank /mnt -f").unwrap().is_none());
         for wrong in ["tank", "a/b/c /mnt", "/ /mnt", "tank /mnt -N 1", "tank /mnt -o"] {
             assert!(options(wrong).is_err(), "{wrong}");

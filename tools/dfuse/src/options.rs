@@ -4,6 +4,7 @@ use clap::{ArgAction, Parser};
 use daos_cli::help::Help;
 use daos_common::{Der, Result};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Threads that serve requests at most, unless told otherwise.
 const THREADS_MAX: usize = 16;
@@ -67,7 +68,7 @@ pub struct Options {
     /// Keep locks (flock, fcntl) on this machine: faster, but other mounts don't see them
     #[arg(long)]
     pub enable_local_flock: bool,
-    /// Options as mount(8) gives them: pool=, container=, sys_name=, fsname=, ro, noexec, multi_user, wb_cache, disable_caching; dfuse warns of others that would have an effect elsewhere
+    /// Options as mount(8) gives them: pool=, container=, sys_name=, fsname=, ro, noexec, multi_user, wb_cache, disable_caching, mount_timeout= (seconds to wait for the agent and the servers); dfuse warns of others that would have an effect elsewhere
     #[arg(short = 'o', long = "options", value_name = "LIST")]
     mount_options: Vec<String>,
     /// Let all users in; what they make belongs to them
@@ -201,6 +202,16 @@ impl Options {
         }
     }
 
+    /// How long it tries again to reach the system before it mounts.
+    ///
+    /// # Errors
+    /// INVAL: no number.
+    pub fn mount_timeout(&self) -> Result<Duration> {
+        let Some(text) = self.mount_value("mount_timeout") else { return Ok(Duration::ZERO) };
+        let wrong = |_| Der::INVAL.err(format!("mount_timeout={text:?}: not a number; give whole seconds"));
+        Ok(Duration::from_secs(text.parse::<u32>().map_err(wrong)?.into()))
+    }
+
     /// Number of event queues beside so many threads.
     pub fn queues(&self, threads: usize) -> usize {
         self.eq_count.unwrap_or(threads / THREADS_MIN).clamp(1, threads)
@@ -212,8 +223,18 @@ impl Options {
 
     /// The items of `-o` that ask for something that this mount doesn't do.
     pub fn unknown_mount_options(&self) -> impl Iterator<Item = &str> {
-        const KNOWN: [&str; 9] =
-            ["pool", "container", "sys_name", "fsname", "ro", "noexec", "multi_user", "wb_cache", "disable_caching"];
+        const KNOWN: [&str; 10] = [
+            "pool",
+            "container",
+            "sys_name",
+            "fsname",
+            "ro",
+            "noexec",
+            "multi_user",
+            "wb_cache",
+            "disable_caching",
+            "mount_timeout",
+        ];
         // What always holds here, and what is meant for mount(8) itself.
         const GIVEN: [&str; 12] =
             ["", "rw", "exec", "nosuid", "nodev", "noatime", "defaults", "auto", "noauto", "nofail", "user", "_netdev"];

@@ -1,5 +1,6 @@
 //! The leases that the engines grant a mount (`daos_wire::lease`): one queue answers the recalls of all its containers.
 
+use crate::log::log;
 use crate::queues::{self, LazyQueue};
 use crate::sync::locked;
 use daos_api::ContRef;
@@ -31,7 +32,7 @@ impl Recalls {
         let own = queue.clone();
         queues::start(async move {
             if let Err(error) = own.serve_recalls(cont).await {
-                eprintln!("dfuse: recalls are not answered, so other clients wait for leases to expire: {error}");
+                log!("recalls are not answered, so other clients wait for leases to expire: {error}");
             }
             drop(serving);
         });

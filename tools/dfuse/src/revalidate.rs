@@ -6,9 +6,11 @@
 
 use crate::inodes::Inode;
 use crate::sync::locked;
+use crate::system_call::line_of;
 use daos_dfs::errno::{Errno, Result};
+use daos_dfs::mount::open_files::Hold;
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// How long after its last request a call that was sent back is taken to go on, unless its end is seen.
@@ -28,8 +30,10 @@ struct Retry {
     since: Instant,
     /// The inode that it has come to.
     number: u64,
-    /// By [`system_call`].
+    /// By [`line_of`].
     call: Option<String>,
+    /// Keeps the file that it has come to from this mount's removals: the kernel won't look a third time.
+    hold: Option<Arc<Hold>>,
 }
 
 impl Retries {
@@ -64,14 +68,36 @@ impl Retries {
         }
     }
 
-    /// Notes what a thread has looked up: a call that was sent back comes there by fresh names.
-    pub fn found(&self, thread: u32, inode: &Inode) {
-        locked(&self.0).entry(thread).and_modify(|retry| (retry.since, retry.number) = (Instant::now(), inode.number));
+    /// Notes what a thread has looked up: a call that was sent back comes there by fresh names. Whether it now holds that file.
+    pub fn found(&self, thread: u32, inode: &Inode) -> bool {
+        let is_sent_back = locked(&self.0).contains_key(&thread);
+        let is_needed = is_sent_back && !inode.is_directory() && self.of(thread).is_some();
+        // Holds are taken and dropped outside the lock, since both may wait for the engines.
+        let mut hold = is_needed.then(|| Arc::new(inode.volume.dfs.hold(inode.node.oid)));
+        if let Some(retry) = locked(&self.0).get_mut(&thread) {
+            retry.since = Instant::now();
+            retry.number = inode.number;
+            std::mem::swap(&mut retry.hold, &mut hold);
+        }
+        is_needed
+    }
+
+    /// Passes on the outcome of a request. With ESTALE, that sends the thread back too.
+    ///
+    /// # Errors
+    /// Those of the outcome.
+    pub fn note<T>(&self, thread: u32, outcome: Result<T>) -> Result<T> {
+        if matches!(outcome, Err(Errno(libc::ESTALE))) {
+            self.begin(thread, 0)?;
+        }
+        outcome
     }
 
     /// Notes that a thread's call has come to its last request.
     pub fn finished(&self, thread: u32) {
-        locked(&self.0).remove(&thread);
+        let is_over = |other: &u32, retry: &mut Retry| *other == thread || retry.since.elapsed() >= FOUND_TIME;
+        let over: Vec<_> = locked(&self.0).extract_if(is_over).collect();
+        drop(over);
     }
 
     /// Sends a thread back in any case; `number` is the inode that it has come to, or 0.
@@ -79,16 +105,16 @@ impl Retries {
     /// # Errors
     /// ESTALE, always.
     pub fn begin(&self, thread: u32, number: u64) -> Result<()> {
-        let (call, mut retrying) = (system_call(thread), locked(&self.0));
-        retrying.retain(|_, retry| retry.since.elapsed() < FOUND_TIME);
-        retrying.insert(thread, Retry { since: Instant::now(), number, call });
+        self.finished(thread);
+        let retry = Retry { since: Instant::now(), number, call: line_of(thread), hold: None };
+        locked(&self.0).insert(thread, retry);
         Errno::err(libc::ESTALE)
     }
 
     /// A thread's retry, unless it is seen to be in another call by now.
     fn of(&self, thread: u32) -> Option<Retry> {
         let retry = locked(&self.0).get(&thread).cloned()?;
-        if retry.call.as_ref().is_some_and(|call| system_call(thread).is_some_and(|now| now != *call)) {
+        if retry.call.as_ref().is_some_and(|call| line_of(thread).is_some_and(|now| now != *call)) {
             self.finished(thread);
             return None;
         }
@@ -106,7 +132,7 @@ pub fn has_moved(inode: &Inode) -> bool {
 }
 
 /// Whether a thread's system call is one that the kernel repeats after ESTALE from the lookup of its last name; those that make a name
-/// are not. `None`: as [`system_call`].
+/// are not. `None`: as [`line_of`].
 pub fn retries_lookups(thread: u32) -> Option<bool> {
     const MAKERS: &[i64] = &[
         libc::SYS_mkdirat,
@@ -123,12 +149,5 @@ pub fn retries_lookups(thread: u32) -> Option<bool> {
         #[cfg(target_arch = "x86_64")]
         libc::SYS_link,
     ];
-    Some(!MAKERS.contains(&system_call(thread)?.split(' ').next()?.parse().ok()?))
-}
-
-/// Number, arguments and place of the system call that a thread waits in. `None`: the thread can't be seen, or may not be traced.
-fn system_call(thread: u32) -> Option<String> {
-    let read = |_| std::fs::read_to_string(format!("/proc/{thread}/syscall")).ok();
-    // It may not have gone to sleep yet.
-    (0..100).map_while(read).inspect(|_| std::thread::yield_now()).find(|call| !call.starts_with("running"))
+    Some(!MAKERS.contains(&line_of(thread)?.split(' ').next()?.parse().ok()?))
 }

@@ -4,20 +4,24 @@
 
 use crate::answers::{Answers, CATALOG_TIME, Caller, GENERATION, ids};
 use crate::catalog::Item;
-use crate::coherence::Occasion;
+use crate::coherence;
 use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
-use crate::data::Io;
+use crate::data::{Data, Io};
 use crate::files::{self, without_privileges};
 use crate::handles::Handle;
-use crate::inodes::{Inode, LOCKED_ATTRIBUTE_TIME};
+use crate::inodes::Inode;
 use crate::ioctl::Question;
 use crate::kernel::in_thread;
 use crate::lock_flags::is_flock;
+use crate::locking::{self, Wish};
 use crate::locks::FLOCK_BYTE;
+use crate::pages::{self, Occasion};
 use crate::readdir::{self, Name};
 use crate::reply::answered;
 use crate::revalidate::has_moved;
+use crate::rights::Use;
 use crate::snapshots;
+use crate::sync::locked;
 use crate::threads::Threads;
 use crate::tree::Content;
 use crate::views;
@@ -52,18 +56,27 @@ const NO_HANDLE: FileHandle = FileHandle(0);
 /// The file system as `fuser` calls it.
 pub struct Service {
     pub answers: Arc<Answers>,
-    pub threads: Arc<Threads>,
 }
 
 impl Service {
     /// Answers a request that may have to wait for the engines.
     fn serve(&self, request: &Request, answer: impl FnOnce(&Arc<Answers>, Caller) + Send + 'static) {
+        self.serve_by(&self.answers.threads, request, answer);
+    }
+
+    /// The same, with these spare threads.
+    fn serve_by(
+        &self,
+        spare: &Arc<Threads>,
+        request: &Request,
+        answer: impl FnOnce(&Arc<Answers>, Caller) + Send + 'static,
+    ) {
         let caller = Caller::from(request);
-        match self.threads.block() {
+        match self.answers.threads.block() {
             Some(_blocked) => answer(&self.answers, caller),
             None => {
                 let answers = self.answers.clone();
-                self.threads.hand_over(move || answer(&answers, caller));
+                spare.hand_over(move || answer(&answers, caller));
             }
         }
     }
@@ -103,6 +116,7 @@ impl Filesystem for Service {
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let name = name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, parent, Use::Read));
             if let Some((catalog, _)) = own.in_catalog(parent) {
                 return own.lookup_in_catalog(catalog, parent, &name, reply);
             }
@@ -140,21 +154,24 @@ impl Filesystem for Service {
                 return reply.attr(&CATALOG_TIME, &convert::attributes(number.0, &catalog.stat(&item)));
             }
             let inode = answered!(reply, own.tree.inode(number.0));
+            // The root stands for the link, which is listed with its directory.
+            if !inode.is_container_root() {
+                answered!(reply, own.admit(caller, number, Use::Read));
+            }
+            let asked = inode.known().pages.mark();
             if inode.known().created_by.take() == Some(caller.thread) {
-                return own.reply_attributes(&inode, Occasion::Look, Duration::ZERO, reply);
+                return own.reply_attributes(&inode, inode.stat(), asked, Occasion::Look, Duration::ZERO, reply);
             }
             // A handle comes along before reads and writes of cached pages, and not for fstat(2).
             answered!(reply, handle.map(|handle| own.handle_for_io(caller, handle)).transpose());
             // Before the attributes are read: a writer that closes in between may have changed them.
             let timeout = inode.attribute_timeout();
             own.write_back.flush(&inode);
-            answered!(reply, files::stat(&inode));
-            own.reply_attributes(
-                &inode,
-                if handle.is_some() { Occasion::Read } else { Occasion::Look },
-                timeout,
-                reply,
-            );
+            let stat = files::stat(&inode);
+            let is_by_name = handle.is_none() && !inode.is_directory();
+            let stat = answered!(reply, if is_by_name { own.tree.retries.note(caller.thread, stat) } else { stat });
+            let occasion = if handle.is_some() { Occasion::Read } else { Occasion::Look };
+            own.reply_attributes(&inode, stat, asked, occasion, timeout, reply);
         });
     }
 
@@ -177,7 +194,9 @@ impl Filesystem for Service {
         drop_privileges: bool,
         reply: ReplyAttr,
     ) {
-        self.serve(request, move |own, caller| {
+        let spare = if size.is_some() { self.answers.threads.for_pages() } else { &self.answers.threads };
+        self.serve_by(spare, request, move |own, caller| {
+            answered!(reply, own.admit(caller, number, Use::Write));
             let inode = answered!(reply, own.tree.inode_to_change(number.0));
             answered!(reply, size.and(handle).map(|handle| own.handle_for_io(caller, handle)).transpose());
             if size.is_some() && handle.is_none() {
@@ -199,19 +218,25 @@ impl Filesystem for Service {
                 TimeOrNow::SpecificTime(time) => stored_time(time),
                 TimeOrNow::Now => Time::now(),
             });
-            answered!(reply, files::change(&inode, Change { mode, mtime, size, uid, gid, touch: size.is_none() }));
-            own.reply_attributes(&inode, Occasion::Change, Duration::MAX, reply);
+            let _truncation = size.map(|_| inode.truncations.begin(caller.thread));
+            let asked = inode.known().pages.mark();
+            let stat =
+                answered!(reply, files::change(&inode, Change { mode, mtime, size, uid, gid, touch: size.is_none() }));
+            own.reply_attributes(&inode, stat, asked, Occasion::Change, Duration::MAX, reply);
         });
     }
 
-    fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
+    fn readlink(&self, request: &Request, number: INodeNo, reply: ReplyData) {
         if let Some((_, Item::Label(_, _, uuid))) = self.answers.in_catalog(number) {
             return reply.data(uuid.to_string().as_bytes());
         }
-        match &answered!(reply, self.answers.tree.inode(number.0)).node.kind {
-            NodeKind::Symlink(target) => reply.data(target),
-            _ => reply.error(Errno::EINVAL),
-        }
+        self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, number, Use::Read));
+            match &answered!(reply, own.tree.inode(number.0)).node.kind {
+                NodeKind::Symlink(target) => reply.data(target),
+                _ => reply.error(Errno::EINVAL),
+            }
+        });
     }
 
     fn mknod(
@@ -285,6 +310,7 @@ impl Filesystem for Service {
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory(parent.0));
             answered!(reply, own.tree.checking_directory(caller.thread, &parent, || Ok(())));
             own.tree.retries.finished(caller.thread);
@@ -296,6 +322,7 @@ impl Filesystem for Service {
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory(parent.0));
             if parent.volume.is_snapshot_directory() {
                 let Some((uid, gid)) = caller.uid.zip(caller.gid) else { return reply.error(Errno::EPERM) };
@@ -323,6 +350,7 @@ impl Filesystem for Service {
         let name = name.as_bytes().to_vec();
         let new_name = new_name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory(parent.0));
             let new_parent = answered!(reply, own.tree.directory(new_parent.0));
             let check_new_parent = || match parent.number == new_parent.number {
@@ -342,6 +370,7 @@ impl Filesystem for Service {
     fn link(&self, request: &Request, number: INodeNo, new_parent: INodeNo, new_name: &OsStr, reply: ReplyEntry) {
         let new_name = new_name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, new_parent, Use::Write));
             let inode = answered!(reply, own.tree.inode(number.0));
             let new_parent = answered!(reply, own.tree.directory_to_fill(caller.thread, new_parent.0));
             own.reply_entry(own.tree.link(&inode, &new_parent, &new_name), reply);
@@ -350,6 +379,12 @@ impl Filesystem for Service {
 
     fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, drop_privileges: bool, reply: ReplyOpen) {
         self.serve(request, move |own, caller| {
+            if flags.0 & libc::O_ACCMODE != libc::O_WRONLY {
+                answered!(reply, own.admit(caller, number, Use::Read));
+            }
+            if flags.0 & (libc::O_ACCMODE | libc::O_TRUNC) != libc::O_RDONLY {
+                answered!(reply, own.admit(caller, number, Use::Write));
+            }
             let handle = Handle::new(answered!(reply, own.tree.inode(number.0)), flags.0);
             let inode = handle.inode.clone();
             if handle.is_writable || flags.0 & libc::O_TRUNC != 0 {
@@ -359,14 +394,15 @@ impl Filesystem for Service {
                 own.tree.kernel.drop_attributes(&inode);
             }
             own.tree.retries.finished(caller.thread);
-            if flags.0 & libc::O_TRUNC != 0 {
+            let truncation = (flags.0 & libc::O_TRUNC != 0).then(|| inode.truncations.begin(caller.thread));
+            if truncation.is_some() {
                 own.write_back.flush(&inode);
                 if drop_privileges && answered!(reply, files::drop_privileges(caller.thread, &inode)) {
                     own.tree.kernel.drop_attributes(&inode);
                 }
-                answered!(reply, files::change(&inode, Change { size: Some(0), ..Change::default() }));
+                answered!(reply, own.tree.retries.note(caller.thread, files::truncate_at_open(&inode)));
             }
-            reply.opened(FileHandle(own.handles.insert(handle)), files::cache_flags(&inode, flags.0));
+            reply.opened(FileHandle(own.handles.insert(handle)), coherence::open_flags(&inode, flags.0));
         });
     }
 
@@ -384,6 +420,7 @@ impl Filesystem for Service {
     ) {
         let name = name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory_to_fill(caller.thread, parent.0));
             let mode = answered!(reply, files::without_umask(&parent, mode, umask));
             let inode =
@@ -403,7 +440,8 @@ impl Filesystem for Service {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        self.serve(request, move |own, _| {
+        self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, parent, Use::Write));
             let parent = answered!(reply, own.tree.directory(parent.0));
             let mode = answered!(reply, files::without_umask(&parent, mode, umask));
             let inode = answered!(reply, own.tree.make_unnamed(&parent, mode, ids(owner)));
@@ -421,11 +459,22 @@ impl Filesystem for Service {
         offset: u64,
         size: u32,
         _: OpenFlags,
-        _: Option<LockOwner>,
+        owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
         let handle = answered!(reply, self.answers.handle_for_io(request.into(), opened));
-        self.answers.data.read(Io { handle, number: opened.0, thread: request.pid(), offset }, size as usize, reply);
+        let io = Io { handle, number: opened.0, thread: request.pid(), offset, path: path_by(owner), _in_flight: None };
+        let bytes = offset..offset + u64::from(size);
+        if io.path == pages::Path::Buffered && io.handle.inode.page_writes.touch(&bytes) {
+            // Not in a spare thread: the write may be yet to get one.
+            let answers = self.answers.clone();
+            return in_thread(move || {
+                io.handle.inode.page_writes.wait_for(&bytes);
+                let spare = answers.threads.for_pages().clone();
+                spare.hand_over(move || answers.data.read(io, size as usize, reply));
+            });
+        }
+        self.answers.data.read(io, size as usize, reply);
     }
 
     fn write(
@@ -437,13 +486,21 @@ impl Filesystem for Service {
         data: &[u8],
         how: WriteFlags,
         flags: OpenFlags,
-        _: Option<LockOwner>,
+        owner: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
         let handle = answered!(reply, self.answers.handle_for_io(request.into(), opened));
-        let io = Io { handle, number: opened.0, thread: request.pid(), offset };
+        let path = path_by(owner);
+        let bytes = offset..offset + data.len() as u64;
+        let in_flight = (path == pages::Path::Buffered).then(|| handle.inode.page_writes.begin(bytes));
         // A page of a mapping is written back at its place, and its writer may be waiting in msync.
-        let flags = if how.contains(WriteFlags::FUSE_WRITE_CACHE) { libc::O_DSYNC } else { flags.0 };
+        let is_of_mapping = how.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let flags = if is_of_mapping { libc::O_DSYNC } else { flags.0 };
+        if !is_of_mapping {
+            handle.inode.truncations.note_write();
+        }
+        let may_append = !is_of_mapping && locked(&handle.appends).may_include(flags);
+        let io = Io { handle, number: opened.0, thread: request.pid(), offset, path, _in_flight: in_flight };
         let write = move |own: &Answers, data: &[u8]| {
             if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
                 answered!(reply, files::refresh_mode(&io.handle.inode));
@@ -451,14 +508,18 @@ impl Filesystem for Service {
                     own.tree.kernel.drop_attributes(&io.handle.inode);
                 }
             }
-            own.data.write(io, data, flags, reply);
+            let answer = if may_append { Data::write_or_append } else { Data::write };
+            answer(&own.data, io, data, flags, reply);
         };
         // Appends and gathered writes can't wait in an event queue.
-        let blocked =
-            (flags & libc::O_APPEND != 0 || self.answers.write_back.is_enabled()).then(|| self.threads.block());
+        let blocked = (may_append || self.answers.write_back.is_enabled()).then(|| self.answers.threads.block());
         if let Some(None) = blocked {
             let (answers, data) = (self.answers.clone(), data.to_vec());
-            return self.threads.hand_over(move || write(&answers, &data));
+            let work = move || write(&answers, &data);
+            return match path {
+                pages::Path::Buffered => self.answers.threads.for_pages().hand_over(work),
+                pages::Path::Direct => self.answers.threads.hand_over(work),
+            };
         }
         write(&self.answers, data);
     }
@@ -511,6 +572,7 @@ impl Filesystem for Service {
 
     fn opendir(&self, request: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, number, Use::Read));
             if own.in_catalog(number).is_some() {
                 return reply.opened(NO_HANDLE, FopenFlags::empty());
             }
@@ -623,6 +685,7 @@ impl Filesystem for Service {
         let name = name.as_bytes().to_vec();
         let value = value.to_vec();
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, number, Use::Write));
             let inode = answered!(reply, own.tree.inode_to_change(number.0));
             answered!(reply, files::set_xattr(caller.thread, caller.uid == Some(0), &inode, &name, &value, how));
             reply.ok();
@@ -631,7 +694,8 @@ impl Filesystem for Service {
 
     fn getxattr(&self, request: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
         let name = name.as_bytes().to_vec();
-        self.serve(request, move |own, _| {
+        self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, number, Use::Read));
             if own.in_catalog(number).is_some() {
                 return reply.error(Errno::NO_XATTR);
             }
@@ -645,6 +709,7 @@ impl Filesystem for Service {
 
     fn listxattr(&self, request: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
         self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, number, Use::Read));
             let names = match own.in_catalog(number) {
                 Some(_) => Vec::new(),
                 None => answered!(
@@ -658,7 +723,8 @@ impl Filesystem for Service {
 
     fn removexattr(&self, request: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.as_bytes().to_vec();
-        self.serve(request, move |own, _| {
+        self.serve(request, move |own, caller| {
+            answered!(reply, own.admit(caller, number, Use::Write));
             let inode = answered!(reply, own.tree.inode_to_change(number.0));
             answered!(reply, files::remove_xattr(&inode, &name));
             reply.ok();
@@ -714,31 +780,12 @@ impl Filesystem for Service {
                 // Nothing can be stored for it. Where nobody gets an exclusive lock, shared ones need no record.
                 return if kind == libc::F_WRLCK { reply.error(Errno::EROFS) } else { reply.ok() };
             }
-            let wanted = lock(owner, range, kind, pid);
-            // Who gets a lock next has to find what was written under it, even if this mount stops.
-            own.write_back.flush(&inode);
-            if own.write_back.serve(&inode.volume) {
-                inode.volume.locks.allow_delegation();
-            }
-            if inode.attribute_timeout() > LOCKED_ATTRIBUTE_TIME {
-                own.tree.kernel.drop_attributes(&inode);
-            }
-            if kind == libc::F_UNLCK && inode.may_have_lost_locks() {
-                let own = own.clone();
-                return in_thread(move || {
-                    // What was stored in pages under a lost lock is refused now, rather than written later.
-                    own.tree.kernel.drop_pages(&inode);
-                    answered!(reply, own.desk.unlock(&inode, owner.0, wanted.first, wanted.last));
-                    reply.ok();
-                });
-            } else if kind == libc::F_UNLCK {
-                answered!(reply, own.desk.unlock(&inode, owner.0, wanted.first, wanted.last));
-            } else if wait {
-                return own.desk.lock(inode, handle.0, wanted, caller.thread, reply);
-            } else {
-                answered!(reply, own.desk.try_lock(&inode, handle.0, wanted));
-            }
-            reply.ok();
+            let wish = match kind {
+                libc::F_UNLCK => Wish::Unlock,
+                _ if wait => Wish::Wait,
+                _ => Wish::Try,
+            };
+            locking::answer(own, inode, handle.0, lock(owner, range, kind, pid), wish, caller.thread, reply);
         });
     }
 
@@ -759,8 +806,12 @@ impl Filesystem for Service {
                 own.tree.kernel.drop_attributes(&inode);
             }
             own.write_back.flush(&inode);
-            inode.known().pages.forget_generation();
-            answered!(reply, size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length));
+            let allocated = size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length);
+            inode.known().pages.outdate();
+            answered!(reply, allocated);
+            if mode & libc::FALLOC_FL_KEEP_SIZE == 0 {
+                inode.known().pages.extend(offset.saturating_add(length));
+            }
             reply.ok();
         });
     }
@@ -774,6 +825,11 @@ impl Filesystem for Service {
             reply.offset(found as i64);
         });
     }
+}
+
+/// Only requests that bypass the kernel's pages name a lock owner.
+fn path_by(owner: Option<LockOwner>) -> pages::Path {
+    if owner.is_some() { pages::Path::Direct } else { pages::Path::Buffered }
 }
 
 fn lock(owner: LockOwner, (first, last): (u64, u64), kind: i32, pid: u32) -> Lock {

@@ -17,6 +17,7 @@ struct Status {
     is_main: bool,
     /// It sleeps so that a signal would wake it, or has ended.
     is_idle: bool,
+    is_running: bool,
     /// How often it has gone to sleep.
     sleeps: u64,
     /// Signals that it neither blocks nor ignores.
@@ -35,6 +36,7 @@ impl Status {
         Some(Status {
             is_main: field("Pid")? == field("Tgid")?,
             is_idle: field("State")?.starts_with(['S', 'Z']),
+            is_running: field("State")?.starts_with('R'),
             sleeps: field("voluntary_ctxt_switches")?.parse().ok()?,
             accepted: !(mask("SigBlk")? | mask("SigIgn")?),
             pending: mask("SigPnd")?,
@@ -50,6 +52,17 @@ pub fn is_interrupted(thread: u32) -> bool {
     own.pending & own.accepted != 0
         || (own.is_main && shared & !OF_ANY_THREAD != 0)
         || (shared != 0 && left_to(thread).is_some_and(|signals| signals != 0))
+}
+
+/// Whether a thread runs or is ready to. `None`: it can't be seen.
+pub fn is_running(thread: u32) -> Option<bool> {
+    Status::of(thread).map(|status| status.is_running)
+}
+
+/// Whether a signal that ends dfuse itself is pending.
+pub fn is_ending() -> bool {
+    let ending = bit(libc::SIGTERM) | bit(libc::SIGINT) | bit(libc::SIGHUP);
+    Status::of(std::process::id()).is_some_and(|own| own.pending_for_process & ending != 0)
 }
 
 /// The process's pending signals that no other thread can have been given: each blocks them, or has slept through them.

@@ -8,6 +8,7 @@
 
 use crate::handles::Handles;
 use crate::inodes::Inode;
+use crate::log::log;
 use crate::rights;
 use crate::tree::Tree;
 use crate::views::DIRECTORY;
@@ -93,6 +94,6 @@ fn epoch_of(directory: &Inode, name: &[u8]) -> Result<u64> {
 
 /// Logs the cause, for which the program's errno has no room.
 fn refused(verb: &str, name: &[u8], caller: Ids, error: daos_common::Error) -> Errno {
-    eprintln!("dfuse: user {} can't {verb} the snapshot \"{}\": {error}", caller.uid, name.escape_ascii());
+    log!("user {} can't {verb} the snapshot \"{}\": {error}", caller.uid, name.escape_ascii());
     error.into()
 }

@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// Each has an endpoint. Further requests wait for one of them.
 const SPARE_MAX: usize = 64;
+/// See [`Threads::for_pages`].
+const PAGE_WRITERS_MAX: usize = 16;
 /// How long a spare thread waits for work before it ends.
 const IDLE_TIME: Duration = Duration::from_secs(30);
 
@@ -24,6 +26,8 @@ pub struct Threads {
     serving: usize,
     /// Serving threads that may be waiting.
     blocked: AtomicUsize,
+    spare_max: usize,
+    page_writers: Option<Arc<Threads>>,
     spare: Mutex<Spare>,
     has_work: Condvar,
 }
@@ -49,7 +53,24 @@ impl Drop for Blocked<'_> {
 impl Threads {
     /// Beside so many serving threads.
     pub fn new(serving: usize) -> Arc<Threads> {
-        Arc::new(Threads { serving, blocked: AtomicUsize::new(0), spare: Mutex::default(), has_work: Condvar::new() })
+        Threads::with(serving, SPARE_MAX, Some(Threads::with(serving, PAGE_WRITERS_MAX, None)))
+    }
+
+    fn with(serving: usize, spare_max: usize, page_writers: Option<Arc<Threads>>) -> Arc<Threads> {
+        let blocked = AtomicUsize::new(0);
+        Arc::new(Threads {
+            serving,
+            blocked,
+            spare_max,
+            page_writers,
+            spare: Mutex::default(),
+            has_work: Condvar::new(),
+        })
+    }
+
+    /// The spare threads for buffered writes and truncations. Those hold up pages, which all the others may be waiting for.
+    pub fn for_pages(self: &Arc<Self>) -> &Arc<Threads> {
+        self.page_writers.as_ref().unwrap_or(self)
     }
 
     /// Lets the serving thread wait, unless it is the last free one.
@@ -70,7 +91,7 @@ impl Threads {
     /// Has a spare thread do some work. If there is none and none can be started, the caller does it.
     pub fn hand_over(self: &Arc<Self>, work: impl FnOnce() + Send + 'static) {
         let mut spare = locked(&self.spare);
-        if spare.work.len() >= spare.idle && spare.running < SPARE_MAX {
+        if spare.work.len() >= spare.idle && spare.running < self.spare_max {
             let own = self.clone();
             match std::thread::Builder::new().name("dfuse-spare".into()).spawn(move || own.work()) {
                 Ok(thread) => {
@@ -98,6 +119,7 @@ impl Threads {
         };
         self.has_work.notify_all();
         threads.into_iter().for_each(|thread| drop(thread.join()));
+        self.page_writers.iter().for_each(|writers| writers.close());
     }
 
     fn work(&self) {

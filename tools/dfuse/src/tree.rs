@@ -5,6 +5,7 @@ use crate::catalog::Catalog;
 use crate::inodes::{Inode, Inodes, Standing};
 use crate::kernel::{Kernel, in_thread};
 use crate::links::{self, Links, Way};
+use crate::log::log;
 use crate::revalidate::{Retries, has_moved, retries_lookups};
 use crate::routes::Route;
 use crate::views::{self, Views};
@@ -207,6 +208,21 @@ impl Tree {
     /// # Errors
     /// ENOENT, ENAMETOOLONG; ESTALE: the directory has moved.
     pub fn lookup(&self, thread: u32, parent: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
+        const ATTEMPTS: usize = 8;
+        let mut left = ATTEMPTS;
+        loop {
+            let inode = self.lookup_once(thread, parent, name)?;
+            left -= 1;
+            // It may have been removed just before the hold.
+            let is_gone = || matches!(attr::inode_of(&inode.volume.dfs, &inode.node), Err(Errno(libc::ENOENT)));
+            if !self.retries.found(thread, &inode) || left == 0 || !is_gone() {
+                return Ok(inode);
+            }
+            self.inodes.forget(inode.number, 1);
+        }
+    }
+
+    fn lookup_once(&self, thread: u32, parent: &Inode, name: &[u8]) -> Result<Arc<Inode>> {
         check_length(name)?;
         let volume = &parent.volume;
         let look =
@@ -239,7 +255,6 @@ impl Tree {
         }
         let inode = found.and_then(|(found, stat)| self.remember(parent, found, stat))?;
         inode.known().is_name_lost = twice.is_some();
-        self.retries.found(thread, &inode);
         Ok(inode)
     }
 
@@ -264,11 +279,7 @@ impl Tree {
         self.enter((parent.number, &name), (volume.salt, node.oid), (&target.pool, &target.cont)).or_else(
             |Errno(errno)| {
                 let error = std::io::Error::from_raw_os_error(errno);
-                eprintln!(
-                    "dfuse: container {} of the link \"{}\" can't be opened: {error}",
-                    target.cont,
-                    name.escape_ascii()
-                );
+                log!("container {} of the link \"{}\" can't be opened: {error}", target.cont, name.escape_ascii());
                 let inode = self.inodes.remember(volume, parent.route(), node, stat);
                 inode.known().standing = Standing::BrokenLink;
                 Ok(inode)

@@ -3,6 +3,7 @@
 
 use crate::borrowed::Borrowed;
 use crate::caching::Caching;
+use crate::log::log;
 use crate::queues::LazyQueue;
 use crate::recalls::Recalls;
 use crate::routes::Routes;
@@ -132,7 +133,7 @@ impl Volume {
             _ => Err(format!("container {} has no leases: its attributes set the times of caching", dfs.cont_uuid)),
         };
         if let Some(why) = recalls.as_ref().err().filter(|_| access.write_back && dfs.writable) {
-            eprintln!("dfuse: writes are not gathered: {why}");
+            log!("writes are not gathered: {why}");
         }
         let caching = if recalls.is_ok() { Caching::LEASED } else { wanted.unwrap_or(Caching::DEFAULT) };
         let mut volume = Volume::new(dfs, caching, pool, salt, None);
@@ -291,7 +292,7 @@ impl Volume {
 impl Drop for Volume {
     fn drop(&mut self) {
         if let Err(Errno(errno)) = self.locks.end(&self.dfs) {
-            eprintln!("dfuse: ending the session of locks: {}", std::io::Error::from_raw_os_error(errno));
+            log!("ending the session of locks: {}", std::io::Error::from_raw_os_error(errno));
         }
     }
 }

@@ -6,6 +6,7 @@
 use crate::handles::Handle;
 use crate::inodes::Inode;
 use crate::kernel::{Kernel, in_thread};
+use crate::log::log;
 use crate::pending::State;
 use crate::sync::locked;
 use crate::volume::Volume;
@@ -16,7 +17,7 @@ use daos_dfs::mount::dfs::Dfs;
 use daos_dfs::mount::node::Node;
 use daos_dfs::ops::gather::{Gathered, Position};
 use std::collections::HashMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak, mpsc};
 
 /// A longer write gains little by it.
@@ -29,6 +30,8 @@ const FILES_MAX: usize = 64;
 /// The write-back of a mount.
 pub struct WriteBack {
     is_enabled: bool,
+    /// The mount is ending.
+    is_stopped: AtomicBool,
     kernel: Kernel,
     /// Those that may have an exclusive lease, by volume and object.
     files: Mutex<HashMap<(u64, ObjectId), Weak<Inode>>>,
@@ -42,7 +45,8 @@ impl WriteBack {
     /// What starting gives.
     pub fn start(is_enabled: bool, kernel: Kernel) -> std::io::Result<Arc<WriteBack>> {
         let (due, told) = mpsc::channel::<(Weak<Volume>, ObjectId)>();
-        let write_back = Arc::new(WriteBack { is_enabled, kernel, files: Mutex::default(), due });
+        let write_back =
+            Arc::new(WriteBack { is_enabled, is_stopped: false.into(), kernel, files: Mutex::default(), due });
         let own = Arc::downgrade(&write_back);
         std::thread::Builder::new().name("dfuse-flush".into()).spawn(move || {
             for (volume, oid) in told {
@@ -82,7 +86,9 @@ impl WriteBack {
             && data.len() <= WRITE_MAX_BYTES
             && state.writes > FIRST_WRITES
             && self.serve(volume)
-            && self.admit(inode);
+            && self.admit(inode)
+            // After the file is noted: either this sees the stop, or the stop sees the file.
+            && !self.is_stopped.load(Ordering::SeqCst);
         if !is_wanted || !state.gathered.has_space_for(position, data.len()) {
             self.send(inode, &mut state, Gathered::flush);
         }
@@ -116,7 +122,13 @@ impl WriteBack {
     /// Sends what is gathered of all files.
     pub fn flush_all(&self) {
         let files: Vec<_> = locked(&self.files).values().filter_map(Weak::upgrade).collect();
-        files.iter().for_each(|inode| self.flush(inode));
+        files.iter().for_each(|inode| self.send(inode, &mut locked(&inode.pending.state), Gathered::flush));
+    }
+
+    /// Sends all, and gathers nothing from now on.
+    pub fn stop(&self) {
+        self.is_stopped.store(true, Ordering::SeqCst);
+        self.flush_all();
     }
 
     /// Notes a file before it gets a lease, unless there are too many.
@@ -156,14 +168,14 @@ impl WriteBack {
             }
         };
         if let Err(Errno(errno)) = outcome {
-            eprintln!("dfuse: returning the lease on object {oid}: {}", std::io::Error::from_raw_os_error(errno));
+            log!("returning the lease on object {oid}: {}", std::io::Error::from_raw_os_error(errno));
         }
     }
 
     fn send(&self, inode: &Arc<Inode>, state: &mut State, how: fn(&mut Gathered, &Dfs, &Node) -> Result<()>) {
         let Err(error) = how(&mut state.gathered, &inode.volume.dfs, &inode.node) else { return };
         let (name, cause) = (inode.node.location().name, std::io::Error::from_raw_os_error(error.0));
-        eprintln!("dfuse: gathered writes to \"{}\" are lost: {cause}", name.escape_ascii());
+        log!("gathered writes to \"{}\" are lost: {cause}", name.escape_ascii());
         state.last_error = Some(error);
         inode.pending.count_failure();
         // The kernel's pages have what the file hasn't.

@@ -1,0 +1,141 @@
+//! The system call that a program waits in, by `/proc`. A FUSE request tells only a part of it.
+//!
+//! It can be seen only if the program is in dfuse's PID namespace or below, and dfuse may trace it.
+
+use std::fs::File;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::time::{Duration, Instant};
+
+/// How long a thread may take to go to sleep after it has sent its request.
+const SLEEP_TIMEOUT: Duration = Duration::from_secs(1);
+/// For this long it is expected at any moment.
+const SPIN_TIME: Duration = Duration::from_micros(200);
+const WORD_BYTES: usize = size_of::<u64>();
+
+/// Number, arguments and place of a thread's call, as text. `None`: it can't be seen.
+pub fn line_of(thread: u32) -> Option<String> {
+    let file = File::open(format!("/proc/{thread}/syscall")).ok()?;
+    let began = Instant::now();
+    let mut line = [0; 256];
+    loop {
+        let bytes = file.read_at(&mut line, 0).ok()?;
+        if !line.starts_with(b"running") {
+            return String::from_utf8(line[..bytes].to_vec()).ok();
+        }
+        match began.elapsed() {
+            waited if waited < SPIN_TIME => std::thread::yield_now(),
+            waited if waited < SLEEP_TIMEOUT => std::thread::sleep(SPIN_TIME),
+            _ => return None,
+        }
+    }
+}
+
+/// A mapping of a program.
+struct Mapping {
+    addresses: Range<u64>,
+    is_readable: bool,
+    inode: u64,
+}
+
+/// Those of a thread, in order.
+fn mappings(thread: u32) -> Option<Vec<Mapping>> {
+    let parse = |line: &str| {
+        let mut fields = line.split_ascii_whitespace();
+        let (start, end) = fields.next()?.split_once('-')?;
+        let addresses = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
+        Some(Mapping { addresses, is_readable: fields.next()?.starts_with('r'), inode: fields.nth(2)?.parse().ok()? })
+    };
+    String::from_utf8_lossy(&std::fs::read(format!("/proc/{thread}/maps")).ok()?).lines().map(parse).collect()
+}
+
+/// Whether a thread has a file with this inode number mapped, or can't be seen.
+pub fn may_map(thread: u32, number: u64) -> bool {
+    mappings(thread).is_none_or(|all| all.iter().any(|mapping| mapping.inode == number))
+}
+
+/// A call of the `write` family.
+#[derive(Clone, Copy)]
+pub struct WriteCall {
+    thread: u32,
+    descriptor: i32,
+    source: Source,
+    /// The `RWF_*` flags of `pwritev2`.
+    pub flags: Option<i32>,
+}
+
+#[derive(Clone, Copy)]
+enum Source {
+    Buffer(Buffer),
+    Vector { address: u64, count: usize },
+}
+
+/// Memory of the program.
+#[derive(Clone, Copy)]
+pub struct Buffer {
+    address: u64,
+    pub bytes: usize,
+}
+
+impl WriteCall {
+    /// `None`: the thread can't be seen, or is in another call.
+    pub fn of(thread: u32) -> Option<WriteCall> {
+        let line = line_of(thread)?;
+        let mut words = line.split_ascii_whitespace();
+        let number: i64 = words.next()?.parse().ok()?;
+        let arguments: Vec<u64> =
+            words.map_while(|word| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok()).collect();
+        let [descriptor, address, count, _, _, flags, ..] = arguments[..] else { return None };
+        let source = match number {
+            libc::SYS_write | libc::SYS_pwrite64 => Source::Buffer(Buffer { address, bytes: count as usize }),
+            libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 if count <= libc::UIO_MAXIOV as u64 => {
+                Source::Vector { address, count: count as usize }
+            }
+            _ => return None,
+        };
+        let flags = (number == libc::SYS_pwritev2).then_some(flags as i32);
+        Some(WriteCall { thread, descriptor: descriptor as i32, source, flags })
+    }
+
+    /// Where its data is.
+    pub fn buffers(&self) -> Option<Vec<Buffer>> {
+        let vector = match self.source {
+            Source::Buffer(buffer) => return Some(vec![buffer]),
+            Source::Vector { address, count } => self.read(&[Buffer { address, bytes: count * 2 * WORD_BYTES }])?,
+        };
+        let words: Vec<u64> = vector.as_chunks().0.iter().copied().map(u64::from_ne_bytes).collect();
+        Some(words.chunks_exact(2).map(|iovec| Buffer { address: iovec[0], bytes: iovec[1] as usize }).collect())
+    }
+
+    /// Copies memory of the program. That may fault pages in from this mount.
+    pub fn read(&self, buffers: &[Buffer]) -> Option<Vec<u8>> {
+        let memory = File::open(format!("/proc/{}/mem", self.thread)).ok()?;
+        let mut data = Vec::new();
+        for buffer in buffers {
+            let start = data.len();
+            data.resize(start + buffer.bytes, 0);
+            memory.read_exact_at(&mut data[start..], buffer.address).ok()?;
+        }
+        Some(data)
+    }
+
+    /// Whether the program may read all of these buffers, which `/proc` doesn't check, and none is in a mapping of the file `avoided`.
+    pub fn may_read(&self, buffers: &[Buffer], avoided: Option<u64>) -> bool {
+        let mut usable = mappings(self.thread).unwrap_or_default();
+        usable.retain(|mapping| mapping.is_readable && Some(mapping.inode) != avoided);
+        let further =
+            |end, mapping: &Mapping| if mapping.addresses.contains(&end) { mapping.addresses.end } else { end };
+        buffers.iter().all(|buffer| usable.iter().fold(buffer.address, further) - buffer.address >= buffer.bytes as u64)
+    }
+
+    /// Whether the kernel is going to write all of it, and to the file with this inode number.
+    pub fn goes_whole_to(&self, number: u64) -> bool {
+        let field = |file: &str, name: &str| {
+            let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.thread)).ok()?;
+            Some(text.lines().find_map(|line| line.strip_prefix(name))?.split_ascii_whitespace().next()?.to_owned())
+        };
+        // Linux before 5.14 doesn't tell the inode.
+        field("limits", "Max file size").is_some_and(|limit| limit == "unlimited")
+            && field(&format!("fdinfo/{}", self.descriptor), "ino:").is_none_or(|inode| inode.parse() == Ok(number))
+    }
+}
