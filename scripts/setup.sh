@@ -11,7 +11,7 @@ packages=(build-essential pkg-config clang libclang-dev uuid-dev libfabric-dev l
     zlib1g-dev libaio-dev libnuma-dev flex bison autoconf automake libtool curl ca-certificates xz-utils)
 case $goal in
 lint) packages+=(git python3-venv shellcheck golang-go) ;;
-test) packages+=(git python3-venv golang-go libfabric-bin iproute2 openssl valgrind fuse3 procps e2fsprogs mount fio sqlite3
+test) packages+=(git python3-venv golang-go libfabric-bin iproute2 openssl valgrind fuse3 procps e2fsprogs mount acl fio sqlite3
     rclone s3cmd s3fs libnss-wrapper python3-numpy) ;;
 esac
 scripts/install.sh "${packages[@]}" || exit

@@ -48,6 +48,7 @@ mod mount_costs;
 mod mount_leases;
 mod mount_locks;
 mod mount_routes;
+mod mount_sharing;
 mod mounts;
 mod moves;
 mod objects;

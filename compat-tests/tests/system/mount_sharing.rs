@@ -1,0 +1,254 @@
+//! Files that programs on several mounts use at once: pages, appends and permissions, and the end of a mount that is in use.
+
+use crate::dfuse::{Mount, there_is_fuse, there_is_multi_user_fuse, wait_until};
+use crate::harness::{System, compile, text, tree};
+use crate::mount_leases::QUIET;
+use crate::snap_directory::succeeds;
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs::{self, File};
+use std::io::{Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
+
+const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
+
+/// Runs `tests/many_mounts.py` on three mounts of a redundant container, for `MOUNT_SECONDS`.
+fn share(properties: &str, mount_options: &[&str], script_options: &[&str]) {
+    if !there_is_multi_user_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "8", "--size", "512M"]);
+    let create = "daos container create dev shared --type POSIX --properties rd_fac:1,rd_lvl:rank";
+    succeeds(&system, &format!("mkdir a b c; {create}{properties} >/dev/null"));
+    let arguments = [&["dev", "shared", "--multi-user"], mount_options].concat();
+    let mounts = ["a", "b", "c"].map(|name| Mount::at(&system, system.path(name), &arguments));
+    let mut command = system.command("python3");
+    command.arg(tree().join("compat-tests/tests/many_mounts.py")).env("DAOS_CONT", "shared");
+    command.args(mounts.iter().map(|mount| mount.path(""))).arg("--unmounted").arg(system.path("unmounted"));
+    command.args(std::env::var("MOUNT_SECONDS").map(|seconds| format!("--seconds={seconds}")));
+    let output = command.arg(format!("--seed={}", daos_seeds::seed())).args(script_options).output().expect("it runs");
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    println!("{}", text(&output.stdout));
+}
+
+/// Aim: the contract holds for many processes under leases.
+#[test]
+fn many_with_leases() {
+    share("", &[], &[]);
+}
+
+/// Aim: also with write-back.
+#[test]
+fn many_with_write_back() {
+    share("", &["--enable-wb-cache"], &[]);
+}
+
+/// Aim: also without caching.
+#[test]
+fn many_without_caching() {
+    share("", &["--disable-caching"], &[]);
+}
+
+/// Aim: also under interception.
+#[test]
+fn many_with_interception() {
+    share("", &[], &["--library=libioil.so"]);
+}
+
+/// Aim: without leases, locks and appends still hold.
+#[test]
+fn many_in_a_compressed_container() {
+    share(",compression:lz4", &[], &["--timed"]);
+}
+
+/// Aim: an open file shows each change of another mount, though its mtime stays the same.
+#[test]
+fn pages_do_not_go_by_mtime() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let [here, _there] = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    fs::write(here.path("file"), "").expect("a file");
+    let mut file = File::open(here.path("file")).expect("the file");
+    for (round, contents) in ["old", "new", "longer", "cut", "longer", "cut", "own"].into_iter().enumerate() {
+        succeeds(&system, &format!("printf {contents} >there/file; touch -d @9 there/file"));
+        if round >= 4 {
+            std::thread::sleep(QUIET);
+            assert_eq!(file.seek(SeekFrom::End(0)).expect("a seek"), contents.len() as u64);
+        }
+        let mut page = [0; 64];
+        let bytes = file.read_at(&mut page, 0).expect("a read");
+        assert_eq!(text(&page[..bytes]), contents, "round {round}");
+    }
+}
+
+/// Aim: a cached ACL doesn't outlive a change and a rename by another mount.
+#[test]
+fn an_acl_after_a_rename() {
+    if !there_is_multi_user_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let _mounts = ["here", "there"].map(|name| Mount::new(&system, name, &["--multi-user"]));
+    for round in 0..3 {
+        succeeds(&system, "cd there; echo text >old; chmod 600 old; setfacl -m u:65534:r,u:1:r old");
+        std::thread::sleep(QUIET);
+        succeeds(&system, &format!("cd here; {AS_NOBODY} grep -q text old"));
+        succeeds(&system, &format!("cd there; setfacl -x u:65534 old; echo secret >old; mv old {round}"));
+        std::thread::sleep(3 * QUIET);
+        succeeds(&system, &format!("cd here; {AS_NOBODY} cat {round} 2>&1 | grep -q 'Permission denied'"));
+    }
+}
+
+/// Aim: a user gets through a container link as far as the container's ACL says, whatever the mount itself may do.
+#[test]
+fn links_are_followed_with_the_callers_rights() {
+    if !there_is_multi_user_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let mount = Mount::new(&system, "mount", &["--multi-user"]);
+    succeeds(&system, "daos container create dev private --type POSIX --path mount/link >/dev/null");
+    succeeds(&system, "echo secret >mount/link/file; chmod 777 mount/link mount/link/file");
+    let allowed = || {
+        ["cat link/file", "ls link", "truncate -s 3 link/file", "mktemp -p link"].map(|line| {
+            let mut shell = system.command("sh");
+            shell.current_dir(mount.path("")).args(["-c", &format!("{AS_NOBODY} {line}")]);
+            shell.output().expect("it runs").status.success()
+        })
+    };
+    assert_eq!(allowed(), [false; 4]);
+    succeeds(&system, "dmg pool update-acl dev --entry A::nobody@:r >/dev/null");
+    for (rights, expected) in [("rt", [true, true, false, false]), ("rwt", [true; 4]), ("t", [false; 4])] {
+        succeeds(&system, &format!("daos container update-acl dev private --entry A::nobody@:{rights} >/dev/null"));
+        wait_until("the ACL counts", || allowed() == expected);
+    }
+}
+
+/// Aim: SIGTERM loses no write that has returned, and frees a mount point that is in use.
+#[test]
+fn a_signal_stores_gathered_writes() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let other = Mount::new(&system, "other", &[]);
+    let mount = Mount::new(&system, "ending", &["--enable-wb-cache"]);
+    let process = Pid::from_raw(mount.process()).expect("a process");
+    let mut file = File::options().append(true).create(true).open(mount.path("log")).expect("a file");
+    let mut written = 0;
+    while file.write(b"x").is_ok() {
+        written += 1;
+        if written == 50 {
+            kill_process(process, Signal::TERM).expect("a signal");
+        }
+        std::thread::sleep(std::time::Duration::from_millis(5));
+    }
+    assert!(written >= 50 && fs::metadata(other.path("log")).expect("the file").len() >= written);
+    assert_eq!(fs::read_dir(mount.path("")).expect("a plain directory").count(), 0);
+}
+
+/// Aim: when dfuse is killed while it drops the pages of its readers, they get errors, and it ends.
+#[test]
+fn a_killed_mount_leaves_nobody_waiting() {
+    if !there_is_multi_user_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let other = Mount::new(&system, "other", &[]);
+    let mut log = File::create(other.path("log")).expect("a file");
+    for round in 0..5 {
+        let mount = Mount::new(&system, &format!("killed{round}"), &[]);
+        let process = Pid::from_raw(mount.process()).expect("a process");
+        let readers = [(); 8].map(|()| {
+            let file = File::open(mount.path("log")).expect("the file");
+            std::thread::spawn(move || while file.read_at(&mut [0; 1 << 16], 0).is_ok() {})
+        });
+        (0..30).for_each(|_| log.write_all(&[1; 1000]).expect("a write"));
+        kill_process(process, Signal::KILL).expect("a signal");
+        wait_until("the readers get errors", || readers.iter().all(std::thread::JoinHandle::is_finished));
+    }
+}
+
+/// Aim: threads with the smallest stacks, such as those of `aio_write`, do I/O under each kind of interception.
+#[test]
+fn interception_on_small_stacks() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let _mount = Mount::new(&system, "mount", &[]);
+    compile(&tree().join("compat-tests/tests/small_stacks.c"), &["pthread", "rt"], system.dir());
+    succeeds(&system, "LD_PRELOAD=libioil.so ./small_stacks mount/a; LD_PRELOAD=libpil4dfs.so ./small_stacks mount/b");
+    let unmounted = "D_IL_MOUNT_POINT=$PWD/none D_IL_POOL=$DAOS_POOL D_IL_CONTAINER=$DAOS_CONT";
+    succeeds(&system, &format!("{unmounted} LD_PRELOAD=libpil4dfs.so ./small_stacks $PWD/none/c"));
+}
+
+/// Aim: a client raises a low soft limit on descriptors, and a mount can wait for its pool's engine.
+#[test]
+fn a_mount_at_boot() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    succeeds(
+        &system,
+        r#"mkdir late; dmg system stop >/dev/null
+        (ulimit -Sn 200; dfuse "$PWD/late" dev dev -o mount_timeout=200 2>said) & mounting=$!
+        sleep 6; dmg system start >/dev/null; wait $mounting
+        trap 'fusermount3 -uz late' EXIT
+        awk '/open files/ { exit $4 <= 200 }' /proc/$(pgrep -f "detached $PWD/late")/limits"#,
+    );
+}
+
+/// Aim: `O_CREAT` gives a file, also while other programs of the mount remove the name.
+#[test]
+fn creating_beside_removals() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let mount = Mount::new(&system, "mount", &[]);
+    let recreate = || {
+        for _ in 0..500 {
+            File::create(mount.path("lock")).expect("a file");
+            let removed = fs::remove_file(mount.path("lock"));
+            assert!(removed.err().is_none_or(|error| error.kind() == std::io::ErrorKind::NotFound));
+        }
+    };
+    std::thread::scope(|scope| (0..4).for_each(|_| drop(scope.spawn(recreate))));
+}
+
+/// Aim: the checks of `tests/mapped_files.py`, in which mappings meet locks, appends and truncation.
+#[test]
+fn mapped_files() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let _mounts = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    succeeds(&system, &format!("python3 '{}'", tree().join("compat-tests/tests/mapped_files.py").display()));
+}
+
+/// Aim: a read beside this mount's truncation gets the old bytes or none.
+#[test]
+fn reads_beside_a_truncation() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let mount = Mount::new(&system, "mount", &[]);
+    let file = File::create_new(mount.path("file")).expect("a file");
+    for _ in 0..200 {
+        file.write_all_at(&[1; 3000], 0).expect("a write");
+        std::thread::scope(|scope| {
+            let cutting = scope.spawn(|| file.set_len(0).expect("a truncation"));
+            while !cutting.is_finished() {
+                rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).expect("advice");
+                let mut page = [1; 4096];
+                let bytes = file.read_at(&mut page, 0).expect("a read");
+                assert!(!page[..bytes].contains(&0));
+            }
+        });
+    }
+}
