@@ -57,8 +57,16 @@ pub fn open(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_>) -> 
 
 fn open_or_create(dfs: &Dfs, parent: &Node, name: &[u8], request: OpenRequest<'_>) -> Result<(Node, Inode)> {
     // Only a name whose inode is lost uses them up.
-    const ATTEMPTS: usize = 100;
-    (0..ATTEMPTS).find_map(|_| try_create(dfs, parent, name, request).transpose()).unwrap_or(Errno::err(libc::ENOENT))
+    const ATTEMPTS: u32 = 100;
+    const PAUSE_STEP: std::time::Duration = std::time::Duration::from_micros(37);
+    for attempt in 0..ATTEMPTS {
+        if let Some(opened) = try_create(dfs, parent, name, request)? {
+            return Ok(opened);
+        }
+        // Else it can stay in lockstep with a client that creates and removes the name in a loop.
+        std::thread::sleep(PAUSE_STEP * attempt);
+    }
+    Errno::err(libc::ENOENT)
 }
 
 /// `None`: the name was taken, and has been removed since.
