@@ -81,7 +81,7 @@ LAYERS = {
         "options caching convert reply signals truncation lock_flags background mount_helper borrowed lease pending "
         "routes snapshot_list threads queues recalls volume handle_file links rights inodes catalog handles "
         "kernel revalidate views coherence locks write_back tree data files ioctl snapshots readdir answers "
-        "locking shutdown service"
+        "open_files locking shutdown service"
     ),
     "tools/dmg/src": "config log metrics size help context cmd cli",
     "tools/s3/src": "base auth store api server",

@@ -252,3 +252,19 @@ fn reads_beside_a_truncation() {
         });
     }
 }
+
+/// Aim: an open that is refused because the program runs has not emptied it.
+#[test]
+fn a_running_program_is_not_truncated() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let mount = Mount::new(&system, "mount", &[]);
+    succeeds(&system, "cp /bin/cat mount");
+    let mut running = system.command(mount.path("cat")).stdin(std::process::Stdio::piped()).spawn().expect("it runs");
+    let opened = rustix::fs::open(mount.path("cat"), rustix::fs::OFlags::TRUNC, rustix::fs::Mode::empty());
+    assert!(running.wait().expect("it ends").success());
+    assert_eq!(opened.err(), Some(rustix::io::Errno::TXTBSY));
+    succeeds(&system, "cmp /bin/cat mount/cat");
+}

@@ -12,6 +12,9 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+/// The kernel's flag of an open for execve(2).
+const FMODE_EXEC: i32 = 0x20;
+
 /// One opening of a file or directory.
 pub struct Handle {
     /// Keeps a file's data if this mount removes it. Dropped before the container.
@@ -30,6 +33,7 @@ pub struct Handle {
     pub failures_told: AtomicU64,
     /// Locked while a write that may be an append is looked at.
     pub appends: Mutex<Appends>,
+    is_executed: bool,
     role: Mutex<Role>,
 }
 
@@ -52,6 +56,7 @@ impl Handle {
             is_reopened,
             failures_told,
             appends: Mutex::default(),
+            is_executed: flags & FMODE_EXEC != 0,
             role: Mutex::new(Role::Watcher),
         }
     }
@@ -111,6 +116,11 @@ impl Handles {
     /// The files that are open for writing, or mapped since they were.
     pub fn written(&self) -> Vec<Arc<Inode>> {
         locked(&self.open).values().filter(|handle| handle.is_writable).map(|handle| handle.inode.clone()).collect()
+    }
+
+    /// Whether a program runs from a file. Looks at all handles.
+    pub fn is_executed(&self, inode: &Inode) -> bool {
+        locked(&self.open).values().any(|handle| handle.is_executed && handle.inode.number == inode.number)
     }
 
     /// How many there are.

@@ -27,6 +27,7 @@ mod locking;
 mod locks;
 mod log;
 mod mount_helper;
+mod open_files;
 mod options;
 mod page_writes;
 mod pages;

@@ -4,9 +4,8 @@
 
 use crate::answers::{Answers, CATALOG_TIME, Caller, GENERATION, ids};
 use crate::catalog::Item;
-use crate::coherence;
 use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
-use crate::data::{Data, Io};
+use crate::data::Io;
 use crate::files::{self, without_privileges};
 use crate::handles::Handle;
 use crate::inodes::Inode;
@@ -15,13 +14,13 @@ use crate::kernel::in_thread;
 use crate::lock_flags::is_flock;
 use crate::locking::{self, Wish};
 use crate::locks::FLOCK_BYTE;
+use crate::open_files;
 use crate::pages::{self, Occasion};
 use crate::readdir::{self, Name};
 use crate::reply::answered;
 use crate::revalidate::has_moved;
 use crate::rights::Use;
 use crate::snapshots;
-use crate::sync::locked;
 use crate::threads::Threads;
 use crate::tree::Content;
 use crate::views;
@@ -378,32 +377,7 @@ impl Filesystem for Service {
     }
 
     fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, drop_privileges: bool, reply: ReplyOpen) {
-        self.serve(request, move |own, caller| {
-            if flags.0 & libc::O_ACCMODE != libc::O_WRONLY {
-                answered!(reply, own.admit(caller, number, Use::Read));
-            }
-            if flags.0 & (libc::O_ACCMODE | libc::O_TRUNC) != libc::O_RDONLY {
-                answered!(reply, own.admit(caller, number, Use::Write));
-            }
-            let handle = Handle::new(answered!(reply, own.tree.inode(number.0)), flags.0);
-            let inode = handle.inode.clone();
-            if handle.is_writable || flags.0 & libc::O_TRUNC != 0 {
-                answered!(reply, inode.volume.check_changeable());
-            }
-            if answered!(reply, files::revalidate(&own.tree, caller.thread, &inode)) {
-                own.tree.kernel.drop_attributes(&inode);
-            }
-            own.tree.retries.finished(caller.thread);
-            let truncation = (flags.0 & libc::O_TRUNC != 0).then(|| inode.truncations.begin(caller.thread));
-            if truncation.is_some() {
-                own.write_back.flush(&inode);
-                if drop_privileges && answered!(reply, files::drop_privileges(caller.thread, &inode)) {
-                    own.tree.kernel.drop_attributes(&inode);
-                }
-                answered!(reply, own.tree.retries.note(caller.thread, files::truncate_at_open(&inode)));
-            }
-            reply.opened(FileHandle(own.handles.insert(handle)), coherence::open_flags(&inode, flags.0));
-        });
+        self.serve(request, move |own, caller| open_files::open(own, caller, number, flags.0, drop_privileges, reply));
     }
 
     fn create(
@@ -464,17 +438,7 @@ impl Filesystem for Service {
     ) {
         let handle = answered!(reply, self.answers.handle_for_io(request.into(), opened));
         let io = Io { handle, number: opened.0, thread: request.pid(), offset, path: path_by(owner), _in_flight: None };
-        let bytes = offset..offset + u64::from(size);
-        if io.path == pages::Path::Buffered && io.handle.inode.page_writes.touch(&bytes) {
-            // Not in a spare thread: the write may be yet to get one.
-            let answers = self.answers.clone();
-            return in_thread(move || {
-                io.handle.inode.page_writes.wait_for(&bytes);
-                let spare = answers.threads.for_pages().clone();
-                spare.hand_over(move || answers.data.read(io, size as usize, reply));
-            });
-        }
-        self.answers.data.read(io, size as usize, reply);
+        open_files::read(&self.answers, io, size, reply);
     }
 
     fn write(
@@ -490,38 +454,8 @@ impl Filesystem for Service {
         reply: ReplyWrite,
     ) {
         let handle = answered!(reply, self.answers.handle_for_io(request.into(), opened));
-        let path = path_by(owner);
-        let bytes = offset..offset + data.len() as u64;
-        let in_flight = (path == pages::Path::Buffered).then(|| handle.inode.page_writes.begin(bytes));
-        // A page of a mapping is written back at its place, and its writer may be waiting in msync.
-        let is_of_mapping = how.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let flags = if is_of_mapping { libc::O_DSYNC } else { flags.0 };
-        if !is_of_mapping {
-            handle.inode.truncations.note_write();
-        }
-        let may_append = !is_of_mapping && locked(&handle.appends).may_include(flags);
-        let io = Io { handle, number: opened.0, thread: request.pid(), offset, path, _in_flight: in_flight };
-        let write = move |own: &Answers, data: &[u8]| {
-            if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
-                answered!(reply, files::refresh_mode(&io.handle.inode));
-                if answered!(reply, files::drop_privileges(io.thread, &io.handle.inode)) {
-                    own.tree.kernel.drop_attributes(&io.handle.inode);
-                }
-            }
-            let answer = if may_append { Data::write_or_append } else { Data::write };
-            answer(&own.data, io, data, flags, reply);
-        };
-        // Appends and gathered writes can't wait in an event queue.
-        let blocked = (may_append || self.answers.write_back.is_enabled()).then(|| self.answers.threads.block());
-        if let Some(None) = blocked {
-            let (answers, data) = (self.answers.clone(), data.to_vec());
-            let work = move || write(&answers, &data);
-            return match path {
-                pages::Path::Buffered => self.answers.threads.for_pages().hand_over(work),
-                pages::Path::Direct => self.answers.threads.hand_over(work),
-            };
-        }
-        write(&self.answers, data);
+        let io = Io { handle, number: opened.0, thread: request.pid(), offset, path: path_by(owner), _in_flight: None };
+        open_files::write(&self.answers, io, data, how, flags.0, reply);
     }
 
     fn flush(&self, request: &Request, _: INodeNo, number: FileHandle, owner: LockOwner, reply: ReplyEmpty) {

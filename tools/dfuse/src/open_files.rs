@@ -1,0 +1,98 @@
+//! Requests that open, read and write a file: what each waits for, and on which thread. [`crate::data`] moves the bytes.
+
+use crate::answers::{Answers, Caller};
+use crate::coherence;
+use crate::data::{Data, Io};
+use crate::files;
+use crate::handles::Handle;
+use crate::kernel::in_thread;
+use crate::pages::Path;
+use crate::reply::answered;
+use crate::rights::Use;
+use crate::sync::locked;
+use fuser::{Errno, FileHandle, INodeNo, ReplyData, ReplyOpen, ReplyWrite, WriteFlags};
+use std::sync::Arc;
+
+/// Answers an open with these `O_*` flags.
+pub fn open(own: &Answers, caller: Caller, number: INodeNo, flags: i32, drop_privileges: bool, reply: ReplyOpen) {
+    if flags & libc::O_ACCMODE != libc::O_WRONLY {
+        answered!(reply, own.admit(caller, number, Use::Read));
+    }
+    if flags & (libc::O_ACCMODE | libc::O_TRUNC) != libc::O_RDONLY {
+        answered!(reply, own.admit(caller, number, Use::Write));
+    }
+    let handle = Handle::new(answered!(reply, own.tree.inode(number.0)), flags);
+    let inode = handle.inode.clone();
+    if handle.is_writable || flags & libc::O_TRUNC != 0 {
+        answered!(reply, inode.volume.check_changeable());
+    }
+    if answered!(reply, files::revalidate(&own.tree, caller.thread, &inode)) {
+        own.tree.kernel.drop_attributes(&inode);
+    }
+    own.tree.retries.finished(caller.thread);
+    // Without write access, the kernel finds that out only after the truncation.
+    if flags & libc::O_TRUNC != 0 && !handle.is_writable && own.handles.is_executed(&inode) {
+        return reply.error(Errno::ETXTBSY);
+    }
+    let truncation = (flags & libc::O_TRUNC != 0).then(|| inode.truncations.begin(caller.thread));
+    if truncation.is_some() {
+        own.write_back.flush(&inode);
+        if drop_privileges && answered!(reply, files::drop_privileges(caller.thread, &inode)) {
+            own.tree.kernel.drop_attributes(&inode);
+        }
+        answered!(reply, own.tree.retries.note(caller.thread, files::truncate_at_open(&inode)));
+    }
+    reply.opened(FileHandle(own.handles.insert(handle)), coherence::open_flags(&inode, flags));
+}
+
+/// Answers a read. It is called on a serving thread.
+pub fn read(own: &Arc<Answers>, io: Io, size: u32, reply: ReplyData) {
+    let bytes = io.offset..io.offset + u64::from(size);
+    if io.path == Path::Buffered && io.handle.inode.page_writes.touch(&bytes) {
+        // Not in a spare thread: the write may be yet to get one.
+        let answers = own.clone();
+        return in_thread(move || {
+            io.handle.inode.page_writes.wait_for(&bytes);
+            let spare = answers.threads.for_pages().clone();
+            spare.hand_over(move || answers.data.read(io, size as usize, reply));
+        });
+    }
+    own.data.read(io, size as usize, reply);
+}
+
+/// Answers a write through a descriptor with these `O_*` flags. It is called on a serving thread.
+pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i32, reply: ReplyWrite) {
+    let path = io.path;
+    let handle = &io.handle;
+    let bytes = io.offset..io.offset + data.len() as u64;
+    let in_flight = (path == Path::Buffered).then(|| handle.inode.page_writes.begin(bytes));
+    // A page of a mapping is written back at its place, and its writer may be waiting in msync.
+    let is_of_mapping = how.contains(WriteFlags::FUSE_WRITE_CACHE);
+    let flags = if is_of_mapping { libc::O_DSYNC } else { flags };
+    if !is_of_mapping {
+        handle.inode.truncations.note_write();
+    }
+    let may_append = !is_of_mapping && locked(&handle.appends).may_include(flags);
+    let io = Io { _in_flight: in_flight, ..io };
+    let write = move |own: &Answers, data: &[u8]| {
+        if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+            answered!(reply, files::refresh_mode(&io.handle.inode));
+            if answered!(reply, files::drop_privileges(io.thread, &io.handle.inode)) {
+                own.tree.kernel.drop_attributes(&io.handle.inode);
+            }
+        }
+        let answer = if may_append { Data::write_or_append } else { Data::write };
+        answer(&own.data, io, data, flags, reply);
+    };
+    // Appends and gathered writes can't wait in an event queue.
+    let blocked = (may_append || own.write_back.is_enabled()).then(|| own.threads.block());
+    if let Some(None) = blocked {
+        let (answers, data) = (own.clone(), data.to_vec());
+        let work = move || write(&answers, &data);
+        return match path {
+            Path::Buffered => own.threads.for_pages().hand_over(work),
+            Path::Direct => own.threads.hand_over(work),
+        };
+    }
+    write(own, data);
+}
