@@ -1,7 +1,7 @@
 //! What an open file knows about its own removal by another client.
 
 use daos_api::{AtSnapshot, TxRef};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -15,12 +15,14 @@ pub(crate) struct Liveness {
     pub(crate) checked_ms: AtomicU64,
     /// Reads at the last epoch of a replaced file.
     pub(crate) past: OnceLock<AtSnapshot>,
+    /// A delayed write has landed after its removal, so its object no longer looks removed.
+    pub(crate) is_revived: AtomicBool,
 }
 
 impl Liveness {
     /// Of a file that was just found.
     pub fn now() -> Liveness {
-        Liveness { checked_ms: AtomicU64::new(clock_ms()), past: OnceLock::new() }
+        Liveness { checked_ms: AtomicU64::new(clock_ms()), past: OnceLock::new(), is_revived: false.into() }
     }
 
     /// Knows no more than another handle of the file does.

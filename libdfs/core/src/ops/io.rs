@@ -8,6 +8,7 @@ use crate::mount::node::{Node, Tracked};
 use daos_api::aio::Queue;
 use daos_api::{Array, Buffers, Event, NO_TX, ObjectMode, Transfer};
 use daos_common::Der;
+use std::time::Instant;
 
 /// Reads; how many bytes.
 ///
@@ -83,7 +84,10 @@ pub async fn read_queued(dfs: &Dfs, node: &Node, queue: &Queue, offset: u64, byt
 /// # Errors
 /// As [`write()`].
 pub async fn write_queued(dfs: &Dfs, node: &Node, queue: &Queue, offset: u64, bytes: Vec<u8>) -> Result<()> {
-    queue.write_bytes(writable(dfs, node)?, NO_TX, offset, bytes).await.map_err(|error| stale(error.into()))
+    let array = writable(dfs, node)?;
+    let began = Instant::now();
+    queue.write_bytes(array, NO_TX, offset, bytes).await.map_err(|error| stale(error.into()))?;
+    removed::check_after_write(dfs, node, began)
 }
 
 /// Writes; with an event it only starts to.
@@ -94,7 +98,11 @@ pub fn write<'a>(dfs: &Dfs, node: &Node, mut transfer: Transfer<'a>, event: Opti
     let array = writable(dfs, node)?;
     match event {
         Some(event) => Ok(transfer.start_write(array, event)?),
-        None => transfer.write(array, NO_TX).map_err(|error| stale(error.into())),
+        None => {
+            let began = Instant::now();
+            transfer.write(array, NO_TX).map_err(|error| stale(error.into()))?;
+            removed::check_after_write(dfs, node, began)
+        }
     }
 }
 
@@ -120,8 +128,12 @@ pub fn write_parts_at(dfs: &Dfs, node: &Node, offset: u64, parts: &[&[u8]]) -> R
 /// As [`write()`]; EFBIG: the file would be too long; ENOSPC.
 pub fn append(dfs: &Dfs, node: &Node, buffers: Buffers<'_>) -> Result<u64> {
     node.file()?;
-    let appended = writable(dfs, node)?.append(dfs.cont, buffers);
-    appended.map_err(|error| if error.code() == Der::OVERFLOW { Errno(libc::EFBIG) } else { stale(error.into()) })
+    let array = writable(dfs, node)?;
+    let began = Instant::now();
+    let offset = array
+        .append(dfs.cont, buffers)
+        .map_err(|error| if error.code() == Der::OVERFLOW { Errno(libc::EFBIG) } else { stale(error.into()) })?;
+    removed::check_after_write(dfs, node, began).map(|()| offset)
 }
 
 /// As [`append`], of one buffer.
@@ -133,6 +145,7 @@ pub fn append_bytes(dfs: &Dfs, node: &Node, data: &[u8]) -> Result<u64> {
 }
 
 fn readable(node: &Node) -> Result<&Array> {
+    removed::check_not_revived(node)?;
     if node.flags & libc::O_ACCMODE == libc::O_WRONLY { Errno::err(libc::EPERM) } else { node.file() }
 }
 

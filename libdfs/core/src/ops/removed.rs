@@ -20,6 +20,7 @@ use crate::mount::liveness::{CHECKED_FOR, clock_ms};
 use crate::mount::node::{Node, Tracked};
 use daos_api::{Array, AtSnapshot, NO_TX, Object, ObjectMode, TxRef};
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 /// Notes that a file was opened from a description of unknown age, so that its first write checks it.
 pub fn doubt(node: &Node) {
@@ -60,6 +61,7 @@ pub(crate) fn check_empty(dfs: &Dfs, file: &Tracked, chunk_bytes: u64) -> Result
 /// # Errors
 /// ESTALE: it has.
 pub fn check_exists(dfs: &Dfs, node: &Node) -> Result<()> {
+    check_not_revived(node)?;
     match check_empty(dfs, &node.tracked, node.file()?.chunk_cells()?)? {
         None => Ok(()),
         Some(_) => Errno::err(libc::ESTALE),
@@ -71,12 +73,32 @@ pub fn check_exists(dfs: &Dfs, node: &Node) -> Result<()> {
 /// # Errors
 /// ESTALE.
 pub fn check_before_write(dfs: &Dfs, node: &Node) -> Result<()> {
+    if is_check_due(node) { check_exists(dfs, node) } else { check_not_revived(node) }
+}
+
+/// Whether [`check_before_write`] asks the engines.
+pub fn is_check_due(node: &Node) -> bool {
     let checked_ms = node.tracked.liveness.checked_ms.load(Ordering::Relaxed);
-    if clock_ms().saturating_sub(checked_ms) < CHECKED_FOR.as_millis() as u64 {
-        Ok(())
-    } else {
-        check_exists(dfs, node)
+    clock_ms().saturating_sub(checked_ms) >= CHECKED_FOR.as_millis() as u64
+}
+
+/// Checks the entry again after a write that was delayed, as by an outage: the punch may have come and been dropped meanwhile.
+///
+/// # Errors
+/// ESTALE, as for all further reads and writes.
+pub(crate) fn check_after_write(dfs: &Dfs, node: &Node, began: Instant) -> Result<()> {
+    if began.elapsed() < CHECKED_FOR {
+        return Ok(());
     }
+    let found = Home::find_tracked(dfs, NO_TX, &node.tracked, ObjectMode::ReadOnly).map(drop);
+    node.tracked.liveness.is_revived.fetch_or(found == Errno::err(libc::ENOENT), Ordering::Relaxed);
+    found.map_err(stale)
+}
+
+/// # Errors
+/// ESTALE: [`check_after_write`] has found it removed.
+pub(crate) fn check_not_revived(node: &Node) -> Result<()> {
+    if node.tracked.liveness.is_revived.load(Ordering::Relaxed) { Errno::err(libc::ESTALE) } else { Ok(()) }
 }
 
 /// The last attributes of a file that another client has replaced, with no links.

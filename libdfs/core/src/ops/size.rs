@@ -17,6 +17,7 @@ use daos_api::{Anchor, Array, Extent, FetchValue, NO_TX, Object, ObjectMode, TxR
 use daos_common::Der;
 use std::cmp::Ordering;
 use std::ops::Range;
+use std::time::Instant;
 
 /// The akey of an array's cells.
 const CELLS: &[u8] = b"0";
@@ -46,7 +47,10 @@ pub fn of(dfs: &Dfs, node: &Node) -> Result<u64> {
 /// # Errors
 /// EINVAL: not a file; EPERM: not open for writing; ESTALE.
 pub fn truncate(dfs: &Dfs, node: &Node, size: u64) -> Result<()> {
-    writable(dfs, node)?.set_size(NO_TX, size).map_err(|error| stale(error.into()))
+    let array = writable(dfs, node)?;
+    let began = Instant::now();
+    array.set_size(NO_TX, size).map_err(|error| stale(error.into()))?;
+    removed::check_after_write(dfs, node, began)
 }
 
 /// Makes a file at least `size` bytes long, as fallocate(2) does. No space is reserved.
@@ -57,7 +61,9 @@ pub fn extend(dfs: &Dfs, node: &Node, size: u64) -> Result<()> {
     if writable(dfs, node)?.size(NO_TX)? >= size {
         return Ok(());
     }
-    in_transaction(dfs, |tx| store_last_byte(dfs, tx, node, size)).map_err(stale)
+    let began = Instant::now();
+    in_transaction(dfs, |tx| store_last_byte(dfs, tx, node, size)).map_err(stale)?;
+    removed::check_after_write(dfs, node, began)
 }
 
 /// Makes a range read as zeros; the file keeps its size.
