@@ -21,6 +21,11 @@ use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 use uuid::Uuid;
 
+/// The container attribute in which the pool service keeps when somebody last relied on being alone: in a rollback, or by an exclusive
+/// open without `OPEN_RO_MDSTATS`, as the checker's and a receive's. An epoch of 8 bytes, little-endian.
+/// It is not listed, and reads as 0 until it is first written. A service of release 0.3 lists it, and neither writes it nor gives that 0.
+pub const LAST_TAKEOVER_ATTRIBUTE: &str = "\u{1}daos.last_takeover";
+
 /// Which epochs of a container are still needed.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ContHistory {

@@ -9,7 +9,8 @@ use crate::pool_db::steps::STEP_RECORDS;
 use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, OPEN_RO_MDSTATS, perm};
 use daos_common::checksum::Scheme;
 use daos_common::props::{Prop, co};
-use daos_common::{Der, Result, acl, flags};
+use daos_common::{Der, Epoch, Result, acl, flags};
+use daos_wire::history::LAST_TAKEOVER_ATTRIBUTE;
 use daos_wire::pool::ContLayout;
 use daos_wire::pool::{ContOpenReply, ContOpenRequest, HandleCheckReply, HandleCheckRequest};
 use std::collections::BTreeSet;
@@ -81,7 +82,9 @@ impl ContService {
             return Ok(OpenStep::Evict(changes));
         }
         if request.flags & OPEN_RO_MDSTATS == 0 {
-            cont.open_time = cluster.node.clock.now();
+            let now = cluster.node.clock.now();
+            changes.extend((request.flags & flags::OPEN_EX != 0).then(|| takeover(uuid, &cont, now)));
+            cont.open_time = now;
         }
         let flags = request.flags & (flags::OPEN_RO | flags::OPEN_RW | flags::OPEN_EX | OPEN_RO_MDSTATS);
         let handle = ContHandle { cont: uuid, pool_handle: request.handle, flags, permissions: access.permissions };
@@ -154,6 +157,12 @@ impl ContService {
         }
         self.db.change_and_revoke(cluster, changes).await
     }
+}
+
+/// The change that keeps evicted clients from opening their handles again.
+pub(super) fn takeover(uuid: Uuid, cont: &Container, now: Epoch) -> Change {
+    // The last open may have been timed by another leader's clock.
+    Change::ContAttr(uuid, LAST_TAKEOVER_ATTRIBUTE.into(), Some(now.max(cont.open_time).to_le_bytes().into()))
 }
 
 /// The properties that a handle may see. Who reads or writes data gets those that lay it out; the owners go with the properties

@@ -5,6 +5,7 @@
 //! small steps that may be repeated. When every target of every rank has said that it is done, the intention goes. A
 //! service that is restarted in between takes it up again.
 
+use super::handles::takeover;
 use super::lifecycle::check_write;
 use super::snapshot::no_snapshot;
 use crate::container::state::ContService;
@@ -71,7 +72,10 @@ impl ContService {
         }
         cont.rolling_back = Some(epoch);
         cont.modify_time = cluster.node.clock.now();
-        self.db.change(self.without_later_snapshots(uuid, cont, epoch))
+        let noted = takeover(uuid, &cont, cont.modify_time);
+        let mut changes = self.without_later_snapshots(uuid, cont, epoch);
+        changes.push(noted);
+        self.db.change(changes)
     }
 
     fn without_later_snapshots(&self, uuid: Uuid, cont: Container, epoch: Epoch) -> Vec<Change> {

@@ -6,6 +6,7 @@ use crate::membership::cluster::Cluster;
 use crate::pool_db::db::PoolDb;
 use daos_common::acl::perm;
 use daos_common::{Der, Result, flags};
+use daos_wire::history::LAST_TAKEOVER_ATTRIBUTE;
 use daos_wire::lost::LAST_LOSS_ATTRIBUTE;
 use daos_wire::pool::{AttrAction, AttrReply, AttrRequest};
 use uuid::Uuid;
@@ -16,6 +17,8 @@ const NAME_MAX_BYTES: usize = 511;
 const VALUE_MAX_BYTES: usize = 1 << 20;
 /// Attributes named in one request.
 const NAMES_MAX: usize = 4096;
+/// The service's own attributes of a container.
+const UNLISTED: [&str; 2] = [LAST_LOSS_ATTRIBUTE, LAST_TAKEOVER_ATTRIBUTE];
 
 /// Whose attributes.
 #[derive(Clone, Copy)]
@@ -29,15 +32,18 @@ impl Owner {
         match self {
             Owner::Pool => state.pool_attrs.keys().cloned().collect(),
             Owner::Container(cont) => {
-                state.attr_names(cont, "").filter(|name| *name != LAST_LOSS_ATTRIBUTE).cloned().collect()
+                state.attr_names(cont, "").filter(|name| !UNLISTED.contains(&name.as_str())).cloned().collect()
             }
         }
     }
 
-    fn get<'a>(self, state: &'a State, name: &str) -> Option<&'a Vec<u8>> {
+    fn get<'a>(self, state: &'a State, name: &str) -> Option<&'a [u8]> {
         match self {
-            Owner::Pool => state.pool_attrs.get(name),
-            Owner::Container(cont) => state.cont_attrs.get(&(cont, name.to_owned())),
+            Owner::Pool => state.pool_attrs.get(name).map(Vec::as_slice),
+            Owner::Container(cont) => match state.cont_attrs.get(&(cont, name.to_owned())) {
+                None if name == LAST_TAKEOVER_ATTRIBUTE => Some(&[0; 8]),
+                stored => stored.map(Vec::as_slice),
+            },
         }
     }
 
@@ -94,7 +100,7 @@ impl PoolDb {
             AttrAction::Get(names) => {
                 for name in names {
                     let none = || Der::NONEXIST.err(format!("there is no attribute {name:?}; `list-attrs` shows them"));
-                    reply.values.push(owner.get(&self.state.borrow(), &name).ok_or_else(none)?.clone());
+                    reply.values.push(owner.get(&self.state.borrow(), &name).ok_or_else(none)?.to_vec());
                 }
             }
             AttrAction::Set(pairs) => {

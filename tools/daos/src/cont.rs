@@ -4,7 +4,7 @@ use crate::{Open, Tool, files, names, open_cont};
 use daos_api::ContRef;
 use daos_api::{Container, DfsAttributes, Pool, PropList, create_posix, query_posix, set_posix_owner};
 use daos_cli::{Outcome, acl};
-use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, Principal};
+use daos_common::acl::{OPEN_EVICT, OPEN_EVICT_ALL, OPEN_RO_MDSTATS, Principal};
 use daos_common::data_format::DataFormat;
 use daos_common::label::check_label;
 use daos_common::oclass::ObjectClass;
@@ -227,7 +227,8 @@ impl Tool {
     pub fn cont_evict(&self, which: &ContArgs, all: bool) -> Result<Outcome> {
         let (pool_name, name) = names(which)?;
         let pool = self.connect(&pool_name, all)?;
-        let bits = if all { flags::OPEN_EX | OPEN_EVICT_ALL } else { flags::OPEN_RO | OPEN_EVICT };
+        // This exclusive open changes nothing, so it isn't recorded, and mounts can come back.
+        let bits = if all { flags::OPEN_EX | OPEN_EVICT_ALL | OPEN_RO_MDSTATS } else { flags::OPEN_RO | OPEN_EVICT };
         Container::open(pool.as_ref(), &name, bits as u32)
             .map_err(|error| error.at(format!("container {name} of pool {pool_name}")))?;
         Ok(Outcome::new(
