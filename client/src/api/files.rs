@@ -227,6 +227,7 @@ async fn query_many(context: &Rc<Context>, to: TxTarget, some: &[Asked<'_>]) -> 
     let request = TargetRequest {
         to,
         others: &|| true,
+        operation: None,
         writes_back: false,
         opcode: Opcode::ObjQueryMany,
         body,

@@ -172,8 +172,16 @@ impl Container {
             let body = ObjListRequest { header, what, dkey: Vec::new(), anchor, limit: PAGE, room_bytes: 0 };
             let body = encode(&body)?;
             let (to, opcode, timeout) = (TxTarget { rank, target: index }, Opcode::ObjList, retry.remaining());
-            let request =
-                TargetRequest { to, others: &|| false, writes_back: false, opcode, body, payload: &[], timeout };
+            let request = TargetRequest {
+                to,
+                others: &|| false,
+                operation: None,
+                writes_back: false,
+                opcode,
+                body,
+                payload: &[],
+                timeout,
+            };
             match context.send_to_target(&self.pool, request).await {
                 Ok(reply) => return decode(reply.message.body()).map(Some),
                 Err(error) if self.pool.was_stale(context, version, &error).await? => {}
@@ -221,7 +229,7 @@ impl Container {
 
     async fn oit_note(&self, context: &Rc<Context>, epoch: Epoch, action: OitAction) -> Result<Option<ObjectId>> {
         let body = ContSnapOitRequest { pool: self.pool.uuid, cont_handle: self.handle, epoch, action };
-        let reply: ContSnapOitReply = self.pool.call(context, Opcode::ContSnapOit, &body).await?;
+        let reply: ContSnapOitReply = self.call(context, Opcode::ContSnapOit, &body).await?;
         Ok(reply.oit)
     }
 

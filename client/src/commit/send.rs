@@ -92,6 +92,7 @@ pub(super) async fn commit(
         let request = TargetRequest {
             to: leader,
             others: &|| false,
+            operation: Some(operation.id()),
             writes_back: false,
             opcode,
             body,
@@ -116,6 +117,7 @@ pub(super) async fn commit(
             }
             Err(error) => error.at(format_args!("transaction {}", operation.transaction())),
         };
+        let error = Box::pin(container.recover(context, error)).await;
         operation.is_resent.update(|before| before || !is_busy(error.code()));
         if !Box::pin(container.pool.was_stale(context, map_version, &error)).await? {
             Box::pin(container.pool.back_off(context, &mut retry, error)).await?;

@@ -144,7 +144,16 @@ impl Staging<'_> {
         let body = encode(&TxStageRequest { pool, cont_handle, operation, id, iods, sums, regions })?;
         let opcode = Opcode::TxStage;
         // One that is given up is cut off as if it wrote: parity is freed soon after.
-        let request = TargetRequest { to, others: &|| false, writes_back: true, opcode, body, payload: &[], timeout };
+        let request = TargetRequest {
+            to,
+            others: &|| false,
+            operation: None,
+            writes_back: true,
+            opcode,
+            body,
+            payload: &[],
+            timeout,
+        };
         context.send_to_target(&container.pool, request).await.map(drop)
     }
 }

@@ -24,7 +24,7 @@ impl Container {
     pub async fn aggregate(&self, context: &Rc<Context>, epoch: Epoch) -> Result<()> {
         let mut body = ContAggregateRequest { pool: self.pool.uuid, cont_handle: self.handle, epoch };
         loop {
-            let reply: ContProgressReply = self.pool.call(context, Opcode::ContAggregate, &body).await?;
+            let reply: ContProgressReply = self.call(context, Opcode::ContAggregate, &body).await?;
             if reply.done {
                 return Ok(());
             }
@@ -41,7 +41,7 @@ impl Container {
     pub async fn rollback(&self, context: &Rc<Context>, epoch: Epoch) -> Result<()> {
         let body = ContRollbackRequest { pool: self.pool.uuid, cont_handle: self.handle, epoch };
         loop {
-            let reply: ContProgressReply = self.pool.call(context, Opcode::ContRollback, &body).await?;
+            let reply: ContProgressReply = self.call(context, Opcode::ContRollback, &body).await?;
             if reply.done {
                 // The new version of the pool map ends what this process has cached of the places of files.
                 return self.pool.refresh_map(context, self.pool.map_version()).await;
@@ -57,7 +57,7 @@ impl Container {
     pub async fn wait_for_snapshot(&self, context: &Rc<Context>, epoch: Epoch) -> Result<Epoch> {
         let body = ContSnapWaitRequest { pool: self.pool.uuid, cont_handle: self.handle, epoch };
         loop {
-            let reply: ContSnapWaitReply = self.pool.call(context, Opcode::ContSnapWait, &body).await?;
+            let reply: ContSnapWaitReply = self.call(context, Opcode::ContSnapWait, &body).await?;
             if let Some(epoch) = reply.epoch {
                 return Ok(epoch);
             }

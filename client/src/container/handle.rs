@@ -5,6 +5,7 @@ use super::file_hints::FileHints;
 use crate::cache::table::Cache;
 use crate::container::{framing, oid, owners};
 use crate::frame::format::Framer;
+use crate::pool::eviction::{Eviction, OpenRecord};
 use crate::pool::handle::Pool;
 use crate::runtime::context::Context;
 use crate::runtime::fork;
@@ -72,6 +73,7 @@ pub struct Container {
     pub(crate) reserved_targets: u32,
     /// As `Pool::owned_at`.
     owned_at: Option<u32>,
+    pub(super) eviction: Eviction,
 }
 
 /// A container that was just opened, with what its service said about it.
@@ -119,6 +121,19 @@ impl Pool {
         self.surroundings_of_new(context, props).await.map(drop)
     }
 
+    pub(super) fn open_request(&self, cont: ContName, cont_handle: Uuid, flags: u64) -> ContOpenRequest {
+        ContOpenRequest {
+            pool: self.uuid,
+            handle: self.handle,
+            cont,
+            cont_handle,
+            flags,
+            frames: FRAMES,
+            brief: true,
+            layout: ObjectLayout::Compact,
+        }
+    }
+
     /// Destroys a container; `force`: although it is open.
     ///
     /// # Errors
@@ -136,17 +151,7 @@ impl Container {
     /// `NONEXIST`; `NO_PERM`; `BUSY`: it is open exclusively; as [`Pool::query`].
     pub async fn open(context: &Rc<Context>, pool: &Arc<Pool>, cont: ContName, flags: u64) -> Result<Opened> {
         let handle = Uuid::new_v4();
-        let (sent, frames) = (flags & !flags::OPEN_STORED, FRAMES);
-        let body = ContOpenRequest {
-            pool: pool.uuid,
-            handle: pool.handle,
-            cont,
-            cont_handle: handle,
-            flags: sent,
-            frames,
-            brief: true,
-            layout: ObjectLayout::Compact,
-        };
+        let body = pool.open_request(cont, handle, flags & !flags::OPEN_STORED);
         let mut reply: ContOpenReply = pool.call(context, Opcode::ContOpen, &body).await?;
         owners::canonicalize(&mut reply.props);
         let ContOpenReply { cont: uuid, label, props, scheme, founders, is_upgraded, .. } = reply.clone();
@@ -155,6 +160,7 @@ impl Container {
         }
         let parts = ContParts { uuid, handle, flags, label, props, scheme, founders, is_upgraded };
         let container = Container::assemble(pool.clone(), parts, Some(fork::depth()));
+        pool.opened.write().insert((uuid, handle), OpenRecord { flags, epoch: reply.open_time });
         Ok(Opened { container: Arc::new(container), reply })
     }
 
@@ -186,6 +192,7 @@ impl Container {
             ahead: Shared::new(Vec::new()),
             reserved_targets: oid::reserved_targets(),
             owned_at,
+            eviction: Eviction::new(),
         }
     }
 
@@ -197,7 +204,8 @@ impl Container {
     pub async fn close(&self, context: &Rc<Context>) -> Result<()> {
         self.end_cache();
         if self.is_owned() {
-            match self.pool.call::<_, ()>(context, Opcode::ContClose, &self.handle_request()).await {
+            self.pool.opened.write().remove(&(self.uuid, self.handle));
+            match self.pool.call_once::<_, ()>(context, Opcode::ContClose, &self.handle_request()).await {
                 Err(error) if !matches!(error.code(), Der::NO_HDL | Der::NONEXIST | Der::CONT_NONEXIST) => {
                     return Err(error);
                 }
@@ -275,7 +283,7 @@ impl Container {
     /// `NO_HDL`: closed or evicted; `UNREACH`; `TIMEDOUT`.
     pub async fn query(&self, context: &Rc<Context>) -> Result<ContQueryReply> {
         let body = ContQueryRequest { pool: self.pool.uuid, cont_handle: self.handle, brief: true };
-        let mut reply: ContQueryReply = self.pool.call(context, Opcode::ContQuery, &body).await?;
+        let mut reply: ContQueryReply = self.call(context, Opcode::ContQuery, &body).await?;
         owners::canonicalize(&mut reply.props);
         Ok(reply)
     }
@@ -285,7 +293,7 @@ impl Container {
     /// # Errors
     /// `NO_PERM`: it may not be read; as [`Container::query`].
     pub async fn usage(&self, context: &Rc<Context>) -> Result<UsageReply> {
-        match self.pool.call(context, Opcode::ContUsage, &self.handle_request()).await {
+        match self.call(context, Opcode::ContUsage, &self.handle_request()).await {
             // A service of an older version has no quotas.
             Err(error) if error.code() == Der::UNREG => Ok(UsageReply::default()),
             outcome => outcome,
@@ -297,7 +305,7 @@ impl Container {
     /// # Errors
     /// As [`Container::query`].
     pub async fn losses(&self, context: &Rc<Context>) -> Result<ContLossesReply> {
-        match self.pool.call(context, Opcode::ContLosses, &self.handle_request()).await {
+        match self.call(context, Opcode::ContLosses, &self.handle_request()).await {
             // A service of an older version records none.
             Err(error) if error.code() == Der::UNREG => Ok(ContLossesReply::default()),
             outcome => outcome,
@@ -309,7 +317,7 @@ impl Container {
     /// # Errors
     /// `NO_PERM`; `BUSY`: it is being recovered; as [`Container::query`].
     pub async fn forget_losses(&self, context: &Rc<Context>) -> Result<()> {
-        let () = self.pool.call(context, Opcode::ContForgetLosses, &self.handle_request()).await?;
+        let () = self.call(context, Opcode::ContForgetLosses, &self.handle_request()).await?;
         // A target that is asked by the new map has to know it.
         self.pool.refresh_map(context, self.pool.map_version()).await
     }
@@ -330,7 +338,7 @@ impl Container {
 
     pub(super) async fn store_props(&self, context: &Rc<Context>, props: Vec<Prop>) -> Result<()> {
         let body = ContSetPropRequest { pool: self.pool.uuid, cont_handle: self.handle, props };
-        self.pool.call(context, Opcode::ContSetProp, &body).await
+        self.call(context, Opcode::ContSetProp, &body).await
     }
 
     /// Changes entries of its ACL.
@@ -339,7 +347,7 @@ impl Container {
     /// `NONEXIST`: no such entry; as [`Container::set_props`].
     pub async fn change_acl(&self, context: &Rc<Context>, change: AclChange) -> Result<()> {
         let body = ContChangeAclRequest { pool: self.pool.uuid, cont_handle: self.handle, change };
-        match self.pool.call(context, Opcode::ContChangeAcl, &body).await {
+        match self.call(context, Opcode::ContChangeAcl, &body).await {
             // The service is of an older version.
             Err(error) if error.code() == Der::UNREG => {
                 let acl = body.change.apply(&self.query(context).await?.props)?;
@@ -382,7 +390,7 @@ impl Container {
     /// As [`Container::attributes`], the library's own among them.
     pub(crate) async fn raw_attributes(&self, context: &Rc<Context>, action: AttrAction) -> Result<AttrReply> {
         let body = AttrRequest { pool: self.pool.uuid, handle: self.handle, action };
-        self.pool.call(context, Opcode::ContAttr, &body).await
+        self.call(context, Opcode::ContAttr, &body).await
     }
 
     /// Reserves `count` object numbers and returns the first.
@@ -391,7 +399,7 @@ impl Container {
     /// `NO_PERM`: opened for reading; as [`Container::query`].
     pub async fn alloc_oids(&self, context: &Rc<Context>, count: u64) -> Result<u64> {
         let body = ContAllocOidsRequest { pool: self.pool.uuid, cont_handle: self.handle, count };
-        let reply: ContAllocOidsReply = self.pool.call(context, Opcode::ContAllocOids, &body).await?;
+        let reply: ContAllocOidsReply = self.call(context, Opcode::ContAllocOids, &body).await?;
         Ok(reply.first)
     }
 
@@ -403,7 +411,7 @@ impl Container {
     pub async fn create_snapshot(&self, context: &Rc<Context>, name: String) -> Result<Epoch> {
         let (pool, cont_handle, operation) = (self.pool.uuid, self.handle, Uuid::new_v4());
         let body = ContSnapCreateRequest { pool, cont_handle, operation, name };
-        let reply: ContSnapReply = self.pool.call(context, Opcode::ContSnapCreate, &body).await?;
+        let reply: ContSnapReply = self.call(context, Opcode::ContSnapCreate, &body).await?;
         Ok(reply.epoch)
     }
 
@@ -413,7 +421,7 @@ impl Container {
     /// `NONEXIST`: `low` is `high` and no snapshot; as [`Container::alloc_oids`].
     pub async fn destroy_snapshots(&self, context: &Rc<Context>, low: Epoch, high: Epoch) -> Result<Vec<ObjectId>> {
         let body = ContSnapDestroyRequest { pool: self.pool.uuid, cont_handle: self.handle, low, high };
-        let reply: ContSnapDestroyReply = self.pool.call(context, Opcode::ContSnapDestroy, &body).await?;
+        let reply: ContSnapDestroyReply = self.call(context, Opcode::ContSnapDestroy, &body).await?;
         Ok(reply.oits)
     }
 
@@ -422,7 +430,7 @@ impl Container {
     /// # Errors
     /// As [`Container::query`].
     pub async fn list_snapshots(&self, context: &Rc<Context>) -> Result<Vec<SnapshotEntry>> {
-        let reply: ContSnapListReply = self.pool.call(context, Opcode::ContSnapList, &self.handle_request()).await?;
+        let reply: ContSnapListReply = self.call(context, Opcode::ContSnapList, &self.handle_request()).await?;
         Ok(reply.snapshots)
     }
 

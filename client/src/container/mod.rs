@@ -10,3 +10,4 @@ pub mod handle;
 pub mod oid;
 pub(crate) mod owners;
 pub mod placement;
+mod reopen;

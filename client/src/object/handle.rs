@@ -17,7 +17,7 @@ use crate::runtime::fork::{Shared, get_or_init};
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace, dkey_hash};
 use daos_common::reach::Reach;
-use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags, hash};
+use daos_common::{Der, Epoch, ObjectId, OperationId, Result, UnitOid, flags, hash};
 use daos_erasure::Codec;
 use daos_fabric::Reply;
 use daos_wire::Opcode;
@@ -112,13 +112,25 @@ pub(crate) struct ShardRequest<'a> {
     pub(crate) of_parity: bool,
     /// Others can make up for the shard: one that isn't there or is silent isn't waited for.
     pub(crate) has_substitute: bool,
+    /// Of a change.
+    pub(crate) operation: Option<OperationId>,
 }
 
 impl ShardRequest<'_> {
     /// One without payload, whose answer comes in a message.
     pub(crate) fn new(route: Route, opcode: Opcode, flags: u64, epoch: Epoch) -> Self {
         let (of_parity, has_substitute) = (false, false);
-        ShardRequest { route, opcode, flags, epoch, payload: &[], writes_back: false, of_parity, has_substitute }
+        ShardRequest {
+            route,
+            opcode,
+            flags,
+            epoch,
+            payload: &[],
+            writes_back: false,
+            of_parity,
+            has_substitute,
+            operation: None,
+        }
     }
 }
 
@@ -334,13 +346,22 @@ impl Object {
             };
             let (opcode, payload) = (request.opcode, request.payload);
             let to = TxTarget { rank: place.rank, target: place.index };
-            let asked =
-                TargetRequest { to, others: &others, writes_back: request.writes_back, opcode, body, payload, timeout };
+            let asked = TargetRequest {
+                to,
+                others: &others,
+                writes_back: request.writes_back,
+                operation: request.operation,
+                opcode,
+                body,
+                payload,
+                timeout,
+            };
             let sent = context.send_to_target(&self.container.pool, asked).await;
             let error = match sent {
                 Ok(reply) => return Ok(reply),
                 Err(error) => error.at(format_args!("object {}", self.oid.file())),
             };
+            let error = Box::pin(self.container.recover(context, error)).await;
             if Box::pin(self.container.pool.was_stale(context, layout.version, &error)).await? {
                 continue;
             }

@@ -3,6 +3,7 @@
 //! A [`Pool`] belongs to the process: any context may use it. What changes (the map, the service's ranks) is swapped
 //! whole, so a reader keeps the version it took.
 
+use super::eviction::{Eviction, OpenRecord, call_recovering};
 use crate::rpc::retry::TIMEOUT;
 use crate::rpc::send::{is_refusal, meanwhile};
 use crate::runtime::context::Context;
@@ -10,7 +11,7 @@ use crate::runtime::fork::Shared;
 use crate::runtime::{fork, process};
 use daos_common::pool_map::PoolMap;
 use daos_common::props::Prop;
-use daos_common::{Der, Rank, Result, flags};
+use daos_common::{Der, Error, Rank, Result, flags};
 use daos_wire::Opcode;
 use daos_wire::mgmt::{
     DebugAction, DebugReply, DebugRequest, PoolFindReply, PoolFindRequest, PoolListEntry, PoolListReply,
@@ -24,6 +25,7 @@ use daos_wire::pool::{
 use futures_util::future::{Either, select};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -51,6 +53,9 @@ pub struct Pool {
     containers: AtomicUsize,
     /// Fork depth at which this process connected it; `None`: another process did, and will disconnect it.
     owned_at: Option<u32>,
+    eviction: Eviction,
+    /// The container handles that this process has opened, by container and handle.
+    pub(crate) opened: Shared<BTreeMap<(Uuid, Uuid), OpenRecord>>,
 }
 
 /// Finds a pool by label or UUID.
@@ -160,6 +165,8 @@ impl Pool {
             looked_until: Shared::new(None),
             containers: AtomicUsize::new(0),
             owned_at,
+            eviction: Eviction::new(),
+            opened: Shared::new(BTreeMap::new()),
         }
     }
 
@@ -175,7 +182,7 @@ impl Pool {
             return Ok(());
         }
         let body = PoolHandleRequest { pool: self.uuid, handle: self.handle };
-        match self.call::<_, ()>(context, Opcode::PoolDisconnect, &body).await {
+        match self.call_once::<_, ()>(context, Opcode::PoolDisconnect, &body).await {
             // A resend whose first reply was lost, an evicted handle, or a destroyed pool: it is gone, as wanted.
             Err(error) if !matches!(error.code(), Der::NO_HDL | Der::NONEXIST) => return Err(error),
             _ => {}
@@ -335,8 +342,40 @@ impl Pool {
         self.call(context, Opcode::PoolAttr, &body).await
     }
 
-    /// Sends a request to the pool's service.
+    /// Sends a request that names the pool handle to the pool's service.
     pub(crate) async fn call<Q: Serialize, R: DeserializeOwned>(
+        &self,
+        context: &Rc<Context>,
+        opcode: Opcode,
+        body: &Q,
+    ) -> Result<R> {
+        let call = async || self.call_once(context, opcode, body).await;
+        call_recovering(context, call, async |error| self.recover(context, error).await).await
+    }
+
+    /// As [`Eviction::recover`]. Other errors stay as they are.
+    async fn recover(&self, context: &Rc<Context>, error: Error) -> Error {
+        if !(Eviction::is_recoverable(&error, self.flags) && self.is_owned()) {
+            return error;
+        }
+        self.eviction.recover(context, &format!("pool {}", self.uuid), Box::pin(self.reconnect(context))).await
+    }
+
+    /// Connects its handle again, unless that is open.
+    pub(crate) async fn reconnect(&self, context: &Rc<Context>) -> Result<()> {
+        let agent = context.system().agent();
+        let credential = agent.credential()?;
+        // First, so that it is closed whenever this process dies.
+        agent.notify_connect(context.system().name(), self.uuid, self.handle)?;
+        let body = PoolConnectRequest { pool: self.uuid, handle: self.handle, flags: self.flags, credential };
+        let reply: PoolConnectReply = self.call_once(context, Opcode::PoolConnect, &body).await?;
+        self.learn_map(reply.map);
+        self.eviction.note_open(context.runtime().now());
+        Ok(())
+    }
+
+    /// Sends a request to the pool's service. An evicted handle stays so.
+    pub(crate) async fn call_once<Q: Serialize, R: DeserializeOwned>(
         &self,
         context: &Rc<Context>,
         opcode: Opcode,

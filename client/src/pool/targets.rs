@@ -4,7 +4,8 @@ use super::handle::Pool;
 use crate::rpc::retry::{Retry, is_passing};
 use crate::rpc::send::{Asked, CLOSING_GRACE, SILENCE};
 use crate::runtime::context::Context;
-use daos_common::{Der, Error, Result};
+use crate::runtime::waiter::Waiter;
+use daos_common::{Der, Error, OperationId, Result};
 use daos_fabric::{Reply, Request};
 use daos_wire::Opcode;
 use daos_wire::tx::TxTarget;
@@ -44,6 +45,8 @@ pub(crate) struct TargetRequest<'a> {
     pub(crate) others: &'a dyn Fn() -> bool,
     /// Whether the target may write to the caller's memory.
     pub(crate) writes_back: bool,
+    /// Of a change.
+    pub(crate) operation: Option<OperationId>,
     pub(crate) opcode: Opcode,
     pub(crate) body: Vec<u8>,
     pub(crate) payload: &'a [&'a [u8]],
@@ -55,11 +58,15 @@ impl Context {
     /// instead, a rank has moved, or the pool's newest map is without it; nothing of it comes to the caller's memory afterwards.
     ///
     /// # Errors
-    /// `TIMEDOUT`: so it is.
+    /// `TIMEDOUT`: so it is, or the waiter has given up; `TX_UNCERTAIN`: it is too late for a resend.
     pub(crate) async fn send_to_target(self: &Rc<Self>, pool: &Pool, request: TargetRequest<'_>) -> Result<Reply> {
-        let TargetRequest { to, others, writes_back, opcode, body, payload, timeout } = request;
+        let TargetRequest { to, others, writes_back, operation, opcode, body, payload, timeout } = request;
+        let attempt = operation.filter(|_| Waiter::current().is_some()).map(|id| (id, self.runtime().now()));
+        if let Some((id, now)) = attempt {
+            self.slots().check_resend(id, now)?;
+        }
         let (request, asked) = (Request { opcode: opcode as u16, body, payload, timeout }, Asked::default());
-        let silence = || asked.0.borrow().as_ref().map_or(Duration::ZERO, |peer| self.endpoint().silence(peer));
+        let silence = || asked.peer.borrow().as_ref().map_or(Duration::ZERO, |peer| self.endpoint().silence(peer));
         let (addressee, moves) = ((to.rank, to.target + 1, opcode), self.system().moves());
         let mut sending = pin!(match self.known_peer(to.rank, to.target + 1) {
             Some(peer) => Either::Left(self.ask(peer, request, addressee, &asked)),
@@ -77,7 +84,8 @@ impl Context {
                 break Some(answer);
             }
             self.look_for_moves();
-            if others() || self.system().moves() != moves {
+            let is_given_up = || Waiter::current().is_some_and(|waiter| waiter.gives_up(silence()));
+            if others() || self.system().moves() != moves || is_given_up() {
                 break None;
             }
             if let Either::Left((answer, _)) = select(sending.as_mut(), Box::pin(pool.look_for_map(self))).await {
@@ -87,6 +95,12 @@ impl Context {
                 break None;
             }
         };
+        if let Some((id, sent)) = attempt
+            && asked.is_target.get()
+            && answer.as_ref().is_none_or(|answer| answer.as_ref().is_err_and(|error| is_passing(error.code())))
+        {
+            self.slots().note_uncertain(id, sent);
+        }
         let error = match answer {
             Some(Err(error)) if error.code() == Der::TIMEDOUT => error,
             Some(answer) => return answer,
@@ -96,7 +110,7 @@ impl Context {
             }
         };
         // The target is stuck, not dead, and may be in the middle of a write.
-        if let Some(peer) = asked.0.take().filter(|_| writes_back) {
+        if let Some(peer) = asked.peer.take().filter(|_| writes_back) {
             self.endpoint().hang_up(&peer);
             self.runtime().sleep(CLOSING_GRACE).await;
         }

@@ -1,6 +1,7 @@
 //! Retry policy: which errors are retried, with exponential back-off, and until when.
 
 use crate::runtime::context::Context;
+use crate::runtime::waiter::Waiter;
 use daos_common::{Der, Error, Result};
 use daos_wire::Opcode;
 use std::rc::Rc;
@@ -25,6 +26,8 @@ pub(crate) struct Retry {
     pause: Duration,
     /// The endpoint's absence when it was last looked at.
     absence: Duration,
+    /// It decides in place of the limits, and `limit` is the time of one attempt.
+    waiter: Option<Waiter>,
 }
 
 impl Retry {
@@ -40,6 +43,7 @@ impl Retry {
             unreachable_limit,
             pause: FIRST_PAUSE,
             absence: context.endpoint().absence(),
+            waiter: Waiter::current(),
         }
     }
 
@@ -50,6 +54,12 @@ impl Retry {
         Retry { unreachable_limit: retry.limit, ..retry }
     }
 
+    /// For a request to a service. One that must not be carried out twice is not repeated after a timeout, whatever a waiter says.
+    pub(crate) fn of_service(context: &Context, opcode: Opcode) -> Retry {
+        let retry = Retry::new(context);
+        Retry { waiter: retry.waiter.filter(|_| may_repeat(opcode)), ..retry }
+    }
+
     /// Time that the operation has in all.
     pub(crate) fn limit(&self) -> Duration {
         self.limit
@@ -57,12 +67,23 @@ impl Retry {
 
     /// Time left for the operation.
     pub(crate) fn remaining(&self) -> Duration {
+        if self.waiter.is_some() {
+            return self.limit;
+        }
         self.limit.saturating_sub(self.spent()).max(Duration::from_millis(1))
     }
 
     /// Whether the operation has had its time.
     pub(crate) fn is_over(&self) -> bool {
-        self.spent() >= self.limit
+        match self.waiter {
+            Some(waiter) => waiter.gives_up(self.spent()),
+            None => self.spent() >= self.limit,
+        }
+    }
+
+    /// Whether its waiter has given it up.
+    pub(crate) fn is_given_up(&self) -> bool {
+        self.waiter.is_some() && self.is_over()
     }
 
     /// Waits before another attempt, or gives the error back because there must be none.
@@ -79,7 +100,7 @@ impl Retry {
     /// which its service looks after.
     pub(crate) async fn patiently(&mut self, context: &Rc<Context>, error: Error) -> Result<()> {
         self.excuse_absence(context);
-        if self.spent() >= self.limit {
+        if self.is_over() {
             return Err(error);
         }
         self.pause(context, &error).await;
@@ -114,19 +135,15 @@ impl Retry {
     }
 
     fn allows(&mut self, error: &Error) -> bool {
-        if self.spent() >= self.limit {
+        if !is_passing(error.code()) || self.is_over() {
             return false;
         }
-        match error.code() {
-            Der::UNREACH => {
-                let (since, paused) = *self.unreachable.get_or_insert((Instant::now(), self.paused));
-                since.elapsed().max(self.paused - paused) < self.unreachable_limit
-            }
-            code => {
-                self.unreachable = None;
-                is_passing(code)
-            }
+        if error.code() != Der::UNREACH || self.waiter.is_some() {
+            self.unreachable = None;
+            return true;
         }
+        let (since, paused) = *self.unreachable.get_or_insert((Instant::now(), self.paused));
+        since.elapsed().max(self.paused - paused) < self.unreachable_limit
     }
 }
 

@@ -9,6 +9,8 @@
 //! | (no target of an object's group is in service) | until the operation's time is over |
 //! | anything else | returned |
 //!
+//! A [`Waiter`] takes the place of these time limits.
+//!
 //! A target that falls silent may be cut off: after [`SILENCE`] another replica is asked, where one can answer, or the pool's
 //! service whether the pool goes on without it ([`Context::send_to_target`]).
 //!
@@ -18,6 +20,7 @@
 
 use super::retry::{Retry, TIMEOUT, is_elsewhere, may_repeat};
 use crate::runtime::context::Context;
+use crate::runtime::waiter::Waiter;
 use daos_common::{Der, Error, Rank, Result};
 use daos_fabric::{Peer, Reply, Request};
 use daos_wire::mgmt::{RankInfoReply, RankInfoRequest};
@@ -25,7 +28,7 @@ use daos_wire::{Opcode, Right, decode, encode};
 use futures_util::future::{Either, FutureExt, select};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
@@ -42,7 +45,11 @@ type Addressee = (Rank, u32, Opcode);
 
 /// Whom a request waits for. Not looked up when it is needed: the addresses of ranks may have changed since.
 #[derive(Default)]
-pub(crate) struct Asked(pub(crate) RefCell<Option<Peer>>);
+pub(crate) struct Asked {
+    pub(crate) peer: RefCell<Option<Peer>>,
+    /// It is a target, and no longer the rank that is asked for the target's address.
+    pub(crate) is_target: Cell<bool>,
+}
 
 /// Does `work`, which blocks, while `future` is under way: after its first message went out.
 pub(crate) async fn meanwhile<F: Future, T>(future: F, work: impl FnOnce() -> T) -> (F::Output, T) {
@@ -106,7 +113,8 @@ impl Context {
     ) -> impl Future<Output = Result<Reply>> + use<'a> {
         tracing::debug!("{opcode:?} to rank {rank}, context {context}");
         let call = self.endpoint().call(&peer, request);
-        asked.0.replace(Some(peer));
+        asked.peer.replace(Some(peer));
+        asked.is_target.set(context > 0);
         call.map(move |reply| {
             tracing::debug!("answer to {opcode:?} from rank {rank}, context {context}");
             reply.map_err(|error| {
@@ -155,13 +163,16 @@ impl Context {
     }
 
     /// As [`Context::send`], but `UNREACH` as soon as the rank is silent and found at another address.
-    async fn send_to_service(&self, to: Addressee, request: Request<'_>) -> Result<Reply> {
+    async fn send_to_service(&self, to: Addressee, request: Request<'_>, retry: &Retry) -> Result<Reply> {
         let (asked, rank) = (Asked::default(), to.0);
         let uri = self.system().service_uri(rank)?;
-        let is_silent = || asked.0.borrow().as_ref().is_some_and(|peer| self.endpoint().silence(peer) >= SILENCE);
+        let is_silent = || asked.peer.borrow().as_ref().is_some_and(|peer| self.endpoint().silence(peer) >= SILENCE);
         let moved = async {
             while self.system().service_uri(rank)? == uri {
                 self.runtime().sleep(SILENCE).await;
+                if retry.is_given_up() {
+                    return Err(Der::TIMEDOUT.err(format!("{:?}: rank {rank} has not answered", to.2)));
+                }
                 if is_silent() {
                     self.look_for_moves();
                 }
@@ -193,7 +204,7 @@ impl Context {
         patience: Duration,
         moved: impl AsyncFn() -> Option<Vec<Rank>>,
     ) -> Result<(R, Rank)> {
-        let mut retry = Retry::new(self);
+        let mut retry = Retry::of_service(self, opcode);
         let body = encode(body)?;
         // A connect has it in its body.
         let needs_credential = opcode.right() == Right::Credential && opcode != Opcode::PoolConnect;
@@ -207,10 +218,12 @@ impl Context {
                 let limit = retry.remaining().min(patience);
                 let request =
                     Request { opcode: opcode as u16, body: body.clone(), payload: &[&credential], timeout: limit };
-                match self.send_to_service((rank, 0, opcode), request).await {
+                match self.send_to_service((rank, 0, opcode), request, &retry).await {
                     Ok(reply) => return Ok((decode(reply.message.body())?, rank)),
                     Err(error) if is_elsewhere(error.code()) => {
                         match error.code() {
+                            // A long wait must not keep the agent busy, nor the calls that share this endpoint waiting for that.
+                            Der::UNREACH if Waiter::current().is_some() => self.look_for_moves(),
                             Der::UNREACH => drop(self.system().refresh_uris()),
                             Der::TIMEDOUT => self.note_silence(rank),
                             _ => {}

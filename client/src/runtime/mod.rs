@@ -11,3 +11,4 @@ pub(crate) mod operation;
 pub mod process;
 pub(crate) mod single_flight;
 pub mod system;
+pub mod waiter;

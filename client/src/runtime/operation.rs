@@ -1,10 +1,15 @@
-//! Operation IDs, by which a target recognises a resend however late it comes.
+//! Operation IDs, by which a target recognises a resend for ten minutes.
 
 use super::context::Context;
-use daos_common::OperationId;
+use daos_common::{Der, OperationId, Result};
+use rustc_hash::FxHashMap;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 use uuid::Uuid;
+
+/// How long a change that may have been carried out is sent again. The rest of the targets' ten minutes is for the last attempt.
+const RESEND_TIME: Duration = Duration::from_secs(8 * 60);
 
 /// The slots of a context.
 pub(crate) struct Slots {
@@ -12,6 +17,8 @@ pub(crate) struct Slots {
     made: Cell<u32>,
     /// Free ones, each with its next sequence. The last that came back is used first, so that targets know of few.
     free: RefCell<Vec<(u32, u32)>>,
+    /// By slot, when an attempt with an unknown outcome was first sent. Only for operations with a waiter: others time out earlier.
+    uncertain_since: RefCell<FxHashMap<u32, Instant>>,
 }
 
 /// An operation under way; it has its slot as long as this lives. It ends before that only for the client: a target that
@@ -28,7 +35,29 @@ impl Slots {
     /// Of a new session.
     pub(crate) fn new() -> Slots {
         // 0 is no session.
-        Slots { session: Uuid::new_v4().as_u64_pair().0 | 1, made: Cell::new(0), free: RefCell::default() }
+        Slots {
+            session: Uuid::new_v4().as_u64_pair().0 | 1,
+            made: Cell::new(0),
+            free: RefCell::default(),
+            uncertain_since: RefCell::default(),
+        }
+    }
+
+    /// Notes that an attempt that was sent at this time may have been carried out.
+    pub(crate) fn note_uncertain(&self, operation: OperationId, sent: Instant) {
+        self.uncertain_since.borrow_mut().entry(operation.slot).or_insert(sent);
+    }
+
+    /// Checks that targets would recognise a resend.
+    ///
+    /// # Errors
+    /// `TX_UNCERTAIN`.
+    pub(crate) fn check_resend(&self, operation: OperationId, now: Instant) -> Result<()> {
+        if self.uncertain_since.borrow().get(&operation.slot).is_none_or(|sent| now < *sent + RESEND_TIME) {
+            return Ok(());
+        }
+        Err(Der::TX_UNCERTAIN
+            .err("this change was under way when a long outage began; check whether it has taken effect"))
     }
 
     /// The session: a random number.
@@ -59,6 +88,10 @@ impl Operation {
 
 impl Drop for Operation {
     fn drop(&mut self) {
+        let mut uncertain = self.context.slots().uncertain_since.borrow_mut();
+        if !uncertain.is_empty() {
+            uncertain.remove(&self.slot);
+        }
         // A slot whose sequences are used up is not used again.
         if let Some(next) = self.sequence.checked_add(1) {
             let slots = self.context.slots();

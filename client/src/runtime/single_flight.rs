@@ -2,6 +2,7 @@
 //!
 //! It never spans contexts. Nobody may be driving the other one, so a wait could last for ever.
 
+use super::waiter::Waiter;
 use daos_common::Result;
 use futures_channel::oneshot;
 use rustc_hash::FxHashMap;
@@ -23,7 +24,10 @@ impl<K: Hash + Eq + Copy> SingleFlight<K> {
     /// Does the work, or takes the outcome of an operation that is doing it.
     pub(crate) async fn run(&self, key: K, work: impl Future<Output = Result<()>>) -> Result<()> {
         while let Some(under_way) = self.join(key) {
-            if let Ok(outcome) = under_way.await {
+            // The other operation may have been given up by its own caller.
+            if let Ok(outcome) = under_way.await
+                && (outcome.is_ok() || Waiter::current().is_none())
+            {
                 return outcome;
             }
         }

@@ -4,6 +4,7 @@ use super::fake::{RANK, TARGETS, World, start};
 use crate::object::handle::{OPEN_RO, OPEN_RW, Object};
 use crate::runtime::agent::Agent;
 use crate::runtime::memory::UserMemory;
+use crate::runtime::waiter::Waiter;
 use daos_common::{Der, Iod, IodKind, Result};
 use daos_fabric::{MemoryConfig, MemoryNetwork};
 use daos_proto::Message;
@@ -109,6 +110,31 @@ fn dead_engine_is_reported() {
     assert_eq!(world.run(put(&world, &object, &mut [1])).unwrap_err().code(), Der::UNREACH);
     let took = world.network.elapsed() - before;
     assert!(took >= Duration::from_secs(3) && took < Duration::from_secs(8), "{took:?}");
+}
+
+/// The error of an update whose waiter has so many minutes, and after how many it came.
+fn put_with_waiter(world: &World, minutes: u64) -> (Der, u64) {
+    extern "C" fn keeps_waiting(minutes: u64, waited_ms: u64, _: bool) -> bool {
+        waited_ms < minutes * 60_000
+    }
+    let before = world.network.elapsed();
+    Waiter::set_current(Some(Waiter { keeps_waiting, argument: minutes }));
+    let error = world.run(put(world, &open(world), &mut [1])).unwrap_err();
+    Waiter::set_current(None);
+    (error.code(), (world.network.elapsed() - before).as_secs() / 60)
+}
+
+/// Aim: a waiter decides in place of the timeouts. A change that may have arrived is resent only while targets would recognise it.
+#[test]
+fn waiter_decides() {
+    let world = world();
+    world.fake.refuse.set(Some((Der::INPROGRESS, u32::MAX)));
+    assert_eq!(put_with_waiter(&world, 3), (Der::INPROGRESS, 3));
+    assert_eq!(put_with_waiter(&world, 30), (Der::TX_UNCERTAIN, 8));
+    world.crash(1);
+    assert_eq!(put_with_waiter(&world, 30), (Der::TX_UNCERTAIN, 8));
+    let (never_sent, minutes) = put_with_waiter(&world, 30);
+    assert!(never_sent == Der::UNREACH && minutes >= 30, "{never_sent:?} after {minutes} minutes");
 }
 
 /// Aim: an engine that comes back at other addresses in time is found again, and the operation is the same one.

@@ -174,7 +174,11 @@ impl Object {
         let mut damaged = 0;
         let reply = loop {
             let operation = running.id();
-            let request = ShardRequest { payload: &payload, ..ShardRequest::new(route, Opcode::ObjUpdate, flags, 0) };
+            let request = ShardRequest {
+                payload: &payload,
+                operation: Some(operation),
+                ..ShardRequest::new(route, Opcode::ObjUpdate, flags, 0)
+            };
             let encode = |header: ObjHeader| {
                 let (header, data, sums) = (&header, &path, sums.as_ref());
                 encode(&ObjUpdateOf { header, operation, dkey, iods, data, sums })

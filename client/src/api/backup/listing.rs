@@ -114,6 +114,7 @@ impl<'a> Listing<'a> {
         let request = TargetRequest {
             to: TxTarget { rank: target.rank, target: target.index },
             others: &|| false,
+            operation: None,
             writes_back: false,
             opcode: Opcode::ContDiff,
             body: encode(&ContDiffRequest { header, since, after: self.after })?,

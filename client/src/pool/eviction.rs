@@ -1,0 +1,125 @@
+//! Recovery from an eviction: an operation with a [`Waiter`] opens a handle again, under the same UUID and by the ACL as it is now.
+//!
+//! Opening is idempotent, so threads don't exclude each other. They only share the time of the next attempt, and the last refusal.
+
+use crate::rpc::retry::{Retry, is_passing};
+use crate::runtime::context::Context;
+use crate::runtime::fork::Shared;
+use crate::runtime::waiter::Waiter;
+use daos_common::{Der, Epoch, Error, Result, flags};
+use futures_util::future::LocalBoxFuture;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// How long a handle stays closed. Whoever has evicted it can destroy or roll back the container meanwhile, and its leases expire.
+const GRACE: Duration = Duration::from_secs(3);
+/// Between two attempts.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The code of a refusal that is final. Callers take `NONEXIST` for a missing key, and `NO_HDL` for a wrong argument.
+pub(crate) const GONE: Der = Der::OP_CANCELED;
+
+/// How a container handle was first opened.
+#[derive(Clone, Copy)]
+pub(crate) struct OpenRecord {
+    pub(crate) flags: u64,
+    /// By the pool service's clock.
+    pub(crate) epoch: Epoch,
+}
+
+/// Whether a handle is evicted, as far as this process knows.
+pub(crate) struct Eviction(Shared<State>);
+
+enum State {
+    Open { reopened: Option<Instant> },
+    Evicted { noticed: Instant, next_attempt: Instant, refusal: Option<Error> },
+    Gone(Error),
+}
+
+impl Eviction {
+    pub(crate) fn new() -> Eviction {
+        Eviction(Shared::new(State::Open { reopened: None }))
+    }
+
+    /// Whether the current operation recovers from this error, on a handle with these flags. An exclusive one has lost what it was for.
+    pub(crate) fn is_recoverable(error: &Error, open_flags: u64) -> bool {
+        error.code() == Der::NO_HDL && open_flags & flags::OPEN_EX == 0 && Waiter::current().is_some()
+    }
+
+    /// Opens the handle of `what` again, if it is time. The result replaces the operation's `NO_HDL`: an error that is retried, or a refusal.
+    pub(crate) async fn recover(&self, context: &Context, what: &str, reopen: LocalBoxFuture<'_, Result<()>>) -> Error {
+        let noticed = if let State::Evicted { noticed, .. } = *self.0.read() { Some(noticed) } else { None };
+        if self.begin_attempt(what, context.runtime().now()) {
+            match reopen.await {
+                Ok(()) => {
+                    self.note_open(context.runtime().now());
+                    tracing::error!("{what} is open again after its eviction");
+                }
+                Err(error) => self.note_failure(what, error),
+            }
+        }
+        let evicted_for = noticed.map(|noticed| context.runtime().now().saturating_duration_since(noticed));
+        let is_late = Waiter::current().zip(evicted_for).is_some_and(|(waiter, time)| waiter.gives_up_evicted(time));
+        match &*self.0.read() {
+            State::Evicted { refusal: Some(refusal), .. } | State::Gone(refusal) => refusal.clone(),
+            _ if is_late => GONE.err(format!("{what} was evicted for longer than this call may wait")),
+            _ => Der::TIMEDOUT.err(format!("{what} was evicted, and is being opened again")),
+        }
+    }
+
+    pub(crate) fn note_open(&self, now: Instant) {
+        *self.0.write() = State::Open { reopened: Some(now) };
+    }
+
+    fn begin_attempt(&self, what: &str, now: Instant) -> bool {
+        let mut state = self.0.write();
+        match &mut *state {
+            // The answer to a request from before.
+            State::Open { reopened: Some(reopened) } if now < *reopened + INTERVAL => false,
+            State::Open { .. } => {
+                *state = State::Evicted { noticed: now, next_attempt: now + GRACE, refusal: None };
+                tracing::error!(
+                    "{what} was evicted, by an administrator or by the agent; calls wait until it is open again"
+                );
+                false
+            }
+            State::Evicted { next_attempt, .. } if now >= *next_attempt => {
+                *next_attempt = now + INTERVAL;
+                true
+            }
+            State::Evicted { .. } | State::Gone(_) => false,
+        }
+    }
+
+    fn note_failure(&self, what: &str, error: Error) {
+        let mut state = self.0.write();
+        let State::Evicted { refusal, .. } = &mut *state else { return };
+        let code = error.code();
+        if is_passing(code) || matches!(code, Der::AGENT_COMM | Der::BUSY | Der::NO_HDL | Der::AGAIN | Der::UNINIT) {
+            *refusal = None;
+            return tracing::warn!("{what} can't be opened again yet: {error}");
+        }
+        let error = error.at(format_args!("{what} was evicted, and can't be opened again"));
+        if refusal.as_ref().map(Error::code) != Some(code) {
+            tracing::error!("{error}");
+        }
+        match code {
+            GONE | Der::NONEXIST | Der::CONT_NONEXIST => *state = State::Gone(GONE.err(error.message())),
+            _ => *refusal = Some(error),
+        }
+    }
+}
+
+/// Repeats a call to the pool service for as long as `recover` turns its `NO_HDL` into an error that is retried.
+pub(crate) async fn call_recovering<R>(
+    context: &Rc<Context>,
+    call: impl AsyncFn() -> Result<R>,
+    recover: impl AsyncFn(Error) -> Error,
+) -> Result<R> {
+    let mut retry = Retry::new(context);
+    loop {
+        match call().await {
+            Err(error) if error.code() == Der::NO_HDL => retry.after(context, recover(error).await).await?,
+            answer => return answer,
+        }
+    }
+}
