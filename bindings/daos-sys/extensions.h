@@ -56,6 +56,17 @@ daos_tx_presume(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, cons
 int
 daos_tx_found(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, uint8_t *bytes, size_t len);
 
+/** Has the blocking calls of all threads share so many endpoints, instead of having one each. Once, after daos_init(). */
+int
+daos_share_endpoints(uint32_t count);
+
+/**
+ * Has a function decide how long this thread's further calls wait through an outage; they also open evicted handles again. It is called
+ * on any thread, and must not call the library. With is_evicted, the time is that since the eviction. NULL restores the timeouts.
+ */
+int
+daos_set_waiter(bool (*keeps_waiting)(uint64_t argument, uint64_t waited_ms, bool is_evicted), uint64_t argument);
+
 /** Has a handle cache directory entries, sizes and times under leases. */
 int
 daos_cont_begin_cache(daos_handle_t coh);

@@ -29,6 +29,8 @@ mod pool;
 mod prop;
 mod records;
 mod servers;
+#[doc(hidden)]
+pub mod serving;
 mod snapshot;
 mod together;
 mod transaction;

@@ -7,7 +7,7 @@
 //!
 //! Called by libdaos (the C ABI). Never imports the engine, never sees a C type.
 //!
-//! Unsafe code stands in four fenced places: `memory` (the caller's buffers), `confined` and one line of `context`
+//! Unsafe code stands in these fenced places: `memory` (the caller's buffers), `confined` with its uses in `context` and `endpoint_pool`
 //! (a context that several threads use under one lock), and `fork` (noticing a forked child).
 #![deny(unsafe_code)]
 
@@ -31,7 +31,8 @@ pub use api::array::Array;
 pub use container::handle::Container;
 pub use object::handle::Object;
 pub use pool::handle::Pool;
-pub use runtime::context::{Context, SharedContext, block_on};
+pub use runtime::blocking::block_on;
+pub use runtime::context::{Context, SharedContext};
 pub use runtime::memory::UserMemory;
 pub use tx::transaction::Transaction;
 pub use tx::view::View;

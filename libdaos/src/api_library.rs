@@ -1,8 +1,9 @@
-//! `daos_init`, `daos_fini`, `daos_reinit`.
+//! `daos_init`, `daos_fini`, `daos_reinit`, and the settings of a process and a thread.
 
 use crate::failure::answer;
 use crate::{handles, log, queue};
-use daos_client::runtime::{context, process};
+use daos_client::runtime::waiter::Waiter;
+use daos_client::runtime::{blocking, endpoint_pool, process};
 use std::ffi::c_int;
 
 daos_export::export! { Der;
@@ -17,12 +18,26 @@ daos_export::export! { Der;
         answer(process::fini().map(|last| {
             if last {
                 handles::clear();
-                context::close_thread_context();
+                blocking::close_thread_context();
+                endpoint_pool::close();
             }
         }))
     }
 
     fn daos_reinit() -> c_int {
         answer(process::reinit())
+    }
+
+    /// Not upstream's: has the blocking calls of all threads share so many endpoints.
+    fn daos_share_endpoints(count: u32) -> c_int {
+        answer(endpoint_pool::create(count as usize))
+    }
+
+    /// Not upstream's: has a function decide how long this thread's further calls wait through an outage; NULL restores the timeouts.
+    fn daos_set_waiter(keeps_waiting: Option<unsafe extern "C" fn(u64, u64, bool) -> bool>, argument: u64) -> c_int {
+        // SAFETY: the caller promises that it can be called with this argument, on any thread.
+        let keeps_waiting: Option<extern "C" fn(u64, u64, bool) -> bool> = unsafe { std::mem::transmute(keeps_waiting) };
+        Waiter::set_current(keeps_waiting.map(|keeps_waiting| Waiter { keeps_waiting, argument }));
+        0
     }
 }

@@ -11,8 +11,8 @@
 
 use crate::event::Event;
 use crate::failure::answer;
-use daos_client::runtime::context;
-use daos_client::runtime::context::{Context, Spawned};
+use daos_client::runtime::blocking::{self, Spawned};
+use daos_client::runtime::context::Context;
 use daos_common::{Der, Result};
 use daos_sys::daos_event_t;
 use std::ffi::c_int;
@@ -26,7 +26,7 @@ const MAGIC: u32 = 0xda05_be51;
 #[repr(C)]
 struct Private {
     magic: u32,
-    under_way: *mut Spawned<Result<()>>,
+    under_way: *mut Spawned,
 }
 
 const _: () = assert!(size_of::<Private>() <= size_of::<daos_sys::daos_event__bindgen_ty_1>());
@@ -66,7 +66,7 @@ where
     // SAFETY: the contract.
     let inside = unsafe { private(event) }.filter(|inside| inside.under_way.is_null());
     let inside = inside.ok_or_else(|| Der::NO_PERM.err("the event is in use"))?;
-    inside.under_way = Box::into_raw(Box::new(context::spawn(prepare()?)?));
+    inside.under_way = Box::into_raw(Box::new(blocking::spawn(prepare()?)?));
     Ok(())
 }
 
@@ -99,12 +99,6 @@ daos_export::export! { Der;
             return 0;
         }
         // SAFETY: made by `Box::into_raw` in `launch`, taken back once.
-        let mut call = *unsafe { Box::from_raw(under_way) };
-        if let Ok(Some(outcome)) = call.try_recv() {
-            return answer(outcome);
-        }
-        answer(context::block_on(|_| async {
-            call.await.unwrap_or_else(|_| Err(Der::UNINIT.err("the library was finalised")))
-        }))
+        answer(unsafe { Box::from_raw(under_way) }.wait())
     }
 }

@@ -16,12 +16,14 @@ use crate::event::{self, Completion, Event, EventList};
 use crate::failure::answer;
 use daos_client::runtime::handle::HandleTable;
 use daos_client::runtime::process;
+use daos_client::runtime::waiter::Waiter;
 use daos_client::{Context, SharedContext};
 use daos_common::{Der, Error, Result};
 use smallvec::SmallVec;
 use std::cell::{Cell, RefCell, UnsafeCell};
 use std::collections::VecDeque;
 use std::future::Future;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
@@ -187,7 +189,11 @@ impl Queue {
             let refill = lists.refill.get().launched();
             lists.refill.set(refill);
             let (own, on) = (lists.clone(), context.clone());
-            context.runtime().launch(|| async move { own.complete(event, make(on).await) });
+            let waiter = Waiter::current();
+            context.runtime().launch(|| async move {
+                let outcome = Waiter::attach(waiter, pin!(make(on))).await;
+                own.complete(event, outcome);
+            });
             if !refill.goes_on() {
                 context.runtime().send_gathered();
             }

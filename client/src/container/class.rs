@@ -4,7 +4,8 @@
 //! as shared and as protected as they are. It never changes and never goes, so this process remembers those it has seen.
 
 use super::handle::Container;
-use crate::runtime::context::{Context, block_on};
+use crate::runtime::blocking::block_on;
+use crate::runtime::context::Context;
 use crate::runtime::fork::Shared;
 use daos_common::oclass::{ObjectClass, UNKNOWN};
 use daos_common::oclass_registered::{ClassAttributes, check_new_id};

@@ -1,6 +1,6 @@
 //! Progress contexts: one fabric endpoint with the executor that drives it.
 //!
-//! A blocking call uses the context of its own thread and drives it until the call is done. An event queue has a
+//! A blocking call drives a context until the call is done ([`super::blocking`]). An event queue has a
 //! [`SharedContext`] that whoever calls the queue drives. There are no hidden threads: nothing happens while nobody
 //! drives.
 
@@ -11,12 +11,10 @@ use super::system::System;
 use super::{fork, process};
 use daos_common::{Cause, Der, Error, Rank, Result};
 use daos_fabric::{Endpoint, Peer, RemoteWaker, Runtime};
-use futures_channel::oneshot;
 use rustc_hash::FxHashMap;
 use std::cell::{Cell, RefCell};
-use std::future::Future;
 use std::mem::ManuallyDrop;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::{Duration, Instant};
@@ -67,7 +65,7 @@ fn with_variables(error: Error) -> Error {
 }
 
 impl Context {
-    fn open(system: Arc<System>) -> Result<Rc<Context>> {
+    pub(super) fn open(system: Arc<System>) -> Result<Rc<Context>> {
         // The fabric's library has locks of its own.
         let _section = fork::section();
         let endpoint =
@@ -150,26 +148,8 @@ impl Context {
         Ok(peer)
     }
 
-    fn is_current(&self) -> bool {
+    pub(super) fn is_current(&self) -> bool {
         process::is_current(self.system.identity(), self.system.fork_depth())
-    }
-}
-
-/// The calling thread's context, if it has one.
-struct ThreadSlot(RefCell<Option<Rc<Context>>>);
-
-thread_local! {
-    static THREAD: ThreadSlot = const { ThreadSlot(RefCell::new(None)) };
-    /// Takes its place once it is destroyed, for `atexit` handlers and later destructors: a context lasts while it has tasks, so
-    /// whoever waits for one of them finds the context that drives it.
-    static LATE: Cell<ManuallyDrop<Weak<Context>>> = const { Cell::new(ManuallyDrop::new(Weak::new())) };
-}
-
-impl Drop for ThreadSlot {
-    fn drop(&mut self) {
-        if let Some(context) = self.0.get_mut().take() {
-            discard(context);
-        }
     }
 }
 
@@ -179,7 +159,7 @@ static INHERITED: Mutex<Vec<Confined<Rc<Context>>>> = Mutex::new(Vec::new());
 
 /// Drops a context and what is under way on it, unless it is a parent process's.
 #[allow(unsafe_code)]
-fn discard(context: Rc<Context>) {
+pub(super) fn discard(context: Rc<Context>) {
     let _section = fork::section();
     if context.system.fork_depth() != fork::depth() {
         // SAFETY: nobody takes it out again.
@@ -189,75 +169,6 @@ fn discard(context: Rc<Context>) {
     // Tasks hold their context.
     context.runtime.cancel_tasks();
     drop(context);
-}
-
-/// Runs a future on the calling thread's context until it is done.
-///
-/// # Errors
-/// `UNINIT`: the library is not initialised (in this process); what opening an endpoint answers; what the future does.
-pub fn block_on<T, F: Future<Output = Result<T>>>(make: impl FnOnce(Rc<Context>) -> F) -> Result<T> {
-    with_thread_context(|context| context.runtime.block_on(make(context.clone())))?
-}
-
-/// What a future gives that [`spawn`] has begun; cancelled if its context is closed before.
-pub type Spawned<T> = oneshot::Receiver<T>;
-
-/// Begins a future on the calling thread's context. All that this thread runs there from now on drives it, until it is done; whoever
-/// waits for it does.
-///
-/// # Errors
-/// `UNINIT`; what opening an endpoint answers.
-pub fn spawn<T: 'static, F: Future<Output = T> + 'static>(
-    make: impl FnOnce(Rc<Context>) -> F + 'static,
-) -> Result<Spawned<T>> {
-    with_thread_context(|context| {
-        let ((sender, outcome), on) = (oneshot::channel(), context.clone());
-        // Its first message goes out with those of the call that this thread makes next.
-        context.runtime.launch(|| async move { drop(sender.send(make(on).await)) });
-        outcome
-    })
-}
-
-// Every function of the C API has instances of this, so the work is in functions that are not generic.
-fn with_thread_context<T>(work: impl FnOnce(&Rc<Context>) -> T) -> Result<T> {
-    let context = take_thread_context()?;
-    let result = work(&context);
-    return_thread_context(context);
-    Ok(result)
-}
-
-fn take_thread_context() -> Result<Rc<Context>> {
-    let mut held =
-        THREAD.try_with(|slot| slot.0.borrow_mut().take()).unwrap_or_else(|_| replace_late(Weak::new()).upgrade());
-    if held.as_ref().is_some_and(|context| !context.is_current())
-        && let Some(stale) = held.take()
-    {
-        discard(stale);
-    }
-    // Empty also while this thread is inside another call of ours (a completion callback): that one gets its own.
-    match held {
-        Some(context) => Ok(context),
-        None => Context::open(process::system()?),
-    }
-}
-
-fn return_thread_context(context: Rc<Context>) {
-    match THREAD.try_with(|slot| slot.0.borrow_mut().replace(context.clone())) {
-        Ok(previous) => previous.into_iter().for_each(discard),
-        Err(_) if Rc::strong_count(&context) > 1 => drop(replace_late(Rc::downgrade(&context))),
-        Err(_) => {}
-    }
-}
-
-fn replace_late(context: Weak<Context>) -> Weak<Context> {
-    ManuallyDrop::into_inner(LATE.replace(ManuallyDrop::new(context)))
-}
-
-/// Closes the calling thread's context; others close when their threads next use or leave the library.
-pub fn close_thread_context() {
-    if let Ok(Some(context)) = THREAD.try_with(|slot| slot.0.borrow_mut().take()) {
-        discard(context);
-    }
 }
 
 /// A context that any thread may drive, one at a time, with state of its user under the same lock.

@@ -1,8 +1,10 @@
 //! The process: attachment to a system, forks, progress contexts, handles and user memory.
 
 pub mod agent;
+pub mod blocking;
 pub(crate) mod confined;
 pub mod context;
+pub mod endpoint_pool;
 pub mod fork;
 pub mod handle;
 pub mod memory;

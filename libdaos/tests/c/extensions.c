@@ -111,6 +111,35 @@ refusals(daos_handle_t poh)
 	daos_prop_free(prop);
 }
 
+static bool
+waits_for(uint64_t limit_ms, uint64_t waited_ms, bool is_evicted)
+{
+	return is_evicted || waited_ms < limit_ms;
+}
+
+static void
+evictions(daos_handle_t poh, daos_handle_t coh)
+{
+	daos_cont_info_t info;
+	daos_handle_t    other;
+
+	STEP("endpoints are shared once");
+	CHECK_RC(daos_share_endpoints(0), -DER_INVAL);
+	OK(daos_share_endpoints(1));
+	CHECK_RC(daos_share_endpoints(2), -DER_ALREADY);
+
+	STEP("an evicted handle comes back only for a waiter, and not beside an exclusive one");
+	OK(daos_cont_open(poh, "extensions", DAOS_COO_EX | DAOS_COO_EVICT_ALL | DAOS_COO_RO_MDSTATS, &other, NULL, NULL));
+	OK(daos_set_waiter(waits_for, 4000));
+	CHECK_RC(daos_cont_query(coh, &info, NULL, NULL), -DER_TIMEDOUT);
+	OK(daos_set_waiter(NULL, 0));
+	OK(daos_cont_close(other, NULL));
+	CHECK_RC(daos_cont_query(coh, &info, NULL, NULL), -DER_NO_HDL);
+	OK(daos_set_waiter(waits_for, 150000));
+	OK(daos_cont_query(coh, &info, NULL, NULL));
+	CHECK(info.ci_nhandles == 1);
+}
+
 int
 main(void)
 {
@@ -127,6 +156,7 @@ main(void)
 	backups(poh, coh);
 	losses(coh);
 	refusals(poh);
+	evictions(poh, coh);
 	OK(daos_cont_close(coh, NULL));
 	OK(daos_cont_destroy(poh, "extensions", 0, NULL));
 	daos_prop_free(encrypted);
