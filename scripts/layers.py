@@ -65,7 +65,7 @@ LAYERS = {
     "bindings/src": (
         "failure host akey_values prop servers together dfuse descriptors pool container info acl attrs "
         "object snapshot transaction array backup dfs filter kv object_table records values aio cache files "
-        "lost transfer layout"
+        "lost transfer layout serving"
     ),
     "libdfs/interception/src": (
         "hook settings process teardown report memory transfer program own library work mounted standalone "
@@ -78,7 +78,7 @@ LAYERS = {
     ),
     "tools/dfuse/src": (
         "sync log watchdog system_call pages page_writes appends "
-        "options caching convert reply signals truncation lock_flags background mount_helper borrowed lease pending "
+        "options caching convert reply signals outage truncation lock_flags background mount_helper borrowed lease pending "
         "routes snapshot_list threads queues recalls volume handle_file links rights inodes catalog handles "
         "kernel revalidate views coherence locks write_back tree data files ioctl snapshots readdir answers "
         "open_files locking shutdown service"

@@ -47,6 +47,7 @@ mod mount_conventions;
 mod mount_costs;
 mod mount_leases;
 mod mount_locks;
+mod mount_outages;
 mod mount_routes;
 mod mount_sharing;
 mod mounts;

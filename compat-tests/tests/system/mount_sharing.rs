@@ -60,6 +60,35 @@ fn many_in_a_compressed_container() {
     share(",compression:lz4", &[], &["--timed"]);
 }
 
+/// Aim: 64 busy callers on a pool of 32 targets take at most 512 descriptors of a mount with its largest default number of threads.
+#[test]
+fn many_callers_share_connections() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "32", "--size", "1200M"]);
+    let mount = &Mount::new(&system, "busy", &["--thread-count=16"]);
+    let descriptors = format!("/proc/{}/fd", mount.process());
+    let work = |caller: u8| {
+        let directory = mount.path(&caller.to_string());
+        fs::create_dir(&directory).expect("a directory");
+        let file = File::create_new(directory.join("wide")).expect("a file");
+        for chunk in 0..32 {
+            file.write_all_at(&[caller], chunk << 20).expect("a write");
+            fs::create_dir(directory.join(chunk.to_string())).expect("a directory");
+        }
+        assert_eq!(file.metadata().expect("a stat").len(), (31 << 20) + 1);
+        assert_eq!(fs::read_dir(&directory).expect("a listing").count(), 33);
+        fs::read_dir(&descriptors).expect("its descriptors").count()
+    };
+    let most = std::thread::scope(|scope| {
+        let callers: Vec<_> = (0..64).map(|caller| scope.spawn(move || work(caller))).collect();
+        callers.into_iter().map(|caller| caller.join().expect("it succeeds")).max()
+    });
+    println!("{most:?} descriptors");
+    assert!(most <= Some(512));
+}
+
 /// Aim: an open file shows each change of another mount, though its mtime stays the same.
 #[test]
 fn pages_do_not_go_by_mtime() {

@@ -6,6 +6,7 @@
 
 use crate::caching::Caching;
 use crate::lease::Leases;
+use crate::outage::Wait;
 use crate::page_writes::PageWrites;
 use crate::pages::Pages;
 use crate::pending::Pending;
@@ -168,6 +169,11 @@ impl Inode {
         }
         let time = if volume.is_leased() { promise::TIME } else { volume.caching().attributes };
         time.min(if self.known().has_lockers { LOCKED_ATTRIBUTE_TIME } else { Duration::MAX })
+    }
+
+    /// How a write to it waits through an outage. Under a lock it must not land long after others have taken that.
+    pub fn wait_of_write(&self, wait: Wait) -> Wait {
+        if self.known().has_lockers { wait.under_lock() } else { wait }
     }
 
     /// Whether a lock on it is lost or in doubt.

@@ -1,6 +1,7 @@
 //! Invalidating what the kernel has cached.
 
 use crate::inodes::Inode;
+use crate::outage;
 use fuser::{INodeNo, Notifier};
 use std::ffi::OsStr;
 use std::ops::RangeInclusive;
@@ -83,5 +84,5 @@ impl Kernel {
 /// For work that waits for the kernel, which may have to wait for requests that the serving threads answer. Without a thread a reply
 /// in it is dropped, which answers with an error.
 pub fn in_thread(work: impl FnOnce() + Send + 'static) {
-    let _ = std::thread::Builder::new().name("dfuse-invalidate".into()).spawn(work);
+    let _ = std::thread::Builder::new().name("dfuse-invalidate".into()).spawn(outage::inherit(work));
 }

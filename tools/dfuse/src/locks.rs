@@ -7,12 +7,14 @@
 //! | `flock` | the open file description | its last close (RELEASE) | the byte 2⁶⁴-1, so it never meets the others |
 //!
 //! One thread asks again for every waiting program: soon at first, then every [`PAUSE_MAX`], and at once when a lock of the
-//! same file is given back here. It also keeps the lease of the locks that are held. It ends the waits of programs that
-//! have got a signal ([`crate::signals`]), which else could not even be killed. Without locks the thread sleeps.
+//! same file is given back here. It ends the waits of programs that
+//! have got a signal ([`crate::signals`]), which else could not even be killed. Another keeps the lease of the locks that are
+//! held, so that a file whose engine is away costs no others their locks. Without locks both sleep.
 
 use crate::handles::Handle;
 use crate::inodes::Inode;
 use crate::log::log;
+use crate::outage;
 use crate::signals;
 use crate::volume::Volume;
 use daos_dfs::errno::{Errno, Result};
@@ -40,6 +42,7 @@ pub type Granted = Box<dyn FnOnce(Result<()>) + Send>;
 pub struct LockDesk {
     queue: Mutex<Queue>,
     changed: Condvar,
+    holding_changed: Condvar,
 }
 
 #[derive(Default)]
@@ -113,6 +116,7 @@ impl LockDesk {
         if !inode.may_have_lost_locks() {
             return Ok(());
         }
+        let _scope = outage::Wait::of_caller(thread).bounded().enter();
         let is_caller = |process| !handle.is_reopened && Path::new(&format!("/proc/{process}/task/{thread}")).exists();
         let relied_on = |it: &Holder| (it.handle == number || it.process.is_some_and(is_caller)).then_some(it.owner);
         let owners: Vec<_> =
@@ -146,6 +150,7 @@ impl LockDesk {
     /// # Errors
     /// What changing the locks gives.
     pub fn unlock(&self, inode: &Inode, owner: u64, first: u64, last: u64) -> Result<()> {
+        let _scope = outage::Wait::OF_MOUNT.enter();
         inode.volume.locks.release(&inode.volume.dfs, inode.node.oid, owner, first, last)?;
         let mut queue = self.queue();
         let mut wake = false;
@@ -195,23 +200,33 @@ impl LockDesk {
         unlocked
     }
 
-    /// What the thread does, until [`LockDesk::close`].
-    pub fn serve(&self) {
-        let mut renew_at = Instant::now();
+    /// Gives the heartbeats, until [`LockDesk::close`].
+    fn renew_leases(&self) {
+        let mut queue = self.queue();
+        while !queue.closed {
+            if queue.holding.is_empty() {
+                queue = self.holding_changed.wait(queue).unwrap_or_else(PoisonError::into_inner);
+                continue;
+            }
+            let began = Instant::now();
+            let volumes: Vec<_> = queue.holding.iter().filter_map(Weak::upgrade).collect();
+            drop(queue);
+            volumes.into_iter().for_each(|volume| renew(&volume));
+            queue = self.queue();
+            if queue.holders.is_empty() {
+                queue.holding.clear();
+            }
+            let pause = RENEW_EVERY.saturating_sub(began.elapsed());
+            let paused = self.holding_changed.wait_timeout_while(queue, pause, |queue| !queue.closed);
+            queue = paused.unwrap_or_else(PoisonError::into_inner).0;
+        }
+    }
+
+    /// Asks again for the waiting programs, until [`LockDesk::close`].
+    fn serve_waits(&self) {
         let mut queue = self.queue();
         while !queue.closed {
             let now = Instant::now();
-            if !queue.holding.is_empty() && now >= renew_at {
-                let volumes: Vec<_> = queue.holding.iter().filter_map(Weak::upgrade).collect();
-                drop(queue);
-                volumes.into_iter().for_each(|volume| renew(&volume));
-                renew_at = now + RENEW_EVERY;
-                queue = self.queue();
-                if queue.holders.is_empty() {
-                    queue.holding.clear();
-                }
-                continue;
-            }
             if let Some(at) = queue.waits.iter().position(|wait| wait.due <= now) {
                 let wait = queue.waits.swap_remove(at);
                 drop(queue);
@@ -220,8 +235,7 @@ impl LockDesk {
                 queue.waits.extend(again);
                 continue;
             }
-            let renewal = (!queue.holding.is_empty()).then_some(renew_at);
-            let next = queue.waits.iter().map(|wait| wait.due).chain(renewal).min();
+            let next = queue.waits.iter().map(|wait| wait.due).min();
             queue = match next {
                 Some(next) => {
                     let pause = next.saturating_duration_since(now);
@@ -232,13 +246,14 @@ impl LockDesk {
         }
     }
 
-    /// Ends [`LockDesk::serve`].
+    /// Ends its threads.
     pub fn close(&self) {
         let mut queue = self.queue();
         queue.closed = true;
         queue.waits.clear();
         drop(queue);
         self.changed.notify_all();
+        self.holding_changed.notify_all();
     }
 
     /// Notes who holds a lock, so that it is renewed, and given back at a close.
@@ -259,7 +274,7 @@ impl LockDesk {
         }
         if !queue.holding.iter().any(|known| std::ptr::eq(known.as_ptr(), Arc::as_ptr(volume))) {
             queue.holding.push(Arc::downgrade(volume));
-            self.changed.notify_all();
+            self.holding_changed.notify_all();
         }
     }
 
@@ -316,6 +331,7 @@ impl LockDesk {
 
 /// Keeps the lease of a container's locks.
 fn renew(volume: &Volume) {
+    let _scope = outage::Wait::OF_MOUNT.bounded().enter();
     match volume.locks.renew(&volume.dfs) {
         Ok(Lease::Lapsed) => log!("out of touch for too long: other clients may have got locks held here"),
         Ok(Lease::Kept) => {}
@@ -329,6 +345,7 @@ fn ask_again(desk: &LockDesk, mut wait: Wait) -> Option<Wait> {
         (wait.reply)(Errno::err(libc::EINTR));
         return None;
     }
+    let _scope = outage::Wait::of_caller(wait.thread).bounded().enter();
     match desk.ask(&wait.inode, wait.handle, wait.lock) {
         Ok(None) => (wait.reply)(Ok(())),
         Ok(Some(blocker)) => {
@@ -336,6 +353,9 @@ fn ask_again(desk: &LockDesk, mut wait: Wait) -> Option<Wait> {
             wait.pause = (wait.pause * 2).min(PAUSE_MAX);
             wait.due = Instant::now() + wait.pause;
             return Some(wait);
+        }
+        Err(Errno(libc::ETIMEDOUT | libc::EHOSTUNREACH)) if outage::is_unlimited() => {
+            return Some(Wait { due: Instant::now() + PAUSE_MAX, ..wait });
         }
         Err(error) => (wait.reply)(Err(error)),
     }
@@ -374,10 +394,14 @@ fn behind(blocker: &Blocker) -> Option<u64> {
     blocker.ours.then_some(blocker.lock.owner)
 }
 
-/// Starts the thread.
+/// Starts the threads.
 ///
 /// # Errors
 /// What starting gives.
-pub fn start(desk: Arc<LockDesk>) -> std::io::Result<std::thread::JoinHandle<()>> {
-    std::thread::Builder::new().name("dfuse-locks".into()).spawn(move || desk.serve())
+pub fn start(desk: Arc<LockDesk>) -> std::io::Result<[std::thread::JoinHandle<()>; 2]> {
+    let own = desk.clone();
+    Ok([
+        std::thread::Builder::new().name("dfuse-locks".into()).spawn(move || own.serve_waits())?,
+        std::thread::Builder::new().name("dfuse-heartbeat".into()).spawn(move || desk.renew_leases())?,
+    ])
 }

@@ -29,6 +29,7 @@ mod log;
 mod mount_helper;
 mod open_files;
 mod options;
+mod outage;
 mod page_writes;
 mod pages;
 mod pending;
@@ -69,6 +70,7 @@ use rustix::fs::{AtFlags, CWD, StatxFlags};
 use service::Service;
 use std::ffi::OsString;
 use std::io::ErrorKind;
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -137,7 +139,9 @@ fn serve(options: &Options) -> Result<()> {
     let wanted = options.wanted()?;
     daos_api::set_errors_reported(true);
     let deadline = Instant::now() + options.mount_timeout()?;
+    options.outage_timeout()?;
     until_reachable(deadline, daos_api::init)?;
+    daos_api::serving::share_endpoints(options.endpoints()?)?;
     // Once attached, so that a path on another mount is checked against the system that is then used.
     let wanted = match wanted {
         Wanted::System => wanted_at(options, &mountpoint),
@@ -249,6 +253,7 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     let service = Service { answers };
     let mut session = Session::new(service, mountpoint, &config(options, is_writable)?)
         .map_err(|error| explain(&error, options, mountpoint))?;
+    outage::configure(options.outage_timeout()?, session.as_fd().try_clone_to_owned()?);
     kernel.connect(session.notifier());
     // Without a request to the mount, which isn't served yet.
     let device = rustix::fs::statx(CWD, mountpoint, AtFlags::STATX_DONT_SYNC, StatxFlags::empty());
@@ -262,7 +267,7 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     std::thread::Builder::new()
         .name("dfuse-signals".into())
         .spawn(move || shutdown::end_by_signal(signals, &weak_answers, unmounter, &place))?;
-    let keeper = locks::start(desk.clone())?;
+    let keepers = locks::start(desk.clone())?;
     if options.detached {
         background::ready()?;
     }
@@ -270,7 +275,7 @@ fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: 
     let ran = session.run();
     // First, since it hands work to the spare threads.
     desk.close();
-    let _ = keeper.join();
+    keepers.into_iter().for_each(|keeper| drop(keeper.join()));
     threads.close();
     Ok(ran?)
 }

@@ -6,10 +6,12 @@ use crate::data::{Data, Io};
 use crate::files;
 use crate::handles::Handle;
 use crate::kernel::in_thread;
+use crate::outage::Wait;
 use crate::pages::Path;
 use crate::reply::answered;
 use crate::rights::Use;
 use crate::sync::locked;
+use daos_dfs::ops::removed;
 use fuser::{Errno, FileHandle, INodeNo, ReplyData, ReplyOpen, ReplyWrite, WriteFlags};
 use std::sync::Arc;
 
@@ -47,6 +49,7 @@ pub fn open(own: &Answers, caller: Caller, number: INodeNo, flags: i32, drop_pri
 
 /// Answers a read. It is called on a serving thread.
 pub fn read(own: &Arc<Answers>, io: Io, size: u32, reply: ReplyData) {
+    let _scope = Wait::of_caller(io.thread).enter();
     let bytes = io.offset..io.offset + u64::from(size);
     if io.path == Path::Buffered && io.handle.inode.page_writes.touch(&bytes) {
         // Not in a spare thread: the write may be yet to get one.
@@ -56,6 +59,12 @@ pub fn read(own: &Arc<Answers>, io: Io, size: u32, reply: ReplyData) {
             let spare = answers.threads.for_pages().clone();
             spare.hand_over(move || answers.data.read(io, size as usize, reply));
         });
+    }
+    // Gathered writes are sent first, which can't wait in an event queue.
+    let blocked = io.handle.inode.pending.is_used().then(|| own.threads.block());
+    if let Some(None) = blocked {
+        let answers = own.clone();
+        return own.threads.for_pages().hand_over(move || answers.data.read(io, size as usize, reply));
     }
     own.data.read(io, size as usize, reply);
 }
@@ -72,9 +81,15 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
     if !is_of_mapping {
         handle.inode.truncations.note_write();
     }
+    let wait = if is_of_mapping { Wait::OF_MOUNT } else { Wait::of_caller(io.thread) };
+    let _scope = handle.inode.wait_of_write(wait).enter();
     let may_append = !is_of_mapping && locked(&handle.appends).may_include(flags);
+    // Appends, gathered writes and the check for a removal can't wait in an event queue.
+    let may_block = may_append || own.write_back.is_enabled() || removed::is_check_due(&handle.inode.node);
     let io = Io { _in_flight: in_flight, ..io };
     let write = move |own: &Answers, data: &[u8]| {
+        // It may have waited for a spare thread since the last check.
+        answered!(reply, own.desk.check(io.number, &io.handle, io.thread));
         if how.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             answered!(reply, files::refresh_mode(&io.handle.inode));
             if answered!(reply, files::drop_privileges(io.thread, &io.handle.inode)) {
@@ -84,8 +99,7 @@ pub fn write(own: &Arc<Answers>, io: Io, data: &[u8], how: WriteFlags, flags: i3
         let answer = if may_append { Data::write_or_append } else { Data::write };
         answer(&own.data, io, data, flags, reply);
     };
-    // Appends and gathered writes can't wait in an event queue.
-    let blocked = (may_append || own.write_back.is_enabled()).then(|| own.threads.block());
+    let blocked = may_block.then(|| own.threads.block());
     if let Some(None) = blocked {
         let (answers, data) = (own.clone(), data.to_vec());
         let work = move || write(&answers, &data);

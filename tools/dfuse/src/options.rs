@@ -10,6 +10,9 @@ use std::time::Duration;
 const THREADS_MAX: usize = 16;
 /// Threads at least: most of their time is waiting for engines.
 const THREADS_MIN: usize = 4;
+/// For the same reason, so many share an endpoint.
+const THREADS_PER_ENDPOINT: usize = 3;
+const ENDPOINTS_MAX: usize = 64;
 
 /// Mounts a POSIX container of DAOS as a file system.
 ///
@@ -22,6 +25,8 @@ const THREADS_MIN: usize = 4;
 /// What is cached is kept up to date by leases, unless attributes of the container (`daos container set-attr`) give times: dfuse-attr-time, dfuse-dentry-time,
 /// dfuse-dentry-dir-time, dfuse-ndentry-time (seconds, or a number with s, m, h or d), dfuse-data-cache (on, off, otoc or a
 /// time) and dfuse-direct-io-disable (on, off). With any of them set, the others are off.
+///
+/// With the attribute dfuse-copies, df divides all sizes by that number.
 #[derive(Parser, Debug, Clone)]
 #[command(name = "dfuse", disable_version_flag = true, infer_long_args = true)]
 pub struct Options {
@@ -68,7 +73,7 @@ pub struct Options {
     /// Keep locks (flock, fcntl) on this machine: faster, but other mounts don't see them
     #[arg(long)]
     pub enable_local_flock: bool,
-    /// Options as mount(8) gives them: pool=, container=, sys_name=, fsname=, ro, noexec, multi_user, wb_cache, disable_caching, mount_timeout= (seconds to wait for the agent and the servers); dfuse warns of others that would have an effect elsewhere
+    /// Options as mount(8) gives them: pool=, container=, sys_name=, fsname=, ro, noexec, multi_user, wb_cache, disable_caching, mount_timeout= (seconds to wait for the agent and the servers), outage_timeout= (seconds after which calls fail while those are away; by default they wait); dfuse warns of others that would have an effect elsewhere
     #[arg(short = 'o', long = "options", value_name = "LIST")]
     mount_options: Vec<String>,
     /// Let all users in; what they make belongs to them
@@ -207,9 +212,35 @@ impl Options {
     /// # Errors
     /// INVAL: no number.
     pub fn mount_timeout(&self) -> Result<Duration> {
-        let Some(text) = self.mount_value("mount_timeout") else { return Ok(Duration::ZERO) };
-        let wrong = |_| Der::INVAL.err(format!("mount_timeout={text:?}: not a number; give whole seconds"));
-        Ok(Duration::from_secs(text.parse::<u32>().map_err(wrong)?.into()))
+        Ok(self.seconds("mount_timeout")?.unwrap_or_default())
+    }
+
+    /// How long a call waits for the servers; `None`: without a limit.
+    ///
+    /// # Errors
+    /// INVAL: no number, or 0.
+    pub fn outage_timeout(&self) -> Result<Option<Duration>> {
+        let of_environment = || std::env::var("CRT_TIMEOUT").ok()?.trim().parse().ok().filter(|seconds| *seconds > 0);
+        match self.seconds("outage_timeout")? {
+            Some(Duration::ZERO) => {
+                Err(Der::INVAL.err("outage_timeout=0: give at least 1 second, or leave it out for no limit"))
+            }
+            given => Ok(given.or_else(|| of_environment().map(Duration::from_secs))),
+        }
+    }
+
+    fn seconds(&self, name: &str) -> Result<Option<Duration>> {
+        let Some(text) = self.mount_value(name) else { return Ok(None) };
+        let wrong = |_| Der::INVAL.err(format!("{name}={text:?}: not a number; give whole seconds"));
+        Ok(Some(Duration::from_secs(text.parse::<u32>().map_err(wrong)?.into())))
+    }
+
+    /// Number of endpoints that the serving and the spare threads share.
+    ///
+    /// # Errors
+    /// As [`Options::threads`].
+    pub fn endpoints(&self) -> Result<u32> {
+        Ok(self.threads()?.div_ceil(THREADS_PER_ENDPOINT).clamp(THREADS_MIN, ENDPOINTS_MAX) as u32)
     }
 
     /// Number of event queues beside so many threads.
@@ -223,7 +254,7 @@ impl Options {
 
     /// The items of `-o` that ask for something that this mount doesn't do.
     pub fn unknown_mount_options(&self) -> impl Iterator<Item = &str> {
-        const KNOWN: [&str; 10] = [
+        const KNOWN: [&str; 11] = [
             "pool",
             "container",
             "sys_name",
@@ -234,6 +265,7 @@ impl Options {
             "wb_cache",
             "disable_caching",
             "mount_timeout",
+            "outage_timeout",
         ];
         // What always holds here, and what is meant for mount(8) itself.
         const GIVEN: [&str; 12] =

@@ -1,5 +1,6 @@
 //! Event queues: calls that are answered from their completions, on a queue's thread, while the serving threads go on.
 
+use crate::outage::Wait;
 use crate::sync::locked;
 use crate::threads::{Blocked, Threads};
 use daos_api::aio::Queue;
@@ -57,16 +58,20 @@ impl Transfers {
     }
 }
 
-struct Task(Mutex<Option<Pin<Box<dyn Future<Output = ()> + Send>>>>);
+struct Task {
+    future: Mutex<Option<Pin<Box<dyn Future<Output = ()> + Send>>>>,
+    wait: Wait,
+}
 
 impl Wake for Task {
     fn wake(self: Arc<Self>) {
-        let (waker, mut future) = (Waker::from(self.clone()), locked(&self.0));
+        let _scope = self.wait.enter();
+        let (waker, mut future) = (Waker::from(self.clone()), locked(&self.future));
         future.take_if(|future| future.as_mut().poll(&mut Context::from_waker(&waker)).is_ready());
     }
 }
 
 /// Runs a future that waits only for calls of queues: up to the first one here, and then on the threads that complete them.
 pub fn start(future: impl Future<Output = ()> + Send + 'static) {
-    Arc::new(Task(Mutex::new(Some(Box::pin(future))))).wake();
+    Arc::new(Task { future: Mutex::new(Some(Box::pin(future))), wait: Wait::current() }).wake();
 }

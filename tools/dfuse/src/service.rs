@@ -15,6 +15,7 @@ use crate::lock_flags::is_flock;
 use crate::locking::{self, Wish};
 use crate::locks::FLOCK_BYTE;
 use crate::open_files;
+use crate::outage::Wait;
 use crate::pages::{self, Occasion};
 use crate::readdir::{self, Name};
 use crate::reply::answered;
@@ -71,6 +72,7 @@ impl Service {
         answer: impl FnOnce(&Arc<Answers>, Caller) + Send + 'static,
     ) {
         let caller = Caller::from(request);
+        let _scope = Wait::of_caller(caller.thread).enter();
         match self.answers.threads.block() {
             Some(_blocked) => answer(&self.answers, caller),
             None => {
@@ -217,6 +219,7 @@ impl Filesystem for Service {
                 TimeOrNow::SpecificTime(time) => stored_time(time),
                 TimeOrNow::Now => Time::now(),
             });
+            let _scope = size.map(|_| inode.wait_of_write(Wait::current()).enter());
             let _truncation = size.map(|_| inode.truncations.begin(caller.thread));
             let asked = inode.known().pages.mark();
             let stat =

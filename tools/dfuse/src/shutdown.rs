@@ -2,6 +2,7 @@
 
 use crate::answers::Answers;
 use crate::log::log;
+use crate::outage;
 use fuser::SessionUnmounter;
 use nix::sys::signal::SigSet;
 use rustix::mount::UnmountFlags;
@@ -17,6 +18,7 @@ pub fn end_by_signal(signals: SigSet, answers: &Weak<Answers>, mut unmounter: Se
     if signals.wait().is_err() {
         return;
     }
+    outage::note_signal();
     store_all(answers);
     // For users, fusermount3 detaches a busy mount by itself.
     let unmounted = unmounter.unmount().or_else(|error| match error.raw_os_error() {

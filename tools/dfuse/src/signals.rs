@@ -1,4 +1,4 @@
-//! Whether a thread that waits for a lock has been given a signal. `fuser` doesn't pass `FUSE_INTERRUPT` on, so `/proc` is read.
+//! Whether a thread that waits for a lock or for the servers has been given a signal. `fuser` doesn't pass `FUSE_INTERRUPT` on, so `/proc` is read.
 //!
 //! The kernel turns EINTR for a lock into ERESTARTSYS, which only the delivery of a signal undoes: any other thread would return errno
 //! 512. A signal for a process is given to one of its threads, and `/proc` doesn't say which. So the answer is yes only where the
@@ -52,6 +52,11 @@ pub fn is_interrupted(thread: u32) -> bool {
     own.pending & own.accepted != 0
         || (own.is_main && shared & !OF_ANY_THREAD != 0)
         || (shared != 0 && left_to(thread).is_some_and(|signals| signals != 0))
+}
+
+/// Whether a signal is ending a thread's process: the kernel then gives each of its threads SIGKILL.
+pub fn is_killed(thread: u32) -> bool {
+    Status::of(thread).is_some_and(|own| own.pending & bit(libc::SIGKILL) != 0)
 }
 
 /// Whether a thread runs or is ready to. `None`: it can't be seen.

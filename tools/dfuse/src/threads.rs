@@ -4,6 +4,7 @@
 //! reads and writes go to [event queues](crate::queues). Other requests are sequences of blocking libdfs calls, and go to spare threads,
 //! which exist only while they are needed. So an engine that hangs holds up only the programs that need it.
 
+use crate::outage;
 use crate::sync::locked;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,7 +13,7 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Each has an endpoint. Further requests wait for one of them.
+/// Further requests wait for one of them.
 const SPARE_MAX: usize = 64;
 /// See [`Threads::for_pages`].
 const PAGE_WRITERS_MAX: usize = 16;
@@ -106,7 +107,7 @@ impl Threads {
                 Err(_) => {}
             }
         }
-        spare.work.push_back(Box::new(work));
+        spare.work.push_back(Box::new(outage::inherit(work)));
         self.has_work.notify_one();
     }
 

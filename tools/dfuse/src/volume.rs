@@ -8,6 +8,7 @@ use crate::queues::LazyQueue;
 use crate::recalls::Recalls;
 use crate::routes::Routes;
 use crate::snapshot_list::{Shown, SnapshotList};
+use crate::sync::locked;
 use daos_api::Container;
 use daos_common::ids::EPOCH_MAX;
 use daos_common::{ObjectId, flags};
@@ -20,6 +21,7 @@ use daos_dfs::ops::locks::Locks;
 use daos_dfs::ops::space::PoolSpace;
 use daos_dfs::ops::{promise, space};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::num::NonZeroU64;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -27,6 +29,8 @@ use uuid::Uuid;
 
 /// How long figures of the pool's space are good for.
 const SPACE_TIME: Duration = Duration::from_secs(1);
+/// The container attribute by which `statfs` divides bytes, so that they are those of files and not of their replicas.
+const COPIES_ATTRIBUTE: &str = "dfuse-copies";
 
 /// How a mount opens its containers.
 #[derive(Clone, Debug)]
@@ -65,6 +69,8 @@ pub struct Volume {
     pub routes: Routes,
     caching: Caching,
     space: Mutex<Option<(PoolSpace, Instant)>>,
+    /// [`COPIES_ATTRIBUTE`], once it was read.
+    copies: OnceLock<NonZeroU64>,
     handles: OnceLock<Vec<u8>>,
     snapshots: SnapshotList,
     /// Of a view, the volume whose handles it uses. Dropped after the file system.
@@ -164,6 +170,7 @@ impl Volume {
             salt,
             routes: Routes::default(),
             space: Mutex::default(),
+            copies: OnceLock::new(),
             handles: OnceLock::new(),
             snapshots: SnapshotList::default(),
             origin,
@@ -269,11 +276,34 @@ impl Volume {
     /// # Errors
     /// What the query gives.
     pub fn space(&self) -> Result<PoolSpace> {
-        let mut known = self.space.lock().unwrap_or_else(PoisonError::into_inner);
-        match *known {
-            Some((space, since)) if since.elapsed() < SPACE_TIME => Ok(space),
-            _ => Ok(known.insert((space::of_container(&self.dfs)?, Instant::now())).0),
+        // Not locked during the query, so that a caller that is killed in an outage doesn't wait behind another.
+        if let Some((space, _)) = locked(&self.space).filter(|(_, since)| since.elapsed() < SPACE_TIME) {
+            return Ok(space);
         }
+        let stored = space::of_container(&self.dfs)?;
+        let copies = self.copies()?;
+        let space = PoolSpace {
+            total: stored.total / copies,
+            free: stored.free / copies,
+            available: stored.available / copies,
+            ..stored
+        };
+        *locked(&self.space) = Some((space, Instant::now()));
+        Ok(space)
+    }
+
+    fn copies(&self) -> Result<NonZeroU64> {
+        if let Some(copies) = self.copies.get() {
+            return Ok(*copies);
+        }
+        let is_set = self.dfs.cont.list_attrs()?.iter().any(|name| name == COPIES_ATTRIBUTE);
+        let value = if is_set { self.dfs.cont.get_attrs(&[COPIES_ATTRIBUTE.into()])?.concat() } else { b"1".into() };
+        let text = String::from_utf8_lossy(&value);
+        let copies = text.trim_end_matches('\0').trim().parse().unwrap_or_else(|_| {
+            log!("container attribute {COPIES_ATTRIBUTE}: {text:?} is no positive number, so df counts every copy");
+            NonZeroU64::MIN
+        });
+        Ok(*self.copies.get_or_init(|| copies))
     }
 
     /// The global handles of pool and container, as [`daos_dfs::direct::HANDLES`] has them.

@@ -7,6 +7,7 @@ use crate::handles::Handle;
 use crate::inodes::Inode;
 use crate::kernel::{Kernel, in_thread};
 use crate::log::log;
+use crate::outage::Wait;
 use crate::pending::State;
 use crate::sync::locked;
 use crate::volume::Volume;
@@ -49,6 +50,7 @@ impl WriteBack {
             Arc::new(WriteBack { is_enabled, is_stopped: false.into(), kernel, files: Mutex::default(), due });
         let own = Arc::downgrade(&write_back);
         std::thread::Builder::new().name("dfuse-flush".into()).spawn(move || {
+            let _scope = Wait::OF_MOUNT.bounded().enter();
             for (volume, oid) in told {
                 own.upgrade().zip(volume.upgrade()).into_iter().for_each(|(own, volume)| own.give_back(&volume, oid));
             }
@@ -173,6 +175,7 @@ impl WriteBack {
     }
 
     fn send(&self, inode: &Arc<Inode>, state: &mut State, how: fn(&mut Gathered, &Dfs, &Node) -> Result<()>) {
+        let _scope = inode.wait_of_write(Wait::OF_MOUNT).enter();
         let Err(error) = how(&mut state.gathered, &inode.volume.dfs, &inode.node) else { return };
         let (name, cause) = (inode.node.location().name, std::io::Error::from_raw_os_error(error.0));
         log!("gathered writes to \"{}\" are lost: {cause}", name.escape_ascii());
