@@ -159,7 +159,8 @@ spec:
       priorityClassName: system-node-critical
       tolerations:
       - operator: Exists
-      shareProcessNamespace: true
+      # dfuse has to see its callers, to end the waits of those that are killed.
+      hostPID: true
       initContainers:
       - name: agent
         restartPolicy: Always
@@ -180,7 +181,10 @@ spec:
         - {name: agent, mountPath: /run/daos_agent}
         - {name: sockets, mountPath: /var/lib/kubelet/plugins/csi.daos.io}
         - {name: staging, mountPath: /var/lib/kubelet/plugins/kubernetes.io/csi/csi.daos.io, mountPropagation: Bidirectional}
+        - {name: pods, mountPath: /var/lib/kubelet/pods, mountPropagation: Bidirectional}
       volumes:
+      - name: pods
+        hostPath: {path: /var/lib/kubelet/pods, type: Directory}
       - name: sockets
         hostPath: {path: /var/lib/kubelet/plugins/csi.daos.io, type: DirectoryOrCreate}
       - name: staging

@@ -25,6 +25,7 @@ data:
   daos_agent.yml: |
     access_points: [daos-0.daos, daos-1.daos, daos-2.daos]
     disable_caching: true          # a storage pod comes back at another address
+    enable_evict_on_start: true    # closes what the pod had open when its node died
   daos_control.yml: |
     hostlist: [daos-0.daos, daos-1.daos, daos-2.daos]
 ---

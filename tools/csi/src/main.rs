@@ -1,6 +1,7 @@
 //! daos_csi: the command line of the CSI driver.
 #![forbid(unsafe_code)]
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
 use daos_cli::Outcome;
 use daos_common::Result;
@@ -38,7 +39,7 @@ enum Command {
         #[arg(long, value_name = "NAME")]
         node_id: String,
         /// Socket of `daos_csi mounter`
-        #[arg(long, value_name = "SOCKET")]
+        #[arg(long, value_name = "SOCKET", value_parser = PathBufValueParser::new().try_map(socket_path))]
         mounter: PathBuf,
         /// The kubelet's plugins_registry: register there, in place of node-driver-registrar
         #[arg(long, value_name = "DIRECTORY")]
@@ -47,7 +48,7 @@ enum Command {
     /// Run the dfuse processes of this node, so that they outlive `daos_csi node`; needs a daos_agent
     Mounter {
         /// Unix socket to serve on
-        #[arg(long, value_name = "SOCKET")]
+        #[arg(long, value_name = "SOCKET", value_parser = PathBufValueParser::new().try_map(socket_path))]
         endpoint: PathBuf,
     },
     /// Print the version
@@ -56,12 +57,22 @@ enum Command {
 
 #[derive(Args)]
 struct Plugin {
-    /// Unix socket to serve CSI on
-    #[arg(long, value_name = "SOCKET")]
+    /// Unix socket to serve CSI on, as a path or as unix:///PATH
+    #[arg(long, value_name = "SOCKET", value_parser = PathBufValueParser::new().try_map(socket_path))]
     endpoint: PathBuf,
     /// How long a call waits for DAOS
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     timeout: u64,
+}
+
+fn socket_path(given: PathBuf) -> std::result::Result<PathBuf, String> {
+    match given.to_str().and_then(|text| text.split_once("://")) {
+        Some(("unix", path)) if !path.is_empty() => Ok(path.into()),
+        Some((scheme, _)) if !scheme.contains('/') => {
+            Err("only Unix sockets are served: give a path, or unix:///PATH".into())
+        }
+        _ => Ok(given),
+    }
 }
 
 fn main() -> ExitCode {

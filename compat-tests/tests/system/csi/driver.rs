@@ -53,7 +53,8 @@ impl Daemon {
     }
 
     fn start(mut command: Command, socket: PathBuf) -> Daemon {
-        let mut process = command.arg("--endpoint").arg(&socket).spawn().expect("daos_csi runs");
+        let mut process =
+            command.arg(format!("--endpoint=unix://{}", socket.display())).spawn().expect("daos_csi runs");
         wait_until("the start of daos_csi", || {
             assert_eq!(process.try_wait().expect("its state"), None, "daos_csi has ended");
             UnixStream::connect(&socket).is_ok()
@@ -190,6 +191,7 @@ impl Node<'_> {
 impl Drop for Node<'_> {
     /// After a failure, so that the system's folder can be removed.
     fn drop(&mut self) {
+        self.mounter = None;
         self.dfuse().into_iter().for_each(crate::harness::kill);
         for entry in std::fs::read_dir(self.system.dir()).into_iter().flatten().flatten() {
             let _ = rustix::mount::unmount(entry.path(), rustix::mount::UnmountFlags::DETACH);

@@ -1,6 +1,7 @@
 //! `daos_csi` over its sockets, called as a provisioner and a kubelet would. `make containers` has it on Kubernetes.
 
 mod driver;
+mod recovery;
 
 use crate::dfuse::wait_until;
 use crate::harness::{System, kill, processes};
@@ -84,6 +85,41 @@ fn controller_is_idempotent() {
     assert_eq!(labels(&system), ["dev", "two"]);
 }
 
+/// Aim: each name that CSI allows gives a volume of its own, and the same one again.
+#[test]
+fn names_need_not_be_labels() {
+    let system = System::start_in_memory(&[]);
+    let controller = Controller::start(&system, 60);
+    let names = ["a,quota_bytes:0", "a\nb", "a.unfinished", &"n".repeat(128), "11111111-2222-4333-8444-555555555555"];
+    let create = |name| controller.create(&request(name, MIB)).expect(name);
+    assert_eq!(names.map(create), names.map(create));
+    assert_eq!(labels(&system).len(), 1 + names.len());
+}
+
+/// Aim: a redundant volume holds the bytes of its claim and shows that size, also after an expansion.
+#[test]
+fn redundant_volumes_hold_their_claims() {
+    if !crate::dfuse::there_are_private_mounts() {
+        return;
+    }
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "1"]);
+    let controller = Controller::start(&system, 60);
+    let node = Node::start(&system);
+    let mut wanted = request("replicated", 8 * MIB);
+    let given = [("properties", "rd_fac:1,rd_lvl:rank"), ("file-oclass", "RP_3G1")];
+    wanted.parameters.extend(given.map(|(key, value)| (key.into(), value.into())));
+    let volume = controller.create(&wanted).expect("a volume");
+    assert_eq!(controller.create(&wanted).expect("the same volume"), volume);
+    let pod = system.path("pod");
+    node.publish(&node.publishing(&volume.volume_id, &pod)).expect("published");
+    for (name, bytes) in [("first", 8 * MIB), ("second", 16 * MIB)] {
+        assert_eq!(controller.expand(&volume.volume_id, bytes).expect("expanded"), bytes);
+        wait_until("its size", || node.stats(&volume.volume_id, &pod).expect("usage").usage[0].total == bytes);
+        write(&pod.join(name), 7).expect("it fits");
+    }
+    assert_eq!(write(&pod.join("third"), 7).expect_err("too much").kind(), ErrorKind::QuotaExceeded);
+}
+
 /// Aim: bad requests are refused with their reason, and containers of others are neither adopted, changed nor destroyed.
 #[test]
 fn controller_refuses() {
@@ -94,8 +130,8 @@ fn controller_refuses() {
         change(&mut bad);
         refused(controller.create(&bad), Code::InvalidArgument, words);
     };
-    for name in ["", "a b", "a,quota_bytes:0", "a\nb", "a.unfinished", &"n".repeat(117)] {
-        invalid("label", &|it| it.name = name.into());
+    for name in ["", "a\u{1b}b", &"n".repeat(129)] {
+        invalid("1 to 128 bytes", &|it| it.name = name.into());
     }
     for [key, value, words] in [
         ["pool", "", "label or UUID of a pool"],
@@ -115,6 +151,7 @@ fn controller_refuses() {
     invalid("access mode", &|it| it.volume_capabilities[0].access_mode = None);
     invalid("block", &|it| it.volume_capabilities[0].access_type = Some(AccessType::Block(Empty {})));
     invalid("unknown mount option", &|it| it.volume_capabilities.push(capability(&["ro,container=dev"])));
+    invalid("unknown mount option", &|it| it.volume_capabilities.push(capability(&["outage_timeout=soon"])));
     invalid("exclude each other", &|it| it.volume_capabilities.push(capability(&["wb_cache", "disable_caching"])));
     invalid("data source", &|it| it.volume_content_source = Some(Empty {}));
     refused(controller.delete(""), Code::InvalidArgument, "missing");
@@ -192,12 +229,12 @@ fn pods_mount_volumes() {
     assert_eq!(fs::read_dir(second.join("link")).expect_err("no way out").raw_os_error(), Some(libc::ENOLINK));
 
     drop(log);
-    node.dfuse().into_iter().for_each(kill);
     node.mounter = None;
+    node.dfuse().into_iter().for_each(kill);
     refused(node.publish(&reading), Code::Unavailable, "mounter");
     node.unpublish(id, &reader).expect("it needs no mounter");
     node.start_mounter();
-    refused(node.stats(id, &first), Code::FailedPrecondition, "restart the pod");
+    wait_until("the new mounts", || [&first, &second].iter().all(|pod| node.stats(id, pod).is_ok()));
     reading.readonly = false;
     reading.volume_capability = Some(capability(&["noexec"]));
     reading

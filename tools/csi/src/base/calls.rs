@@ -38,12 +38,17 @@ impl Guard {
         work: impl FnOnce() -> Answer<T> + Send + 'static,
     ) -> Answer<T> {
         let guard = self.clone();
-        let done = tokio::task::spawn_blocking(move || {
+        blocking(move || {
             let _held = guard;
             work()
-        });
-        done.await.map_err(|error| Status::internal(error.to_string()))?
+        })
+        .await
     }
+}
+
+/// Makes system calls that may block, on a thread for that.
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Answer<T> + Send + 'static) -> Answer<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))?
 }
 
 impl Drop for Guard {

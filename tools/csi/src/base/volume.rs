@@ -4,6 +4,7 @@ use super::calls::Answer;
 use crate::csi::volume_capability::AccessType;
 use crate::csi::{Mode, VolumeCapability};
 use daos_common::label;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use tonic::Status;
 
@@ -13,7 +14,7 @@ const DFUSE_OPTIONS: [&str; 2] = ["disable_caching", "wb_cache"];
 const IMPLIED_OPTIONS: [&str; 4] = ["noatime", "nodev", "nosuid", "rw"];
 
 /// `POOL/CONTAINER`, each a UUID or a label. The driver's own have UUIDs, so they never come to mean another container.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct VolumeId {
     /// The pool.
     pub pool: String,
@@ -46,8 +47,12 @@ pub fn is_name(text: &str) -> bool {
     label::check_label(text).is_ok() || label::parse_uuid(text).is_some()
 }
 
+fn is_timeout(option: &str) -> bool {
+    option.strip_prefix("outage_timeout=").is_some_and(|seconds| seconds.parse::<std::num::NonZeroU32>().is_ok())
+}
+
 /// What a bind mount forbids.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Restrictions {
     /// `ro`.
     pub read_only: bool,
@@ -89,16 +94,22 @@ impl Access {
                 "ro" => access.restrictions.read_only = true,
                 "noexec" => access.restrictions.no_exec = true,
                 _ if DFUSE_OPTIONS.contains(&option) => access.dfuse_options.push(option.into()),
+                _ if is_timeout(option) => access.dfuse_options.push(option.into()),
                 _ if IMPLIED_OPTIONS.contains(&option) => {}
                 _ => {
-                    let known = [&["ro", "noexec"], &DFUSE_OPTIONS[..], &IMPLIED_OPTIONS].concat().join(", ");
+                    let known = [&["ro", "noexec", "outage_timeout=SECONDS"], &DFUSE_OPTIONS[..], &IMPLIED_OPTIONS]
+                        .concat()
+                        .join(", ");
                     return refuse(&format!("unknown mount option {option:?} (valid: {known})"));
                 }
             }
         }
         access.dfuse_options.sort();
         access.dfuse_options.dedup();
-        if access.dfuse_options.len() > 1 {
+        if access.dfuse_options.iter().filter(|option| is_timeout(option)).count() > 1 {
+            return refuse("the mount option outage_timeout is given twice");
+        }
+        if DFUSE_OPTIONS.iter().all(|option| access.dfuse_options.iter().any(|given| given == option)) {
             return refuse("the mount options wb_cache and disable_caching exclude each other");
         }
         Ok(access)

@@ -4,6 +4,7 @@ use crate::base::calls::Answer;
 use crate::base::volume::VolumeId;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use daos_common::Der;
+use daos_common::oclass::{ObjectClass, Redundancy};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -34,6 +35,12 @@ struct Created {
 }
 
 #[derive(Deserialize)]
+struct Protection {
+    redundancy_factor: u32,
+    file_object_class: String,
+}
+
+#[derive(Deserialize)]
 struct Property<T> {
     value: T,
 }
@@ -56,6 +63,17 @@ impl Daos {
     pub async fn resolve(&self, volume: &VolumeId) -> Answer<VolumeId> {
         let found: Created = self.run(&["query"], volume, None).await?;
         Ok(VolumeId { pool: found.pool_uuid, container: found.container_uuid })
+    }
+
+    /// How often a POSIX container stores a byte of a file at most. With erasure coding that is the case of a small file, whose parity
+    /// cells are as long as its data.
+    pub async fn copies(&self, volume: &VolumeId) -> Answer<i64> {
+        let found: Protection = self.run(&["query"], volume, None).await?;
+        // A class with a replica in every domain has no fixed number.
+        let class = ObjectClass::from_name(&found.file_object_class)
+            .ok()
+            .filter(|it| it.redundancy() != Redundancy::EveryDomain);
+        Ok(i64::from(class.map_or(0, ObjectClass::tolerated_failures).max(found.redundancy_factor)) + 1)
     }
 
     /// Destroys a container that nobody has open, if it is there.
@@ -121,7 +139,7 @@ fn status_of(code: Option<Der>, message: &str) -> Status {
         Some(Der::NO_PERM) => (Code::PermissionDenied, "; the driver's user needs the rights rwd in the pool's ACL"),
         Some(Der::BUSY) => (
             Code::FailedPrecondition,
-            "; it is still open. If a node died with it mounted, `daos container evict --all` closes it",
+            "; it is still open. If a node died with it mounted and stays away, `daos container evict --all` closes it",
         ),
         Some(Der::AGENT_COMM) => (Code::Unavailable, "; is the daos_agent beside the driver running?"),
         _ => (Code::Unavailable, "; see `dmg system health`"),

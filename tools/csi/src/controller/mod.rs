@@ -4,12 +4,12 @@
 //! the driver's are expanded or destroyed. As attributes can't be set with the creation, a volume is made in three steps:
 //!
 //! 1. A container `NAME.unfinished` is created. Its owning group, `daos_csi@`, is set with it and says whose it is.
-//! 2. It gets the attribute.
+//! 2. It gets the attribute. A quota counts replicas and parity, so that of a redundant one is multiplied by its number of copies.
 //! 3. It gets the label `NAME`.
 //!
 //! Nobody learns the ID before the last step, so a retry may destroy what has the first label and that group, and start again.
 //!
-//! Cost: four `daos` commands to create a volume, three to expand and two to delete it. None lists the pool's containers.
+//! Cost: five `daos` commands to create a volume and seven for a redundant one, three to expand and two to delete it. None lists the pool's containers.
 
 mod daos;
 pub(crate) mod parameters;
@@ -28,6 +28,7 @@ use crate::csi::{
 use daos::Daos;
 use daos_common::label::{LABEL_BYTES_MAX, check_label};
 use parameters::{Capacity, Parameters};
+use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -38,6 +39,10 @@ use tonic::{Code, Request, Response, Status};
 const VOLUME_ATTRIBUTE: &str = "daos_csi.volume";
 const PARAMETERS_ATTRIBUTE: &str = "daos_csi.parameters";
 const CLAIM_ATTRIBUTE: &str = "daos_csi.claim";
+/// The quota over the capacity; 1 if it is missing. dfuse divides the sizes of `statfs` by it.
+const COPIES_ATTRIBUTE: &str = "dfuse-copies";
+/// By the CSI specification.
+const NAME_BYTES_MAX: usize = 128;
 const UNFINISHED: &str = ".unfinished";
 const GROUP: &str = "daos_csi@";
 const QUOTA: &str = "quota_bytes";
@@ -65,13 +70,13 @@ impl Controller {
     }
 
     async fn create(&self, request: &CreateVolumeRequest) -> Answer<CreateVolumeResponse> {
-        check_name(&request.name)?;
+        let label = label_of(&request.name)?;
         check_features(request)?;
         Access::check_all(&request.volume_capabilities)?;
         let parameters = Parameters::parse(&request.parameters)?;
         let capacity = Capacity::of(request.capacity_range.unwrap_or_default())?;
         let _guard = self.in_flight.take(&request.name)?;
-        let labelled = VolumeId { pool: parameters.pool.clone(), container: request.name.clone() };
+        let labelled = VolumeId { pool: parameters.pool.clone(), container: label };
         let volume = match self.daos.attributes(&labelled).await? {
             Some(attributes) => self.existing(&labelled, &attributes, &parameters, capacity).await?,
             None => self.make(&labelled, &parameters, capacity.bytes()).await?,
@@ -94,7 +99,7 @@ impl Controller {
         if attributes.get(PARAMETERS_ATTRIBUTE) != Some(&attribute_text(&parameters.summary())) {
             return Err(Status::already_exists("it exists with other parameters"));
         }
-        let capacity_bytes = self.quota(&id).await?.unwrap_or(capacity.bytes());
+        let capacity_bytes = self.capacity(&id, copies_of(attributes)?).await?.unwrap_or(capacity.bytes());
         if !capacity.holds(capacity_bytes) {
             return Err(Status::already_exists(format!("it exists with another size, {capacity_bytes} bytes")));
         }
@@ -119,6 +124,11 @@ impl Controller {
             }
             created => created?,
         };
+        let copies = self.daos.copies(&id).await?;
+        if copies > 1 {
+            self.set_capacity(&id, capacity_bytes, copies).await?;
+            self.daos.set_attribute(&id, COPIES_ATTRIBUTE, &copies.to_string()).await?;
+        }
         self.daos.set_attribute(&id, VOLUME_ATTRIBUTE, &id.to_string()).await?;
         match self.daos.set_property(&id, "label", &labelled.container).await {
             Err(status) if status.code() == Code::AlreadyExists => {
@@ -156,11 +166,13 @@ impl Controller {
         let capacity = Capacity::of(range.ok_or_else(|| Status::invalid_argument("the capacity range is missing"))?)?;
         let id = VolumeId::parse(&request.volume_id)?;
         let _guard = self.in_flight.take(&request.volume_id)?;
-        if !is_own(&id, &self.daos.attributes(&id).await?.ok_or_else(not_found)?) {
+        let attributes = self.daos.attributes(&id).await?.ok_or_else(not_found)?;
+        if !is_own(&id, &attributes) {
             return Err(not_own("set its quota with `daos container set-prop`"));
         }
         let wanted_bytes = capacity.bytes();
-        let capacity_bytes = match self.quota(&id).await? {
+        let copies = copies_of(&attributes)?;
+        let capacity_bytes = match self.capacity(&id, copies).await? {
             // An administrator has lifted it.
             None => wanted_bytes,
             Some(bytes) if capacity.holds(bytes) => bytes,
@@ -168,7 +180,7 @@ impl Controller {
                 return Err(Status::out_of_range(format!("it has {bytes} bytes, and volumes don't shrink")));
             }
             Some(_) => {
-                self.daos.set_property(&id, QUOTA, &wanted_bytes.to_string()).await?;
+                self.set_capacity(&id, wanted_bytes, copies).await?;
                 tracing::info!(volume = %id, capacity_bytes = wanted_bytes, "expanded");
                 wanted_bytes
             }
@@ -191,9 +203,15 @@ impl Controller {
         Ok(Empty {})
     }
 
-    async fn quota(&self, id: &VolumeId) -> Answer<Option<i64>> {
+    async fn capacity(&self, id: &VolumeId, copies: i64) -> Answer<Option<i64>> {
         let bytes: u64 = self.daos.property(id, QUOTA).await?;
-        Ok((bytes > 0).then(|| i64::try_from(bytes).unwrap_or(i64::MAX)))
+        Ok((bytes > 0).then(|| i64::try_from(bytes).unwrap_or(i64::MAX) / copies))
+    }
+
+    async fn set_capacity(&self, id: &VolumeId, bytes: i64, copies: i64) -> Answer<()> {
+        let too_large =
+            || Status::out_of_range(format!("no quota holds {copies} copies of {bytes} bytes: ask for less"));
+        self.daos.set_property(id, QUOTA, &bytes.checked_mul(copies).ok_or_else(too_large)?.to_string()).await
     }
 }
 
@@ -229,15 +247,25 @@ impl controller_server::Controller for Controller {
     }
 }
 
-fn check_name(name: &str) -> Answer<()> {
-    let bytes_max = LABEL_BYTES_MAX - UNFINISHED.len();
-    let why = match check_label(name) {
-        Err(error) => error.message().to_owned(),
-        Ok(()) if name.len() > bytes_max => format!("it may have {bytes_max} bytes"),
-        Ok(()) if name.ends_with(UNFINISHED) => format!("it may not end in {UNFINISHED}"),
-        Ok(()) => return Ok(()),
-    };
-    Err(Status::invalid_argument(format!("the name becomes a container's label: {why}")))
+/// The label of a volume's container: its name if that can be one, and else a hash of it.
+fn label_of(name: &str) -> Answer<String> {
+    let is_banned = |letter: char| letter.is_control() && !matches!(letter, '\t' | '\n' | '\r');
+    if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(is_banned) {
+        return Err(Status::invalid_argument(format!(
+            "a name has 1 to {NAME_BYTES_MAX} bytes, and no control characters"
+        )));
+    }
+    let fits = name.len() + UNFINISHED.len() <= LABEL_BYTES_MAX && !name.ends_with(UNFINISHED);
+    Ok(if fits && check_label(name).is_ok() { name.into() } else { format!("csi-{:x}", Sha256::digest(name)) })
+}
+
+fn copies_of(attributes: &BTreeMap<String, String>) -> Answer<i64> {
+    let Some(text) = attributes.get(COPIES_ATTRIBUTE) else { return Ok(1) };
+    text.trim().parse().ok().filter(|copies| *copies > 0).ok_or_else(|| {
+        Status::failed_precondition(format!(
+            "its attribute {COPIES_ATTRIBUTE} is {text:.40?}: set it to its number of replicas with `daos container set-attr`"
+        ))
+    })
 }
 
 fn check_features(request: &CreateVolumeRequest) -> Answer<()> {

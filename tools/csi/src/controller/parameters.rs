@@ -96,7 +96,7 @@ impl Capacity {
         Ok(Capacity { least_bytes: required_bytes, most_bytes })
     }
 
-    /// The quota for it.
+    /// The size that a volume gets.
     pub fn bytes(self) -> i64 {
         if self.least_bytes > 0 { self.least_bytes } else { DEFAULT_BYTES.min(self.most_bytes) }
     }

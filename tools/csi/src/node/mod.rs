@@ -1,10 +1,12 @@
 //! CSI's Node service. Staging has the [`mounter`] run one dfuse for a volume; publishing is a bind mount of that, for one pod.
 //!
-//! The mount table is the only record: the source of a mount is its volume ID. Unpublishing and unstaging need neither DAOS nor the
+//! The mount table is its only record: the source of a mount is its volume ID. Unpublishing and unstaging need neither DAOS nor the
 //! mounter, so pods can always be deleted.
 //!
 //! Cost: each call reads the node's mount table a few times.
 
+mod dfuse;
+mod ledger;
 pub mod mounter;
 mod mounts;
 mod registration;
@@ -158,7 +160,7 @@ fn publish(volume: &VolumeId, staging: &Path, target: &Path, restrictions: Restr
         Some(_dead) => mounts::detach_volume(volume, &target)?,
         None => mounts::make_directory(&target)?,
     }
-    mounts::bind(&staging, &target, restrictions)?;
+    mounts::bind_device(&staging, &staged.device, &target, restrictions)?;
     tracing::info!(%volume, ?target, read_only = restrictions.read_only, "published");
     Ok(Empty {})
 }

@@ -3,53 +3,39 @@
 //! A FUSE mount dies with its process, and a process with its pod. So dfuse runs in a pod that is left alone when the driver is
 //! restarted or upgraded. Whatever waits for dfuse is here too: the kernel doesn't let such a process be killed.
 //!
+//! When a dfuse ends while pods have its mount, another takes its place at their paths. A container gets that at its next start.
+//!
 //! Cost: one dfuse for each volume that pods of the node use.
 
+use super::dfuse::Dfuse;
+use super::ledger::{Entry, Ledger, Staged, Target};
 use super::mounts::{self, Mount, check_path, failed};
-use crate::base::calls::{Answer, InFlight, call, locked};
+use crate::base::calls::{Answer, InFlight, blocking, call};
 use crate::base::socket::Socket;
 use crate::base::volume::VolumeId;
 use crate::csi::{Empty, Unit, VolumeStats, VolumeUsage};
 use crate::packages::mounter::mounter_server::{self, MounterServer};
 use crate::packages::mounter::{MountRequest, UsageRequest};
-use rustix::process::{Pid, Signal, kill_process};
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use std::sync::{Arc, Mutex};
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, ChildStderr, Command};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
-/// How often the mount table is read while dfuse starts.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How long dfuse gets to write back and end when the mounter stops.
-const STOP_GRACE: Duration = Duration::from_secs(10);
+/// Before the first attempt to mount again; it doubles with each that fails.
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// Of one such attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 
+#[derive(Clone)]
 struct Mounter {
-    /// By device. An entry goes when its process has ended.
-    running: Arc<Mutex<HashMap<String, Arc<Staged>>>>,
-    in_flight: InFlight,
-    /// Each running dfuse has a receiver.
+    ledger: Arc<Ledger>,
+    in_flight: Arc<InFlight>,
+    /// Each task of [`Mounter::supervise`] has a receiver.
     stop: watch::Sender<bool>,
-}
-
-#[derive(PartialEq, Eq)]
-struct Staged {
-    volume: VolumeId,
-    path: PathBuf,
-    options: Vec<String>,
-}
-
-/// A dfuse; killed when this drops.
-struct Dfuse {
-    child: Child,
-    /// Ends with the process, and gives its last line.
-    log: JoinHandle<String>,
 }
 
 /// Serves until SIGTERM or SIGINT, and then ends all its mounts.
@@ -57,9 +43,12 @@ struct Dfuse {
 /// # Errors
 /// The socket can't be made.
 pub async fn serve(endpoint: &Path) -> daos_common::Result<()> {
+    // First, so that the ledger isn't that of a running mounter.
+    let socket = Socket::bind(endpoint).await?;
     let stop = watch::Sender::new(false);
-    let mounter = Mounter { running: Arc::default(), in_flight: InFlight::default(), stop: stop.clone() };
-    let served = Socket::bind(endpoint).await?.serve(Routes::new(MounterServer::new(mounter))).await;
+    let mounter = Mounter { ledger: Arc::new(Ledger::open(endpoint)), in_flight: Arc::default(), stop: stop.clone() };
+    mounter.ledger.ended().into_iter().for_each(|entry| mounter.supervise(entry, None));
+    let served = socket.serve(Routes::new(MounterServer::new(mounter))).await;
     stop.send_replace(true);
     stop.closed().await;
     served
@@ -68,15 +57,20 @@ pub async fn serve(endpoint: &Path) -> daos_common::Result<()> {
 impl Mounter {
     async fn mount(&self, request: &MountRequest) -> Answer<Empty> {
         let (volume, path) = (VolumeId::parse(&request.volume_id)?, check_path("staging path", &request.path)?);
-        let found = look(&volume, &path).await?;
-        let wanted = Arc::new(Staged { volume, path: found.path, options: request.options.clone() });
+        let path = blocking(move || mounts::resolve(&path)).await?;
+        let running = self.stage(&Staged { volume, path, options: request.options.clone() }).await?;
+        probe(&running).await.map(|()| Empty {})
+    }
+
+    /// Starts a dfuse, unless one runs there.
+    async fn stage(&self, wanted: &Staged) -> Answer<Arc<Entry>> {
         // Without the key, so that pods that start together don't turn each other away.
-        if self.serves(found.mount, &wanted)? {
-            return Ok(Empty {});
+        if let Some(running) = self.running(wanted).await? {
+            return Ok(running);
         }
         let guard = self.in_flight.take(&wanted.path.to_string_lossy())?;
-        if self.serves(look(&wanted.volume, &wanted.path).await?.mount, &wanted)? {
-            return Ok(Empty {});
+        if let Some(running) = self.running(wanted).await? {
+            return Ok(running);
         }
         let staged = wanted.clone();
         let clear = move || {
@@ -84,43 +78,79 @@ impl Mounter {
             mounts::make_directory(&staged.path)
         };
         guard.blocking(clear).await?;
-        let mut dfuse = Dfuse::start(&wanted)?;
-        let device = dfuse.mounted(&wanted).await?;
+        let mut dfuse = Dfuse::start(wanted)?;
+        let device = dfuse.mounted(wanted).await?;
         tracing::info!(volume = %wanted.volume, path = ?wanted.path, "mounted");
-        self.keep(dfuse, device, wanted);
-        Ok(Empty {})
+        let entry = self.ledger.add(wanted.clone(), device);
+        self.supervise(entry.clone(), Some(dfuse));
+        Ok(entry)
     }
 
-    /// Whether a mount is one of a running dfuse.
-    fn serves(&self, mount: Option<Mount>, wanted: &Staged) -> Answer<bool> {
-        match mount.and_then(|mount| locked(&self.running).get(&mount.device).cloned()) {
-            Some(staged) if *staged != *wanted => {
-                Err(Status::already_exists(format!("it is mounted with other options: {:?}", staged.options)))
+    /// The dfuse that runs at a staging path.
+    async fn running(&self, wanted: &Staged) -> Answer<Option<Arc<Entry>>> {
+        let Staged { volume, path, .. } = wanted.clone();
+        let mount = blocking(move || Mount::of(&volume, &path)).await?;
+        match mount.and_then(|mount| self.ledger.running(&mount.device)) {
+            Some(entry) if entry.staged != *wanted => {
+                Err(Status::already_exists(format!("it is mounted with other options: {:?}", entry.staged.options)))
             }
-            staged => Ok(staged.is_some()),
+            entry => Ok(entry),
         }
     }
 
-    fn keep(&self, mut dfuse: Dfuse, device: String, staged: Arc<Staged>) {
-        locked(&self.running).insert(device.clone(), staged.clone());
-        let (running, mut stop) = (self.running.clone(), self.stop.subscribe());
+    /// Starts the task that waits for the end of a dfuse, and then restores the mounts that it has left to pods.
+    fn supervise(&self, entry: Arc<Entry>, mut dfuse: Option<Dfuse>) {
+        let own = self.clone();
+        let mut stop = self.stop.subscribe();
         tokio::spawn(async move {
+            let life = async {
+                if let Some(dfuse) = &mut dfuse {
+                    match dfuse.child.wait().await {
+                        Ok(status) if status.success() => tracing::info!(volume = %entry.staged.volume, "unmounted"),
+                        ended => tracing::warn!(volume = %entry.staged.volume, ?ended, "dfuse has died"),
+                    }
+                }
+                entry.note_end();
+                own.restore(&entry).await;
+            };
             let stopping = async { drop(stop.wait_for(|stop| *stop).await) };
             tokio::select! {
-                ended = dfuse.child.wait() => match ended {
-                    Ok(status) if status.success() => tracing::info!(volume = %staged.volume, "unmounted"),
-                    _ => tracing::warn!(volume = %staged.volume, ?ended, "dfuse has died: restart the pods that use the volume"),
-                },
-                () = stopping => dfuse.terminate().await,
+                () = life => return,
+                () = stopping => {}
             }
-            // The kernel may have given the device to a new mount already.
-            locked(&running).retain(|_, other| !Arc::ptr_eq(other, &staged));
+            if let Some(dfuse) = &mut dfuse {
+                dfuse.terminate().await;
+            }
         });
+    }
+
+    async fn restore(&self, ended: &Arc<Entry>) {
+        let what = format!("mounting volume {} again", ended.staged.volume);
+        let mut pause = FIRST_PAUSE;
+        loop {
+            tokio::time::sleep(pause).await;
+            if call(&what, ATTEMPT_TIMEOUT, self.restore_once(ended.clone())).await.is_ok() {
+                return self.ledger.remove(ended);
+            }
+            pause = LONGEST_PAUSE.min(2 * pause);
+        }
+    }
+
+    async fn restore_once(&self, ended: Arc<Entry>) -> Answer<()> {
+        let entry = ended.clone();
+        let ledger = self.ledger.clone();
+        if blocking(move || dead_targets(&ledger, &entry)).await?.is_empty() {
+            return Ok(());
+        }
+        let running = self.stage(&ended.staged).await?;
+        let guard = self.in_flight.take(&ended.staged.path.to_string_lossy())?;
+        let ledger = self.ledger.clone();
+        guard.blocking(move || rebind(&ledger, &ended, &running)).await
     }
 
     async fn usage(&self, request: &UsageRequest) -> Answer<VolumeStats> {
         let dead = || Status::failed_precondition("the dfuse of this mount has ended: restart the pod");
-        let staged = locked(&self.running).get(&request.device).cloned();
+        let staged = self.ledger.running(&request.device).map(|entry| entry.staged.clone());
         let staged = staged.filter(|staged| staged.volume.to_string() == request.volume_id).ok_or_else(dead)?;
         let guard = self.in_flight.take(&format!("usage of {}", staged.volume))?;
         let device = request.device.clone();
@@ -149,73 +179,51 @@ impl Mounter {
     }
 }
 
-struct Found {
-    /// As the mount table has it.
-    path: PathBuf,
-    mount: Option<Mount>,
+/// Checks that a dfuse serves requests. However often it is asked, one that hangs holds one thread.
+async fn probe(entry: &Entry) -> Answer<()> {
+    let probing = entry.probing.clone().lock_owned().await;
+    let path = entry.staged.path.clone();
+    blocking(move || {
+        let _held = probing;
+        statx(CWD, &path, AtFlags::STATX_FORCE_SYNC, StatxFlags::BASIC_STATS).map(drop).map_err(|errno| {
+            Status::unavailable(format!(
+                "its mount on this node fails ({errno}), and the mounter's log says why; it is mounted anew once no pod here has it"
+            ))
+        })
+    })
+    .await
 }
 
-async fn look(volume: &VolumeId, path: &Path) -> Answer<Found> {
-    let (volume, path) = (volume.clone(), path.to_owned());
-    let looking = tokio::task::spawn_blocking(move || {
-        let path = mounts::resolve(&path)?;
-        Ok(Found { mount: Mount::of(&volume, &path)?, path })
-    });
-    looking.await.map_err(|error| Status::internal(error.to_string()))?
+/// The paths of pods that an ended dfuse has left without a working mount.
+fn dead_targets(ledger: &Ledger, ended: &Entry) -> Answer<Vec<Target>> {
+    let Staged { volume, path, .. } = &ended.staged;
+    let all = Mount::all()?;
+    // Asked afterwards: a dfuse is recorded before a pod gets its mount.
+    let is_reused = ledger.running(&ended.device).is_some();
+    // Unpublishing removes the directory.
+    let bare = ended.replacing().filter(|it| all.iter().all(|mount| mount.point != it.point) && it.point.is_dir());
+    let is_dead =
+        |it: &Mount| !is_reused && it.device == ended.device && it.shows(volume) && it.is_whole && it.point != *path;
+    let dead = all.into_iter().filter(is_dead).map(|it| Target { point: it.point, restrictions: it.restrictions });
+    Ok(bare.into_iter().chain(dead).collect())
 }
 
-impl Dfuse {
-    fn start(staged: &Staged) -> Answer<Dfuse> {
-        let Staged { volume, path, options } = staged;
-        let mut command = Command::new("dfuse");
-        command.args(["--foreground", "--multi-user", "--isolated"]);
-        command.args([format!("--pool={}", volume.pool), format!("--container={}", volume.container)]);
-        command
-            .arg(format!("--options={}", [&[format!("fsname={volume}")], &options[..]].concat().join(",")))
-            .arg(path);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
-        let started = command.spawn();
-        let mut child =
-            started.map_err(|error| Status::internal(format!("running dfuse, which must be in PATH: {error}")))?;
-        let log = tokio::spawn(forward(child.stderr.take(), volume.clone()));
-        Ok(Dfuse { child, log })
+/// Replaces the dead mounts of pods by the new one at the staging path.
+fn rebind(ledger: &Ledger, ended: &Entry, running: &Entry) -> Answer<()> {
+    let Staged { volume, path, .. } = &ended.staged;
+    for target in dead_targets(ledger, ended)? {
+        ledger.set_replacing(ended, Some(target.clone()));
+        // Not on top of the dead one: that would propagate to the other pods' mounts, and give them this one's restrictions.
+        mounts::detach_volume(volume, &target.point)?;
+        mounts::bind_device(path, &running.device, &target.point, target.restrictions)?;
+        ledger.set_replacing(ended, None);
+        tracing::info!(%volume, target = ?target.point, "mounted again");
     }
-
-    /// Waits for its mount; the device.
-    async fn mounted(&mut self, staged: &Staged) -> Answer<String> {
-        loop {
-            if let Ok(ended) = tokio::time::timeout(POLL_INTERVAL, self.child.wait()).await {
-                let said = (&mut self.log).await.unwrap_or_default();
-                return Err(match ended {
-                    _ if said.contains("DER_NONEXIST") => Status::not_found(said),
-                    Ok(status) if said.is_empty() => Status::unavailable(format!("dfuse has ended: {status}")),
-                    _ => Status::unavailable(said),
-                });
-            }
-            if let Some(mount) = look(&staged.volume, &staged.path).await?.mount {
-                return Ok(mount.device);
-            }
-        }
+    // The kubelet may have unstaged it while nothing was mounted. If not, the next pod has it mounted again.
+    if !Mount::all()?.iter().any(|it| it.device == running.device && it.point != *path) {
+        mounts::detach_volume(volume, path)?;
     }
-
-    async fn terminate(&mut self) {
-        if let Some(pid) = self.child.id().and_then(|id| Pid::from_raw(id as i32)) {
-            let _ = kill_process(pid, Signal::TERM);
-        }
-        let _ = tokio::time::timeout(STOP_GRACE, self.child.wait()).await;
-    }
-}
-
-/// Logs what dfuse says; its last line.
-async fn forward(stderr: Option<ChildStderr>, volume: VolumeId) -> String {
-    let mut last = String::new();
-    let Some(stderr) = stderr else { return last };
-    let mut lines = BufReader::new(stderr).split(b'\n');
-    while let Ok(Some(line)) = lines.next_segment().await {
-        last = daos_cli::printable(&String::from_utf8_lossy(&line)).to_string();
-        tracing::warn!(%volume, "{last}");
-    }
-    last
+    Ok(())
 }
 
 #[tonic::async_trait]

@@ -19,7 +19,10 @@ pub struct Mount {
     pub device: String,
     /// Of this mount alone.
     pub restrictions: Restrictions,
-    point: PathBuf,
+    /// Where it is.
+    pub point: PathBuf,
+    /// It shows the root of its file system, unlike the kubelet's mount for a `subPath`.
+    pub is_whole: bool,
     /// The volume ID, for the driver's mounts.
     source: String,
     is_dfuse: bool,
@@ -28,9 +31,14 @@ pub struct Mount {
 impl Mount {
     /// The topmost mount at a path from [`resolve`].
     pub fn at(path: &Path) -> Answer<Option<Mount>> {
+        Ok(Mount::all()?.into_iter().rfind(|mount| mount.point == path))
+    }
+
+    /// The whole table, the oldest first.
+    pub fn all() -> Answer<Vec<Mount>> {
         let table = Path::new("/proc/self/mountinfo");
         let lines = std::fs::read(table).map_err(|error| failed("reading", table, error))?;
-        Ok(lines.rsplit(|byte| *byte == b'\n').filter_map(Mount::parse).find(|mount| mount.point == path))
+        Ok(lines.split(|byte| *byte == b'\n').filter_map(Mount::parse).collect())
     }
 
     /// As [`Mount::at`], for a path where nothing but this volume belongs.
@@ -55,7 +63,7 @@ impl Mount {
     /// proc_pid_mountinfo(5) has the format.
     fn parse(line: &[u8]) -> Option<Mount> {
         let fields: Vec<&[u8]> = line.split(|byte| *byte == b' ').collect();
-        let [_, _, device, _, point, options, rest @ ..] = &fields[..] else { return None };
+        let [_, _, device, root, point, options, rest @ ..] = &fields[..] else { return None };
         let mut described = rest.iter().skip_while(|field| **field != b"-").skip(1);
         let (file_system, source) = (described.next()?, described.next()?);
         let has = |option: &[u8]| options.split(|byte| *byte == b',').any(|it| it == option);
@@ -63,6 +71,7 @@ impl Mount {
             device: String::from_utf8_lossy(device).into_owned(),
             restrictions: Restrictions { read_only: has(b"ro"), no_exec: has(b"noexec") },
             point: OsString::from_vec(unescape(point)).into(),
+            is_whole: *root == b"/",
             source: String::from_utf8_lossy(&unescape(source)).into_owned(),
             is_dfuse: *file_system == FILE_SYSTEM,
         })
@@ -123,11 +132,24 @@ pub fn remove_directory(path: &Path) -> Answer<()> {
     }
 }
 
+/// As [`bind`], of the mount with this device. Another process may remove that at any time, which leaves the bare directory.
+///
+/// # Errors
+/// ABORTED: so it was.
+pub fn bind_device(source: &Path, device: &str, target: &Path, restrictions: Restrictions) -> Answer<()> {
+    bind(source, target, restrictions)?;
+    if Mount::at(target)?.is_some_and(|bound| bound.device == device) {
+        return Ok(());
+    }
+    detach(target)?;
+    Err(Status::aborted("its mount on this node was replaced meanwhile; try again"))
+}
+
 /// Shows a mount at another place too.
 ///
 /// A remount doesn't propagate to other mount namespaces, such as the kubelet's, but a bind mount takes its source's flags along. So
 /// they are set on a scratch mount, and the target is never without them.
-pub fn bind(source: &Path, target: &Path, restrictions: Restrictions) -> Answer<()> {
+fn bind(source: &Path, target: &Path, restrictions: Restrictions) -> Answer<()> {
     let bind = |from: &Path, to: &Path| mount_bind(from, to).map_err(|errno| failed("mounting on", to, errno.into()));
     if restrictions == Restrictions::default() {
         return bind(source, target);
