@@ -453,3 +453,28 @@ fn a_stored_entry_keeps_its_name() {
     assert!(!output.status.success() && text(&output.stderr).contains("without a mount"), "{}", text(&output.stderr));
     assert_eq!(names(mount.path("")), ["moved"]);
 }
+
+/// Aim: a rollback brings back the times of the snapshot, set by hand or not, also when it is repeated after further changes.
+#[test]
+fn rollback_restores_times() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "2"]);
+    system.said("daos", &["container", "create", "dev", "coded", "--type=POSIX", "--properties=rd_fac:1,rd_lvl:rank"]);
+    fs::create_dir(system.path("m")).expect("a mount point");
+    let mounted = |script: &str| {
+        let mount = Mount::at(&system, system.path("m"), &["dev", "coded"]);
+        succeeds(&system, &format!("set -e; cd m; list() {{ stat -c '%n %s %y %z' . * */*; }}; {script}"));
+        mount.end();
+    };
+    mounted(
+        "mkdir plain dated; for d in *; do : >$d/empty; echo text | tee $d/small $d/grown >$d/removed; seq 500000 >$d/large; done
+         touch -d @9 dated/* dated; mkdir .snap/before; list >../before",
+    );
+    for _ in 0..2 {
+        mounted("for d in *; do rm $d/removed; seq 500000 >>$d/grown; echo more | tee -a $d/* >$d/new; done");
+        system.said("daos", &["container", "rollback", "dev", "coded", "--snap=before"]);
+        mounted("list | diff ../before -; cd .snap/before; list | diff ../../../before -");
+    }
+}

@@ -41,7 +41,7 @@ enum Of {
     Container {
         last: Hlc,
         keep: fn(ObjectId, Epoch) -> bool,
-        /// Objects that lose something count as written then.
+        /// Objects that lose something count as changed then.
         now: Hlc,
     },
     One(UnitOid),
@@ -49,7 +49,8 @@ enum Of {
 
 impl Discard {
     /// A pass that drops versions later than `after`, but of objects that `keep` names (given the object and `after`). The others count
-    /// as changed `now`, so that a copy which was away finds out ([`crate::VosCont::objects`]).
+    /// as changed `now`, so that a copy which was away finds out ([`crate::VosCont::objects`]). `after` has to be a snapshot: objects
+    /// that store their past times get its times back.
     pub fn new(after: Epoch, now: Epoch, keep: fn(ObjectId, Epoch) -> bool) -> Discard {
         // If `after` is the last epoch of all, no object is looked into.
         let (epochs, of) =
@@ -148,7 +149,9 @@ impl Discard {
     fn finish_object(&self, tx: &mut Tx<'_>, cont: &ContState, mut object: Object) -> Result<bool> {
         let mut has_past = false;
         if let Of::Container { last, now, .. } = self.of {
-            times::note_write(tx, cont, &mut object, now, Touch::Keys, Origin::Client)?;
+            if !times::has_past_times(&object) {
+                times::note_write(tx, cont, &mut object, now, Touch::Keys, Origin::Client)?;
+            }
             has_past = object.mark_at(tx, MarkKind::Written, last)?.is_some();
         }
         let is_done = self.discard_in(tx, &mut object.punches)? < BATCH;
@@ -156,7 +159,15 @@ impl Discard {
         let has_more_marks = object.remove_marks(tx, &self.epochs)? && object.remove_marks(tx, &self.epochs)?;
         has_past |= !object.registrations(tx)?.is_empty();
         if has_past || has_more_marks || !object.dkeys.is_empty() || !object.punches.is_empty() {
-            return object.store(tx).map(|()| is_done && !has_more_marks);
+            let is_done = is_done && !has_more_marks;
+            // Last, since a pass that begins again skips an object with the snapshot's time.
+            if let Of::Container { last, now, .. } = self.of
+                && is_done
+                && times::has_past_times(&object)
+            {
+                times::roll_back(tx, &mut object, last, now)?;
+            }
+            return object.store(tx).map(|()| is_done);
         }
         Container::read(tx, cont.record)?.remove_object(tx, &object)?;
         tx.charge(cont.meter.account(object.oid, None));

@@ -115,6 +115,28 @@ pub(crate) fn note_resync(tx: &mut Tx<'_>, object: &mut Object, epoch: Hlc) -> R
     Ok(())
 }
 
+/// Whether an object's marks have its times in each snapshot.
+pub(crate) fn has_past_times(object: &Object) -> bool {
+    object.stores_times && !object.oid.is_parity()
+}
+
+/// Gives an object that has lost all later versions and marks the times of a snapshot. For rebuild it has changed `now`.
+///
+/// # Errors
+/// `NOSPACE`; `DF_INVAL`.
+pub(crate) fn roll_back(tx: &mut Tx<'_>, object: &mut Object, snapshot: Hlc, now: Hlc) -> Result<()> {
+    let past = in_snapshot(tx, object, snapshot)?;
+    // Readers take an object without a time for one without versions.
+    let lacks_mark = past.written == 0 && !(object.dkeys.is_empty() && object.punches.is_empty());
+    object.written = if lacks_mark { snapshot } else { Hlc(past.written) };
+    object.keys_changed = Hlc(past.keys_changed).min(object.written);
+    if object.has_marks {
+        object.marks(MarkKind::Written).remove_some(tx, object.written..=snapshot)?;
+        object.marks(MarkKind::KeysChanged).remove_some(tx, object.keys_changed..=snapshot)?;
+    }
+    note_resync(tx, object, now)
+}
+
 /// A replica that was whole at this epoch or later lacks nothing of the object.
 ///
 /// # Errors
