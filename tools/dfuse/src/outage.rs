@@ -28,6 +28,8 @@ struct Mount {
     timeout: Option<Duration>,
     /// Its `/dev/fuse`.
     device: OwnedFd,
+    /// [`tell_library`], by a pointer so that the unit tests of threads run without libdaos.
+    apply: fn(Option<Wait>),
     is_signalled: AtomicBool,
     logged: Mutex<Option<Instant>>,
 }
@@ -107,7 +109,13 @@ pub fn inherit(work: impl FnOnce() + Send + 'static) -> impl FnOnce() + Send + '
 
 /// Sets the mount's timeout, before its first request.
 pub fn configure(timeout: Option<Duration>, device: OwnedFd) {
-    MOUNT.get_or_init(|| Mount { timeout, device, is_signalled: false.into(), logged: Mutex::default() });
+    MOUNT.get_or_init(|| Mount {
+        timeout,
+        device,
+        apply: tell_library,
+        is_signalled: false.into(),
+        logged: Mutex::default(),
+    });
 }
 
 /// Bounds all waits, since a signal is ending the mount.
@@ -121,11 +129,17 @@ pub fn is_unlimited() -> bool {
 }
 
 fn replace_current(wait: Option<Wait>) -> Option<Wait> {
+    if let Some(mount) = MOUNT.get() {
+        (mount.apply)(wait);
+    }
+    CURRENT.replace(wait)
+}
+
+fn tell_library(wait: Option<Wait>) {
     match wait {
         Some(wait) => serving::set_waiter(keeps_waiting, wait.to_bits()),
         None => serving::clear_waiter(),
     }
-    CURRENT.replace(wait)
 }
 
 extern "C" fn keeps_waiting(wait: u64, waited_ms: u64, is_evicted: bool) -> bool {

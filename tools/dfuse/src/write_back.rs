@@ -50,8 +50,8 @@ impl WriteBack {
             Arc::new(WriteBack { is_enabled, is_stopped: false.into(), kernel, files: Mutex::default(), due });
         let own = Arc::downgrade(&write_back);
         std::thread::Builder::new().name("dfuse-flush".into()).spawn(move || {
-            let _scope = Wait::OF_MOUNT.bounded().enter();
             for (volume, oid) in told {
+                let _scope = Wait::OF_MOUNT.bounded().enter();
                 own.upgrade().zip(volume.upgrade()).into_iter().for_each(|(own, volume)| own.give_back(&volume, oid));
             }
         })?;
