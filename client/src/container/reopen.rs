@@ -44,8 +44,8 @@ impl Container {
         let opened = self.pool.opened.read().get(&(self.uuid, self.handle)).copied();
         let since = opened.ok_or_else(|| GONE.err("its handle was closed"))?.epoch;
         self.pool.reconnect(context).await?;
-        // The check has a handle of its own: other threads resend their writes as soon as the real one is open. While this one is, no
-        // takeover goes without another eviction.
+        // The check has a handle of its own: other threads resend their writes as soon as the real one is open. It stays open
+        // until then, so that a rollback or an exclusive open in between would have to evict it.
         let probe = Uuid::new_v4();
         let reopened = async {
             self.open_handle(context, probe, flags::OPEN_RO | self.flags & flags::OPEN_FORCE).await?;

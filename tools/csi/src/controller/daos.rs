@@ -139,7 +139,7 @@ fn status_of(code: Option<Der>, message: &str) -> Status {
         Some(Der::NO_PERM) => (Code::PermissionDenied, "; the driver's user needs the rights rwd in the pool's ACL"),
         Some(Der::BUSY) => (
             Code::FailedPrecondition,
-            "; it is still open. If a node died with it mounted and stays away, `daos container evict --all` closes it",
+            "; it is still open. If a node died with it mounted and is still down, `daos container evict --all` closes it",
         ),
         Some(Der::AGENT_COMM) => (Code::Unavailable, "; is the daos_agent beside the driver running?"),
         _ => (Code::Unavailable, "; see `dmg system health`"),
