@@ -92,7 +92,7 @@ pub(super) async fn commit(
         let request = TargetRequest {
             to: leader,
             others: &|| false,
-            operation: Some(operation.id()),
+            operation: Some(operation.id().into()),
             writes_back: false,
             opcode,
             body,

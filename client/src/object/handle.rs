@@ -14,10 +14,11 @@ use crate::pool::targets::TargetRequest;
 use crate::rpc::retry::Retry;
 use crate::runtime::context::Context;
 use crate::runtime::fork::{Shared, get_or_init};
+use crate::runtime::operation::Slot;
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::placement::{LAYOUT_VERSION, Layout, ShardPlace, dkey_hash};
 use daos_common::reach::Reach;
-use daos_common::{Der, Epoch, ObjectId, OperationId, Result, UnitOid, flags, hash};
+use daos_common::{Der, Epoch, ObjectId, Result, UnitOid, flags, hash};
 use daos_erasure::Codec;
 use daos_fabric::Reply;
 use daos_wire::Opcode;
@@ -113,7 +114,7 @@ pub(crate) struct ShardRequest<'a> {
     /// Others can make up for the shard: one that isn't there or is silent isn't waited for.
     pub(crate) has_substitute: bool,
     /// Of a change.
-    pub(crate) operation: Option<OperationId>,
+    pub(crate) operation: Option<Slot>,
 }
 
 impl ShardRequest<'_> {

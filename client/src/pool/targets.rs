@@ -4,8 +4,9 @@ use super::handle::Pool;
 use crate::rpc::retry::{Retry, is_passing};
 use crate::rpc::send::{Asked, CLOSING_GRACE, SILENCE};
 use crate::runtime::context::Context;
+use crate::runtime::operation::Slot;
 use crate::runtime::waiter::Waiter;
-use daos_common::{Der, Error, OperationId, Result};
+use daos_common::{Der, Error, Result};
 use daos_fabric::{Reply, Request};
 use daos_wire::Opcode;
 use daos_wire::tx::TxTarget;
@@ -46,7 +47,7 @@ pub(crate) struct TargetRequest<'a> {
     /// Whether the target may write to the caller's memory.
     pub(crate) writes_back: bool,
     /// Of a change.
-    pub(crate) operation: Option<OperationId>,
+    pub(crate) operation: Option<Slot>,
     pub(crate) opcode: Opcode,
     pub(crate) body: Vec<u8>,
     pub(crate) payload: &'a [&'a [u8]],
@@ -61,9 +62,9 @@ impl Context {
     /// `TIMEDOUT`: so it is, or the waiter has given up; `TX_UNCERTAIN`: it is too late for a resend.
     pub(crate) async fn send_to_target(self: &Rc<Self>, pool: &Pool, request: TargetRequest<'_>) -> Result<Reply> {
         let TargetRequest { to, others, writes_back, operation, opcode, body, payload, timeout } = request;
-        let attempt = operation.filter(|_| Waiter::current().is_some()).map(|id| (id, self.runtime().now()));
-        if let Some((id, now)) = attempt {
-            self.slots().check_resend(id, now)?;
+        let attempt = operation.filter(|_| Waiter::current().is_some()).map(|slot| (slot, self.runtime().now()));
+        if let Some((slot, now)) = attempt {
+            self.slots().check_resend(slot, now)?;
         }
         let (request, asked) = (Request { opcode: opcode as u16, body, payload, timeout }, Asked::default());
         let silence = || asked.peer.borrow().as_ref().map_or(Duration::ZERO, |peer| self.endpoint().silence(peer));
@@ -95,11 +96,11 @@ impl Context {
                 break None;
             }
         };
-        if let Some((id, sent)) = attempt
+        if let Some((slot, sent)) = attempt
             && asked.is_target.get()
             && answer.as_ref().is_none_or(|answer| answer.as_ref().is_err_and(|error| is_passing(error.code())))
         {
-            self.slots().note_uncertain(id, sent);
+            self.slots().note_uncertain(slot, sent);
         }
         let error = match answer {
             Some(Err(error)) if error.code() == Der::TIMEDOUT => error,

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 const UNREACHABLE_LIMIT: Duration = Duration::from_secs(4);
 /// How long a rank of a service may take to answer before the next one is asked; twice as long in each further round.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(1);
-const FIRST_PAUSE: Duration = Duration::from_millis(2);
-const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+const FIRST_PAUSE_MS: u16 = 2;
+const LONGEST_PAUSE_MS: u16 = 500;
 
 /// The retry state of one operation.
 pub(crate) struct Retry {
@@ -21,9 +21,10 @@ pub(crate) struct Retry {
     /// Pauses made, all and since the rank became unreachable. They count beside the clock, which need not be the
     /// fabric's.
     paused: Duration,
-    unreachable: Option<(Instant, Duration)>,
-    unreachable_limit: Duration,
-    pause: Duration,
+    unreachable: Option<Box<(Instant, Duration)>>,
+    /// A rank may be unreachable for all of `limit`.
+    is_patient: bool,
+    pause_ms: u16,
     /// The endpoint's absence when it was last looked at.
     absence: Duration,
     /// It decides in place of the limits, and `limit` is the time of one attempt.
@@ -34,14 +35,13 @@ impl Retry {
     pub(crate) fn new(context: &Context) -> Retry {
         let limit = context.system().operation_timeout();
         let (began, paused) = (Instant::now(), Duration::ZERO);
-        let unreachable_limit = UNREACHABLE_LIMIT;
         Retry {
             began,
             limit,
             paused,
             unreachable: None,
-            unreachable_limit,
-            pause: FIRST_PAUSE,
+            is_patient: false,
+            pause_ms: FIRST_PAUSE_MS,
             absence: context.endpoint().absence(),
             waiter: Waiter::current(),
         }
@@ -50,8 +50,7 @@ impl Retry {
     /// For an operation whose outcome matters more than an early answer: a rank that refuses connections may take all the
     /// time that the operation has.
     pub(crate) fn patient(context: &Context) -> Retry {
-        let retry = Retry::new(context);
-        Retry { unreachable_limit: retry.limit, ..retry }
+        Retry { is_patient: true, ..Retry::new(context) }
     }
 
     /// For a request to a service. One that must not be carried out twice is not repeated after a timeout, whatever a waiter says.
@@ -108,14 +107,15 @@ impl Retry {
     }
 
     async fn pause(&mut self, context: &Rc<Context>, error: &Error) {
-        tracing::debug!("retrying in {:?}: {error}", self.pause);
-        let due = Instant::now() + self.pause + LONGEST_PAUSE;
-        context.runtime().sleep(self.pause).await;
+        let pause = Duration::from_millis(self.pause_ms.into());
+        tracing::debug!("retrying in {pause:?}: {error}");
+        let due = Instant::now() + pause + Duration::from_millis(LONGEST_PAUSE_MS.into());
+        context.runtime().sleep(pause).await;
         // Whether or not the endpoint has counted it.
         self.excuse(Instant::now().saturating_duration_since(due));
         self.absence = context.endpoint().absence();
-        self.paused += self.pause;
-        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+        self.paused += pause;
+        self.pause_ms = (self.pause_ms * 2).min(LONGEST_PAUSE_MS);
     }
 
     /// Time in which the program did not poll is none that the operation had.
@@ -127,7 +127,9 @@ impl Retry {
     fn excuse(&mut self, time: Duration) {
         let now = Instant::now();
         self.began = now.min(self.began + time);
-        self.unreachable.iter_mut().for_each(|(since, _)| *since = now.min(*since + time));
+        if let Some((since, _)) = self.unreachable.as_deref_mut() {
+            *since = now.min(*since + time);
+        }
     }
 
     fn spent(&self) -> Duration {
@@ -142,8 +144,8 @@ impl Retry {
             self.unreachable = None;
             return true;
         }
-        let (since, paused) = *self.unreachable.get_or_insert((Instant::now(), self.paused));
-        since.elapsed().max(self.paused - paused) < self.unreachable_limit
+        let (since, paused) = **self.unreachable.get_or_insert_with(|| Box::new((Instant::now(), self.paused)));
+        since.elapsed().max(self.paused - paused) < if self.is_patient { self.limit } else { UNREACHABLE_LIMIT }
     }
 }
 

@@ -11,6 +11,16 @@ use uuid::Uuid;
 /// How long a change that may have been carried out is sent again. The rest of the targets' ten minutes is for the last attempt.
 const RESEND_TIME: Duration = Duration::from_secs(8 * 60);
 
+/// The slot of an operation under way. Requests carry this instead of the whole ID, which keeps their futures small.
+#[derive(Clone, Copy)]
+pub(crate) struct Slot(u32);
+
+impl From<OperationId> for Slot {
+    fn from(operation: OperationId) -> Slot {
+        Slot(operation.slot)
+    }
+}
+
 /// The slots of a context.
 pub(crate) struct Slots {
     session: u64,
@@ -44,16 +54,16 @@ impl Slots {
     }
 
     /// Notes that an attempt that was sent at this time may have been carried out.
-    pub(crate) fn note_uncertain(&self, operation: OperationId, sent: Instant) {
-        self.uncertain_since.borrow_mut().entry(operation.slot).or_insert(sent);
+    pub(crate) fn note_uncertain(&self, slot: Slot, sent: Instant) {
+        self.uncertain_since.borrow_mut().entry(slot.0).or_insert(sent);
     }
 
     /// Checks that targets would recognise a resend.
     ///
     /// # Errors
     /// `TX_UNCERTAIN`.
-    pub(crate) fn check_resend(&self, operation: OperationId, now: Instant) -> Result<()> {
-        if self.uncertain_since.borrow().get(&operation.slot).is_none_or(|sent| now < *sent + RESEND_TIME) {
+    pub(crate) fn check_resend(&self, slot: Slot, now: Instant) -> Result<()> {
+        if self.uncertain_since.borrow().get(&slot.0).is_none_or(|sent| now < *sent + RESEND_TIME) {
             return Ok(());
         }
         Err(Der::TX_UNCERTAIN

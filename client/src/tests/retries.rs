@@ -217,5 +217,5 @@ fn futures_are_small() {
     let update = size_of_val(&object.update(&world.client, 0, 0, Vec::new().into(), Vec::new().into(), &[]));
     let fetch = size_of_val(&object.fetch(&world.client, 0, 0, Vec::new().into(), Vec::new().into(), &[]));
     println!("update {update}, fetch {fetch} bytes");
-    assert!(update <= 2500 && fetch <= 2400);
+    assert!(update <= 2400 && fetch <= 2400);
 }

@@ -221,7 +221,7 @@ impl Object {
         let running = Operation::begin(context);
         let operation = running.id();
         let request =
-            ShardRequest { operation: Some(operation), ..ShardRequest::new(route, Opcode::ObjPunch, flags, 0) };
+            ShardRequest { operation: Some(operation.into()), ..ShardRequest::new(route, Opcode::ObjPunch, flags, 0) };
         let encode = |header| {
             let (dkeys, akeys) = (dkeys.to_vec(), akeys.to_vec());
             encode(&ObjPunchRequest { header, operation, dkeys, akeys })

@@ -176,7 +176,7 @@ impl Object {
             let operation = running.id();
             let request = ShardRequest {
                 payload: &payload,
-                operation: Some(operation),
+                operation: Some(operation.into()),
                 ..ShardRequest::new(route, Opcode::ObjUpdate, flags, 0)
             };
             let encode = |header: ObjHeader| {
