@@ -158,7 +158,12 @@ impl Discard {
         // The first batch may hold only what was just added.
         let has_more_marks = object.remove_marks(tx, &self.epochs)? && object.remove_marks(tx, &self.epochs)?;
         has_past |= !object.registrations(tx)?.is_empty();
-        if has_past || has_more_marks || !object.dkeys.is_empty() || !object.punches.is_empty() {
+        let has_versions = !object.dkeys.is_empty() || !object.punches.is_empty();
+        if matches!(self.of, Of::One(_)) && !has_versions && self.epochs.contains(&object.written) {
+            // A later registration keeps the record. Rebuild only raises times, and its source may have been rolled back.
+            (object.written, object.keys_changed) = (Hlc::MIN, Hlc::MIN);
+        }
+        if has_past || has_more_marks || has_versions {
             let is_done = is_done && !has_more_marks;
             // Last, since a pass that begins again skips an object with the snapshot's time.
             if let Of::Container { last, now, .. } = self.of

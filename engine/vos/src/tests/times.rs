@@ -1,7 +1,8 @@
 //! The two modification times of an object, against a model.
 
 use super::{array, config, object, put};
-use crate::VosPool;
+use crate::{Discard, Registration, VosPool};
+use daos_common::reach::Reach;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use uuid::Uuid;
@@ -31,4 +32,19 @@ fn keys_have_their_own_time() {
             assert_eq!(cont.times_at(oid, epoch).unwrap(), (epoch, keys_changed), "seed {seed}");
         }
     }
+}
+
+/// Aim: a shard that is emptied for rebuild loses its time, also if a later registration keeps its record.
+#[test]
+fn discard_drops_the_time() {
+    let directory = tempfile::tempdir().unwrap();
+    let pool = VosPool::create(&config(&directory.path().join("vos-0"), 16 << 20)).unwrap();
+    let (cont, oid) = (pool.container(Uuid::nil(), true).unwrap(), object(1));
+    put(&cont, oid, 20, b"d", &[array(b"a", 1, 0, 1)], b"x").unwrap();
+    let reach = *Reach::ALL.last().unwrap();
+    cont.register(oid, Registration { reach, since: 40, changed: 40, unless_punched: false }).unwrap();
+    let mut pass = Discard::object(oid, 30);
+    while !cont.discard(&mut pass, 10).unwrap() {}
+    put(&cont, oid, 10, b"d", &[array(b"a", 1, 0, 1)], b"y").unwrap();
+    assert_eq!(cont.times_at(oid, 50).unwrap(), (10, 10));
 }
