@@ -3,7 +3,7 @@
 
 use crate::{Place, open};
 use daos_api::NO_TX;
-use daos_dfs::errno::Result;
+use daos_dfs::errno::{Errno, Result};
 use daos_dfs::mount::dfs::Ids;
 use daos_dfs::mount::node;
 use daos_dfs::ops::open::OpenRequest;
@@ -53,6 +53,7 @@ pub fn run() {
     }
     assert!(deep > STEPS / 50, "only {deep} paths of three names or more have led anywhere");
     replaced(&mounts).expect("a replaced file");
+    renamed_then_replaced(&mounts).expect("an open file that is renamed and replaced");
     series(&mounts).expect("a series");
     changed_meanwhile(&mounts).expect("files that change");
     moves_show(&mounts[0]).expect("moves");
@@ -69,6 +70,24 @@ fn replaced([own, other]: &[PathFs; 2]) -> Result<()> {
         act(other, Deed::Exchange, one, two)?;
         assert_eq!(own.stat(b"/one/file", 0)?.size, bytes, "after an exchange of {one}");
     }
+    Ok(())
+}
+
+/// An open file's last name tells whether it was replaced or removed, and not the name that its reader knows.
+fn renamed_then_replaced([own, other]: &[PathFs; 2]) -> Result<()> {
+    let renamed = |name| {
+        act(other, Deed::Create { bytes: 7 }, "draft", "")?;
+        let file = own.lookup(b"/draft", libc::O_RDONLY)?.node;
+        act(other, Deed::Rename, "draft", name).map(|()| file)
+    };
+    let read = |file| daos_dfs::ops::io::read_at(own.dfs(), &file, 0, &mut [0; 16]);
+    let (replaced, _) = (renamed("published")?, renamed("published")?);
+    assert_eq!(read(replaced), Ok(7));
+
+    let removed = renamed("withdrawn")?;
+    act(other, Deed::Remove, "withdrawn", "")?;
+    act(other, Deed::Create { bytes: 1 }, "draft", "")?;
+    assert_eq!(read(removed), Errno::err(libc::ESTALE));
     Ok(())
 }
 

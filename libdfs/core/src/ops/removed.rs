@@ -46,13 +46,19 @@ pub(crate) fn check_empty(dfs: &Dfs, file: &Tracked, chunk_bytes: u64) -> Result
         file.liveness.checked_ms.store(asked, Ordering::Relaxed);
         return Ok(None);
     }
-    let Location { parent, name } = file.location().clone();
-    if told.max_epoch == 0
-        || entry::fetch(&Object::open(dfs.cont, parent, ObjectMode::ReadOnly)?, NO_TX, &name)?.is_none()
-    {
+    if told.max_epoch == 0 {
         return Errno::err(libc::ESTALE);
     }
     let past = AtSnapshot::open(dfs.cont, told.max_epoch - 1)?;
+    // This follows a rename that came after the file was last seen: its last name tells whether it was replaced.
+    match Home::find_tracked(dfs, past.tx(), file, ObjectMode::ReadOnly) {
+        Ok(_) | Err(Errno(libc::ENOENT)) => {}
+        Err(error) => return Err(stale(error)),
+    }
+    let Location { parent, name } = file.location().clone();
+    if entry::fetch(&Object::open(dfs.cont, parent, ObjectMode::ReadOnly)?, NO_TX, &name)?.is_none() {
+        return Errno::err(libc::ESTALE);
+    }
     Ok(Some(file.liveness.past.get_or_init(|| past).tx()))
 }
 
