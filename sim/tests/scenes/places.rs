@@ -226,3 +226,53 @@ fn holes_have_no_parity() {
         }
     });
 }
+
+/// Empties files after `leave` has taken some of five ranks out, and writes them again when those are back.
+async fn empty_while_away(scene: &Scene, away: &[u32], leave: impl Future<Output = ()>) {
+    /// In both groups: that of the first chunk keeps a record of its parity.
+    const CHUNKS: [u64; 4] = [CHUNK, 2 * CHUNK, 3 * CHUNK, 4 * CHUNK];
+    let context = &scene.client.context;
+    let files: Vec<File> = (1000..1030).map(|lo| File::open(scene, lo)).collect();
+    let data: Vec<u8> = (0..1000).map(|at| (at % 251) as u8).collect();
+    for file in &files {
+        for index in CHUNKS {
+            file.write(index, &data).await;
+        }
+    }
+    leave.await;
+    for file in &files {
+        file.array.set_size(context, View::Newest, 0).await.expect("a truncate");
+    }
+    scene.world.sleep(Duration::from_secs(20)).await;
+    scene.client.container.aggregate(context, 0).await.expect("aggregation");
+    for &rank in away {
+        while !scene.world.want("tank", rank, Wanted::In).await {
+            scene.world.sleep(Duration::from_secs(1)).await;
+        }
+    }
+    settle(scene, 5).await;
+    for file in &files {
+        for index in CHUNKS {
+            file.write(index, b"new").await;
+        }
+        file.array.object().verify(context, 0).await.expect("right parity");
+    }
+}
+
+/// Aim: a rank that returns drops its old parity of a shard whose spare has none left.
+#[test]
+fn old_parity_goes_at_reintegration() {
+    Scene::play(5, 3, "EC_2P1G2", async |scene| {
+        let exclude = async {
+            assert!(scene.world.want("tank", 4, Wanted::Excluded).await);
+            settle(scene, 4).await;
+        };
+        empty_while_away(scene, &[4], exclude).await;
+    });
+}
+
+/// Aim: the same where the group was lost, so that the spare has never had that parity.
+#[test]
+fn old_parity_goes_after_a_loss() {
+    Scene::play(5, 3, "EC_2P1G2", async |scene| empty_while_away(scene, &LOST, lose_both(scene)).await);
+}

@@ -365,7 +365,10 @@ impl Rebuilding<'_> {
             for (source, mut reply) in replies {
                 listed = listed.min(reply.epoch);
                 loop {
-                    visited.extend(reply.objects.iter().flat_map(|entry| [entry.own, entry.own.parity()]));
+                    // A spare lists a shard's parity on its own. If it has none left, the old parity here has to go.
+                    for entry in &reply.objects {
+                        visited.extend(made_of(cont, entry)?);
+                    }
                     let count = reply.objects.len();
                     let look = |objects: usize| {
                         let part = some.len() * 1000 * (looked_at + objects) / known.max(1);
