@@ -39,7 +39,9 @@ impl Tool {
         });
         let damaged = match found {
             Found { lost: 1.., .. } => Some(Der::DATA_LOSS.err("some objects have lost data")),
-            Found { damaged: 1.., .. } => Some(Der::MISMATCH.err("replicas of some objects differ, or can't be read")),
+            Found { damaged: 1.., .. } => Some(Der::MISMATCH.err(
+                "replicas of some objects differ, or can't be read; if a second check names them too, replace them",
+            )),
             Found { kept: 1.., .. } => {
                 Some(Der::DATA_LOSS.err("nothing is removed from a container that has lost data: use relink"))
             }

@@ -92,7 +92,10 @@ impl Tool {
             text.push_str(&format!("run_time: {seconds:.0} seconds\nscan_speed: {speed:.0} objs/sec\n"));
             let oids: Vec<String> = wrong.iter().map(|finding| finding.oid.to_string()).collect();
             let json = json!({ "checked": checked, "inconsistent": oids, "findings": lost::as_json(&wrong), "seconds": seconds });
-            let failure = wrong.first().map(|first| first.error.code().err("the shards of some objects differ, or can't be read"));
+            let failure = wrong.first().map(|first| match first.error.code() {
+                Der::MISMATCH => Der::MISMATCH.err("the shards of some objects differ; if a second check names them too, replace them"),
+                code => code.err("the shards of some objects differ, or can't be read"),
+            });
             Ok(Outcome::new(json, text).with_failure(incomplete.or(unnamed).or(failure)))
         })
     }
