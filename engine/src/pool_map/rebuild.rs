@@ -179,6 +179,11 @@ impl MapService {
             true => map.move_on().map(drop)?,
             false => map.next_version()?,
         }
+        if moves && map.leaving && map.targets.iter().any(|it| it.spared_too == Spared::Absent && it.is_moving()) {
+            // The extension has made them the homes of shards that they never had.
+            let away = map.targets.iter_mut().filter(|it| !it.state.in_service() && !it.is_blank());
+            away.for_each(|it| it.whole_until = 0);
+        }
         if !recovered.is_empty() {
             // Reclaim drops the shards where they were frozen; containers that were left out are tried again.
             (map.moved_in, map.moving_since) = (map.version, map.version);

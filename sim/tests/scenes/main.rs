@@ -3,6 +3,8 @@
 mod clocks;
 mod commits;
 mod disks;
+#[cfg(feature = "planted")]
+mod extension;
 mod health;
 mod lost;
 mod management;
@@ -38,6 +40,17 @@ impl Scene {
 
     /// As [`Scene::play`], in a world of the caller's.
     fn play_in(world: impl FnOnce() -> World, replicas: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
+        Scene::play_with_free_ranks(world, 0, replicas, class, story);
+    }
+
+    /// As [`Scene::play_in`]; the last `free` ranks aren't in the pool.
+    fn play_with_free_ranks(
+        world: impl FnOnce() -> World,
+        free: u32,
+        replicas: u32,
+        class: &'static str,
+        story: impl AsyncFnOnce(&Scene),
+    ) {
         tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
         daos_sim::os::enter(1);
         let world = world();
@@ -46,7 +59,7 @@ impl Scene {
             for rank in 0..ranks {
                 world.start(rank).await.expect("an engine");
             }
-            world.create_pool("tank", ranks, replicas).await.expect("a pool");
+            world.create_pool("tank", ranks - free, replicas).await.expect("a pool");
             Client::connect(&world, "tank", 0, [class; 2]).await.expect("a client")
         });
         let scene = Scene { client: client.expect("a beginning"), world, class };

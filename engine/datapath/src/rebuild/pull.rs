@@ -423,19 +423,24 @@ impl Rebuilding<'_> {
     ) -> Result<()> {
         let all = entries.len();
         let (since, mut missing) = (done.since.map_or(Epoch::MAX, |(_, made_at)| made_at), Vec::new());
+        // An extension gives a target shards that it never had, so an object here may be only a part of one. The pool service clears
+        // `whole_until` of those that are out when it ends.
+        let is_extending = self.map.targets.iter().any(|it| it.spared == Spared::Absent && it.is_moving());
         for entry in entries {
-            let before = if entry.blank { 0 } else { self.own.whole_until.min(resume::abandoned_since(opened)) };
-            // An extension may have given it the shard while it was away.
+            let before = match entry.blank || is_extending {
+                true => 0,
+                false => self.own.whole_until.min(resume::abandoned_since(opened)),
+            };
             let is_unchanged = entry.changed <= before && opened.vos.has_object(entry.own)?;
-            if (is_unchanged && self.own.spared == Spared::None) || planted::is(Bug::RebuildSkipped) {
+            // An unchanged shard is never discarded: after an interruption its rest would pass for all of it. Nor is it noted as whole
+            // while another data shard may still list a change.
+            let is_left_alone = is_unchanged && (self.own.spared == Spared::None || is_from_all_columns(cont, &entry)?);
+            if is_left_alone || planted::is(Bug::RebuildSkipped) {
                 continue;
             }
             match opened.vos.rebuild_log().rebuilt_until(&made_of(cont, &entry)?)? {
                 Some(rebuilt) if rebuilt >= since.min(entry.changed) => done.kept += 1,
-                // Another data shard may know of a change.
-                _ if is_unchanged && !is_from_all_columns(cont, &entry)? => {
-                    self.check_kept(cont, opened, &entry).await?
-                }
+                _ if is_unchanged => self.check_kept(cont, opened, &entry).await?,
                 _ => missing.push(entry),
             }
         }

@@ -1,0 +1,85 @@
+//! Ranks that are out while their pool grows.
+
+use crate::Scene;
+use crate::lost::settle;
+use daos_client::Object;
+use daos_common::pool_map::Wanted;
+use daos_failpoints::FailPoint;
+use daos_sim::world::World;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// An extension gives an excluded rank shards that it never had, and the rank is killed when it has a part of one. It is reintegrated
+/// after the extension, or beside it.
+fn interrupt_a_new_home(awaits_extension: bool) {
+    const OBJECTS: u64 = 60;
+    const DKEYS: u8 = 30;
+    const AWAY: u32 = 5;
+    // Only shards of wide objects move between old ranks.
+    let world = || World::new(1, 7).expect("a world");
+    Scene::play_with_free_ranks(world, 1, 1, "RP_4G3", async |scene| {
+        let world = &scene.world;
+        let objects: Vec<_> = (0..OBJECTS).map(|number| scene.open(number).expect("an object")).collect();
+        for number in 0..OBJECTS {
+            for dkey in 0..DKEYS {
+                scene.write(number, &[dkey], 1).await;
+            }
+        }
+        let shards_there = || {
+            let of = |object: &Arc<Object>| {
+                let shards = object.layout().expect("a layout").shards.clone();
+                Vec::from_iter(
+                    shards.iter().filter(|it| it.rank.0 == AWAY).map(|it| (object.oid(), it.shard, it.index)),
+                )
+            };
+            Vec::from_iter(objects.iter().flat_map(of))
+        };
+        let at_first = shards_there();
+        world.sleep(Duration::from_secs(30)).await;
+        assert!(world.want("tank", AWAY, Wanted::Excluded).await);
+        settle(scene, 5).await;
+        assert!(world.extend("tank", 6).await);
+        if awaits_extension {
+            settle(scene, 6).await;
+        }
+        daos_failpoints::take_small_steps(true);
+        daos_failpoints::stop_at(FailPoint::PartWritten, 0);
+        assert!(world.want("tank", AWAY, Wanted::In).await);
+        for tries in 0.. {
+            assert!(tries < 200_000, "the rank gets no shard");
+            match daos_failpoints::come() {
+                Some(come) if come.here.0 == AWAY => break,
+                Some(_) => {
+                    // It has to be gone before the next one waits there.
+                    daos_failpoints::go_on();
+                    world.sleep(Duration::from_micros(1)).await;
+                    daos_failpoints::stop_at(FailPoint::PartWritten, 0);
+                }
+                None => world.sleep(Duration::from_micros(50)).await,
+            }
+        }
+        world.sleep(Duration::from_secs(1)).await;
+        world.kill(AWAY);
+        daos_failpoints::go_on();
+        settle(scene, 7).await;
+        assert!(shards_there().iter().any(|shard| !at_first.contains(shard)), "it is the new home of none");
+        for object in objects {
+            assert_eq!(
+                object.verify(&scene.client.context, 0).await.expect("equal replicas").akeys,
+                4 * u64::from(DKEYS)
+            );
+        }
+    });
+}
+
+/// Aim: a part of a shard doesn't pass for an unchanged old copy, in a pool that has grown while its rank was out.
+#[test]
+fn a_partial_shard_is_completed_after_an_extension() {
+    interrupt_a_new_home(true);
+}
+
+/// Aim: nor in one that is growing.
+#[test]
+fn a_partial_shard_is_completed_during_an_extension() {
+    interrupt_a_new_home(false);
+}
