@@ -7,6 +7,7 @@ use crate::io::reply;
 use crate::object::diff;
 use crate::rebuild::{discovery, scan, source};
 use crate::runtime::access;
+use crate::runtime::boxed::boxed;
 use crate::runtime::log_scope::LogScope;
 use crate::runtime::mailbox::yield_now;
 use crate::xstream::state::Target;
@@ -33,14 +34,14 @@ pub(crate) async fn accept(target: Rc<Target>) {
         target.load.accepted.set(target.load.accepted.get() + 1);
         let (own, peer, is_slack) = (target.clone(), incoming.peer().clone(), target.load.requests.is_slack());
         let scope = LogScope::request(incoming.opcode, incoming.message.body());
-        let request = async move {
+        let request = move || async move {
             let _held = if is_slack { None } else { Some(Box::pin(own.load.requests.take(incoming.peer(), 1)).await) };
             serve(&own, incoming).await;
         };
         let mut request = match place.take() {
-            None => Box::pin(request),
+            None => boxed(request),
             Some(mut place) => {
-                Pin::set(&mut place, request);
+                Pin::set(&mut place, request());
                 place
             }
         };

@@ -36,6 +36,7 @@ mod status;
 mod watcher;
 
 use crate::io::reply::{Answer, answer, fail, reply};
+use crate::runtime::boxed::boxed;
 use crate::xstream::state::Target;
 use daos_common::{Der, Result};
 use daos_fabric::Incoming;
@@ -63,13 +64,13 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
             // It tells of nothing that has to be durable.
             return reply(target, incoming, outcome);
         }
-        Opcode::TxCommit => Box::pin(leader::commit(target, &incoming)).await,
-        Opcode::TxCommitColumn => Box::pin(leader::commit_column(target, &incoming)).await,
+        Opcode::TxCommit => boxed(|| leader::commit(target, &incoming)).await,
+        Opcode::TxCommitColumn => boxed(|| leader::commit_column(target, &incoming)).await,
         Opcode::TxCommitDelta | Opcode::TxOldData => return fail(target, incoming, &delta::retired()),
         Opcode::TxStatus => Box::pin(status::status(target, &incoming)).await,
         Opcode::TxKept => committed::kept(target, &incoming).map(Answer::Settled),
         Opcode::TxPrepare | Opcode::TxPrepareDelta => {
-            Box::pin(participant::prepare(target, &incoming)).await.map(Answer::Settled)
+            boxed(|| participant::prepare(target, &incoming)).await.map(Answer::Settled)
         }
         Opcode::TxCommitted => participant::committed(target, &incoming),
         Opcode::TxDecide => participant::decide(target, &incoming),

@@ -11,6 +11,7 @@ use super::settlement::{Word, commit_deferred, settle};
 use super::{delta, watcher};
 use crate::io::reply::Answer;
 use crate::io::validate::check_part;
+use crate::runtime::boxed::boxed;
 use crate::shard::leases::Access;
 use crate::shard::pool_shard::Opened;
 use crate::shard::transactions::{Prepared, PreparedBody};
@@ -72,7 +73,7 @@ async fn prepare_part(
     }
     session.check_sums(target, &part)?;
     let _admitted = session.admit(target, &part).await?;
-    let rows_read = if is_delta { Some(Box::pin(read_parity(target, session, &mut part)).await?) } else { None };
+    let rows_read = if is_delta { Some(boxed(|| read_parity(target, session, &mut part)).await?) } else { None };
     session.make_space_for_removal(target, header, &part).await;
     let mut far = session.move_out_of_line(target, header, &mut part, Placing::AllTiers).await?;
     let _room = session.shard.store()?.admit(2 * encoded.len() as u64 + far.arena_bytes()).await?;

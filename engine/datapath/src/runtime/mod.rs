@@ -3,6 +3,7 @@
 pub mod access;
 pub mod admission;
 pub mod blocking;
+pub(crate) mod boxed;
 pub mod budget;
 pub mod clock;
 pub mod faults;

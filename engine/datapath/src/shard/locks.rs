@@ -109,6 +109,9 @@ struct Extents(SmallVec<[(u64, u64); 1]>);
 
 impl Extents {
     fn of(recxs: &[Recx]) -> Extents {
+        if let [only] = recxs {
+            return Extents(SmallVec::from_buf([(only.idx, only.idx + only.nr)]));
+        }
         let mut all: SmallVec<_> = recxs.iter().map(|recx| (recx.idx, recx.idx + recx.nr)).collect();
         all.sort_unstable();
         let mut furthest = 0;
@@ -145,7 +148,21 @@ struct Claim<'a> {
     records: Option<Records<'a>>,
 }
 
-type Claims<'a> = Vec<Claim<'a>>;
+impl<'a> Claim<'a> {
+    #[inline(always)]
+    fn of_update(oid: UnitOid, dkey: &'a [u8], flags: u64, iods: &'a [Iod]) -> Claim<'a> {
+        let (dkey, records) = match iods {
+            _ if flags & flags::AT_END != 0 => (None, None),
+            [Iod { kind: IodKind::Array, akey, size: size @ 1.., recxs, .. }] if flags & flags::COND_ON_KEYS == 0 => {
+                (Some(dkey), Some((&akey[..], *size, &recxs[..])))
+            }
+            _ => (Some(dkey), None),
+        };
+        Claim { oid, dkey, mode: Mode::Write, records }
+    }
+}
+
+type Claims<'a> = SmallVec<[Claim<'a>; 1]>;
 
 /// The epoch for a read of the newest state that meets locks.
 ///
@@ -255,7 +272,8 @@ impl Locks {
         part: &TxPart,
         check: impl Fn(&Table, &[Claim<'_>]) -> Result<()>,
     ) -> Result<()> {
-        let (claims, mut table) = (claims(part), self.table.borrow_mut());
+        let mut table = self.table.borrow_mut();
+        let claims = claims(part);
         if table.held.contains_key(&tx) {
             return Err(Der::INPROGRESS.err(format!("transaction {tx} is under way here")));
         }
@@ -282,7 +300,7 @@ impl Locks {
         let waiting = {
             let mut table = self.table.borrow_mut();
             let Some(held) = table.held.remove(&tx) else { return };
-            for (oid, dkey) in held.keys {
+            for &(oid, dkey) in &held.keys {
                 table.remove(tx, oid, dkey);
             }
             assert!(!table.held.is_empty() || table.objects.is_empty(), "a lock outlives its transaction");
@@ -483,9 +501,20 @@ impl Holder {
     }
 }
 
-/// What a sound part locks.
+/// What a sound part locks. Most are a single update, which needs no allocation.
+#[inline]
 fn claims(part: &TxPart) -> Claims<'_> {
-    let mut claims = Claims::with_capacity(part.reads.len() + part.writes.len());
+    let is_marker = |write: &TxWrite| matches!(write, TxWrite::Sums(_) | TxWrite::OutOfLine | TxWrite::Elsewhere);
+    match (&part.reads[..], &part.writes[..]) {
+        ([], [before @ .., TxWrite::Update { oid, dkey, flags, iods, .. }]) if before.iter().all(is_marker) => {
+            Claims::from_buf([Claim::of_update(*oid, dkey, *flags, iods)])
+        }
+        _ => collect_claims(part).into(),
+    }
+}
+
+fn collect_claims(part: &TxPart) -> Vec<Claim<'_>> {
+    let mut claims = Vec::with_capacity(part.reads.len() + part.writes.len());
     for read in &part.reads {
         let (dkey, records) = match &read.scope {
             ReadScope::Object => (None, None),
@@ -497,21 +526,13 @@ fn claims(part: &TxPart) -> Claims<'_> {
         };
         claims.push(Claim { oid: read.oid, dkey, mode: Mode::Read, records });
     }
-    let mut add = |oid: &UnitOid, dkey, records| claims.push(Claim { oid: *oid, dkey, mode: Mode::Write, records });
+    let punch = |oid: &UnitOid, dkey| Claim { oid: *oid, dkey, mode: Mode::Write, records: None };
     for write in &part.writes {
         match write {
-            TxWrite::Update { oid, flags, .. } if flags & flags::AT_END != 0 => add(oid, None, None),
-            TxWrite::Update { oid, dkey, flags, iods, .. } => match &iods[..] {
-                [Iod { kind: IodKind::Array, akey, size: size @ 1.., recxs, .. }]
-                    if flags & flags::COND_ON_KEYS == 0 =>
-                {
-                    add(oid, Some(&dkey[..]), Some((&akey[..], *size, &recxs[..])));
-                }
-                _ => add(oid, Some(dkey), None),
-            },
+            TxWrite::Update { oid, dkey, flags, iods, .. } => claims.push(Claim::of_update(*oid, dkey, *flags, iods)),
             TxWrite::Sums(_) | TxWrite::OutOfLine | TxWrite::Elsewhere | TxWrite::Staged(_) => {}
-            TxWrite::Punch { oid, dkeys, .. } if dkeys.is_empty() => add(oid, None, None),
-            TxWrite::Punch { oid, dkeys, .. } => dkeys.iter().for_each(|dkey| add(oid, Some(dkey), None)),
+            TxWrite::Punch { oid, dkeys, .. } if dkeys.is_empty() => claims.push(punch(oid, None)),
+            TxWrite::Punch { oid, dkeys, .. } => claims.extend(dkeys.iter().map(|dkey| punch(oid, Some(dkey)))),
         }
     }
     if claims.len() > NAMED_MAX {

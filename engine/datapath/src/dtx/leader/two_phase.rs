@@ -16,6 +16,7 @@ use crate::dtx::column::ColumnUpdate;
 use crate::dtx::outcome::{News, deliver, tell_all};
 use crate::dtx::session::Session;
 use crate::dtx::{deferred, inquiry};
+use crate::runtime::boxed::boxed;
 use crate::shard::pool_shard::Opened;
 use crate::shard::transactions::{Kept, Prepared, PreparedBody, Transactions};
 use crate::storage::store::Store;
@@ -69,7 +70,7 @@ impl Attempt<'_> {
 
         // Under the locks, so that the old data stays what was read.
         let deltas = match self.column {
-            Some(update) => Box::pin(update.parity_parts(target, session, parts.others)).await?,
+            Some(update) => boxed(|| update.parity_parts(target, session, parts.others)).await?,
             None => Vec::new(),
         };
         let request = TxPrepareOf {
