@@ -37,7 +37,7 @@ LAYERS = {
     "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",
     "common/wire/src": (
         "body history lease named_bytes object peers rights diff entries failure mgmt pipeline tx direct "
-        "refusal place quota shards stream pool rebuild lost"
+        "file_locks refusal place quota shards stream pool rebuild lost"
     ),
     "fabric/src": (
         "random timers wake launched buffer wire message types transport ofi state rpc rpc::batching "
@@ -78,7 +78,7 @@ LAYERS = {
     ),
     "tools/dfuse/src": (
         "sync log watchdog system_call pages page_writes appends "
-        "options caching convert reply signals outage truncation lock_flags background mount_helper borrowed lease pending "
+        "options caching convert reply signals outage truncation lock_flags lock_holders background mount_helper borrowed lease pending "
         "routes snapshot_list threads queues recalls volume handle_file links rights inodes catalog handles "
         "kernel revalidate views coherence locks write_back tree data files ioctl snapshots readdir answers "
         "open_files locking shutdown service"
