@@ -1,6 +1,7 @@
 //! Commit of transactions, and of updates to redundant objects. It reads to compute parity and frames.
 
 pub(crate) mod column;
+mod file_locks;
 pub(crate) mod frames;
 pub(crate) mod own_writes;
 pub(crate) mod parity;

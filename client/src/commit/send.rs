@@ -19,7 +19,9 @@ use crate::runtime::operation::Operation;
 use crate::tx::sets::{Committing, Layouts};
 use crate::tx::transaction::Transaction;
 use daos_common::{Der, Epoch, Result};
+use daos_fabric::Reply;
 use daos_wire::direct::encode_parts;
+use daos_wire::file_locks::FileLocksRequest;
 use daos_wire::place::Place;
 use daos_wire::refusal::Refusal;
 use daos_wire::tx::{
@@ -31,15 +33,17 @@ use std::sync::Arc;
 
 /// Who gets a commit.
 #[derive(Clone, Copy)]
-pub(super) enum Protocol {
+pub(super) enum Protocol<'a> {
     /// All shards of its groups. After an attempt as an update of `tried_column`, the leader has to be one that knows of that.
     AllShards { tried_column: Option<u32> },
     /// The data shard of this column.
     Column(u32),
+    /// The leader of a lock table, which makes the writes from this.
+    FileLocks(&'a daos_locks::Request),
 }
 
-impl Protocol {
-    pub(super) const ALL_SHARDS: Protocol = Protocol::AllShards { tried_column: None };
+impl Protocol<'_> {
+    pub(super) const ALL_SHARDS: Self = Protocol::AllShards { tried_column: None };
 }
 
 /// How a commit has ended that nobody has refused.
@@ -55,10 +59,30 @@ pub(super) async fn commit(
     context: &Rc<Context>,
     container: &Arc<Container>,
     work: &mut Committing,
-    protocol: Protocol,
+    protocol: Protocol<'_>,
     operation: &Operation,
     only_object: Option<&Object>,
 ) -> Result<Sent> {
+    let Some(reply) = exchange(context, container, work, protocol, operation, only_object).await? else {
+        return Ok(Sent::Degraded);
+    };
+    let TxCommitReply { epoch, instead } = decode(reply.message.body())?;
+    if instead.is_empty() {
+        return Ok(Sent::Committed(epoch));
+    }
+    work.instead = instead;
+    Err(Der::TX_RESTART.err("a dkey isn't as the transaction presumes, or another one is at work on it"))
+}
+
+/// As [`commit`], with the leader's reply as it is; `None` for [`Sent::Degraded`].
+pub(super) async fn exchange(
+    context: &Rc<Context>,
+    container: &Arc<Container>,
+    work: &mut Committing,
+    protocol: Protocol<'_>,
+    operation: &Operation,
+    only_object: Option<&Object>,
+) -> Result<Option<Reply>> {
     let presumes = work.has_preconditions();
     let has_to_read = || Der::TX_RESTART.err("an engine of an older version can't check what a transaction presumes");
     if context.lacks_preconditions.get() && presumes {
@@ -85,7 +109,7 @@ pub(super) async fn commit(
                 continue;
             }
             Err(error) => return Err(error),
-            Ok(None) => return Ok(Sent::Degraded),
+            Ok(None) => return Ok(None),
             Ok(Some(message)) => message,
         };
         let (payload, timeout) = ([payload.as_slice()], retry.remaining());
@@ -101,16 +125,7 @@ pub(super) async fn commit(
         };
         let sent = context.send_to_target(&container.pool, request).await;
         let error = match sent {
-            Ok(reply) => {
-                let TxCommitReply { epoch, instead } = decode(reply.message.body())?;
-                if instead.is_empty() {
-                    return Ok(Sent::Committed(epoch));
-                }
-                work.instead = instead;
-                return Err(
-                    Der::TX_RESTART.err("a dkey isn't as the transaction presumes, or another one is at work on it")
-                );
-            }
+            Ok(reply) => return Ok(Some(reply)),
             Err(error) if matches!(error.code(), Der::PROTO | Der::NOTSUPPORTED) && presumes => {
                 context.lacks_preconditions.set(true);
                 return Err(has_to_read());
@@ -153,13 +168,14 @@ struct Message {
 async fn message(
     container: &Container,
     work: &Committing,
-    protocol: Protocol,
+    protocol: Protocol<'_>,
     header: TxHeader,
     is_resent: bool,
     staging: Option<Staging<'_>>,
 ) -> Result<Option<Message>> {
     let mut drafts = match protocol {
         Protocol::AllShards { tried_column } => parts(container, work, tried_column)?,
+        Protocol::FileLocks(_) => parts(container, work, None)?,
         Protocol::Column(index) => {
             let Some((request, payload)) = column::request(container, work, index, header, is_resent)? else {
                 return Ok(None);
@@ -178,6 +194,10 @@ async fn message(
     // It has to fit when it is sent again, too.
     check_size(staged + payload.len() as u64)?;
     let leader = parts.first().map(|place| place.target).ok_or_else(|| Der::INVAL.err("nothing to commit"))?;
+    if let Protocol::FileLocks(request) = protocol {
+        let body = encode(&FileLocksRequest { header, parts, is_resent, request: request.clone() })?;
+        return Ok(Some(Message { leader, opcode: Opcode::FileLocks, body, payload }));
+    }
     let body = encode(&TxCommitRequest { header, parts, peek: peek(work), unlink: work.unlink.clone(), is_resent })?;
     Ok(Some(Message { leader, opcode: Opcode::TxCommit, body, payload }))
 }

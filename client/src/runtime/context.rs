@@ -33,6 +33,8 @@ pub struct Context {
     silent: RefCell<FxHashMap<Rank, Instant>>,
     /// An engine has refused a transaction with preconditions: it is of an older version.
     pub(crate) lacks_preconditions: Cell<bool>,
+    /// An engine has lately not known how to change a lock table.
+    pub(crate) lacks_file_locks_until: Cell<Option<std::time::Instant>>,
     /// The promotions of files, by the addresses of their handles.
     pub(crate) promotions: SingleFlight<usize>,
 }
@@ -85,6 +87,7 @@ impl Context {
             peers: RefCell::new(peers),
             slots: Slots::new(),
             silent: RefCell::default(),
+            lacks_file_locks_until: Cell::default(),
             lacks_preconditions: Cell::new(false),
             promotions: SingleFlight::default(),
             system,

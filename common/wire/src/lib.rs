@@ -15,6 +15,7 @@ pub mod diff;
 pub mod direct;
 pub mod entries;
 mod failure;
+pub mod file_locks;
 pub mod history;
 pub mod lease;
 pub mod lost;
@@ -156,6 +157,7 @@ opcodes! {
     LeaseWatch = 161, "Context of a target: [`lease::Holder`] → [`lease::LeaseWatchReply`].";
     LeaseRelease = 162, "Context of a target: [`lease::LeaseReleaseRequest`] → ().";
     TxCommitColumn = 92, "Context of the data shard: [`tx::TxColumnRequest`] → [`tx::TxCommitReply`]. Since version 23.";
+    FileLocks = 93, "Context of the leader: [`file_locks::FileLocksRequest`] → [`daos_locks::Reply`]. Since version 26.";
     TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";
     TxCommit = 81, "Context of the leader: [`tx::TxCommitRequest`] → [`tx::TxCommitReply`].";
     TxPrepare = 82, "Leader to participant: [`tx::TxPrepareRequest`] → [`tx::TxEpochReply`].";

@@ -33,7 +33,7 @@ impl Opcode {
             }
             ObjQueryMany | TxCommitColumn | ContDiff | ObjDiff | ContLosses | ContForgetLosses => Right::Handle,
             ObjEntries | LeaseAcquire | LeaseWatch | LeaseRelease => Right::Handle,
-            TxEpoch | TxCommit | TxCommitDelta | TxValidate | TxStage => Right::Handle,
+            TxEpoch | TxCommit | TxCommitDelta | TxValidate | TxStage | FileLocks => Right::Handle,
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
             | PoolReplicas => Right::Engine,

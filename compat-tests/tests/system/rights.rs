@@ -142,7 +142,7 @@ impl Stranger {
                 regions: Vec::new(),
             }),
             TxCommitDelta => encode(&pool),
-            TxCommit | TxCommitColumn => {
+            TxCommit | TxCommitColumn | FileLocks => {
                 let header = TxHeader {
                     pool,
                     cont_handle,
@@ -163,6 +163,12 @@ impl Stranger {
                         parts: vec![part],
                         peek: None,
                         is_resent: false,
+                    }),
+                    FileLocks => encode(&daos_wire::file_locks::FileLocksRequest {
+                        header,
+                        parts: vec![part],
+                        is_resent: false,
+                        request: Default::default(),
                     }),
                     _ => encode(&TxColumnRequest {
                         is_resent: false,

@@ -5,6 +5,7 @@ mod commits;
 mod disks;
 #[cfg(feature = "planted")]
 mod extension;
+mod file_locks;
 mod health;
 mod lost;
 mod management;

@@ -79,6 +79,7 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
             | Opcode::TxCommit
             | Opcode::TxCommitDelta
             | Opcode::TxCommitColumn
+            | Opcode::FileLocks
             | Opcode::TxOldData
             | Opcode::TxPrepare
             | Opcode::TxPrepareDelta
@@ -89,7 +90,11 @@ async fn serve(target: &Rc<Target>, incoming: Incoming) {
         ) => {
             let is_clients = matches!(
                 opcode,
-                Opcode::TxCommit | Opcode::TxCommitColumn | Opcode::TxPrepare | Opcode::TxPrepareDelta
+                Opcode::TxCommit
+                    | Opcode::TxCommitColumn
+                    | Opcode::FileLocks
+                    | Opcode::TxPrepare
+                    | Opcode::TxPrepareDelta
             );
             target.load.served.set(target.load.served.get() + u64::from(is_clients));
             dtx::serve(target, opcode, incoming).await;

@@ -66,6 +66,7 @@ pub async fn serve(target: &Rc<Target>, opcode: Opcode, incoming: Incoming) {
         }
         Opcode::TxCommit => boxed(|| leader::commit(target, &incoming)).await,
         Opcode::TxCommitColumn => boxed(|| leader::commit_column(target, &incoming)).await,
+        Opcode::FileLocks => boxed(|| leader::file_locks::change(target, &incoming)).await,
         Opcode::TxCommitDelta | Opcode::TxOldData => return fail(target, incoming, &delta::retired()),
         Opcode::TxStatus => Box::pin(status::status(target, &incoming)).await,
         Opcode::TxKept => committed::kept(target, &incoming).map(Answer::Settled),

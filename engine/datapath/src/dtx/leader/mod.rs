@@ -3,6 +3,7 @@
 //! `daos_dtx::leader` chooses the protocol, and has the leader's states with what is durable in each.
 
 mod fence;
+pub(super) mod file_locks;
 mod one_phase;
 mod parts;
 mod running;
