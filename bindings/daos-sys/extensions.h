@@ -92,6 +92,13 @@ daos_cont_promise_stat(daos_handle_t coh, daos_obj_id_t oid, daos_size_t chunk_s
 int
 daos_array_generation(daos_handle_t oh, uint64_t *generation);
 
+/**
+ * Has the leader of the lock table in an object apply a request. Both encodings are private to libdfs. size tells the room at reply, and
+ * then its length: 0 if the leader can't, and nothing has happened.
+ */
+int
+daos_obj_change_locks(daos_handle_t oh, const d_iov_t *request, uint8_t *reply, size_t *size);
+
 /** Has the cache hold entries of a directory. */
 int
 daos_obj_prefetch_entries(daos_handle_t oh, uint32_t nr, const daos_key_t *names);

@@ -32,6 +32,18 @@ impl ContRef {
 }
 
 impl Object {
+    /// Has the leader of the lock table in it apply a request; the length of the reply, or `None` if the leader can't. For libdfs only.
+    ///
+    /// # Errors
+    /// `INVAL`: no such request, or too little room; as [`Object::update`].
+    #[doc(hidden)]
+    pub fn change_locks(&self, request: &[u8], reply: &mut [u8]) -> Result<Option<usize>> {
+        let mut size = reply.len();
+        // SAFETY: all lives through the call, which blocks; the request is only read, and `reply` has `size` bytes.
+        let rc = unsafe { sys::daos_obj_change_locks(self.raw(), &iov(request), reply.as_mut_ptr(), &mut size) };
+        check(rc, "daos_obj_change_locks").map(|()| (size > 0).then_some(size))
+    }
+
     /// Opens a file that is never written after its punch. In a transaction, that goes only to the targets that have something of it.
     ///
     /// # Errors

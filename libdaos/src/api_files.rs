@@ -1,4 +1,4 @@
-//! Not upstream's: the shortcuts that libdfs has for small files. All block.
+//! Not upstream's: the shortcuts that libdfs has for small files and locks. All block.
 
 use crate::api_object::view;
 use crate::c::{Length, Out, OutArray, SgList, elements, key, null};
@@ -49,6 +49,31 @@ daos_export::export! { Der;
                 has_stat.set(stat.is_some());
                 stbuf.set(stbuf_of(stat.unwrap_or_default()));
                 stored.set(stat.unwrap_or_default().stored);
+                Ok(())
+            })
+        })
+    }
+
+    /// Has the leader of the lock table in an object apply a request. `size` tells the room at `reply`, then its length; 0 if it can't.
+    fn daos_obj_change_locks(oh: daos_handle_t, request: *const d_iov_t, reply: *mut u8, size: *mut usize) -> c_int {
+        // SAFETY: there is no event.
+        unsafe { Call::on(null_mut()) }.run_boxed(|| {
+            let object = OBJECTS.get(oh.cookie)?;
+            // SAFETY: the contract of `c`.
+            let (request, size) = unsafe { (key::<Vec<u8>>(request, "request")?, Out::required(size, "size")?) };
+            let request = daos_locks::decode(&request).map_err(|error| Der::INVAL.err(error.message()))?;
+            if reply.is_null() || size.get() < daos_locks::Reply::BYTES_MAX {
+                return Err(Der::INVAL.err(format!("reply: {} bytes are needed", daos_locks::Reply::BYTES_MAX)));
+            }
+            // SAFETY: the contract of `c`: it has room for `size` bytes.
+            let room = unsafe { OutArray::new(reply, size.get()) };
+            Ok(move |context| async move {
+                let reply = object.change_locks(&context, &request).await?.as_ref().map(daos_locks::encode).unwrap_or_default();
+                if reply.len() > room.len() {
+                    return Err(Der::PROTO.err(format!("a reply of {} bytes about file locks", reply.len())));
+                }
+                reply.iter().enumerate().for_each(|(at, byte)| room.set(at, *byte));
+                size.set(reply.len());
                 Ok(())
             })
         })

@@ -111,6 +111,30 @@ refusals(daos_handle_t poh)
 	daos_prop_free(prop);
 }
 
+static void
+lock_requests(daos_handle_t coh, bool is_encrypted)
+{
+	/* Version 1, and a change of nothing. */
+	uint8_t       nothing[8] = {1}, reply[4096];
+	size_t        size       = sizeof(reply) - 1;
+	daos_obj_id_t oid        = {.lo = 7000};
+	daos_handle_t oh;
+	d_iov_t       request;
+
+	STEP("a request about locks is checked, and answered if the engines can read the container");
+	OK(daos_obj_generate_oid(coh, &oid, DAOS_OT_MULTI_LEXICAL, OC_S1, 0, 0));
+	OK(daos_obj_open(coh, oid, DAOS_OO_RW, &oh, NULL));
+	d_iov_set(&request, nothing, sizeof(nothing));
+	CHECK_RC(daos_obj_change_locks(oh, &request, reply, &size), -DER_INVAL);
+	size = sizeof(reply);
+	OK(daos_obj_change_locks(oh, &request, reply, &size));
+	CHECK((size == 0) == is_encrypted);
+	size       = sizeof(reply);
+	nothing[0] = 2;
+	CHECK_RC(daos_obj_change_locks(oh, &request, reply, &size), -DER_INVAL);
+	OK(daos_obj_close(oh, NULL));
+}
+
 static bool
 waits_for(uint64_t limit_ms, uint64_t waited_ms, bool is_evicted)
 {
@@ -156,6 +180,8 @@ main(void)
 	backups(poh, coh);
 	losses(coh);
 	refusals(poh);
+	lock_requests(plain, false);
+	lock_requests(coh, true);
 	evictions(poh, coh);
 	OK(daos_cont_close(coh, NULL));
 	OK(daos_cont_destroy(poh, "extensions", 0, NULL));
