@@ -90,7 +90,7 @@ fn write_pages(own: &Answers, inode: &Inode, request: Lock, thread: u32) {
         let bytes = held.first.max(request.first)..=held.last.min(request.last);
         (!bytes.is_empty()).then_some(if held.first == FLOCK_BYTE { 0..=u64::MAX } else { bytes })
     };
-    let held = inode.volume.locks.held_exclusively(inode.node.oid, request.owner);
+    let held = inode.volume.locks.held_exclusively(inode.node.oid, request);
     let ranges: Vec<_> = held.into_iter().filter_map(ended).filter(|bytes| pages.may_reach(*bytes.start())).collect();
     if !ranges.is_empty() && may_map(thread, inode.number) {
         ranges.into_iter().for_each(|bytes| own.tree.kernel.drop_range(inode, bytes));

@@ -8,11 +8,13 @@
 //!
 //! One thread asks again for every waiting program: soon at first, then every [`PAUSE_MAX`], and at once when a lock of the
 //! same file is given back here. It ends the waits of programs that
-//! have got a signal ([`crate::signals`]), which else could not even be killed. Another keeps the lease of the locks that are
-//! held, so that a file whose engine is away costs no others their locks. Without locks both sleep.
+//! have got a signal ([`crate::signals`]), which else could not even be killed. The two kinds of heartbeats, and the removal of what
+//! failed calls have left in the tables, have a thread each: an engine that is away must not cost other files their locks. Without locks
+//! all sleep.
 
 use crate::handles::Handle;
 use crate::inodes::Inode;
+use crate::lock_holders::{Holder, Holders};
 use crate::log::log;
 use crate::outage;
 use crate::signals;
@@ -51,22 +53,8 @@ struct Queue {
     /// Containers in which locks may be held, so their lease is kept.
     holding: Vec<Weak<Volume>>,
     /// Who has asked for locks, by inode number.
-    holders: HashMap<u64, Vec<Holder>>,
+    holders: HashMap<u64, Holders>,
     closed: bool,
-}
-
-/// An owner that has asked for locks through a handle.
-struct Holder {
-    handle: u64,
-    owner: u64,
-    /// The process that has asked, unless by flock(2).
-    process: Option<u32>,
-    /// The log says that its I/O is refused.
-    is_reported: bool,
-    /// When a descriptor of the handle was last closed.
-    flushed: Option<Instant>,
-    /// Its locks are being given back.
-    is_released: bool,
 }
 
 struct Wait {
@@ -120,7 +108,7 @@ impl LockDesk {
         let is_caller = |process| !handle.is_reopened && Path::new(&format!("/proc/{process}/task/{thread}")).exists();
         let relied_on = |it: &Holder| (it.handle == number || it.process.is_some_and(is_caller)).then_some(it.owner);
         let owners: Vec<_> =
-            self.queue().holders.get(&inode.number).into_iter().flatten().filter_map(relied_on).collect();
+            self.queue().holders.get(&inode.number).into_iter().flat_map(Holders::iter).filter_map(relied_on).collect();
         owners.into_iter().try_for_each(|owner| {
             volume.locks.check(&volume.dfs, inode.node.oid, owner).inspect_err(|_| self.report_loss(inode, owner))
         })
@@ -128,8 +116,7 @@ impl LockDesk {
 
     fn report_loss(&self, inode: &Inode, owner: u64) {
         let mut queue = self.queue();
-        let holder = queue.holders.get_mut(&inode.number).into_iter().flatten().find(|it| it.owner == owner);
-        if holder.is_some_and(|holder| !std::mem::replace(&mut holder.is_reported, true)) {
+        if queue.holder(inode, owner).is_some_and(|holder| !std::mem::replace(&mut holder.is_reported, true)) {
             log!(
                 "the lease of a lock on \"{}\" ran out: its holder gets EIO until it unlocks or reopens the file",
                 inode.node.location().name.escape_ascii()
@@ -170,15 +157,12 @@ impl LockDesk {
     pub fn flush(&self, inode: &Inode, handle: u64, process: u64) -> Result<()> {
         let mut queue = self.queue();
         let Some(holders) = queue.holders.get_mut(&inode.number) else { return Ok(()) };
-        holders.iter_mut().filter(|it| it.handle == handle).for_each(|it| it.flushed = Some(Instant::now()));
+        holders.of_handle(handle).for_each(|it| it.flushed = Some(Instant::now()));
         // Forgotten first: another of its threads may get a lock as soon as these are gone.
-        let own: Vec<_> = holders.extract_if(.., |holder| holder.owner == process).collect();
+        holders.remove_owner(process);
         drop(queue);
-        let (unlocked, mut queue) = (self.unlock(inode, process, 0, u64::MAX), self.queue());
-        if unlocked.is_err() {
-            queue.holders.entry(inode.number).or_default().extend(own);
-        }
-        queue.forget_holders(inode, |_| false);
+        let unlocked = self.unlock(inode, process, 0, u64::MAX);
+        self.queue().forget_holders(inode, None);
         unlocked
     }
 
@@ -190,18 +174,18 @@ impl LockDesk {
         let mut queue = self.queue();
         let Some(holders) = queue.holders.get_mut(&inode.number) else { return Ok(()) };
         let mut owners = Vec::new();
-        for holder in holders.iter_mut().filter(|holder| holder.handle == handle) {
+        for holder in holders.of_handle(handle) {
             holder.is_released = true;
             owners.push(holder.owner);
         }
         drop(queue);
-        let unlocked = owners.into_iter().try_for_each(|owner| self.unlock(inode, owner, 0, u64::MAX));
-        self.queue().forget_holders(inode, |holder| holder.handle == handle);
-        unlocked
+        let unlocked = Vec::from_iter(owners.into_iter().map(|owner| self.unlock(inode, owner, 0, u64::MAX)));
+        self.queue().forget_holders(inode, Some(handle));
+        unlocked.into_iter().collect()
     }
 
-    /// Gives the heartbeats, until [`LockDesk::close`].
-    fn renew_leases(&self) {
+    /// Runs `work` every [`RENEW_EVERY`] for each container with locks, until [`LockDesk::close`].
+    fn while_holding(&self, work: fn(&Volume)) {
         let mut queue = self.queue();
         while !queue.closed {
             if queue.holding.is_empty() {
@@ -211,11 +195,19 @@ impl LockDesk {
             let began = Instant::now();
             let volumes: Vec<_> = queue.holding.iter().filter_map(Weak::upgrade).collect();
             drop(queue);
-            volumes.into_iter().for_each(|volume| renew(&volume));
+            volumes.iter().for_each(|volume| work(volume));
             queue = self.queue();
             if queue.holders.is_empty() {
-                queue.holding.clear();
+                let is_idle = |known: &Weak<Volume>| {
+                    known.strong_count() == 0
+                        || volumes.iter().any(|volume| known.as_ptr() == Arc::as_ptr(volume) && !volume.locks.any())
+                };
+                queue.holding.retain(|known| !is_idle(known));
             }
+            // The last reference to a volume closes it, which waits for its engines.
+            drop(queue);
+            drop(volumes);
+            queue = self.queue();
             let pause = RENEW_EVERY.saturating_sub(began.elapsed());
             let paused = self.holding_changed.wait_timeout_while(queue, pause, |queue| !queue.closed);
             queue = paused.unwrap_or_else(PoisonError::into_inner).0;
@@ -259,19 +251,14 @@ impl LockDesk {
     /// Notes who holds a lock, so that it is renewed, and given back at a close.
     fn note_holder(&self, inode: &Inode, handle: u64, lock: Lock) {
         let (volume, mut queue) = (&inode.volume, self.queue());
-        let holders = queue.holders.entry(inode.number).or_default();
-        if !holders.iter().any(|holder| (holder.handle, holder.owner) == (handle, lock.owner)) {
-            let process = (lock.first != FLOCK_BYTE).then_some(lock.pid);
-            inode.known().has_lockers = true;
-            holders.push(Holder {
-                handle,
-                owner: lock.owner,
-                process,
-                is_reported: false,
-                flushed: None,
-                is_released: false,
-            });
-        }
+        let process = (lock.first != FLOCK_BYTE).then_some(lock.pid);
+        queue.holders.entry(inode.number).or_default().add(Holder {
+            handle,
+            owner: lock.owner,
+            process,
+            ..Holder::default()
+        });
+        inode.known().has_lockers = true;
         if !queue.holding.iter().any(|known| std::ptr::eq(known.as_ptr(), Arc::as_ptr(volume))) {
             queue.holding.push(Arc::downgrade(volume));
             self.holding_changed.notify_all();
@@ -310,10 +297,10 @@ impl LockDesk {
             let Some(owner) = blocker.as_ref().and_then(behind).filter(|owner| !waited_for.contains(owner)) else {
                 return Ok(blocker);
             };
-            let is_ending = |holder: &Holder| {
+            let is_ending = |holder: &mut Holder| {
                 holder.is_released || holder.flushed.is_some_and(|flushed| flushed.elapsed() < RELEASE_TIMEOUT)
             };
-            let (holder, since) = (|| self.queue().holder(inode, owner, is_ending), Instant::now());
+            let (holder, since) = (|| self.queue().holder(inode, owner).map(is_ending), Instant::now());
             while holder() == Some(true) && since.elapsed() < RENEW_EVERY {
                 std::thread::sleep(PAUSE_MIN);
             }
@@ -336,6 +323,22 @@ fn renew(volume: &Volume) {
         Ok(Lease::Lapsed) => log!("out of touch for too long: other clients may have got locks held here"),
         Ok(Lease::Kept) => {}
         Err(Errno(errno)) => log!("keeping locks: {}", std::io::Error::from_raw_os_error(errno)),
+    }
+}
+
+/// Keeps the lease of the locks that mounts of older releases see only in sum.
+fn renew_overflow(volume: &Volume) {
+    let _scope = outage::Wait::OF_MOUNT.bounded().enter();
+    if let Err(Errno(errno)) = volume.locks.renew_overflow(&volume.dfs) {
+        log!("keeping the locks of files that have many: {}", std::io::Error::from_raw_os_error(errno));
+    }
+}
+
+/// Has the locks end for other clients too, whose release or refusal got no answer.
+fn repair(volume: &Volume) {
+    let _scope = outage::Wait::OF_MOUNT.bounded().enter();
+    if let Err(Errno(errno)) = volume.locks.repair(&volume.dfs) {
+        log!("releasing locks: {}", std::io::Error::from_raw_os_error(errno));
     }
 }
 
@@ -363,14 +366,16 @@ fn ask_again(desk: &LockDesk, mut wait: Wait) -> Option<Wait> {
 }
 
 impl Queue {
-    /// What `look` says of an owner of locks on an inode, if it is one.
-    fn holder<T>(&self, inode: &Inode, owner: u64, look: impl Fn(&Holder) -> T) -> Option<T> {
-        self.holders.get(&inode.number)?.iter().find(|holder| holder.owner == owner).map(look)
+    fn holder(&mut self, inode: &Inode, owner: u64) -> Option<&mut Holder> {
+        self.holders.get_mut(&inode.number)?.of_owner(owner)
     }
 
-    fn forget_holders(&mut self, inode: &Inode, is_gone: impl Fn(&Holder) -> bool) {
+    /// Forgets those of a handle, and the inode if it has none then.
+    fn forget_holders(&mut self, inode: &Inode, handle: Option<u64>) {
         let Some(holders) = self.holders.get_mut(&inode.number) else { return };
-        holders.retain(|holder| !is_gone(holder));
+        if let Some(handle) = handle {
+            holders.remove_handle(handle);
+        }
         if holders.is_empty() {
             self.holders.remove(&inode.number);
             inode.known().has_lockers = false;
@@ -398,10 +403,15 @@ fn behind(blocker: &Blocker) -> Option<u64> {
 ///
 /// # Errors
 /// What starting gives.
-pub fn start(desk: Arc<LockDesk>) -> std::io::Result<[std::thread::JoinHandle<()>; 2]> {
-    let own = desk.clone();
+pub fn start(desk: Arc<LockDesk>) -> std::io::Result<[std::thread::JoinHandle<()>; 4]> {
+    let spawn = |name: &str, work: fn(&LockDesk)| {
+        let desk = desk.clone();
+        std::thread::Builder::new().name(name.into()).spawn(move || work(&desk))
+    };
     Ok([
-        std::thread::Builder::new().name("dfuse-locks".into()).spawn(move || own.serve_waits())?,
-        std::thread::Builder::new().name("dfuse-heartbeat".into()).spawn(move || desk.renew_leases())?,
+        spawn("dfuse-locks", LockDesk::serve_waits)?,
+        spawn("dfuse-heartbeat", |desk| desk.while_holding(renew))?,
+        spawn("dfuse-overflow", |desk| desk.while_holding(renew_overflow))?,
+        spawn("dfuse-unlock", |desk| desk.while_holding(repair))?,
     ])
 }

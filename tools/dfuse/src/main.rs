@@ -23,6 +23,7 @@ mod kernel;
 mod lease;
 mod links;
 mod lock_flags;
+mod lock_holders;
 mod locking;
 mod locks;
 mod log;

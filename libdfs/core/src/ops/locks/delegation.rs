@@ -3,13 +3,11 @@
 //! It does so under an exclusive lease on the stored table, which it rewrites when that lease is recalled or ends. Meanwhile the stored
 //! table has one lock on all of the file. Others meet that only if the mount doesn't answer the recall, and it lasts as any lock does.
 
-use super::table::{Lock, Table};
 use daos_common::ObjectId;
-use std::collections::HashMap;
+use daos_locks::mirror::State;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
-/// The lock that stands for a delegated table.
-pub(super) const COVER: Lock = Lock { owner: u64::MAX, first: 0, last: u64::MAX, exclusive: true, pid: 0 };
 /// A table is delegated at so many changes within [`WINDOW`].
 const CHANGES_MIN: u32 = 4;
 const WINDOW: Duration = Duration::from_secs(2);
@@ -19,9 +17,9 @@ const FILES_MAX: usize = 64;
 /// The delegated tables of a mount.
 #[derive(Default)]
 pub(super) struct Delegations {
-    pub(super) tables: HashMap<ObjectId, Table>,
-    /// Files whose tables are due, and could not be stored yet.
-    pub(super) overdue: Vec<ObjectId>,
+    /// The mount has leases.
+    pub(super) is_allowed: bool,
+    delegated: HashSet<ObjectId>,
     /// Changes of a file's locks, and when the last one was.
     changes: HashMap<ObjectId, (u32, Instant)>,
 }
@@ -35,7 +33,21 @@ impl Delegations {
         let now = Instant::now();
         let (count, last) = self.changes.entry(file).or_insert((0, now));
         (*count, *last) = (if now - *last < WINDOW { count.saturating_add(1) } else { 1 }, now);
-        *count >= CHANGES_MIN && self.tables.len() < FILES_MAX
+        self.is_allowed && *count >= CHANGES_MIN && self.delegated.len() < FILES_MAX
+    }
+
+    /// Notes whether a file's table is delegated now.
+    pub(super) fn note_state(&mut self, file: ObjectId, state: State) {
+        if state == State::Delegated {
+            self.delegated.insert(file);
+        } else {
+            self.delegated.remove(&file);
+        }
+    }
+
+    /// The files whose tables are delegated.
+    pub(super) fn files(&self) -> impl Iterator<Item = ObjectId> {
+        self.delegated.iter().copied()
     }
 
     /// Notes that others have locks on a file, too.

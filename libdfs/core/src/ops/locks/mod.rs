@@ -1,70 +1,57 @@
 //! Advisory locks on byte ranges (fcntl) and whole files (flock) that hold between all clients of a container.
 //!
-//! The locks of a file are one value ([`table`]) in an object of their own, changed in transactions. Who holds locks has a
-//! *session*: an object that is written every [`RENEW_EVERY`] while there are any. A lock stands in nobody's way once its
-//! session was not renewed for [`LEASE`], so what a killed client held comes free. Both times are epochs that engines gave:
-//! the clients' clocks don't matter. A client that was cut off for longer than the lease may find that others got its
-//! locks ([`Lease::Lapsed`]). Engines know nothing of locks, so the holder has to ask [`Locks::check`] around its I/O.
+//! The locks of a file are a table (`daos_locks`) in an object of their own. Who holds locks has a *session*: an object that is written
+//! every [`RENEW_EVERY`] while there are any. A lock stands in nobody's way once its session was not renewed for [`LEASE`], so what a
+//! killed client held comes free. A client that was cut off for longer may find that others got its locks ([`Lease::Lapsed`]). Engines
+//! don't check I/O against locks, so the holder has to ask [`Locks::check`] around it.
 //!
-//! Cost: nothing for files that nobody locks here. Taking or giving back a lock is a transaction: three round trips, and
-//! one more when another session's lock is in the way; none while the table is delegated (`delegation`). [`Locks::acquire`] never
-//! waits: who wants to wait asks again.
+//! Cost: taking or giving back a lock is one replicated update, and a query more when another session's lock is in the way. Nothing is
+//! sent if the conflict is on this mount, another owner here has the same range, or the table is delegated (`delegation`).
+//! [`Locks::acquire`] never waits: who wants to wait asks again.
 
 mod delegation;
 mod holdings;
-pub(crate) mod table;
+mod session;
+mod store;
 
 use crate::errno::{Errno, Result};
 use crate::mount::dfs::Dfs;
-use crate::mount::transact::in_transaction;
-use daos_api::{FetchValue, NO_TX, Object, ObjectMode, TxRef, UpdateValue};
-use daos_common::{ObjectId, hlc};
-use delegation::{COVER, Delegations};
-use holdings::{Holdings, Stamp};
-use std::collections::{HashMap, HashSet};
+use daos_api::{NO_TX, Object, ObjectMode};
+use daos_common::ObjectId;
+use daos_locks::mirror::{Mirror, Remote, State, Verdict};
+use daos_locks::table::DKEY;
+use daos_locks::{Change, Entry, Outcome, Range, Request};
+use delegation::Delegations;
+use holdings::Holdings;
+use session::Session;
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use table::Table;
+use store::Store;
 
-pub use table::Lock;
+pub use daos_locks::owners::Lock;
+pub use session::{LEASE, RENEW_EVERY};
 
-/// How long a lock outlives the last heartbeat of its holder.
-pub const LEASE: Duration = Duration::from_secs(15);
-/// How often a holder gives a heartbeat.
-pub const RENEW_EVERY: Duration = Duration::from_secs(4);
 /// How long a holder relies on a heartbeat. The rest of the lease is for I/O that is under way.
 const TRUSTED_FOR: Duration = LEASE.saturating_sub(RENEW_EVERY);
 /// Mutexes that the files share.
 const STRIPES: usize = 31;
 
-const TABLE_DKEY: &[u8] = b"locks";
-const TABLE_AKEY: &[u8] = b"table";
-const SESSION_DKEY: &[u8] = b"session";
-const SESSION_AKEY: &[u8] = b"renewals";
+/// The mirrors of some files.
+type Stripe = HashMap<ObjectId, Mirror>;
 
-/// The locks that are held through one mount.
+/// The locks that are held through one mount. Its mutexes are taken in this order.
 #[derive(Default)]
 pub struct Locks {
-    state: Mutex<State>,
-    /// Never locked during a request.
-    holdings: Mutex<Holdings>,
-    /// Never locked during a request. `None`: tables aren't delegated.
-    delegations: Mutex<Option<Delegations>>,
     /// A file's table and its holdings change together, under one of these.
-    stripes: [Mutex<()>; STRIPES],
-}
-
-#[derive(Default)]
-struct State {
-    session: Option<Session>,
-    /// Owners that may have locks, by file.
-    owners: HashMap<ObjectId, HashSet<u64>>,
-}
-
-struct Session {
-    oid: ObjectId,
-    renewals: u64,
-    renewed: Stamp,
+    stripes: [Mutex<Stripe>; STRIPES],
+    /// Locked during a heartbeat. It is made when the first lock is wanted.
+    session: Mutex<Option<Session>>,
+    /// Never locked during a request, as the next.
+    holdings: Mutex<Holdings>,
+    delegations: Mutex<Delegations>,
+    next_tag: AtomicU64,
 }
 
 /// A lock that is in the way.
@@ -72,8 +59,15 @@ struct Session {
 pub struct Blocker {
     /// The lock.
     pub lock: Lock,
-    /// It is held through this mount, so that its owner means something here.
+    /// It is held through this mount. Otherwise its owner and process are 0.
     pub ours: bool,
+}
+
+impl From<Entry> for Blocker {
+    fn from(entry: Entry) -> Blocker {
+        let Range { first, last, exclusive } = entry.range;
+        Blocker { lock: Lock { first, last, exclusive, owner: 0, pid: 0 }, ours: false }
+    }
 }
 
 /// What became of the locks since the last heartbeat.
@@ -85,54 +79,65 @@ pub enum Lease {
     Lapsed,
 }
 
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Works on all files; the first error.
+fn try_all(files: Vec<ObjectId>, work: impl Fn(ObjectId) -> Result<()>) -> Result<()> {
+    Vec::from_iter(files.into_iter().map(work)).into_iter().collect()
+}
+
 impl Locks {
     /// Takes a lock, in place of what its owner has in the range. `Some`: not taken, this is in the way.
     ///
     /// # Errors
-    /// EPERM: read-only mount; ENOLCK: too many locks on the file; EIO: the owner has lost a lock on it; what the object calls give.
+    /// EPERM: read-only mount; ENOLCK: old clients have filled the table; EIO: the owner has lost a lock on the file; what the object
+    /// calls give.
     pub fn acquire(&self, dfs: &Dfs, file: ObjectId, lock: Lock) -> Result<Option<Blocker>> {
         dfs.check_writable()?;
-        let session = self.session(dfs)?;
-        let _stripe = self.stripe(file);
-        // Noted first: if the answer is lost, the lock may be there.
-        self.state().owners.entry(file).or_default().insert(lock.owner);
-        let gaps = self.holdings().gaps();
-        let blocker = self.change(dfs, file, session, |tx, table| {
-            self.check_not_lost(file, lock.owner)?;
-            let blocker = first_blocker(dfs, tx, table, session, &lock)?;
-            if blocker.is_none() {
-                table.put(session, lock);
-            }
+        self.keep_alive(dfs, file)?;
+        self.with_file(dfs, file, &mut self.stripe(file), |table, mirror| {
+            let blocker = table.acquire(mirror, lock)?;
+            // The lock is granted even if this fails; `repair` tries again.
+            let _ = mirror.collect_garbage(table);
             Ok(blocker)
-        })?;
-        if blocker.is_none() {
-            self.holdings().granted(file, session, lock, gaps);
-        }
-        Ok(blocker)
+        })
     }
 
     /// Whether all locks that were granted on a file are known to hold, for [`RENEW_EVERY`] at least. Sends nothing.
     pub fn are_certain(&self, file: ObjectId) -> bool {
         let holdings = self.holdings();
-        !holdings.is_in_doubt(file, |_| true) && !holdings.has_lost(file, |_| true)
+        holdings.get(file).is_none_or(|it| it.lost.is_empty() && (it.held.is_empty() || !holdings.is_in_doubt(file)))
     }
 
-    /// The exclusive locks that an owner holds on a file. Sends nothing.
-    pub fn held_exclusively(&self, file: ObjectId, owner: u64) -> Vec<Lock> {
-        self.holdings().held(file).filter(|lock| lock.owner == owner && lock.exclusive).collect()
+    /// The exclusive locks that the owner of `request` holds on any of its bytes. Sends nothing.
+    pub fn held_exclusively(&self, file: ObjectId, request: Lock) -> Vec<Lock> {
+        let holdings = self.holdings();
+        let own = holdings.get(file).into_iter().flat_map(|it| it.held.of(request.owner, request.first..=request.last));
+        own.filter(|lock| lock.exclusive).collect()
     }
 
     /// Checks that an owner still has its locks on a file. Sends nothing while heartbeats are on time; after a gap it reclaims the
-    /// locks, unless another client has removed them.
+    /// locks, unless another client has removed one.
     ///
     /// # Errors
     /// EIO: it has lost one and not given it back yet, or the lease can't be renewed.
     pub fn check(&self, dfs: &Dfs, file: ObjectId, owner: u64) -> Result<()> {
         // The first attempt may itself have waited for longer than a lease.
         const ATTEMPTS: usize = 3;
-        let is_in_doubt = || self.holdings().is_in_doubt(file, |it| it == owner);
+        let is_in_doubt = || {
+            let holdings = self.holdings();
+            holdings.is_in_doubt(file) && holdings.get(file).is_some_and(|it| it.held.has(owner))
+        };
+        let reclaim = || {
+            self.keep_alive(dfs, file)?;
+            let mut stripe = self.stripe(file);
+            // Another thread may have done it meanwhile.
+            if is_in_doubt() { self.store_exactly(dfs, file, &mut stripe) } else { Ok(()) }
+        };
         for _ in 0..ATTEMPTS {
-            if is_in_doubt() && self.reclaim(dfs, file).is_err() {
+            if is_in_doubt() && reclaim().is_err() {
                 break;
             }
             if !is_in_doubt() {
@@ -143,26 +148,7 @@ impl Locks {
     }
 
     fn check_not_lost(&self, file: ObjectId, owner: u64) -> Result<()> {
-        if self.holdings().has_lost(file, |it| it == owner) { Errno::err(libc::EIO) } else { Ok(()) }
-    }
-
-    /// Renews the lease, and finds out whether the locks on a file are still there.
-    fn reclaim(&self, dfs: &Dfs, file: ObjectId) -> Result<()> {
-        let (session, _stripe) = (self.session(dfs)?, self.stripe(file));
-        let gaps = self.holdings().gaps();
-        self.undelegate(dfs, file, session)?;
-        // Written even though it is the same, so that a client that has just taken the session for dead must start again.
-        change_if(
-            dfs,
-            file,
-            |_, after| !after.is_empty(),
-            |_, table| {
-                self.holdings().compare(file, session, table);
-                Ok(())
-            },
-        )?;
-        self.holdings().reclaimed(file, gaps);
-        Ok(())
+        if self.holdings().get(file).is_some_and(|it| it.lost.has(owner)) { Errno::err(libc::EIO) } else { Ok(()) }
     }
 
     /// The lock that is in the way of another, if there is one.
@@ -170,144 +156,68 @@ impl Locks {
     /// # Errors
     /// What the object calls give.
     pub fn blocker(&self, dfs: &Dfs, file: ObjectId, lock: &Lock) -> Result<Option<Blocker>> {
-        let session = self.state().session.as_ref().map(|session| session.oid).unwrap_or_default();
-        let _stripe = self.stripe(file);
-        if let Some(mut table) = self.delegated(dfs, file, session)? {
-            return first_blocker(dfs, NO_TX, &mut table, session, lock);
+        let stripe = self.stripe(file);
+        let is_delegated = stripe.get(&file).is_some_and(|mirror| mirror.state() == State::Delegated);
+        let ours = self.blocker_here(file, lock);
+        if ours.is_some() || is_delegated && !self.holdings().is_in_doubt(file) {
+            return Ok(ours);
         }
-        in_transaction(dfs, |tx| first_blocker(dfs, tx, &mut read(dfs, file, tx)?, session, lock))
+        let session = locked(&self.session).map(|it| it.oid).unwrap_or_default();
+        Ok(Store::of(dfs, file).blocker(self.new_entry(session, Range::from(*lock)))?.map(Blocker::from))
     }
 
-    /// Gives back what an owner has locked from `first` to `last`.
+    fn blocker_here(&self, file: ObjectId, lock: &Lock) -> Option<Blocker> {
+        self.holdings().get_mut(file)?.held.blocker(lock).map(|lock| Blocker { lock, ours: true })
+    }
+
+    /// Gives back what an owner has locked from `first` to `last`. Costs nothing if it has no locks on the file.
     ///
     /// # Errors
-    /// ENOLCK: too many locks on the file, since one fell apart; what the object calls give.
+    /// What the object calls give. The locks have ended on this mount even then, and end for others with [`Locks::repair`].
     pub fn release(&self, dfs: &Dfs, file: ObjectId, owner: u64, first: u64, last: u64) -> Result<()> {
-        let _stripe = self.stripe(file);
-        let mut state = self.state();
-        let Some(session) = state.session.as_ref().map(|session| session.oid) else { return Ok(()) };
-        let known = state.owners.get(&file).is_some_and(|owners| owners.contains(&owner));
-        if !known {
+        if !self.holdings().get(file).is_some_and(|it| it.held.has(owner) || it.lost.has(owner)) {
             return Ok(());
         }
-        if (first, last) == (0, u64::MAX) {
-            state.forget(file, owner);
-        }
-        drop(state);
-        self.holdings().released(file, session, owner, first, last);
-        let released = self.change(dfs, file, session, |_, table| {
-            table.clear(session, owner, first, last);
-            Ok(())
-        });
-        if released.is_err() {
-            self.state().owners.entry(file).or_default().insert(owner);
-        }
-        released
-    }
-
-    /// Gives back all locks of an owner on a file, as its closing does. Costs nothing if there are none.
-    ///
-    /// # Errors
-    /// What the object calls give.
-    pub fn release_all(&self, dfs: &Dfs, file: ObjectId, owner: u64) -> Result<()> {
-        self.release(dfs, file, owner, 0, u64::MAX)
+        locked(&self.delegations).note_change(file);
+        self.with_file(dfs, file, &mut self.stripe(file), |table, mirror| {
+            let edit = self.holdings().of(file).release(owner, first..=last);
+            let verdict = mirror.unlock(table, &edit)?;
+            table.note(verdict);
+            mirror.collect_garbage(table)
+        })
     }
 
     /// Lets tables be delegated. The mount has leases, and calls [`Locks::give_back`] for the objects that are due and no files.
     pub fn allow_delegation(&self) {
-        self.delegations().get_or_insert_default();
+        locked(&self.delegations).is_allowed = true;
     }
 
     /// Stores a delegated table, and returns the lease on its object.
     ///
     /// # Errors
-    /// What the object calls give. It is tried again with the next change or heartbeat.
+    /// What the object calls give. It is tried again with the next change or [`Locks::repair`].
     pub fn give_back(&self, dfs: &Dfs, table_oid: ObjectId) -> Result<()> {
-        let session = self.state().session.as_ref().map(|session| session.oid).unwrap_or_default();
         // The table has the file's number, and so its stripe.
-        let _stripe = self.stripe(table_oid);
-        let is_it = |file: &&ObjectId| dfs.lock_table_oid(**file) == table_oid;
-        let file = self.delegations().iter().flat_map(|it| it.tables.keys()).find(is_it).copied();
-        let stored = file.map_or(Ok(()), |file| self.undelegate(dfs, file, session));
+        let mut stripe = self.stripe(table_oid);
+        let file = locked(&self.delegations).files().find(|file| dfs.lock_table_oid(*file) == table_oid);
+        let stored = file.map_or(Ok(()), |file| self.store_exactly(dfs, file, &mut stripe));
         stored.and(dfs.cont.return_due(table_oid).map_err(Errno::from))
     }
 
-    /// Changes the table of a file, whose stripe is locked: in memory if it is delegated, else in a transaction.
-    fn change<T>(
-        &self,
-        dfs: &Dfs,
-        file: ObjectId,
-        session: ObjectId,
-        mut work: impl FnMut(TxRef, &mut Table) -> Result<T>,
-    ) -> Result<T> {
-        let is_frequent = self.delegations().as_mut().is_some_and(|it| it.note_change(file));
-        if let Some(mut table) = self.delegated(dfs, file, session)? {
-            let result = work(NO_TX, &mut table)?;
-            table.pack().ok_or(Errno(libc::ENOLCK))?;
-            self.delegations().get_or_insert_default().tables.insert(file, table);
-            return Ok(result);
-        }
-        let is_fresh = self.state().session.as_ref().is_some_and(|it| it.renewed.elapsed() < RENEW_EVERY);
-        let is_leased = is_frequent && is_fresh && dfs.cont.hold_exclusively(dfs.lock_table_oid(file), TABLE_DKEY)?;
-        let (mut before, mut kept) = (None, None);
-        let changed = change_if(dfs, file, Table::ne, |tx, table| {
-            self.holdings().compare(file, session, table);
-            (before, kept) = (Some(table.clone()), None);
-            let result = work(tx, table)?;
-            if is_leased && table.iter().all(|(holder, _)| holder == session) {
-                kept = Some(std::mem::take(table));
-                table.put(session, COVER);
+    /// Removes from the tables what failed calls have left there. To be called every [`RENEW_EVERY`], but not by the thread that gives the
+    /// heartbeats: it waits for engines that are away.
+    ///
+    /// # Errors
+    /// What the object calls give, after all files were tried.
+    pub fn repair(&self, dfs: &Dfs) -> Result<()> {
+        let files = self.holdings().needing_repair();
+        let repair = |table: &mut Table<'_>, mirror: &mut Mirror| {
+            if mirror.state() == State::Stale {
+                table.reclaim(mirror)?;
             }
-            Ok(result)
-        });
-        match (self.delegations().as_mut(), kept, &changed) {
-            (Some(delegations), Some(table), Ok(_)) => drop(delegations.tables.insert(file, table)),
-            // The cover may have been stored.
-            (Some(delegations), Some(_), Err(_)) => {
-                delegations.tables.insert(file, before.unwrap_or_default());
-                delegations.overdue.push(file);
-            }
-            (Some(delegations), None, _) if is_leased => delegations.note_sharing(file),
-            _ => {}
-        }
-        changed
-    }
-
-    /// The table of a file, if it is delegated and may stay so. Its stripe is locked.
-    fn delegated(&self, dfs: &Dfs, file: ObjectId, session: ObjectId) -> Result<Option<Table>> {
-        let found = self
-            .delegations()
-            .as_ref()
-            .and_then(|it| Some((it.tables.get(&file)?.clone(), it.overdue.contains(&file))));
-        match found {
-            Some((table, false)) if dfs.cont.hold_exclusively(dfs.lock_table_oid(file), TABLE_DKEY)? => Ok(Some(table)),
-            _ => self.undelegate(dfs, file, session).map(|()| None),
-        }
-    }
-
-    /// Stores a file's table in the place of its cover, if it is delegated. Its stripe is locked.
-    fn undelegate(&self, dfs: &Dfs, file: ObjectId, session: ObjectId) -> Result<()> {
-        let Some(kept) = self.delegations().as_ref().and_then(|it| it.tables.get(&file).cloned()) else {
-            return Ok(());
+            mirror.sweep(table)
         };
-        let stored = change_if(dfs, file, Table::ne, |_, table| {
-            self.holdings().compare(file, session, table);
-            // Else another client has taken the session for dead.
-            if table.iter().any(|held| held == (session, COVER)) {
-                table.drop_session(session);
-                kept.iter().for_each(|(_, lock)| table.put(session, lock));
-            }
-            Ok(())
-        });
-        if let Some(delegations) = self.delegations().as_mut() {
-            delegations.overdue.retain(|other| *other != file);
-            if stored.is_ok() { drop(delegations.tables.remove(&file)) } else { delegations.overdue.push(file) }
-        }
-        stored
-    }
-
-    fn delegations(&self) -> MutexGuard<'_, Option<Delegations>> {
-        self.delegations.lock().unwrap_or_else(PoisonError::into_inner)
+        try_all(files, |file| self.with_file(dfs, file, &mut self.stripe(file), repair))
     }
 
     /// The heartbeat; to be called every [`RENEW_EVERY`]. Costs nothing without locks.
@@ -315,147 +225,217 @@ impl Locks {
     /// # Errors
     /// What the update gives; the locks last until [`LEASE`] after the last that went well.
     pub fn renew(&self, dfs: &Dfs) -> Result<Lease> {
-        let lease = self.renew_session(dfs)?;
-        let overdue = self.delegations().iter().flat_map(|it| it.overdue.clone()).collect::<Vec<_>>();
-        overdue.into_iter().try_for_each(|file| self.give_back(dfs, dfs.lock_table_oid(file))).map(|()| lease)
-    }
-
-    fn renew_session(&self, dfs: &Dfs) -> Result<Lease> {
-        let mut state = self.state();
-        let State { session, owners } = &mut *state;
-        match session {
-            Some(session) if !owners.is_empty() && session.renewed.elapsed() >= RENEW_EVERY / 2 => {
-                let lapsed = session.renewed.elapsed() >= LEASE;
-                self.heartbeat(dfs, session)?;
-                Ok(if lapsed { Lease::Lapsed } else { Lease::Kept })
-            }
-            _ => Ok(Lease::Kept),
+        let mut guard = locked(&self.session);
+        let Some(session) = guard.as_mut() else { return Ok(Lease::Kept) };
+        let age = session.renewed.elapsed();
+        if !self.any() {
+            return Ok(Lease::Kept);
+        } else if age >= RENEW_EVERY / 2 {
+            *session = self.heartbeat(dfs, session.oid)?;
         }
+        Ok(if age >= LEASE { Lease::Lapsed } else { Lease::Kept })
     }
 
-    /// Whether locks may be held.
-    pub fn any(&self) -> bool {
-        !self.state().owners.is_empty()
-    }
-
-    /// Ends the session. Locks that are left come free after the lease.
+    /// The heartbeat of the overflow session, if a table needs it; to be called every [`RENEW_EVERY`]. It goes to other engines than
+    /// [`Locks::renew`], and must not delay that.
     ///
     /// # Errors
-    /// What punching gives.
+    /// What the update gives.
+    pub fn renew_overflow(&self, dfs: &Dfs) -> Result<()> {
+        if self.holdings().any_overflows() { self.overflow_heartbeat(dfs, RENEW_EVERY / 2) } else { Ok(()) }
+    }
+
+    /// Whether locks may be held or stored.
+    pub fn any(&self) -> bool {
+        !self.holdings().is_empty()
+    }
+
+    /// Ends the session, after the last other call. Locks that are left come free after the lease.
+    ///
+    /// # Errors
+    /// What the object calls give.
     pub fn end(&self, dfs: &Dfs) -> Result<()> {
-        let Some(session) = self.state().session.take() else { return Ok(()) };
-        let delegated: Vec<_> = self.delegations().iter().flat_map(|it| it.tables.keys().copied()).collect();
-        let stored = delegated.into_iter().try_for_each(|file| self.undelegate(dfs, file, session.oid));
+        let Some(session) = *locked(&self.session) else { return Ok(()) };
+        let delegated = locked(&self.delegations).files().collect();
+        let stored = try_all(delegated, |file| self.store_exactly(dfs, file, &mut self.stripe(file)));
         Object::open(dfs.cont, session.oid, ObjectMode::ReadWrite)?.punch(NO_TX, 0)?;
         stored
     }
 
-    /// The session's object; made when the first lock is wanted, alive when this returns.
-    fn session(&self, dfs: &Dfs) -> Result<ObjectId> {
-        let mut state = self.state();
-        if let Some(session) = &mut state.session {
-            if session.renewed.elapsed() >= RENEW_EVERY {
-                self.heartbeat(dfs, session)?;
-            }
-            return Ok(session.oid);
-        }
-        let oid = dfs.new_lock_session_oid()?;
-        let mut session = Session { oid, renewals: 0, renewed: Stamp::now() };
-        self.heartbeat(dfs, &mut session)?;
-        state.session = Some(session);
-        Ok(oid)
+    /// Makes a file's table have the locks that are held here, and no others of this session.
+    fn store_exactly(&self, dfs: &Dfs, file: ObjectId, stripe: &mut Stripe) -> Result<()> {
+        self.with_file(dfs, file, stripe, |table, mirror| {
+            table.reclaim(mirror).and_then(|()| mirror.collect_garbage(table))
+        })
     }
 
-    fn heartbeat(&self, dfs: &Dfs, session: &mut Session) -> Result<()> {
-        session.renew(dfs).map(|()| self.holdings().renewed(session.renewed, TRUSTED_FOR))
+    /// Changes the locks on a file.
+    fn with_file<T>(
+        &self,
+        dfs: &Dfs,
+        file: ObjectId,
+        stripe: &mut Stripe,
+        work: impl FnOnce(&mut Table<'_>, &mut Mirror) -> Result<T>,
+    ) -> Result<T> {
+        // First: from here on the heartbeats go on.
+        self.holdings().of(file);
+        let session = locked(&self.session).expect("the first lock has made the session").oid;
+        let mirror = stripe.entry(file).or_default();
+        let mut table = Table { locks: self, file, store: Store::of(dfs, file), session, evicts: true };
+        let outcome = work(&mut table, mirror);
+        self.holdings().note_mirror(file, mirror);
+        locked(&self.delegations).note_state(file, mirror.state());
+        if mirror.is_empty() {
+            stripe.remove(&file);
+        }
+        outcome
+    }
+
+    /// Makes the session, or renews what the locks on a file rely on if that is due.
+    fn keep_alive(&self, dfs: &Dfs, file: ObjectId) -> Result<()> {
+        if self.holdings().get(file).is_some_and(|it| it.overflows) {
+            self.overflow_heartbeat(dfs, 2 * RENEW_EVERY)?;
+        }
+        let mut session = locked(&self.session);
+        *session = Some(match *session {
+            None => self.heartbeat(dfs, dfs.new_lock_session_oid()?)?,
+            Some(it) if it.renewed.elapsed() >= RENEW_EVERY => self.heartbeat(dfs, it.oid)?,
+            Some(it) => it,
+        });
+        Ok(())
+    }
+
+    fn heartbeat(&self, dfs: &Dfs, oid: ObjectId) -> Result<Session> {
+        let renewed = session::renew(dfs, oid)?;
+        let rebuild_version = dfs.cont.rebuild_version()?;
+        self.holdings().renewed(renewed, TRUSTED_FOR, rebuild_version);
+        Ok(Session { oid, renewed })
+    }
+
+    fn overflow_heartbeat(&self, dfs: &Dfs, age_max: Duration) -> Result<()> {
+        if self.holdings().overflow_age() >= age_max {
+            let renewed = session::renew(dfs, session::overflow(dfs))?;
+            self.holdings().renewed_overflow(renewed, TRUSTED_FOR);
+        }
+        Ok(())
+    }
+
+    fn new_entry(&self, session: ObjectId, range: Range) -> Entry {
+        Entry { range, session, tag: self.next_tag.fetch_add(1, Ordering::Relaxed), pid: 0 }
     }
 
     fn holdings(&self) -> MutexGuard<'_, Holdings> {
-        self.holdings.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.holdings)
     }
 
-    fn stripe(&self, file: ObjectId) -> MutexGuard<'_, ()> {
-        self.stripes[(file.lo ^ (file.hi & u64::from(u32::MAX))) as usize % STRIPES]
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn stripe(&self, file: ObjectId) -> MutexGuard<'_, Stripe> {
+        locked(&self.stripes[(file.lo ^ (file.hi & u64::from(u32::MAX))) as usize % STRIPES])
     }
 }
 
-impl State {
-    fn forget(&mut self, file: ObjectId, owner: u64) {
-        if let Some(owners) = self.owners.get_mut(&file) {
-            owners.remove(&owner);
-            if owners.is_empty() {
-                self.owners.remove(&file);
+/// The table of a file whose stripe is locked.
+struct Table<'a> {
+    locks: &'a Locks,
+    file: ObjectId,
+    store: Store<'a>,
+    session: ObjectId,
+    /// Locks of expired sessions are removed if they are in the way.
+    evicts: bool,
+}
+
+impl Table<'_> {
+    fn acquire(&mut self, mirror: &mut Mirror, lock: Lock) -> Result<Option<Blocker>> {
+        let Table { locks, file, .. } = *self;
+        // What is granted or refused without a message relies on the entries that are stored.
+        let is_in_doubt = locks.holdings().is_in_doubt(file);
+        if is_in_doubt || mirror.state() == State::Stale || self.has_ended(mirror)? {
+            self.reclaim(mirror)?;
+        }
+        locks.check_not_lost(file, lock.owner)?;
+        if let Some(blocker) = locks.blocker_here(file, &lock) {
+            return Ok(Some(blocker));
+        }
+        self.consider_delegation(mirror)?;
+        locks.check_not_lost(file, lock.owner)?;
+        let edit = locks.holdings().of(file).held.locking(lock);
+        let verdict = mirror.lock(self, &edit).inspect_err(|_| {
+            // A downgrade may have been stored, while its owner goes on as a writer.
+            let downgraded = edit.old.iter().filter(|old| old.exclusive && !lock.exclusive).copied().collect();
+            mirror.give_up(&locks.holdings().of(file).lose(downgraded));
+        })?;
+        self.note(verdict);
+        match verdict {
+            Verdict::Done => locks.holdings().of(file).held.apply(&edit),
+            Verdict::Blocked(entry) => return Ok(Some(entry.into())),
+            Verdict::Lost => return Errno::err(libc::EIO),
+        }
+        Ok(None)
+    }
+
+    fn consider_delegation(&mut self, mirror: &mut Mirror) -> Result<()> {
+        let is_frequent = locked(&self.locks.delegations).note_change(self.file);
+        if is_frequent && mirror.state() == State::Exact && mirror.is_small() && self.is_leased()? {
+            let verdict = mirror.delegate(&mut Table { evicts: false, ..*self })?;
+            self.note(verdict);
+        }
+        if is_frequent && mirror.state() != State::Delegated {
+            locked(&self.locks.delegations).note_sharing(self.file);
+        }
+        Ok(())
+    }
+
+    /// Whether a delegation has to end. It does while that still takes one request, so that a recall is answered in time.
+    fn has_ended(&self, mirror: &Mirror) -> Result<bool> {
+        Ok(mirror.state() == State::Delegated && !(mirror.is_small() && self.is_leased()?))
+    }
+
+    fn is_leased(&self) -> Result<bool> {
+        Ok(self.store.dfs.cont.hold_exclusively(self.store.oid, DKEY)?)
+    }
+
+    fn reclaim(&mut self, mirror: &mut Mirror) -> Result<()> {
+        // Before the requests: a gap during them puts the file in doubt again.
+        let gaps = self.locks.holdings().gaps();
+        let verdict = mirror.reclaim(self)?;
+        self.note(verdict);
+        self.locks.holdings().of(self.file).stored_after = gaps;
+        Ok(())
+    }
+
+    fn note(&self, verdict: Verdict) {
+        if verdict == Verdict::Lost {
+            self.locks.holdings().of(self.file).lose_all();
+        }
+    }
+}
+
+impl Remote for Table<'_> {
+    type Error = Errno;
+
+    fn new_entry(&mut self, range: Range) -> Entry {
+        self.locks.new_entry(self.session, range)
+    }
+
+    fn apply(&mut self, change: &Change) -> Result<Verdict> {
+        let mut evicted = Vec::new();
+        loop {
+            let renews_overflow = self.locks.holdings().of(self.file).overflows;
+            let reply = self.store.send(&Request { renews_overflow, ..self.store.request(change.clone()) })?;
+            match reply.outcome {
+                Outcome::Done => return Ok(Verdict::Done),
+                Outcome::Missing => return Ok(Verdict::Lost),
+                Outcome::RootFull => {
+                    self.locks.overflow_heartbeat(self.store.dfs, RENEW_EVERY)?;
+                    self.locks.holdings().of(self.file).overflows = true;
+                }
+                Outcome::Blocked(blockers) if !self.evicts => {
+                    return blockers.first().copied().map(Verdict::Blocked).ok_or(Errno(libc::EIO));
+                }
+                Outcome::Blocked(blockers) => match self.store.first_alive(&blockers, reply.epoch)? {
+                    Some(alive) => return Ok(Verdict::Blocked(alive)),
+                    None => self.store.evict(blockers, &mut evicted)?,
+                },
             }
         }
     }
-}
-
-impl Session {
-    fn renew(&mut self, dfs: &Dfs) -> Result<()> {
-        // The lease is counted from before the message, so that it is never thought longer than it is.
-        let now = Stamp::now();
-        self.renewals += 1;
-        let count = self.renewals.to_le_bytes();
-        let object = Object::open(dfs.cont, self.oid, ObjectMode::ReadWrite)?;
-        object.update(NO_TX, 0, SESSION_DKEY, &[(SESSION_AKEY, UpdateValue::Single(&count))])?;
-        self.renewed = now;
-        Ok(())
-    }
-}
-
-/// Changes the table of a file in a transaction; `is_stored` says by the table before and after whether to write it.
-fn change_if<T>(
-    dfs: &Dfs,
-    file: ObjectId,
-    is_stored: fn(&Table, &Table) -> bool,
-    mut work: impl FnMut(TxRef, &mut Table) -> Result<T>,
-) -> Result<T> {
-    let object = Object::open(dfs.cont, dfs.lock_table_oid(file), ObjectMode::ReadWrite)?;
-    in_transaction(dfs, |tx| {
-        let before = read(dfs, file, tx)?;
-        let mut table = before.clone();
-        let result = work(tx, &mut table)?;
-        if !is_stored(&before, &table) {
-            return Ok(result);
-        }
-        if table.is_empty() {
-            object.punch_dkey(tx, 0, TABLE_DKEY)?;
-        } else {
-            let value = table.pack().ok_or(Errno(libc::ENOLCK))?;
-            object.update(tx, 0, TABLE_DKEY, &[(TABLE_AKEY, UpdateValue::Single(&value))])?;
-        }
-        Ok(result)
-    })
-}
-
-fn read(dfs: &Dfs, file: ObjectId, tx: TxRef) -> Result<Table> {
-    let mut room = vec![0; table::BYTES_MAX];
-    let mut akeys = [(TABLE_AKEY, FetchValue::Single { room: &mut room, size: 0 })];
-    dfs.read_side_object(dfs.lock_table_oid(file), |object| object.fetch(tx, 0, TABLE_DKEY, &mut akeys))?;
-    let FetchValue::Single { size, .. } = akeys[0].1 else { return Errno::err(libc::EIO) };
-    Table::unpack(&room[..size]).ok_or(Errno(libc::EIO))
-}
-
-/// What is in the way of a lock, after the locks of dead sessions are out of the table.
-fn first_blocker(dfs: &Dfs, tx: TxRef, table: &mut Table, session: ObjectId, lock: &Lock) -> Result<Option<Blocker>> {
-    while let Some((holder, found)) = table.blocker(session, lock) {
-        if holder == session || is_alive(dfs, tx, holder)? {
-            return Ok(Some(Blocker { lock: found, ours: holder == session }));
-        }
-        table.drop_session(holder);
-    }
-    Ok(None)
-}
-
-/// Whether a session was renewed within the lease before the epoch that the transaction reads at.
-fn is_alive(dfs: &Dfs, tx: TxRef, session: ObjectId) -> Result<bool> {
-    let now = daos_api::read_epoch(tx)?;
-    let renewed = dfs.read_side_object(session, |object| object.max_epoch(NO_TX))?;
-    Ok(renewed != 0 && hlc::to_unix(now).saturating_sub(hlc::to_unix(renewed)) < LEASE)
 }
