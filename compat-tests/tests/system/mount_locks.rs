@@ -1,7 +1,9 @@
-//! Locks on dfuse mounts when things go wrong: signals during a wait, and leases that run out.
+//! Locks on dfuse mounts in great numbers, and when things go wrong: signals during a wait, and leases that run out.
 
 use crate::dfuse::{Mount, there_is_fuse};
-use crate::harness::{Stopped, System, compile, stage, text, tree};
+use crate::harness::{Stopped, System, compile, metrics_numbers, stage, text, tree};
+use crate::tools::ask;
+use daos_compat_tests::requests::Engines;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -58,5 +60,49 @@ fn lost_locks_give_errors() {
     for (mut holder, (name, ..)) in holders.into_iter().zip(setups) {
         holder.stdin.take().expect("a pipe").write_all(b"\n").expect("it listens");
         assert!(holder.wait().expect("it ends").success(), "{name}");
+    }
+}
+
+/// Runs `tests/many_locks.py` on two mounts of a redundant container with further properties; the RPCs.
+fn many_locks(properties: &str, kind: &str, count: u64) -> u64 {
+    let system = System::start_in_memory(&["--engines", "2", "--targets", "1"]);
+    let properties = format!("rd_fac:1,rd_lvl:rank{properties}");
+    ask(&system, "daos", &["container", "create", "dev", "work", "--type", "POSIX", "--properties", &properties]);
+    let mounts = ["one", "two"].map(|name| {
+        fs::create_dir(system.dir().join(name)).expect("a directory");
+        Mount::at(&system, system.dir().join(name), &["dev", "work"])
+    });
+    let engines = Engines { numbers: &metrics_numbers(&system), daos_metrics: &|| system.command("daos_metrics") };
+    let requests = engines.during(|| {
+        let mut command = system.command("python3");
+        command.arg(tree().join("compat-tests/tests/many_locks.py")).args([kind, &count.to_string()]);
+        let output = command.args(mounts.each_ref().map(|mount| mount.path("file"))).output().expect("it runs");
+        assert!(output.status.success(), "{}", text(&output.stderr));
+    });
+    println!("{count} {kind}: {requests:?} RPCs");
+    requests.iter().sum()
+}
+
+/// Aim: 5,000 readers hold a lock on one file, with fewer RPCs than one for each.
+#[test]
+fn thousands_of_readers() {
+    if there_is_fuse() {
+        assert!(many_locks("", "readers", 5000) < 5000);
+    }
+}
+
+/// Aim: a file takes thousands of disjoint locks.
+#[test]
+fn thousands_of_ranges() {
+    if there_is_fuse() {
+        many_locks(",cksum:crc32,srv_cksum:on", "ranges", 2000);
+    }
+}
+
+/// Aim: a table that the engines can't read has no limit either.
+#[test]
+fn ranges_in_a_compressed_container() {
+    if there_is_fuse() {
+        many_locks(",compression:lz4", "ranges", 700);
     }
 }
