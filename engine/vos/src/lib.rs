@@ -21,6 +21,7 @@ pub use api::files::Registration;
 pub use api::handover::{Mapping, OpenedPool};
 pub use api::md_on_ssd::Recovery;
 pub use api::pool::VosPool;
+pub use api::removed::{RemovedFile, RemovedFiles};
 pub use dtx::apply::is_removal;
 pub use dtx::conflicts::{Conflicts, Scan};
 pub use dtx::out_of_line::{OutOfLine, Staged};
@@ -54,6 +55,6 @@ pub use ops::times::Times;
 pub use ops::update::Update;
 pub use store::Fetched;
 pub use types::{
-    AkeyPath, BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Provisioning, Space, TierBytes,
-    Usage,
+    AkeyPath, BlobFragment, Durability, Format, MIN_ARENA_BYTES, Place, PoolConfig, Provisioning, Retention, Space,
+    TierBytes, Usage,
 };

@@ -175,3 +175,14 @@ impl Place {
         }
     }
 }
+
+/// What aggregation does with a shard of a removed file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Retention {
+    /// The same as with any object.
+    None,
+    /// Passes skip it. Its state just before the removal is whole.
+    Kept,
+    /// Passes have skipped it, so it needs [one of its own](crate::Aggregation::of_released).
+    Released,
+}

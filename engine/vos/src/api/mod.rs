@@ -8,6 +8,7 @@ pub(crate) mod handover;
 pub(crate) mod lost;
 pub(crate) mod md_on_ssd;
 pub(crate) mod pool;
+pub(crate) mod removed;
 pub(crate) mod repair;
 pub(crate) mod times;
 pub(crate) mod upgrade;

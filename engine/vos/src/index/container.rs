@@ -161,6 +161,8 @@ pub(crate) struct ContState {
     pub(crate) snapshot_bound: Cell<Hlc>,
     /// See [`crate::VosCont::set_coalescing_floor`].
     pub(crate) coalescing_floor: Cell<Option<Hlc>>,
+    /// See [`crate::VosCont::take_oldest_removal`].
+    pub(crate) oldest_removal: Cell<Hlc>,
     /// The last entry of the resend table that was checked for its age.
     pub(crate) resends_swept: Cell<Words>,
     /// Where entries of the committed resend table are, by session and slot. Cleared when one is inserted or removed.
@@ -187,6 +189,7 @@ impl ContState {
             in_flight: Cell::default(),
             snapshot_bound: Cell::new(Hlc::MAX),
             coalescing_floor: Cell::default(),
+            oldest_removal: Cell::new(Hlc::MIN),
             resends_swept: Cell::default(),
             resend_spots: RefCell::default(),
             dtx_index: RefCell::default(),

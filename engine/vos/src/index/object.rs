@@ -3,7 +3,7 @@
 //! | word | field |
 //! |---|---|
 //! | 0 | word 3 minus the epoch at which a dkey was last created or punched |
-//! | 1 | tree of punches. Since format 9 its low four bits are flags: 1 it has marks, 2 its past times are stored |
+//! | 1 | tree of punches. Since format 9 its low four bits are flags: 1 it has marks, 2 its past times are stored, 4 and 8 its [`Retention`] |
 //! | 2 | key tree of the dkeys |
 //! | 3 | epoch of the newest write or punch |
 //!
@@ -23,7 +23,7 @@ use crate::media::dkey_hints::{DkeyHints, hint_hash};
 use crate::media::record;
 use crate::media::tx::Tx;
 use crate::media::version::{Hlc, View};
-use crate::types::Format;
+use crate::types::{Format, Retention};
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::reach::Reach;
 use daos_common::{Result, UnitOid};
@@ -31,6 +31,8 @@ use std::ops::RangeInclusive;
 
 const HAS_MARKS: u64 = 1;
 const STORES_TIMES: u64 = 2;
+const KEPT: u64 = 4;
+const RELEASED: u64 = 8;
 const FLAGS: u64 = 0xf;
 /// Trees of this height get hints; in tests all do.
 const HINTED_LEVELS: usize = if cfg!(test) { 1 } else { 3 };
@@ -40,6 +42,11 @@ const TYPE_OF_DIRECTORIES: u8 = 0;
 /// Whether an object has the type that libdfs gives to directories.
 pub(crate) fn is_directory(oid: UnitOid) -> bool {
     oid.oid.type_byte() == TYPE_OF_DIRECTORIES
+}
+
+/// Whether an object has the type that libdfs gives to files, or is the head of one.
+pub(crate) fn is_file(oid: UnitOid) -> bool {
+    oid.oid.file().type_byte() == TYPE_BYTE_ARRAY
 }
 
 /// The key of an object in a tree.
@@ -85,6 +92,8 @@ pub(crate) struct Object {
     pub(crate) has_marks: bool,
     /// Its times in all snapshots are in this record or in its marks.
     pub(crate) stores_times: bool,
+    /// The flags of its [`Object::retention`].
+    pub(crate) retention_flags: u8,
 }
 
 impl Object {
@@ -100,7 +109,34 @@ impl Object {
             keys_changed: Hlc(written.saturating_sub(keys_age)),
             has_marks: punches & HAS_MARKS != 0,
             stores_times: punches & STORES_TIMES != 0,
+            retention_flags: (punches & (KEPT | RELEASED)) as u8,
         })
+    }
+
+    pub(crate) fn retention(&self) -> Retention {
+        match u64::from(self.retention_flags) {
+            0 => Retention::None,
+            KEPT => Retention::Kept,
+            _ => Retention::Released,
+        }
+    }
+
+    pub(crate) fn store_retention(mut self, tx: &mut Tx<'_>, retention: Retention) -> Result<()> {
+        assert!(tx.format() >= Format::V9, "format 8 has no flags");
+        self.retention_flags = match retention {
+            Retention::None => 0,
+            Retention::Kept => KEPT as u8,
+            Retention::Released => RELEASED as u8,
+        };
+        self.store(tx)
+    }
+
+    /// The epoch of its punch, if it is a shard of a file and hasn't been written since.
+    pub(crate) fn removed_at(&self, mem: &impl Mem) -> Result<Option<Hlc>> {
+        if self.punches.is_empty() || !is_file(self.oid) {
+            return Ok(None);
+        }
+        Ok(Some(self.punches.newest_epoch(mem, Hlc::MAX)?).filter(|punched| *punched >= self.written))
     }
 
     /// Writes the record of an empty object.
@@ -113,7 +149,7 @@ impl Object {
     pub(crate) fn store(&mut self, tx: &mut Tx<'_>) -> Result<()> {
         assert!(self.keys_changed <= self.written, "a change of the keys is a write");
         let flags = if self.has_marks { HAS_MARKS } else { 0 } | if self.stores_times { STORES_TIMES } else { 0 };
-        let punches = self.punches.persist(tx)? | flags;
+        let punches = self.punches.persist(tx)? | flags | u64::from(self.retention_flags);
         tx.set_record(self.at, [self.written.0 - self.keys_changed.0, punches, self.dkeys.encode(), self.written.0])
     }
 

@@ -18,6 +18,7 @@ use crate::media::run::Room;
 use crate::media::tx::{State, Tx};
 use crate::media::version::Hlc;
 use crate::ops::times::{self, Origin, Touch};
+use crate::types::Retention;
 use daos_common::{Epoch, ObjectId, Result, UnitOid};
 use std::ops::RangeInclusive;
 
@@ -98,6 +99,9 @@ impl Discard {
             (Next::Later, _) => return Ok(false),
             (Next::End, _) => return Ok(true),
         };
+        if object.retention() == Retention::Kept {
+            return object.store_retention(tx, Retention::Released).map(|()| false);
+        }
         let dkeys = &mut objects.below;
         let Some(mut dkey) = dkeys.any_dkey(tx, &object)? else {
             objects.leave_if(self.finish_object(tx, cont, object)?);

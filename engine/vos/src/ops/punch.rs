@@ -7,7 +7,7 @@ use super::times::{self, Origin, Touch};
 use crate::index::container::ContState;
 use crate::index::dkey::Dkey;
 use crate::index::keys::{Lookup, check_key};
-use crate::index::object::Object;
+use crate::index::object::{Object, is_file};
 use crate::media::bytes::Mem;
 use crate::media::run::Room;
 use crate::media::tx::{State, Tx};
@@ -87,6 +87,9 @@ impl<K: AsRef<[u8]>> Punch<'_, K> {
         if self.dkeys.is_empty() {
             tx.touch(self.oid, None);
             object.punches.punch(tx, version)?;
+            if is_file(self.oid) {
+                cont.oldest_removal.update(|oldest| oldest.min(version.epoch));
+            }
         }
         for dkey in self.dkeys.iter().map(K::as_ref) {
             tx.touch(self.oid, Some(dkey));

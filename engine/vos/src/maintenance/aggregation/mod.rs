@@ -27,7 +27,7 @@ use crate::media::run::Tier;
 use crate::media::tx::State;
 use crate::media::version::Hlc;
 use crate::store::Store;
-use crate::types::Format;
+use crate::types::{Format, Retention};
 use coalesce::Policy;
 use daos_common::{Der, Epoch, Result};
 use records::RecordStep;
@@ -43,6 +43,7 @@ pub struct Aggregation {
     stretches: Vec<Stretch>,
     last: Hlc,
     begun: bool,
+    is_of_released: bool,
     policy: Policy,
     walk: Walk<AkeyProgress>,
     outcomes: Rc<Outcomes>,
@@ -70,7 +71,8 @@ impl Aggregation {
     /// that nothing is written any more at or below its last.
     pub fn new(epochs: RangeInclusive<Epoch>) -> Aggregation {
         let (stretches, last, walk, outcomes) = Default::default();
-        Aggregation { stretches, last, begun: false, policy: Policy::BySize, walk, outcomes }.and(epochs)
+        Aggregation { stretches, last, begun: false, is_of_released: false, policy: Policy::BySize, walk, outcomes }
+            .and(epochs)
     }
 
     /// Adds a later stretch of epochs, of which the caller knows the same.
@@ -95,6 +97,12 @@ impl Aggregation {
     #[must_use]
     pub fn evicting(self) -> Aggregation {
         Aggregation { policy: Policy::Evict, ..self }
+    }
+
+    /// Looks only at the objects that are [`Retention::Released`], and makes them ordinary ones.
+    #[must_use]
+    pub fn of_released(self) -> Aggregation {
+        Aggregation { is_of_released: true, ..self }
     }
 
     /// The last epoch of the pass once it has begun: earlier than it was asked for when a transaction was prepared before
@@ -154,7 +162,11 @@ impl Aggregation {
     fn step(&mut self, state: &mut State, cont: &ContState) -> Result<Step> {
         let Some(&Stretch { since, .. }) = self.stretches.first() else { return Ok(Step::Done) };
         let (stretches, policy, objects) = (Stretches(&self.stretches), self.policy, &mut self.walk);
-        let object = match objects.object(&state.arena, cont, |object| object.written <= since)? {
+        let skip = |object: &Object| match self.is_of_released {
+            true => object.retention() != Retention::Released,
+            false => object.written <= since || object.retention() == Retention::Kept,
+        };
+        let object = match objects.object(&state.arena, cont, skip)? {
             Next::At(object) => object,
             Next::Later => return Ok(Step::More),
             Next::End => return Ok(Step::Done),
@@ -165,7 +177,15 @@ impl Aggregation {
             Next::At(dkey) => dkey,
             Next::Later => return Ok(Step::More),
             Next::End => {
-                return records.object(state, object).map(|is_done| objects.leave_if(is_done)).map(|()| Step::More);
+                let is_done = records.object(state, object)?;
+                if is_done
+                    && self.is_of_released
+                    && let Some(left) = cont.object(&state.arena, object.oid)?
+                {
+                    state.maintain(|tx| left.store_retention(tx, Retention::None))?;
+                }
+                objects.leave_if(is_done);
+                return Ok(Step::More);
             }
         };
         let akeys = &mut dkeys.below;
