@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod body;
+pub mod claims;
 pub mod diff;
 pub mod direct;
 pub mod entries;
@@ -156,6 +157,8 @@ opcodes! {
     LeaseAcquire = 160, "Context of a target: [`lease::LeaseAcquireRequest`] → [`lease::LeaseAcquireReply`].";
     LeaseWatch = 161, "Context of a target: [`lease::Holder`] → [`lease::LeaseWatchReply`].";
     LeaseRelease = 162, "Context of a target: [`lease::LeaseReleaseRequest`] → ().";
+    ContClaimFiles = 170, "[`claims::ClaimFilesRequest`] → [`claims::ClaimFilesReply`]. Since version 26.";
+    ContClaimsQuery = 171, "Engine to pool service: [`claims::ClaimsQuery`] → [`claims::ClaimsReply`]. Since version 26.";
     TxCommitColumn = 92, "Context of the data shard: [`tx::TxColumnRequest`] → [`tx::TxCommitReply`]. Since version 23.";
     FileLocks = 93, "Context of the leader: [`file_locks::FileLocksRequest`] → [`daos_locks::Reply`]. Since version 26.";
     TxEpoch = 80, "Context of a target: [`tx::TxEpochRequest`] → [`tx::TxEpochReply`].";

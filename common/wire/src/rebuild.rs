@@ -247,6 +247,8 @@ pub struct RebuildPullReply {
     pub registrations: Vec<(daos_common::reach::Reach, Epoch)>,
     /// The source's shard has been written, even if no version of it is left. Since version 25.
     pub was_written: bool,
+    /// Of a removed file, the epoch just before that, if the shard still has its state then ([`crate::claims`]). Since version 26.
+    pub before_removal: Option<Epoch>,
 }
 
 /// Asks a shard of an erasure-coded object for records of an array, to make those of another from.

@@ -32,7 +32,7 @@ impl Opcode {
                 Right::Handle
             }
             ObjQueryMany | TxCommitColumn | ContDiff | ObjDiff | ContLosses | ContForgetLosses => Right::Handle,
-            ObjEntries | LeaseAcquire | LeaseWatch | LeaseRelease => Right::Handle,
+            ObjEntries | LeaseAcquire | LeaseWatch | LeaseRelease | ContClaimFiles => Right::Handle,
             TxEpoch | TxCommit | TxCommitDelta | TxValidate | TxStage | FileLocks => Right::Handle,
             TargetCreate | TargetDestroy | MgmtForward | GroupMap | Swim | GroupMapFetch | Relay => Right::Engine,
             PoolEvict | PoolHandleCheck | PoolHandleRevoke | PoolScrub | PoolTargetDamaged | PoolReplicate
@@ -41,9 +41,8 @@ impl Opcode {
             PoolMapPush | PoolTargetMap | PoolLost | PoolRebuildPlan | PoolTargetRebuilt => Right::Engine,
             ClockRead | LinkProbe | Detour | PoolLease => Right::Engine,
             PoolTargetFull | ObjRegister => Right::Engine,
-            ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage => {
-                Right::Engine
-            }
+            ContTargetDestroy | ContHistoryFetch | ContTargetHistory | ContQuotaClaim | ContTargetUsage
+            | ContClaimsQuery => Right::Engine,
             RebuildScan | RebuildPull | RebuildResends | RebuildCells | RebuildOffer | RebuildGather => Right::Engine,
             TxPrepare | TxPrepareDelta | TxOldData | TxDecide | TxCommitted | TxStatus | TxKept => Right::Engine,
         }

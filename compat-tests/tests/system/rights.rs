@@ -77,6 +77,7 @@ impl Stranger {
             ContClose | ContSnapList | ContUsage | ContLosses | ContForgetLosses => {
                 encode(&ContHandleRequest { pool, cont_handle })
             }
+            ContClaimFiles => encode(&daos_wire::claims::ClaimFilesRequest { pool, cont_handle, ..Default::default() }),
             ContChangeAcl => {
                 encode(&ContChangeAclRequest { pool, cont_handle, change: AclChange::Remove("OWNER@".into()) })
             }

@@ -1,5 +1,7 @@
 //! The container service: lifecycle, handles, quotas, snapshots and rollback.
 
+mod claim_table;
+mod claims;
 mod destroy;
 pub(crate) mod filter;
 pub(crate) mod handles;

@@ -1,5 +1,6 @@
 //! [`ContService`]: the leader's volatile state for a pool's containers.
 
+use super::claim_table::ClaimTable;
 use crate::pool_db::db::PoolDb;
 use crate::pool_map::state::MapService;
 use daos_common::Epoch;
@@ -21,6 +22,8 @@ pub struct ContService {
     pub(crate) returning: RefCell<BTreeSet<Uuid>>,
     /// What containers with a quota use.
     pub(crate) ledgers: RefCell<BTreeMap<Uuid, Rc<RefCell<Ledger>>>>,
+    /// The files that mounts have open.
+    pub(crate) claims: RefCell<Option<ClaimTable>>,
     /// Inline snapshots are being moved out.
     pub(crate) migrating: Cell<bool>,
 }

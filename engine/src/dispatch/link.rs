@@ -7,6 +7,7 @@ use daos_datapath::shard::pool_map::Published;
 use daos_datapath::xstream::service_link::{Answer, ServiceLink};
 use daos_datapath::xstream::state::Target;
 use daos_fabric::RemoteWaker;
+use daos_wire::claims::{ClaimsQuery, ClaimsReply};
 use daos_wire::history::ContHistory;
 use daos_wire::pool::{HandleCheckReply, ScrubReply};
 use daos_wire::quota::{ClaimReply, ClaimRequest};
@@ -50,6 +51,10 @@ impl ServiceLink for Link {
 
     fn check_handle(&self, pool: Uuid, handle: Uuid) -> Answer<'_, HandleCheckReply> {
         self.ask(move |service| async move { service.shards.check_handle(pool, handle).await })
+    }
+
+    fn query_claims(&self, query: ClaimsQuery) -> Answer<'_, ClaimsReply> {
+        self.ask(move |service| async move { service.shards.query_claims(query).await })
     }
 
     fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Answer<'_, ContHistory> {

@@ -43,6 +43,7 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
     let PoolService { db, pool_map, containers, .. } = &**pool;
     let handle = || decode(body).map(|request: wire::pool::PoolHandleRequest| request.handle);
     let cont_handle = || decode(body).map(|request: wire::pool::ContHandleRequest| request.cont_handle);
+    containers.expect_claims(cluster);
     match opcode {
         Opcode::PoolConnect => encode(pool.connect(cluster, decode(body)?).await),
         Opcode::PoolDisconnect => encode(pool.disconnect(cluster, handle()?).await),
@@ -88,6 +89,8 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
         Opcode::ContForgetLosses => encode(containers.forget_losses(cluster, cont_handle()?).await),
         Opcode::ContUsage => encode(containers.usage(cluster, cont_handle()?).await),
         Opcode::ContQuotaClaim => encode(containers.claim_quota(cluster, decode(body)?).await),
+        Opcode::ContClaimFiles => encode(containers.claim_files(cluster, &decode(body)?)),
+        Opcode::ContClaimsQuery => encode(decode(body).map(|query| containers.query_claims(cluster, query))),
         Opcode::ContAggregate => encode(containers.aggregate(cluster, decode(body)?).await),
         Opcode::ContRollback => encode(containers.rollback(cluster, decode(body)?).await),
         other => Err(Der::BAD_TARGET.err(format!("{other:?} is served by targets, not by context 0"))),

@@ -52,6 +52,7 @@ impl PoolService {
             pool_map: pool_map.clone(),
             holds,
             returning,
+            claims: Default::default(),
             ledgers: Default::default(),
             migrating: Default::default(),
         });

@@ -3,6 +3,7 @@
 use crate::shards::state::RankPools;
 use daos_common::{Der, Error, Rank, Result};
 use daos_wire::Opcode;
+use daos_wire::claims::{ClaimsQuery, ClaimsReply, Coverage};
 use daos_wire::history::{ContHistory, ContHistoryRequest};
 use daos_wire::pool::{HandleCheckReply, HandleCheckRequest, ScrubReply, ScrubRequest, TargetDamagedRequest};
 use daos_wire::quota::{ClaimReply, ClaimRequest};
@@ -33,6 +34,20 @@ impl RankPools {
     /// As [`RankPools::check_handle`]; `NONEXIST`: there is no such container.
     pub async fn fetch_history(self: &Rc<Self>, pool: Uuid, cont: Uuid) -> Result<ContHistory> {
         self.ask_pool_service(pool, Opcode::ContHistoryFetch, &ContHistoryRequest { pool, cont }).await
+    }
+
+    /// Asks the pool service which of some files are claimed.
+    ///
+    /// # Errors
+    /// As [`RankPools::check_handle`].
+    pub async fn query_claims(self: &Rc<Self>, query: ClaimsQuery) -> Result<ClaimsReply> {
+        match self.ask_pool_service(query.pool, Opcode::ContClaimsQuery, &query).await {
+            // A service of release 0.3 or older takes none.
+            Err(error) if error.code() == Der::UNREG => {
+                Ok(ClaimsReply { claimed: Vec::new(), coverage: Coverage::All })
+            }
+            reply => reply,
+        }
     }
 
     /// Tells the pool service what a container uses on a target, and asks for more.

@@ -4,6 +4,7 @@
 //! `DAOS_VOS_AGG_GAP` stay, so that running transactions can still read them; when space is short, only those younger than
 //! [`TIGHT_GAP`]. Writers that outrun it [take part](super::relief).
 
+use super::claims::Review;
 use super::rewrite;
 use crate::runtime::log_scope::LogScope;
 use crate::shard::epochs::{History, Progress};
@@ -14,7 +15,7 @@ use crate::xstream::state::Target;
 use daos_common::hlc::UNITS_PER_NS;
 use daos_common::{Der, Epoch, Result};
 use daos_failpoints as failpoints;
-use daos_vos::{Space, TierBytes, VosPool};
+use daos_vos::{Format, Space, TierBytes, VosPool};
 use daos_wire::history::ContHistory;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
@@ -32,6 +33,8 @@ const CONTAINERS_PER_SLICE: usize = 128;
 pub(super) const COURTESY: Duration = Duration::from_micros(500);
 /// Age when less than a quarter of the space is free.
 pub(crate) const TIGHT_GAP: Epoch = 2_000_000_000 * UNITS_PER_NS;
+/// Between questions to a pool service that can't tell which files are claimed.
+const REVIEW_PAUSE: Duration = Duration::from_millis(50);
 /// What a rewrite takes at most, about.
 const REWRITE_BYTES: TierBytes = TierBytes { arena: 128 << 10, blob: 1 << 20 };
 
@@ -176,7 +179,7 @@ async fn aggregate_container(
     }
     loop {
         let Some(strong) = shard.upgrade().filter(|shard| shard.may_aggregate()) else { return Ok(Progress::Done) };
-        let progress = step(&strong, history, wanted).await?;
+        let progress = step(target, &strong, history, wanted).await?;
         if progress != Progress::More || enough() {
             return Ok(progress);
         }
@@ -197,7 +200,7 @@ fn is_loss_forgotten(shard: &PoolShard, history: &History) -> bool {
 ///
 /// # Errors
 /// As [`History::aggregate`]; those of the data tier; why the pool shard is out of service.
-pub(crate) async fn step(shard: &PoolShard, history: &History, until: Epoch) -> Result<Progress> {
+pub(crate) async fn step(target: &Target, shard: &PoolShard, history: &History, until: Epoch) -> Result<Progress> {
     let was_free = shard.may_aggregate();
     let (_alone, store) = (history.aggregating.lock().await, shard.store()?);
     let room = store.admit(0).await?;
@@ -216,13 +219,37 @@ pub(crate) async fn step(shard: &PoolShard, history: &History, until: Epoch) -> 
     // Older versions may be stale, and yet to be discarded by the rebuild.
     opened.vos.set_coalescing_floor(shard.map.get().filter(|_| shard.rebuilding.get()).map(|map| map.made_at));
     let goal = goal(&store.vos, until);
-    let (progress, rewrite) =
-        slice(|| history.aggregate(&opened.vos, goal, 1), |step| matches!(step, (Progress::More, None)))?;
+    // Nothing is awaited between this look and the beginning of the pass.
+    if let Some(bound) = history.next_bound(until).filter(|_| store.vos.format() >= Format::V9) {
+        let review = Review { target, shard, history, vos: &opened.vos };
+        if history.removals.has_new(&opened.vos, bound) {
+            drop(room);
+            return unless_unknown(target, Box::pin(review.new_removals(bound)).await.map(|()| Progress::More)).await;
+        } else if history.removals.are_kept_due(until) {
+            drop(room);
+            let next = |()| if history.is_due(goal) { Progress::More } else { Progress::Done };
+            return unless_unknown(target, Box::pin(review.kept(until)).await.map(next)).await;
+        }
+    }
+    let goes_on = |step: &_| matches!(step, (Progress::More, None)) && history.has_running_pass();
+    let (progress, rewrite) = slice(|| history.aggregate(&opened.vos, goal, 1), goes_on)?;
     drop(room);
     if let Some(rewrite) = rewrite {
         rewrite::carry_out(store, *rewrite).await?;
     }
     Ok(progress)
+}
+
+/// Holds aggregation after a review that got no answer.
+async fn unless_unknown(target: &Target, reviewed: Result<Progress>) -> Result<Progress> {
+    match reviewed {
+        Err(error) if error.code() == Der::INPROGRESS => {
+            tracing::debug!("target {}: aggregation waits: {error}", target.index);
+            target.runtime.sleep(REVIEW_PAUSE).await;
+            Ok(Progress::Held)
+        }
+        reviewed => reviewed,
+    }
 }
 
 /// Repeats a step while it says that there is more, until it is time for requests; the last answer.

@@ -72,7 +72,7 @@ async fn aggregate_container(
         history.learn(target.service.get()?.fetch_history(shard.pool, cont).await?);
         while history.allows_background()
             && !enough()
-            && aggregation::step(shard, &history, until).await? == Progress::More
+            && aggregation::step(target, shard, &history, until).await? == Progress::More
         {
             target.yield_turn().await;
         }

@@ -41,7 +41,7 @@ pub async fn act_on_history(target: &Rc<Target>, pool: Uuid, cont: Uuid, action:
             fail_point!(AggregationBegins, target.address().rank);
             target.ensure_map(&shard, 1).await?;
             let step = async || {
-                Ok(shard.may_aggregate() && aggregation::step(&shard, &history, epoch).await? == Progress::Done)
+                Ok(shard.may_aggregate() && aggregation::step(target, &shard, &history, epoch).await? == Progress::Done)
             };
             return work(target, &shard, step).await;
         }

@@ -160,7 +160,10 @@ impl Session {
         target.lock_waiters.wait_while(&self.dtx.locks, blocked).await?;
         if epoch != EPOCH_MAX {
             // An epoch that the caller hasn't asked for is no reason to restart.
-            let kept = self.history.check_read(&self.cont, epoch);
+            let kept = match scope {
+                Scope::Container => self.history.check_read(&self.cont, epoch),
+                _ => self.history.check_read_of(&self.cont, self.oid, epoch),
+            };
             kept.map_err(|error| if epoch == asked { error } else { Der::TX_BUSY.err(error.message()) })?;
         }
         if has_others() {

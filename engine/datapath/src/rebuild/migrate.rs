@@ -242,7 +242,7 @@ impl Rebuilding<'_> {
     }
 
     /// Gives a rebuilt shard the times and registrations of its sources, and notes that it is whole.
-    async fn finish(&self, Pulled { cont, opened, entry, .. }: Pulled<'_>, ends: &[Replayed]) -> Result<()> {
+    async fn finish(&self, Pulled { cont, opened, entry, restore }: Pulled<'_>, ends: &[Replayed]) -> Result<()> {
         let _room =
             self.shard.store()?.admit(ends.iter().map(|end| end.answer.times.len() as u64 * TIMES_BYTES).sum()).await?;
         let (objects, changed) = (made_of(cont, entry)?, entry.changed);
@@ -261,6 +261,17 @@ impl Rebuilding<'_> {
             }
             for &(reach, since) in end.registrations.iter().filter(|_| !planted::is(Bug::ReachNotRebuilt)) {
                 opened.vos.register(entry.own, Registration { reach, since, changed, unless_punched: false })?;
+            }
+        }
+        // A mount may have it open. What has its last state is kept until aggregation has asked.
+        if let Some(last) = ends.first().and_then(|end| end.answer.before_removal)
+            && ends.iter().all(|end| end.answer.before_removal == Some(last))
+            && restore.is_none_or(|restore| restore.skipped_to.get() <= last)
+        {
+            for &oid in &objects {
+                if opened.vos.keep_removed(oid, last)? {
+                    self.shard.history(cont.cont).removals.kept.borrow_mut().insert(oid);
+                }
             }
         }
         self.note_whole(opened, &objects)

@@ -16,6 +16,7 @@ use daos_common::{Der, Epoch, Iod, IodKind, Iods, Result, UnitOid};
 use daos_erasure::{Codec, Ranges, Stripes};
 use daos_wire::rebuild::{RebuildChange, RebuildCont};
 use daos_wire::tx::{TxWrite, with_data};
+use std::cell::Cell;
 use std::rc::Rc;
 
 /// Shorter runs of zeros in parity aren't worth an extent of their own.
@@ -36,6 +37,8 @@ pub(super) struct Reconstruction<'a> {
     pub(super) others: Vec<ShardPlace>,
     /// Parity is made [afterwards](Reconstruction::parity_of), when the changes of all columns are here.
     pub(super) defers_parity: bool,
+    /// The newest epoch whose state was taken for an earlier one's.
+    pub(super) skipped_to: Cell<Epoch>,
 }
 
 impl<'a> Reconstruction<'a> {
@@ -60,7 +63,19 @@ impl<'a> Reconstruction<'a> {
             return Err(Der::INPROGRESS.err(text));
         }
         let (map_version, codec) = (layout.version, Codec::new(stripes));
-        Ok(Reconstruction { target, shard, opened, cont, map_version, own, index, codec, others, defers_parity: false })
+        Ok(Reconstruction {
+            target,
+            shard,
+            opened,
+            cont,
+            map_version,
+            own,
+            index,
+            codec,
+            others,
+            defers_parity: false,
+            skipped_to: Cell::new(0),
+        })
     }
 
     fn is_parity(&self) -> bool {
@@ -248,6 +263,7 @@ impl<'a> Reconstruction<'a> {
         let group = GroupReader { target: self.target, pool, cont, map_version, own, dkey };
         let found = group.decode(&self.codec, &self.others, epoch, iod).await?;
         if found.epoch != epoch {
+            self.skipped_to.update(|before| before.max(found.epoch));
             // Here, too, nothing in between is to be read.
             let _room = self.shard.store()?.admit(0).await?;
             self.opened.vos.conflicts().note_aggregated(found.aggregated_to)?;

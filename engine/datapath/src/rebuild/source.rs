@@ -108,8 +108,16 @@ pub async fn object(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>
     let aggregated_to = opened.vos.conflicts().aggregated_to()?;
     let Times { written, keys_changed } = opened.vos.snapshot_times(request.oid, Epoch::MAX)?;
     let registrations = if request.with_times && !more { opened.vos.registrations(request.oid)? } else { Vec::new() };
-    let reply =
-        RebuildPullReply { pass, until, aggregated_to, keys_changed, times, registrations, was_written: written != 0 };
+    let reply = RebuildPullReply {
+        pass,
+        until,
+        aggregated_to,
+        keys_changed,
+        times,
+        registrations,
+        was_written: written != 0,
+        before_removal: opened.vos.before_removal(request.oid)?,
+    };
     let mut answer = wire::encode(&reply)?;
     let body_len = answer.len();
     let data = changes.iter().flat_map(|change| &change.writes).map(|write| match write {
@@ -154,7 +162,7 @@ pub async fn cells(target: &Rc<Target>, incoming: &Incoming) -> Result<(Vec<u8>,
     if !history.is_known() && !planted::is(Bug::SnapshotsForgotten) {
         history.learn(target.service.get()?.fetch_history(pool, cont).await?);
     }
-    let (kept, aggregated_to) = (history.kept_from(&opened.vos, epoch)?, opened.vos.conflicts().aggregated_to()?);
+    let (kept, aggregated_to) = (history.kept_from(&opened.vos, oid, epoch)?, opened.vos.conflicts().aggregated_to()?);
     if kept != epoch {
         let body = wire::encode(&RebuildCellsReply { epoch: kept, aggregated_to, size: 0 })?;
         let body_len = body.len();

@@ -4,14 +4,15 @@
 //!
 //! - Aggregation stays below every write in flight, between snapshots, and within the bound that the pool service gave last.
 //! - No write lands at or below an epoch that was aggregated, or closed for a snapshot.
-//! - No read is served at an aggregated epoch, unless it is a snapshot's.
+//! - No read is served at an aggregated epoch, unless it is a snapshot's, or the last one of a removed file that is kept.
 //!
 //! The store keeps the times that snapshots need. For that it is told the newest snapshot, or that one may be anywhere: while one is
 //! being made, and while this target may have missed that.
 
 use super::passes::{Goal, Passes};
+use super::removals::Removals;
 use daos_common::ids::EPOCH_MAX;
-use daos_common::{Der, Epoch, Result};
+use daos_common::{Der, Epoch, Result, UnitOid};
 use daos_vos::{Aggregated, Discard, Rewrite, VosCont};
 use daos_wire::history::{ContHistory, HistoryDelta, SnapshotChange, SnapshotDigest};
 use futures_util::lock::Mutex;
@@ -47,6 +48,7 @@ pub struct History {
     pub(crate) aggregating: Mutex<()>,
     /// Passes have kept punches for a loss record.
     pub(crate) kept_for_loss: Cell<bool>,
+    pub(crate) removals: Removals,
     discard: RefCell<Option<(Epoch, Discard)>>,
 }
 
@@ -93,6 +95,7 @@ impl History {
             pass_bound: Cell::new(0),
             aggregating: Mutex::new(()),
             kept_for_loss: Cell::new(false),
+            removals: Removals::default(),
             discard: RefCell::new(None),
         }
     }
@@ -240,15 +243,27 @@ impl History {
         Ok(())
     }
 
-    /// The first epoch at or after this one whose state is kept, of a history that is [known](History::is_known).
+    /// As [`History::check_read`], for a read of one shard.
+    ///
+    /// # Errors
+    /// As [`History::check_read`].
+    pub(crate) fn check_read_of(&self, cont: &VosCont, oid: UnitOid, epoch: Epoch) -> Result<()> {
+        match self.check_read(cont, epoch) {
+            Err(error) if error.code() == Der::TX_RESTART && cont.before_removal(oid)? == Some(epoch) => Ok(()),
+            checked => checked,
+        }
+    }
+
+    /// The first epoch at or after this one at which a shard's state is kept, of a history that is [known](History::is_known).
     ///
     /// # Errors
     /// `DF_INVAL`.
-    pub fn kept_from(&self, cont: &VosCont, epoch: Epoch) -> Result<Epoch> {
+    pub fn kept_from(&self, cont: &VosCont, oid: UnitOid, epoch: Epoch) -> Result<Epoch> {
         let merged = cont.conflicts().aggregated_to()?;
         let known = self.known.borrow();
         let next = known.snapshots.get(known.snapshots.partition_point(|snapshot| *snapshot < epoch)).copied();
-        Ok(if epoch >= merged { epoch } else { next.unwrap_or(merged).min(merged) })
+        let last = cont.before_removal(oid)?.filter(|last| *last >= epoch);
+        Ok(next.into_iter().chain(last).fold(merged, Epoch::min).max(epoch))
     }
 
     /// Closes an epoch for writing: whether no write at or below it is under way or prepared.
@@ -271,6 +286,20 @@ impl History {
         Some(wanted.min(oldest.saturating_sub(1)))
     }
 
+    /// The bound of the pass that [`History::aggregate`] would begin.
+    pub(crate) fn next_bound(&self, wanted: Epoch) -> Option<Epoch> {
+        self.bound(wanted).filter(|_| !self.has_running_pass())
+    }
+
+    pub(crate) fn has_running_pass(&self) -> bool {
+        self.passes.borrow().is_running()
+    }
+
+    /// Notes that a removed file is no longer kept.
+    pub(crate) fn note_release(&self) {
+        self.passes.borrow_mut().has_released = true;
+    }
+
     /// Whether versions may be aggregated in the background.
     pub fn allows_background(&self) -> bool {
         self.known.borrow().background
@@ -278,12 +307,13 @@ impl History {
 
     /// Has the next pass look at everything again: a rebuild has brought versions of epochs that were passed already.
     pub(crate) fn forget_passes(&self) {
-        self.passes.take();
+        self.passes.borrow_mut().forget();
     }
 
     /// Whether a pass would find work.
     pub fn is_due(&self, goal: Goal) -> bool {
         self.passes.borrow().is_due(goal, &self.known.borrow().snapshots, self.written.get())
+            || self.removals.are_kept_due(goal.until)
     }
 
     /// Goes on with aggregation, as far as it may go, for about `budget` steps. A pass once begun is finished first. The caller carries out
@@ -296,7 +326,8 @@ impl History {
         if !passes.is_running() {
             let Some(until) = self.bound(goal.until) else { return Ok((Progress::Held, None)) };
             self.closed.update(|closed| closed.max(until));
-            self.pass_bound.set(until);
+            // One over released files covers nothing else.
+            self.pass_bound.set(if passes.has_released { 0 } else { until });
             passes.begin(cont, Goal { until, ..goal }, &self.known.borrow().snapshots)?;
         }
         Ok(match passes.advance(cont, budget)? {

@@ -16,6 +16,7 @@ pub mod pool_map;
 pub mod pool_shard;
 pub mod pull_cursors;
 pub mod quota;
+pub(crate) mod removals;
 pub mod repairs;
 pub mod scan_cache;
 pub mod staged;

@@ -76,6 +76,8 @@ pub(super) struct Passes {
     retry_at: Option<Epoch>,
     failed_retries: u32,
     running: Option<Running>,
+    /// Files that passes have skipped are no longer kept. The next pass, or the running one, is over those.
+    pub(super) has_released: bool,
 }
 
 impl Passes {
@@ -83,9 +85,16 @@ impl Passes {
         self.running.is_some()
     }
 
+    /// Forgets what was covered.
+    pub(super) fn forget(&mut self) {
+        *self = Passes { has_released: self.has_released, ..Passes::default() };
+    }
+
     /// Whether a pass would find work, when the newest write was at `written`.
     pub(super) fn is_due(&self, goal: Goal, snapshots: &[Epoch], written: Epoch) -> bool {
-        let Some(passed) = self.passed.as_ref().filter(|_| !self.is_running()) else { return true };
+        let Some(passed) = self.passed.as_ref().filter(|_| !self.is_running() && !self.has_released) else {
+            return true;
+        };
         let lost_snapshot = passed.0.iter().rev().skip(1).any(|end| snapshots.binary_search(end).is_err());
         let has_more_to_evict = goal.evicts && self.evicted_until < passed.last();
         lost_snapshot || has_more_to_evict || self.retries(goal) || written.min(goal.until) > passed.last()
@@ -106,6 +115,12 @@ impl Passes {
         }
         let (passed, retries) =
             (self.passed.as_ref().unwrap_or(&self.settled), self.retry_at.is_none() || self.retries(goal));
+        if self.has_released {
+            let over = Ends::up_to(snapshots, passed.last());
+            let pass = over.pass_after(&Ends::default()).expect("nothing counts as done").of_released();
+            self.running = Some(Running { planned: pass.last(), pass, over, evicts: false, retries: false });
+            return Ok(());
+        }
         // Never back: what was aggregated stays so.
         let over = Ends::up_to(snapshots, goal.until.max(passed.last()));
         let done = if retries { &self.settled } else { passed };
@@ -131,7 +146,9 @@ impl Passes {
     pub(super) fn advance(&mut self, cont: &VosCont, budget: usize) -> Result<Aggregated> {
         let Some(running) = &mut self.running else { return Ok(Aggregated::Done) };
         let outcome = cont.aggregate_with_io(&mut running.pass, budget)?;
-        if let Some(finished) = self.running.take_if(|_| matches!(outcome, Aggregated::Done)) {
+        if let Some(finished) = self.running.take_if(|_| matches!(outcome, Aggregated::Done))
+            && !std::mem::take(&mut self.has_released)
+        {
             self.finish(cont, finished)?;
         }
         Ok(outcome)

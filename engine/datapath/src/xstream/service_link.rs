@@ -4,6 +4,7 @@
 
 use crate::shard::pool_map::Published;
 use daos_common::{Rank, Result};
+use daos_wire::claims::{ClaimsQuery, ClaimsReply};
 use daos_wire::history::ContHistory;
 use daos_wire::pool::{HandleCheckReply, ScrubReply};
 use daos_wire::quota::{ClaimReply, ClaimRequest};
@@ -31,6 +32,9 @@ pub trait ServiceLink {
 
     /// Which epochs of a container are still needed.
     fn fetch_history(&self, pool: Uuid, cont: Uuid) -> Answer<'_, ContHistory>;
+
+    /// Which of some removed files a mount has open.
+    fn query_claims(&self, query: ClaimsQuery) -> Answer<'_, ClaimsReply>;
 
     /// Reports what a container uses on the target, and asks for more.
     fn claim_quota(&self, claim: ClaimRequest) -> Answer<'_, ClaimReply>;
