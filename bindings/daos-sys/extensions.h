@@ -99,6 +99,13 @@ daos_array_generation(daos_handle_t oh, uint64_t *generation);
 int
 daos_obj_change_locks(daos_handle_t oh, const d_iov_t *request, uint8_t *reply, size_t *size);
 
+/**
+ * Has files stay readable at the epoch before their punch, and no longer the others of the last call. It holds for a minute, and should be
+ * repeated every 4 seconds. Calls on one handle must not overlap.
+ */
+int
+daos_cont_claim_files(daos_handle_t coh, size_t nr, const daos_obj_id_t *files);
+
 /** Has the cache hold entries of a directory. */
 int
 daos_obj_prefetch_entries(daos_handle_t oh, uint32_t nr, const daos_key_t *names);

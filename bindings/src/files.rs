@@ -29,6 +29,17 @@ impl ContRef {
         check(unsafe { sys::daos_cont_has_heads(self.raw(), &mut has_heads) }, "daos_cont_has_heads")?;
         Ok(has_heads)
     }
+
+    /// Has files stay readable if they are removed, and no longer the others of the last call. For dfuse only.
+    ///
+    /// # Errors
+    /// `UNREG`: the pool service is of release 0.3 or older; `OVERFLOW`: they are too many; what reaching the service gives.
+    #[doc(hidden)]
+    pub fn claim_files(self, files: &[ObjectId]) -> Result<()> {
+        let files: Vec<_> = files.iter().map(|oid| sys::daos_obj_id_t { lo: oid.lo, hi: oid.hi }).collect();
+        // SAFETY: they live through the call, which blocks.
+        check(unsafe { sys::daos_cont_claim_files(self.raw(), files.len(), files.as_ptr()) }, "daos_cont_claim_files")
+    }
 }
 
 impl Object {

@@ -1,4 +1,4 @@
-//! Not upstream's: the shortcuts that libdfs has for small files and locks. All block.
+//! Not upstream's: the shortcuts that libdfs has for small files, locks and claims. All block.
 
 use crate::api_object::view;
 use crate::c::{Length, Out, OutArray, SgList, elements, key, null};
@@ -76,6 +76,20 @@ daos_export::export! { Der;
                 size.set(reply.len());
                 Ok(())
             })
+        })
+    }
+
+    /// Has `nr` files stay readable for a minute if they are removed, and no longer the others of the last call.
+    fn daos_cont_claim_files(coh: daos_handle_t, nr: usize, files: *const daos_obj_id_t) -> c_int {
+        // SAFETY: there is no event.
+        unsafe { Call::on(null_mut()) }.run_boxed(|| {
+            let container = CONTAINERS.get(coh.cookie)?;
+            if files.is_null() && nr > 0 {
+                return Err(null("files"));
+            }
+            // SAFETY: the contract of `c`.
+            let files = unsafe { elements(files, nr) }.iter().map(|oid| ObjectId { lo: oid.lo, hi: oid.hi }).collect();
+            Ok(move |context| async move { container.claim_files(&context, &files).await })
         })
     }
 

@@ -1,5 +1,6 @@
 //! Containers: creating, opening, properties, attributes, snapshots, object numbers.
 
+use super::claim_set::ClaimSet;
 use super::class::HIDDEN_PREFIX;
 use super::file_hints::FileHints;
 use crate::cache::table::Cache;
@@ -58,6 +59,7 @@ pub struct Container {
     /// Its values are stored in frames, whether this handle decodes them or not.
     pub(crate) has_frames: bool,
     pub(crate) file_hints: FileHints,
+    pub(super) claims: std::sync::Mutex<ClaimSet>,
     /// See [`Container::begin_cache`].
     pub(super) cache: OnceLock<Box<Cache>>,
     /// Whether its handle was closed; objects of it may live on.
@@ -172,6 +174,7 @@ impl Container {
             layout: ObjectLayout::of_property(props::number(&props, co::OBJECT_LAYOUT)),
             is_posix: props::number(&props, co::LAYOUT_TYPE) == props::CONT_LAYOUT_POSIX,
             has_frames: props::has_frames(&props),
+            claims: Default::default(),
             file_hints: FileHints::default(),
             cache: OnceLock::new(),
             framer: OnceLock::new(),

@@ -1,6 +1,8 @@
 //! Container handles, object classes and object IDs.
 
 pub mod caching;
+pub(crate) mod claim_set;
+mod claims;
 pub mod class;
 pub mod clocks;
 pub(crate) mod epochs;

@@ -135,6 +135,19 @@ lock_requests(daos_handle_t coh, bool is_encrypted)
 	OK(daos_obj_close(oh, NULL));
 }
 
+static void
+claims(daos_handle_t coh)
+{
+	static daos_obj_id_t files[3000];
+
+	STEP("more files than fit into one request are claimed, and given up");
+	for (int i = 0; i < 3000; i++)
+		files[i].lo = i;
+	CHECK_RC(daos_cont_claim_files(coh, 1, NULL), -DER_INVAL);
+	OK(daos_cont_claim_files(coh, 3000, files));
+	OK(daos_cont_claim_files(coh, 0, NULL));
+}
+
 static bool
 waits_for(uint64_t limit_ms, uint64_t waited_ms, bool is_evicted)
 {
@@ -182,6 +195,7 @@ main(void)
 	refusals(poh);
 	lock_requests(plain, false);
 	lock_requests(coh, true);
+	claims(coh);
 	evictions(poh, coh);
 	OK(daos_cont_close(coh, NULL));
 	OK(daos_cont_destroy(poh, "extensions", 0, NULL));
