@@ -33,15 +33,17 @@ const SELINUX: &[u8] = b"security.selinux";
 const MODE_TIME: Duration = Duration::from_secs(1);
 
 /// The attributes as they are now. What this mount has removed keeps its last ones, and so does a file that another client has
-/// replaced, while it can be read.
+/// removed or replaced, while it can be read.
 ///
 /// # Errors
-/// ESTALE: another client has removed it.
+/// ESTALE: it can't.
 pub fn stat(inode: &Inode) -> Result<Stat> {
     let (dfs, node) = (&inode.volume.dfs, &inode.node);
     let stat = match attr::stat_node(dfs, node) {
         Err(Errno(libc::ENOENT)) if is_removed_here(inode) => Stat { links: 0, ..inode.stat() },
-        Err(Errno(libc::ENOENT)) if matches!(node.kind, NodeKind::File(_)) => removed::stat_replaced(dfs, node)?,
+        Err(Errno(libc::ENOENT)) if matches!(node.kind, NodeKind::File(_)) => {
+            removed::stat_kept(dfs, node, inode.stat())?
+        }
         stat => stat.map_err(stale)?,
     };
     inode.known().stat = stat.clone();
@@ -243,7 +245,7 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
         let found = get()
             .or_else(|error| if error == Errno(libc::ENOENT) { stat(inode).and_then(|_| get()) } else { Err(error) });
         return match found {
-            Err(Errno(libc::ENOENT)) if is_removed_here(inode) => Errno::err(libc::ENODATA),
+            Err(Errno(libc::ENOENT)) if is_removed_here(inode) || inode.stat().links == 0 => Errno::err(libc::ENODATA),
             acl => Ok(acl.map_err(stale)?.ok_or(Errno(libc::ENODATA))?.pack()),
         };
     }
@@ -299,7 +301,8 @@ fn is_reserved(inode: &Inode, name: &[u8]) -> bool {
 }
 
 fn no_xattr(inode: &Inode, error: Errno) -> Errno {
-    if error == Errno(libc::ENOENT) && is_removed_here(inode) { Errno(libc::ENODATA) } else { stale(error) }
+    let is_removed = is_removed_here(inode) || inode.stat().links == 0;
+    if error == Errno(libc::ENOENT) && is_removed { Errno(libc::ENODATA) } else { stale(error) }
 }
 
 /// Sets an extended attribute; `user.daos` makes a directory a link to a container.

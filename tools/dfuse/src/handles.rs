@@ -1,6 +1,7 @@
 //! Open files and directories, by the handle numbers that the kernel has.
 
 use crate::appends::Appends;
+use crate::claims::Claim;
 use crate::inodes::Inode;
 use crate::lease::Role;
 use crate::snapshot_list::Shown;
@@ -19,6 +20,8 @@ const FMODE_EXEC: i32 = 0x20;
 pub struct Handle {
     /// Keeps a file's data if this mount removes it. Dropped before the container.
     pub hold: Option<Hold>,
+    /// Keeps it readable if another client does.
+    _claim: Option<Claim>,
     /// Where a directory's reader is.
     pub listing: Mutex<Listing>,
     /// What a reader of `.snap` goes through.
@@ -49,6 +52,7 @@ impl Handle {
         let failures_told = inode.pending.failures().into();
         Handle {
             hold,
+            _claim: inode.claim(),
             listing,
             snapshots,
             inode,

@@ -5,6 +5,7 @@
 //! as long as one of its inodes is kept. A directory has an inode for each of its [`crate::routes`].
 
 use crate::caching::Caching;
+use crate::claims::Claim;
 use crate::lease::Leases;
 use crate::outage::Wait;
 use crate::page_writes::PageWrites;
@@ -20,7 +21,7 @@ use daos_dfs::mount::node::{Node, NodeKind};
 use daos_dfs::ops::attr::Stat;
 use daos_dfs::ops::promise;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Number of the root.
@@ -39,6 +40,8 @@ pub struct Inode {
     pub shown_number: u64,
     /// It is closed before its container.
     pub node: Node,
+    /// Once this mount has removed it. The kernel forgets it then, unless a bind mount or a descriptor has it.
+    removed: OnceLock<Claim>,
     /// Its container.
     pub volume: Arc<Volume>,
     /// Who writes to it without the kernel.
@@ -137,6 +140,22 @@ impl Inode {
     /// Whether it is a directory.
     pub fn is_directory(&self) -> bool {
         matches!(self.node.kind, NodeKind::Directory(_))
+    }
+
+    /// Has a file stay readable if it is removed.
+    pub fn claim(&self) -> Option<Claim> {
+        (self.volume.is_live() && matches!(self.node.kind, NodeKind::File(_)))
+            .then(|| self.volume.claims.claim(self.node.oid))
+    }
+
+    /// Notes that this mount has removed or replaced one of its names.
+    pub fn note_removal(&self) {
+        // The kernel keeps one that has other names for as long as it likes.
+        if self.stat().links <= 1
+            && let Some(claim) = self.claim()
+        {
+            let _ = self.removed.set(claim);
+        }
     }
 
     /// Notes that the kernel has it under this name now.
@@ -342,6 +361,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         number,
         shown_number,
         node,
+        removed: OnceLock::new(),
         volume: volume.clone(),
         leases: Leases::default(),
         pending: Pending::default(),

@@ -11,6 +11,7 @@ mod background;
 mod borrowed;
 mod caching;
 mod catalog;
+mod claims;
 mod coherence;
 mod convert;
 mod data;

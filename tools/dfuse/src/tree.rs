@@ -355,6 +355,7 @@ impl Tree {
                 false => Errno::err(libc::ENOTDIR),
             }
         })?;
+        self.lost_name(parent, oid);
         // A container whose link is removed is about to be destroyed, which an open handle would prevent.
         let linked = self.links.reached_by((volume.salt, oid));
         linked.iter().filter(|it| self.inodes.count_routes(it) <= 1).for_each(|it| self.inodes.drop_volume(it));
@@ -365,6 +366,11 @@ impl Tree {
         if let Some(inode) = self.inodes.find(parent, oid) {
             inode.known().standing = Standing::MaybeRemoved;
         }
+    }
+
+    fn lost_name(&self, parent: &Inode, oid: ObjectId) {
+        parent.volume.claims.settle();
+        self.inodes.find(parent, oid).inspect(|inode| inode.note_removal());
     }
 
     /// Renames, as renameat2(2).
@@ -411,6 +417,7 @@ impl Tree {
                 Ok(())
             }
         })?;
+        renamed.replaced.into_iter().for_each(|oid| self.lost_name(to.0, oid));
         self.moved(renamed.moved, to.0, to.1);
         Ok(())
     }

@@ -3,6 +3,7 @@
 
 use crate::borrowed::Borrowed;
 use crate::caching::Caching;
+use crate::claims::Claims;
 use crate::log::log;
 use crate::queues::LazyQueue;
 use crate::recalls::Recalls;
@@ -59,6 +60,8 @@ pub struct Volume {
     pub dfs: Connection,
     /// The locks that are held through this mount.
     pub locks: Locks,
+    /// Its files that are in use.
+    pub claims: Arc<Claims>,
     /// UUID of the pool.
     pub pool: Uuid,
     /// Tells this connection from all others.
@@ -83,6 +86,7 @@ pub struct Connection(Option<Box<Dfs>>, Option<Borrowed>);
 impl Connection {
     fn new(mut dfs: Dfs, borrowed: Option<Borrowed>) -> Connection {
         dfs.stats_damaged_files = true;
+        dfs.reads_removed_files = true;
         Connection(Some(Box::new(dfs)), borrowed)
     }
 }
@@ -162,6 +166,7 @@ impl Volume {
         Volume {
             recalls: None,
             lent: Mutex::default(),
+            claims: Claims::new(dfs.cont),
             dfs,
             caching,
             locks: Locks::default(),
@@ -321,6 +326,7 @@ impl Volume {
 
 impl Drop for Volume {
     fn drop(&mut self) {
+        self.claims.close();
         if let Err(Errno(errno)) = self.locks.end(&self.dfs) {
             log!("ending the session of locks: {}", std::io::Error::from_raw_os_error(errno));
         }

@@ -77,6 +77,8 @@ pub struct Dfs {
     pub cont_users: AtomicU32,
     /// A stat of a file that has lost data succeeds ([`crate::ops::attr`]).
     pub stats_damaged_files: bool,
+    /// A file that another client has removed can be read as a replaced one can ([`crate::ops::removed`]).
+    pub reads_removed_files: bool,
     /// Where directories were last seen.
     pub(crate) parents: ParentCache,
     /// Which files and directories entries named.
@@ -204,6 +206,7 @@ impl Dfs {
             pool_users: AtomicU32::new(0),
             cont_users: AtomicU32::new(0),
             stats_damaged_files: false,
+            reads_removed_files: false,
             parents: ParentCache::default(),
             dentries: DentryCache::default(),
             has_heads: cont.has_heads()?,

@@ -1,6 +1,6 @@
 //! What an open file knows about its own removal by another client.
 
-use daos_api::{AtSnapshot, TxRef};
+use daos_api::{ArrayStat, AtSnapshot, TxRef};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
@@ -13,10 +13,17 @@ pub(crate) const CHECKED_FOR: Duration = Duration::from_secs(10);
 pub(crate) struct Liveness {
     /// When it was last known to exist, by [`clock_ms`].
     pub(crate) checked_ms: AtomicU64,
-    /// Reads at the last epoch of a replaced file.
-    pub(crate) past: OnceLock<AtSnapshot>,
+    /// The last state of a replaced file.
+    pub(crate) past: OnceLock<Past>,
     /// A delayed write has landed after its removal, so its object no longer looks removed.
     pub(crate) is_revived: AtomicBool,
+}
+
+/// A file just before its removal.
+#[derive(Debug)]
+pub(crate) struct Past {
+    pub(crate) reader: AtSnapshot,
+    pub(crate) stat: ArrayStat,
 }
 
 impl Liveness {
@@ -32,7 +39,12 @@ impl Liveness {
 
     /// The transaction to read in, once the file is known to be replaced.
     pub fn past(&self) -> Option<TxRef> {
-        self.past.get().map(AtSnapshot::tx)
+        self.past.get().map(|past| past.reader.tx())
+    }
+
+    /// How many of some bytes a read has to ask for. Behind a replaced file's end are shards that don't know of it, and refuse.
+    pub fn readable_bytes(&self, offset: u64, wanted: usize) -> usize {
+        self.past.get().map_or(wanted, |past| past.stat.size.saturating_sub(offset).min(wanted as u64) as usize)
     }
 }
 

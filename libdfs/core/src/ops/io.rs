@@ -58,7 +58,24 @@ fn found_nothing(dfs: &Dfs, file: &Tracked, chunk_bytes: u64, transfer: &mut Tra
 /// # Errors
 /// As [`read`].
 pub fn read_at(dfs: &Dfs, node: &Node, offset: u64, buffer: &mut [u8]) -> Result<usize> {
-    Ok(read(dfs, node, Transfer::at(offset, Buffers::of_mut(buffer))?)? as usize)
+    let array = readable(node)?;
+    if node.tracked.liveness.past().is_none() {
+        let bytes = Transfer::at(offset, Buffers::of_mut(buffer))?.read(array, dfs.tx)?;
+        if bytes > 0 || buffer.is_empty() {
+            return Ok(bytes as usize);
+        }
+    }
+    read_if_replaced(dfs, node, offset, buffer)
+}
+
+/// As [`found_nothing`], of one range.
+fn read_if_replaced(dfs: &Dfs, node: &Node, offset: u64, buffer: &mut [u8]) -> Result<usize> {
+    let array = node.file()?;
+    let past = removed::check_empty(dfs, &node.tracked, array.chunk_cells()?)?;
+    let wanted = node.tracked.liveness.readable_bytes(offset, buffer.len());
+    let Some(past) = past.filter(|_| wanted > 0) else { return Ok(0) };
+    let bytes = Transfer::at(offset, Buffers::of_mut(&mut buffer[..wanted]))?.read(array, past);
+    Ok(bytes.map_err(|error| stale(error.into()))? as usize)
 }
 
 /// As [`read_at`] through a queue; the buffer, cut where the file ends.
@@ -67,14 +84,16 @@ pub fn read_at(dfs: &Dfs, node: &Node, offset: u64, buffer: &mut [u8]) -> Result
 /// As [`read`].
 pub async fn read_queued(dfs: &Dfs, node: &Node, queue: &Queue, offset: u64, bytes: usize) -> Result<Vec<u8>> {
     let past = node.tracked.liveness.past();
+    let bytes = node.tracked.liveness.readable_bytes(offset, bytes);
+    if bytes == 0 {
+        return readable(node).map(|_| Vec::new());
+    }
     let read = queue.read_bytes(readable(node)?, past.unwrap_or(dfs.tx), offset, vec![0; bytes]).await;
     let mut buffer = read.map_err(|error| if past.is_some() { stale(error.into()) } else { error.into() })?;
     if buffer.is_empty() && past.is_none() {
         buffer.resize(bytes, 0);
-        let mut transfer = Transfer::at(offset, Buffers::of_mut(&mut buffer))?;
-        let found = found_nothing(dfs, &node.tracked, node.file()?.chunk_cells()?, &mut transfer)?;
-        drop(transfer);
-        buffer.truncate(found as usize);
+        let found = read_if_replaced(dfs, node, offset, &mut buffer)?;
+        buffer.truncate(found);
     }
     Ok(buffer)
 }

@@ -5,7 +5,8 @@
 //! drops the punch after some 20 seconds, they also check the entry when the last check is older than [`CHECKED_FOR`].
 //!
 //! A file whose name now belongs to another one was *replaced*. Readers that opened it before get its last contents, at the epoch
-//! before the punch, for as long as the engines keep that version; then ESTALE.
+//! before the punch, for as long as the engines keep that version; then ESTALE. dfuse has the engines keep it (`daos_wire::claims`), and
+//! reads removed files in the same way ([`Dfs::reads_removed_files`]).
 //!
 //! Cost: one more round trip for a read that gives no bytes, and for the first write in [`CHECKED_FOR`].
 
@@ -16,7 +17,7 @@ use crate::inode::links::Home;
 use crate::layout::entry;
 use crate::layout::location::Location;
 use crate::mount::dfs::Dfs;
-use crate::mount::liveness::{CHECKED_FOR, clock_ms};
+use crate::mount::liveness::{CHECKED_FOR, Past, clock_ms};
 use crate::mount::node::{Node, Tracked};
 use daos_api::{Array, AtSnapshot, NO_TX, Object, ObjectMode, TxRef};
 use std::sync::atomic::Ordering;
@@ -35,12 +36,16 @@ pub(crate) fn check_empty(dfs: &Dfs, file: &Tracked, chunk_bytes: u64) -> Result
     if daos_api::is_transaction(dfs.tx) {
         return Ok(None);
     }
+    if let past @ Some(_) = file.liveness.past() {
+        return Ok(past);
+    }
     let asked = clock_ms();
     match Home::find_tracked(dfs, NO_TX, file, ObjectMode::ReadOnly) {
         Err(Errno(libc::ENOENT)) => {}
         found => return found.map(|_| file.liveness.checked_ms.store(asked, Ordering::Relaxed)).map(|()| None),
     }
-    let told = Array::open_file(dfs.cont, file.oid, ObjectMode::ReadOnly, chunk_bytes)?.stat(NO_TX)?;
+    let array = Array::open_file(dfs.cont, file.oid, ObjectMode::ReadOnly, chunk_bytes)?;
+    let told = array.stat(NO_TX)?;
     if told.size > 0 {
         // Renamed by a client of a version that leaves no location record.
         file.liveness.checked_ms.store(asked, Ordering::Relaxed);
@@ -49,17 +54,28 @@ pub(crate) fn check_empty(dfs: &Dfs, file: &Tracked, chunk_bytes: u64) -> Result
     if told.max_epoch == 0 {
         return Errno::err(libc::ESTALE);
     }
-    let past = AtSnapshot::open(dfs.cont, told.max_epoch - 1)?;
+    let reader = AtSnapshot::open(dfs.cont, told.max_epoch - 1)?;
     // This follows a rename that came after the file was last seen: its last name tells whether it was replaced.
-    match Home::find_tracked(dfs, past.tx(), file, ObjectMode::ReadOnly) {
-        Ok(_) | Err(Errno(libc::ENOENT)) => {}
-        Err(error) => return Err(stale(error)),
-    }
+    let before = has_name(dfs, &reader, file)?;
+    // Where the entries of that time are gone, the engines serve the file only if that was its removal.
+    let is_readable = dfs.reads_removed_files
+        && before != Some(false)
+        && has_name(dfs, &AtSnapshot::open(dfs.cont, told.max_epoch)?, file)? != Some(true);
     let Location { parent, name } = file.location().clone();
-    if entry::fetch(&Object::open(dfs.cont, parent, ObjectMode::ReadOnly)?, NO_TX, &name)?.is_none() {
+    if !is_readable && entry::fetch(&Object::open(dfs.cont, parent, ObjectMode::ReadOnly)?, NO_TX, &name)?.is_none() {
         return Errno::err(libc::ESTALE);
     }
-    Ok(Some(file.liveness.past.get_or_init(|| past).tx()))
+    let stat = array.stat(reader.tx()).map_err(|error| stale(error.into()))?;
+    Ok(Some(file.liveness.past.get_or_init(|| Past { reader, stat }).reader.tx()))
+}
+
+/// Whether a file had a name at an epoch; `None` if that is no longer kept.
+fn has_name(dfs: &Dfs, at: &AtSnapshot, file: &Tracked) -> Result<Option<bool>> {
+    match Home::find_tracked(dfs, at.tx(), file, ObjectMode::ReadOnly) {
+        Err(Errno(libc::ERESTART)) => Ok(None),
+        Err(Errno(libc::ENOENT)) => Ok(Some(false)),
+        found => found.map(|_| Some(true)),
+    }
 }
 
 /// Checks that an open file has been neither removed nor replaced by another client.
@@ -112,16 +128,32 @@ pub(crate) fn check_not_revived(node: &Node) -> Result<()> {
 /// # Errors
 /// ESTALE: it was removed, or that is too long ago; EINVAL: no file.
 pub fn stat_replaced(dfs: &Dfs, node: &Node) -> Result<Stat> {
-    let array = node.file()?;
-    let past = match node.tracked.liveness.past() {
-        Some(past) => past,
-        None => check_empty(dfs, &node.tracked, array.chunk_cells()?)?.ok_or(Errno(libc::ESTALE))?,
-    };
-    let stat = || {
-        let (_, inode) = Home::find(dfs, past, node, ObjectMode::ReadOnly)?;
-        Ok(Stat { links: 0, ..attr::complete(dfs, &inode, array.stat(past)?)? })
-    };
-    stat().map_err(stale)
+    let past = past_of(dfs, node)?;
+    let (_, inode) = Home::find(dfs, past.reader.tx(), node, ObjectMode::ReadOnly).map_err(stale)?;
+    Ok(Stat { links: 0, ..attr::complete(dfs, &inode, past.stat)? })
+}
+
+/// As [`stat_replaced`]. Once its entry is no longer kept, the attributes that were `last` seen stand for that.
+///
+/// # Errors
+/// As [`stat_replaced`].
+pub fn stat_kept(dfs: &Dfs, node: &Node, last: Stat) -> Result<Stat> {
+    let stored = past_of(dfs, node)?.stat;
+    match stat_replaced(dfs, node) {
+        Err(Errno(libc::ESTALE)) => Ok(Stat {
+            links: 0,
+            size: stored.size,
+            blocks: stored.stored.div_ceil(512),
+            object_epoch: stored.max_epoch,
+            ..last
+        }),
+        stat => stat,
+    }
+}
+
+fn past_of<'a>(dfs: &Dfs, node: &'a Node) -> Result<&'a Past> {
+    check_empty(dfs, &node.tracked, node.file()?.chunk_cells()?)?;
+    node.tracked.liveness.past.get().ok_or(Errno(libc::ESTALE))
 }
 
 /// ESTALE for the errors by which a removed file shows: a failed condition, and a version that is no longer kept.
