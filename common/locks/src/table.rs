@@ -21,6 +21,10 @@ use std::sync::Arc;
 
 /// The dkey of a table.
 pub const DKEY: &[u8] = b"locks";
+/// That of a session's heartbeat.
+pub const SESSION_DKEY: &[u8] = b"session";
+/// The type of the objects that have them (`DAOS_OT_MULTI_LEXICAL`).
+pub const OBJECT_TYPE: u8 = 7;
 /// No value is longer. Old clients fill the root up to this.
 pub const VALUE_BYTES_MAX: usize = 32 << 10;
 /// A root with so many entries takes no more.

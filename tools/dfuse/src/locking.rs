@@ -35,7 +35,7 @@ pub fn answer(
         write_pages(own, &inode, lock, thread);
     }
     own.write_back.flush(&inode);
-    if own.write_back.serve(&inode.volume) {
+    if inode.volume.dfs.writable && own.write_back.serve(&inode.volume) {
         inode.volume.locks.allow_delegation();
     }
     if inode.attribute_timeout() > LOCKED_ATTRIBUTE_TIME {

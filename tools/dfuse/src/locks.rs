@@ -74,7 +74,7 @@ impl LockDesk {
     /// Takes a lock through a handle, or answers EAGAIN.
     ///
     /// # Errors
-    /// EAGAIN; ENOLCK: a container that is open for reading only.
+    /// EAGAIN; ENOLCK, or for flock(2) ENOSYS: the mount's user may not write to the container.
     pub fn try_lock(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<()> {
         match self.past_releases(inode, || self.acquire(inode, handle, lock))? {
             None => Ok(()),
@@ -110,7 +110,10 @@ impl LockDesk {
         let owners: Vec<_> =
             self.queue().holders.get(&inode.number).into_iter().flat_map(Holders::iter).filter_map(relied_on).collect();
         owners.into_iter().try_for_each(|owner| {
-            volume.locks.check(&volume.dfs, inode.node.oid, owner).inspect_err(|_| self.report_loss(inode, owner))
+            volume
+                .locks
+                .check(volume.lock_store(), inode.node.oid, owner)
+                .inspect_err(|_| self.report_loss(inode, owner))
         })
     }
 
@@ -129,7 +132,7 @@ impl LockDesk {
     /// # Errors
     /// What reading the locks gives.
     pub fn blocker(&self, inode: &Inode, lock: &Lock) -> Result<Option<Blocker>> {
-        self.past_releases(inode, || inode.volume.locks.blocker(&inode.volume.dfs, inode.node.oid, lock))
+        self.past_releases(inode, || inode.volume.locks.blocker(inode.volume.lock_store(), inode.node.oid, lock))
     }
 
     /// Gives back an owner's locks from `first` to `last`.
@@ -138,7 +141,7 @@ impl LockDesk {
     /// What changing the locks gives.
     pub fn unlock(&self, inode: &Inode, owner: u64, first: u64, last: u64) -> Result<()> {
         let _scope = outage::Wait::OF_MOUNT.enter();
-        inode.volume.locks.release(&inode.volume.dfs, inode.node.oid, owner, first, last)?;
+        inode.volume.locks.release(inode.volume.lock_store(), inode.node.oid, owner, first, last)?;
         let mut queue = self.queue();
         let mut wake = false;
         for wait in queue.waits.iter_mut().filter(|wait| wait.inode.number == inode.number) {
@@ -266,7 +269,7 @@ impl LockDesk {
     }
 
     fn ask(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<Option<Blocker>> {
-        let answer = inode.volume.locks.acquire(&inode.volume.dfs, inode.node.oid, lock);
+        let answer = inode.volume.locks.acquire(inode.volume.lock_store(), inode.node.oid, lock);
         // Another thread of the process may have closed the file since it first asked.
         self.note_holder(inode, handle, lock);
         answer
@@ -277,8 +280,10 @@ impl LockDesk {
     /// # Errors
     /// As [`LockDesk::try_lock`].
     pub fn acquire(&self, inode: &Inode, handle: u64, lock: Lock) -> Result<Option<Blocker>> {
-        if !inode.volume.dfs.writable {
-            return Errno::err(libc::ENOLCK);
+        match inode.volume.lock_access.open(&inode.volume.dfs) {
+            // After this error, HDF5 and netCDF go on without a lock.
+            Err(Errno(libc::ENOLCK)) if lock.first == FLOCK_BYTE => return Errno::err(libc::ENOSYS),
+            opened => opened?,
         }
         self.note_holder(inode, handle, lock);
         let blocker = self.ask(inode, handle, lock)?;
@@ -319,7 +324,7 @@ impl LockDesk {
 /// Keeps the lease of a container's locks.
 fn renew(volume: &Volume) {
     let _scope = outage::Wait::OF_MOUNT.bounded().enter();
-    match volume.locks.renew(&volume.dfs) {
+    match volume.locks.renew(volume.lock_store()) {
         Ok(Lease::Lapsed) => log!("out of touch for too long: other clients may have got locks held here"),
         Ok(Lease::Kept) => {}
         Err(Errno(errno)) => log!("keeping locks: {}", std::io::Error::from_raw_os_error(errno)),
@@ -329,7 +334,7 @@ fn renew(volume: &Volume) {
 /// Keeps the lease of the locks that mounts of older releases see only in sum.
 fn renew_overflow(volume: &Volume) {
     let _scope = outage::Wait::OF_MOUNT.bounded().enter();
-    if let Err(Errno(errno)) = volume.locks.renew_overflow(&volume.dfs) {
+    if let Err(Errno(errno)) = volume.locks.renew_overflow(volume.lock_store()) {
         log!("keeping the locks of files that have many: {}", std::io::Error::from_raw_os_error(errno));
     }
 }
@@ -337,7 +342,7 @@ fn renew_overflow(volume: &Volume) {
 /// Has the locks end for other clients too, whose release or refusal got no answer.
 fn repair(volume: &Volume) {
     let _scope = outage::Wait::OF_MOUNT.bounded().enter();
-    if let Err(Errno(errno)) = volume.locks.repair(&volume.dfs) {
+    if let Err(Errno(errno)) = volume.locks.repair(volume.lock_store()) {
         log!("releasing locks: {}", std::io::Error::from_raw_os_error(errno));
     }
 }

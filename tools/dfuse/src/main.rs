@@ -23,6 +23,7 @@ mod ioctl;
 mod kernel;
 mod lease;
 mod links;
+mod lock_access;
 mod lock_flags;
 mod lock_holders;
 mod locking;
@@ -246,7 +247,7 @@ fn open(options: &Options, wanted: &Wanted) -> Result<(Tree, bool)> {
 
 fn serve_tree(options: &Options, (tree, is_writable): (Tree, bool), mountpoint: &Path, signals: SigSet) -> Result<()> {
     let threads = options.threads()?;
-    let shared_locks = is_writable && !options.enable_local_flock;
+    let shared_locks = options.snap_epoch.is_none() && options.snap.is_none() && !options.enable_local_flock;
     let manner = Manner { queues: options.queues(threads), shared_locks, is_read_only: !is_writable };
     let (desk, kernel) = (Arc::new(LockDesk::default()), tree.kernel.clone());
     let (threads, write_back) = (Threads::new(threads), WriteBack::start(options.write_back(), kernel.clone())?);

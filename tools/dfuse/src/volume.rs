@@ -4,6 +4,7 @@
 use crate::borrowed::Borrowed;
 use crate::caching::Caching;
 use crate::claims::Claims;
+use crate::lock_access::LockAccess;
 use crate::log::log;
 use crate::queues::LazyQueue;
 use crate::recalls::Recalls;
@@ -56,6 +57,8 @@ pub struct Volume {
     pub recalls: Option<Recalls>,
     /// The container handle that other processes get, if the mount's own has leases. Closed before its pool.
     lent: Mutex<Option<Container>>,
+    /// Of a read-only one. Closed before its pool.
+    pub lock_access: LockAccess,
     /// The file system.
     pub dfs: Connection,
     /// The locks that are held through this mount.
@@ -166,6 +169,7 @@ impl Volume {
         Volume {
             recalls: None,
             lent: Mutex::default(),
+            lock_access: LockAccess::default(),
             claims: Claims::new(dfs.cont),
             dfs,
             caching,
@@ -193,6 +197,11 @@ impl Volume {
             missing_names: Duration::ZERO,
             ..self.caching
         }
+    }
+
+    /// The file system through which its locks are stored.
+    pub fn lock_store(&self) -> &Dfs {
+        self.lock_access.get().unwrap_or(&self.dfs)
     }
 
     /// Whether what it caches is kept coherent by leases.
@@ -327,7 +336,7 @@ impl Volume {
 impl Drop for Volume {
     fn drop(&mut self) {
         self.claims.close();
-        if let Err(Errno(errno)) = self.locks.end(&self.dfs) {
+        if let Err(Errno(errno)) = self.locks.end(self.lock_store()) {
             log!("ending the session of locks: {}", std::io::Error::from_raw_os_error(errno));
         }
     }

@@ -8,7 +8,7 @@
 //! killed receiver left half-written nor what anybody else wrote since gets into the result. The snapshot of the stream is the last
 //! checkpoint. Properties and attributes, which can't be rolled back, change only after it; then the ledger says that all is done.
 
-use super::changes::Changes;
+use super::changes::{Changes, Page};
 use super::ledger::{Checkpoint, Ledger, Unfinished};
 use super::listing::Between;
 use super::metadata::{self, Attributes};
@@ -22,6 +22,8 @@ use daos_common::hash::murmur64;
 use daos_common::label::{ContName, check_label, parse_name};
 use daos_common::props::{self, Prop, PropValue, co};
 use daos_common::{Der, Epoch, ObjectId, Result, flags};
+use daos_locks::table;
+use daos_wire::diff::Entry;
 use daos_wire::stream::{Begin, Position, Snapshot};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -59,6 +61,12 @@ async fn open_destination(
         }
         context.runtime().sleep(BUSY_PAUSE).await;
     }
+}
+
+/// Whether changes are those that readers make by locking files.
+fn is_of_locks(page: &Page) -> bool {
+    let is_other = |entry: &Entry| matches!(entry, Entry::Dkey { key, .. } if ![table::DKEY, table::SESSION_DKEY].contains(&&key[..]));
+    page.place.oid.type_byte() == table::OBJECT_TYPE && !page.entries.iter().any(is_other)
 }
 
 /// The label of a container while its whole stream is received.
@@ -172,7 +180,12 @@ impl<'a> Destination<'a> {
             return Ok(Some("its attributes are others".to_owned()));
         }
         let mut changes = Changes::new(self.context, &self.container, Between { since: base, until: 0 }, None)?;
-        Ok(changes.next().await?.map(|page| format!("object {} was written", page.place.oid)))
+        while let Some(page) = changes.next().await? {
+            if !(self.container.is_posix && is_of_locks(&page)) {
+                return Ok(Some(format!("object {} was written", page.place.oid)));
+            }
+        }
+        Ok(None)
     }
 
     /// Notes that a receive is unfinished from now on, or no longer.

@@ -19,4 +19,4 @@ pub const TYPE_DIRECTORY: u8 = 0;
 /// Object type of files (`DAOS_OT_ARRAY_BYTE`).
 pub const TYPE_FILE: u8 = 13;
 /// Object type of locks and their sessions (`DAOS_OT_MULTI_LEXICAL`): one that no file, directory or shared inode has.
-pub const TYPE_LOCKS: u8 = 7;
+pub const TYPE_LOCKS: u8 = daos_locks::table::OBJECT_TYPE;

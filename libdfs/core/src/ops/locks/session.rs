@@ -7,6 +7,7 @@ use crate::errno::Result;
 use crate::mount::dfs::Dfs;
 use daos_api::{FetchValue, NO_TX, Object, ObjectMode, UpdateValue};
 use daos_common::{Epoch, ObjectId, hlc};
+use daos_locks::table::SESSION_DKEY;
 use std::time::Duration;
 
 /// How long a lock outlives the last heartbeat of its holder.
@@ -14,7 +15,6 @@ pub const LEASE: Duration = Duration::from_secs(15);
 /// How often a holder gives a heartbeat.
 pub const RENEW_EVERY: Duration = Duration::from_secs(4);
 
-const DKEY: &[u8] = b"session";
 const AKEY: &[u8] = b"renewals";
 /// The value of a heartbeat. Releases up to 0.3 write a count of eight bytes.
 const VERSION: [u8; 1] = [2];
@@ -31,7 +31,7 @@ pub(super) struct Session {
 /// Gives a session a heartbeat; when that was sent.
 pub(super) fn renew(dfs: &Dfs, session: ObjectId) -> Result<Stamp> {
     let (sent, object) = (Stamp::now(), Object::open(dfs.cont, session, ObjectMode::ReadWrite)?);
-    object.update(NO_TX, 0, DKEY, &[(AKEY, UpdateValue::Single(&VERSION))])?;
+    object.update(NO_TX, 0, SESSION_DKEY, &[(AKEY, UpdateValue::Single(&VERSION))])?;
     Ok(sent)
 }
 
@@ -49,6 +49,6 @@ pub(super) fn is_alive(dfs: &Dfs, session: ObjectId, at: Epoch) -> Result<bool> 
 /// Whether a session is that of a client of release 0.3 or older.
 pub(super) fn is_old(dfs: &Dfs, session: ObjectId) -> Result<bool> {
     let mut akeys = [(AKEY, FetchValue::Single { room: &mut [0; OLD_VALUE_BYTES], size: 0 })];
-    dfs.read_side_object(session, |object| object.fetch(NO_TX, 0, DKEY, &mut akeys))?;
+    dfs.read_side_object(session, |object| object.fetch(NO_TX, 0, SESSION_DKEY, &mut akeys))?;
     Ok(matches!(akeys[0].1, FetchValue::Single { size: OLD_VALUE_BYTES, .. }))
 }

@@ -52,6 +52,9 @@ impl<'a> Store<'a> {
                 return Ok(alive);
             }
             // There may be more behind them.
+            if !self.dfs.writable {
+                return Errno::err(libc::ENOLCK);
+            }
             self.evict(blockers, &mut evicted)?;
         }
     }
