@@ -4,6 +4,7 @@ use daos_dfs::errno::Errno;
 use daos_dfs::ops::gather::Gathered;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
 
 /// What is held back of one file.
 #[derive(Default)]
@@ -21,6 +22,8 @@ pub struct Pending {
 pub struct State {
     /// Their data.
     pub gathered: Gathered,
+    /// When the last of them came.
+    pub last_gathered: Option<Instant>,
     /// Writes to the file so far, gathered or not.
     pub writes: u32,
     /// Why the last flush that failed did.

@@ -1,7 +1,9 @@
 //! `--enable-wb-cache`: which writes are gathered ([`daos_dfs::ops::gather`]), when they are sent, and who hears of an error.
 //!
 //! They are sent before any other use of the file through this mount, and by one thread when their lease is recalled or about to end.
-//! That thread also stores the lock tables that are due. An error is told once through each handle, by its next write, fsync or close.
+//! That thread also sends them when their writer pauses, and stores the lock tables that are due.
+//!
+//! An error is told once through each handle, by its next write, fsync or close.
 
 use crate::handles::Handle;
 use crate::inodes::Inode;
@@ -20,6 +22,7 @@ use daos_dfs::ops::gather::{Gathered, Position};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak, mpsc};
+use std::time::{Duration, Instant};
 
 /// A longer write gains little by it.
 const WRITE_MAX_BYTES: usize = 128 << 10;
@@ -27,6 +30,17 @@ const WRITE_MAX_BYTES: usize = 128 << 10;
 const FIRST_WRITES: u32 = 2;
 /// Files of which writes are gathered at a time, with at most 1 MiB each. All may be due at once.
 const FILES_MAX: usize = 64;
+
+/// A file's mtime is when its last write was sent, so that doesn't wait for much longer than this.
+const IDLE_TIME: Duration = Duration::from_millis(10);
+
+/// Work for the thread.
+enum Event {
+    /// The exclusive lease on an object has to be returned.
+    Due(Weak<Volume>, ObjectId),
+    /// A file has got its first gathered write since it was last sent.
+    Gathering,
+}
 
 /// The write-back of a mount.
 pub struct WriteBack {
@@ -36,7 +50,7 @@ pub struct WriteBack {
     kernel: Kernel,
     /// Those that may have an exclusive lease, by volume and object.
     files: Mutex<HashMap<(u64, ObjectId), Weak<Inode>>>,
-    due: mpsc::Sender<(Weak<Volume>, ObjectId)>,
+    events: mpsc::Sender<Event>,
 }
 
 impl WriteBack {
@@ -45,14 +59,25 @@ impl WriteBack {
     /// # Errors
     /// What starting gives.
     pub fn start(is_enabled: bool, kernel: Kernel) -> std::io::Result<Arc<WriteBack>> {
-        let (due, told) = mpsc::channel::<(Weak<Volume>, ObjectId)>();
+        let (events, told) = mpsc::channel();
         let write_back =
-            Arc::new(WriteBack { is_enabled, is_stopped: false.into(), kernel, files: Mutex::default(), due });
+            Arc::new(WriteBack { is_enabled, is_stopped: false.into(), kernel, files: Mutex::default(), events });
         let own = Arc::downgrade(&write_back);
         std::thread::Builder::new().name("dfuse-flush".into()).spawn(move || {
-            for (volume, oid) in told {
+            let mut timeout = Duration::MAX;
+            loop {
+                let event = told.recv_timeout(timeout);
+                let Some(own) = own.upgrade() else { return };
                 let _scope = Wait::OF_MOUNT.bounded().enter();
-                own.upgrade().zip(volume.upgrade()).into_iter().for_each(|(own, volume)| own.give_back(&volume, oid));
+                // Recalls come first, and between any two files: other clients wait for them.
+                timeout = match event {
+                    Ok(Event::Due(volume, oid)) => {
+                        volume.upgrade().inspect(|volume| own.give_back(volume, oid));
+                        Duration::ZERO
+                    }
+                    Ok(Event::Gathering) => Duration::ZERO,
+                    Err(_) => own.flush_idle(),
+                };
             }
         })?;
         Ok(write_back)
@@ -67,8 +92,8 @@ impl WriteBack {
     pub fn serve(&self, volume: &Arc<Volume>) -> bool {
         let Some(recalls) = &volume.recalls else { return false };
         recalls.watch_for_due(|| {
-            let (due, volume) = (self.due.clone(), Arc::downgrade(volume));
-            move |oid| drop(due.send((volume.clone(), oid)))
+            let (events, volume) = (self.events.clone(), Arc::downgrade(volume));
+            move |oid| drop(events.send(Event::Due(volume.clone(), oid)))
         });
         true
     }
@@ -98,7 +123,12 @@ impl WriteBack {
         if is_wanted {
             inode.pending.mark_used();
         }
+        let is_first = state.gathered.is_empty();
         if is_wanted && state.gathered.add(&volume.dfs, &inode.node, position, data)? {
+            state.last_gathered = Some(Instant::now());
+            if is_first {
+                let _ = self.events.send(Event::Gathering);
+            }
             return Ok(true);
         }
         self.send(inode, &mut state, Gathered::flush);
@@ -125,6 +155,25 @@ impl WriteBack {
     pub fn flush_all(&self) {
         let files: Vec<_> = locked(&self.files).values().filter_map(Weak::upgrade).collect();
         files.iter().for_each(|inode| self.send(inode, &mut locked(&inode.pending.state), Gathered::flush));
+    }
+
+    /// Sends what is gathered of one file whose writers pause; the time until the next may be due.
+    fn flush_idle(&self) -> Duration {
+        let files: Vec<_> = locked(&self.files).values().filter_map(Weak::upgrade).collect();
+        let mut next = Duration::MAX;
+        for inode in &files {
+            let Ok(mut state) = inode.pending.state.try_lock() else {
+                next = next.min(IDLE_TIME);
+                continue;
+            };
+            let Some(last) = state.last_gathered.filter(|_| !state.gathered.is_empty()) else { continue };
+            next = next.min(IDLE_TIME.saturating_sub(last.elapsed()));
+            if next.is_zero() {
+                self.send(inode, &mut state, Gathered::flush);
+                break;
+            }
+        }
+        next
     }
 
     /// Sends all, and gathers nothing from now on.
