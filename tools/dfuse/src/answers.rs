@@ -4,9 +4,10 @@ use crate::catalog::{Catalog, Found, Item};
 use crate::coherence;
 use crate::convert;
 use crate::data::Data;
+use crate::file_handles::FileHandles;
 use crate::files;
 use crate::handles::{Handle, Handles};
-use crate::inodes::Inode;
+use crate::inodes::{Inode, ROOT};
 use crate::ioctl::Ioctls;
 use crate::locks::LockDesk;
 use crate::pages::{Mark, Occasion};
@@ -16,6 +17,7 @@ use crate::rights::{Admissions, Use};
 use crate::threads::Threads;
 use crate::tree::{Content, Tree};
 use crate::write_back::WriteBack;
+use daos_common::hash::mix;
 use daos_dfs::errno;
 use daos_dfs::mount::dfs::Ids;
 use daos_dfs::ops::attr::Stat;
@@ -25,7 +27,7 @@ use std::time::Duration;
 
 /// How long the kernel may rely on pools and their labels.
 pub const CATALOG_TIME: Duration = Duration::from_secs(5);
-/// That of all inodes.
+/// That of the root, and of what is in no container.
 pub const GENERATION: Generation = Generation(0);
 
 /// How requests are served.
@@ -58,6 +60,7 @@ pub struct Answers {
     pub manner: Manner,
     pub threads: Arc<Threads>,
     admissions: Admissions,
+    file_handles: FileHandles,
 }
 
 impl Answers {
@@ -83,7 +86,18 @@ impl Answers {
             write_back.clone(),
             tree.kernel.clone(),
         );
-        Answers { tree, handles, desk, write_back, data, ioctls, manner, threads, admissions: Admissions::default() }
+        Answers {
+            tree,
+            handles,
+            desk,
+            write_back,
+            data,
+            ioctls,
+            manner,
+            threads,
+            admissions: Admissions::default(),
+            file_handles: FileHandles::default(),
+        }
     }
 
     /// Checks that the caller may use an inode's container. What was mounted is open to all users of the mount, but any of them can
@@ -119,10 +133,17 @@ impl Answers {
                 let uuids = (&pool.to_string()[..], &container.to_string()[..]);
                 self.reply_entry(self.tree.enter((parent.0, name), Default::default(), uuids), reply);
             }
-            Found::Item(number) => {
-                let stat = catalog.item(number).map(|item| catalog.stat(&item)).unwrap_or_default();
-                reply.entry(&CATALOG_TIME, &convert::attributes(number, &stat), GENERATION);
+            Found::Item(number) => self.lookup_number(0, number, reply),
+        }
+    }
+
+    /// Answers a thread with what has a number.
+    pub fn lookup_number(&self, thread: u32, number: u64, reply: ReplyEntry) {
+        match self.in_catalog(INodeNo(number)) {
+            Some((catalog, item)) => {
+                reply.entry(&CATALOG_TIME, &convert::attributes(number, &catalog.stat(&item)), GENERATION)
             }
+            None => self.reply_entry(self.file_handles.find(&self.tree, thread, number), reply),
         }
     }
 
@@ -134,7 +155,7 @@ impl Answers {
             &unless_acl_is_cached(&inode, timeout),
             &self.tree.name_timeout(&inode),
             &attributes,
-            GENERATION,
+            generation(&inode),
         );
     }
 
@@ -145,7 +166,13 @@ impl Answers {
         let timeout = if timeout.is_zero() { timeout } else { timeout.min(inode.name_timeout()) };
         // Without a timeout, the kernel asks for the attributes again before the open returns. These are good enough for that.
         inode.known().created_by = creator.filter(|thread| timeout.is_zero() && *thread != 0);
-        reply.created(&timeout, &attributes, GENERATION, FileHandle(handle), coherence::open_flags(&inode, flags));
+        reply.created(
+            &timeout,
+            &attributes,
+            generation(&inode),
+            FileHandle(handle),
+            coherence::open_flags(&inode, flags),
+        );
     }
 
     /// The attributes that come with a name, and their timeout. They can't have another `st_ino` than the inode's number.
@@ -198,6 +225,13 @@ impl Answers {
 /// The timeout of attributes that the kernel hasn't asked for. It drops a cached ACL when it asks, and would else keep it for as long.
 fn unless_acl_is_cached(inode: &Inode, timeout: Duration) -> Duration {
     if inode.known().has_told_acl { Duration::ZERO } else { timeout }
+}
+
+/// The rest of an inode's file handle. Another container or snapshot that is mounted later has the same numbers, but not this.
+pub fn generation(inode: &Inode) -> Generation {
+    let dfs = &inode.volume.dfs;
+    let (high, low) = dfs.cont_uuid.as_u64_pair();
+    if inode.number == ROOT { GENERATION } else { Generation(mix(mix(high, low), dfs.epoch) >> u32::BITS) }
 }
 
 /// The owner of something new.

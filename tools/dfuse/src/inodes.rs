@@ -6,6 +6,7 @@
 
 use crate::caching::Caching;
 use crate::claims::Claim;
+use crate::forgotten::{Forgotten, Trail};
 use crate::lease::Leases;
 use crate::outage::Wait;
 use crate::page_writes::PageWrites;
@@ -220,7 +221,11 @@ type Table = HashMap<u64, (Arc<Inode>, u64)>;
 
 /// All inodes that the kernel knows.
 #[derive(Default)]
-pub struct Inodes(Mutex<Table>);
+pub struct Inodes {
+    table: Mutex<Table>,
+    /// Locked after the table.
+    forgotten: Mutex<Forgotten>,
+}
 
 impl Inodes {
     /// Makes a container's root the mount's.
@@ -231,6 +236,14 @@ impl Inodes {
     /// The inode of a number that the kernel has.
     pub fn get(&self, number: u64) -> Option<Arc<Inode>> {
         self.table().get(&number).map(|(inode, _)| inode.clone())
+    }
+
+    /// As [`Inodes::get`], and it gets one more reference.
+    pub fn reference(&self, number: u64) -> Option<Arc<Inode>> {
+        self.table().get_mut(&number).map(|(inode, references)| {
+            *references += 1;
+            inode.clone()
+        })
     }
 
     /// Notes that the kernel is told of a node once more.
@@ -270,7 +283,8 @@ impl Inodes {
         {
             *left = left.saturating_sub(references);
             if *left == 0 {
-                let gone = table.remove(&number);
+                let (gone, _) = table.remove(&number).expect("it was just found");
+                self.forgotten().note(number, trail_of(&table, &gone));
                 // Closing an object takes other locks, and closing a container messages.
                 drop(table);
                 drop(gone);
@@ -331,8 +345,21 @@ impl Inodes {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
+
+    /// Those that the kernel has known.
+    pub fn forgotten(&self) -> MutexGuard<'_, Forgotten> {
+        self.forgotten.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn trail_of(table: &Table, inode: &Inode) -> Trail {
+    if let Some((parent, name)) = inode.known().entered_at.clone() {
+        return Trail::Root { parent, name };
+    }
+    let root = number_in(table, &inode.volume, inode.route(), inode.volume.dfs.root.oid);
+    Trail::Entry { root, oid: inode.node.oid, last_seen: inode.node.location() }
 }
 
 fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route, node: Node, stat: Stat) -> Arc<Inode> {

@@ -2,10 +2,11 @@
 //!
 //! Several threads answer at a time. [`crate::threads`] decides where a request waits for the engines.
 
-use crate::answers::{Answers, CATALOG_TIME, Caller, GENERATION, ids};
+use crate::answers::{Answers, CATALOG_TIME, Caller, GENERATION, generation, ids};
 use crate::catalog::Item;
 use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
 use crate::data::Io;
+use crate::file_handles;
 use crate::files::{self, without_privileges};
 use crate::handles::Handle;
 use crate::inodes::Inode;
@@ -98,6 +99,7 @@ impl Filesystem for Service {
             | InitFlags::FUSE_DO_READDIRPLUS
             | InitFlags::FUSE_READDIRPLUS_AUTO
             | InitFlags::FUSE_CACHE_SYMLINKS
+            | InitFlags::FUSE_EXPORT_SUPPORT
             | InitFlags::FUSE_POSIX_ACL
             | InitFlags::FUSE_DONT_MASK
             | InitFlags::FUSE_HANDLE_KILLPRIV_V2
@@ -118,6 +120,13 @@ impl Filesystem for Service {
         let name = name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
             answered!(reply, own.admit(caller, parent, Use::Read));
+            // Only for file handles.
+            if name == b"." {
+                return own.lookup_number(caller.thread, parent.0, reply);
+            } else if name == b".." {
+                let number = answered!(reply, file_handles::parent_of(&own.tree, parent.0));
+                return own.lookup_number(caller.thread, number, reply);
+            }
             if let Some((catalog, _)) = own.in_catalog(parent) {
                 return own.lookup_in_catalog(catalog, parent, &name, reply);
             }
@@ -552,7 +561,8 @@ impl Filesystem for Service {
                     (timeout.min(own.tree.name_timeout(inode)), attributes)
                 };
                 let (timeout, attributes) = it.inode.map_or_else(only_named, looked_up);
-                !reply.add(INodeNo(it.number), it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, GENERATION)
+                let generation = it.inode.map_or(GENERATION, |inode| generation(inode));
+                !reply.add(INodeNo(it.number), it.behind, OsStr::from_bytes(it.name), &timeout, &attributes, generation)
             };
             let listed = match own.in_catalog(number) {
                 Some((catalog, _)) => readdir::of_catalog(catalog, number.0, offset, add),

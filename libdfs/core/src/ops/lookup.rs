@@ -8,9 +8,11 @@ use crate::errno::{Errno, Result};
 use crate::inode::links;
 use crate::layout::entry;
 use crate::layout::entry::{Inode, PATH_MAX, check_name};
+use crate::layout::location::Location;
 use crate::mount::dfs::Dfs;
 use crate::mount::node::{DefaultAcl, Node, NodeKind};
-use daos_api::NO_TX;
+use crate::mount::transact::at_one_epoch;
+use daos_api::{NO_TX, ObjectMode};
 use daos_common::ObjectId;
 
 /// Symlinks followed in one lookup (`DFS_MAX_RECURSION`).
@@ -97,6 +99,20 @@ pub fn lookup_in(dfs: &Dfs, parent: &Node, name: &[u8], flags: i32) -> Result<Fo
 /// As [`lookup_with_stat`].
 pub fn lookup_in_with_stat(dfs: &Dfs, parent: &Node, name: &[u8], flags: i32) -> Result<(Found, Stat)> {
     with_stat(dfs, flags, |reader| by_name(dfs, parent, name, flags, reader))
+}
+
+/// Opens what has an object, wherever it has moved since it was last seen.
+///
+/// # Errors
+/// ENOENT: it was removed; what reading gives.
+pub fn lookup_object(dfs: &Dfs, oid: ObjectId, last_seen: Location, flags: i32) -> Result<Node> {
+    let unknown = Node::new(oid, last_seen, 0, flags, NodeKind::Special);
+    at_one_epoch(dfs, dfs.tx, |tx| {
+        let (home, inode) = links::Home::find(dfs, tx, &unknown, ObjectMode::ReadOnly)?;
+        let target = entry::fetch_target(home.object(), tx, home.dkey(), &inode)?;
+        let Location { parent, name } = unknown.location();
+        Node::from_inode(dfs, parent, &name, &inode, target, flags)
+    })
 }
 
 /// Opens several entries of a directory, symlinks as they are, with their attributes; `None` for those that aren't there. Two
