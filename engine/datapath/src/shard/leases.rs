@@ -174,6 +174,7 @@ impl Leases {
         if table.holders.get(&user.handle).is_some_and(|holder| holder.barred_until > Some(now))
             || table.objects.get(&(user.cont, oid)).is_some_and(|leased| !leased.admits(user.handle, mode, now))
             || table.records >= RECORDS_MAX
+                && !table.objects.get(&(user.cont, oid)).is_some_and(|leased| leased.records.contains_key(&user.handle))
             || mode == Mode::Exclusive
                 && table.clear_way(user, oid, Access::Write, now).max(table.unknown_until) > Some(now)
         {

@@ -122,6 +122,7 @@ fn the_table_is_bounded() {
     let ask = |lo: usize, ms| rig.grant(ONE, ObjectId { lo: lo as u64, hi: 0 }, Mode::Shared, None, ms).is_some();
     assert!((0..RECORDS_MAX).all(|lo| ask(lo, 0)));
     assert!(!ask(RECORDS_MAX, 500));
+    assert!(ask(7, 500), "a renewal needs no space");
     assert!(rig.write(OTHER, OBJECT, 600).is_some());
     assert!(ask(RECORDS_MAX, 1000));
 }
