@@ -45,6 +45,16 @@ spec:
   - name: metrics
     port: 9191
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: daos
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: daos
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -53,7 +63,7 @@ spec:
   serviceName: daos
   replicas: 3
   podManagementPolicy: Parallel
-  # A pod is ready long before its pools have been rebuilt, so a rolling update would go too fast.
+  # An upgrade has steps of its own: docs/upgrading.md.
   updateStrategy:
     type: OnDelete
   volumeClaimTemplates:
@@ -86,10 +96,12 @@ spec:
         image: localhost/daos
         imagePullPolicy: IfNotPresent
         command: [daos_server, start]
-        # Answered once the host is known by its name.
+        # Ready once its engine has joined and the pools are rebuilt.
         readinessProbe:
+          timeoutSeconds: 10
+          failureThreshold: 1
           httpGet:
-            path: /metrics
+            path: /ready
             port: 9191
         volumeMounts:
         - name: configuration

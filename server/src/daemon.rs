@@ -7,6 +7,7 @@ use crate::config::ServerConfig;
 use crate::ctl::Ctl;
 use crate::engine::instance::{Instance, Wanted};
 use crate::engine::telemetry;
+use crate::health::readiness::Readiness;
 use crate::mgmt::service::Replicas;
 use crate::mgmt::{Mgmt, PoolLifecycle};
 use crate::node::address::place_in_system;
@@ -18,6 +19,7 @@ use crate::supervisor::engine::supervise;
 use crate::supervisor::{group_map, secret};
 use crate::{health, page};
 use daos_common::{Der, Error, Result};
+use daos_metrics::http::{self, Answer};
 use daos_proto::control::Caller;
 use daos_proto::ctl::ctl_svc_server::CtlSvcServer;
 use daos_proto::drpc::{Listener, SERVER_SOCKET};
@@ -174,11 +176,7 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
         tasks.spawn(secret::maintain(Arc::clone(&server)));
     }
     if let Some(listener) = exporter {
-        let own = Arc::clone(&server);
-        tasks.spawn(until_stopped(
-            Arc::clone(&server),
-            daos_metrics::http::serve_metrics(listener, move || metrics(&own)),
-        ));
+        tasks.spawn(until_stopped(Arc::clone(&server), serve_telemetry(Arc::clone(&server), listener)));
     }
     if let Some(listener) = page {
         tasks.spawn(until_stopped(Arc::clone(&server), page::serve(Arc::clone(&server), listener)));
@@ -192,6 +190,25 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
         engines.spawn(supervise(Arc::clone(&server), Arc::clone(instance)));
     }
     Ok(Running { server, mgmt, tasks, engines })
+}
+
+async fn serve_telemetry(server: Arc<Server>, listener: TcpListener) {
+    let readiness = Arc::new(Readiness::default());
+    let answer = move |path: String| {
+        let server = Arc::clone(&server);
+        let readiness = Arc::clone(&readiness);
+        async move {
+            match path.as_str() {
+                "/metrics" => Some(Answer::new(http::FORMAT, metrics(&server))),
+                "/ready" => Some(match readiness.obstacle(&server).await {
+                    None => Answer::new("text/plain", "ready\n"),
+                    Some(reason) => Answer::unavailable(reason + "\n"),
+                }),
+                _ => None,
+            }
+        }
+    };
+    http::serve(listener, answer).await;
 }
 
 /// Those of the engines, and the system's health where that is kept current.

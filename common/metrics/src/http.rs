@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Pages load nothing from elsewhere.
 const POLICY: &str = "default-src 'none'; connect-src 'self'; script-src 'unsafe-inline'; style-src 'unsafe-inline'";
 /// The text format of metrics and its version.
-const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub const FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// The listener of the port that the configuration has under `key`; `None` for 0.
 ///
@@ -42,6 +42,7 @@ pub const JSON: &str = "application/json";
 /// What is at a path.
 #[derive(Debug)]
 pub struct Answer {
+    status: StatusCode,
     kind: &'static str,
     body: Bytes,
 }
@@ -49,7 +50,12 @@ pub struct Answer {
 impl Answer {
     /// A text of this content type.
     pub fn new(kind: &'static str, text: impl Into<String>) -> Answer {
-        Answer { kind, body: Bytes::from(text.into()) }
+        Answer { status: StatusCode::OK, kind, body: Bytes::from(text.into()) }
+    }
+
+    /// Status 503, and why.
+    pub fn unavailable(reason: String) -> Answer {
+        Answer { status: StatusCode::SERVICE_UNAVAILABLE, ..Answer::new("text/plain", reason) }
     }
 }
 
@@ -101,7 +107,7 @@ where
 
 fn response(found: Option<Answer>) -> Response<Full<Bytes>> {
     let (status, answer) = match found {
-        Some(answer) => (StatusCode::OK, answer),
+        Some(answer) => (answer.status, answer),
         None => (StatusCode::NOT_FOUND, Answer::new("text/plain", "There is nothing here\n")),
     };
     let mut response = Response::new(Full::new(answer.body));

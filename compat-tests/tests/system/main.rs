@@ -58,6 +58,7 @@ mod posix_acls;
 mod preload;
 mod programs;
 mod quotas;
+mod readiness;
 mod reboot;
 mod refusals;
 mod repair;

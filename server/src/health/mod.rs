@@ -6,6 +6,7 @@
 mod diagnosis;
 pub(crate) mod host;
 pub(crate) mod metrics;
+pub(crate) mod readiness;
 #[cfg(test)]
 mod tests;
 
