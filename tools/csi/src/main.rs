@@ -30,6 +30,9 @@ enum Command {
         /// Follow the claims of the cluster that this pod is in, in place of external-provisioner and external-resizer
         #[arg(long)]
         watch_claims: bool,
+        /// Close the handles of a volume that has been refusing its deletion for so long, as those of a dead node; 0: never
+        #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+        evict_after: u64,
     },
     /// Give volumes to the pods of this node
     Node {
@@ -84,8 +87,9 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<Outcome> {
     match command {
-        Command::Controller { plugin, watch_claims } => serve(async {
-            let controller = Arc::new(Controller::new(Duration::from_secs(plugin.timeout)));
+        Command::Controller { plugin, watch_claims, evict_after } => serve(async {
+            let evict_after = (evict_after > 0).then(|| Duration::from_secs(evict_after));
+            let controller = Arc::new(Controller::new(Duration::from_secs(plugin.timeout)).evicting_after(evict_after));
             if watch_claims {
                 kubernetes::start(controller.clone())?;
             }

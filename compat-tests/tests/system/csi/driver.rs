@@ -85,6 +85,11 @@ impl Controller {
         Controller(Daemon::start(command, system.dir().join(format!("controller-{timeout_s}.sock"))))
     }
 
+    pub fn start_evicting(system: &System) -> Controller {
+        let command = Daemon::command(system, &["controller", "--evict-after=1"]);
+        Controller(Daemon::start(command, system.dir().join("evicting.sock")))
+    }
+
     pub fn start_without_agent(system: &System) -> Controller {
         let mut command = Daemon::command(system, &["controller"]);
         command.env("DAOS_AGENT_DRPC_DIR", system.dir().join("nowhere"));

@@ -2,8 +2,8 @@
 
 use super::driver::{Controller, MIB, Node, capability, mounts_of, request};
 use super::{container, refused};
-use crate::dfuse::{there_are_private_mounts, wait_until};
-use crate::harness::{System, kill};
+use crate::dfuse::{Mount, there_are_private_mounts, there_is_fuse, wait_until};
+use crate::harness::{Stopped, System, kill};
 use daos_csi::csi::PublishRequest;
 use daos_csi::tonic::Code;
 use std::fs;
@@ -56,4 +56,20 @@ fn dead_mounts_are_replaced() {
     node.unpublish(id, &late).expect("unpublished");
     container(&system, &["destroy", "dev", "data", "--force"]);
     refused(node.publish(&starting), Code::Unavailable, "its mount on this node fails");
+}
+
+/// Aim: a volume is deleted in the end, though a node that never returns has it open.
+#[test]
+fn a_volume_of_a_dead_node_is_deleted() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let controller = Controller::start_evicting(&system);
+    let id = &controller.create(&request("data", 8 * MIB)).expect("a volume").volume_id;
+    fs::create_dir(system.path("dead")).expect("a directory");
+    let mount = Mount::at(&system, system.path("dead"), &["dev", "data"]);
+    let _dead = Stopped::new(mount.process());
+    refused(controller.delete(id), Code::FailedPrecondition, "still open");
+    wait_until("its deletion", || controller.delete(id).is_ok());
 }

@@ -84,6 +84,11 @@ impl Daos {
         }
     }
 
+    /// Closes all handles of a container.
+    pub async fn evict(&self, volume: &VolumeId) -> Answer<()> {
+        self.run::<Value>(&["evict", "--all"], volume, None).await.map(drop)
+    }
+
     /// The attributes of a container; `None` if it or its pool isn't there.
     pub async fn attributes(&self, volume: &VolumeId) -> Answer<Option<BTreeMap<String, String>>> {
         let listed: Option<BTreeMap<String, String>> = match self.run(&["list-attrs", "--verbose"], volume, None).await

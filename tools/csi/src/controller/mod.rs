@@ -14,7 +14,7 @@
 mod daos;
 pub(crate) mod parameters;
 
-use crate::base::calls::{Answer, InFlight, call};
+use crate::base::calls::{Answer, InFlight, call, locked};
 use crate::base::identity::Driver;
 use crate::base::socket::Socket;
 use crate::base::volume::{Access, VolumeId};
@@ -31,8 +31,8 @@ use parameters::{Capacity, Parameters};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 use tonic::service::Routes;
 use tonic::{Code, Request, Response, Status};
 
@@ -52,12 +52,27 @@ pub struct Controller {
     daos: Daos,
     in_flight: InFlight,
     timeout: Duration,
+    evict_after: Option<Duration>,
+    /// Since when volumes have been open that are to be deleted, by their IDs.
+    still_open: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl Controller {
     /// One whose calls end after `timeout`.
     pub fn new(timeout: Duration) -> Controller {
-        Controller { daos: Daos::new(), in_flight: InFlight::default(), timeout }
+        Controller {
+            daos: Daos::new(),
+            in_flight: InFlight::default(),
+            timeout,
+            evict_after: None,
+            still_open: Mutex::default(),
+        }
+    }
+
+    /// The same, which closes the handles of a volume whose deletion has failed on them for a time.
+    #[must_use]
+    pub fn evicting_after(self, time: Option<Duration>) -> Controller {
+        Controller { evict_after: time, ..self }
     }
 
     /// Serves until SIGTERM or SIGINT.
@@ -198,9 +213,24 @@ impl Controller {
         if !is_own(&id, &attributes) {
             return Err(not_own("give its volume the reclaim policy Retain, or destroy it yourself"));
         }
-        self.daos.destroy(&id).await?;
+        let destroyed = self.daos.destroy(&id).await;
+        let since = locked(&self.still_open).remove(&id.to_string());
+        if destroyed.as_ref().is_err_and(|status| status.code() == Code::FailedPrecondition) {
+            self.note_still_open(&id, since.unwrap_or_else(Instant::now)).await?;
+        }
+        destroyed?;
         tracing::info!(volume = %id, "deleted");
         Ok(Empty {})
+    }
+
+    /// The destroy is left to the next attempt. A live mount that is in use has connected again by then.
+    async fn note_still_open(&self, id: &VolumeId, since: Instant) -> Answer<()> {
+        if self.evict_after.is_some_and(|time| since.elapsed() >= time) {
+            tracing::warn!(volume = %id, "evicting its handles, which may be those of a dead node");
+            return self.daos.evict(id).await;
+        }
+        locked(&self.still_open).insert(id.to_string(), since);
+        Ok(())
     }
 
     async fn capacity(&self, id: &VolumeId, copies: i64) -> Answer<Option<i64>> {
