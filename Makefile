@@ -56,7 +56,7 @@ CONSUMERS = pydaos s3 go fio pil4dfs dfuse
 
 # What `make test-long` runs.
 LONG = consumers-long histories costs counts drills upgrade ageing model sim sim-disks sim-services sim-background sim-leases sim-planted sim-crossings sim-growth faults mixed memcheck tsan fuzz soak quickstart containers \
-	crates parquet vol adios2 fsx glibc installs aarch64 trees guest refusals released-long from-git package-life copy-on-write
+	crates parquet vol adios2 fsx mounts glibc installs aarch64 trees guest refusals released-long from-git package-life copy-on-write
 
 .PHONY: help setup libfabric build stage harness check test test-long lint rustdoc unit system disk-drill histories-short abi released fixtures consumers io500 demo install \
 	packages portable wheel tarball rpms bench bench-rooms bench-table bench-interception bench-s3 clean \
@@ -280,6 +280,9 @@ consumers-long: stage
 fsx:
 	@$(MAKE) --no-print-directory stage PROFILE=release
 	compat-tests/consumers/fsx.sh $(CURDIR)/target/stage-release
+
+mounts: harness
+	MOUNT_SECONDS=$(or $(MOUNT_SECONDS),600) $(NEXTEST) --profile soak -E 'test(/^mount_contention::/) & binary(system)'
 
 guest: harness
 	@$(MAKE) --no-print-directory stage PROFILE=release

@@ -1,6 +1,6 @@
 """contract.py HERE THERE [locks]: the consistency contract of docs/files.md, clause by clause.
 
-HERE and THERE are one container as two clients show it. "locks": HERE has them.
+HERE and THERE are one container as two clients show it. "locks": HERE has them, being a mount.
 """
 
 import ctypes
@@ -140,13 +140,13 @@ def open_files_survive_their_own_clients_removal(here, there):
 
 
 @check
-def removed_by_another_is_an_error(here, there):
+def removed_by_another_is_whole_or_an_error(here, there):
     data = b"x" * (3 << 20)
     put(there + "/file", data)
     file = os.open(here + "/file", os.O_RDWR)
     os.unlink(there + "/file")
     for offset in 0, 2 << 20:
-        same(attempt(os.pread, file, 4096, offset), "ESTALE")
+        same(attempt(os.pread, file, 4096, offset), data[:4096] if "locks" in sys.argv else "ESTALE")
     same(attempt(lambda: os.pwrite(file, b"lost", 0)), "ESTALE")
     same(attempt(lambda: os.ftruncate(file, 5)), "ESTALE")
 

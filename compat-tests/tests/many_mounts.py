@@ -29,6 +29,7 @@ ROWS = ["counter small", "counter large", "slot small", "slot large", "appended"
 RECORD_SIZES = [40] * 40 + [5000] * 20 + [1_100_000]
 LOG_MAX_BYTES = 24 << 20
 REPLACED_BYTES = 9000
+KEPT_SECONDS = 60
 
 
 def open_board(path):
@@ -65,13 +66,14 @@ class Worker:
         self.maps = {}
         self.log = os.open("log", os.O_RDONLY)
         self.followed = 0
+        self.kept = None
         self.appenders = {way: os.open("log", os.O_WRONLY | os.O_APPEND * (way == "open")) for way in ["open", "fcntl", "flag"]}
         fcntl.fcntl(self.appenders["fcntl"], fcntl.F_SETFL, os.O_APPEND)
 
     def run(self):
         steps = [self.write_slot, self.read_slot, self.append, self.follow, self.replace, self.read_replaced]
         if self.has_mount:
-            steps += [self.increment, self.increment, self.use_acl]
+            steps += [self.increment, self.increment, self.use_acl, self.read_kept]
         end = time.monotonic() + self.options.seconds
         while True:
             for step in self.random.sample(steps, len(steps)):
@@ -155,6 +157,17 @@ class Worker:
         with open("replaced", "rb") as file:
             data = file.read()
         assert len(data) == REPLACED_BYTES and len(set(data)) == 1 and data[0], f"a replaced file has {Counter(data)}"
+
+    def read_kept(self):
+        """Rule 2: an open file stays whole, however long ago it was replaced."""
+        if not self.kept:
+            self.kept = os.open("replaced", os.O_RDONLY), time.monotonic() + self.random.uniform(0, min(self.options.seconds, KEPT_SECONDS))
+        file, until = self.kept
+        if time.monotonic() > until:
+            data = os.read(file, 2 * REPLACED_BYTES)
+            assert len(data) == REPLACED_BYTES and len(set(data)) == 1 and data[0], f"a file that was kept open has {Counter(data)}"
+            os.close(file)
+            self.kept = None
 
     def use_acl(self):
         """Rule 1. The state is odd during a change, and a multiple of 4 while the other user is kept out."""

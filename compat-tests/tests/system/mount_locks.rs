@@ -2,6 +2,7 @@
 
 use crate::dfuse::{Mount, there_is_fuse};
 use crate::harness::{Stopped, System, compile, metrics_numbers, stage, text, tree};
+use crate::snap_directory::succeeds;
 use crate::tools::ask;
 use daos_compat_tests::requests::Engines;
 use rustix::fs::{FlockOperation, fcntl_lock};
@@ -104,5 +105,49 @@ fn thousands_of_ranges() {
 fn ranges_in_a_compressed_container() {
     if there_is_fuse() {
         many_locks(",compression:lz4", "ranges", 700);
+    }
+}
+
+/// Aim: the locks of a read-only mount hold against others and don't count as changes of a backup. They are refused to a user who may
+/// only read.
+#[test]
+fn read_only_mounts() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let _writer = Mount::new(&system, "writer", &[]);
+    let _reader = Mount::new(&system, "reader", &["--read-only"]);
+    succeeds(&system, "touch writer/file; mkdir writer/.snap/one writer/.snap/two copy");
+    succeeds(
+        &system,
+        "flock -x writer/file flock -n -E0 -s reader/file false; flock -s reader/file flock -n -E0 -x writer/file false",
+    );
+
+    let send = |range| {
+        succeeds(
+            &system,
+            &format!("(daos container send dev dev {range} | daos container receive dev copy) &>/dev/null"),
+        )
+    };
+    send("--snap one");
+    let copy = Mount::at(&system, system.path("copy"), &["dev", "copy", "--read-only"]);
+    succeeds(&system, "flock -s copy/file true");
+    copy.end();
+    send("--snap two --from-snap one");
+
+    for (rights, option, expected) in [
+        ("rtaA", "--enable-caching", [Some(libc::ENOSYS), Some(libc::ENOLCK)]),
+        ("rtaA", "--enable-local-flock", [None; 2]),
+        ("rt", "--enable-caching", [Some(libc::ENOSYS), Some(libc::ENOLCK)]),
+    ] {
+        succeeds(&system, &format!("daos container update-acl dev copy --entry A::OWNER@:{rights} >/dev/null"));
+        let copy = Mount::at(&system, system.path("copy"), &["dev", "copy", "--read-only", option]);
+        let file = File::open(copy.path("file")).expect("open");
+        let outcomes =
+            [rustix::fs::flock(&file, FlockOperation::LockShared), fcntl_lock(&file, FlockOperation::LockShared)];
+        assert_eq!(outcomes.map(|it| it.err().map(|error| error.raw_os_error())), expected, "{rights} {option}");
+        drop(file);
+        copy.end();
     }
 }

@@ -11,55 +11,6 @@ use std::os::unix::fs::FileExt;
 
 const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
 
-/// Runs `tests/many_mounts.py` on three mounts of a redundant container, for `MOUNT_SECONDS`.
-fn share(properties: &str, mount_options: &[&str], script_options: &[&str]) {
-    if !there_is_multi_user_fuse() {
-        return;
-    }
-    let system = System::start_in_memory(&["--engines", "3", "--targets", "8", "--size", "512M"]);
-    let create = "daos container create dev shared --type POSIX --properties rd_fac:1,rd_lvl:rank";
-    succeeds(&system, &format!("mkdir a b c; {create}{properties} >/dev/null"));
-    let arguments = [&["dev", "shared", "--multi-user"], mount_options].concat();
-    let mounts = ["a", "b", "c"].map(|name| Mount::at(&system, system.path(name), &arguments));
-    let mut command = system.command("python3");
-    command.arg(tree().join("compat-tests/tests/many_mounts.py")).env("DAOS_CONT", "shared");
-    command.args(mounts.iter().map(|mount| mount.path(""))).arg("--unmounted").arg(system.path("unmounted"));
-    command.args(std::env::var("MOUNT_SECONDS").map(|seconds| format!("--seconds={seconds}")));
-    let output = command.arg(format!("--seed={}", daos_seeds::seed())).args(script_options).output().expect("it runs");
-    assert!(output.status.success(), "{}", text(&output.stderr));
-    println!("{}", text(&output.stdout));
-}
-
-/// Aim: the contract holds for many processes under leases.
-#[test]
-fn many_with_leases() {
-    share("", &[], &[]);
-}
-
-/// Aim: also with write-back.
-#[test]
-fn many_with_write_back() {
-    share("", &["--enable-wb-cache"], &[]);
-}
-
-/// Aim: also without caching.
-#[test]
-fn many_without_caching() {
-    share("", &["--disable-caching"], &[]);
-}
-
-/// Aim: also under interception.
-#[test]
-fn many_with_interception() {
-    share("", &[], &["--library=libioil.so"]);
-}
-
-/// Aim: without leases, locks and appends still hold.
-#[test]
-fn many_in_a_compressed_container() {
-    share(",compression:lz4", &[], &["--timed"]);
-}
-
 /// Aim: 64 busy callers on a pool of 32 targets take at most 512 descriptors of a mount with its largest default number of threads.
 #[test]
 fn many_callers_share_connections() {
@@ -296,4 +247,21 @@ fn a_running_program_is_not_truncated() {
     assert!(running.wait().expect("it ends").success());
     assert_eq!(opened.err(), Some(rustix::io::Errno::TXTBSY));
     succeeds(&system, "cmp /bin/cat mount/cat");
+}
+
+/// Aim: gathered writes of a file that stays open are older than what is made after a pause, as `make` expects.
+#[test]
+fn gathered_writes_keep_their_time() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let here = Mount::new(&system, "here", &["--enable-wb-cache"]);
+    let there = Mount::new(&system, "there", &[]);
+    let mut source = File::create(here.path("source")).expect("a file");
+    (0..20).for_each(|_| source.write_all(b"line\n").expect("written"));
+    std::thread::sleep(std::time::Duration::from_millis(400));
+    fs::write(there.path("target"), "made").expect("written");
+    let [source, target] = ["source", "target"].map(|name| fs::metadata(there.path(name)).and_then(|it| it.modified()));
+    assert!(source.expect("a time") < target.expect("a time"));
 }

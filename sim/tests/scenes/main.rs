@@ -1,5 +1,6 @@
 //! Runs that are written by hand, each in a simulated system of its own.
 
+mod claims;
 mod clocks;
 mod commits;
 mod disks;
