@@ -24,13 +24,20 @@ fn open_files_outlive_aggregation() {
     let kinds = [
         ("plain", "", "--read-only"),
         ("coded", "--file-oclass=EC_2P1GX --properties=rd_fac:1,rd_lvl:rank", "--enable-caching"),
+        ("restored", "", "--enable-caching"),
         ("packed", "--properties=compression:lz4", "--disable-caching"),
     ];
     let mut mounts = Vec::new();
     let mut files = Vec::new();
     for (label, options, mount_option) in kinds {
-        let create = format!("daos container create tank {label} --type=POSIX {options} >/dev/null");
-        succeeds(&cluster, &format!("{create}; mkdir {label} {label}-reader"));
+        let create = match label {
+            "restored" => {
+                "mkdir plain/.snap/s; daos container send tank plain --snap s | daos container receive tank restored"
+                    .into()
+            }
+            _ => format!("daos container create tank {label} --type=POSIX {options}"),
+        };
+        succeeds(&cluster, &format!("({create}) &>/dev/null; mkdir {label} {label}-reader"));
         let writer = Mount::at(&cluster, cluster.path(label), &["tank", label]);
         let reader = Mount::at(&cluster, cluster.path(&format!("{label}-reader")), &["tank", label, mount_option]);
         for bytes in [0, 5000, 1 << 20, 3_500_000] {
@@ -51,7 +58,7 @@ fn open_files_outlive_aggregation() {
     std::thread::sleep(CLAIMED);
     succeeds(
         &cluster,
-        "for top in plain coded packed; do mv $top/5000 $top/3500000; mv $top/0 $top/3500000; rm $top/*; done",
+        "for top in plain coded restored packed; do mv $top/5000 $top/3500000; mv $top/0 $top/3500000; rm $top/*; done",
     );
     let path = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&unclaimed));
     std::thread::sleep(Duration::from_secs(32));

@@ -5,6 +5,7 @@
 use crate::dfuse::{Mount, there_is_multi_user_fuse};
 use crate::harness::{kill, tree};
 use crate::snap_directory::succeeds;
+use daos_launcher::waiting::Waiting;
 use daos_launcher::{Cluster, Directory, Service};
 use serde_json::json;
 use std::time::Duration;

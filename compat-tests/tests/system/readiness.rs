@@ -1,5 +1,6 @@
 //! The readiness probe of a storage host.
 
+use daos_launcher::waiting::Waiting;
 use daos_launcher::{Cluster, Directory};
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -1,10 +1,10 @@
 //! Removed files that a client claims.
 
 use crate::Scene;
-use crate::lost::settle;
+use crate::lost::{settle, stop};
 use daos_client::api::array::Range;
 use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};
-use daos_client::{Array, Object, UserMemory, View};
+use daos_client::{Array, Object, Transaction, UserMemory, View};
 use daos_common::head::Seed;
 use daos_common::ids::TYPE_BYTE_ARRAY;
 use daos_common::oclass::ObjectClass;
@@ -52,7 +52,9 @@ impl File<'_> {
     async fn remove(&mut self) {
         let context = &self.scene.client.context;
         let object = self.array.object();
-        object.punch(context, View::Newest, 0).await.expect("a punch");
+        let transaction = Transaction::open(&self.scene.client.container, 0).expect("a transaction");
+        object.punch(context, View::In(transaction.clone()), 0).await.expect("a punch");
+        transaction.commit(context).await.expect("a commit");
         let found = object.query_key(context, View::Newest, 0, Vec::new(), Vec::new()).await.expect("its epoch");
         self.before_removal = found.max_epoch - 1;
     }
@@ -65,6 +67,13 @@ impl File<'_> {
         let ranges = [Range { index: 0, cells: data.len() as u64 }];
         let read = self.array.read(&self.scene.client.context, View::At(self.before_removal), &ranges, &memory).await;
         read.map(|_| assert!(data == self.contents, "wrong data")).map_err(|error| error.code())
+    }
+}
+
+async fn renew(Scene { world, client, .. }: &Scene, claimed: &BTreeSet<ObjectId>) {
+    loop {
+        let _ = client.container.claim_files(&client.context, claimed).await;
+        world.sleep(RENEW_EVERY).await;
     }
 }
 
@@ -94,12 +103,6 @@ fn outlive_everything(class: &'static str) {
             file.remove().await;
         }
         let claimed = BTreeSet::from_iter(files[..2].iter().map(|file| file.array.object().oid()));
-        let renew = async {
-            loop {
-                let _ = client.container.claim_files(&client.context, &claimed).await;
-                world.sleep(RENEW_EVERY).await;
-            }
-        };
         let check = async |expected: Result<(), Der>, after: &str| {
             world.sleep(AGED).await;
             for (file, expected) in files.iter().zip([expected, expected, Err(Der::TX_RESTART)]) {
@@ -118,7 +121,7 @@ fn outlive_everything(class: &'static str) {
                 }
             }
         };
-        select(pin!(renew), pin!(disturb)).await;
+        select(pin!(renew(scene, &claimed)), pin!(disturb)).await;
         assert!(removed_shards(scene) > 0);
         world.sleep(LEASE).await;
         check(Err(Der::TX_RESTART), "the lease").await;
@@ -138,4 +141,34 @@ fn replicated() {
 #[test]
 fn erasure_coded() {
     outlive_everything("EC_2P1G1");
+}
+
+/// Aim: a rank that dies just after a removal has its shards still when it is back, though it pulls what others have aggregated since.
+#[test]
+fn a_rank_that_was_away() {
+    Scene::play(RANKS, 3, "RP_2G1", async |scene| {
+        let world = &scene.world;
+        let mut files = Vec::from_iter((1000..1020).map(|lo| File::open(scene, lo)));
+        for file in &mut files {
+            file.write(0, 900).await;
+            file.remove().await;
+        }
+        let claimed = BTreeSet::from_iter(files.iter().map(|file| file.array.object().oid()));
+        let story = async {
+            world.sleep(Duration::from_secs(15)).await;
+            stop(scene, 4, 1).await;
+            settle(scene, RANKS as usize - 1).await;
+            for lo in 2000..2020 {
+                File::open(scene, lo).write(0, 900).await;
+            }
+            world.sleep(AGED).await;
+            world.keep_down(4, false);
+            settle(scene, RANKS as usize).await;
+            world.sleep(AGED).await;
+            for file in &files {
+                assert_eq!(file.check().await, Ok(()));
+            }
+        };
+        select(pin!(renew(scene, &claimed)), pin!(story)).await;
+    });
 }

@@ -8,11 +8,12 @@ use crate::outage::Wait;
 use crate::sync::locked;
 use daos_api::ContRef;
 use daos_common::{Der, ObjectId};
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 const TICK: Duration = Duration::from_millis(400);
+const SETTLE_TIMEOUT: Duration = Duration::from_millis(200);
 /// As `daos_cont_claim_files` asks.
 const RENEW_EVERY: Duration = Duration::from_secs(4);
 
@@ -26,8 +27,8 @@ pub struct Claims {
 #[derive(Default)]
 struct Uses {
     files: HashMap<ObjectId, Use>,
-    /// A claimed file is no longer in use.
-    has_ended: bool,
+    /// Claimed files that are no longer in use.
+    ended: HashSet<ObjectId>,
     has_thread: bool,
 }
 
@@ -69,12 +70,22 @@ impl Claims {
         Claim { all: self.clone(), file }
     }
 
-    /// Gives up the claims that have ended, before a removal whose space may be needed at once. It doesn't wait behind another request.
-    pub fn settle(&self) {
-        let has_ended = locked(&self.uses).has_ended;
-        if has_ended && let Ok(mut sender) = self.sender.try_lock() {
-            self.send(&mut sender);
+    /// Gives up the claim on a removed file now, if it has ended: its space may be needed at once.
+    pub fn settle(self: &Arc<Self>, file: ObjectId) {
+        if !locked(&self.uses).ended.contains(&file) {
+            return;
         }
+        let own = self.clone();
+        let (done, wait) = mpsc::channel::<()>();
+        // Otherwise it goes with the next tick.
+        let _ = std::thread::Builder::new().name("dfuse-claims".into()).spawn(move || {
+            let _scope = Wait::OF_MOUNT.bounded().enter();
+            if let Ok(mut sender) = own.sender.try_lock() {
+                own.send(&mut sender);
+            }
+            drop(done);
+        });
+        let _ = wait.recv_timeout(SETTLE_TIMEOUT);
     }
 
     /// Gives up the rest, before the handle is closed.
@@ -92,7 +103,7 @@ impl Claims {
             std::thread::sleep(TICK);
             self.send(&mut locked(&self.sender));
             let mut uses = locked(&self.uses);
-            if uses.files.is_empty() && !uses.has_ended {
+            if uses.files.is_empty() && uses.ended.is_empty() {
                 uses.has_thread = false;
                 return;
             }
@@ -103,7 +114,7 @@ impl Claims {
     fn send(&self, sender: &mut Sender) {
         let now = Instant::now();
         let mut uses = locked(&self.uses);
-        let mut has_changed = std::mem::take(&mut uses.has_ended);
+        let mut has_changed = !std::mem::take(&mut uses.ended).is_empty();
         let mut files = Vec::new();
         for (file, used) in uses.files.iter_mut().filter(|(_, used)| now - used.since >= TICK) {
             has_changed |= !std::mem::replace(&mut used.is_claimed, true);
@@ -129,7 +140,9 @@ impl Drop for Claim {
         let used = uses.files.get_mut(&self.file).expect("it is known while it is in use");
         used.count -= 1;
         if used.count == 0 {
-            uses.has_ended |= used.is_claimed;
+            if used.is_claimed {
+                uses.ended.insert(self.file);
+            }
             uses.files.remove(&self.file);
         }
     }

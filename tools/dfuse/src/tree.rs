@@ -369,7 +369,7 @@ impl Tree {
     }
 
     fn lost_name(&self, parent: &Inode, oid: ObjectId) {
-        parent.volume.claims.settle();
+        parent.volume.claims.settle(oid);
         self.inodes.find(parent, oid).inspect(|inode| inode.note_removal());
     }
 

@@ -90,15 +90,15 @@ pub(super) async fn catch_up(
     shard: &Rc<PoolShard>,
     (cont, word): (Uuid, ContHistory),
     timeout: Duration,
-) -> Result<()> {
+) -> Result<Progress> {
     let (history, now, deadline) = (shard.history(cont), target.clock.now(), target.runtime.now() + timeout);
     history.learn(word);
     shard.known(cont).inspect(|opened| history.note_written(opened.dtx.newest.get()));
     if !history.allows_background() || !history.is_due(goal(&shard.store()?.vos, now)) {
-        return Ok(());
+        return Ok(Progress::Done);
     }
     let enough = || target.runtime.now() >= deadline;
-    aggregate_container(target, &Rc::downgrade(shard), &history, now, Pace::Urgent, &enough).await.map(drop)
+    aggregate_container(target, &Rc::downgrade(shard), &history, now, Pace::Urgent, &enough).await
 }
 
 /// Aggregates what is due in a pool shard up to `wanted`, or as much of it as there is before `enough` says so. It is `Done` if nothing

@@ -4,16 +4,49 @@
 
 use crate::shard::epochs::History;
 use crate::shard::pool_shard::PoolShard;
+use crate::shard::removals::Scan;
 use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, ObjectId, Result, UnitOid};
 use daos_vos::{RemovedFile, Retention, VosCont};
 use daos_wire::claims::{BATCH, ClaimsQuery, Coverage};
 use std::collections::BTreeSet;
+use uuid::Uuid;
 
 /// Objects that are looked at between requests.
 const SLICE_OBJECTS: usize = 256;
+/// Slices before a waiting writer looks at its deadline.
+const STEP_SLICES: usize = 64;
 
-/// One review of a container. No pass runs meanwhile.
+/// Notes that versions are written here which another target has aggregated up to an epoch.
+///
+/// A later review couldn't tell that the files which were removed before that are whole here. So they are all kept until it has asked.
+///
+/// # Errors
+/// Why the pool shard is out of service; `NOSPACE`.
+pub(crate) async fn note_aggregated(target: &Target, shard: &PoolShard, cont: Uuid, epoch: Epoch) -> Result<()> {
+    let vos = &shard.container(cont)?;
+    if epoch <= vos.conflicts().aggregated_to()? {
+        return Ok(());
+    }
+    let history = &shard.history(cont);
+    let _alone = history.aggregating.lock().await;
+    let review = Review { target, shard, history, vos };
+    // Twice at most: a scan that is under way, and a whole one. Rebuild brings further old removals all the time.
+    for _ in 0..2 {
+        while history.removals.has_new(vos, epoch) {
+            let (new, next) = review.scan(epoch).await?;
+            review.keep(new).await?;
+            history.removals.scan.set(next);
+            if next.is_none() {
+                break;
+            }
+        }
+    }
+    let _room = shard.store()?.admit(0).await?;
+    vos.conflicts().note_aggregated(epoch)
+}
+
+/// One review of a container. No pass takes a step meanwhile.
 ///
 /// Its functions fail with `INPROGRESS` while the pool service can't tell.
 pub(super) struct Review<'a> {
@@ -24,14 +57,32 @@ pub(super) struct Review<'a> {
 }
 
 impl Review<'_> {
-    /// Asks about the files that were removed up to an epoch and aren't aggregated yet.
+    /// Asks about some of the files that were removed up to an epoch and aren't aggregated yet.
     pub(super) async fn new_removals(&self, bound: Epoch) -> Result<()> {
+        let (mut new, next) = self.scan(bound).await?;
+        if !new.is_empty() {
+            let (claimed, coverage) = self.ask(&new).await?;
+            if coverage == Coverage::Few {
+                return Err(Der::INPROGRESS.err("the pool's new leader is yet to hear which files are open"));
+            }
+            new.retain(|oid| claimed.contains(&oid.oid.file()));
+            self.keep(new).await?;
+        }
+        self.history.removals.scan.set(next);
+        Ok(())
+    }
+
+    /// The next batch of such shards, and where the scan goes on once they are dealt with.
+    async fn scan(&self, bound: Epoch) -> Result<(Vec<UnitOid>, Option<Scan>)> {
         let removals = &self.history.removals;
+        let Scan { bound, mut after } = removals.scan.get().unwrap_or_else(|| {
+            removals.unreviewed_from.set(Epoch::MAX);
+            Scan { bound, after: None }
+        });
+        removals.scan.set(Some(Scan { bound, after }));
         let aggregated_to = self.vos.conflicts().aggregated_to()?;
-        let mut oldest_later = Epoch::MAX;
         let mut new = Vec::new();
-        let mut after = None;
-        loop {
+        for _ in 0..STEP_SLICES {
             let found = self.vos.removed_files(after, SLICE_OBJECTS)?;
             for RemovedFile { oid, removed_at, retention } in found.files {
                 if retention == Retention::Released {
@@ -39,29 +90,22 @@ impl Review<'_> {
                 }
                 match removed_at {
                     _ if retention == Retention::Kept => _ = removals.kept.borrow_mut().insert(oid),
-                    Some(epoch) if epoch > bound => oldest_later = oldest_later.min(epoch),
+                    Some(epoch) if epoch > bound => removals.unreviewed_from.update(|from| from.min(epoch)),
                     Some(epoch) if epoch > aggregated_to => new.push(oid),
                     _ => {}
                 }
             }
             after = found.next;
-            if !new.is_empty() && (after.is_none() || new.len() + SLICE_OBJECTS > BATCH) {
-                self.keep_claimed(&std::mem::take(&mut new)).await?;
-            }
-            if after.is_none() {
-                removals.unreviewed_from.set(oldest_later);
-                return Ok(());
+            if after.is_none() || new.len() + SLICE_OBJECTS > BATCH {
+                break;
             }
             self.target.yield_turn().await;
         }
+        Ok((new, after.is_some().then_some(Scan { bound, after })))
     }
 
-    async fn keep_claimed(&self, shards: &[UnitOid]) -> Result<()> {
-        let (claimed, coverage) = self.ask(shards).await?;
-        if coverage == Coverage::Few {
-            return Err(Der::INPROGRESS.err("the pool's new leader is yet to hear which files are open"));
-        }
-        for &oid in shards.iter().filter(|oid| claimed.contains(&oid.oid.file())) {
+    async fn keep(&self, shards: Vec<UnitOid>) -> Result<()> {
+        for oid in shards {
             let _room = self.shard.store()?.admit(0).await?;
             if let Some(epoch) = self.vos.before_removal(oid)?
                 && self.vos.keep_removed(oid, epoch)?

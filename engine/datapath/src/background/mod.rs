@@ -1,7 +1,7 @@
 //! Background work on a target's thread: aggregation, garbage collection, quotas, scrubbing and TRIM.
 
 pub mod aggregation;
-mod claims;
+pub(crate) mod claims;
 pub(crate) mod during_rebuild;
 pub mod gc;
 pub mod history;

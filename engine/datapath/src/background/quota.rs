@@ -4,6 +4,7 @@
 
 use super::aggregation;
 use crate::runtime::log_scope::LogScope;
+use crate::shard::epochs::Progress;
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::quota::{Admitted, Allowance, Claiming};
 use crate::xstream::state::Target;
@@ -225,13 +226,15 @@ pub async fn report(target: &Rc<Target>, request: TargetUsageRequest) -> Result<
     shard.allowances.learn(cont, quota);
     let (mut used, mut is_claiming) = (Some(Amount::default()), false);
     if let (Some(allowance), Some(opened)) = (shard.allowances.of(cont), shard.existing(cont)?) {
-        if let Some(history) = reclaim {
-            aggregation::catch_up(target, shard, (cont, history), WORK_TIMEOUT).await?;
-        }
+        let progress = match reclaim {
+            Some(history) => aggregation::catch_up(target, shard, (cont, history), WORK_TIMEOUT).await?,
+            None => Progress::Done,
+        };
         let limited = Limited { target, shard, cont, vos: &opened.vos, allowance };
         used = match limited.used().await {
             Err(error) if error.code() == Der::INPROGRESS => None,
-            outcome => Some(outcome?),
+            // What was removed is yet to be freed, so the writer tries again.
+            outcome => Some(outcome?).filter(|_| progress != Progress::Held),
         };
         used.into_iter().for_each(|used| limited.allowance.lower_to(used));
         is_claiming = limited.allowance.is_claiming();

@@ -4,6 +4,7 @@ use super::pace::Pace;
 use super::progress::Progress;
 use super::reconstruct::Reconstruction;
 use super::source;
+use crate::background::claims;
 use crate::dtx::out_of_line;
 use crate::repair::poison;
 use crate::runtime::budget::Budget;
@@ -117,8 +118,7 @@ impl Rebuilding<'_> {
             return Err(Der::PROTO
                 .err(format!("rank {} lists object {}, which isn't to be rebuilt here", source.rank, entry.own.oid)));
         }
-        let reconstruct =
-            |stripes| Reconstruction::new((self.target, self.shard), (cont, opened), entry.own, stripes, &layout);
+        let reconstruct = |stripes| Reconstruction::new((self.target, self.shard), cont, entry.own, stripes, &layout);
         let mut restore = stripes(cont, entry)?.map(reconstruct).transpose()?;
         if self.has_old_copy(opened, entry)? {
             self.check_sources(cont, entry, &layout).await?;
@@ -188,9 +188,7 @@ impl Rebuilding<'_> {
             };
             let (written, next) = join(self.write_all(cont.cont, opened, own, restore, changes), next).await;
             written?;
-            let room = self.shard.store()?.admit(0).await?;
-            opened.vos.conflicts().note_aggregated(answer.aggregated_to)?;
-            drop(room);
+            Box::pin(claims::note_aggregated(self.target, self.shard, cont.cont, answer.aggregated_to)).await?;
             let Some(more) = next? else {
                 fail_point!(ObjectRebuilt, self.own.rank, source.rank);
                 // A write since then may have taken a dkey for new that had not arrived yet. The source knows better.
@@ -273,6 +271,9 @@ impl Rebuilding<'_> {
                     self.shard.history(cont.cont).removals.kept.borrow_mut().insert(oid);
                 }
             }
+        } else {
+            // It may have been taken for whole while it arrived.
+            objects.iter().try_for_each(|oid| opened.vos.release_removed(*oid))?;
         }
         self.note_whole(opened, &objects)
     }

@@ -5,9 +5,10 @@
 //!
 //! Where shards are damaged, each chunk is decoded from those that are sound there. One that has too few is [poisoned](poison).
 
+use crate::background::claims;
 use crate::repair::group::{GroupReader, Records};
 use crate::repair::poison;
-use crate::shard::pool_shard::{Opened, PoolShard};
+use crate::shard::pool_shard::PoolShard;
 use crate::xstream::state::Target;
 use daos_common::Recx;
 use daos_common::checksum::Sums;
@@ -26,7 +27,6 @@ const PUNCHED_MIN_BYTES: u64 = 1024;
 pub(super) struct Reconstruction<'a> {
     target: &'a Rc<Target>,
     shard: &'a Rc<PoolShard>,
-    opened: &'a Opened,
     cont: &'a RebuildCont,
     map_version: u32,
     own: UnitOid,
@@ -48,7 +48,7 @@ impl<'a> Reconstruction<'a> {
     /// `INPROGRESS`: too few others are whole.
     pub(super) fn new(
         (target, shard): (&'a Rc<Target>, &'a Rc<PoolShard>),
-        (cont, opened): (&'a RebuildCont, &'a Opened),
+        cont: &'a RebuildCont,
         own: UnitOid,
         stripes: Stripes,
         layout: &Layout,
@@ -66,7 +66,6 @@ impl<'a> Reconstruction<'a> {
         Ok(Reconstruction {
             target,
             shard,
-            opened,
             cont,
             map_version,
             own,
@@ -265,8 +264,7 @@ impl<'a> Reconstruction<'a> {
         if found.epoch != epoch {
             self.skipped_to.update(|before| before.max(found.epoch));
             // Here, too, nothing in between is to be read.
-            let _room = self.shard.store()?.admit(0).await?;
-            self.opened.vos.conflicts().note_aggregated(found.aggregated_to)?;
+            Box::pin(claims::note_aggregated(self.target, self.shard, cont, found.aggregated_to)).await?;
         }
         Ok(found)
     }

@@ -178,6 +178,9 @@ impl VersionRepair<'_> {
             // Nothing between the two epochs may be read here any more.
             let _room = self.store.admit(0).await?;
             self.vos.conflicts().note_aggregated(aggregated_to)?;
+            if self.vos.before_removal(self.stored.oid)?.is_some_and(|last| last < epoch) {
+                self.vos.release_removed(self.stored.oid)?;
+            }
         }
         Ok(data)
     }

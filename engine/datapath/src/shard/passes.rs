@@ -61,6 +61,7 @@ struct Running {
     evicts: bool,
     /// It covers all that earlier passes have deferred.
     retries: bool,
+    is_of_released: bool,
 }
 
 /// See the module.
@@ -76,7 +77,7 @@ pub(super) struct Passes {
     retry_at: Option<Epoch>,
     failed_retries: u32,
     running: Option<Running>,
-    /// Files that passes have skipped are no longer kept. The next pass, or the running one, is over those.
+    /// Files that passes have skipped are no longer kept. The next pass is over those.
     pub(super) has_released: bool,
 }
 
@@ -87,7 +88,10 @@ impl Passes {
 
     /// Forgets what was covered.
     pub(super) fn forget(&mut self) {
-        *self = Passes { has_released: self.has_released, ..Passes::default() };
+        *self = Passes {
+            has_released: self.has_released || self.running.as_ref().is_some_and(|it| it.is_of_released),
+            ..Passes::default()
+        };
     }
 
     /// Whether a pass would find work, when the newest write was at `written`.
@@ -115,10 +119,11 @@ impl Passes {
         }
         let (passed, retries) =
             (self.passed.as_ref().unwrap_or(&self.settled), self.retry_at.is_none() || self.retries(goal));
-        if self.has_released {
+        if std::mem::take(&mut self.has_released) {
             let over = Ends::up_to(snapshots, passed.last());
             let pass = over.pass_after(&Ends::default()).expect("nothing counts as done").of_released();
-            self.running = Some(Running { planned: pass.last(), pass, over, evicts: false, retries: false });
+            self.running =
+                Some(Running { planned: pass.last(), pass, over, evicts: false, retries: false, is_of_released: true });
             return Ok(());
         }
         // Never back: what was aggregated stays so.
@@ -132,7 +137,14 @@ impl Passes {
         };
         match pass {
             Some(pass) => {
-                self.running = Some(Running { planned: pass.last(), pass, over, evicts: goal.evicts, retries })
+                self.running = Some(Running {
+                    planned: pass.last(),
+                    pass,
+                    over,
+                    evicts: goal.evicts,
+                    retries,
+                    is_of_released: false,
+                })
             }
             None => (self.passed, self.retry_at) = (Some(over), self.retry_at.filter(|_| !retries)),
         }
@@ -147,14 +159,18 @@ impl Passes {
         let Some(running) = &mut self.running else { return Ok(Aggregated::Done) };
         let outcome = cont.aggregate_with_io(&mut running.pass, budget)?;
         if let Some(finished) = self.running.take_if(|_| matches!(outcome, Aggregated::Done))
-            && !std::mem::take(&mut self.has_released)
+            && !finished.is_of_released
         {
             self.finish(cont, finished)?;
         }
         Ok(outcome)
     }
 
-    fn finish(&mut self, cont: &VosCont, Running { pass, mut over, planned, evicts, retries }: Running) -> Result<()> {
+    fn finish(
+        &mut self,
+        cont: &VosCont,
+        Running { pass, mut over, planned, evicts, retries, .. }: Running,
+    ) -> Result<()> {
         // A prepared transaction has kept it from going further.
         if pass.last() < planned {
             over = Ends::up_to(&over.0, pass.last());

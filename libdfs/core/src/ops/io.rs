@@ -75,7 +75,7 @@ fn read_if_replaced(dfs: &Dfs, node: &Node, offset: u64, buffer: &mut [u8]) -> R
     let wanted = node.tracked.liveness.readable_bytes(offset, buffer.len());
     let Some(past) = past.filter(|_| wanted > 0) else { return Ok(0) };
     let bytes = Transfer::at(offset, Buffers::of_mut(&mut buffer[..wanted]))?.read(array, past);
-    Ok(bytes.map_err(|error| stale(error.into()))? as usize)
+    if bytes.map_err(|error| stale(error.into()))? == wanted as u64 { Ok(wanted) } else { Errno::err(libc::ESTALE) }
 }
 
 /// As [`read_at`] through a queue; the buffer, cut where the file ends.
@@ -90,7 +90,9 @@ pub async fn read_queued(dfs: &Dfs, node: &Node, queue: &Queue, offset: u64, byt
     }
     let read = queue.read_bytes(readable(node)?, past.unwrap_or(dfs.tx), offset, vec![0; bytes]).await;
     let mut buffer = read.map_err(|error| if past.is_some() { stale(error.into()) } else { error.into() })?;
-    if buffer.is_empty() && past.is_none() {
+    if past.is_some() && buffer.len() < bytes {
+        return Errno::err(libc::ESTALE);
+    } else if buffer.is_empty() {
         buffer.resize(bytes, 0);
         let found = read_if_replaced(dfs, node, offset, &mut buffer)?;
         buffer.truncate(found);

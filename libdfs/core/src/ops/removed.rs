@@ -19,7 +19,8 @@ use crate::layout::location::Location;
 use crate::mount::dfs::Dfs;
 use crate::mount::liveness::{CHECKED_FOR, Past, clock_ms};
 use crate::mount::node::{Node, Tracked};
-use daos_api::{Array, AtSnapshot, NO_TX, Object, ObjectMode, TxRef};
+use daos_api::{Array, ArrayStat, AtSnapshot, NO_TX, Object, ObjectMode, TxRef};
+use daos_common::Der;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
@@ -65,7 +66,14 @@ pub(crate) fn check_empty(dfs: &Dfs, file: &Tracked, chunk_bytes: u64) -> Result
     if !is_readable && entry::fetch(&Object::open(dfs.cont, parent, ObjectMode::ReadOnly)?, NO_TX, &name)?.is_none() {
         return Errno::err(libc::ESTALE);
     }
-    let stat = array.stat(reader.tx()).map_err(|error| stale(error.into()))?;
+    let stat = match array.stat(reader.tx()) {
+        // A restored container has the times in a table, which isn't kept.
+        Err(error) if error.code() == Der::TX_RESTART => {
+            array.size(reader.tx()).map(|size| ArrayStat { size, stored: size, ..told })
+        }
+        stat => stat,
+    };
+    let stat = stat.map_err(|error| stale(error.into()))?;
     Ok(Some(file.liveness.past.get_or_init(|| Past { reader, stat }).reader.tx()))
 }
 
