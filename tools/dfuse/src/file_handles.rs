@@ -10,6 +10,7 @@ use crate::forgotten::Trail;
 use crate::inodes::{FIRST_OF_CONTAINERS, Inode, ROOT};
 use crate::log::log;
 use crate::routes::Route;
+use crate::signals;
 use crate::snapshots;
 use crate::sync::locked;
 use crate::tree::Tree;
@@ -19,27 +20,35 @@ use daos_dfs::layout::location::Location;
 use daos_dfs::ops::removed::stale;
 use daos_dfs::ops::tree::{Batch, Walk};
 use daos_dfs::ops::{attr, lookup};
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// Steps from an inode to one that is known: two for each container link above it.
 const STEPS_MAX: usize = 64;
-/// After a search that has noted everything, the next waits so many times as long as that took. Handles of removed files are common.
+/// A number that a search hasn't found counts as stale for so many times as long as that took.
 const REST_FACTOR: u32 = 10;
+const MISSING_MAX: usize = 1 << 16;
+/// Between looks whether another thread's search has found a number.
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// The search of a mount.
 #[derive(Default)]
-pub struct FileHandles(Mutex<Option<Search>>);
+pub struct FileHandles {
+    /// Locked by the thread that takes its next step.
+    search: Mutex<Option<Search>>,
+    /// Numbers that count as stale, and until when.
+    missing: Mutex<HashMap<u64, Instant>>,
+}
 
 struct Search {
     walk: Walk,
     began: Instant,
-    /// [`crate::forgotten::Forgotten::evictions`] then.
-    evictions: u64,
-    spent: Duration,
-    ended: Option<Instant>,
+    has_ended: bool,
     /// Why it has left out a directory.
     failure: Option<Errno>,
+    /// When the one before it began, if that has left out nothing.
+    last_whole: Option<Instant>,
 }
 
 impl FileHandles {
@@ -64,7 +73,7 @@ impl FileHandles {
             opened
         };
         let noted = tree.inodes.forgotten().get(number);
-        let found = match noted.map_or_else(|| self.search(tree, number), Ok)? {
+        let found = match noted.map_or_else(|| self.search(tree, thread, number), Ok)? {
             Trail::Entry { root, oid, last_seen } => by_way_of(root, &|root| {
                 let volume = &root.volume;
                 let node = lookup::lookup_object(&volume.dfs, oid, last_seen.clone(), volume.open_flags())?;
@@ -88,59 +97,67 @@ impl FileHandles {
         Ok(found)
     }
 
-    fn search(&self, tree: &Tree, number: u64) -> Result<Trail> {
-        let root = tree.inodes.get(ROOT).ok_or(Errno(libc::ESTALE))?;
+    fn search(&self, tree: &Tree, thread: u32, number: u64) -> Result<Trail> {
         let asked = Instant::now();
-        let mut current = locked(&self.0);
+        let is_missing = locked(&self.missing).get(&number).is_some_and(|until| asked < *until);
+        let root = tree.inodes.get(ROOT).filter(|_| !is_missing).ok_or(Errno(libc::ESTALE))?;
+        let mut checked = asked;
         loop {
-            let mut forgotten = tree.inodes.forgotten();
-            if let Some(trail) = forgotten.get(number) {
+            if checked.elapsed() >= PAUSE {
+                checked = Instant::now();
+                if signals::is_killed(thread) {
+                    return Errno::err(libc::EINTR);
+                }
+            }
+            let current = self.search.try_lock().ok();
+            if let Some(trail) = tree.inodes.forgotten().get(number) {
                 return Ok(trail);
             }
-            let evictions = forgotten.evictions;
-            drop(forgotten);
-            if current.is_none() {
+            let Some(mut current) = current else {
+                std::thread::sleep(PAUSE);
+                continue;
+            };
+            let search = current.get_or_insert_with(|| {
                 log!("a file handle is of no file that this mount remembers: searching the container");
-            }
-            let begin = || Search::new(&root, evictions);
-            let search = current.get_or_insert_with(begin);
-            if let Some(ended) = search.ended {
-                let has_all = search.evictions == evictions && search.failure.is_none();
-                if search.began >= asked || (has_all && ended.elapsed() < search.spent * REST_FACTOR) {
-                    return Err(search.failure.unwrap_or(Errno(libc::ESTALE)));
-                }
-                *search = begin();
+                Search::new(&root, None)
+            });
+            if search.last_whole >= Some(asked) {
+                return self.note_missing(number, asked);
+            } else if search.has_ended && search.began >= asked {
+                return search.failure.map_or_else(|| self.note_missing(number, asked), Err);
+            } else if search.has_ended {
+                *search = Search::new(&root, search.failure.is_none().then_some(search.began));
             }
             if let Some(trail) = search.advance(tree, &root, number)? {
                 return Ok(trail);
             }
         }
     }
+
+    fn note_missing(&self, number: u64, asked: Instant) -> Result<Trail> {
+        let mut missing = locked(&self.missing);
+        if missing.len() >= MISSING_MAX {
+            missing.clear();
+        }
+        missing.insert(number, Instant::now() + asked.elapsed() * REST_FACTOR);
+        Errno::err(libc::ESTALE)
+    }
 }
 
 impl Search {
-    fn new(root: &Inode, evictions: u64) -> Search {
-        Search {
-            walk: Walk::new(root.node.oid),
-            began: Instant::now(),
-            evictions,
-            spent: Duration::ZERO,
-            ended: None,
-            failure: None,
-        }
+    fn new(root: &Inode, last_whole: Option<Instant>) -> Search {
+        Search { walk: Walk::new(root.node.oid), began: Instant::now(), has_ended: false, failure: None, last_whole }
     }
 
     /// Notes the next entries; the wanted one, if it is among them.
     fn advance(&mut self, tree: &Tree, root: &Inode, wanted: u64) -> Result<Option<Trail>> {
-        let began = Instant::now();
         let batch = self.walk.next_batch(&root.volume.dfs, root.volume.dfs.tx);
-        self.spent += began.elapsed();
         let mut found = None;
         match batch.inspect_err(|error| self.failure = Some(*error)) {
             // A directory that has lost data.
             Err(Errno(libc::EIO)) => {}
             Err(error) => return Err(error),
-            Ok(None) => self.ended = Some(Instant::now()),
+            Ok(None) => self.has_ended = true,
             Ok(Some(Batch { place, entries })) => {
                 for (name, inode) in entries {
                     let number = tree.inodes.number(&root.volume, Route::FIRST, inode.oid);

@@ -22,8 +22,6 @@ pub enum Trail {
 pub struct Forgotten {
     trails: BTreeMap<u64, Trail>,
     is_exported: bool,
-    /// How many had to give way to others.
-    pub evictions: u64,
 }
 
 impl Forgotten {
@@ -34,7 +32,6 @@ impl Forgotten {
             let next = self.trails.range(number..).chain(&self.trails).take(8);
             let (&victim, _) = next.min_by_key(|(_, trail)| matches!(trail, Trail::Root { .. })).expect("it is full");
             self.trails.remove(&victim);
-            self.evictions += 1;
         }
         self.trails.insert(number, trail);
     }

@@ -120,12 +120,12 @@ impl Filesystem for Service {
         let name = name.as_bytes().to_vec();
         self.serve(request, move |own, caller| {
             answered!(reply, own.admit(caller, parent, Use::Read));
-            // Only for file handles.
-            if name == b"." {
-                return own.lookup_number(caller.thread, parent.0, reply);
-            } else if name == b".." {
-                let number = answered!(reply, file_handles::parent_of(&own.tree, parent.0));
-                return own.lookup_number(caller.thread, number, reply);
+            if name == b"." || name == b".." {
+                let number = if name == b"." { Ok(parent.0) } else { file_handles::parent_of(&own.tree, parent.0) };
+                let number = answered!(reply, number);
+                // It may be a long search, which must not use up the spare threads.
+                let own = own.clone();
+                return in_thread(move || own.lookup_number(caller.thread, number, reply));
             }
             if let Some((catalog, _)) = own.in_catalog(parent) {
                 return own.lookup_in_catalog(catalog, parent, &name, reply);
