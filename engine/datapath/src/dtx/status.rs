@@ -3,7 +3,7 @@
 use super::map::LiveMap;
 use crate::io::reply::Answer;
 use crate::shard::pool_shard::{Opened, PoolShard};
-use crate::shard::transactions::Led;
+use crate::shard::transactions::{Led, Transactions};
 use crate::xstream::state::Target;
 use daos_common::Result;
 use daos_dtx::fence::Fence;
@@ -43,7 +43,7 @@ pub(super) async fn status(target: &Rc<Target>, incoming: &Incoming) -> Result<A
             TxState::Committed => Entry::Committed(entry.epoch),
         }),
         held: prepared.as_ref().map(|it| it.held()),
-        is_running: matches!(dtx.led.borrow().get(&request.tx), Some(Led::Running(_))),
+        is_running: is_running(&dtx, &request),
         is_deferred: dtx.outbox.has(request.tx),
     };
     match question.answer(known, &map, target.address())? {
@@ -60,6 +60,14 @@ pub(super) async fn status(target: &Rc<Target>, incoming: &Incoming) -> Result<A
             say(TxOutcome::Prepared(epoch)).map(Answer::Settled)
         }
     }
+}
+
+/// A resend that is yet to get its locks has begun no attempt. It may be queued behind a transaction that waits for the asker's part, so
+/// the asker is answered as if it came later.
+fn is_running(dtx: &Transactions, request: &TxStatusRequest) -> bool {
+    let is_to_leader = request.lost_in == 0 && request.resumed == 0 && request.fence.is_none();
+    matches!(dtx.led.borrow().get(&request.tx), Some(Led::Running(_)))
+        && (!is_to_leader || dtx.locks.epoch_of(request.tx).is_some())
 }
 
 async fn set_fence(target: &Rc<Target>, shard: &PoolShard, request: &TxStatusRequest, fence: TxFence) -> Result<()> {
