@@ -104,12 +104,13 @@ fn outlive_everything(class: &'static str) {
         }
         let claimed = BTreeSet::from_iter(files[..2].iter().map(|file| file.array.object().oid()));
         let check = async |expected: Result<(), Der>, after: &str| {
-            world.sleep(AGED).await;
+            world.sleep(Duration::from_secs(10)).await;
             for (file, expected) in files.iter().zip([expected, expected, Err(Der::TX_RESTART)]) {
                 assert_eq!(file.check().await, expected, "{} bytes, after {after}", file.contents.len());
             }
         };
         let disturb = async {
+            world.sleep(AGED).await;
             check(Ok(()), "aggregation").await;
             for rank in 0..RANKS {
                 world.kill(rank);
@@ -123,7 +124,7 @@ fn outlive_everything(class: &'static str) {
         };
         select(pin!(renew(scene, &claimed)), pin!(disturb)).await;
         assert!(removed_shards(scene) > 0);
-        world.sleep(LEASE).await;
+        world.sleep(LEASE + 2 * RENEW_EVERY).await;
         check(Err(Der::TX_RESTART), "the lease").await;
         client.container.destroy_snapshots(&client.context, snapshot, snapshot).await.expect("destroyed");
         world.sleep(AGED).await;

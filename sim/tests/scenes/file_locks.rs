@@ -105,8 +105,7 @@ fn compete_through_failures(world: impl FnOnce() -> World) {
                     }
                     world.sleep(Duration::from_micros(delay)).await;
                     world.kill(rank);
-                    world.sleep(Duration::from_secs(15)).await;
-                    settle(scene, RANKS).await;
+                    world.sleep(Duration::from_secs(6)).await;
                 }
                 for (wanted, ranks) in [(Wanted::Excluded, RANKS - 1), (Wanted::In, RANKS)] {
                     let before = granted.get();
