@@ -51,15 +51,24 @@ impl Container {
             self.open_handle(context, probe, flags::OPEN_RO | self.flags & flags::OPEN_FORCE).await?;
             self.check_no_takeover(context, probe, since).await?;
             self.open_handle(context, self.handle, self.flags).await?;
+            // One that has evicted the probe may have ended before that open.
+            if let Err(error) = self.check_no_takeover(context, probe, since).await {
+                self.close_handle(context, self.handle).await;
+                return Err(error);
+            }
             self.reopen_later_handles(context, since).await;
             Ok(())
         };
         let reopened = reopened.await;
-        let close = ContHandleRequest { pool: self.pool.uuid, cont_handle: probe };
+        self.close_handle(context, probe).await;
+        reopened
+    }
+
+    async fn close_handle(&self, context: &Rc<Context>, cont_handle: Uuid) {
+        let close = ContHandleRequest { pool: self.pool.uuid, cont_handle };
         if let Err(error) = self.pool.call_once::<_, ()>(context, Opcode::ContClose, &close).await {
             tracing::warn!("container {}: a handle stays open until the pool is disconnected: {error}", self.uuid);
         }
-        reopened
     }
 
     /// Those that are lent to other processes have no operation here that would notice their eviction. The check for a takeover covers
