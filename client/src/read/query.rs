@@ -18,7 +18,7 @@ use daos_common::{Der, Recx, Result};
 use daos_wire::object::{ObjQueryKeyReply, ObjQueryKeyRequest};
 use daos_wire::tx::ReadScope;
 use daos_wire::{Opcode, decode, encode};
-use futures_util::StreamExt;
+use futures_util::{StreamExt, TryStreamExt};
 use smallvec::SmallVec;
 use std::rc::Rc;
 use std::sync::atomic::Ordering;
@@ -195,7 +195,14 @@ impl Object {
                 new.map(async |group| (group, self.query_group(context, view, Route::Group(group), ask).await));
             let mut replies = futures_util::stream::iter(queries).buffer_unordered(CONCURRENT_SHARDS);
             while let Some((group, reply)) = replies.next().await {
-                let reply = reply?;
+                let reply = match reply {
+                    Err(error)
+                        if error.code() == Der::TX_RESTART && matches!(view, View::At(_)) && self.knows_reach() =>
+                    {
+                        return Box::pin(self.query_removed(context, view, ask)).await;
+                    }
+                    reply => reply?,
+                };
                 if group == Reach::home(groups) {
                     self.note_reach(reply.reach);
                 }
@@ -208,6 +215,15 @@ impl Object {
             drop_answers_before_punch(&mut found);
         }
         Ok(merged(found, what))
+    }
+
+    /// Asks only the groups that home names. Of a removed file only those are kept, and the cached reach may be wider.
+    async fn query_removed(&self, context: &Rc<Context>, view: &View, ask: Ask<'_>) -> Result<ObjQueryKeyReply> {
+        let query = |group| self.query_group(context, view, Route::Group(group), ask);
+        let reach = query(Reach::home(self.groups())).await?.reach.unwrap_or(Reach::All);
+        let replies =
+            futures_util::stream::iter(reach.groups(self.groups())).map(query).buffer_unordered(CONCURRENT_SHARDS);
+        Ok(merged(replies.try_collect().await?, ask.what))
     }
 
     /// How far it reaches. It has no head.

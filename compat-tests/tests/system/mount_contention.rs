@@ -40,6 +40,10 @@ fn contend(setup: Setup) {
     cluster.said("dmg", &["pool", "create", "tank", "--scm-size", "384M"]);
     let create = "daos container create tank posix --type POSIX --properties rd_fac:1,rd_lvl:rank";
     succeeds(&cluster, &format!("{create}{} >/dev/null", setup.container));
+    // Under interception, the second user connects by itself.
+    succeeds(&cluster, "chmod 755 . steady");
+    cluster.said("dmg", &["pool", "update-acl", "tank", "--entry=A::EVERYONE@:r"]);
+    cluster.said("daos", &["container", "update-acl", "tank", "posix", "--entry=A::EVERYONE@:rwt"]);
     let arguments = [&["tank", "posix", "--multi-user"], setup.mount].concat();
     let mounts = ["a", "b", "c"].map(|name| Mount::at(&cluster, cluster.path(name), &arguments));
 

@@ -145,13 +145,14 @@ fn erasure_coded() {
 }
 
 /// Aim: a rank that dies just after a removal has its shards still when it is back, though it pulls what others have aggregated since.
+/// Sizes are told during its return, when files count as reaching all groups.
 #[test]
 fn a_rank_that_was_away() {
-    Scene::play(RANKS, 3, "RP_2G1", async |scene| {
+    Scene::play(RANKS, 3, "RP_2G3", async |scene| {
         let world = &scene.world;
         let mut files = Vec::from_iter((1000..1020).map(|lo| File::open(scene, lo)));
-        for file in &mut files {
-            file.write(0, 900).await;
+        for (file, start) in files.iter_mut().zip([0, 70_000].into_iter().cycle()) {
+            file.write(start, 900).await;
             file.remove().await;
         }
         let claimed = BTreeSet::from_iter(files.iter().map(|file| file.array.object().oid()));
@@ -164,7 +165,15 @@ fn a_rank_that_was_away() {
             }
             world.sleep(AGED).await;
             world.keep_down(4, false);
-            settle(scene, RANKS as usize).await;
+            let sizes = async {
+                for file in files.iter().cycle() {
+                    let size = |view| file.array.size(&scene.client.context, view);
+                    assert_eq!(size(View::Newest).await, Ok(0));
+                    assert_eq!(size(View::At(file.before_removal)).await, Ok(file.contents.len() as u64));
+                    world.sleep(Duration::from_millis(10)).await;
+                }
+            };
+            select(pin!(settle(scene, RANKS as usize)), pin!(sizes)).await;
             world.sleep(AGED).await;
             for file in &files {
                 assert_eq!(file.check().await, Ok(()));

@@ -1,7 +1,7 @@
 //! Lists and key queries.
 
 use super::count;
-use super::session::{Scope, Session};
+use super::session::{Scope, Session, is_protected};
 use crate::io::reply::decode;
 use crate::io::validate::check_key;
 use crate::xstream::state::Target;
@@ -104,7 +104,13 @@ pub(super) async fn answer(target: &Rc<Target>, request: &ObjQueryKeyRequest) ->
     if request.count && reply.max_epoch != 0 {
         reply.records = count::records(target, &session, epoch, request).await?;
     }
-    reply.reach = Some(session.files(target).reach(session.oid)?);
+    // No returning target registers a protected file, and the groups that a kept one hasn't reached would refuse.
+    let is_final = is_snapshot
+        && is_protected(session.oid)
+        && !session.shard.map.predates_loss(session.grant.cont, session.oid.oid)
+        && session.cont.before_removal(session.oid)? == Some(epoch);
+    reply.reach =
+        Some(if is_final { session.cont.reach(session.oid)? } else { session.files(target).reach(session.oid)? });
     session.shard.traffic.queried();
     Ok(reply)
 }

@@ -273,6 +273,6 @@ pub(crate) enum Scope<'a> {
 }
 
 /// Whether others have something of the same data.
-fn is_protected(oid: UnitOid) -> bool {
+pub(super) fn is_protected(oid: UnitOid) -> bool {
     ObjectClass::from_id(oid.oid.class()).is_ok_and(|class| class.is_replicated() || class.is_erasure())
 }
