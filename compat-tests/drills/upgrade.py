@@ -9,7 +9,7 @@ import re
 import subprocess
 import sys
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import cluster
@@ -108,6 +108,19 @@ class Site(cluster.Site):
         self.agent.start()
         wait_for("the agent answers", lambda: attempt("daos pool query tank").returncode == 0)
 
+    def check_locks(self, name):
+        """The locks of a new mount and an old one exclude each other, however many they are."""
+        points = [self.top / f"{name}-{age}" for age in ["new", "old"]]
+        with ExitStack() as mounts:
+            for point, release in zip(points, [NEW, OLD], strict=True):
+                point.mkdir()
+                with using(release):
+                    run(f"dfuse {point} tank replicas")
+                mounts.callback(run, f"fusermount3 -uz {point}")
+            script = Path(__file__).parent.parent / "tests/many_locks.py"
+            subprocess.run([sys.executable, script, "ranges", "800", *(point / name for point in points)], check=True, timeout=LIMIT_S)
+            (points[0] / name).unlink()
+
     def check_releases(self, upgraded):
         """The first so many hosts have the new release."""
         new = ask("version")["release_version"]
@@ -127,6 +140,7 @@ def upgrade(site):
     with using(OLD):
         site.start()
     page.follow(administrator)
+    site.check_locks("before")
     for upgraded, host in enumerate(site.hosts):
         site.check_releases(upgraded)
         if upgraded == len(site.hosts) - 1:
@@ -146,6 +160,7 @@ def upgrade(site):
 
 
 def verify(site):
+    site.check_locks("after")
     for container in ["files", "replicas"]:
         for release in [OLD, NEW]:
             with using(release):
