@@ -1,3 +1,5 @@
+//! Tests of the table and its mirror against a model.
+
 use crate::mirror::{Mirror, Remote, State, Verdict};
 use crate::owners::{Lock, Owners};
 use crate::table::{self, ROOT_AKEY, ROOT_ENTRIES, Source, Writes};

@@ -50,6 +50,8 @@ impl File<'_> {
     }
 
     async fn remove(&mut self) {
+        // Until all shards know the outcome of its last write.
+        self.scene.world.sleep(Duration::from_millis(50)).await;
         let context = &self.scene.client.context;
         let object = self.array.object();
         let transaction = Transaction::open(&self.scene.client.container, 0).expect("a transaction");
