@@ -382,6 +382,10 @@ impl Array {
     ) -> Result<Fetched> {
         let fetch = || self.object.fetch(context, view, flags, dkey_of(dkey), smallvec![iod()], memory);
         let mut found = match fetch().await {
+            Err(error) if self.object.may_be_removed(view, &error) => {
+                let is_hole = Box::pin(self.object.is_beyond_reach(context, view, &dkey_of(dkey))).await?;
+                return if is_hole { Ok(Fetched::default()) } else { Err(error) };
+            }
             Err(error) => {
                 Box::pin(self.object.reread_lost(context, view, &dkey_of(dkey), error, async || fetch().await)).await?
             }

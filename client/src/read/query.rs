@@ -7,14 +7,15 @@ use super::list::KeyList;
 use crate::object::anchor::Anchor;
 use crate::object::file::File;
 use crate::object::handle::{OPEN_NEVER_PUNCHED, Object, Whom};
-use crate::object::route::Route;
+use crate::object::route::{Route, group_of};
 use crate::runtime::context::Context;
 use crate::tx::transaction::RESTARTS_MAX;
 use crate::tx::view::View;
 use daos_common::flags;
+use daos_common::head::FIRST_DKEY;
 use daos_common::ids::KeyOrder;
 use daos_common::reach::{REACH_DKEY, Reach};
-use daos_common::{Der, Recx, Result};
+use daos_common::{Der, Error, Recx, Result};
 use daos_wire::object::{ObjQueryKeyReply, ObjQueryKeyRequest};
 use daos_wire::tx::ReadScope;
 use daos_wire::{Opcode, decode, encode};
@@ -196,9 +197,7 @@ impl Object {
             let mut replies = futures_util::stream::iter(queries).buffer_unordered(CONCURRENT_SHARDS);
             while let Some((group, reply)) = replies.next().await {
                 let reply = match reply {
-                    Err(error)
-                        if error.code() == Der::TX_RESTART && matches!(view, View::At(_)) && self.knows_reach() =>
-                    {
+                    Err(error) if self.may_be_removed(view, &error) => {
                         return Box::pin(self.query_removed(context, view, ask)).await;
                     }
                     reply => reply?,
@@ -215,6 +214,20 @@ impl Object {
             drop_answers_before_punch(&mut found);
         }
         Ok(merged(found, what))
+    }
+
+    /// Whether a refusal may be that of a group which a removed file has never reached, and which therefore doesn't keep it.
+    pub(crate) fn may_be_removed(&self, view: &View, error: &Error) -> bool {
+        error.code() == Der::TX_RESTART && matches!(view, View::At(_)) && self.knows_reach()
+    }
+
+    /// Whether home says that nothing was ever written to the group of a dkey.
+    pub(crate) async fn is_beyond_reach(&self, context: &Rc<Context>, view: &View, dkey: &[u8]) -> Result<bool> {
+        let home = self.query_key(context, view, 0, FIRST_DKEY.into(), Vec::new()).await?;
+        let (group, _) = group_of(&*self.layout()?, self.route(dkey)?);
+        // A home without any record of the file says nothing.
+        let reach = home.reach.filter(|reach| home.max_epoch != 0 || *reach != Reach::Home);
+        Ok(reach.is_some_and(|reach| !reach.covers(group, self.groups())))
     }
 
     /// Asks only the groups that home names. Of a removed file only those are kept, and the cached reach may be wider.

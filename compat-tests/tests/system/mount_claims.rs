@@ -48,12 +48,15 @@ fn open_files_outlive_aggregation() {
             fs::write(writer.path(name), &contents).expect("written");
             files.push((label, file, contents));
         }
+        File::create(writer.path("sparse")).and_then(|file| file.set_len(7 << 20)).expect("a hole");
+        files.push((label, File::open(reader.path("sparse")).expect("open"), vec![0; 7 << 20]));
         mounts.extend([writer, reader]);
     }
     succeeds(
         &cluster,
         "echo bound >plain/bound; echo gone >plain/unclaimed; touch bound; mount --bind plain/bound bound",
     );
+    succeeds(&cluster, "setfacl -m u:1:- plain/5000; getfacl plain-reader/5000 >/dev/null");
     let unclaimed = rustix::fs::open(mounts[1].path("unclaimed"), rustix::fs::OFlags::PATH, 0.into()).expect("open");
     std::thread::sleep(CLAIMED);
     succeeds(
@@ -63,6 +66,8 @@ fn open_files_outlive_aggregation() {
     let path = format!("/proc/self/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&unclaimed));
     std::thread::sleep(Duration::from_secs(32));
     assert!(fs::read(path).is_err(), "nothing was aggregated");
+    assert_eq!(files[1].1.metadata().expect("a stat").nlink(), 0);
+    rustix::fs::fgetxattr(&files[1].1, "system.posix_acl_access", &mut [0u8; 64][..]).expect("it keeps its ACL");
     for (label, mut file, contents) in files {
         let mut found = Vec::new();
         file.read_to_end(&mut found).unwrap_or_else(|error| panic!("{label}, {} bytes: {error}", contents.len()));

@@ -153,7 +153,7 @@ fn a_rank_that_was_away() {
     Scene::play(RANKS, 3, "RP_2G3", async |scene| {
         let world = &scene.world;
         let mut files = Vec::from_iter((1000..1020).map(|lo| File::open(scene, lo)));
-        for (file, start) in files.iter_mut().zip([0, 70_000].into_iter().cycle()) {
+        for (file, start) in files.iter_mut().zip([0, 70_000, 3 * CHUNK as usize].into_iter().cycle()) {
             file.write(start, 900).await;
             file.remove().await;
         }

@@ -239,18 +239,10 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     if inode.volume.is_snapshot_directory() {
         return Errno::err(libc::ENODATA);
     } else if let Some(which) = Which::of_xattr(name) {
-        inode.known().has_told_acl = true;
-        let get = || acl::get(&inode.volume.dfs, &inode.node, which);
-        // A stat finds out whether it has been replaced since the lookup, and can still be read.
-        let found = get()
-            .or_else(|error| if error == Errno(libc::ENOENT) { stat(inode).and_then(|_| get()) } else { Err(error) });
-        return match found {
-            Err(Errno(libc::ENOENT)) if is_removed_here(inode) || inode.stat().links == 0 => Errno::err(libc::ENODATA),
-            acl => Ok(acl.map_err(stale)?.ok_or(Errno(libc::ENODATA))?.pack()),
-        };
+        return acl_of(inode, which)?.ok_or(Errno(libc::ENODATA));
     }
     let mut value = vec![0; limit.min(entry::XATTR_MAX)];
-    let size = match xattr::get(&inode.volume.dfs, &inode.node, name, &mut value) {
+    let size = match even_if_removed(inode, || xattr::get(&inode.volume.dfs, &inode.node, name, &mut value)) {
         Err(Errno(libc::ENODATA)) if name == SELINUX => return Errno::err(libc::EOPNOTSUPP),
         // The kernel asks before it truncates or writes, and those find out what has become of the file.
         Err(Errno(libc::ENOENT)) if name == b"security.capability" => return Errno::err(libc::ENODATA),
@@ -258,6 +250,33 @@ pub fn xattr(inode: &Inode, name: &[u8], limit: usize) -> Result<Vec<u8>> {
     };
     value.truncate(size);
     Ok(value)
+}
+
+/// A removed file can be opened again by a descriptor or a bind mount, so its ACL must not seem to be gone.
+fn acl_of(inode: &Inode, which: Which) -> Result<Option<Vec<u8>>> {
+    inode.known().has_told_acl = true;
+    let is_of_file = matches!((&inode.node.kind, which), (NodeKind::File(_), Which::Access));
+    let acl = match even_if_removed(inode, || acl::get(&inode.volume.dfs, &inode.node, which)) {
+        Err(Errno(libc::ENOENT)) if is_of_file => return inode.known().last_acl.clone().ok_or(Errno(libc::ESTALE)),
+        Err(Errno(libc::ENOENT)) if is_removed_here(inode) => None,
+        acl => acl.map_err(stale)?.map(|acl| acl.pack()),
+    };
+    if is_of_file {
+        inode.known().last_acl = Some(acl.clone());
+    }
+    Ok(acl)
+}
+
+/// Reads from an entry; once more, if that is missing and the file's last state can still be read.
+fn even_if_removed<T>(inode: &Inode, mut read: impl FnMut() -> Result<T>) -> Result<T> {
+    let found = read();
+    if matches!(found, Err(Errno(libc::ENOENT)))
+        && let Ok(stat) = removed::stat_kept(&inode.volume.dfs, &inode.node, inode.stat())
+    {
+        inode.known().stat = stat;
+        return read();
+    }
+    found
 }
 
 /// The names of the extended attributes. A container's root has `user.daos` among them, but not behind a link: a copy of a tree would
@@ -270,7 +289,9 @@ pub fn xattr_names(tree: &Tree, thread: u32, inode: &Inode) -> Result<Vec<u8>> {
         return Ok(Vec::new());
     }
     inode.known().listed_by = Some(thread).filter(|thread| *thread != 0);
-    let mut names = match xattr::list(&inode.volume.dfs, &inode.node).map_err(|error| no_xattr(inode, error)) {
+    let mut names = match even_if_removed(inode, || xattr::list(&inode.volume.dfs, &inode.node))
+        .map_err(|error| no_xattr(inode, error))
+    {
         Err(Errno(libc::ENODATA)) => Vec::new(),
         names => names?,
     };

@@ -69,6 +69,8 @@ pub struct Known {
     pub pages: Pages<Generation>,
     /// The kernel has asked for its ACL, and may have that cached.
     pub has_told_acl: bool,
+    /// The last answer to that, of a file.
+    pub last_acl: Option<Option<Vec<u8>>>,
     /// The name under which the kernel has it, and whether it was known to have others.
     pub told: (Location, bool),
     /// The route on which the kernel was last told of it. A directory's never changes.
@@ -368,6 +370,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         cached_since: Instant::now(),
         pages: Pages::new(&stat),
         has_told_acl: false,
+        last_acl: None,
         stat,
         told,
         route,

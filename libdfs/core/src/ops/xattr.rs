@@ -82,13 +82,21 @@ pub fn remove(dfs: &Dfs, node: &Node, name: &[u8]) -> Result<()> {
 /// # Errors
 /// ENOENT: the entry is gone; what listing gives.
 pub fn list(dfs: &Dfs, node: &Node) -> Result<Vec<u8>> {
+    let past = node.tracked.liveness.past();
+    match list_in(dfs, past.unwrap_or(dfs.tx), node) {
+        Err(Errno(libc::ERESTART)) if past.is_some() => Errno::err(libc::ENOENT),
+        listed => listed,
+    }
+}
+
+fn list_in(dfs: &Dfs, tx: TxRef, node: &Node) -> Result<Vec<u8>> {
     loop {
         let (before, home) = ((node.location(), node.shared()), Home::known(dfs, node, ObjectMode::ReadOnly)?);
         let (mut names, mut anchor) = (Vec::new(), Anchor::default());
         while !anchor.is_eof() {
             // The entry is read behind each part, to see that it is still this node's.
-            let find = || Home::find(dfs, dfs.tx, node, ObjectMode::ReadOnly);
-            let (found, akeys) = home.object().list_akeys_beside(dfs.tx, home.dkey(), &mut anchor, LISTED, find)?;
+            let find = || Home::find(dfs, tx, node, ObjectMode::ReadOnly);
+            let (found, akeys) = home.object().list_akeys_beside(tx, home.dkey(), &mut anchor, LISTED, find)?;
             found?;
             names.extend(akeys.iter().filter_map(|akey| akey.strip_prefix(XATTR_PREFIX)).map(|it| [it, &[0]].concat()));
         }
