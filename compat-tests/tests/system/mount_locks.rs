@@ -1,6 +1,6 @@
 //! Locks on dfuse mounts in great numbers, and when things go wrong: signals during a wait, and leases that run out.
 
-use crate::dfuse::{Mount, there_is_fuse};
+use crate::dfuse::{Mount, there_is_fuse, wait_until};
 use crate::harness::{Stopped, System, compile, metrics_numbers, stage, text, tree};
 use crate::snap_directory::succeeds;
 use crate::tools::ask;
@@ -9,6 +9,7 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::process::Stdio;
+use std::time::Duration;
 
 /// Aim: a signal ends the wait of the thread that handles it, and of no other (`c/locks/lock_signals.c`).
 #[test]
@@ -150,4 +151,25 @@ fn read_only_mounts() {
         drop(file);
         copy.end();
     }
+}
+
+/// Aim: hundreds that wait for one lock don't keep a later waiter from another.
+#[test]
+fn waiters_take_turns() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let [holder, waiter] = ["holder", "waiter"].map(|name| Mount::new(&system, name, &[]));
+    let wait_for = |name| File::open(waiter.path(name)).and_then(|file| file.lock_shared()).expect("locked");
+    std::thread::scope(|scope| {
+        let [busy, other] = ["busy", "other"].map(|name| File::create(holder.path(name)).expect("a file"));
+        busy.lock().and(other.lock()).expect("locked");
+        (0..400).for_each(|_| drop(scope.spawn(|| wait_for("busy"))));
+        std::thread::sleep(Duration::from_secs(2));
+        let last = scope.spawn(|| wait_for("other"));
+        std::thread::sleep(Duration::from_millis(500));
+        other.unlock().expect("unlocked");
+        wait_until("its turn", || last.is_finished());
+    });
 }

@@ -70,6 +70,26 @@ struct Wait {
     due: Instant,
 }
 
+/// The lock of another mount that was last in the way, by inode number. The waits for one lock share their questions.
+#[derive(Default)]
+struct Refusals(HashMap<u64, (Blocker, Instant)>);
+
+impl Refusals {
+    /// What a wait would have been told within the last tenth of its pause.
+    fn of(&self, Wait { inode, lock, pause, .. }: &Wait) -> Option<Blocker> {
+        let (blocker, at) = self.0.get(&inode.number)?;
+        let other = blocker.lock;
+        let conflicts = other.first <= lock.last && lock.first <= other.last && (other.exclusive || lock.exclusive);
+        (conflicts && at.elapsed() < *pause / 10).then_some(*blocker)
+    }
+
+    fn note(&mut self, wait: &Wait, blocker: Option<Blocker>) {
+        let now = Instant::now();
+        self.0.retain(|_, (_, at)| now - *at < PAUSE_MAX / 10);
+        self.0.extend(blocker.filter(|blocker| !blocker.ours).map(|blocker| (wait.inode.number, (blocker, now))));
+    }
+}
+
 impl LockDesk {
     /// Takes a lock through a handle, or answers EAGAIN.
     ///
@@ -219,20 +239,21 @@ impl LockDesk {
 
     /// Asks again for the waiting programs, until [`LockDesk::close`].
     fn serve_waits(&self) {
+        let mut refusals = Refusals::default();
         let mut queue = self.queue();
         while !queue.closed {
             let now = Instant::now();
-            if let Some(at) = queue.waits.iter().position(|wait| wait.due <= now) {
+            let next = queue.waits.iter().enumerate().map(|(at, wait)| (wait.due, at)).min();
+            if let Some((_, at)) = next.filter(|(due, _)| *due <= now) {
                 let wait = queue.waits.swap_remove(at);
                 drop(queue);
-                let again = ask_again(self, wait);
+                let again = ask_again(self, &mut refusals, wait);
                 queue = self.queue();
                 queue.waits.extend(again);
                 continue;
             }
-            let next = queue.waits.iter().map(|wait| wait.due).min();
             queue = match next {
-                Some(next) => {
+                Some((next, _)) => {
                     let pause = next.saturating_duration_since(now);
                     self.changed.wait_timeout(queue, pause).unwrap_or_else(PoisonError::into_inner).0
                 }
@@ -348,13 +369,17 @@ fn repair(volume: &Volume) {
 }
 
 /// Asks for a lock again; the wait, if it goes on.
-fn ask_again(desk: &LockDesk, mut wait: Wait) -> Option<Wait> {
+fn ask_again(desk: &LockDesk, refusals: &mut Refusals, mut wait: Wait) -> Option<Wait> {
     if signals::is_interrupted(wait.thread) {
         (wait.reply)(Errno::err(libc::EINTR));
         return None;
     }
     let _scope = outage::Wait::of_caller(wait.thread).bounded().enter();
-    match desk.ask(&wait.inode, wait.handle, wait.lock) {
+    let answer = match refusals.of(&wait) {
+        known @ Some(_) => Ok(known),
+        None => desk.ask(&wait.inode, wait.handle, wait.lock).inspect(|blocker| refusals.note(&wait, *blocker)),
+    };
+    match answer {
         Ok(None) => (wait.reply)(Ok(())),
         Ok(Some(blocker)) => {
             wait.behind = behind(&blocker);
