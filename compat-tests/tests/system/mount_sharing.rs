@@ -265,3 +265,22 @@ fn gathered_writes_keep_their_time() {
     let [source, target] = ["source", "target"].map(|name| fs::metadata(there.path(name)).and_then(|it| it.modified()));
     assert!(source.expect("a time") < target.expect("a time"));
 }
+
+/// Aim: a copy within the kernel has another mount's last write.
+#[test]
+fn copies_take_no_old_pages() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let [here, there] = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    fs::write(here.path("source"), "first").expect("a file");
+    let source = File::open(here.path("source")).expect("open");
+    for contents in ["oldold", "NEWNEW", "NEWNEW and more", "cut"] {
+        fs::write(there.path("source"), contents).expect("written");
+        let copy = File::create(here.path("copy")).expect("a file");
+        let mut offset = 0;
+        while rustix::fs::copy_file_range(&source, Some(&mut offset), &copy, None, 99).expect("copied") > 0 {}
+        assert_eq!(fs::read_to_string(there.path("copy")).expect("read"), contents);
+    }
+}

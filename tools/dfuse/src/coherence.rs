@@ -157,6 +157,15 @@ pub fn after_lock(kernel: &Kernel, inode: &Inode, thread: u32) {
     }
 }
 
+/// Drops stale pages of a file that the kernel is about to copy from, without asking for its attributes.
+pub fn before_copy(kernel: &Kernel, inode: &Inode) {
+    let asked = inode.known().pages.mark();
+    // The reads find out what has become of it.
+    if let Ok(stat) = attr::stat_node(&inode.volume.dfs, &inode.node) {
+        revalidate_pages(kernel, inode, &stat, false, asked, Occasion::Lock);
+    }
+}
+
 /// How the kernel may cache the contents of a file that is being opened with `flags`, and whose attributes were just read.
 pub fn open_flags(inode: &Inode, flags: i32) -> FopenFlags {
     let caching = inode.volume.caching();

@@ -22,7 +22,7 @@ pub enum Occasion {
     Entry,
     /// A check of permissions, or a program's stat.
     Look,
-    /// A lock was taken. That answer has no attributes.
+    /// A lock was taken, or a copy begins. That answer has no attributes.
     Lock,
     /// It is about to read, or to seek to the end.
     Read,

@@ -4,6 +4,7 @@
 
 use crate::answers::{Answers, CATALOG_TIME, Caller, GENERATION, generation, ids};
 use crate::catalog::Item;
+use crate::coherence;
 use crate::convert::{self, SPACE_UNIT, TRANSFER_MAX, file_type, stored_time};
 use crate::data::Io;
 use crate::file_handles;
@@ -760,6 +761,28 @@ impl Filesystem for Service {
                 inode.known().pages.extend(offset.saturating_add(length));
             }
             reply.ok();
+        });
+    }
+
+    fn copy_file_range(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        source: FileHandle,
+        _: u64,
+        _: INodeNo,
+        _: FileHandle,
+        _: u64,
+        _: u64,
+        _: fuser::CopyFileRangeFlags,
+        reply: ReplyWrite,
+    ) {
+        self.serve(request, move |own, caller| {
+            let inode = &answered!(reply, own.handle_for_io(caller, source)).inode.clone();
+            own.write_back.flush(inode);
+            coherence::before_copy(&own.tree.kernel, inode);
+            // The kernel then copies through its pages. After ENOSYS it would no longer ask.
+            reply.error(Errno::EOPNOTSUPP);
         });
     }
 
