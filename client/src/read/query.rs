@@ -218,7 +218,12 @@ impl Object {
 
     /// Whether a refusal may be that of a group which a removed file has never reached, and which therefore doesn't keep it.
     pub(crate) fn may_be_removed(&self, view: &View, error: &Error) -> bool {
-        error.code() == Der::TX_RESTART && matches!(view, View::At(_)) && self.knows_reach()
+        let is_past = match view {
+            View::Newest => false,
+            View::At(_) => true,
+            View::In(transaction) => transaction.fixed.is_some(),
+        };
+        error.code() == Der::TX_RESTART && is_past && self.knows_reach()
     }
 
     /// Whether home says that nothing was ever written to the group of a dkey.

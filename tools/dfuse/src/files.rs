@@ -39,6 +39,9 @@ const MODE_TIME: Duration = Duration::from_secs(1);
 /// ESTALE: it can't.
 pub fn stat(inode: &Inode) -> Result<Stat> {
     let (dfs, node) = (&inode.volume.dfs, &inode.node);
+    if let Some(last) = Some(inode.stat()).filter(|last| removed::is_final(node, last)) {
+        return Ok(last);
+    }
     let stat = match attr::stat_node(dfs, node) {
         Err(Errno(libc::ENOENT)) if is_removed_here(inode) => Stat { links: 0, ..inode.stat() },
         Err(Errno(libc::ENOENT)) if matches!(node.kind, NodeKind::File(_)) => {

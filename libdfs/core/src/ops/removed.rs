@@ -159,6 +159,15 @@ pub fn stat_kept(dfs: &Dfs, node: &Node, last: Stat) -> Result<Stat> {
     }
 }
 
+/// Whether these are the last attributes of a file that is known to be removed. They never change.
+pub fn is_final(node: &Node, stat: &Stat) -> bool {
+    node.tracked
+        .liveness
+        .past
+        .get()
+        .is_some_and(|past| stat.links == 0 && (stat.size, stat.object_epoch) == (past.stat.size, past.stat.max_epoch))
+}
+
 fn past_of<'a>(dfs: &Dfs, node: &'a Node) -> Result<&'a Past> {
     check_empty(dfs, &node.tracked, node.file()?.chunk_cells()?)?;
     node.tracked.liveness.past.get().ok_or(Errno(libc::ESTALE))
