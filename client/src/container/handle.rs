@@ -130,6 +130,7 @@ impl Pool {
             cont,
             cont_handle,
             flags,
+            first_opened: None,
             frames: FRAMES,
             brief: true,
             layout: ObjectLayout::Compact,

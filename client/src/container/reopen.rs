@@ -44,31 +44,22 @@ impl Container {
         let opened = self.pool.opened.read().get(&(self.uuid, self.handle)).copied();
         let since = opened.ok_or_else(|| GONE.err("its handle was closed"))?.epoch;
         self.pool.reconnect(context).await?;
-        // The check has a handle of its own: other threads resend their writes as soon as the real one is open. It stays open
-        // until then, so that a rollback or an exclusive open in between would have to evict it.
+        // The service refuses an open after a takeover. Whether it is one that can is asked through another handle: other threads
+        // resend their writes as soon as the real one is open.
         let probe = Uuid::new_v4();
         let reopened = async {
-            self.open_handle(context, probe, flags::OPEN_RO | self.flags & flags::OPEN_FORCE).await?;
-            self.check_no_takeover(context, probe, since).await?;
-            self.open_handle(context, self.handle, self.flags).await?;
-            // One that has evicted the probe may have ended before that open.
-            if let Err(error) = self.check_no_takeover(context, probe, since).await {
-                self.close_handle(context, self.handle).await;
-                return Err(error);
-            }
+            self.open_handle(context, probe, flags::OPEN_RO | self.flags & flags::OPEN_FORCE, since).await?;
+            self.check_takeovers_are_recorded(context, probe).await?;
+            self.open_handle(context, self.handle, self.flags, since).await?;
             self.reopen_later_handles(context, since).await;
             Ok(())
         };
         let reopened = reopened.await;
-        self.close_handle(context, probe).await;
-        reopened
-    }
-
-    async fn close_handle(&self, context: &Rc<Context>, cont_handle: Uuid) {
-        let close = ContHandleRequest { pool: self.pool.uuid, cont_handle };
+        let close = ContHandleRequest { pool: self.pool.uuid, cont_handle: probe };
         if let Err(error) = self.pool.call_once::<_, ()>(context, Opcode::ContClose, &close).await {
             tracing::warn!("container {}: a handle stays open until the pool is disconnected: {error}", self.uuid);
         }
+        reopened
     }
 
     /// Those that are lent to other processes have no operation here that would notice their eviction. The check for a takeover covers
@@ -77,35 +68,29 @@ impl Container {
         let of_container = (self.uuid, Uuid::nil())..=(self.uuid, Uuid::max());
         let all: Vec<_> = self.pool.opened.read().range(of_container).map(|(key, it)| (key.1, *it)).collect();
         for (handle, opened) in all.into_iter().filter(|(_, it)| it.epoch > since && it.flags & flags::OPEN_EX == 0) {
-            if let Err(error) = self.open_handle(context, handle, opened.flags).await {
+            if let Err(error) = self.open_handle(context, handle, opened.flags, since).await {
                 tracing::warn!("container {}: another handle of this process stays evicted: {error}", self.uuid);
             }
         }
     }
 
-    async fn open_handle(&self, context: &Rc<Context>, handle: Uuid, open_flags: u64) -> Result<()> {
-        let body = self.pool.open_request(ContName::Uuid(self.uuid), handle, open_flags & KEPT_FLAGS);
+    async fn open_handle(&self, context: &Rc<Context>, handle: Uuid, open_flags: u64, since: Epoch) -> Result<()> {
+        let mut body = self.pool.open_request(ContName::Uuid(self.uuid), handle, open_flags & KEPT_FLAGS);
+        body.first_opened = Some(since);
         self.pool.call_once::<_, ContOpenReply>(context, Opcode::ContOpen, &body).await.map(drop)
     }
 
-    async fn check_no_takeover(&self, context: &Rc<Context>, handle: Uuid, since: Epoch) -> Result<()> {
+    async fn check_takeovers_are_recorded(&self, context: &Rc<Context>, handle: Uuid) -> Result<()> {
         let action = AttrAction::Get(vec![LAST_TAKEOVER_ATTRIBUTE.to_owned()]);
         let body = AttrRequest { pool: self.pool.uuid, handle, action };
-        let reply: AttrReply = match self.pool.call_once(context, Opcode::ContAttr, &body).await {
-            Err(error) if error.code() == Der::NONEXIST => {
-                return Err(GONE.err(
-                    "its pool service is of release 0.3 or older, which keeps no record of rollbacks; mount it again",
-                ));
-            }
+        match self.pool.call_once::<_, AttrReply>(context, Opcode::ContAttr, &body).await {
+            Err(error) if error.code() == Der::NONEXIST => Err(GONE.err(
+                "its pool service is of release 0.3 or older, which keeps no record of rollbacks; mount it again",
+            )),
             Err(error) if error.code() == Der::NO_PERM => {
-                return Err(error.with_message("its ACL no longer lets this user read; see `daos container get-acl`"));
+                Err(error.with_message("its ACL no longer lets this user read; see `daos container get-acl`"))
             }
-            reply => reply?,
-        };
-        match reply.values.concat().try_into().map(Epoch::from_le_bytes) {
-            Ok(last) if last < since => Ok(()),
-            Ok(_) => Err(GONE.err("it was rolled back or used exclusively meanwhile; mount it again")),
-            Err(_) => Err(GONE.err("the time of its last exclusive use is damaged; mount it again")),
+            reply => reply.map(drop),
         }
     }
 }

@@ -429,6 +429,8 @@ pub struct ContOpenRequest {
     pub brief: bool,
     /// The newest layout that the client knows. Since version 23.
     pub layout: ObjectLayout,
+    /// Of an evicted handle, when it was first opened. After a takeover since then it gets `OP_CANCELED`. Since version 26.
+    pub first_opened: Option<Epoch>,
 }
 
 /// An open container.

@@ -64,6 +64,7 @@ impl Stranger {
             }),
             ContDestroy => encode(&ContDestroyRequest { pool, handle, cont: name, force: true }),
             ContOpen => encode(&ContOpenRequest {
+                first_opened: None,
                 layout: daos_common::placement::ObjectLayout::Compact,
                 pool,
                 handle,

@@ -76,6 +76,12 @@ impl ContService {
             return Err(Der::NOTSUPPORTED.err(format!("container {uuid} has the compact object layout, which this client lacks: upgrade it, or use a container \
                  that was created with object_layout:classic")));
         }
+        if let Some(opened) = request.first_opened
+            && let Some(last) = self.db.state.borrow().cont_attrs.get(&(uuid, LAST_TAKEOVER_ATTRIBUTE.to_owned()))
+            && !last[..].try_into().is_ok_and(|last| Epoch::from_le_bytes(last) < opened)
+        {
+            return Err(Der::OP_CANCELED.err("it was rolled back or used exclusively meanwhile; mount it again"));
+        }
         let evicted = self.to_evict(request.flags, uuid, &user.name)?;
         let mut changes: Vec<Change> = evicted.into_iter().map(|handle| Change::ContHandle(handle, None)).collect();
         if changes.len() == STEP_RECORDS {

@@ -253,7 +253,17 @@ fn older_clients_need_classic_containers() {
         let (pool, cont, cont_handle) = (POOL, Uuid::new_v4(), Uuid::new_v4());
         world.ask::<_, ()>(0, Opcode::ContCreate, &ContCreateRequest { layout, pool, handle, cont, props }).unwrap();
         let (cont, flags) = (ContName::Uuid(cont), flags::OPEN_RO);
-        let open = ContOpenRequest { layout: Classic, pool, handle, cont, cont_handle, flags, frames: 0, brief: false };
+        let open = ContOpenRequest {
+            first_opened: None,
+            layout: Classic,
+            pool,
+            handle,
+            cont,
+            cont_handle,
+            flags,
+            frames: 0,
+            brief: false,
+        };
         let refusal = world.ask::<_, ContOpenReply>(0, Opcode::ContOpen, &open).err();
         assert_eq!(refusal.is_none(), opens, "{refusal:?}");
         assert!(

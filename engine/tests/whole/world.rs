@@ -325,6 +325,7 @@ impl World {
         let cont_handle = Uuid::new_v4();
         let cont = ContName::Label(label.into());
         let request = ContOpenRequest {
+            first_opened: None,
             layout: daos_common::placement::ObjectLayout::Compact,
             pool: POOL,
             handle,
