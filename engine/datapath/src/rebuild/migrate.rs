@@ -142,6 +142,9 @@ impl Rebuilding<'_> {
         if let Some(restore) = restore.as_ref().filter(|it| it.defers_parity) {
             self.encode(object, restore, ends.iter().map(|end| end.answer.until).fold(0, Epoch::max)).await?;
         }
+        if let Some(restore) = &restore {
+            Box::pin(claims::note_aggregated(self.target, self.shard, cont.cont, restore.aggregated_to.get())).await?;
+        }
         self.finish(object, &ends).await
     }
 

@@ -5,7 +5,6 @@
 //!
 //! Where shards are damaged, each chunk is decoded from those that are sound there. One that has too few is [poisoned](poison).
 
-use crate::background::claims;
 use crate::repair::group::{GroupReader, Records};
 use crate::repair::poison;
 use crate::shard::pool_shard::PoolShard;
@@ -39,6 +38,8 @@ pub(super) struct Reconstruction<'a> {
     pub(super) defers_parity: bool,
     /// The newest epoch whose state was taken for an earlier one's.
     pub(super) skipped_to: Cell<Epoch>,
+    /// How far the others had aggregated then. The caller stores that: a decode isn't always polled, so it must not wait for the WAL.
+    pub(super) aggregated_to: Cell<Epoch>,
 }
 
 impl<'a> Reconstruction<'a> {
@@ -74,6 +75,7 @@ impl<'a> Reconstruction<'a> {
             others,
             defers_parity: false,
             skipped_to: Cell::new(0),
+            aggregated_to: Cell::new(0),
         })
     }
 
@@ -263,8 +265,7 @@ impl<'a> Reconstruction<'a> {
         let found = group.decode(&self.codec, &self.others, epoch, iod).await?;
         if found.epoch != epoch {
             self.skipped_to.update(|before| before.max(found.epoch));
-            // Here, too, nothing in between is to be read.
-            Box::pin(claims::note_aggregated(self.target, self.shard, cont, found.aggregated_to)).await?;
+            self.aggregated_to.update(|before| before.max(found.aggregated_to));
         }
         Ok(found)
     }
