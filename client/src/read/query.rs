@@ -232,13 +232,13 @@ impl Object {
         let (group, _) = group_of(&*self.layout()?, self.route(dkey)?);
         // A home without any record of the file says nothing.
         let reach = home.reach.filter(|reach| home.max_epoch != 0 || *reach != Reach::Home);
-        Ok(reach.is_some_and(|reach| !reach.covers(group, self.groups())))
+        Ok(!self.reach_by(reach).covers(group, self.groups()))
     }
 
     /// Asks only the groups that home names. Of a removed file only those are kept, and the cached reach may be wider.
     async fn query_removed(&self, context: &Rc<Context>, view: &View, ask: Ask<'_>) -> Result<ObjQueryKeyReply> {
         let query = |group| self.query_group(context, view, Route::Group(group), ask);
-        let reach = query(Reach::home(self.groups())).await?.reach.unwrap_or(Reach::All);
+        let reach = self.reach_by(query(Reach::home(self.groups())).await?.reach);
         let replies =
             futures_util::stream::iter(reach.groups(self.groups())).map(query).buffer_unordered(CONCURRENT_SHARDS);
         Ok(merged(replies.try_collect().await?, ask.what))

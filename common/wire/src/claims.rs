@@ -66,7 +66,7 @@ pub struct ClaimsReply {
     pub coverage: Coverage,
 }
 
-/// Which claims a leader knows, of a container that was open before it led.
+/// Which claims a leader knows, of a container that is older than its tenure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Coverage {
     /// Clients have had no time to renew. No removed file may be aggregated.

@@ -12,15 +12,16 @@ const CLAIMS_MAX: usize = 1 << 22;
 const CLAIMS_OF_ONE_MAX: usize = 1 << 18;
 /// Clients with claims in a pool.
 const CLAIMANTS_MAX: usize = 1 << 18;
-/// How long a new leader waits for renewals.
+/// How long a new leader waits for renewals before it lets kept files go, and before it lets any. Writers may be waiting for the space.
+const KEPT_GRACE: Duration = RENEW_EVERY.saturating_mul(6);
 const GRACE: Duration = RENEW_EVERY.saturating_mul(2);
 
 /// Those of one tenure.
 pub(crate) struct ClaimTable {
     pub(super) tenure: u64,
     began: Instant,
-    /// Containers that were open then.
-    inherited: BTreeSet<Uuid>,
+    /// The containers of that time, and whether each was open. Of the others, mounts may be evicted and about to return.
+    inherited: BTreeMap<Uuid, bool>,
     /// By container and name.
     claimants: BTreeMap<(Uuid, Uuid), Claimant>,
     counts: Counts,
@@ -59,7 +60,7 @@ impl Counts {
 }
 
 impl ClaimTable {
-    pub(super) fn new(tenure: u64, inherited: BTreeSet<Uuid>, now: Instant) -> ClaimTable {
+    pub(super) fn new(tenure: u64, inherited: BTreeMap<Uuid, bool>, now: Instant) -> ClaimTable {
         ClaimTable {
             tenure,
             began: now,
@@ -110,8 +111,8 @@ impl ClaimTable {
 
     pub(super) fn coverage(&self, cont: Uuid, now: Instant) -> Coverage {
         match now - self.began {
-            age if age >= LEASE || !self.inherited.contains(&cont) => Coverage::All,
-            age if age >= GRACE => Coverage::Most,
+            age if age >= KEPT_GRACE || !self.inherited.contains_key(&cont) => Coverage::All,
+            age if age >= GRACE || !self.inherited[&cont] => Coverage::Most,
             _ => Coverage::Few,
         }
     }
@@ -150,7 +151,7 @@ mod tests {
     #[test]
     fn claims_count_and_expire() {
         let start = Instant::now();
-        let mut table = ClaimTable::new(1, BTreeSet::new(), start);
+        let mut table = ClaimTable::new(1, BTreeMap::new(), start);
         let removal = request(1, 1, &[], &[2]);
         for each in
             [&request(1, 0, &[1, 2], &[]), &removal, &request(1, 2, &[2], &[]), &removal, &request(2, 0, &[1, 3], &[])]
@@ -169,7 +170,7 @@ mod tests {
     #[test]
     fn claims_are_limited() {
         let now = Instant::now();
-        let mut table = ClaimTable::new(1, BTreeSet::new(), now);
+        let mut table = ClaimTable::new(1, BTreeMap::new(), now);
         let numbers = Vec::from_iter(0..CLAIMS_OF_ONE_MAX as u64);
         assert_eq!(table.change(CONT, &request(1, 0, &numbers, &[]), now).unwrap_err().code(), Der::INVAL);
         for (sequence, some) in (0..).zip(numbers.chunks(BATCH)) {

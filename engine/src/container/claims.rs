@@ -35,10 +35,13 @@ impl ContService {
 
     fn claim_table(&self, cluster: &Cluster) -> RefMut<'_, ClaimTable> {
         let tenure = self.db.replica.tenure();
-        let open = || self.db.state.borrow().cont_handles.values().map(|handle| handle.cont).collect();
+        let inherited = || {
+            let state = self.db.state.borrow();
+            state.conts.keys().map(|cont| (*cont, state.open.of(*cont).count > 0)).collect()
+        };
         RefMut::map(self.claims.borrow_mut(), |table| {
             table.take_if(|table| table.tenure != tenure);
-            table.get_or_insert_with(|| ClaimTable::new(tenure, open(), cluster.node.runtime.now()))
+            table.get_or_insert_with(|| ClaimTable::new(tenure, inherited(), cluster.node.runtime.now()))
         })
     }
 }

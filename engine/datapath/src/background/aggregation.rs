@@ -90,15 +90,15 @@ pub(super) async fn catch_up(
     shard: &Rc<PoolShard>,
     (cont, word): (Uuid, ContHistory),
     timeout: Duration,
-) -> Result<Progress> {
+) -> Result<()> {
     let (history, now, deadline) = (shard.history(cont), target.clock.now(), target.runtime.now() + timeout);
     history.learn(word);
     shard.known(cont).inspect(|opened| history.note_written(opened.dtx.newest.get()));
     if !history.allows_background() || !history.is_due(goal(&shard.store()?.vos, now)) {
-        return Ok(Progress::Done);
+        return Ok(());
     }
     let enough = || target.runtime.now() >= deadline;
-    aggregate_container(target, &Rc::downgrade(shard), &history, now, Pace::Urgent, &enough).await
+    aggregate_container(target, &Rc::downgrade(shard), &history, now, Pace::Urgent, &enough).await.map(drop)
 }
 
 /// Aggregates what is due in a pool shard up to `wanted`, or as much of it as there is before `enough` says so. It is `Done` if nothing
@@ -227,8 +227,9 @@ pub(crate) async fn step(target: &Target, shard: &PoolShard, history: &History, 
             return unless_unknown(target, Box::pin(review.new_removals(bound)).await.map(|()| Progress::More)).await;
         } else if history.removals.are_kept_due(until) {
             drop(room);
-            let next = |()| if history.is_due(goal) { Progress::More } else { Progress::Done };
-            return unless_unknown(target, Box::pin(review.kept(until)).await.map(next)).await;
+            // Without an answer they stay, and the pass skips them.
+            unless_unknown(target, Box::pin(review.kept(until)).await.map(|()| Progress::More)).await?;
+            return Ok(if history.is_due(goal) { Progress::More } else { Progress::Done });
         }
     }
     let goes_on = |step: &_| matches!(step, (Progress::More, None)) && history.has_running_pass();

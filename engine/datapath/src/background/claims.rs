@@ -121,11 +121,15 @@ impl Review<'_> {
         let removals = &self.history.removals;
         removals.kept_reviewed_for.set(goal);
         let all = Vec::from_iter(removals.kept.borrow().iter().copied());
+        removals.has_undecided.set(true);
+        let mut has_undecided = false;
         for shards in all.chunks(BATCH) {
             let (claimed, coverage) = self.ask(shards).await?;
             for &oid in shards {
-                let may_be_claimed = coverage != Coverage::All || claimed.contains(&oid.oid.file());
-                if !may_be_claimed || self.vos.before_removal(oid)?.is_none() {
+                let is_claimed = claimed.contains(&oid.oid.file());
+                if (is_claimed || coverage != Coverage::All) && self.vos.before_removal(oid)?.is_some() {
+                    has_undecided |= !is_claimed;
+                } else {
                     let _room = self.shard.store()?.admit(0).await?;
                     self.vos.release_removed(oid)?;
                     removals.kept.borrow_mut().remove(&oid);
@@ -133,6 +137,7 @@ impl Review<'_> {
                 }
             }
         }
+        removals.has_undecided.set(has_undecided);
         Ok(())
     }
 

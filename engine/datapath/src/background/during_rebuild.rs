@@ -37,9 +37,7 @@ pub(super) async fn aggregate_in_turn(
         Either::Left((_alone, _)) => {
             let covers = bound(target, shard, Pulls::Kept) >= earlier;
             aggregate(target, shard, Pulls::Kept, enough).await;
-            let conts = shard.store().and_then(|store| store.vos.containers()).unwrap_or_default();
-            let awaits_review = conts.into_iter().any(|cont| shard.history(cont).removals.scan.get().is_some());
-            if covers && !awaits_review { Progress::Done } else { Progress::Held }
+            if covers { Progress::Done } else { Progress::Held }
         }
         Either::Right(_) => Progress::Held,
     }

@@ -4,7 +4,6 @@
 
 use super::aggregation;
 use crate::runtime::log_scope::LogScope;
-use crate::shard::epochs::Progress;
 use crate::shard::pool_shard::PoolShard;
 use crate::shard::quota::{Admitted, Allowance, Claiming};
 use crate::xstream::state::Target;
@@ -226,15 +225,16 @@ pub async fn report(target: &Rc<Target>, request: TargetUsageRequest) -> Result<
     shard.allowances.learn(cont, quota);
     let (mut used, mut is_claiming) = (Some(Amount::default()), false);
     if let (Some(allowance), Some(opened)) = (shard.allowances.of(cont), shard.existing(cont)?) {
-        let progress = match reclaim {
-            Some(history) => aggregation::catch_up(target, shard, (cont, history), WORK_TIMEOUT).await?,
-            None => Progress::Done,
-        };
+        let mut may_free_more = false;
+        if let Some(history) = reclaim {
+            aggregation::catch_up(target, shard, (cont, history), WORK_TIMEOUT).await?;
+            may_free_more = shard.may_aggregate() && shard.history(cont).awaits_review();
+        }
         let limited = Limited { target, shard, cont, vos: &opened.vos, allowance };
         used = match limited.used().await {
             Err(error) if error.code() == Der::INPROGRESS => None,
             // What was removed is yet to be freed, so the writer tries again.
-            outcome => Some(outcome?).filter(|_| progress != Progress::Held),
+            outcome => Some(outcome?).filter(|_| !may_free_more),
         };
         used.into_iter().for_each(|used| limited.allowance.lower_to(used));
         is_claiming = limited.allowance.is_claiming();

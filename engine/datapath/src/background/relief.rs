@@ -56,13 +56,18 @@ pub(crate) async fn relieve(
                 Der::TX_BUSY.err(format!("target {}: the write waits for aggregation to free space", target.index))
             );
         }
-        if is_freed() || (age == 0 && progress == Progress::Done && !shard.reclaiming.get()) {
+        if is_freed() || (age == 0 && progress == Progress::Done && !shard.reclaiming.get() && !awaits_review(shard)) {
             return Ok(is_freed());
         }
         if std::mem::take(&mut age) == 0 {
             target.runtime.sleep(PAUSE).await;
         }
     }
+}
+
+fn awaits_review(shard: &PoolShard) -> bool {
+    let conts = shard.store().and_then(|store| store.vos.containers()).unwrap_or_default();
+    conts.into_iter().any(|cont| shard.history(cont).awaits_review())
 }
 
 /// On a full target, frees what earlier removals left, before one that takes `bytes` runs out of the space that is kept for them.

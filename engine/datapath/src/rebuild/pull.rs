@@ -384,6 +384,8 @@ impl Rebuilding<'_> {
             asked += some.len();
             come_to(asked * 1000 / sources.len());
         }
+        // Even if nothing came, a pass has to follow: until then, old epochs of what the sources have freed read as holes here.
+        self.shard.history(cont.cont).note_written(self.target.clock.now());
         self.drop_the_rest(cont, &opened, &visited, listed).await?;
         resume::drop_abandoned(&opened)
     }

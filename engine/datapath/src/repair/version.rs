@@ -11,6 +11,7 @@
 
 use super::group::{GroupReader, Records};
 use super::poison;
+use crate::background::claims;
 use crate::io::read::{read_place, read_places};
 use crate::storage::store::Store;
 use daos_blob::BLOCK;
@@ -176,8 +177,9 @@ impl VersionRepair<'_> {
         };
         if epoch != self.stored.epoch {
             // Nothing between the two epochs may be read here any more.
+            let GroupReader { target, pool, cont, .. } = self.group;
+            Box::pin(claims::note_aggregated(target, &*target.shards.get(pool)?, cont, aggregated_to)).await?;
             let _room = self.store.admit(0).await?;
-            self.vos.conflicts().note_aggregated(aggregated_to)?;
             if self.vos.before_removal(self.stored.oid)?.is_some_and(|last| last < epoch) {
                 self.vos.release_removed(self.stored.oid)?;
             }

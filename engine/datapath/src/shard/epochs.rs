@@ -295,6 +295,11 @@ impl History {
         self.passes.borrow().is_running()
     }
 
+    /// Whether a writer that lacks space should wait for the review of removed files.
+    pub(crate) fn awaits_review(&self) -> bool {
+        self.allows_background() && self.removals.is_pending()
+    }
+
     /// Notes that a removed file is no longer kept.
     pub(crate) fn note_release(&self) {
         self.passes.borrow_mut().has_released = true;
@@ -314,6 +319,7 @@ impl History {
     pub fn is_due(&self, goal: Goal) -> bool {
         self.passes.borrow().is_due(goal, &self.known.borrow().snapshots, self.written.get())
             || self.removals.are_kept_due(goal.until)
+            || self.removals.scan.get().is_some()
     }
 
     /// Goes on with aggregation, as far as it may go, for about `budget` steps. A pass once begun is finished first. The caller carries out

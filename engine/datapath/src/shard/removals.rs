@@ -25,6 +25,8 @@ pub(crate) struct Removals {
     pub(crate) kept: RefCell<BTreeSet<UnitOid>>,
     /// The goal of aggregation when those were last asked about.
     pub(crate) kept_reviewed_for: Cell<Epoch>,
+    /// Some of them stay only until the pool service can tell.
+    pub(crate) has_undecided: Cell<bool>,
 }
 
 impl Removals {
@@ -32,6 +34,11 @@ impl Removals {
     pub(crate) fn has_new(&self, vos: &VosCont, bound: Epoch) -> bool {
         self.unreviewed_from.update(|from| from.min(vos.take_oldest_removal()));
         self.unreviewed_from.get() <= bound || self.scan.get().is_some()
+    }
+
+    /// Whether space may come free once the review is complete.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.has_undecided.get() || self.scan.get().is_some()
     }
 
     /// Whether the kept ones are to be asked about again.
