@@ -43,7 +43,13 @@ pub fn attributes(
         timeout = Duration::ZERO;
     }
     if matches!(inode.node.kind, NodeKind::File(_)) {
-        let answer = revalidate_pages(kernel, inode, &stat, is_promised, asked, occasion);
+        let mut answer = revalidate_pages(kernel, inode, &stat, is_promised, asked, occasion);
+        // Its bytes count towards the kernel's size before the kernel has added them, and may so have hidden another client's. The
+        // size by now has both. A further append begins only when the kernel has added them.
+        if occasion == Occasion::Read && inode.known().pages.has_append_since(asked) {
+            refresh(kernel, inode);
+            answer = inode.known().pages.overtake();
+        }
         // The promise has been running while that waited.
         timeout = if answer == Answer::Cached { timeout.saturating_sub(began.elapsed()) } else { Duration::ZERO };
         match answer {
@@ -157,12 +163,16 @@ pub fn after_lock(kernel: &Kernel, inode: &Inode, thread: u32) {
     }
 }
 
-/// Drops stale pages of a file that the kernel is about to copy from, without asking for its attributes.
-pub fn before_copy(kernel: &Kernel, inode: &Inode) {
+/// Brings the pages and the size of a file up to date, without an answer that has attributes.
+pub fn refresh(kernel: &Kernel, inode: &Inode) {
     let asked = inode.known().pages.mark();
-    // The reads find out what has become of it.
-    if let Ok(stat) = attr::stat_node(&inode.volume.dfs, &inode.node) {
-        revalidate_pages(kernel, inode, &stat, false, asked, Occasion::Lock);
+    match attr::stat_node(&inode.volume.dfs, &inode.node) {
+        Ok(stat) => _ = revalidate_pages(kernel, inode, &stat, false, asked, Occasion::Lock),
+        // The reads find out what has become of it.
+        Err(_) => {
+            let _dropping = locked(&inode.dropping);
+            drop_all(kernel, inode);
+        }
     }
 }
 

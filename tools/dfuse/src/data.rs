@@ -141,7 +141,7 @@ impl Data {
         if written.is_err() {
             locked(&request.handle.appends).note_failure();
         }
-        inode.known().pages.outdate();
+        inode.known().pages.note_append();
         // The kernel is about to raise the size, which would show the zeros in the last page. A buffered write has that page locked.
         let has_pages = inode.known().pages.is_filled() || inode.dropping.try_lock().is_err();
         if request.path == Path::Direct && has_pages {

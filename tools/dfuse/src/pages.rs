@@ -58,6 +58,7 @@ pub struct Mark {
     /// Answers that were overtaken on purpose.
     overtaken: u64,
     writes_ended: u64,
+    appends_ended: u64,
     resizes: u64,
 }
 
@@ -312,6 +313,16 @@ impl<G: Copy + Eq> Pages<G> {
     pub fn end_write(&mut self) {
         assert!(self.now.writes_ended < self.writes_begun, "each write ends once");
         self.now.writes_ended += 1;
+    }
+
+    /// Notes that a write was an append, before its end.
+    pub fn note_append(&mut self) {
+        self.now.appends_ended += 1;
+        self.outdate();
+    }
+
+    pub fn has_append_since(&self, mark: Mark) -> bool {
+        self.now.appends_ended != mark.appends_ended
     }
 
     /// Notes that the kernel raises the size to at least this.

@@ -780,7 +780,7 @@ impl Filesystem for Service {
         self.serve(request, move |own, caller| {
             let inode = &answered!(reply, own.handle_for_io(caller, source)).inode.clone();
             own.write_back.flush(inode);
-            coherence::before_copy(&own.tree.kernel, inode);
+            coherence::refresh(&own.tree.kernel, inode);
             // The kernel then copies through its pages. After ENOSYS it would no longer ask.
             reply.error(Errno::EOPNOTSUPP);
         });
