@@ -27,7 +27,7 @@ LAYERS = {
     "common/src": "types security data_format props crc32c checksum layout pipeline telemetry uns wire",
     "common/cli/src": "table progress advice property_help help manual acl pools rdma hardware generate support",
     "engine/vos/src": "types media index store ops dtx maintenance api",
-    "engine/datapath/src": "runtime telemetry storage shard xstream io repair files background dtx object rebuild dispatch",
+    "engine/datapath/src": "runtime telemetry storage shard xstream io background::claims repair files background dtx object rebuild dispatch",
     "engine/src": "node membership process shards rsvc pool_db pool_map container pool service mgmt dispatch engine",
     "client/src": (
         "runtime rpc frame pool cache container object lease tx object::file::place read object::file::read commit write "
@@ -36,7 +36,7 @@ LAYERS = {
     "libdfs/core/src": "errno direct layout cache mount inode ops admin uns",
     "server/src": "base config log cli system engine storage node access certs health ctl mgmt supervisor page daemon dev commands",
     "common/wire/src": (
-        "body history lease named_bytes object peers rights diff entries failure mgmt pipeline tx direct "
+        "body claims history lease named_bytes object peers rights diff entries failure mgmt pipeline tx direct "
         "file_locks refusal place quota shards stream pool rebuild lost"
     ),
     "fabric/src": (
@@ -79,8 +79,8 @@ LAYERS = {
     "tools/dfuse/src": (
         "sync log watchdog system_call pages page_writes appends "
         "options caching convert reply signals outage truncation lock_flags lock_holders background mount_helper borrowed lease pending "
-        "routes snapshot_list threads queues recalls volume handle_file links rights inodes catalog handles "
-        "kernel revalidate views coherence locks write_back tree data files ioctl snapshots readdir answers "
+        "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog handles "
+        "kernel revalidate views coherence locks write_back tree data files ioctl snapshots file_handles readdir answers "
         "open_files locking shutdown service"
     ),
     "tools/dmg/src": "config log metrics size help context cmd cli",

@@ -228,7 +228,7 @@ impl Object {
         self.reach.fetch_max(self.reach_by(told) as u8, Ordering::Relaxed);
     }
 
-    fn reach_by(&self, told: Option<Reach>) -> Reach {
+    pub(crate) fn reach_by(&self, told: Option<Reach>) -> Reach {
         // A target that is away may have missed the upgrade, and so have shards that aren't registered.
         let may_have_missed = || {
             !self.container.is_compact()

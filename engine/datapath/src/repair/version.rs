@@ -177,7 +177,7 @@ impl VersionRepair<'_> {
         };
         if epoch != self.stored.epoch {
             // Nothing between the two epochs may be read here any more.
-            let GroupReader { target, pool, cont, .. } = self.group;
+            let GroupReader { target, pool, cont, .. } = *self.group;
             Box::pin(claims::note_aggregated(target, &*target.shards.get(pool)?, cont, aggregated_to)).await?;
             let _room = self.store.admit(0).await?;
             if self.vos.before_removal(self.stored.oid)?.is_some_and(|last| last < epoch) {
