@@ -78,7 +78,8 @@ LAYERS = {
     ),
     "tools/dfuse/src": (
         "sync log watchdog system_call pages page_writes appends "
-        "options caching convert reply signals outage truncation lock_flags lock_holders background mount_helper borrowed lease pending "
+        "options caching convert reply signals outage truncation extension lock_flags lock_holders "
+        "background mount_helper borrowed lease pending "
         "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog handles "
         "kernel revalidate views coherence locks write_back tree data files ioctl snapshots file_handles readdir answers "
         "open_files locking shutdown service"

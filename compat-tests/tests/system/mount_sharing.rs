@@ -284,3 +284,17 @@ fn copies_take_no_old_pages() {
         assert_eq!(fs::read_to_string(there.path("copy")).expect("read"), contents);
     }
 }
+
+/// Aim: a mount's own writes at the end of a file hide nothing that another has added (`tests/growing_file.py`).
+#[test]
+fn two_mounts_extend_a_file() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let _mounts = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    succeeds(
+        &system,
+        &format!("python3 '{}' 3 here there", tree().join("compat-tests/tests/growing_file.py").display()),
+    );
+}

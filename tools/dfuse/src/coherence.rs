@@ -11,6 +11,7 @@
 use crate::convert;
 use crate::inodes::Inode;
 use crate::kernel::Kernel;
+use crate::outage::Wait;
 use crate::pages::{Answer, LastChange, Mark, Occasion, Seen, Step, Version};
 use crate::sync::locked;
 use crate::system_call::may_map;
@@ -49,6 +50,9 @@ pub fn attributes(
         if occasion == Occasion::Read && inode.known().pages.has_append_since(asked) {
             refresh(kernel, inode);
             answer = inode.known().pages.overtake();
+        }
+        if matches!(occasion, Occasion::Read | Occasion::Look) && inode.known().opens > 0 {
+            inode.extensions.wait(Wait::current().thread());
         }
         // The promise has been running while that waited.
         timeout = if answer == Answer::Cached { timeout.saturating_sub(began.elapsed()) } else { Duration::ZERO };
@@ -160,6 +164,7 @@ pub fn after_lock(kernel: &Kernel, inode: &Inode, thread: u32) {
     }
     if let Some(stat) = stat {
         revalidate_pages(kernel, inode, &stat, false, pages.mark(), Occasion::Lock);
+        inode.extensions.wait(thread);
     }
 }
 

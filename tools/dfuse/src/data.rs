@@ -73,7 +73,13 @@ impl Io {
 
     fn end_write(&self, desk: &LockDesk, written: Result<()>, bytes: usize, reply: ReplyWrite) {
         let written = written.and_then(|()| self.check_locks(desk));
-        let mut known = self.handle.inode.known();
+        let inode = &self.handle.inode;
+        let is_new = |end: u64| written.is_ok() && end > 0 && !inode.known().pages.may_reach(end - 1);
+        let _extension = match is_new(self.offset) {
+            true => Some(inode.extensions.begin_behind_gap(self.thread, bytes)),
+            false => is_new(self.offset + bytes as u64).then(|| inode.extensions.begin(self.thread)).flatten(),
+        };
+        let mut known = inode.known();
         known.pages.end_write();
         if written.is_ok() {
             known.pages.extend(self.offset + bytes as u64);

@@ -6,6 +6,7 @@
 
 use crate::caching::Caching;
 use crate::claims::Claim;
+use crate::extension::Extensions;
 use crate::forgotten::{Forgotten, Trail};
 use crate::lease::Leases;
 use crate::outage::Wait;
@@ -55,6 +56,8 @@ pub struct Inode {
     pub page_writes: Arc<PageWrites>,
     /// What short ones have to wait for.
     pub truncations: Truncations,
+    /// What its readers have to wait for.
+    pub extensions: Extensions,
     known: Mutex<Known>,
 }
 
@@ -398,6 +401,7 @@ fn new_inode(number: u64, shown_number: u64, volume: &Arc<Volume>, route: Route,
         dropping: Mutex::default(),
         page_writes: Arc::default(),
         truncations: Truncations::default(),
+        extensions: Extensions::default(),
         known: Mutex::new(known),
     })
 }

@@ -15,6 +15,7 @@ mod claims;
 mod coherence;
 mod convert;
 mod data;
+mod extension;
 mod file_handles;
 mod files;
 mod forgotten;

@@ -73,6 +73,11 @@ impl Wait {
         Wait { is_bounded: true, ..self }
     }
 
+    /// The thread of the request.
+    pub const fn thread(self) -> u32 {
+        self.thread
+    }
+
     /// That of the calling thread.
     pub fn current() -> Wait {
         CURRENT.get().unwrap_or(Wait::OF_MOUNT.bounded())

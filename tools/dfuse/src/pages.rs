@@ -194,7 +194,12 @@ impl<G: Copy + Eq> Pages<G> {
         if occasion == Occasion::Lock {
             return if has_grown || (self.is_filled && !are_valid) { drop } else { Step::Answer(Answer::Uncached) };
         }
-        if are_valid {
+        // It may be from before a write, and the kernel would take its size.
+        if occasion == Occasion::Entry && stat.size < self.size_max {
+            return Step::Answer(self.overtake());
+        }
+        // Under a lease it has grown by a write of this mount that is yet to end.
+        if are_valid && !has_grown {
             // This mount's writes have gone through the pages, but have changed the mtime.
             let hides_mtime = self.has_same_generation(seen.version) && self.is_filled && stat.mtime != self.mtime;
             if seen.is_promised || self.has_same_generation(seen.version) {
