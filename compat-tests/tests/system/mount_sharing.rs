@@ -298,3 +298,27 @@ fn two_mounts_extend_a_file() {
         &format!("python3 '{}' 3 here there", tree().join("compat-tests/tests/growing_file.py").display()),
     );
 }
+
+/// Aim: with timed caching, the next holder of a lock file sees its removal, and `chmod` of a name that is replaced all the time succeeds.
+/// A container link can be renamed.
+#[test]
+fn names_that_others_change() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    succeeds(&system, "daos container set-attr dev dev dfuse-dentry-time 60 >/dev/null");
+    let [here, there] = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    succeeds(&system, "exec 3>here/lock; rm there/lock; flock 3; test ! -e here/lock");
+    let replace =
+        || fs::write(there.path("new"), "text").and_then(|()| fs::rename(there.path("new"), there.path("file")));
+    replace().expect("a file");
+    std::thread::scope(|scope| {
+        let replacer = scope.spawn(|| (0..200).try_for_each(|_| replace()).expect("replaced"));
+        while !replacer.is_finished() {
+            rustix::fs::chmod(here.path("file"), 0o640.into()).expect("chmod");
+        }
+    });
+    succeeds(&system, "cd here; daos container create dev other --type POSIX --path link >/dev/null; touch link/file");
+    succeeds(&system, "mv here/link here/moved; test -e there/moved/file");
+}

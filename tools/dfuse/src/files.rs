@@ -66,16 +66,19 @@ fn is_removed_here(inode: &Inode) -> bool {
 pub fn change(inode: &Inode, change: Change) -> Result<Stat> {
     let stat = match setattr::change(&inode.volume.dfs, &inode.node, change) {
         // A removed directory or FIFO has nothing but what is remembered here.
-        Err(Errno(libc::ENOENT)) if is_removed_here(inode) && change.size.is_none() => {
-            let last = inode.stat();
-            let (mode, mtime) = (change.mode.unwrap_or(last.mode), change.mtime.unwrap_or(last.mtime));
-            let (uid, gid) = (change.uid.unwrap_or(last.uid), change.gid.unwrap_or(last.gid));
-            Stat { mode, uid, gid, mtime, ctime: Time::now(), links: 0, ..last }
-        }
+        Err(Errno(libc::ENOENT)) if is_removed_here(inode) && change.size.is_none() => changed_in_memory(inode, change),
         stat => stat.map_err(stale)?,
     };
     inode.known().stat = stat.clone();
     Ok(stat)
+}
+
+/// The attributes of something removed, after a change.
+pub fn changed_in_memory(inode: &Inode, change: Change) -> Stat {
+    let last = inode.stat();
+    let (mode, mtime) = (change.mode.unwrap_or(last.mode), change.mtime.unwrap_or(last.mtime));
+    let (uid, gid) = (change.uid.unwrap_or(last.uid), change.gid.unwrap_or(last.gid));
+    Stat { mode, uid, gid, mtime, ctime: Time::now(), links: 0, ..last }
 }
 
 /// Empties a file for an open with `O_TRUNC`.

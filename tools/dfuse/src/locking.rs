@@ -6,6 +6,7 @@ use crate::inodes::{Inode, LOCKED_ATTRIBUTE_TIME};
 use crate::locks::FLOCK_BYTE;
 use crate::reply::answered;
 use crate::system_call::may_map;
+use crate::tree::Tree;
 use daos_dfs::errno::Result;
 use daos_dfs::ops::locks::Lock;
 use fuser::ReplyEmpty;
@@ -58,8 +59,14 @@ pub fn answer(
             }
         }
     }
-    coherence::after_lock(kernel, &inode, thread);
+    after_lock(&own.tree, &inode, thread);
     reply.ok();
+}
+
+fn after_lock(tree: &Tree, inode: &Inode, thread: u32) {
+    // The last holder of a lock file may have removed it, which the next one checks.
+    tree.expire_name(inode);
+    coherence::after_lock(&tree.kernel, inode, thread);
 }
 
 fn when_granted(
@@ -69,11 +76,11 @@ fn when_granted(
     reply: ReplyEmpty,
 ) -> impl FnOnce(Result<()>) + Send + 'static {
     let threads = own.threads.clone();
-    let kernel = own.tree.kernel.clone();
+    let tree = own.tree.clone();
     move |outcome| {
         answered!(reply, outcome);
         threads.hand_over(move || {
-            coherence::after_lock(&kernel, &inode, thread);
+            after_lock(&tree, &inode, thread);
             reply.ok();
         });
     }

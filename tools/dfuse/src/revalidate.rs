@@ -60,6 +60,11 @@ impl Retries {
         self.of(thread).is_some_and(|retry| retry.since.elapsed() < RETRY_TIME)
     }
 
+    /// Whether a call that was sent back has come to this file by fresh names.
+    pub fn has_found(&self, thread: u32, inode: &Inode) -> bool {
+        self.of(thread).is_some_and(|retry| retry.number == inode.number && retry.hold.is_some())
+    }
+
     /// Whether [`Retries::send_back`] would send it back.
     pub fn is_due(&self, thread: u32, inode: &Inode) -> bool {
         match inode.is_directory() {

@@ -214,6 +214,7 @@ impl Filesystem for Service {
                 // truncate(2), by a name.
                 answered!(reply, files::revalidate(&own.tree, caller.thread, &inode));
             }
+            let is_retry = own.tree.retries.has_found(caller.thread, &inode);
             own.tree.retries.finished(caller.thread);
             own.write_back.flush(&inode);
             let stat = inode.stat();
@@ -232,8 +233,13 @@ impl Filesystem for Service {
             let _scope = size.map(|_| inode.wait_of_write(Wait::current()).enter());
             let _truncation = size.map(|_| inode.truncations.begin(caller.thread));
             let asked = inode.known().pages.mark();
-            let stat =
-                answered!(reply, files::change(&inode, Change { mode, mtime, size, uid, gid, touch: size.is_none() }));
+            let change = Change { mode, mtime, size, uid, gid, touch: size.is_none() };
+            let stat = match files::change(&inode, change) {
+                changed if size.is_some() => answered!(reply, changed),
+                // It had its name during this call, so the change counts as made just before its removal.
+                Err(errno::Errno(libc::ESTALE)) if is_retry => files::changed_in_memory(&inode, change),
+                changed => answered!(reply, own.tree.retries.note(caller.thread, changed)),
+            };
             own.reply_attributes(&inode, stat, asked, Occasion::Change, Duration::MAX, reply);
         });
     }

@@ -27,7 +27,7 @@ use daos_dfs::ops::removed::stale;
 use daos_dfs::ops::{lookup, names};
 use fuser::RenameFlags;
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long a request waits for cached names to expire. The kernel may in turn be waiting for that request.
 const EXPIRY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -152,6 +152,21 @@ impl Tree {
         in_thread(move || {
             names.iter().for_each(|(parent, name)| kernel.expire_name(*parent, name));
             let _ = done.send(());
+        });
+        let _ = wait.recv_timeout(EXPIRY_TIMEOUT);
+    }
+
+    /// Has the kernel look a file's name up again, if it relies on that for a time.
+    pub fn expire_name(&self, inode: &Inode) {
+        if Instant::now() >= inode.known().name_until {
+            return;
+        }
+        let kernel = self.kernel.clone();
+        let (parent, name) = self.name_of(inode);
+        let (done, wait) = mpsc::channel::<()>();
+        in_thread(move || {
+            kernel.expire_name(parent, &name);
+            drop(done);
         });
         let _ = wait.recv_timeout(EXPIRY_TIMEOUT);
     }
@@ -405,13 +420,14 @@ impl Tree {
                 .find(from.0, oid)
                 .is_some_and(|inode| inode.node.shared().is_some() || inode.known().told.0 == there)
         };
+        let is_link = |oid| !self.links.reached_by((volume.salt, oid)).is_empty();
         let renamed = names::rename_if(&volume.dfs, old, new, |_, moved, replaced| match replaced {
             // The kernel would give the new name to what it believes to have the old one.
-            _ if may_send_back && !is_known_there(moved.oid) => self.retries.begin(thread, 0),
+            _ if may_send_back && !is_known_there(moved.oid) && !is_link(moved.oid) => self.retries.begin(thread, 0),
             Some(_) if !flags.is_empty() => Errno::err(libc::EEXIST),
             Some(there) if there.kind() == libc::S_IFDIR && moved.kind() != libc::S_IFDIR => Errno::err(libc::EISDIR),
             // The link's directory is empty, whatever its container holds.
-            Some(there) if !self.links.reached_by((volume.salt, there.oid)).is_empty() => Errno::err(libc::EBUSY),
+            Some(there) if is_link(there.oid) => Errno::err(libc::EBUSY),
             _ => {
                 replaced.into_iter().for_each(|there| self.may_lose_name(to.0, there.oid));
                 Ok(())
