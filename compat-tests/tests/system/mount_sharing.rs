@@ -307,7 +307,7 @@ fn names_that_others_change() {
         return;
     }
     let system = System::start_in_memory(&[]);
-    succeeds(&system, "daos container set-attr dev dev dfuse-dentry-time 60 >/dev/null");
+    succeeds(&system, "daos container set-attr dev dev dfuse-dentry-time:60 >/dev/null");
     let [here, there] = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
     succeeds(&system, "exec 3>here/lock; rm there/lock; flock 3; test ! -e here/lock");
     let replace =

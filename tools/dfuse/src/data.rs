@@ -4,6 +4,7 @@
 //! into a buffer that the thread keeps. Further ones go to [event queues](crate::queues) and are answered from their completions.
 
 use crate::appends::{Action, Piece};
+use crate::extension::Start;
 use crate::handles::Handle;
 use crate::kernel::{Kernel, in_thread};
 use crate::locks::LockDesk;
@@ -75,14 +76,13 @@ impl Io {
         let written = written.and_then(|()| self.check_locks(desk));
         let inode = &self.handle.inode;
         let is_new = |end: u64| written.is_ok() && end > 0 && !inode.known().pages.may_reach(end - 1);
-        let _extension = match is_new(self.offset) {
-            true => Some(inode.extensions.begin_behind_gap(self.thread, bytes)),
-            false => is_new(self.offset + bytes as u64).then(|| inode.extensions.begin(self.thread)).flatten(),
-        };
+        let start = if is_new(self.offset) { Start::BehindGap } else { Start::Within };
+        let end = self.offset + bytes as u64;
+        let _extension = is_new(end).then(|| inode.extensions.begin(self.thread, self.offset..end, start));
         let mut known = inode.known();
         known.pages.end_write();
         if written.is_ok() {
-            known.pages.extend(self.offset + bytes as u64);
+            known.pages.extend(end);
         }
         if written.is_err() || self.path == Path::Direct {
             known.pages.outdate();

@@ -7,6 +7,7 @@ use crate::convert::TRANSFER_MAX;
 use crate::signals;
 use crate::sync::locked;
 use crate::system_call::line_of;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,14 @@ const WAKE_TIME: Duration = Duration::from_millis(20);
 /// A thread that has run for so long without a request has left the call.
 const RUN_TIME: Duration = Duration::from_millis(2);
 const POLL_TIME: Duration = Duration::from_micros(200);
+const PAGE_BYTES: u64 = 4096;
+
+/// Where a request begins, by the size that the kernel has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    Within,
+    BehindGap,
+}
 
 /// The last one of a file. The kernel makes them one after another.
 #[derive(Default)]
@@ -24,8 +33,10 @@ pub struct Extensions(Mutex<Option<Arc<Write>>>);
 
 struct Write {
     thread: u32,
-    /// Its system call, if that has left a gap and may have further requests.
+    /// Its system call, if further requests of that are waited for.
     call: Option<String>,
+    /// It ends the call of the one before.
+    is_rest: bool,
     answered: OnceLock<Instant>,
 }
 
@@ -33,26 +44,33 @@ struct Write {
 pub struct Extension(Arc<Write>);
 
 impl Extensions {
-    /// Notes the answer to a request that begins at the end of the file, or before it.
-    pub fn begin(&self, thread: u32) -> Option<Extension> {
-        let is_same_call = locked(&self.0).as_ref().is_some_and(|last| {
+    /// Notes a request that is about to be answered. The kernel splits a call behind a partial first page, and into whole transfers.
+    pub fn begin(&self, thread: u32, bytes: Range<u64>, start: Start) -> Option<Extension> {
+        let begins_page = bytes.start.is_multiple_of(PAGE_BYTES);
+        let is_whole = bytes.end - bytes.start > u64::from(TRANSFER_MAX) / 2;
+        let goes_on = |last: &Arc<Write>| {
             last.thread == thread && last.call.is_some() && last.answered.get().is_none_or(|at| at.elapsed() < TIMEOUT)
-        });
-        (!is_same_call).then(|| self.note(thread, None))
-    }
-
-    /// The same of one that leaves a gap.
-    pub fn begin_behind_gap(&self, thread: u32, bytes: usize) -> Extension {
-        self.note(thread, (bytes > TRANSFER_MAX as usize / 2).then(|| line_of(thread)).flatten())
-    }
-
-    fn note(&self, thread: u32, call: Option<String>) -> Extension {
-        Extension(locked(&self.0).insert(Arc::new(Write { thread, call, answered: OnceLock::new() })).clone())
+        };
+        let is_rest = start == Start::Within && begins_page && locked(&self.0).as_ref().is_some_and(goes_on);
+        if is_rest && is_whole {
+            return None;
+        }
+        let is_split =
+            (!begins_page && bytes.end.is_multiple_of(PAGE_BYTES)) || (start == Start::BehindGap && is_whole);
+        let call = is_split.then(|| line_of(thread)).flatten();
+        Some(Extension(
+            locked(&self.0).insert(Arc::new(Write { thread, call, is_rest, answered: OnceLock::new() })).clone(),
+        ))
     }
 
     /// Has a thread wait until the kernel has the size of the last one.
     pub fn wait(&self, caller: u32) {
-        let Some(write) = locked(&self.0).clone().filter(|write| write.thread != caller) else { return };
+        self.wait_if(|write| write.thread != caller);
+        self.wait_if(|write| write.thread != caller && write.is_rest);
+    }
+
+    fn wait_if(&self, is_wanted: impl Fn(&Arc<Write>) -> bool) {
+        let Some(write) = locked(&self.0).clone().filter(is_wanted) else { return };
         let is_it = |last: &Arc<Write>| Arc::ptr_eq(last, &write);
         let answered = write.answered.wait();
         let mut running_since = None;
