@@ -35,6 +35,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, UNIX_EPOCH};
 
 /// Chunks of one operation under way at once.
 pub const CONCURRENT_CHUNKS: usize = 64;
@@ -315,6 +316,7 @@ impl Array {
         };
         let seen = parts.iter().zip(&found).filter_map(|(part, found)| self.data_end(part, found)).max();
         let has_gap = |size| parts.iter().zip(&found).any(|(part, found)| self.ends_early(part, found, size));
+        let mut sized_at = None;
         let (size, is_unchanged) = match beside {
             _ if end <= seen => {
                 if beside.is_some() {
@@ -325,14 +327,25 @@ impl Array {
             }
             // With a gap it may be of the time before the array was cut.
             Some(size) if !has_gap(size) && seen <= Some(size) => (size, false),
-            _ => self.end(context, view).await.map(|stat| (stat.size, before == Some((stat.size, stat.max_epoch))))?,
+            _ => {
+                let stat = self.end(context, view).await?;
+                sized_at = Some(stat.max_epoch);
+                (stat.size, before == Some((stat.size, stat.max_epoch)))
+            }
         };
         let change = if end > seen && seen > Some(size) { Size::Shrunk } else { Size::Steady };
         let size = size.max(seen.unwrap_or(0));
         if matches!(view, View::Newest) && !is_unchanged && has_gap(size) {
             let early = parts.iter().zip(&mut found).filter(|(part, found)| self.ends_early(part, found, size));
-            let again =
-                early.map(async |(part, found)| self.fetch_part(context, view, part).await.map(|new| *found = new));
+            // At the epoch of the size, unless that is long past: the array may have been cut again since.
+            let then = sized_at.filter(|epoch| before.is_some() || is_recent(*epoch)).map_or(View::Newest, View::At);
+            let again = early.map(async |(part, found)| {
+                *found = match self.fetch_part(context, &then, part).await {
+                    Err(error) if error.code() == Der::TX_RESTART => self.fetch_part(context, view, part).await?,
+                    new => new?,
+                };
+                Ok(())
+            });
             Box::pin(finish_all(again)).await?;
         }
         for (part, found) in parts.iter().zip(&found) {
@@ -761,6 +774,11 @@ async fn list_chunks(context: &Rc<Context>, view: &View, object: &Object, mut an
         }
     }
     Ok(found)
+}
+
+/// Whether the engines probably still have the versions of an epoch, by this host's clock.
+fn is_recent(epoch: Epoch) -> bool {
+    (UNIX_EPOCH + daos_common::hlc::to_unix(epoch)).elapsed().unwrap_or_default() < Duration::from_secs(10)
 }
 
 fn dkey_of(number: u64) -> Key {

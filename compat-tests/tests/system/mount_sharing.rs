@@ -322,3 +322,29 @@ fn names_that_others_change() {
     succeeds(&system, "cd here; daos container create dev other --type POSIX --path link >/dev/null; touch link/file");
     succeeds(&system, "mv here/link here/moved; test -e there/moved/file");
 }
+
+/// Aim: past the kernel's pages, a file that another mount empties and writes all the time has no zeros.
+#[test]
+fn a_rewritten_file_has_no_holes() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "1"]);
+    succeeds(
+        &system,
+        "mkdir a b; daos container create dev coded --type POSIX --file-oclass EC_2P1G1 --properties rd_lvl:rank >/dev/null",
+    );
+    let [here, there] =
+        ["a", "b"].map(|name| Mount::at(&system, system.path(name), &["dev", "coded", "--disable-caching"]));
+    let writer = File::create(there.path("file")).expect("a file");
+    let reader = File::open(here.path("file")).expect("open");
+    let rewrite = |_| writer.set_len(0).and_then(|()| writer.write_all_at(&[1; 70_000], 0));
+    std::thread::scope(|scope| {
+        let rewriter = scope.spawn(|| (0..300).try_for_each(rewrite).expect("written"));
+        let mut buffer = [1; 1000];
+        while !rewriter.is_finished() {
+            let bytes = reader.read_at(&mut buffer, 0).expect("read");
+            assert!(!buffer[..bytes].contains(&0));
+        }
+    });
+}
