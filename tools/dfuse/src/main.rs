@@ -47,6 +47,7 @@ mod revalidate;
 mod rights;
 mod routes;
 mod service;
+mod setattr;
 mod shutdown;
 mod signals;
 mod snapshot_list;
