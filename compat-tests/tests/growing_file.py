@@ -20,10 +20,7 @@ def repeat(own, others):
         os.nice(10)
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
         while True:
-            for _ in range(50):
-                own()
-            # Appends of different mounts take no turns.
-            time.sleep(0.01)
+            own()
 
     child = multiprocessing.get_context("fork").Process(target=beside, daemon=True)
     child.start()

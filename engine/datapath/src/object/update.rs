@@ -11,6 +11,7 @@ use crate::io::arrival::{Arrival, Reserved};
 use crate::io::reply::decode;
 use crate::io::validate::{check_iods, check_key, check_punch, check_regions, regions};
 use crate::runtime::faults;
+use crate::shard::append_queues::Append;
 use crate::xstream::resends::Verdict;
 use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Result};
@@ -38,7 +39,18 @@ pub async fn update(target: &Rc<Target>, incoming: &Incoming) -> Result<ShortBod
     session.grant.check_scheme(request.sums.as_ref())?;
     let epoch = match target.operations.begin(&session.cont, request.operation).await? {
         Verdict::Done(epoch) => done_before(target, epoch),
-        Verdict::New(_running) => write(target, incoming, &session, &request, bytes).await?,
+        Verdict::New(_running) => {
+            let files = session.files(target);
+            let append = Append::of_update(files.handle, session.oid, request.header.flags);
+            if let Some(append) = append {
+                Box::pin(files.dtx.files.appends.wait(&target.runtime, append)).await;
+            }
+            let written = write(target, incoming, &session, &request, bytes).await;
+            if let Some(append) = append {
+                files.dtx.files.appends.note(append, written.as_ref().err(), target.runtime.now());
+            }
+            written?
+        }
     };
     wire::encode_short(&ObjUpdateReply { epoch })
 }

@@ -1,5 +1,6 @@
 //! What a target remembers about the files of one container, in memory only; `crate::files` uses it.
 
+use super::append_queues::AppendQueues;
 use daos_common::{Error, UnitOid};
 use rustc_hash::FxHashMap;
 use std::cell::RefCell;
@@ -19,6 +20,8 @@ pub(crate) struct Hints {
     pub(crate) allowances: Table<Allowance>,
     /// Heads that take no updates until then, so that their move gets through.
     pub(crate) moving: Table<Instant>,
+    /// Shards that several handles append to.
+    pub(crate) appends: AppendQueues,
 }
 
 #[derive(Clone)]

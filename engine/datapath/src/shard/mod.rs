@@ -1,5 +1,6 @@
 //! The state of pool shards. Data only: nothing here sends a message or starts a task.
 
+pub(crate) mod append_queues;
 pub(crate) mod availability;
 pub mod committed;
 pub mod epochs;

@@ -15,6 +15,7 @@ use super::out_of_line::Placing;
 use super::session::Session;
 use crate::io::reply::Answer;
 use crate::io::validate::check_part;
+use crate::shard::append_queues::Append;
 use crate::xstream::state::Target;
 use daos_common::{Der, Epoch, Error, Result};
 use daos_dtx::fence::is_definite;
@@ -93,7 +94,15 @@ async fn lead(
         return Err(Der::CANCELED.err("a transaction whose resend has been refused"));
     }
     let parts = Parts { request, own: encoded, others, bytes: payload.len(), column };
+    let append = Append::of_part(session.files(target).handle, &own);
+    let queues = &session.opened.dtx.files.appends;
+    if let Some(append) = append {
+        Box::pin(queues.wait(&target.runtime, append)).await;
+    }
     let answer = run(target, &session, &parts, &mut own, running).await;
+    if let Some(append) = append {
+        queues.note(append, answer.as_ref().err(), target.runtime.now());
+    }
     if answer.as_ref().is_err_and(is_definite) {
         fence::earlier_attempts(target, &session, &parts).await?;
     }
