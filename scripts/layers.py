@@ -77,7 +77,7 @@ LAYERS = {
         "copy dfuse pool snapshots cli health lost mounted cont objects repair preserve transfer clone filesystem"
     ),
     "tools/dfuse/src": (
-        "sync log watchdog system_call pages page_writes appends "
+        "sync log watchdog system_call short_reads pages page_writes appends "
         "options caching convert reply signals outage truncation extension lock_flags lock_holders "
         "background mount_helper borrowed lease pending "
         "routes snapshot_list threads queues recalls claims lock_access volume handle_file links rights forgotten inodes catalog handles "

@@ -3,6 +3,7 @@
 import multiprocessing
 import os
 import sys
+import threading
 import time
 
 RECORD = b"x" * 40
@@ -73,6 +74,19 @@ def sizes(flags):
     repeat(lambda: os.write(here, RECORD), others)
 
 
+def long_writes():
+    """The same while the kernel sends a write in several requests."""
+    here, _, reader = open_all("long", 0)
+    source, sink = os.pipe()
+    os.write(here, RECORD[:32] * 128)
+    writer = threading.Thread(target=lambda: [os.write(here, b"x" * (6 << 20)) for _ in range(6)])
+    writer.start()
+    while writer.is_alive():
+        size = os.fstat(reader).st_size
+        assert os.sendfile(sink, reader, size - 1, 1) == 1 and os.read(source, 1) == b"x", size
+
+
+long_writes()
 strides()
 appends()
 sizes(0)

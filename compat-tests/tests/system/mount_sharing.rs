@@ -8,6 +8,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::{Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
 
@@ -347,4 +349,83 @@ fn a_rewritten_file_has_no_holes() {
             assert!(!buffer[..bytes].contains(&0));
         }
     });
+}
+
+/// Aim: readahead behind the end of a file that another mount has just emptied gives its old bytes or none, and the next read none.
+#[test]
+fn readahead_beside_a_truncation() {
+    if !there_is_fuse() {
+        return;
+    }
+    const BYTES: usize = 4 << 20;
+    let system = System::start_in_memory(&["--targets", "1"]);
+    let [here, there] = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    for round in 0..30 {
+        let name = &format!("file{round}");
+        fs::write(there.path(name), vec![1; BYTES]).expect("written");
+        let reader = File::open(here.path(name)).expect("open");
+        File::create(there.path(name)).expect("emptied");
+        rustix::fs::fadvise(&reader, 0, None, rustix::fs::Advice::WillNeed).expect("advised");
+        let copy = File::create(system.path("copy")).expect("a file");
+        rustix::fs::sendfile(&copy, &reader, Some(&mut 0), BYTES).expect("copied");
+        assert!(!fs::read(system.path("copy")).expect("read").contains(&0), "round {round}");
+        assert_eq!(reader.read_at(&mut [0; 9], 0).expect("read"), 0, "round {round}");
+    }
+}
+
+/// Aim: with timed caching, `O_CREAT` succeeds on a name that other mounts make and remove all the time.
+#[test]
+fn creating_what_others_remove() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "1"]);
+    succeeds(&system, "daos container set-attr dev dev dfuse-dentry-time:60 >/dev/null");
+    let mounts = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    std::thread::scope(|scope| {
+        for path in mounts.iter().chain(&mounts).map(|mount| mount.path("file")) {
+            scope.spawn(move || {
+                for _ in 0..300 {
+                    File::options().create(true).append(true).open(&path).expect("open");
+                    let removed = fs::remove_file(&path).map_err(|error| error.kind());
+                    assert!(matches!(removed, Ok(()) | Err(std::io::ErrorKind::NotFound)), "{removed:?}");
+                }
+            });
+        }
+    });
+}
+
+/// Aim: a mount that appends without a pause doesn't keep another from it, in a head, the first chunk and later ones.
+#[test]
+fn appends_take_turns() {
+    if !there_is_fuse() {
+        return;
+    }
+    const RARE: usize = 30;
+    let system = System::start_in_memory(&["--targets", "2"]);
+    let mounts = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
+    for size in [0, 100_000, 3_000_000] {
+        let name = &format!("file{size}");
+        fs::write(mounts[0].path(name), vec![b'-'; size]).expect("written");
+        let [mut steady, mut rare] =
+            mounts.each_ref().map(|mount| File::options().append(true).open(mount.path(name)).expect("open"));
+        let count = AtomicUsize::new(0);
+        let mut passed_by = std::thread::scope(|scope| {
+            let append = |_| {
+                std::thread::sleep(Duration::from_millis(20));
+                let before = count.load(Ordering::Relaxed);
+                rare.write_all(b"r").expect("appended");
+                count.load(Ordering::Relaxed) - before
+            };
+            let other = scope.spawn(|| (0..RARE).map(append).collect::<Vec<_>>());
+            while !other.is_finished() {
+                steady.write_all(b"s").expect("appended");
+                count.fetch_add(1, Ordering::Relaxed);
+            }
+            other.join().expect("its appends")
+        });
+        passed_by.sort_unstable();
+        assert!(passed_by[RARE * 4 / 5] <= 20, "appends that passed one, behind {size} bytes: {passed_by:?}");
+        assert_eq!(fs::read(mounts[1].path(name)).expect("read").len(), size + RARE + count.into_inner());
+    }
 }

@@ -56,6 +56,7 @@ pub fn attributes(
         }
         // The promise has been running while that waited.
         timeout = if answer == Answer::Cached { timeout.saturating_sub(began.elapsed()) } else { Duration::ZERO };
+        inode.note_attribute_update();
         match answer {
             Answer::WithMtime(mtime) => stat.mtime = mtime,
             Answer::Overtaken => kernel.drop_attributes(inode),
@@ -98,6 +99,10 @@ fn revalidate_pages(
     occasion: Occasion,
 ) -> Answer {
     let mut known = inode.known();
+    // A smaller size that comes with a name is overtaken.
+    if known.opens == 0 || occasion != Occasion::Entry || !known.pages.may_reach(stat.size) {
+        known.pages.short_reads.note_version(stat);
+    }
     if known.opens == 0 {
         // The next open looks at the pages.
         return known.pages.told(stat);
@@ -148,6 +153,7 @@ fn drop_all(kernel: &Kernel, inode: &Inode) {
 
 /// Has the thread that has got a lock see all that was written before, also in mappings.
 pub fn after_lock(kernel: &Kernel, inode: &Inode, thread: u32) {
+    inode.known().pages.short_reads.forget_versions();
     let pages = inode.known().pages.clone();
     let is_leased = inode.volume.is_leased();
     // Under a lease the next read needs these attributes anyway, and finds them cached. A mapping never asks for the size.

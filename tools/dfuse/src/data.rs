@@ -6,12 +6,14 @@
 use crate::appends::{Action, Piece};
 use crate::extension::Start;
 use crate::handles::Handle;
+use crate::inodes::Inode;
 use crate::kernel::{Kernel, in_thread};
 use crate::locks::LockDesk;
 use crate::page_writes::PageWrite;
 use crate::pages::Path;
 use crate::queues::{self, Lane, Transfers};
 use crate::reply::answered;
+use crate::short_reads::{Ending, ShortRead};
 use crate::sync::locked;
 use crate::write_back::WriteBack;
 use daos_dfs::errno::Result;
@@ -19,7 +21,9 @@ use daos_dfs::ops::gather::Position;
 use daos_dfs::ops::io;
 use fuser::{ReplyData, ReplyWrite};
 use std::cell::RefCell;
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Instant;
 
 thread_local! {
     /// Where reads go.
@@ -34,6 +38,8 @@ pub struct Io {
     pub number: u64,
     /// The thread that asks.
     pub thread: u32,
+    /// When dfuse took it from the kernel.
+    pub arrived: Instant,
     /// Where in the file.
     pub offset: u64,
     /// Whether the kernel's pages have the data.
@@ -51,6 +57,11 @@ pub struct Data {
 }
 
 impl Io {
+    /// Of a request that has just come.
+    pub fn new(handle: Arc<Handle>, number: u64, thread: u32, offset: u64, path: Path) -> Io {
+        Io { handle, number, thread, arrived: Instant::now(), offset, path, _in_flight: None }
+    }
+
     /// That no lock was lost while it was under way.
     fn check_locks(&self, desk: &LockDesk) -> Result<()> {
         desk.check(self.number, &self.handle, self.thread)
@@ -58,18 +69,31 @@ impl Io {
 
     fn end_read(&self, desk: &LockDesk, data: &[u8], wanted: usize, reply: ReplyData) {
         answered!(reply, self.check_locks(desk));
-        if data.len() < wanted && self.path == Path::Buffered {
-            self.handle.inode.known().pages.note_short_read(self.offset + data.len() as u64);
-            if self.handle.inode.truncations.is_pending() {
-                let inode = self.handle.inode.clone();
-                let data = data.to_vec();
-                return in_thread(move || {
-                    inode.truncations.wait();
-                    reply.data(&data);
-                });
-            }
+        if data.len() == wanted || self.path == Path::Direct {
+            return reply.data(data);
         }
-        reply.data(data);
+        let inode = self.handle.inode.clone();
+        let range = self.offset..self.offset + wanted as u64;
+        let read = ShortRead {
+            thread: self.thread,
+            arrived: self.arrived,
+            missing: self.offset + data.len() as u64..range.end,
+            is_beside_drop: inode.dropping.try_lock().is_err(),
+        };
+        let ending = inode.known().pages.end_short_read(&read);
+        let is_own_truncation = inode.truncations.is_pending();
+        if !is_own_truncation && ending == Ending::Short {
+            return reply.data(data);
+        }
+        let mut data = data.to_vec();
+        in_thread(move || {
+            if is_own_truncation {
+                inode.truncations.wait();
+            } else {
+                complete_from_past(&inode, range, &mut data);
+            }
+            reply.data(&data);
+        });
     }
 
     fn end_write(&self, desk: &LockDesk, written: Result<()>, bytes: usize, reply: ReplyWrite) {
@@ -195,4 +219,18 @@ impl Data {
 /// Whether a write with these flags may be gathered.
 fn may_wait(flags: i32) -> bool {
     flags & (libc::O_DSYNC | libc::O_DIRECT) == 0
+}
+
+/// Adds to the data of a range what the versions that the kernel was told of had behind it, as far as the engines still have that.
+fn complete_from_past(inode: &Inode, range: Range<u64>, data: &mut Vec<u8>) {
+    while range.start + (data.len() as u64) < range.end {
+        let offset = range.start + data.len() as u64;
+        let Some(told) = inode.known().pages.short_reads.version_with(offset) else { break };
+        let mut old = vec![0; (told.size.min(range.end) - offset) as usize];
+        if io::read_past(&inode.volume.dfs, &inode.node, told.epoch, offset, &mut old) != Ok(old.len()) {
+            break;
+        }
+        data.extend(old);
+    }
+    inode.known().pages.outdate();
 }

@@ -6,7 +6,7 @@
 use crate::convert::TRANSFER_MAX;
 use crate::signals;
 use crate::sync::locked;
-use crate::system_call::line_of;
+use crate::system_call::{WriteCall, line_of};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
@@ -18,6 +18,8 @@ const WAKE_TIME: Duration = Duration::from_millis(20);
 /// A thread that has run for so long without a request has left the call.
 const RUN_TIME: Duration = Duration::from_millis(2);
 const POLL_TIME: Duration = Duration::from_micros(200);
+/// What a `writev` is taken to write. Reading its vector could fault a page in that the request has locked.
+const VECTOR_BYTES: u64 = 16 << 20;
 const PAGE_BYTES: u64 = 4096;
 
 /// Where a request begins, by the size that the kernel has.
@@ -35,6 +37,8 @@ struct Write {
     thread: u32,
     /// Its system call, if further requests of that are waited for.
     call: Option<String>,
+    /// That call writes nothing from here on.
+    call_end: u64,
     /// It ends the call of the one before.
     is_rest: bool,
     answered: OnceLock<Instant>,
@@ -51,16 +55,17 @@ impl Extensions {
         let goes_on = |last: &Arc<Write>| {
             last.thread == thread && last.call.is_some() && last.answered.get().is_none_or(|at| at.elapsed() < TIMEOUT)
         };
-        let is_rest = start == Start::Within && begins_page && locked(&self.0).as_ref().is_some_and(goes_on);
-        if is_rest && is_whole {
+        let first = locked(&self.0).clone().filter(|last| start == Start::Within && begins_page && goes_on(last));
+        let is_rest = first.is_some();
+        if is_whole && first.is_some_and(|first| bytes.end < first.call_end) {
             return None;
         }
-        let is_split =
-            (!begins_page && bytes.end.is_multiple_of(PAGE_BYTES)) || (start == Start::BehindGap && is_whole);
-        let call = is_split.then(|| line_of(thread)).flatten();
-        Some(Extension(
-            locked(&self.0).insert(Arc::new(Write { thread, call, is_rest, answered: OnceLock::new() })).clone(),
-        ))
+        let may_be_split = !is_rest && (is_whole || (!begins_page && bytes.end.is_multiple_of(PAGE_BYTES)));
+        let call_end = bytes.start.saturating_add(may_be_split.then(|| call_bytes(thread)).flatten().unwrap_or(0));
+        let call = (bytes.end < call_end).then(|| line_of(thread)).flatten();
+        let write = Arc::new(Write { thread, call, call_end, is_rest, answered: OnceLock::new() });
+        *locked(&self.0) = Some(write.clone());
+        Some(Extension(write))
     }
 
     /// Has a thread wait until the kernel has the size of the last one.
@@ -102,4 +107,9 @@ impl Drop for Extension {
 fn cpu_time(thread: u32) -> Option<Duration> {
     let line = std::fs::read_to_string(format!("/proc/{thread}/schedstat")).ok()?;
     line.split(' ').next()?.parse().ok().map(Duration::from_nanos)
+}
+
+/// How much a thread's call writes at most; `None` if it is not seen in a write.
+fn call_bytes(thread: u32) -> Option<u64> {
+    Some(WriteCall::of(thread)?.plain_bytes().unwrap_or(VECTOR_BYTES))
 }

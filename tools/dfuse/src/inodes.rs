@@ -128,6 +128,11 @@ impl Inode {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Notes an answer or notification that overtakes the requests under way ([`crate::short_reads`]).
+    pub fn note_attribute_update(&self) {
+        self.known().pages.short_reads.note_update(Wait::current().thread());
+    }
+
     /// As [`Known::route`].
     pub fn route(&self) -> Route {
         self.known().route

@@ -23,17 +23,20 @@ impl Kernel {
 
     /// Has it forget an inode's attributes. That never waits.
     pub fn drop_attributes(&self, inode: &Inode) {
+        inode.note_attribute_update();
         // Fails for what the kernel has forgotten already.
         let _ = self.0.get().map(|kernel| kernel.inval_inode(INodeNo(inode.number), -1, 0));
     }
 
     /// Has it forget an inode's attributes and pages. That waits for requests about them.
     pub fn drop_pages(&self, inode: &Inode) -> bool {
+        inode.note_attribute_update();
         self.0.get().is_some_and(|kernel| kernel.inval_inode(INodeNo(inode.number), 0, 0).is_ok())
     }
 
     /// As [`Kernel::drop_pages`], of those with these bytes. Changed ones are written first.
     pub fn drop_range(&self, inode: &Inode, bytes: RangeInclusive<u64>) {
+        inode.note_attribute_update();
         let (Some(kernel), Ok(start)) = (self.0.get(), i64::try_from(*bytes.start())) else { return };
         let end = i64::try_from(bytes.end().saturating_add(1)).unwrap_or(i64::MAX);
         let _ = kernel.inval_inode(INodeNo(inode.number), start, end - start);
@@ -41,6 +44,7 @@ impl Kernel {
 
     /// Raises the size that it has of a file. The only notification that does so also stores data.
     pub fn extend(&self, inode: &Inode, size: u64, last_byte: u8) {
+        inode.note_attribute_update();
         let _ = self.0.get().map(|kernel| kernel.store(INodeNo(inode.number), size - 1, &[last_byte]));
         // The byte may have been written again since it was read.
         self.drop_range(inode, size - 1..=size - 1);

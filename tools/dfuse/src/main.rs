@@ -48,6 +48,7 @@ mod rights;
 mod routes;
 mod service;
 mod setattr;
+mod short_reads;
 mod shutdown;
 mod signals;
 mod snapshot_list;

@@ -11,6 +11,7 @@
 //! So stale pages are dropped by a notification, before the answer, and another notification brings a larger size. A smaller size and
 //! permissions can only come in an answer, which therefore must not be overtaken.
 
+use crate::short_reads::{Ending, ShortRead, ShortReads};
 use daos_common::Epoch;
 use daos_dfs::layout::entry::Time;
 use daos_dfs::ops::attr::Stat;
@@ -133,6 +134,7 @@ pub struct Pages<G> {
     offered: Option<(Permissions, Mark)>,
     writes_begun: u64,
     now: Mark,
+    pub short_reads: ShortReads,
 }
 
 impl<G: Copy + Eq> Pages<G> {
@@ -148,6 +150,7 @@ impl<G: Copy + Eq> Pages<G> {
             offered: None,
             writes_begun: 0,
             now: Mark::default(),
+            short_reads: ShortReads::default(),
         }
     }
 
@@ -278,6 +281,7 @@ impl<G: Copy + Eq> Pages<G> {
     /// Notes the attributes after a change by this mount.
     pub fn changed(&mut self, stat: &Stat) {
         self.now.resizes += 1;
+        self.short_reads.forget_versions();
         self.told(stat);
     }
 
@@ -305,14 +309,30 @@ impl<G: Copy + Eq> Pages<G> {
         self.is_filled |= path == Path::Buffered;
     }
 
-    /// Notes that the file ends at or before an offset, which the kernel takes for its size.
-    pub fn note_short_read(&mut self, end: u64) {
+    /// Decides about a read that has met the file's end, which the kernel may take for its size.
+    pub fn end_short_read(&mut self, read: &ShortRead) -> Ending {
+        let end = read.missing.start;
         self.size_min = self.size_min.min(end);
+        if !self.short_reads.is_truncated(read, self.size_max) {
+            return Ending::Short;
+        }
+        if self.short_reads.is_overtaken(read) {
+            return Ending::FromPast;
+        }
+        self.short_reads.note_short_answer();
+        // A larger size now has to wait until the zeros are dropped.
+        if self.may_reach(end) && self.writes_begun == self.now.writes_ended {
+            self.now.overtaken += 1;
+            self.size_max = end;
+            self.outdate();
+        }
+        Ending::Short
     }
 
     pub fn begin_write(&mut self, path: Path) {
         self.begin_read(path);
         self.writes_begun += 1;
+        self.short_reads.forget_versions();
     }
 
     pub fn end_write(&mut self) {

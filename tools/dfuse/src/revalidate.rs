@@ -6,7 +6,7 @@
 
 use crate::inodes::Inode;
 use crate::sync::locked;
-use crate::system_call::line_of;
+use crate::system_call::{is_creating_open, line_of};
 use daos_dfs::errno::{Errno, Result};
 use daos_dfs::mount::open_files::Hold;
 use std::collections::HashMap;
@@ -85,6 +85,13 @@ impl Retries {
             std::mem::swap(&mut retry.hold, &mut hold);
         }
         is_needed
+    }
+
+    /// Notes that a thread's lookup has found nothing. That ends its call, unless it may create the file: then it looks once more.
+    pub fn found_nothing(&self, thread: u32) {
+        if !self.of(thread).and_then(|retry| retry.call).is_some_and(|call| is_creating_open(&call)) {
+            self.finished(thread);
+        }
     }
 
     /// Passes on the outcome of a request. With ESTALE, that sends the thread back too.

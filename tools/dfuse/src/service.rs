@@ -143,7 +143,7 @@ impl Filesystem for Service {
             }
             // In a directory that has moved, the call may have been sent back and may go on to make the name.
             if !has_moved(&parent) {
-                own.tree.retries.finished(caller.thread);
+                own.tree.retries.found_nothing(caller.thread);
             }
             let missing = missing.max(parent.volume.promise_name(&Location::new(parent.node.oid, &name), None));
             if missing.is_zero() {
@@ -421,7 +421,7 @@ impl Filesystem for Service {
         reply: ReplyData,
     ) {
         let handle = answered!(reply, self.answers.handle_for_io(request.into(), opened));
-        let io = Io { handle, number: opened.0, thread: request.pid(), offset, path: path_by(owner), _in_flight: None };
+        let io = Io::new(handle, opened.0, request.pid(), offset, path_by(owner));
         open_files::read(&self.answers, io, size, reply);
     }
 
@@ -438,7 +438,7 @@ impl Filesystem for Service {
         reply: ReplyWrite,
     ) {
         let handle = answered!(reply, self.answers.handle_for_io(request.into(), opened));
-        let io = Io { handle, number: opened.0, thread: request.pid(), offset, path: path_by(owner), _in_flight: None };
+        let io = Io::new(handle, opened.0, request.pid(), offset, path_by(owner));
         open_files::write(&self.answers, io, data, how, flags.0, reply);
     }
 

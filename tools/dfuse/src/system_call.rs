@@ -31,6 +31,24 @@ pub fn line_of(thread: u32) -> Option<String> {
     }
 }
 
+/// Whether such a line is of an open with `O_CREAT`.
+pub fn is_creating_open(line: &str) -> bool {
+    let mut words = line.split_ascii_whitespace();
+    let flags = match words.next().and_then(|number| number.parse().ok()) {
+        Some(libc::SYS_openat) => words.nth(2),
+        #[cfg(target_arch = "x86_64")]
+        Some(libc::SYS_open) => words.nth(1),
+        #[cfg(target_arch = "x86_64")]
+        Some(libc::SYS_creat) => return true,
+        _ => None,
+    };
+    flags.and_then(parse_word).is_some_and(|flags| flags & libc::O_CREAT as u64 != 0)
+}
+
+fn parse_word(word: &str) -> Option<u64> {
+    u64::from_str_radix(word.strip_prefix("0x")?, 16).ok()
+}
+
 /// A mapping of a program.
 struct Mapping {
     addresses: Range<u64>,
@@ -83,8 +101,7 @@ impl WriteCall {
         let line = line_of(thread)?;
         let mut words = line.split_ascii_whitespace();
         let number: i64 = words.next()?.parse().ok()?;
-        let arguments: Vec<u64> =
-            words.map_while(|word| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok()).collect();
+        let arguments: Vec<u64> = words.map_while(parse_word).collect();
         let [descriptor, address, count, _, _, flags, ..] = arguments[..] else { return None };
         let source = match number {
             libc::SYS_write | libc::SYS_pwrite64 => Source::Buffer(Buffer { address, bytes: count as usize }),
@@ -95,6 +112,11 @@ impl WriteCall {
         };
         let flags = (number == libc::SYS_pwritev2).then_some(flags as i32);
         Some(WriteCall { thread, descriptor: descriptor as i32, source, flags })
+    }
+
+    /// How much it writes, unless it takes a vector.
+    pub fn plain_bytes(&self) -> Option<u64> {
+        if let Source::Buffer(buffer) = self.source { Some(buffer.bytes as u64) } else { None }
     }
 
     /// Where its data is.

@@ -6,8 +6,8 @@ use crate::errno::{Errno, Result};
 use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, Tracked};
 use daos_api::aio::Queue;
-use daos_api::{Array, Buffers, Event, NO_TX, ObjectMode, Transfer};
-use daos_common::Der;
+use daos_api::{Array, AtSnapshot, Buffers, Event, NO_TX, ObjectMode, Transfer};
+use daos_common::{Der, Epoch};
 use std::time::Instant;
 
 /// Reads; how many bytes.
@@ -66,6 +66,15 @@ pub fn read_at(dfs: &Dfs, node: &Node, offset: u64, buffer: &mut [u8]) -> Result
         }
     }
     read_if_replaced(dfs, node, offset, buffer)
+}
+
+/// As [`read_at`], of the file as it was at an epoch.
+///
+/// # Errors
+/// EINVAL, EPERM as [`read`]; ERESTART: that version is not kept.
+pub fn read_past(dfs: &Dfs, node: &Node, epoch: Epoch, offset: u64, buffer: &mut [u8]) -> Result<usize> {
+    let past = AtSnapshot::open(dfs.cont, epoch)?;
+    Ok(Transfer::at(offset, Buffers::of_mut(buffer))?.read(readable(node)?, past.tx())? as usize)
 }
 
 /// As [`found_nothing`], of one range.
