@@ -152,6 +152,8 @@ async fn write_once(
     let _room = store.admit(in_arena.sum()).await?;
     // Again: a transaction may have come while the data did. From here to the commit nothing else runs.
     session.until_free(target, dkey).await?;
+    // So may a pool map, whose rebuild has copied the shard without this update.
+    session.shard.check_map_version(header.map_version)?;
     session.require_registered(target, header)?;
     session.files(target).check(session.oid, header.flags, iods)?;
     let epoch = if header.epoch == 0 { target.clock.now() } else { epoch };
@@ -197,6 +199,7 @@ pub async fn punch(target: &Rc<Target>, incoming: &Incoming) -> Result<Vec<u8>> 
             }
             let _room = session.shard.store()?.admit(0).await?;
             session.until_free(target, (!request.dkeys.is_empty()).then_some(request.dkeys.as_slice())).await?;
+            session.shard.check_map_version(request.header.map_version)?;
             if let Some(lost) = session.lost(request.header.epoch)? {
                 lost.check_punch(request.header.flags, &request.dkeys, &request.akeys)?;
             }
