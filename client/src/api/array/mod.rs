@@ -14,7 +14,7 @@
 mod resize;
 
 use super::times::with_times;
-use crate::object::handle::Object;
+use crate::object::handle::{OPEN_NEVER_PUNCHED, Object};
 use crate::object::split::Fetched;
 use crate::read::entries::cache_for;
 use crate::read::query::{GET_DKEY, GET_MAX, GET_RECX};
@@ -227,7 +227,8 @@ impl Array {
 
     async fn update(&self, context: &Rc<Context>, view: &View, parts: Vec<ChunkPart>, record_bytes: u64) -> Result<()> {
         *self.last_end() = None;
-        let mut updates = parts.into_iter().map(|part| async move {
+        let is_ordered = self.is_ordered(&parts);
+        let updates = parts.into_iter().map(|part| async move {
             let iod = self.iod(part.recxs, record_bytes);
             self.object
                 .update(
@@ -240,12 +241,21 @@ impl Array {
                 )
                 .await
         });
-        if updates.len() == 1
-            && let Some(only) = updates.next()
-        {
-            return only.await;
+        if !is_ordered {
+            return finish_all(updates).await.map(drop);
         }
-        finish_all(updates).await.map(drop)
+        for update in updates {
+            update.await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the parts of a write go one after another. Those of up to a chunk of a file do: if the second landed first, a reader at
+    /// the file's end would find a hole. Longer writes need their targets to work in parallel.
+    fn is_ordered(&self, parts: &[ChunkPart]) -> bool {
+        let [first, second] = parts else { return parts.len() < 2 };
+        let cells = parts.iter().flat_map(|part| &part.recxs).fold(0, |sum, recx| recx.nr.saturating_add(sum));
+        self.object.mode() & OPEN_NEVER_PUNCHED != 0 && second.dkey - 1 == first.dkey && cells <= self.chunk_cells()
     }
 
     /// Reads the ranges into `memory`. In an array of bytes holes read as zero, cells behind the end leave the memory
@@ -311,7 +321,8 @@ impl Array {
         let has_gap = |size| parts.iter().zip(&found).any(|(part, found)| self.ends_early(part, found, size));
         let mut sized_at = None;
         let (size, is_unchanged) = match beside {
-            _ if end <= seen => {
+            // A gap before the data may be of a cut between their fetches.
+            _ if end <= seen && !(matches!(view, View::Newest) && seen.is_some_and(has_gap)) => {
                 if beside.is_some() {
                     // Who reads just what others add needs no size.
                     *self.last_end() = None;
@@ -326,7 +337,7 @@ impl Array {
                 (stat.size, before == Some((stat.size, stat.max_epoch)))
             }
         };
-        let change = if end > seen && seen > Some(size) { Size::Shrunk } else { Size::Steady };
+        let change = if sized_at.is_some() && seen > Some(size) { Size::Shrunk } else { Size::Steady };
         let size = size.max(seen.unwrap_or(0));
         if matches!(view, View::Newest) && !is_unchanged && has_gap(size) {
             let early = parts.iter().zip(&mut found).filter(|(part, found)| self.ends_early(part, found, size));
