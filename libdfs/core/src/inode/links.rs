@@ -57,8 +57,11 @@ impl Home {
     }
 
     pub(crate) fn find_tracked(dfs: &Dfs, tx: TxRef, node: &Tracked, mode: ObjectMode) -> Result<(Home, Inode)> {
-        let found = match Home::last_seen(dfs, node, mode)?.read(dfs, tx, node, mode)? {
-            None if node.shared.get().is_none() => at_one_epoch(dfs, tx, |tx| Home::search(dfs, tx, node, mode))?,
+        let last_seen = Home::last_seen(dfs, node, mode)?;
+        // Another thread may find the shared inode while this one reads the entry.
+        let is_shared = last_seen.shared;
+        let found = match last_seen.read(dfs, tx, node, mode)? {
+            None if !is_shared => at_one_epoch(dfs, tx, |tx| Home::search(dfs, tx, node, mode))?,
             found => found,
         };
         found.ok_or(Errno(libc::ENOENT))
