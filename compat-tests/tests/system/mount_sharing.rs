@@ -6,9 +6,9 @@ use crate::mount_leases::QUIET;
 use crate::snap_directory::succeeds;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
-use std::io::{Seek, SeekFrom, Write};
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 const AS_NOBODY: &str = "setpriv --reuid 65534 --regid 65534 --clear-groups";
@@ -312,6 +312,10 @@ fn names_that_others_change() {
     succeeds(&system, "daos container set-attr dev dev dfuse-dentry-time:60 >/dev/null");
     let [here, there] = ["here", "there"].map(|name| Mount::new(&system, name, &[]));
     succeeds(&system, "exec 3>here/lock; rm there/lock; flock 3; test ! -e here/lock");
+    succeeds(
+        &system,
+        "mkdir here/old; exec 3>here/old/f; mv there/old/f there/f; rmdir there/old; cat /proc/self/fd/3",
+    );
     let replace =
         || fs::write(there.path("new"), "text").and_then(|()| fs::rename(there.path("new"), there.path("file")));
     replace().expect("a file");
@@ -351,6 +355,30 @@ fn a_rewritten_file_has_no_holes() {
     });
 }
 
+/// Aim: the same for reads that span chunks, whose fetches meet different versions.
+#[test]
+fn reads_of_several_chunks_beside_truncations() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--targets", "4"]);
+    succeeds(&system, "mkdir a b; daos container create dev fine --type POSIX --chunk-size 4096 >/dev/null");
+    let [here, there] =
+        ["a", "b"].map(|name| Mount::at(&system, system.path(name), &["dev", "fine", "--disable-caching"]));
+    // An append is one transaction, so the file never has a hole.
+    let mut writer = File::options().create(true).append(true).open(there.path("file")).expect("a file");
+    let reader = File::open(here.path("file")).expect("open");
+    let rewrite = |_| writer.set_len(0).and_then(|()| writer.write_all(&[1; 70_000]));
+    std::thread::scope(|scope| {
+        let rewriter = scope.spawn(|| (0..200).try_for_each(rewrite).expect("written"));
+        let mut buffer = [1; 30_000];
+        while !rewriter.is_finished() {
+            let bytes = reader.read_at(&mut buffer, 5000).expect("read");
+            assert!(!buffer[..bytes].contains(&0));
+        }
+    });
+}
+
 /// Aim: readahead behind the end of a file that another mount has just emptied gives its old bytes or none, and the next read none.
 #[test]
 fn readahead_beside_a_truncation() {
@@ -385,8 +413,8 @@ fn creating_what_others_remove() {
     std::thread::scope(|scope| {
         for path in mounts.iter().chain(&mounts).map(|mount| mount.path("file")) {
             scope.spawn(move || {
-                for _ in 0..300 {
-                    File::options().create(true).append(true).open(&path).expect("open");
+                for round in 0..300 {
+                    File::options().create(true).write(true).truncate(round % 2 == 0).open(&path).expect("open");
                     let removed = fs::remove_file(&path).map_err(|error| error.kind());
                     assert!(matches!(removed, Ok(()) | Err(std::io::ErrorKind::NotFound)), "{removed:?}");
                 }
@@ -428,4 +456,74 @@ fn appends_take_turns() {
         assert!(passed_by[RARE * 4 / 5] <= 20, "appends that passed one, behind {size} bytes: {passed_by:?}");
         assert_eq!(fs::read(mounts[1].path(name)).expect("read").len(), size + RARE + count.into_inner());
     }
+}
+
+/// Aim: a file that is replaced all the time reads whole on another mount, while the replacing one keeps the old files as orphans.
+#[test]
+fn readers_of_a_replaced_file() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "1"]);
+    let [here, there] = replicated_mounts(&system, "--thread-count=8");
+    let replace = |_| {
+        let _old = File::open(there.path("file"));
+        fs::write(there.path("new"), "text").and_then(|()| fs::rename(there.path("new"), there.path("file")))
+    };
+    replace(0).expect("a file");
+    let is_over = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                while !is_over.load(Ordering::Relaxed) {
+                    assert_eq!(fs::read(here.path("file")).expect("read"), b"text");
+                }
+            });
+        }
+        let replaced = (0..150).try_for_each(replace);
+        is_over.store(true, Ordering::Relaxed);
+        replaced.expect("replaced");
+    });
+}
+
+/// Aim: a reader that follows a writer finds no hole where a write crosses into the next chunk.
+#[test]
+fn following_writes_across_chunks() {
+    if !there_is_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&["--engines", "3", "--targets", "1", "--size", "512M"]);
+    let [here, there] = replicated_mounts(&system, "--disable-caching");
+    let mut writer = File::create(there.path("file")).expect("a file");
+    let mut reader = File::open(here.path("file")).expect("open");
+    let data = vec![1; 900_000];
+    let write = |_| writer.write_all(&data).map(|()| std::thread::sleep(Duration::from_millis(50)));
+    std::thread::scope(|scope| {
+        let writing = scope.spawn(|| (0..60).try_for_each(write).expect("written"));
+        let mut buffer = vec![1; 1 << 20];
+        while !writing.is_finished() {
+            let bytes = reader.read(&mut buffer).expect("read");
+            assert!(!buffer[..bytes].contains(&0));
+        }
+    });
+}
+
+/// Two mounts of a new container with a redundancy factor of 1.
+fn replicated_mounts(system: &System, option: &str) -> [Mount; 2] {
+    succeeds(
+        system,
+        "mkdir a b; daos container create dev rp --type POSIX --properties rd_fac:1,rd_lvl:rank >/dev/null",
+    );
+    ["a", "b"].map(|name| Mount::at(system, system.path(name), &["dev", "rp", option]))
+}
+
+/// Aim: a truncation by a user outside of a file's group takes the set-group-id bit away, also if the group may not execute it.
+#[test]
+fn an_outsider_truncates() {
+    if !there_is_multi_user_fuse() {
+        return;
+    }
+    let system = System::start_in_memory(&[]);
+    let _mount = Mount::new(&system, "here", &["--multi-user"]);
+    succeeds(&system, &format!("cd here; echo text >f; chmod 2666 f; {AS_NOBODY} truncate -s 1 f; test ! -g f"));
 }

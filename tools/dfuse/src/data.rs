@@ -105,6 +105,7 @@ impl Io {
         let _extension = is_new(end).then(|| inode.extensions.begin(self.thread, self.offset..end, start));
         let mut known = inode.known();
         known.pages.end_write();
+        known.pages.short_reads.note_update(self.thread);
         if written.is_ok() {
             known.pages.extend(end);
         }
@@ -227,7 +228,7 @@ fn complete_from_past(inode: &Inode, range: Range<u64>, data: &mut Vec<u8>) {
         let offset = range.start + data.len() as u64;
         let Some(told) = inode.known().pages.short_reads.version_with(offset) else { break };
         let mut old = vec![0; (told.size.min(range.end) - offset) as usize];
-        if io::read_past(&inode.volume.dfs, &inode.node, told.epoch, offset, &mut old) != Ok(old.len()) {
+        if io::read_past(&inode.volume.dfs, &inode.node, told.read_epoch(), offset, &mut old) != Ok(old.len()) {
             break;
         }
         data.extend(old);

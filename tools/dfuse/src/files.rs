@@ -118,11 +118,16 @@ pub fn refresh_mode(inode: &Inode) -> Result<()> {
 /// As [`change`].
 pub fn drop_privileges(thread: u32, inode: &Inode) -> Result<bool> {
     let Stat { mode, gid, .. } = inode.stat();
-    let of_outsider = if mode & libc::S_ISGID != 0 && is_outside_group(thread, gid) { libc::S_ISGID } else { 0 };
-    match without_privileges(mode) & !of_outsider {
+    match mode_after_write(thread, mode, gid) {
         same if same == mode => Ok(false),
         mode => change(inode, Change { mode: Some(mode), ..Change::default() }).map(|_| true),
     }
+}
+
+/// The mode of a file of a group after a thread without privileges has changed its contents.
+pub fn mode_after_write(thread: u32, mode: u32, gid: u32) -> u32 {
+    let of_outsider = if mode & libc::S_ISGID != 0 && is_outside_group(thread, gid) { libc::S_ISGID } else { 0 };
+    without_privileges(mode) & !of_outsider
 }
 
 /// Whether a thread is known to be no member of a group.
@@ -161,6 +166,8 @@ pub fn revalidate(tree: &Tree, thread: u32, inode: &Inode) -> Result<bool> {
             // It was replaced again since the second lookup: this call may see it as it was.
             stat(inode).map_err(|_| Errno(libc::ENOENT))?;
         }
+        // For its directory. By /proc/self/fd it comes back to this file without a lookup.
+        Err(Errno(libc::ESTALE)) => tree.retries.begin(thread, inode.number)?,
         now => {
             inode.known().stat = now?;
             if has_moved(inode) {
@@ -211,7 +218,14 @@ pub fn create(
         let stat = found.stat();
         let is_own = owner.uid == 0 || (stat.uid == owner.uid && stat.mode & 0o600 == 0o600);
         let opened = match found.node.kind {
-            NodeKind::File(_) if is_own && flags & libc::O_TRUNC != 0 => truncate_at_open(&found),
+            NodeKind::File(_) if is_own && flags & libc::O_TRUNC != 0 => match truncate_at_open(&found) {
+                // It was removed again.
+                Err(Errno(libc::ESTALE)) => {
+                    tree.inodes.forget(found.number, 1);
+                    continue;
+                }
+                truncated => truncated,
+            },
             NodeKind::File(_) if is_own => Ok(()),
             _ => Errno::err(libc::ESTALE),
         };

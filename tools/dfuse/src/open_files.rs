@@ -11,6 +11,7 @@ use crate::pages::Path;
 use crate::reply::answered;
 use crate::rights::Use;
 use crate::sync::locked;
+use daos_dfs::errno;
 use daos_dfs::ops::removed;
 use fuser::{Errno, FileHandle, INodeNo, ReplyData, ReplyOpen, ReplyWrite, WriteFlags};
 use std::sync::Arc;
@@ -31,6 +32,7 @@ pub fn open(own: &Answers, caller: Caller, number: INodeNo, flags: i32, drop_pri
     if answered!(reply, files::revalidate(&own.tree, caller.thread, &inode)) {
         own.tree.kernel.drop_attributes(&inode);
     }
+    let is_retry = own.tree.retries.has_found(caller.thread, &inode);
     own.tree.retries.finished(caller.thread);
     // Without write access, the kernel finds that out only after the truncation.
     if flags & libc::O_TRUNC != 0 && !handle.is_writable && own.handles.is_executed(&inode) {
@@ -42,7 +44,11 @@ pub fn open(own: &Answers, caller: Caller, number: INodeNo, flags: i32, drop_pri
         if drop_privileges && answered!(reply, files::drop_privileges(caller.thread, &inode)) {
             own.tree.kernel.drop_attributes(&inode);
         }
-        answered!(reply, own.tree.retries.note(caller.thread, files::truncate_at_open(&inode)));
+        match files::truncate_at_open(&inode) {
+            // It had its name during this call, so it counts as removed just after it. A reader would find the old contents.
+            Err(errno::Errno(libc::ESTALE)) if is_retry && flags & libc::O_ACCMODE == libc::O_WRONLY => {}
+            truncated => answered!(reply, own.tree.retries.note(caller.thread, truncated)),
+        }
     }
     reply.opened(FileHandle(own.handles.insert(handle)), coherence::open_flags(&inode, flags));
 }

@@ -319,7 +319,7 @@ impl<G: Copy + Eq> Pages<G> {
         if self.short_reads.is_overtaken(read) {
             return Ending::FromPast;
         }
-        self.short_reads.note_short_answer();
+        self.short_reads.note_short_answer(end);
         // A larger size now has to wait until the zeros are dropped.
         if self.may_reach(end) && self.writes_begun == self.now.writes_ended {
             self.now.overtaken += 1;
@@ -338,6 +338,7 @@ impl<G: Copy + Eq> Pages<G> {
     pub fn end_write(&mut self) {
         assert!(self.now.writes_ended < self.writes_begun, "each write ends once");
         self.now.writes_ended += 1;
+        self.short_reads.forget_versions();
     }
 
     /// Notes that a write was an append, before its end.

@@ -727,6 +727,8 @@ impl Filesystem for Service {
             own.write_back.flush(&inode);
             let allocated = size::allocate(&inode.volume.dfs, &inode.node, mode, offset, length);
             inode.known().pages.outdate();
+            inode.known().pages.short_reads.forget_versions();
+            inode.note_attribute_update();
             answered!(reply, allocated);
             if mode & libc::FALLOC_FL_KEEP_SIZE == 0 {
                 inode.known().pages.extend(offset.saturating_add(length));

@@ -43,8 +43,14 @@ pub fn answer(own: &Answers, caller: Caller, number: INodeNo, wanted: Wanted, re
     let is_empty = mode.or(uid).or(gid).is_none() && size.is_none() && atime.or(mtime).is_none();
     let drop_privileges = drop_privileges || (is_empty && [Some(0), Some(stat.uid)].contains(&caller.uid));
     let mut mode = mode.map(|mode| (now & libc::S_IFMT) | (mode & !libc::S_IFMT));
-    if drop_privileges && without_privileges(mode.unwrap_or(now)) != mode.unwrap_or(now) {
-        mode = Some(without_privileges(mode.unwrap_or(now)));
+    if drop_privileges {
+        let before = mode.unwrap_or(now);
+        let after = if size.is_some() {
+            files::mode_after_write(caller.thread, before, stat.gid)
+        } else {
+            without_privileges(before)
+        };
+        mode = (after != before).then_some(after).or(mode);
     }
     let mtime = mtime.map(|time| match time {
         TimeOrNow::SpecificTime(time) => stored_time(time),

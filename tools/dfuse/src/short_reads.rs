@@ -6,15 +6,20 @@
 //!
 //! Cost: one more read, in that case only.
 
-use daos_common::Epoch;
+use daos_common::{Epoch, hlc};
 use daos_dfs::ops::attr::Stat;
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// How long a request may have waited in the kernel before dfuse sees it.
 const QUEUE_TIME: Duration = Duration::from_millis(20);
 /// How long a version is read after the kernel was last told of it.
 const VERSION_TIME: Duration = Duration::from_secs(2);
+/// For this long after a lock or a change by this mount, attributes may be from before that.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
+/// An older version is read as it was so long before it was told: more than clocks differ by, and less than aggregation leaves.
+const AGE_MAX: Duration = Duration::from_secs(3);
+const VERSIONS_MAX: usize = 8;
 const PAGE_BYTES: u64 = 4096;
 
 /// A read of pages that has met the file's end.
@@ -39,8 +44,17 @@ pub enum Ending {
 #[derive(Clone, Copy, Debug)]
 pub struct Told {
     pub size: u64,
-    pub epoch: Epoch,
+    /// Of its last change.
+    epoch: Epoch,
     at: Instant,
+}
+
+impl Told {
+    /// An epoch at which it can be read.
+    pub fn read_epoch(&self) -> Epoch {
+        let before = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(self.at.elapsed() + AGE_MAX);
+        self.epoch.max(hlc::from_unix(before))
+    }
 }
 
 /// An answer or notification that has set a file's attributes.
@@ -55,28 +69,32 @@ struct Update {
 #[derive(Clone, Debug, Default)]
 pub struct ShortReads {
     newest: Option<Told>,
-    /// A recent one that was longer.
-    longer: Option<Told>,
+    /// Recent ones, each older and longer than the one before.
+    longer: Vec<Told>,
+    forgotten: Option<Instant>,
     /// The last update, and the last one for another thread.
     updates: [Option<Update>; 2],
-    /// When a read last lowered the size. That overtakes the other reads of its readahead.
-    shortened: Option<Instant>,
+    /// When a read last lowered the size, and to what. That overtakes the other reads of its readahead.
+    shortened: Option<(Instant, u64)>,
 }
 
 impl ShortReads {
     /// Notes attributes that the kernel may take.
     pub fn note_version(&mut self, stat: &Stat) {
-        if self.newest.is_some_and(|newest| stat.object_epoch < newest.epoch) {
+        if self.newest.is_some_and(|newest| stat.object_epoch < newest.epoch)
+            || self.forgotten.is_some_and(|at| at.elapsed() < ANSWER_TIME)
+        {
             return;
         }
-        self.longer = self.versions().filter(|told| told.size > stat.size).max_by_key(|told| told.size);
+        self.longer = self.versions().filter(|told| told.size > stat.size).take(VERSIONS_MAX).collect();
         self.newest = Some(Told { size: stat.size, epoch: stat.object_epoch, at: Instant::now() });
     }
 
     /// Notes a lock, or a change by this mount: nothing from before may be read.
     pub fn forget_versions(&mut self) {
         self.newest = None;
-        self.longer = None;
+        self.longer.clear();
+        self.forgotten = Some(Instant::now());
     }
 
     /// Notes that the reads under way are overtaken, for a call of this thread.
@@ -86,8 +104,8 @@ impl ShortReads {
             [Some(Update { thread, at: Instant::now() }), last.filter(|last| last.thread != thread).or(before)];
     }
 
-    pub fn note_short_answer(&mut self) {
-        self.shortened = Some(Instant::now());
+    pub fn note_short_answer(&mut self, end: u64) {
+        self.shortened = Some((Instant::now(), end));
     }
 
     /// Whether a read ends before the size that the kernel has from a version. It asks for no page behind that, and is believed to
@@ -95,7 +113,10 @@ impl ShortReads {
     pub fn is_truncated(&self, read: &ShortRead, size_max: u64) -> bool {
         let end = read.missing.start;
         let is_within = end < size_max || self.is_untold(end) || read.missing.end - end >= PAGE_BYTES;
-        is_within && self.version_with(end).is_some()
+        // Old bytes behind a size that the kernel has taken would show when this mount extends the file.
+        let is_behind =
+            end >= size_max && self.shortened.is_some_and(|(at, size)| at + QUEUE_TIME > read.arrived && end >= size);
+        is_within && !is_behind && self.version_with(end).is_some()
     }
 
     /// Whether a read has to count as overtaken. An update just before its arrival counts only if no answer has told of the truncation
@@ -106,7 +127,9 @@ impl ShortReads {
         let overtakes = |update: &Update| {
             update.at > read.arrived || (is_untold && update.thread != read.thread && may_be_later(update.at))
         };
-        read.is_beside_drop || self.shortened.is_some_and(may_be_later) || self.updates.iter().flatten().any(overtakes)
+        read.is_beside_drop
+            || self.shortened.is_some_and(|(at, _)| may_be_later(at))
+            || self.updates.iter().flatten().any(overtakes)
     }
 
     fn is_untold(&self, end: u64) -> bool {
@@ -119,6 +142,50 @@ impl ShortReads {
     }
 
     fn versions(&self) -> impl Iterator<Item = Told> {
-        self.newest.into_iter().chain(self.longer).filter(|told| told.at.elapsed() < VERSION_TIME)
+        self.newest.into_iter().chain(self.longer.iter().copied()).filter(|told| told.at.elapsed() < VERSION_TIME)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(sizes: &[u64]) -> ShortReads {
+        let mut reads = ShortReads::default();
+        for (object_epoch, size) in (1..).zip(sizes.iter().copied()) {
+            reads.note_version(&Stat { size, object_epoch, ..Stat::default() });
+        }
+        reads
+    }
+
+    /// Aim: each byte comes from the newest version that has it, at an epoch that aggregation hasn't passed, and none from before a lock.
+    #[test]
+    fn versions_to_read() {
+        let mut reads = after(&[1000, 200, 500, 0]);
+        assert_eq!(
+            [0, 499, 500, 1000].map(|at| reads.version_with(at).map(|it| it.epoch)),
+            [Some(3), Some(3), Some(1), None]
+        );
+        let read_at = hlc::to_unix(reads.version_with(0).unwrap().read_epoch());
+        assert!(UNIX_EPOCH.elapsed().unwrap() - read_at < 3 * AGE_MAX);
+        reads.forget_versions();
+        reads.note_version(&Stat { size: 1000, object_epoch: 1, ..Stat::default() });
+        assert!(reads.version_with(0).is_none());
+    }
+
+    /// Aim: of the pieces of a readahead, only those before the end that the kernel has taken get old bytes.
+    #[test]
+    fn pieces_of_a_readahead() {
+        let mut reads = after(&[3 * PAGE_BYTES]);
+        let [first, second, third] = [0, 1, 2].map(|page| ShortRead {
+            thread: 1,
+            arrived: Instant::now(),
+            missing: page * PAGE_BYTES..(page + 1) * PAGE_BYTES,
+            is_beside_drop: false,
+        });
+        assert!(reads.is_truncated(&second, 3 * PAGE_BYTES) && !reads.is_overtaken(&second));
+        reads.note_short_answer(PAGE_BYTES);
+        assert!(reads.is_truncated(&first, PAGE_BYTES) && reads.is_overtaken(&first));
+        assert!(!reads.is_truncated(&third, PAGE_BYTES));
     }
 }
