@@ -275,6 +275,7 @@ consumers-long: stage
 	LONG=1 compat-tests/consumers/dfuse.sh $(STAGE)
 	LONG=1 compat-tests/consumers/pydaos.sh $(STAGE)
 	compat-tests/consumers/page.sh $(STAGE)
+	compat-tests/consumers/nfs.sh $(STAGE)
 	compat-tests/consumers/grafana.sh
 
 fsx:
