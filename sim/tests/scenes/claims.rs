@@ -3,11 +3,7 @@
 use crate::Scene;
 use crate::lost::{settle, stop};
 use daos_client::api::array::Range;
-use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};
-use daos_client::{Array, Object, Transaction, UserMemory, View};
-use daos_common::head::Seed;
-use daos_common::ids::TYPE_BYTE_ARRAY;
-use daos_common::oclass::ObjectClass;
+use daos_client::{Array, Transaction, UserMemory, View};
 use daos_common::pool_map::Wanted;
 use daos_common::{Der, Epoch, ObjectId};
 use daos_wire::claims::{LEASE, RENEW_EVERY};
@@ -31,11 +27,7 @@ struct File<'a> {
 
 impl File<'_> {
     fn open(scene: &Scene, lo: u64) -> File<'_> {
-        let container = &scene.client.container;
-        let class = ObjectClass::from_name(scene.class).expect("a class").id();
-        let oid = container.generate_oid(ObjectId { lo, hi: 0 }, TYPE_BYTE_ARRAY, class, 0).expect("an ID");
-        let object = Object::open(container, Seed::from_hash_of(oid).give_to(oid), OPEN_RW | OPEN_NEVER_PUNCHED);
-        let array = Array::with_attributes(object.expect("an object"), 1, CHUNK).expect("an array");
+        let array = scene.open_file(lo, CHUNK);
         File { scene, array, contents: Vec::new(), before_removal: 0 }
     }
 

@@ -22,10 +22,17 @@ mod scale;
 mod service_store;
 mod writing;
 
+use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};
+use daos_client::{Array, Object};
+use daos_common::ObjectId;
+use daos_common::head::Seed;
+use daos_common::ids::TYPE_BYTE_ARRAY;
+use daos_common::oclass::ObjectClass;
 use daos_sim::client::Client;
 use daos_sim::world::World;
 use futures_util::future::{Either, select};
 use std::pin::pin;
+use std::sync::Arc;
 
 /// A world with a pool on all of its ranks.
 struct Scene {
@@ -38,6 +45,15 @@ impl Scene {
     /// Sets a world with so many ranks up, some with the replicas of the pool's service, and tells a run in it about objects of a class.
     fn play(ranks: u32, replicas: u32, class: &'static str, story: impl AsyncFnOnce(&Scene)) {
         Scene::play_in(|| World::new(1, ranks).expect("a world"), replicas, class, story);
+    }
+
+    /// The array of a file, as libdfs opens it.
+    fn open_file(&self, lo: u64, chunk_bytes: u64) -> Arc<Array> {
+        let container = &self.client.container;
+        let class = ObjectClass::from_name(self.class).expect("a class").id();
+        let oid = container.generate_oid(ObjectId { lo, hi: 0 }, TYPE_BYTE_ARRAY, class, 0).expect("an ID");
+        let object = Object::open(container, Seed::from_hash_of(oid).give_to(oid), OPEN_RW | OPEN_NEVER_PUNCHED);
+        Array::with_attributes(object.expect("an object"), 1, chunk_bytes).expect("an array")
     }
 
     /// As [`Scene::play`], in a world of the caller's.

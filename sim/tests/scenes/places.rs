@@ -3,14 +3,11 @@
 use crate::Scene;
 use crate::lost::{LOST, lose_both, settle, stop};
 use daos_client::api::array::Range;
-use daos_client::object::handle::{OPEN_NEVER_PUNCHED, OPEN_RW};
-use daos_client::{Array, Object, UserMemory, View};
-use daos_common::head::{HEAD_BYTES, Seed};
-use daos_common::ids::TYPE_BYTE_ARRAY;
-use daos_common::oclass::ObjectClass;
+use daos_client::{Array, UserMemory, View};
+use daos_common::Der;
+use daos_common::head::HEAD_BYTES;
 use daos_common::placement::Layout;
 use daos_common::pool_map::Wanted;
-use daos_common::{Der, ObjectId};
 use futures_util::future::join;
 use futures_util::poll;
 use std::pin::pin;
@@ -27,11 +24,7 @@ struct File<'a> {
 
 impl File<'_> {
     fn open(scene: &Scene, lo: u64) -> File<'_> {
-        let container = &scene.client.container;
-        let class = ObjectClass::from_name(scene.class).expect("a class").id();
-        let oid = container.generate_oid(ObjectId { lo, hi: 0 }, TYPE_BYTE_ARRAY, class, 0).expect("an ID");
-        let object = Object::open(container, Seed::from_hash_of(oid).give_to(oid), OPEN_RW | OPEN_NEVER_PUNCHED);
-        File { scene, array: Array::with_attributes(object.expect("an object"), 1, CHUNK).expect("an array") }
+        File { scene, array: scene.open_file(lo, CHUNK) }
     }
 
     /// The first of whose head and body so many shards are on the ranks that get lost.
