@@ -51,6 +51,7 @@ mod mount_handles;
 mod mount_leases;
 mod mount_locks;
 mod mount_outages;
+mod mount_races;
 mod mount_routes;
 mod mount_sharing;
 mod mounts;

@@ -334,7 +334,15 @@ impl Array {
             _ => {
                 let stat = self.end(context, view).await?;
                 sized_at = Some(stat.max_epoch);
-                (stat.size, before == Some((stat.size, stat.max_epoch)))
+                let is_unchanged = before == Some((stat.size, stat.max_epoch));
+                match self.object.container.is_framed
+                    && matches!(view, View::Newest)
+                    && !is_unchanged
+                    && has_gap(stat.size)
+                {
+                    true => (Box::pin(self.size_at_its_epoch(context, stat)).await?, false),
+                    false => (stat.size, is_unchanged),
+                }
             }
         };
         let change = if sized_at.is_some() && seen > Some(size) { Size::Shrunk } else { Size::Steady };
@@ -356,6 +364,14 @@ impl Array {
             self.zero_holes(part, found, size);
         }
         Ok((ReadCount::of(ranges, size), change))
+    }
+
+    /// The size at the epoch of a stat, if that is kept. With frames, the stat has its size from a later request than its epoch.
+    async fn size_at_its_epoch(&self, context: &Rc<Context>, stat: ArrayStat) -> Result<u64> {
+        match self.size(context, View::At(stat.max_epoch)).await {
+            Err(error) if error.code() == Der::TX_RESTART => Ok(stat.size),
+            size => size,
+        }
     }
 
     /// Whether the fetch of a read's first part may also tell that the array ends in it.
