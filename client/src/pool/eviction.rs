@@ -31,7 +31,7 @@ pub(crate) struct Eviction(Shared<State>);
 
 enum State {
     Open { reopened: Option<Instant> },
-    Evicted { noticed: Instant, next_attempt: Instant, refusal: Option<Error> },
+    Evicted { noticed: Instant, next_attempt: Instant, is_attempted: bool, refusal: Option<Error> },
     Gone(Error),
 }
 
@@ -47,7 +47,7 @@ impl Eviction {
 
     /// Opens the handle of `what` again, if it is time. The result replaces the operation's `NO_HDL`: an error that is retried, or a refusal.
     pub(crate) async fn recover(&self, context: &Context, what: &str, reopen: LocalBoxFuture<'_, Result<()>>) -> Error {
-        let noticed = if let State::Evicted { noticed, .. } = *self.0.read() { Some(noticed) } else { None };
+        let noticed = self.noticed(context.runtime().now());
         if self.begin_attempt(what, context.runtime().now()) {
             match reopen.await {
                 Ok(()) => {
@@ -70,19 +70,34 @@ impl Eviction {
         *self.0.write() = State::Open { reopened: Some(now) };
     }
 
+    /// When the present eviction was noticed. One that nobody has come back for is forgotten: it was a late answer from before the
+    /// last reopening, and the resend has succeeded.
+    fn noticed(&self, now: Instant) -> Option<Instant> {
+        let mut state = self.0.write();
+        match *state {
+            State::Evicted { next_attempt, is_attempted: false, .. } if now > next_attempt + GRACE => {
+                *state = State::Open { reopened: None };
+                None
+            }
+            State::Evicted { noticed, .. } => Some(noticed),
+            _ => None,
+        }
+    }
+
     fn begin_attempt(&self, what: &str, now: Instant) -> bool {
         let mut state = self.0.write();
         match &mut *state {
             // The answer to a request from before.
             State::Open { reopened: Some(reopened) } if now < *reopened + INTERVAL => false,
             State::Open { .. } => {
-                *state = State::Evicted { noticed: now, next_attempt: now + GRACE, refusal: None };
+                *state = State::Evicted { noticed: now, next_attempt: now + GRACE, is_attempted: false, refusal: None };
                 tracing::error!(
                     "{what} was evicted, by an administrator or by the agent; calls wait until it is open again"
                 );
                 false
             }
-            State::Evicted { next_attempt, .. } if now >= *next_attempt => {
+            State::Evicted { next_attempt, is_attempted, .. } if now >= *next_attempt => {
+                *is_attempted = true;
                 *next_attempt = now + INTERVAL;
                 true
             }
@@ -121,5 +136,24 @@ pub(crate) async fn call_recovering<R>(
             Err(error) if error.code() == Der::NO_HDL => retry.after(context, recover(error).await).await?,
             answer => return answer,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: an eviction counts from its own beginning, not from a late answer about the one before; and so while attempts fail.
+    #[test]
+    fn a_late_answer_is_forgotten() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let eviction = Eviction::new();
+        let refused = |seconds| (eviction.noticed(at(seconds)), eviction.begin_attempt("pool", at(seconds)));
+        eviction.note_open(start);
+        assert_eq!(refused(2), (None, false));
+        assert_eq!(refused(13), (None, false));
+        assert_eq!(refused(16), (Some(at(13)), true));
+        assert_eq!(refused(60), (Some(at(13)), true));
     }
 }
