@@ -30,7 +30,16 @@ impl Mount {
 
     /// Mounts what the arguments say on a directory.
     pub fn at(system: &System, folder: PathBuf, arguments: &[&str]) -> Mount {
+        Mount::by(&mut system.command(crate::harness::stage().join("bin/dfuse")), folder, arguments)
+    }
+
+    /// As [`Mount::at`], with a log that a failing test prints.
+    pub fn logging(system: &System, name: &str, arguments: &[&str]) -> Mount {
         let mut command = system.command(crate::harness::stage().join("bin/dfuse"));
+        Mount::by(command.env("D_LOG_FILE", system.path(&format!("mount-{name}.log"))), system.path(name), arguments)
+    }
+
+    fn by(command: &mut std::process::Command, folder: PathBuf, arguments: &[&str]) -> Mount {
         let output = command.arg(&folder).args(arguments).output().expect("dfuse runs");
         assert!(output.status.success(), "dfuse: {}", text(&output.stderr));
         Mount { folder }

@@ -45,7 +45,7 @@ fn contend(setup: Setup) {
     cluster.said("dmg", &["pool", "update-acl", "tank", "--entry=A::EVERYONE@:r"]);
     cluster.said("daos", &["container", "update-acl", "tank", "posix", "--entry=A::EVERYONE@:rwt"]);
     let arguments = [&["tank", "posix", "--multi-user"], setup.mount].concat();
-    let mounts = ["a", "b", "c"].map(|name| Mount::at(&cluster, cluster.path(name), &arguments));
+    let mounts = ["a", "b", "c"].map(|name| Mount::logging(&cluster, name, &arguments));
 
     let seconds = std::env::var("MOUNT_SECONDS").ok().or_else(|| setup.restarts.then(|| "20".into()));
     let mut command = cluster.command("python3");
