@@ -131,7 +131,8 @@ mod tests {
     /// Aim: a loser goes first and the others follow in order; one that doesn't come back holds nobody up for long.
     #[test]
     fn losers_go_first() {
-        let appends = [1, 2, 3].map(|number| Append { oid: UnitOid::default(), handle: Uuid::from_u128(number) });
+        let appends =
+            [1, 2, 3].map(|number| Append { oid: UnitOid::from_sort_key([1; 3]), handle: Uuid::from_u128(number) });
         let queues = AppendQueues::default();
         let now = Instant::now();
         let waiting = |at| appends.map(|append| queues.blocker(append, at).is_some());
