@@ -1,4 +1,4 @@
-"""contents.py write|interrupt|freeze|check|sample MANIFEST [PID...]: fills a running system with data, or checks that it is all there.
+"""contents.py write|interrupt|freeze|abandon|check|sample MANIFEST [PID...]: fills a running system, or checks that all is there.
 
 `systems.py` runs this with the environment of `daos_server dev`. The manifest says what was written and is stored with the
 system, so older fixtures stay valid when this file writes more. Its file trees come from a local file system that got the same
@@ -6,6 +6,7 @@ calls. `sample` is `check`, but of the 150 similar small files it opens every fi
 """
 
 import contextlib
+import fcntl
 import hashlib
 import json
 import os
@@ -47,6 +48,10 @@ ACL = struct.pack("<I" + 5 * "HHi", 2, 0x01, 7, -1, 0x02, 6, 1234, 0x04, 5, -1, 
 INTERRUPTED = 24
 #: Time for running engines to do their part of those. Both pauses together must be too short for an exclusion.
 PAUSE_S = 0.8
+#: Enough for a lock table with inner pages.
+LOCKS = 200
+#: After this, aggregation has met a removed file.
+AGGREGATED_S = 60
 
 
 def run(*words: str) -> str:
@@ -257,6 +262,37 @@ def check_interrupted(allowed: Manifest) -> None:
         assert digest(container.get(name)["key"]) in digests, f"{name}: an acknowledged update is lost"
 
 
+def abandon() -> None:
+    """Kills a mount that holds many locks on one file, and a claim on a removed one."""
+    create_container("abandoned", "--type", "POSIX", *POSIX_CONTAINERS["plain"])
+    with mounted("abandoned") as other, mounted("abandoned") as mount:
+        for name in ("locked", "removed"):
+            put(mount / name, data(name, 200_000))
+            (mount / name).chmod(0o666)
+        locked = (mount / "locked").open("r+b")
+        removed = (mount / "removed").open("rb")
+        for number in range(LOCKS):
+            fcntl.lockf(locked, fcntl.LOCK_EX if number % 2 else fcntl.LOCK_SH, 1, 2 * number)
+        (other / "removed").unlink()
+        time.sleep(AGGREGATED_S)
+        assert removed.read() == data("removed", 200_000)
+        # Recalls a delegation, so that the table is stored.
+        with (other / "locked").open("r+b") as file:
+            fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 1)
+        run("pkill", "-KILL", "-f", f"dfuse .*{mount} ")
+        for file in (locked, removed):
+            with contextlib.suppress(OSError):
+                file.close()
+
+
+def check_abandoned() -> None:
+    with mounted("abandoned") as mount, (mount / "locked").open("r+b") as file:
+        for length, start in ((1, 2 * LOCKS - 2), (0, 0)):
+            fcntl.lockf(file, fcntl.LOCK_EX, length, start)
+        assert file.read() == data("locked", 200_000)
+        assert os.listdir(mount) == ["locked"]
+
+
 def await_rebuild(disabled: bool) -> None:
     while True:
         pool = json.loads(run("dmg", "--json", "pool", "query", POOL))["response"]
@@ -301,7 +337,14 @@ def main() -> None:
         manifest["settings"][f"daos container query {POOL} damaged"] = "Lost data"
         path.write_text(json.dumps({**manifest, "excluded": freeze()}))
         return
+    if action == "abandon":
+        abandon()
+        path.write_text(json.dumps({**manifest, "abandoned": True}))
+        return
     labels = [*manifest["files"]["containers"], "python"]
+    if "abandoned" in manifest:
+        check_abandoned()
+        labels.append("abandoned")
     if "excluded" in manifest:
         recover(manifest["excluded"], labels)
     check_interrupted(manifest.get("interrupted", {}))

@@ -64,6 +64,8 @@ def record(name: str, archive: Path) -> None:
         directory = Path(temporary).resolve() / "system"
         with dev_system(directory, *SYSTEMS[name], "--size=256M") as system:
             contents(system, "write")
+            if name == "one-in-memory":
+                contents(system, "abandon")
             if name.endswith("killed"):
                 contents(system, "interrupt")
             if name.endswith("frozen"):

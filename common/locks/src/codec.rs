@@ -4,7 +4,7 @@ use daos_common::{Der, Result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-const VERSION: u8 = 1;
+pub(crate) const VERSION: u8 = 1;
 
 /// Encodes a value of this crate.
 ///

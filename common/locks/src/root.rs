@@ -13,7 +13,7 @@
 use crate::entry::{Entry, Range};
 use daos_common::ObjectId;
 
-const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 1;
 const ENTRY_BYTES: usize = 48;
 const SHARED: u32 = 1;
 const EXCLUSIVE: u32 = 2;

@@ -323,3 +323,10 @@ fn a_mirror_keeps_what_is_held() {
         assert!(mirror.is_empty() && network.stored.values.is_empty());
     }
 }
+
+/// Aim: these versions of the formats have fixtures.
+#[test]
+fn stored_format() {
+    daos_formats::Format::new("lock-root", crate::root::VERSION).check();
+    daos_formats::Format::new("lock-pages", crate::codec::VERSION).record::<crate::tree::Node<Entry>>("page").check();
+}

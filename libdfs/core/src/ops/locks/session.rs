@@ -52,3 +52,12 @@ pub(super) fn is_old(dfs: &Dfs, session: ObjectId) -> Result<bool> {
     dfs.read_side_object(session, |object| object.fetch(NO_TX, 0, SESSION_DKEY, &mut akeys))?;
     Ok(matches!(akeys[0].1, FetchValue::Single { size: OLD_VALUE_BYTES, .. }))
 }
+
+#[cfg(test)]
+mod tests {
+    /// Aim: this version of the format has fixtures.
+    #[test]
+    fn stored_format() {
+        daos_formats::Format::new("lock-heartbeat", super::VERSION[0]).check();
+    }
+}
