@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../../scripts/strict.sh"
 here=$(realpath "$(dirname "$0")")
 stage=$(realpath "$1")
-[ -e /dev/fuse ] && [ "$(id -u)" = 0 ] || exec "$here/../../scripts/cannot-run.sh" NFS "it needs root and /dev/fuse"
+[[ -e /dev/fuse && $(id -u) = 0 ]] || exec "$here/../../scripts/cannot-run.sh" NFS "it needs root and /dev/fuse"
 if [ "${2:-}" != isolated ]; then
     "$here/../../scripts/install.sh" nfs-ganesha nfs-ganesha-vfs libnfs-utils iproute2
     exec unshare --net --mount "$0" "$stage" isolated
