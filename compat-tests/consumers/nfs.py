@@ -89,7 +89,6 @@ def main(work, other):
     with exported(work):
         run(f"nfs-cp {url('/renamed')} {work}/copy")
         assert (work / "copy").read_bytes() == contents
-        # libnfs 4.0 can't encode a larger write in version 4.
         (work / "small").write_bytes(contents[:3000])
         run(f"nfs-cp {work}/small {url('/a/written')}")
         assert (other / "a/written").read_bytes() == contents[:3000]
