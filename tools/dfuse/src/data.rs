@@ -78,6 +78,7 @@ impl Io {
             thread: self.thread,
             arrived: self.arrived,
             missing: self.offset + data.len() as u64..range.end,
+            is_empty: data.is_empty(),
             is_beside_drop: inode.dropping.try_lock().is_err(),
         };
         let ending = inode.known().pages.end_short_read(&read);

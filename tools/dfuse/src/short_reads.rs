@@ -29,6 +29,8 @@ pub struct ShortRead {
     pub arrived: Instant,
     /// The bytes that it has asked for and not got.
     pub missing: Range<u64>,
+    /// It has got nothing, so the file may end anywhere before it.
+    pub is_empty: bool,
     /// The pages are being dropped, and the size may be about to be raised.
     pub is_beside_drop: bool,
 }
@@ -120,7 +122,8 @@ impl ShortReads {
     }
 
     /// Whether a read has to count as overtaken. An update just before its arrival counts only if no answer has told of the truncation
-    /// yet, since the old version is still a right one then.
+    /// yet, since the old version is still a right one then. An empty read then counts in any case: its answer would set a size that
+    /// is too large, and overtake the reads before it, however late they arrive.
     pub fn is_overtaken(&self, read: &ShortRead) -> bool {
         let may_be_later = |at: Instant| at + QUEUE_TIME > read.arrived;
         let is_untold = self.is_untold(read.missing.start);
@@ -128,6 +131,7 @@ impl ShortReads {
             update.at > read.arrived || (is_untold && update.thread != read.thread && may_be_later(update.at))
         };
         read.is_beside_drop
+            || (is_untold && read.is_empty)
             || self.shortened.is_some_and(|(at, _)| may_be_later(at))
             || self.updates.iter().flatten().any(overtakes)
     }
@@ -173,14 +177,24 @@ mod tests {
         assert!(reads.version_with(0).is_none());
     }
 
+    /// Aim: before the kernel is told of a truncation, only a read that has met the new end lowers the size.
+    #[test]
+    fn reads_of_an_untold_truncation() {
+        for (missing, is_empty) in [(PAGE_BYTES..2 * PAGE_BYTES, true), (100..PAGE_BYTES, false)] {
+            let read = ShortRead { thread: 1, arrived: Instant::now(), missing, is_empty, is_beside_drop: false };
+            assert_eq!(after(&[3 * PAGE_BYTES]).is_overtaken(&read), is_empty);
+        }
+    }
+
     /// Aim: of the pieces of a readahead, only those before the end that the kernel has taken get old bytes.
     #[test]
     fn pieces_of_a_readahead() {
-        let mut reads = after(&[3 * PAGE_BYTES]);
+        let mut reads = after(&[3 * PAGE_BYTES, 0]);
         let [first, second, third] = [0, 1, 2].map(|page| ShortRead {
             thread: 1,
             arrived: Instant::now(),
             missing: page * PAGE_BYTES..(page + 1) * PAGE_BYTES,
+            is_empty: true,
             is_beside_drop: false,
         });
         assert!(reads.is_truncated(&second, 3 * PAGE_BYTES) && !reads.is_overtaken(&second));
