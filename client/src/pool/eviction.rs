@@ -48,8 +48,12 @@ impl Eviction {
     /// Opens the handle of `what` again, if it is time. The result replaces the operation's `NO_HDL`: an error that is retried, or a refusal.
     pub(crate) async fn recover(&self, context: &Context, what: &str, reopen: LocalBoxFuture<'_, Result<()>>) -> Error {
         let noticed = self.noticed(context.runtime().now());
+        let mut reopened = None;
         if self.begin_attempt(what, context.runtime().now()) {
-            match reopen.await {
+            let outcome = reopen.await;
+            // Another thread's attempt may have been quicker.
+            reopened = self.reopened();
+            match outcome {
                 Ok(()) => {
                     self.note_open(context.runtime().now());
                     tracing::error!("{what} is open again after its eviction");
@@ -57,7 +61,8 @@ impl Eviction {
                 Err(error) => self.note_failure(what, error),
             }
         }
-        let evicted_for = noticed.map(|noticed| context.runtime().now().saturating_duration_since(noticed));
+        let end = reopened.unwrap_or_else(|| context.runtime().now());
+        let evicted_for = noticed.map(|noticed| end.saturating_duration_since(noticed));
         let is_late = Waiter::current().zip(evicted_for).is_some_and(|(waiter, time)| waiter.gives_up_evicted(time));
         match &*self.0.read() {
             State::Evicted { refusal: Some(refusal), .. } | State::Gone(refusal) => refusal.clone(),
@@ -68,6 +73,10 @@ impl Eviction {
 
     pub(crate) fn note_open(&self, now: Instant) {
         *self.0.write() = State::Open { reopened: Some(now) };
+    }
+
+    fn reopened(&self) -> Option<Instant> {
+        if let State::Open { reopened } = *self.0.read() { reopened } else { None }
     }
 
     /// When the present eviction was noticed. One that nobody has come back for is forgotten: it was a late answer from before the
