@@ -2,7 +2,7 @@
 //!
 //! | signal | effect |
 //! |---|---|
-//! | SIGTERM, SIGINT | stop: close what clients left open, remove the socket, exit 0 |
+//! | SIGTERM, SIGINT | stop: close the connections of all clients but mounts, remove the socket, exit 0 |
 //! | SIGHUP | reopen the log |
 //! | SIGUSR1 | close every pool connection that is known |
 //! | SIGUSR2 | forget cached attach information and credentials |
@@ -10,7 +10,7 @@
 use crate::config::AgentConfig;
 use crate::monitor::{POLL_INTERVAL, clean_up_machine, evict};
 use crate::service::Service;
-use crate::telemetry;
+use crate::{handover, telemetry};
 use daos_common::{Error, Result};
 use daos_proto::connections::raise_descriptor_limit;
 use daos_proto::drpc::{AGENT_SOCKET, Listener, serve};
@@ -58,6 +58,7 @@ async fn run_async(config: AgentConfig) -> Result<()> {
     let metrics = metrics.map(|listener| tokio::spawn(telemetry::run(listener, config.telemetry.clone())));
 
     let service = Arc::new(Service::new(config));
+    handover::restore(&service.monitor, &service.config.runtime_dir);
     let polling = tokio::spawn(poll(Arc::clone(&service)));
     let commands = Arc::clone(&service);
     let stop = async move {
@@ -81,6 +82,7 @@ async fn run_async(config: AgentConfig) -> Result<()> {
     if let Some(serving) = metrics {
         serving.abort();
     }
+    handover::save(&service.monitor, &service.config.runtime_dir);
     if !service.config.disable_auto_evict && tokio::time::timeout(STOP_GRACE, close_all(&service)).await.is_err() {
         tracing::warn!("stopping although pool connections are still being closed");
     }

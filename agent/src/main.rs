@@ -24,6 +24,7 @@ mod config;
 mod credential;
 mod daemon;
 mod fabric;
+mod handover;
 mod keys;
 mod monitor;
 mod service;

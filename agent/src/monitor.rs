@@ -6,6 +6,7 @@ use crate::credential::machine_name;
 use daos_common::{Der, Error, Result};
 use daos_proto::control::ask_mgmt;
 use daos_proto::mgmt::{PoolEvictReq, PoolMonitorReq, SystemCleanupReq};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -28,16 +29,22 @@ pub struct Monitor {
 
 #[derive(Debug, Default)]
 struct State {
-    processes: HashMap<i32, Process>,
+    processes: Processes,
     /// Left by ended processes and not closed yet.
     pending: Evictions,
 }
 
-#[derive(Debug)]
-struct Process {
+/// Processes by their IDs.
+pub type Processes = HashMap<i32, Process>;
+
+/// A process with connections. It is stored in [`crate::handover`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Process {
     /// When it started, in clock ticks since boot: another process may get the same id later.
     started: u64,
     handles: Evictions,
+    /// Its connections stay open when the agent stops.
+    outlasts_agent: bool,
 }
 
 impl Monitor {
@@ -53,7 +60,7 @@ impl Monitor {
             return Err(Der::NONEXIST.err(format!("process {pid} isn't visible from the agent: not monitored")));
         };
         let mut state = self.lock();
-        let fresh = Process { started, handles: Evictions::new() };
+        let fresh = Process { started, handles: Evictions::new(), outlasts_agent: false };
         let process = match state.processes.remove(&pid) {
             Some(process) if process.started == started => process,
             Some(ended) => {
@@ -67,6 +74,7 @@ impl Monitor {
             return Err(Der::OVERFLOW.err(format!("process {pid} has more than {HANDLES_MAX} pool connections")));
         }
         process.handles.entry(pool).or_default().insert(handle);
+        process.outlasts_agent = request.outlasts_agent;
         Ok(())
     }
 
@@ -114,6 +122,18 @@ impl Monitor {
             }
         }
         std::mem::take(&mut state.pending)
+    }
+
+    /// Takes the running processes that outlast the agent.
+    pub fn take_outlasting(&self) -> Processes {
+        let outlasts =
+            |pid: &i32, process: &mut Process| process.outlasts_agent && start_time(*pid) == Some(process.started);
+        self.lock().processes.extract_if(outlasts).collect()
+    }
+
+    /// Watches processes that it doesn't know yet.
+    pub fn adopt(&self, processes: Processes) {
+        self.lock().processes.extend(processes);
     }
 
     /// Takes every connection there is: the agent ends.

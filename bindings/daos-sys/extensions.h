@@ -60,6 +60,10 @@ daos_tx_found(daos_handle_t th, daos_handle_t oh, const daos_key_t *dkey, uint8_
 int
 daos_share_endpoints(uint32_t count);
 
+/** Has this process's pool connections stay open when the agent stops. Before the first connect. */
+int
+daos_outlast_agent(void);
+
 /**
  * Has a function decide how long this thread's further calls wait through an outage; they also open evicted handles again. It is called
  * on any thread, and must not call the library. With is_evicted, the time is that since the eviction. NULL restores the timeouts.

@@ -13,6 +13,12 @@ pub fn share_endpoints(count: u32) -> Result<()> {
     check(unsafe { sys::daos_share_endpoints(count) }, "daos_share_endpoints")
 }
 
+/// Has this process's pool connections stay open when the agent stops. Call it before the first connect.
+pub fn outlast_agent() {
+    // SAFETY: a plain call.
+    unsafe { sys::daos_outlast_agent() };
+}
+
 /// Has a function decide how long this thread's further calls wait through an outage. They also open evicted handles again.
 pub fn set_waiter(
     keeps_waiting: extern "C" fn(argument: u64, waited_ms: u64, is_evicted: bool) -> bool,

@@ -3,7 +3,7 @@
 use crate::failure::answer;
 use crate::{handles, log, queue};
 use daos_client::runtime::waiter::Waiter;
-use daos_client::runtime::{blocking, endpoint_pool, process};
+use daos_client::runtime::{agent, blocking, endpoint_pool, process};
 use std::ffi::c_int;
 
 daos_export::export! { Der;
@@ -31,6 +31,12 @@ daos_export::export! { Der;
     /// Not upstream's: has the blocking calls of all threads share so many endpoints.
     fn daos_share_endpoints(count: u32) -> c_int {
         answer(endpoint_pool::create(count as usize))
+    }
+
+    /// Not upstream's: has this process's pool connections stay open when the agent stops.
+    fn daos_outlast_agent() -> c_int {
+        agent::outlast_agent();
+        0
     }
 
     /// Not upstream's: has a function decide how long this thread's further calls wait through an outage; NULL restores the timeouts.

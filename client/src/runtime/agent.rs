@@ -10,6 +10,7 @@ use daos_proto::drpc::{Client, Method, Reason};
 use daos_proto::{Message, auth, mgmt};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use uuid::Uuid;
 use zeroize::Zeroizing;
@@ -18,6 +19,13 @@ const SOCKET_DIRECTORY: &str = "/var/run/daos_agent";
 const SOCKET_NAME: &str = "daos_agent.sock";
 /// The agent may have to ask the management service, which has its own, shorter limits.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+static OUTLASTS_AGENT: AtomicBool = AtomicBool::new(false);
+
+/// Has this process's pool connections stay open when the agent stops. It counts from the next connect.
+pub fn outlast_agent() {
+    OUTLASTS_AGENT.store(true, Ordering::Relaxed);
+}
 
 /// Where the agent listens.
 #[derive(Clone, Debug)]
@@ -197,6 +205,7 @@ impl Agent {
             pool_uuid: pool.to_string(),
             pool_handle_uuid: handle.to_string(),
             jobid: job(),
+            outlasts_agent: OUTLASTS_AGENT.load(Ordering::Relaxed),
         };
         self.exchange(method, request.encode_to_vec()).map(drop)
     }

@@ -121,7 +121,7 @@ const TAKEN: &[(&str, &str)] = &[
     ("mgmt.PoolExtendReq", "tier_bytes fault_domains mem_ratio"),
     ("mgmt.PoolGetPropReq", "properties"),
     // An agent tells its log, not the program that ends.
-    ("mgmt.PoolMonitorReq", "poolUUID poolHandleUUID jobid"),
+    ("mgmt.PoolMonitorReq", "poolUUID poolHandleUUID jobid outlasts_agent"),
     ("mgmt.PoolQueryReq", "query_mask"),
     ("mgmt.PoolReintReq", "tier_bytes mem_ratio keep_last_copy"),
     ("mgmt.PoolSelfHealEvalReq", "sys_prop_val"),

@@ -1,12 +1,12 @@
 //! The consistency contract under contention: `tests/many_mounts.py` on three mounts of a redundant container on 24 targets.
 //!
-//! Each test runs for `MOUNT_SECONDS`. With that variable, the agent and the engines restart during all of them.
+//! Each test runs for `MOUNT_SECONDS`. With that variable, the agent and the engines restart during all of them, and mounts are evicted.
 
 use crate::dfuse::{Mount, there_is_multi_user_fuse};
 use crate::harness::{kill, tree};
 use crate::snap_directory::succeeds;
 use daos_launcher::waiting::Waiting;
-use daos_launcher::{Cluster, Directory, Service};
+use daos_launcher::{Cluster, Directory, Service, Signal, signal};
 use serde_json::json;
 use std::time::Duration;
 
@@ -58,7 +58,13 @@ fn contend(setup: Setup) {
         if script.try_wait().expect("its state").is_some() {
             break;
         }
-        restart(&cluster, round);
+        // Gathered writes of an evicted mount come late, as the manual says.
+        if round % 4 == 2 && !setup.mount.contains(&"--enable-wb-cache") {
+            println!("the mounts are evicted");
+            signal(cluster.agent.pid(), Signal::USR1);
+        } else {
+            restart(&cluster, round);
+        }
     }
     assert!(script.wait().expect("it ends").success());
 }

@@ -273,7 +273,7 @@ fn mounts_by_fstab() {
         trap 'umount -l point' EXIT
         echo "dev/missing $PWD/point daos _netdev 0 0" >wrong
         mount -T wrong point 2>&1 || echo "status $?"
-        echo "dev/dev $PWD/point daos _netdev,nofail,x-systemd.requires=daos_agent.service 0 0" >fstab
+        echo "dev/dev $PWD/point daos _netdev,nofail,x-systemd.after=daos_agent.service 0 0" >fstab
         mount -T fstab -a && mount -T fstab -a && echo stored >point/file && grep "$PWD/point" /proc/self/mounts
         mount -T fstab -o remount,ro point && test ! -w point/file
         mount -T fstab -o remount,rw point && test -w point/file

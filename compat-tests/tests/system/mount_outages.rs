@@ -3,7 +3,7 @@
 use crate::dfuse::{Mount, there_is_fuse, wait_until};
 use crate::harness::{Stopped, System};
 use crate::snap_directory::succeeds;
-use daos_launcher::Cluster;
+use daos_launcher::{Cluster, Signal, signal};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::FileExt;
@@ -216,6 +216,8 @@ fn delayed_writes_do_no_harm() {
         })
     });
     step.wait();
+    signal(cluster.agent.pid(), Signal::USR1);
+    wait_until("the eviction", || container_handles(&cluster) == 1);
     cluster.agent.stop();
     step.wait();
     fs::remove_file(other.path("removed")).expect("removed");
@@ -225,4 +227,33 @@ fn delayed_writes_do_no_harm() {
     let errors = writes.map(|write| write.join().expect("it ends").map_err(|error| error.raw_os_error()));
     assert_eq!(errors, [Err(Some(libc::EIO)), Err(Some(libc::ESTALE))]);
     assert_eq!(fs::read_to_string(other.path("locked")).expect("read"), "new");
+}
+
+/// How many handles the container has beside that of the query.
+fn container_handles(cluster: &Cluster) -> u64 {
+    let said = cluster.said("daos", &["--json", "container", "query", "tank", "posix"]);
+    let answer: serde_json::Value = serde_json::from_str(&said).expect("JSON");
+    answer["response"]["num_handles"].as_u64().expect("a count") - 1
+}
+
+/// Aim: mounts work while the agent is stopped. A later agent closes the handles of those that have died.
+#[test]
+fn mounts_outlast_the_agent() {
+    if !there_is_fuse() {
+        return;
+    }
+    let cluster = Cluster::start(1);
+    cluster.said("dmg", &["pool", "create", "tank", "--scm-size", "128M"]);
+    cluster.said("daos", &["container", "create", "tank", "posix", "--type=POSIX"]);
+    let mounts =
+        ["first", "second"].map(|name| Mount::new(&cluster, name, &["--enable-wb-cache", "-o", "outage_timeout=20"]));
+    for (mount, left) in mounts.iter().zip([1, 0]) {
+        cluster.agent.stop();
+        fs::write(mount.path("file"), [left]).expect("written without an agent");
+        assert_eq!(fs::read(mounts[1].path("file")).expect("read"), [left]);
+        signal(mount.process(), Signal::KILL);
+        cluster.agent.start();
+        wait_until("the agent", || cluster.tool("daos", &["pool", "list"]).status.success());
+        wait_until("the dead mount's handle is closed", || container_handles(&cluster) == u64::from(left));
+    }
 }

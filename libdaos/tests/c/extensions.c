@@ -160,6 +160,8 @@ evictions(daos_handle_t poh, daos_handle_t coh)
 	daos_cont_info_t info;
 	daos_handle_t    other;
 
+	OK(daos_outlast_agent());
+
 	STEP("endpoints are shared once");
 	CHECK_RC(daos_share_endpoints(0), -DER_INVAL);
 	OK(daos_share_endpoints(1));

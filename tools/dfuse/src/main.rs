@@ -150,6 +150,7 @@ fn serve(options: &Options) -> Result<()> {
     options.outage_timeout()?;
     until_reachable(deadline, daos_api::init)?;
     daos_api::serving::share_endpoints(options.endpoints()?)?;
+    daos_api::serving::outlast_agent();
     // Once attached, so that a path on another mount is checked against the system that is then used.
     let wanted = match wanted {
         Wanted::System => wanted_at(options, &mountpoint),
