@@ -443,7 +443,9 @@ impl Outage {
 
     /// The map that it was taken of. Domains are only ever added, so those of a later map will do.
     fn map(&self, later: &PoolMap) -> Result<PoolMap> {
-        let mut map = PoolMap { version: self.version, moved_in: self.moved_in, leaving: false, ..later.clone() };
+        let balancing = later.balancing.as_of(self.version);
+        let mut map =
+            PoolMap { version: self.version, moved_in: self.moved_in, leaving: false, balancing, ..later.clone() };
         for target in &mut map.targets {
             let well = Target::new(target.id, target.rank, target.index, 1);
             *target = match self.find(target.id) {

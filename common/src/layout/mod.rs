@@ -1,5 +1,7 @@
 //! Where data lives: pool map, object classes, placement, and the health of redundancy groups.
 
+mod balance;
+mod grid;
 pub mod head;
 pub mod health;
 pub mod lost;

@@ -370,8 +370,16 @@ fn reserved_domains(domains: u32, factor: u32) -> u32 {
 /// # Errors
 /// `INVAL`: the pool has fewer domains than the redundancy needs; more than one sharding hint.
 pub fn choose(otype: u8, hints: u32, around: &Surroundings) -> Result<ObjectClass> {
+    choose_within(otype, hints, around, None)
+}
+
+/// As [`choose`], with at most `widest` shards in an erasure-coded group.
+///
+/// # Errors
+/// As [`choose`].
+pub fn choose_within(otype: u8, hints: u32, around: &Surroundings, widest: Option<u32>) -> Result<ObjectClass> {
     around.check()?;
-    let redundancy = choose_redundancy(otype, hints & hint::REDUNDANCY_MASK, around);
+    let redundancy = choose_redundancy(otype, hints & hint::REDUNDANCY_MASK, around, widest.unwrap_or(u32::MAX));
     let group_size = ObjectClass::new(redundancy, 1)?.group_size(around.domains);
     if group_size > around.domains {
         return Err(too_few_domains(group_size, around.domains));
@@ -393,12 +401,15 @@ pub fn choose(otype: u8, hints: u32, around: &Surroundings) -> Result<ObjectClas
     ObjectClass::new(redundancy, groups as u32)
 }
 
-fn choose_redundancy(otype: u8, wanted: u32, around: &Surroundings) -> Redundancy {
+fn choose_redundancy(otype: u8, wanted: u32, around: &Surroundings, widest: u32) -> Redundancy {
     let domains = around.domains;
     let erasure = wanted == hint::REDUNDANCY_ERASURE || (wanted == 0 && is_array_type(otype));
     // (parity, least domains for 16, 8, 4 and 2 data cells)
     let coded = |parity: u16, least: [u32; 4]| {
-        let fits = least.iter().zip([16u16, 8, 4, 2]).find(|(least, _)| domains >= **least);
+        let fits = least
+            .iter()
+            .zip([16u16, 8, 4, 2])
+            .find(|(least, data)| domains >= **least && u32::from(data + parity) <= widest);
         fits.map(|(_, data)| Redundancy::Erasure { data, parity })
     };
     match around.redundancy_factor {

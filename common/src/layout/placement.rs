@@ -45,9 +45,12 @@
 //! and another that is only written ([`Layout::moving`]), first the new one, then the old one (see `pool_map`'s changes). If the
 //! one to be read is gone, the other stands for it, and is only written.
 //!
+//! Pools with racks or unequal hosts add the rules of `balance` ([`super::pool_map::Balancing`]).
+//!
 //! Cost of a layout: a hash for each domain in each layer used, then steps for each shard; with spares a bit for each
 //! target. `benches/placement.rs` measures it, and the promises.
 
+use super::grid::{Grid, Spares, spare_key};
 use super::head::Seed;
 use super::oclass::{GROUPS_MAX, ObjectClass, Redundancy, Surroundings};
 use super::pool_map::{ComponentState, DomainKind, PoolMap, Spared, Target};
@@ -56,13 +59,11 @@ use crate::types::hash::{jump, mix, murmur64};
 use crate::types::ids::{KeyOrder, ObjectId, Rank, TargetIndex};
 use crate::types::{hash, planted};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
 
 /// Version of this algorithm, stored in [`crate::UnitOid::layout`].
 pub const LAYOUT_VERSION: u16 = 3;
 
-/// Targets tried as a spare before all are compared.
-pub const PROBES: u64 = 16;
+pub use super::grid::PROBES;
 
 /// The 64-bit hash that a dkey's group follows from: the number itself for objects with integer dkeys, else
 /// MurmurHash64A of the bytes with seed [`crate::types::hash::DKEY_SEED`]. Both as upstream.
@@ -196,24 +197,14 @@ pub struct Placer {
     read: Grid,
     /// The same of where they are written, too, if it differs.
     too: Option<Grid>,
+    /// The targets that are neither given up nor being drained.
+    staying: Grid,
     /// Numbers of domains and targets that there were when the container was made.
     founders: (u32, u32),
     /// Targets that are not in service, or not to stay.
     troubled: Vec<u32>,
     is_moving: bool,
     object_layout: ObjectLayout,
-}
-
-/// Targets that layouts are made of.
-struct Grid {
-    /// In map order.
-    present: Vec<u32>,
-    /// The same by redundancy domain, in map order; none is empty.
-    domains: Vec<Vec<u32>>,
-    /// By target id: the number of its redundancy domain; without meaning if it is not present.
-    domain_of: Vec<u32>,
-    /// Number of targets of the largest domain.
-    layers: u32,
 }
 
 struct Place {
@@ -280,17 +271,24 @@ impl Placer {
             spared_since: target.spared_since,
         };
         let places: Vec<Place> = map.targets.iter().map(place).collect();
-        let grid = |is_present: &dyn Fn(&Target) -> bool| Grid::new(map, &above, is_present);
-        let founders = grid(&|target| target.id < spread.founders & !Spread::COMPACT && target.is_placed());
+        let grid = |is_present: &dyn Fn(&Target) -> bool, is_balanced: bool| {
+            let grid = Grid::new(map, &above, is_present);
+            if is_balanced { grid.balanced(map, &above) } else { grid }
+        };
+        let founders =
+            Grid::new(map, &above, &|target| target.id < spread.founders & !Spread::COMPACT && target.is_placed());
         let is_growing = |target: &Target| (target.spared == Spared::Absent) != (target.spared_too == Spared::Absent);
-        let too = map.targets.iter().any(is_growing).then(|| grid(&|target| target.spared_too != Spared::Absent));
+        let has_other_homes = map.balancing.is_moving() || map.targets.iter().any(is_growing);
+        let too = has_other_homes
+            .then(|| grid(&|target| target.spared_too != Spared::Absent, map.balancing.in_second_layout()));
         let is_well =
             |place: &Place| place.state == ComponentState::UpIn && place.is_read && place.spared.too == Spared::None;
         let troubled = places.iter().zip(0..).filter(|(place, _)| !is_well(place)).map(|(_, id)| id).collect();
         Ok(Placer {
             version: map.version,
             places,
-            read: grid(&Target::is_placed),
+            read: grid(&Target::is_placed, map.balancing.in_first_layout()),
+            staying: grid(&|target| map.keeps_shards(target), map.balancing.in_first_layout()),
             too,
             founders: (founders.domains.len() as u32, founders.present.len() as u32),
             troubled,
@@ -318,6 +316,22 @@ impl Placer {
     pub fn surroundings(&self, redundancy_factor: u32, reserved_targets: u32) -> Surroundings {
         let (domains, targets) = self.founders;
         Surroundings { domains, targets, redundancy_factor, reserved_targets }
+    }
+
+    /// As [`Placer::surroundings`], of the pool as it is now: with the targets that were added, and without those that were given up.
+    pub fn present_surroundings(&self, redundancy_factor: u32, reserved_targets: u32) -> Surroundings {
+        let Grid { domains, present, .. } = &self.staying;
+        Surroundings {
+            domains: domains.len() as u32,
+            targets: present.len() as u32,
+            redundancy_factor,
+            reserved_targets,
+        }
+    }
+
+    /// Most shards in a group of a default class, if racks or unequal hosts limit them.
+    pub fn widest_group(&self, redundancy_factor: u32) -> Option<u32> {
+        self.staying.widest_group(redundancy_factor.max(1))
     }
 
     /// Number of groups and size of a group of an object's class on this map.
@@ -383,7 +397,7 @@ impl Placer {
             _ => 1,
         };
         let mut layout = Layout { version: self.version, groups, group_size, needed, shards, moving: Vec::new() };
-        if !self.troubled.is_empty() {
+        if !self.troubled.is_empty() || self.is_moving {
             let read = self.after_failures(&self.read, key, group_size, &homes, |spared| spared.read);
             self.mark_returning(&homes, &read, &mut layout);
             if with_moves {
@@ -472,7 +486,7 @@ impl Placer {
         failures.dedup();
         for failure in failures {
             let stays = |id: u32| self.places[id as usize].given_up_at(when).is_none_or(|given_up| given_up > failure);
-            let mut spares = Spares::new(grid, stays);
+            let mut spares = Spares::new(grid, group_size, stays);
             targets.iter().for_each(|&id| spares.take(id));
             for at in 0..targets.len() {
                 if left_at(targets[at]) == Some(failure) {
@@ -486,159 +500,9 @@ impl Placer {
     }
 }
 
-impl Grid {
-    /// Of the targets of a map that are present; `above` tells their domains by rank.
-    fn new(map: &PoolMap, above: &HashMap<u32, usize>, is_present: &dyn Fn(&Target) -> bool) -> Grid {
-        let (mut domains, mut domain_of) = (vec![Vec::new(); map.domains.len()], vec![0; map.targets.len()]);
-        let present: Vec<u32> = map.targets.iter().filter(|it| is_present(it)).map(|it| it.id).collect();
-        present.iter().for_each(|&id| domains[above[&map.targets[id as usize].rank.0]].push(id));
-        domains.retain(|targets| !targets.is_empty());
-        for (number, targets) in domains.iter().enumerate() {
-            targets.iter().for_each(|&id| domain_of[id as usize] = number as u32);
-        }
-        let layers = domains.iter().map(Vec::len).max().unwrap_or(0) as u32;
-        Grid { present, domains, domain_of, layers }
-    }
-
-    /// By shard: its target before the first failure; `None` if there are too few.
-    fn homes(&self, key: u64, groups: u32, group_size: u32) -> Option<Vec<u32>> {
-        if group_size as usize > self.domains.len() || groups > self.most_groups(group_size) {
-            return None;
-        }
-        let mut targets = self.by_layers(key, groups, group_size);
-        self.house_the_rest(key, group_size, &mut targets);
-        targets.into_iter().collect()
-    }
-
-    /// Number of groups of this size that there is room for.
-    fn most_groups(&self, group_size: u32) -> u32 {
-        (self.present.len() as u32 / group_size).max(1)
-    }
-
-    /// By shard: its target by the layers.
-    fn by_layers(&self, key: u64, groups: u32, group_size: u32) -> Vec<Option<u32>> {
-        let size = group_size as usize;
-        if groups == 1 {
-            // The same result as the loop below, without its second allocation: a single group lies in layer 0.
-            let mut homes = self.order(mix(key, 0), size);
-            homes.iter_mut().for_each(|home| *home = home.and_then(|domain| self.offer(key, domain, 0)));
-            return homes;
-        }
-        let mut homes = vec![None; groups as usize * size];
-        for layer in 0..self.layers.min(groups) {
-            let groups = (layer..groups).step_by(self.layers as usize);
-            let order = self.order(mix(key, u64::from(layer)), groups.len() * size);
-            for (group, domains) in groups.zip(order.chunks(size)) {
-                for (home, domain) in homes[group as usize * size..].iter_mut().zip(domains) {
-                    *home = domain.and_then(|domain| self.offer(key, domain, layer));
-                }
-            }
-        }
-        homes
-    }
-
-    /// The target of a domain in a layer.
-    fn offer(&self, key: u64, domain: u32, layer: u32) -> Option<u32> {
-        let first = jump(mix(key, !u64::from(domain)), self.layers);
-        self.domains[domain as usize].get(((first + layer) % self.layers) as usize).copied()
-    }
-
-    /// So many domains in a random order, with gaps if there are fewer. Without the last domain of the map the order
-    /// would differ in one place at most.
-    fn order(&self, key: u64, count: usize) -> Vec<Option<u32>> {
-        let domains = self.domains.len() as u32;
-        if count == 1 {
-            // As good as the general way, in fewer steps.
-            return vec![Some(jump(key, domains))];
-        }
-        let random = |end: usize| ((u128::from(mix(key, end as u64)) * end as u128) >> 64) as usize;
-        let mut order: Vec<_> = (0..count as u32).map(|domain| (domain < domains).then_some(domain)).collect();
-        for at in 1..count {
-            order.swap(at, random(at + 1));
-        }
-        for domain in count as u32..domains {
-            if let Some(place) = order.get_mut(random(domain as usize + 1)) {
-                *place = Some(domain);
-            }
-        }
-        order
-    }
-
-    /// Gives the shards without a home a spare, as if they had lost one before the first failure.
-    fn house_the_rest(&self, key: u64, group_size: u32, targets: &mut [Option<u32>]) {
-        if !targets.contains(&None) {
-            return;
-        }
-        let size = group_size as usize;
-        let mut spares = Spares::new(self, |_| true);
-        targets.iter().flatten().for_each(|&id| spares.take(id));
-        for shard in 0..targets.len() {
-            if targets[shard].is_none() {
-                let group = &targets[shard / size * size..][..size];
-                targets[shard] = spares.choose(spare_key(key, shard, 0), group.iter().flatten().copied());
-            }
-        }
-    }
-}
-
-/// The choice of spares for the shards of one object.
-struct Spares<'a> {
-    grid: &'a Grid,
-    /// By target: it may be chosen at all.
-    able: Vec<bool>,
-    /// By target: the object uses it.
-    used: Vec<bool>,
-    /// Number of able targets that the object does not use.
-    unused: u32,
-    /// By redundancy domain: the group in question uses it.
-    in_group: Vec<bool>,
-}
-
-impl Spares<'_> {
-    fn new(grid: &Grid, is_able: impl Fn(u32) -> bool) -> Spares<'_> {
-        let (used, in_group) = (vec![false; grid.domain_of.len()], vec![false; grid.domains.len()]);
-        let mut able = used.clone();
-        grid.present.iter().for_each(|&id| able[id as usize] = is_able(id));
-        let unused = able.iter().filter(|able| **able).count() as u32;
-        Spares { grid, able, used, unused, in_group }
-    }
-
-    /// Notes that the object uses a target.
-    fn take(&mut self, id: u32) {
-        let known = std::mem::replace(&mut self.used[id as usize], true);
-        if !known && self.able[id as usize] {
-            self.unused -= 1;
-        }
-    }
-
-    /// Takes a target for a shard whose group has the targets `others`, by the module's order of preference.
-    fn choose(&mut self, key: u64, others: impl Iterator<Item = u32> + Clone) -> Option<u32> {
-        let domains = &self.grid.domain_of;
-        let domain_of = |id: u32| domains[id as usize] as usize;
-        others.clone().for_each(|id| self.in_group[domain_of(id)] = true);
-        let fits = |id: u32| self.able[id as usize] && !self.in_group[domain_of(id)];
-        let fresh = if self.unused > 0 { self.search(key, |id| !self.used[id as usize] && fits(id)) } else { None };
-        let chosen = fresh.or_else(|| self.search(key, fits));
-        others.for_each(|id| self.in_group[domain_of(id)] = false);
-        chosen.inspect(|&id| self.take(id))
-    }
-
-    fn search(&self, key: u64, fits: impl Fn(u32) -> bool) -> Option<u32> {
-        let present = &self.grid.present;
-        let probed = |probe| present[jump(mix(key, probe), present.len() as u32) as usize];
-        let by_hash = || present.iter().copied().filter(|&id| fits(id)).max_by_key(|&id| mix(!key, u64::from(id)));
-        (0..PROBES).map(probed).find(|&id| fits(id)).or_else(by_hash)
-    }
-}
-
 #[inline]
 fn class_of(oid: ObjectId) -> Result<ObjectClass> {
     ObjectClass::from_id(oid.class()).map_err(|error| error.at(format!("object {oid}")))
-}
-
-/// The key by which a shard chooses the spare for failure `failure_seq`.
-fn spare_key(key: u64, shard: usize, failure_seq: u32) -> u64 {
-    mix(mix(key, shard as u64), !u64::from(failure_seq))
 }
 
 fn object_key(oid: ObjectId) -> u64 {

@@ -159,7 +159,7 @@ impl PoolMap {
 
     /// Whether shards are on their way to other targets.
     pub fn is_moving(&self) -> bool {
-        self.leaving || self.targets.iter().any(Target::is_moving)
+        self.leaving || self.balancing.is_moving() || self.targets.iter().any(Target::is_moving)
     }
 
     /// The next step of shards that move, when all targets that take part are ready for it. Whether there was one.
@@ -188,6 +188,7 @@ impl PoolMap {
                 }
             }
         }
+        self.balancing = self.balancing.next(version);
         self.leaving = !self.leaving;
         if self.leaving {
             (self.moving_since, self.moved_in) = (version, version);

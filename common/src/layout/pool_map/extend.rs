@@ -16,13 +16,21 @@ impl PoolMap {
     /// `INVAL`: the tree is malformed, has none of the pool's ranks, or another depth; `BUSY`: others move and all don't know yet;
     /// `OVERFLOW`: no version left. Nothing is changed then.
     pub fn extend(&mut self, tree: &[u32], targets: u32) -> Result<bool> {
-        let wide = PoolMap::from_fault_domains(1, tree, targets)?;
+        self.extend_unequally(tree, &|_| targets)
+    }
+
+    /// As [`PoolMap::extend`], with a number of targets for each new rank.
+    ///
+    /// # Errors
+    /// As [`PoolMap::extend`].
+    pub fn extend_unequally(&mut self, tree: &[u32], targets: &dyn Fn(Rank) -> u32) -> Result<bool> {
+        let wide = PoolMap::from_fault_domains(1, tree, 1)?;
         let ranks = |map: &PoolMap| -> HashMap<u32, usize> {
             let all = map.domains.iter().enumerate().filter(|(_, domain)| domain.kind == DomainKind::Rank);
             all.map(|(at, domain)| (domain.id, at)).collect()
         };
         let (there, mut here) = (ranks(&wide), HashMap::new());
-        for (rank, at) in ranks(self) {
+        for (rank, at) in std::collections::BTreeMap::from_iter(ranks(self)) {
             if let Some(&in_tree) = there.get(&rank) {
                 self.recognise((in_tree, at), &wide, &mut here)?;
             }
@@ -42,7 +50,7 @@ impl PoolMap {
         let before = grown.begin()?;
         for rank in fresh {
             grown.add_domains(rank, &wide, &mut here);
-            for index in 0..targets {
+            for index in 0..targets(Rank(wide.domains[rank].id)) {
                 grown.add_target(Rank(wide.domains[rank].id), index);
             }
         }

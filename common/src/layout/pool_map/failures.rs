@@ -24,6 +24,8 @@ impl PoolMap {
 
     /// Whether more domains have failed at once than a redundancy factor covers, the last of them after map version `accepted`. Only
     /// targets that `count` are looked at. A failure is over when it is rebuilt; with factor 0 nothing can be.
+    ///
+    /// With balanced placement, a factor also covers one whole rack. Groups that are too wide for that are frozen.
     pub fn exceeds_factor(
         &self,
         level: DomainKind,
@@ -37,6 +39,7 @@ impl PoolMap {
         };
         self.targets.iter().any(|target| target.out_version > accepted && is_missed(target))
             && self.count_domains(level, is_missed) > factor
+            && (factor == 0 || !self.is_one_rack(is_missed))
     }
 
     /// Whether some group with several shards may have too few that can be read. With one domain away, none has.

@@ -29,6 +29,7 @@
 //!
 //! The pool service asserts the rules of `daos_engine`'s `pool_map::invariants` for each map that it publishes.
 
+mod balancing;
 pub(crate) mod changes;
 pub(crate) mod deprecated;
 pub(crate) mod extend;
@@ -38,6 +39,8 @@ use crate::types::error::{Der, Error, Result};
 use crate::types::ids::{Epoch, Rank, TargetIndex};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
+
+pub use balancing::Balancing;
 
 /// State of a component (`pool_comp_state_t`); the discriminants are upstream's bits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -149,6 +152,7 @@ pub struct Target {
 
 /// One version of a pool's map.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(into = "balancing::Encoded", try_from = "balancing::Encoded")]
 pub struct PoolMap {
     /// Grows by at least one with every change; not 0.
     pub version: u32,
@@ -168,6 +172,8 @@ pub struct PoolMap {
     /// When this version was made; it grows with the version, unless a wrong clock is corrected.
     /// Writes that are placed by this map get later epochs, so a target that it takes out has got all earlier ones.
     pub made_at: Epoch,
+    /// Whether placement knows of racks and unequal hosts.
+    pub balancing: Balancing,
 }
 
 /// Where a rank stands, for [`PoolMap::from_ranks`].
@@ -364,6 +370,14 @@ impl PoolMap {
     /// # Errors
     /// `INVAL`: the tree is truncated, has stray words, or breaks a rule of [`PoolMap::from_ranks`].
     pub fn from_fault_domains(version: u32, tree: &[u32], targets: u32) -> Result<PoolMap> {
+        PoolMap::from_unequal_ranks(version, tree, &|_| targets)
+    }
+
+    /// As [`PoolMap::from_fault_domains`], with a number of targets for each rank.
+    ///
+    /// # Errors
+    /// As [`PoolMap::from_fault_domains`].
+    pub fn from_unequal_ranks(version: u32, tree: &[u32], targets: &dyn Fn(Rank) -> u32) -> Result<PoolMap> {
         let truncated = || invalid("fault domain tree is truncated");
         let (&flags, mut rest) = tree.split_first().ok_or_else(truncated)?;
         let mut branches: Vec<Branch> = Vec::new();
@@ -374,7 +388,7 @@ impl PoolMap {
             for _ in 0..children {
                 if above_level == 1 {
                     let (&rank, after) = rest.split_first().ok_or_else(truncated)?;
-                    leaves.push((Rank(rank), targets, parent));
+                    leaves.push((Rank(rank), targets(Rank(rank)), parent));
                     rest = after;
                     continue;
                 }
@@ -558,6 +572,28 @@ impl PoolMap {
     /// Number of the targets that have come into service so far: later ones have higher ids.
     pub fn founders(&self) -> u32 {
         self.targets.iter().rfind(|target| target.is_placed()).map_or(0, |target| target.id + 1)
+    }
+
+    /// The number of first targets that stand for the pool without its retired ones: as many domains of a level, and about as many targets.
+    pub fn founders_without(&self, level: DomainKind, is_retired: impl Fn(&Target) -> bool) -> u32 {
+        let counts = |target: &Target| target.is_placed() && !is_retired(target);
+        let wanted_domains = self.count_domains(level, counts) as usize;
+        let wanted_targets = self.targets.iter().filter(|target| counts(target)).count();
+        let domains = self.domains_at(level);
+        let mut seen = HashSet::new();
+        for (count, target) in self.targets.iter().filter(|target| target.is_placed()).enumerate() {
+            let is_complete = seen.len() == wanted_domains;
+            let is_new = seen.insert(domains[&target.rank.0]);
+            if is_complete && (is_new || count >= wanted_targets) {
+                return target.id;
+            }
+        }
+        self.founders()
+    }
+
+    /// Whether a target has its shards, and is to keep them when the move under way has ended.
+    pub fn keeps_shards(&self, target: &Target) -> bool {
+        target.spared == Spared::None && (self.leaving || target.spared_too == Spared::None)
     }
 
     /// Number of targets in one of these states.
