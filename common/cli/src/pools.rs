@@ -34,6 +34,8 @@ pub struct Listed {
 pub fn created(uuid: &str, answer: &PoolCreateResp) -> Outcome {
     let ranks = answer.tgt_ranks.len() as u64;
     let per_rank: u64 = answer.tier_bytes.iter().sum();
+    let total =
+        |tier: usize| answer.tier_totals.get(tier).copied().unwrap_or(answer.tier_bytes[tier].saturating_mul(ranks));
     let share = |bytes: u64| if per_rank == 0 { 0.0 } else { 100.0 * bytes as f64 / per_rank as f64 };
     let ratio: Vec<String> = answer.tier_bytes.iter().map(|bytes| format!("{:.2}%", share(*bytes))).collect();
     let title = format!("Pool created with {} storage tier ratio", ratio.join(","));
@@ -42,11 +44,12 @@ pub fn created(uuid: &str, answer: &PoolCreateResp) -> Outcome {
         ("Service Leader".to_string(), answer.svc_ldr.to_string()),
         ("Service Ranks".to_string(), ranks_text(&answer.svc_reps)),
         ("Storage Ranks".to_string(), ranks_text(&answer.tgt_ranks)),
-        ("Total Size".to_string(), size(per_rank.saturating_mul(ranks))),
+        ("Total Size".to_string(), size((0..answer.tier_bytes.len()).map(total).fold(0, u64::saturating_add))),
     ];
     for (tier, bytes) in answer.tier_bytes.iter().enumerate() {
         let name = tier_name(tier, answer.md_on_ssd_active).replace("NVME", "NVMe");
-        let text = format!("{} ({} / rank)", size(bytes.saturating_mul(ranks)), size(*bytes));
+        let limit = if total(tier) < bytes.saturating_mul(ranks) { "up to " } else { "" };
+        let text = format!("{} ({limit}{} / rank)", size(total(tier)), size(*bytes));
         lines.push((format!("Storage tier {tier} ({name})"), text));
     }
     lines.extend(survival(answer).map(|text| ("Survives".to_string(), text)));

@@ -4,6 +4,7 @@ use super::pool_view::props_of;
 use super::pools::{destroy_everywhere, parse};
 use crate::pool::service::PoolService;
 use crate::pool::upgrade::UPGRADES_SINCE;
+use crate::pool_db::extras::{Extra, TargetSize};
 use crate::pool_db::props::Creation;
 use crate::pool_db::reconfiguration::{replicas_wanted, spread};
 use crate::service::state::Service;
@@ -15,6 +16,8 @@ use daos_common::{Der, Rank, Result, props};
 use daos_proto::mgmt;
 use daos_wire::Opcode;
 use daos_wire::mgmt::TargetCreateRequest;
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -39,7 +42,9 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
     let (mut props, map, asked) =
         (properties(&request)?, map(&service, &request, &ranks)?, props_of(&request.properties)?);
     let asked = props::get(&asked, po::GLOBAL_VERSION).map(|_| props::number(&asked, po::GLOBAL_VERSION));
-    let [scm_bytes, data_bytes] = tier_bytes(&request.tier_bytes)?;
+    let size = TargetSize::of_rank(&request.tier_bytes, most_targets(&map))?;
+    let size = TargetSize { mem_ratio: is_in_part(&request).then_some(request.mem_ratio), ..size };
+    let [scm_bytes, data_bytes] = size.times(1);
     let shares = TargetCreateRequest {
         pool,
         scm_bytes,
@@ -49,9 +54,9 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
         service_ranks: service_ranks(&service, &map, &props),
     };
     let made = async {
-        let value = PropValue::Number(create_shards(&service, &ranks, &shares, asked).await?);
+        let value = PropValue::Number(create_shards(&service, &map, &shares, asked).await?);
         props::merge(&mut props, &[Prop { number: po::GLOBAL_VERSION, value }]);
-        found_service(&service, &shares, map, props).await
+        found_service(&service, &shares, map, props, size).await
     };
     if let Err(error) = made.await {
         if let Err(left) = destroy_everywhere(&service, pool, ranks).await {
@@ -67,11 +72,12 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
 /// Creates the shards with the `global_version` that is asked for, or else the newest that all ranks know; which that is.
 async fn create_shards(
     service: &Rc<Service>,
-    ranks: &[Rank],
+    map: &PoolMap,
     shares: &TargetCreateRequest,
     asked: Option<u64>,
 ) -> Result<u64> {
-    let create = |opcode| service.cluster.broadcast_all::<_, ()>(ranks, opcode, shares);
+    let ranks = &map.ranks().collect::<Vec<_>>();
+    let create = |opcode| create_on(service, map, ranks, opcode, shares);
     if asked.is_none_or(|version| version == props::POOL_VERSION) {
         let Err(error) = create(Opcode::TargetCreateUpgraded).await else { return Ok(props::POOL_VERSION) };
         let older = service.cluster.require_version(ranks, UPGRADES_SINCE).await.err();
@@ -88,6 +94,7 @@ async fn found_service(
     shares: &TargetCreateRequest,
     map: PoolMap,
     props: Vec<Prop>,
+    size: TargetSize,
 ) -> Result<()> {
     let (pool, service_ranks, created) = (shares.pool, shares.service_ranks.clone(), service.node.clock.now());
     let replica = service.replica(pool).map_err(|error| {
@@ -98,6 +105,7 @@ async fn found_service(
         }
     })?;
     replica.found(&service.cluster, Creation { pool, map, props, service_ranks, created }).await?;
+    replica.db.answer(async { replica.db.change(vec![size.change()?]) }).await?;
     replica.pool_map.push_map(&service.cluster);
     Ok(())
 }
@@ -160,26 +168,43 @@ fn is_in_part(request: &mgmt::PoolCreateReq) -> bool {
     request.mem_ratio > 0.0 && request.mem_ratio < 1.0
 }
 
-/// Bytes on each rank: SCM, data tier.
+/// Has some ranks of a map create their shards. `of_one` has the sizes of one target.
 ///
 /// # Errors
-/// `INVAL`.
-pub(super) fn tier_bytes(tiers: &[u64]) -> Result<[u64; 2]> {
-    match tiers {
-        [scm] => Ok([*scm, 0]),
-        [scm, data] => Ok([*scm, *data]),
-        other => Err(Der::INVAL.err(format!("{} tiers; a pool has one or two", other.len()))),
-    }
+/// That of the first rank that fails, once all have answered.
+pub(super) async fn create_on(
+    service: &Rc<Service>,
+    map: &PoolMap,
+    ranks: &[Rank],
+    opcode: Opcode,
+    of_one: &TargetCreateRequest,
+) -> Result<()> {
+    let mut by_targets = BTreeMap::<u64, Vec<Rank>>::new();
+    ranks.iter().for_each(|rank| by_targets.entry(map.targets_of(*rank).len() as u64).or_default().push(*rank));
+    let create = async |(targets, ranks): (u64, Vec<Rank>)| {
+        let [scm_bytes, data_bytes] = [of_one.scm_bytes, of_one.data_bytes].map(|bytes| bytes.saturating_mul(targets));
+        let request = TargetCreateRequest { scm_bytes, data_bytes, ..of_one.clone() };
+        service.cluster.broadcast_all::<_, ()>(&ranks, opcode, &request).await.map(drop)
+    };
+    join_all(by_targets.into_iter().map(create)).await.into_iter().collect()
+}
+
+/// The number of targets of the largest rank that stays. Sizes for each rank are meant for such a one.
+pub(super) fn most_targets(map: &PoolMap) -> u32 {
+    map.targets.iter().filter(|target| map.keeps_shards(target)).map(|target| target.index + 1).max().unwrap_or(1)
 }
 
 fn map(service: &Service, request: &mgmt::PoolCreateReq, ranks: &[Rank]) -> Result<PoolMap> {
-    let targets = service.node.uris().len().saturating_sub(1) as u32;
+    // A server of an older release names no numbers.
+    let own = service.node.uris().len().saturating_sub(1) as u32;
+    let named: BTreeMap<&u32, &u32> = request.ranks.iter().zip(&request.rank_targets).collect();
+    let targets = |rank: Rank| named.get(&rank.0).map_or(own, |targets| **targets);
     let map = match request.fault_domains.is_empty() {
         true => {
-            let place = |&rank: &Rank| RankPlace { rank, targets, fault_domain: String::new() };
+            let place = |&rank: &Rank| RankPlace { rank, targets: targets(rank), fault_domain: String::new() };
             PoolMap::from_ranks(1, &ranks.iter().map(place).collect::<Vec<_>>())?
         }
-        false => PoolMap::from_fault_domains(1, &request.fault_domains, targets)?,
+        false => PoolMap::from_unequal_ranks(1, &request.fault_domains, &targets)?,
     };
     let mut placed: Vec<Rank> = map.ranks().collect();
     let mut asked = ranks.to_vec();
@@ -211,7 +236,7 @@ fn properties(request: &mgmt::PoolCreateReq) -> Result<Vec<Prop>> {
 
 /// How many hosts may fail while most replicas of a service are left.
 fn hosts_survived(map: &PoolMap, replicas: &[Rank]) -> u32 {
-    let mut by_host = std::collections::BTreeMap::<u32, usize>::new();
+    let mut by_host = BTreeMap::<u32, usize>::new();
     for domain in map.domains.iter().filter(|it| it.kind == DomainKind::Rank && replicas.contains(&Rank(it.id))) {
         *by_host.entry(domain.parent).or_default() += 1;
     }
@@ -228,8 +253,11 @@ fn answer(service: &Service, pool: &PoolService, request: &mgmt::PoolCreateReq) 
     let numbers = |ranks: Vec<Rank>| ranks.into_iter().map(|rank| rank.0).collect();
     let mut tier_bytes = request.tier_bytes.clone();
     tier_bytes.resize(2, 0);
+    let map = pool.db.map();
+    let total = |bytes: &u64| (u128::from(*bytes) * map.targets.len() as u128 / u128::from(most_targets(&map))) as u64;
     mgmt::PoolCreateResp {
         status: 0,
+        tier_totals: tier_bytes.iter().map(total).collect(),
         svc_ldr: service.node.rank().0,
         svc_reps: numbers(pool.db.service_ranks()),
         tgt_ranks: numbers(pool.db.map().ranks().collect()),

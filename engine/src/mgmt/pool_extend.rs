@@ -1,14 +1,16 @@
 //! Extension of a pool: pool shards of it are made on further ranks, which then come into its map and get their part of the data. A
 //! rank whose storage was replaced gets a pool shard anew.
 
-use super::pool_create::{known, tier_bytes, until_known};
+use super::pool_create::{create_on, known, until_known};
 use crate::pool::service::PoolService;
 use crate::pool_map::reintegration::LastCopy;
 use crate::service::state::Service;
-use daos_common::{Rank, Result, props};
+use daos_common::pool_map::PoolMap;
+use daos_common::{Der, Rank, Result, props};
 use daos_proto::mgmt;
 use daos_wire::Opcode;
-use daos_wire::mgmt::TargetCreateRequest;
+use daos_wire::mgmt::{RankInfoReply, RankInfoRequest, TargetCreateRequest};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// Carries out POOL_EXTEND. Ranks that the pool is on already are passed over.
@@ -29,21 +31,30 @@ pub async fn extend(
         return Ok(done);
     }
     until_known(&service, || known(&service, &ranks)).await?;
-    let targets = service.node.uris().len().saturating_sub(1) as u32;
-    // What can't be is better known before anything is made.
-    map.clone().extend(&request.fault_domains, targets)?;
-    let shares = shares(&service, &pool, &request.tier_bytes)?;
+    let counts = count_targets(&service, &ranks).await?;
+    let targets = &|rank| counts.get(&rank).copied().unwrap_or(0);
+    // What can't be is better known before anything is made. The last step of a move is waited for below.
+    let mut grown = PoolMap { leaving: false, ..map };
+    grown.extend_unequally(&request.fault_domains, targets)?;
+    let shares = shares(&service, &pool, &request.tier_bytes, 1)?;
     let at = |error: daos_common::Error| error.at(format!("adding ranks to pool {uuid}"));
     // What was made stays if something fails, for the next attempt: these ranks may be in the map by now, by another leader's word.
-    service.cluster.broadcast_all::<_, ()>(&ranks, Opcode::TargetCreate, &shares).await.map_err(at)?;
+    create_on(&service, &grown, &ranks, Opcode::TargetCreate, &shares).await.map_err(at)?;
     pool.pool_map.extend(&service.cluster, &request.fault_domains, targets).await.map_err(at)?;
     tracing::info!("pool {uuid} grows by ranks {ranks:?}");
     Ok(done)
 }
 
-/// The pool shard that further ranks are to make.
-fn shares(service: &Service, pool: &PoolService, bytes: &[u64]) -> Result<TargetCreateRequest> {
-    let [scm_bytes, data_bytes] = tier_bytes(bytes)?;
+/// Asks ranks how many targets they have.
+async fn count_targets(service: &Service, ranks: &[Rank]) -> Result<BTreeMap<Rank, u32>> {
+    let engines: Vec<RankInfoReply> =
+        service.cluster.broadcast_all(ranks, Opcode::RankInfo, &RankInfoRequest::default()).await?;
+    Ok(engines.iter().map(|engine| (engine.rank, engine.context_uris.len().saturating_sub(1) as u32)).collect())
+}
+
+/// The pool shard that a further rank with so many targets is to make.
+fn shares(service: &Service, pool: &PoolService, bytes: &[u64], targets: u32) -> Result<TargetCreateRequest> {
+    let [scm_bytes, data_bytes] = pool.db.target_size(bytes)?.times(targets);
     let blobs = service.node.tiers().map(|tiers| tiers.blobs()).unwrap_or_default();
     Ok(TargetCreateRequest {
         pool: pool.db.pool(),
@@ -65,12 +76,21 @@ pub async fn reintegrate(
     request: mgmt::PoolReintReq,
 ) -> Result<mgmt::PoolReintResp> {
     let rank = Rank(request.rank);
-    if pool.db.map().ranks().any(|other| other == rank) {
-        until_known(&service, || service.cluster.check_up(rank)).await?;
-        service.adopt_on(rank, &pool.db, request.tier_bytes.get(1).copied().unwrap_or(0)).await;
+    let map = pool.db.map();
+    map.find_target(rank, 0)?;
+    until_known(&service, || service.cluster.check_up(rank)).await?;
+    let (targets, in_map) = (count_targets(&service, &[rank]).await?.into_values().sum(), map.targets_of(rank).len());
+    if (targets as usize) < in_map
+        && (request.target_idx.is_empty() || request.target_idx.iter().any(|index| *index >= targets))
+    {
+        return Err(Der::INVAL.err(format!(
+"rank {rank} has {targets} targets, but {in_map} in this pool; set `targets: {in_map}`, or add the host as a new rank"
+)));
     }
+    let data_bytes = pool.db.target_size(&request.tier_bytes).map_or(0, |size| size.times(targets)[1]);
+    service.adopt_on(rank, &pool.db, data_bytes).await;
     let sizes = || {
-        let mut sizes = shares(&service, &pool, &request.tier_bytes)?;
+        let mut sizes = shares(&service, &pool, &request.tier_bytes, targets)?;
         // A voter that has lost its store must not come back with an empty one: the leader replaces it.
         sizes.service_ranks.retain(|other| *other != rank);
         Ok(sizes)

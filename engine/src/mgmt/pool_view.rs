@@ -1,6 +1,7 @@
 //! Pool queries of daos_server: state, targets and properties.
 
 use crate::pool::service::PoolService;
+use crate::pool_db::extras::TargetSize;
 use crate::pool_map::failed_targets::TargetProblem;
 use crate::pool_map::space::TargetSpaces;
 use crate::service::state::Service;
@@ -56,7 +57,7 @@ pub async fn query(
         active_targets: in_service,
         disabled_targets: total - in_service,
         rebuild: Some(rebuild).filter(|_| asks(ASK_REBUILD)),
-        mem_file_bytes: space.as_ref().map_or(0, |space| space.sum[0].total),
+        mem_file_bytes: in_memory(&pool, space.as_ref().map_or(0, |space| space.sum[0].total))?,
         md_on_ssd_active: service.node.has_md_on_ssd(),
         tier_stats: space.as_ref().map(tier_stats).unwrap_or_default(),
         version: map.version,
@@ -75,6 +76,12 @@ pub async fn query(
         self_heal_policy: if asks(ASK_SELF_HEAL) { self_heal(&list) } else { String::new() },
         ..Default::default()
     })
+}
+
+/// Of so many bytes of metadata, those that are meant to be in memory.
+fn in_memory(pool: &PoolService, bytes: u64) -> Result<u64> {
+    let ratio = pool.db.extra::<TargetSize>()?.and_then(|size| size.mem_ratio);
+    Ok(ratio.map_or(bytes, |ratio| (bytes as f64 * f64::from(ratio)) as u64))
 }
 
 fn problem(TargetProblem { rank, index, text, fails_io }: TargetProblem) -> mgmt::PoolTargetProblem {
@@ -156,7 +163,8 @@ pub async fn query_targets(
     };
     let info = |index: &u32| {
         let info = target_info(&map, rank, *index, own.get(*index as usize))?;
-        Ok(mgmt::PoolQueryTargetInfo { md_on_ssd_active: service.node.has_md_on_ssd(), ..info })
+        let mem_file_bytes = in_memory(&pool, info.mem_file_bytes)?;
+        Ok(mgmt::PoolQueryTargetInfo { mem_file_bytes, md_on_ssd_active: service.node.has_md_on_ssd(), ..info })
     };
     let infos = wanted.iter().map(info).collect::<Result<_>>()?;
     Ok(mgmt::PoolQueryTargetResp { status: 0, infos })

@@ -3,6 +3,7 @@
 pub(crate) mod attributes;
 pub(crate) mod check;
 pub mod db;
+pub(crate) mod extras;
 pub(crate) mod index;
 #[cfg(test)]
 mod index_model;

@@ -123,11 +123,11 @@ impl MapService {
     ///
     /// # Errors
     /// `INVAL`: the tree; `BUSY`: shards are on their way for long; `NOTLEADER`; `NOSPACE`.
-    pub async fn extend(&self, cluster: &Rc<Cluster>, tree: &[u32], targets: u32) -> Result<()> {
+    pub async fn extend(&self, cluster: &Rc<Cluster>, tree: &[u32], targets: &dyn Fn(Rank) -> u32) -> Result<()> {
         let mut waited = Duration::ZERO;
         loop {
             let mut map = self.db.map();
-            match map.extend(tree, targets) {
+            match map.extend_unequally(tree, targets) {
                 Ok(true) => return self.change_map(cluster, map).await,
                 Ok(false) => return Ok(()),
                 Err(error) if error.code() != Der::BUSY || waited >= TIMEOUT => return Err(error),

@@ -315,6 +315,7 @@ impl Ctl {
                             avail_bytes: usage.available_bytes,
                             usable_bytes: if with_usage { usage.usable_bytes } else { 0 },
                             class: engine.scm.class.name().to_string(),
+                            targets: engine.targets,
                             rank: self
                                 .server
                                 .instances

@@ -86,6 +86,7 @@ impl PoolLifecycle {
         request.uuid = uuid.to_string();
         request.sys = self.server.config.name.clone();
         request.ranks = plan.pool.ranks.clone();
+        request.rank_targets = state.targets_of(&plan.pool.ranks);
         request.num_ranks = 0;
         request.tier_bytes = plan.pool.tier_bytes.clone();
         request.total_bytes = 0;
@@ -199,9 +200,10 @@ impl PoolLifecycle {
         if is_in_part && self.server.config.control_metadata.is_none() {
             return Err(Der::INVAL.err("a memory ratio below 1 needs metadata on SSD (bdev_roles)"));
         }
+        let targets = state.targets_of(&ranks).into_iter().map(u64::from);
         let place = Place {
-            ranks: ranks.len() as u64,
-            targets: u64::from(engine.targets),
+            all_targets: targets.clone().sum(),
+            targets: targets.max().unwrap_or(1),
             has_data_tier: !engine.bdevs.is_empty(),
         };
         let wish =

@@ -23,15 +23,15 @@ pub struct Wish<'a> {
 /// What the pool is made on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Place {
-    /// Ranks.
-    pub ranks: u64,
-    /// Targets on each.
+    /// Targets of all ranks.
+    pub all_targets: u64,
+    /// Targets of the largest rank.
     pub targets: u64,
     /// Whether engines have a data tier.
     pub has_data_tier: bool,
 }
 
-/// Bytes of the memory tier and of the data tier on each rank.
+/// Bytes of the memory tier and of the data tier on the largest rank; others get as much for each target.
 ///
 /// # Errors
 /// `INVAL` for a request that gives no size or two, that is too small, or that wants a tier there isn't.
@@ -63,14 +63,17 @@ fn share(total: u64, ratio: &[f64], place: Place) -> Result<[u64; 2]> {
     if !fits {
         return Err(Der::INVAL.err(format!("tier ratio {ratio:?}: the parts are shares of 1 and add up to at most 1")));
     }
-    let ranks = place.ranks.max(1);
+
     // f64 rounds to 2^-53 of the total, and the conversion saturates.
-    Ok(ratio.map(|part| (total as f64 * part).round() as u64 / ranks))
+    Ok(ratio.map(|part| {
+        ((total as f64 * part).round() as u128 * u128::from(place.targets) / u128::from(place.all_targets.max(1)))
+            as u64
+    }))
 }
 
 fn check(bytes: [u64; 2], place: Place) -> Result<[u64; 2]> {
     let [scm, data] = bytes;
-    let ranks = place.ranks.max(1);
+
     let (scm_min, data_min) = (SCM_TARGET_MIN * place.targets, DATA_TARGET_MIN * place.targets);
     if data > 0 && !place.has_data_tier {
         return Err(Der::INVAL.err(format!(
@@ -78,18 +81,18 @@ fn check(bytes: [u64; 2], place: Place) -> Result<[u64; 2]> {
         )));
     }
     if scm < scm_min {
-        return Err(too_small("memory tier (SCM)", scm, scm_min, ranks));
+        return Err(too_small("memory tier (SCM)", scm, scm_min, place));
     }
     if data > 0 && data < data_min {
-        return Err(too_small("data tier (NVMe)", data, data_min, ranks));
+        return Err(too_small("data tier (NVMe)", data, data_min, place));
     }
     Ok(bytes)
 }
 
-fn too_small(tier: &str, bytes: u64, least: u64, ranks: u64) -> daos_common::Error {
+fn too_small(tier: &str, bytes: u64, least: u64, place: Place) -> daos_common::Error {
     Der::INVAL.err(format!(
         "the pool is too small: {bytes} bytes of the {tier} on each rank, at least {least} are needed ({} in all)",
-        least.saturating_mul(ranks)
+        (least / place.targets.max(1)).saturating_mul(place.all_targets)
     ))
 }
 
@@ -97,7 +100,7 @@ fn too_small(tier: &str, bytes: u64, least: u64, ranks: u64) -> daos_common::Err
 mod tests {
     use super::*;
 
-    const PLACE: Place = Place { ranks: 2, targets: 4, has_data_tier: true };
+    const PLACE: Place = Place { all_targets: 8, targets: 4, has_data_tier: true };
     const GIB: u64 = 1 << 30;
 
     fn wish<'a>(total_bytes: u64, tier_ratio: &'a [f64], tier_bytes: &'a [u64]) -> Wish<'a> {

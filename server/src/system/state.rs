@@ -249,6 +249,11 @@ impl State {
         self.members.values().filter(|member| member.state.is_available()).map(|member| member.rank).collect()
     }
 
+    /// The number of targets of each of some ranks.
+    pub fn targets_of(&self, ranks: &[u32]) -> Vec<u32> {
+        ranks.iter().map(|rank| self.members.get(rank).map_or(0, |member| member.contexts.saturating_sub(1))).collect()
+    }
+
     /// Members of the group map, by rank.
     pub fn group(&self) -> impl Iterator<Item = &Member> {
         self.members.values().filter(|member| member.state.is_in_group() && !member.uri.is_empty())

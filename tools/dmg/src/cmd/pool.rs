@@ -155,22 +155,21 @@ pub fn mem_ratio(text: &str) -> Result<f32> {
     }
 }
 
-/// Bytes of each tier on each rank: the share of what the rank with the least has.
+/// Bytes of each tier on the largest rank: the share of what the rank with the least for each target has.
 async fn share_of_free(context: &Context, share: f64, ranks: &[u32]) -> Result<Vec<u64>> {
     let hosts = storage::scan(context, ScanNvmeReq::default()).await;
     if let Some(failure) = hosts.failure() {
         return Err(failure.at("finding out what is free"));
     }
     let wanted = |rank: u32| ranks.is_empty() || ranks.contains(&rank);
-    let mut scm: Option<u64> = None;
+
     let mut nvme_by_rank = std::collections::BTreeMap::<u32, u64>::new();
-    let mut engine_ranks = Vec::new();
+    let mut engines = Vec::new();
     for answer in hosts.answers.values() {
         for mount in answer.scm.iter().flat_map(|scm| &scm.namespaces).filter_map(|namespace| namespace.mount.as_ref())
         {
             if wanted(mount.rank) {
-                engine_ranks.push(mount.rank);
-                scm = Some(scm.map_or(mount.usable_bytes, |least| least.min(mount.usable_bytes)));
+                engines.push(mount);
             }
         }
         for device in answer.nvme.iter().flat_map(|nvme| &nvme.ctrlrs).flat_map(|controller| &controller.smd_devices) {
@@ -179,13 +178,21 @@ async fn share_of_free(context: &Context, share: f64, ranks: &[u32]) -> Result<V
             }
         }
     }
+    let most = engines.iter().map(|engine| u64::from(engine.targets)).max().unwrap_or(0);
+    // A server of an older release names no targets.
+    let scaled = |bytes: u64, targets: u32| bytes.saturating_mul(most).checked_div(targets.into()).unwrap_or(bytes);
+    let scm = engines.iter().map(|engine| scaled(engine.usable_bytes, engine.targets)).min();
     let Some(scm) = scm.filter(|bytes| *bytes > 0) else {
         let place = if ranks.is_empty() { "some engine".to_owned() } else { format!("ranks {}", ranks_text(ranks)) };
         return Err(Der::NOSPACE.err(format!(
             "no free storage on {place}: it is full, or isn't formatted; see `dmg storage query usage` and `dmg storage format`"
         )));
     };
-    let nvme = engine_ranks.iter().map(|rank| nvme_by_rank.get(rank).copied().unwrap_or(0)).min().unwrap_or(0);
+    let nvme = engines
+        .iter()
+        .map(|engine| scaled(nvme_by_rank.get(&engine.rank).copied().unwrap_or(0), engine.targets))
+        .min()
+        .unwrap_or(0);
     // The conversion saturates; f64 rounds to 2^-53 of the size.
     Ok([scm, nvme].iter().map(|bytes| (*bytes as f64 * share) as u64).collect())
 }
@@ -349,7 +356,7 @@ impl QueryTargets {
     pub async fn run(self, context: &Context) -> Result<Outcome> {
         let targets = match &self.target_idx {
             Some(text) => expand_numbers(text).map_err(|error| error.at("--target-idx"))?,
-            None => self.all_targets(context).await?,
+            None => Vec::new(),
         };
         let request = PoolQueryTargetReq {
             sys: context.sys(),
@@ -365,18 +372,7 @@ impl QueryTargets {
             })
             .await?;
         Error::from_status(answer.status, format!("query of targets of pool {} on rank {}", request.id, request.rank))?;
+        let targets = if targets.is_empty() { (0..answer.infos.len() as u32).collect() } else { targets };
         Ok(targets_view(request.rank, &targets, &answer))
-    }
-
-    /// Every engine of a pool has as many targets as the others.
-    async fn all_targets(&self, context: &Context) -> Result<Vec<u32>> {
-        let pool = query(context, &self.pool, QUERY_DISABLED).await?;
-        match pool.total_targets.checked_div(pool.total_engines) {
-            Some(per_engine) if per_engine > 0 => Ok((0..per_engine).collect()),
-            _ => {
-                Err(Der::INVAL
-                    .err(format!("pool {} doesn't say how many targets it has: give --target-idx", self.pool)))
-            }
-        }
     }
 }

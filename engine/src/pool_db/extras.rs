@@ -1,0 +1,141 @@
+//! Records that replicas of older releases keep without reading them: attributes of the nil container.
+//!
+//! | name | value (`daos_common::stored`) |
+//! |---|---|
+//! | `target_size` | [`TargetSize`] |
+//! | `retired` | [`Retired`] |
+//! | `failed_drains` | [`FailedDrains`] |
+
+use super::db::PoolDb;
+use super::records::Change;
+use daos_common::pool_map::{ComponentState, Target};
+use daos_common::{Der, Rank, Result, stored};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use uuid::Uuid;
+
+/// One such record.
+pub(crate) trait Extra: Serialize + DeserializeOwned {
+    const NAME: &str;
+
+    /// The change that stores it.
+    fn change(&self) -> Result<Change> {
+        Ok(Change::ContAttr(Uuid::nil(), Self::NAME.to_owned(), Some(stored::encode(self)?)))
+    }
+}
+
+/// The size of each target. Placement gives all the same share, so they have the same size, whatever number a rank has.
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
+pub(crate) struct TargetSize {
+    pub(crate) scm_bytes: u64,
+    pub(crate) data_bytes: u64,
+    /// The part of the metadata that is meant to be in memory, unless all is.
+    pub(crate) mem_ratio: Option<f32>,
+    /// Stores may have been made with a smaller size.
+    pub(crate) has_grown: bool,
+}
+
+impl Extra for TargetSize {
+    const NAME: &str = "target_size";
+}
+
+impl TargetSize {
+    /// From the bytes of each tier on a rank with so many targets.
+    ///
+    /// # Errors
+    /// `INVAL`.
+    pub(crate) fn of_rank(tier_bytes: &[u64], targets: u32) -> Result<TargetSize> {
+        if !(1..=2).contains(&tier_bytes.len()) {
+            return Err(Der::INVAL.err(format!("{} tiers; a pool has one or two", tier_bytes.len())));
+        }
+        let share = |tier: usize| tier_bytes.get(tier).map_or(0, |bytes| bytes / u64::from(targets.max(1)));
+        Ok(TargetSize { scm_bytes: share(0), data_bytes: share(1), mem_ratio: None, has_grown: false })
+    }
+
+    /// The bytes of each tier on so many targets.
+    pub(crate) fn times(self, targets: u32) -> [u64; 2] {
+        [self.scm_bytes, self.data_bytes].map(|bytes| bytes.saturating_mul(targets.into()))
+    }
+}
+
+/// The ranks that an administrator has excluded from the system.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Retired(pub(crate) BTreeSet<Rank>);
+
+impl Extra for Retired {
+    const NAME: &str = "retired";
+}
+
+impl Retired {
+    /// Whether a target is on such a rank, and its shards have been rebuilt.
+    pub(crate) fn has(&self, target: &Target) -> bool {
+        target.state == ComponentState::DownOut && self.0.contains(&target.rank)
+    }
+}
+
+/// Drains that were taken back. Each is kept until the next command about its rank.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct FailedDrains(pub(crate) BTreeMap<Rank, FailedDrain>);
+
+/// See [`FailedDrains`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct FailedDrain {
+    /// Of the map that took it back.
+    pub(crate) map_version: u32,
+    pub(crate) reason: String,
+}
+
+impl Extra for FailedDrains {
+    const NAME: &str = "failed_drains";
+}
+
+impl PoolDb {
+    /// Reads a record.
+    ///
+    /// # Errors
+    /// `DF_INVAL`.
+    pub(crate) fn extra<T: Extra>(&self) -> Result<Option<T>> {
+        self.state
+            .borrow()
+            .cont_attrs
+            .get(&(Uuid::nil(), T::NAME.to_owned()))
+            .map(|bytes| stored::decode(bytes))
+            .transpose()
+    }
+
+    /// The size of the targets. A pool without that record has equal ranks, whose size daos_server knows.
+    ///
+    /// # Errors
+    /// `DF_INVAL`; `INVAL`.
+    pub(crate) fn target_size(&self, rank_bytes: &[u64]) -> Result<TargetSize> {
+        let map = self.map();
+        let targets = map.ranks().next().map_or(1, |first| map.targets_of(first).len() as u32);
+        self.extra()?.map_or_else(|| TargetSize::of_rank(rank_bytes, targets), Ok)
+    }
+
+    /// The retired ranks. Without a readable record every rank counts.
+    pub(crate) fn retired(&self) -> Retired {
+        self.extra().ok().flatten().unwrap_or_default()
+    }
+
+    /// The failed drains.
+    pub(crate) fn failed_drains(&self) -> FailedDrains {
+        self.extra().ok().flatten().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Aim: the records keep their stored form.
+    #[test]
+    fn records_keep_their_bytes() {
+        let size = TargetSize { scm_bytes: 1, data_bytes: 2, mem_ratio: Some(0.5), has_grown: true };
+        assert_eq!(stored::decode(&[15, 1, 2, 1, 0, 0, 0, 63, 1]), Ok(size));
+        assert_eq!(stored::decode(&[15, 1, 7]), Ok(Retired([Rank(7)].into())));
+        let drain = FailedDrain { map_version: 9, reason: "x".into() };
+        assert_eq!(stored::decode(&[15, 1, 7, 9, 1, b'x']), Ok(FailedDrains([(Rank(7), drain)].into())));
+    }
+}
