@@ -247,6 +247,8 @@ const SELF_HEAL: &[(&str, u64)] = &[
 ];
 /// The `global_version` of pools whose stores have the newest format. With 4 they have VOS format 8.
 pub const POOL_VERSION: u64 = 5;
+/// The `global_version` of pools that also have [balanced placement](crate::pool_map::Balancing).
+pub const BALANCED_POOL_VERSION: u64 = 6;
 
 /// Values of the pool property `upgrade_status`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -302,7 +304,7 @@ pub const POOL: &[Info] = &[
     info(po::REDUN_FAC, "rd_fac", "Pool redundancy factor", Kind::Number(0, 4), Num(3), AtCreate).json().alias("rf"),
     info(po::EC_PDA, "ec_pda", "Performance domain affinity level of EC", Kind::Number(1, U32), Num(1), Always).json(),
     info(po::RP_PDA, "rp_pda", "Performance domain affinity level of RP", Kind::Number(1, U32), Num(U32), Always).json(),
-    info(po::GLOBAL_VERSION, "global_version", "Global Version", Kind::Number(4, POOL_VERSION), Num(4), AtCreate).json(),
+    info(po::GLOBAL_VERSION, "global_version", "Global Version", Kind::Number(4, BALANCED_POOL_VERSION), Num(4), AtCreate).json(),
     info(po::UPGRADE_STATUS, "upgrade_status", "Upgrade Status", Kind::Choice(UPGRADE), Num(0), Never),
     info(po::SCRUB_MODE, "scrub", "Checksum scrubbing mode",
          Kind::Choice(&[("off", 0), ("lazy", 1), ("timed", 2)]), Num(0), Always),

@@ -26,6 +26,11 @@ pub const VERSION: u16 = 26 + cfg!(feature = "next") as u16;
 /// The oldest version of which peers are understood, that of the first release. Older ones are refused with PROTO.
 pub const OLDEST: u16 = 15;
 
+/// The [`VERSION`] of a body's sender.
+pub fn version_of(body: &[u8]) -> u16 {
+    body.first().map_or(0, |version| (*version).into())
+}
+
 /// Most bodies are shorter: they take one allocation.
 pub(crate) const USUAL_BYTES: usize = 256;
 

@@ -35,7 +35,9 @@ pub mod shards;
 pub mod stream;
 pub mod tx;
 
-pub use body::{OLDEST, ShortBody, VERSION, decode, decode_stored, encode, encode_behind, encode_short, pool_of};
+pub use body::{
+    OLDEST, ShortBody, VERSION, decode, decode_stored, encode, encode_behind, encode_short, pool_of, version_of,
+};
 pub use failure::{ErrorBody, decode_error, encode_error};
 pub use rights::Right;
 

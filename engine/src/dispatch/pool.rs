@@ -45,7 +45,11 @@ async fn execute_here(pool: &Rc<PoolService>, cluster: &Rc<Cluster>, opcode: Opc
     let cont_handle = || decode(body).map(|request: wire::pool::ContHandleRequest| request.cont_handle);
     containers.expect_claims(cluster);
     match opcode {
-        Opcode::PoolConnect => encode(pool.connect(cluster, decode(body)?).await),
+        Opcode::PoolConnect => {
+            let request = decode(body)?;
+            pool.check_client(wire::version_of(body))?;
+            encode(pool.connect(cluster, request).await)
+        }
         Opcode::PoolDisconnect => encode(pool.disconnect(cluster, handle()?).await),
         Opcode::PoolQuery => encode(pool.query(cluster, decode(body)?).await),
         Opcode::PoolAttr => encode(db.pool_attr(decode(body)?)),

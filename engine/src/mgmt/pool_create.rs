@@ -3,14 +3,14 @@
 use super::pool_view::props_of;
 use super::pools::{destroy_everywhere, parse};
 use crate::pool::service::PoolService;
-use crate::pool::upgrade::UPGRADES_SINCE;
+use crate::pool::upgrade::{BALANCES_SINCE, UPGRADES_SINCE};
 use crate::pool_db::extras::{Extra, TargetSize};
 use crate::pool_db::props::Creation;
 use crate::pool_db::reconfiguration::{replicas_wanted, spread};
 use crate::service::state::Service;
 use daos_common::acl::{Acl, Entry, Ownership};
 use daos_common::label::check_label;
-use daos_common::pool_map::{DomainKind, PoolMap, RankPlace};
+use daos_common::pool_map::{Balancing, DomainKind, PoolMap, RankPlace};
 use daos_common::props::{Prop, PropValue, po};
 use daos_common::{Der, Rank, Result, props};
 use daos_proto::mgmt;
@@ -39,7 +39,7 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
         return Ok(answer(&service, &there, &request));
     }
     let ranks = until_known(&service, || ranks(&service, &request)).await?;
-    let (mut props, map, asked) =
+    let (mut props, mut map, asked) =
         (properties(&request)?, map(&service, &request, &ranks)?, props_of(&request.properties)?);
     let asked = props::get(&asked, po::GLOBAL_VERSION).map(|_| props::number(&asked, po::GLOBAL_VERSION));
     let size = TargetSize::of_rank(&request.tier_bytes, most_targets(&map))?;
@@ -54,7 +54,12 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
         service_ranks: service_ranks(&service, &map, &props),
     };
     let made = async {
-        let value = PropValue::Number(create_shards(&service, &map, &shares, asked).await?);
+        let is_balanced = takes_balancing(&service, &map, asked).await?;
+        let mut version = create_shards(&service, &map, &shares, asked).await?;
+        if is_balanced {
+            (map.balancing, version) = (Balancing::On(map.version), props::BALANCED_POOL_VERSION);
+        }
+        let value = PropValue::Number(version);
         props::merge(&mut props, &[Prop { number: po::GLOBAL_VERSION, value }]);
         found_service(&service, &shares, map, props, size).await
     };
@@ -69,6 +74,17 @@ pub async fn create(service: Rc<Service>, request: mgmt::PoolCreateReq) -> Resul
     Ok(answer(&service, &there, &request))
 }
 
+/// Whether a new pool gets balanced placement: on request, or where that is of use and all its ranks know it.
+async fn takes_balancing(service: &Rc<Service>, map: &PoolMap, asked: Option<u64>) -> Result<bool> {
+    if !asked.map_or_else(|| map.gains_by_balancing(), |version| version >= props::BALANCED_POOL_VERSION) {
+        return Ok(false);
+    }
+    match service.cluster.require_version(&map.ranks().collect::<Vec<_>>(), BALANCES_SINCE).await {
+        Err(older) if older.code() == Der::NOTSUPPORTED && asked.is_none() => Ok(false),
+        outcome => outcome.map(|()| true),
+    }
+}
+
 /// Creates the shards with the `global_version` that is asked for, or else the newest that all ranks know; which that is.
 async fn create_shards(
     service: &Rc<Service>,
@@ -78,7 +94,7 @@ async fn create_shards(
 ) -> Result<u64> {
     let ranks = &map.ranks().collect::<Vec<_>>();
     let create = |opcode| create_on(service, map, ranks, opcode, shares);
-    if asked.is_none_or(|version| version == props::POOL_VERSION) {
+    if asked.is_none_or(|version| version >= props::POOL_VERSION) {
         let Err(error) = create(Opcode::TargetCreateUpgraded).await else { return Ok(props::POOL_VERSION) };
         let older = service.cluster.require_version(ranks, UPGRADES_SINCE).await.err();
         match older.filter(|older| older.code() == Der::NOTSUPPORTED) {

@@ -3,9 +3,10 @@
 
 use super::pool_create::{create_on, known, until_known};
 use crate::pool::service::PoolService;
+use crate::pool::upgrade::BALANCES_SINCE;
 use crate::pool_map::reintegration::LastCopy;
 use crate::service::state::Service;
-use daos_common::pool_map::PoolMap;
+use daos_common::pool_map::{Balancing, PoolMap};
 use daos_common::{Der, Rank, Result, props};
 use daos_proto::mgmt;
 use daos_wire::Opcode;
@@ -31,6 +32,9 @@ pub async fn extend(
         return Ok(done);
     }
     until_known(&service, || known(&service, &ranks)).await?;
+    if map.balancing != Balancing::Off {
+        service.cluster.require_version(&ranks, BALANCES_SINCE).await?;
+    }
     let counts = count_targets(&service, &ranks).await?;
     let targets = &|rank| counts.get(&rank).copied().unwrap_or(0);
     // What can't be is better known before anything is made. The last step of a move is waited for below.

@@ -4,6 +4,7 @@ use super::answer::{done, run};
 use super::{pool_create, pool_extend, pool_view};
 use crate::mgmt::answer::Answer;
 use crate::pool::service::PoolService;
+use crate::pool::upgrade::Clients;
 use crate::service::state::Service;
 use crate::shards::pool_client::is_elsewhere;
 use daos_common::acl::{Acl, Entry, Ownership, Principal};
@@ -281,8 +282,8 @@ async fn drain(
     Ok(mgmt::PoolDrainResp::default())
 }
 
-async fn upgrade(service: Rc<Service>, pool: Rc<PoolService>, _: mgmt::PoolUpgradeReq) -> Result<mgmt::DaosResp> {
-    pool.upgrade(&service.cluster).await?;
+async fn upgrade(service: Rc<Service>, pool: Rc<PoolService>, request: mgmt::PoolUpgradeReq) -> Result<mgmt::DaosResp> {
+    pool.upgrade(&service.cluster, if request.force { Clients::Upgraded } else { Clients::Unknown }).await?;
     Ok(mgmt::DaosResp::default())
 }
 

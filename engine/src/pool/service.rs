@@ -6,11 +6,12 @@ use crate::container::state::ContService;
 use crate::membership::cluster::Cluster;
 use crate::pool_db::db::{LOOK, PoolDb};
 use crate::pool_db::props::Creation;
-use crate::pool_db::records::{Change, FORMAT_WITHOUT_LOSSES, Meta};
+use crate::pool_db::records::{Change, FORMAT_VERSION, FORMAT_WITHOUT_LOSSES, Meta};
 use crate::pool_db::state::State;
 use crate::pool_map::state::MapService;
 use crate::rsvc::replica::Replica;
 use crate::rsvc::types::Records;
+use daos_common::pool_map::Balancing;
 use daos_common::{Der, Result};
 use daos_datapath::telemetry::ServiceOps;
 use daos_failpoints::planted;
@@ -103,7 +104,8 @@ impl PoolService {
                 true => Ok(()),
                 false => {
                     let watermarks = self.pool_map.first_watermarks(map.targets.iter().map(|target| target.id))?;
-                    let meta = Meta { format: FORMAT_WITHOUT_LOSSES, pool, service_ranks, created };
+                    let format = if map.balancing == Balancing::Off { FORMAT_WITHOUT_LOSSES } else { FORMAT_VERSION };
+                    let meta = Meta { format, pool, service_ranks, created };
                     let mut changes = vec![Change::Meta(meta), Change::Map(map), Change::Props(props)];
                     changes.extend(watermarks);
                     self.db.change(changes)?;

@@ -17,6 +17,7 @@
 //! UUIDs in keys are their 16 bytes. The state in memory is exactly what the records say: a [`Change`] is written, then
 //! applied.
 //!
+//! Format 12 may have a map with balanced placement.
 //! Format 10 is format 11 without `s/`, format 9 lacks `lost` too, and format 8 also `losses`. A pool has the older number until it first
 //! stores such a record, so that replicas of older releases can lead it for as long as possible.
 
@@ -32,7 +33,9 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 /// Version of the records.
-pub const FORMAT_VERSION: u32 = 11;
+pub const FORMAT_VERSION: u32 = 12;
+/// Version of the records of a pool without balanced placement.
+pub const FORMAT_WITHOUT_BALANCING: u32 = 11;
 /// Version of the records of a pool whose snapshots are all in the records of their containers.
 pub const FORMAT_WITH_INLINE_SNAPSHOTS: u32 = 10;
 /// Version of the records of a pool that never lost data.

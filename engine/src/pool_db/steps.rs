@@ -5,7 +5,7 @@
 //! A leader of an older release drops the record of a half-destroyed container without looking for its other records. So a destroy of
 //! several steps is also noted in the empty attribute `destroying/UUID` of the nil container, which such a leader ignores.
 
-use super::records::{Change, Container, FORMAT_VERSION, Snapshot};
+use super::records::{Change, Container, FORMAT_WITHOUT_BALANCING, Snapshot};
 use super::state::State;
 use daos_common::{Epoch, ObjectId};
 use std::ops::{Bound, RangeInclusive};
@@ -131,7 +131,11 @@ impl State {
         let moved = cont.snapshots.split_off(cont.snapshots.len().saturating_sub(STEP_RECORDS));
         let records = moved.into_iter().map(|snapshot| Change::Snapshot(uuid, snapshot.id(), Some(snapshot)));
         // In this order: the index drops what leaves the container's record.
-        self.raise_format(FORMAT_VERSION).into_iter().chain([Change::Cont(uuid, Some(cont))]).chain(records).collect()
+        self.raise_format(FORMAT_WITHOUT_BALANCING)
+            .into_iter()
+            .chain([Change::Cont(uuid, Some(cont))])
+            .chain(records)
+            .collect()
     }
 
     /// The snapshots of a range that aren't inline.

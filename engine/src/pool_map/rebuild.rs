@@ -175,12 +175,13 @@ impl MapService {
         if moves && !map.leaving {
             self.freeze(&map, &mut losses, skipped, &self.scopes(|level| Scope::of_move(&map, level)));
         }
+        let has_new_homes = moves && !map.leaving && map.gives_new_homes();
         match moves {
             true => map.move_on().map(drop)?,
             false => map.next_version()?,
         }
-        if moves && map.leaving && map.targets.iter().any(|it| it.spared_too == Spared::Absent && it.is_moving()) {
-            // The extension has made them the homes of shards that they never had.
+        if has_new_homes {
+            // The move has made them the homes of shards that they never had.
             let away = map.targets.iter_mut().filter(|it| !it.state.in_service() && !it.is_blank());
             away.for_each(|it| it.whole_until = 0);
         }
@@ -291,5 +292,6 @@ fn purposes(map: &PoolMap, losses: &Losses) -> String {
     let all: BTreeSet<(&str, Rank)> = involved.map(|target| (purpose(target), target.rank)).collect();
     let mut words: Vec<String> = all.into_iter().map(|(purpose, rank)| format!("{purpose} of rank {rank}")).collect();
     words.extend(losses.recovering(map).next().map(|_| "recovery of frozen objects".to_owned()));
+    words.extend(map.balancing.is_moving().then(|| "upgrade to balanced placement".to_owned()));
     words.join(", ")
 }

@@ -427,7 +427,7 @@ impl Rebuilding<'_> {
         let (since, mut missing) = (done.since.map_or(Epoch::MAX, |(_, made_at)| made_at), Vec::new());
         // An extension gives a target shards that it never had, so an object here may be only a part of one. The pool service clears
         // `whole_until` of those that are out when it ends.
-        let is_extending = self.map.targets.iter().any(|it| it.spared == Spared::Absent && it.is_moving());
+        let is_extending = self.map.gives_new_homes();
         for entry in entries {
             let before = match entry.blank || is_extending {
                 true => 0,

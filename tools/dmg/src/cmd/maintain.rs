@@ -48,12 +48,16 @@ impl SelfHeal {
 pub struct Upgrade {
     /// Label or UUID of the pool
     pool: String,
+    /// Change the placement although the pool is open: no client is of release 0.3 or older
+    #[arg(short = 'f', long)]
+    force: bool,
 }
 
 impl Upgrade {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
-        let request = PoolUpgradeReq { sys: context.sys(), id: self.pool.clone(), svc_ranks: Vec::new() };
+        let request =
+            PoolUpgradeReq { sys: context.sys(), id: self.pool.clone(), svc_ranks: Vec::new(), force: self.force };
         let answer = context
             .mgmt("upgrading the pool", LONG_TIMEOUT, |mut client| {
                 let request = request.clone();
