@@ -184,6 +184,7 @@ pub async fn start(config: ServerConfig, listener: TcpListener) -> Result<Runnin
     if server.is_replica {
         tasks.spawn(until_stopped(Arc::clone(&server), health::monitor(Arc::clone(&server))));
         tasks.spawn(finish_pools(mgmt.lifecycle.clone()));
+        tasks.spawn(until_stopped(Arc::clone(&server), mgmt.clone().announce_retirements()));
     }
     let mut engines = JoinSet::new();
     for instance in &server.instances {

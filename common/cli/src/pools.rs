@@ -81,7 +81,9 @@ fn survival(answer: &PoolCreateResp) -> Option<String> {
 /// The state of a pool, as upstream's dmg derives it.
 fn state(answer: &PoolQueryResp) -> &'static str {
     match answer.state() {
-        PoolServiceState::Ready if answer.disabled_targets > 0 => PoolServiceState::TargetsExcluded.as_str_name(),
+        PoolServiceState::Ready if answer.disabled_targets > answer.retired_targets => {
+            PoolServiceState::TargetsExcluded.as_str_name()
+        }
         PoolServiceState::Ready if answer.problems.iter().any(|problem| problem.fails_io) => "Degraded",
         state => state.as_str_name(),
     }
@@ -327,6 +329,7 @@ json!({"rank": problem.rank, "target": problem.target, "text": problem.text, "fa
         "active_targets": answer.active_targets,
         "total_engines": answer.total_engines,
         "disabled_targets": answer.disabled_targets,
+        "retired_targets": answer.retired_targets,
         "version": answer.version,
         "svc_ldr": answer.svc_ldr,
         "svc_reps": answer.svc_reps,

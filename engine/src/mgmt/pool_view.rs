@@ -50,7 +50,9 @@ pub async fn query(
     let (rebuild, dead) =
         (rebuild_status(spaces.add_progress(pool.pool_map.rebuild_status(&service.cluster))), spaces.dead);
     let version = props::number(&list, po::GLOBAL_VERSION) as u32;
+    let retired = pool.db.retired();
     Ok(mgmt::PoolQueryResp {
+        retired_targets: map.targets.iter().filter(|target| retired.has(target)).count() as u32,
         uuid: pool.db.pool().to_string(),
         label: pool.db.label(),
         total_targets: total,

@@ -5,6 +5,7 @@ use super::{pool_create, pool_extend, pool_view};
 use crate::mgmt::answer::Answer;
 use crate::pool::service::PoolService;
 use crate::pool::upgrade::Clients;
+use crate::pool_db::extras::{Extra, Retired};
 use crate::service::state::Service;
 use crate::shards::pool_client::is_elsewhere;
 use daos_common::acl::{Acl, Entry, Ownership, Principal};
@@ -57,6 +58,7 @@ pool_calls!(
     ContSetOwnerReq: pool_id,
     PoolSelfHealEvalReq: id,
     PoolUpgradeReq: id,
+    PoolRetireReq: id,
 );
 
 /// Carries out a call about a pool, here or where its service is; `None` if it isn't such a call.
@@ -74,6 +76,7 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Option<
         Method::PoolRebuildStop => route::<mgmt::PoolRebuildStopReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolSelfHealEval => route::<mgmt::PoolSelfHealEvalReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolUpgrade => route::<mgmt::PoolUpgradeReq, mgmt::DaosResp>(service, method, body).await,
+        Method::PoolRetire => route::<mgmt::PoolRetireReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolReint => route::<mgmt::PoolReintReq, mgmt::PoolReintResp>(service, method, body).await,
         Method::PoolQuery => route::<mgmt::PoolQueryReq, mgmt::PoolQueryResp>(service, method, body).await,
         Method::PoolQueryTargets => {
@@ -155,6 +158,7 @@ fn may_repeat(method: Method) -> bool {
         method,
         Method::PoolEvict
             | Method::PoolUpgrade
+            | Method::PoolRetire
             | Method::PoolQuery
             | Method::PoolQueryTargets
             | Method::PoolGetProp
@@ -201,6 +205,7 @@ pub async fn call_here(service: &Rc<Service>, method: Method, body: &[u8]) -> Re
         Method::PoolReint => here!(mgmt::PoolReintReq, pool_extend::reintegrate),
         Method::PoolSelfHealEval => here!(mgmt::PoolSelfHealEvalReq, evaluate_self_heal),
         Method::PoolUpgrade => here!(mgmt::PoolUpgradeReq, upgrade),
+        Method::PoolRetire => here!(mgmt::PoolRetireReq, retire),
         Method::PoolQuery => here!(mgmt::PoolQueryReq, pool_view::query),
         Method::PoolQueryTargets => here!(mgmt::PoolQueryTargetReq, pool_view::query_targets),
         Method::PoolSetProp => here!(mgmt::PoolSetPropReq, pool_view::set_prop),
@@ -284,6 +289,11 @@ async fn drain(
 
 async fn upgrade(service: Rc<Service>, pool: Rc<PoolService>, request: mgmt::PoolUpgradeReq) -> Result<mgmt::DaosResp> {
     pool.upgrade(&service.cluster, if request.force { Clients::Upgraded } else { Clients::Unknown }).await?;
+    Ok(mgmt::DaosResp::default())
+}
+
+async fn retire(_: Rc<Service>, pool: Rc<PoolService>, request: mgmt::PoolRetireReq) -> Result<mgmt::DaosResp> {
+    pool.db.change(vec![Retired(request.ranks.into_iter().map(Rank).collect()).change()?])?;
     Ok(mgmt::DaosResp::default())
 }
 

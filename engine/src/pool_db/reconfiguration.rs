@@ -1,21 +1,22 @@
 //! Service replica reconfiguration: replaces the replicas of a pool service that are lost for good, and adds some as the pool grows, up
-//! to the number that its redundancy factor asks for.
+//! to the number that its redundancy factor asks for. Drained and retired ranks lose their votes, and replicas move to racks that have fewer.
 //!
 //! The leader does it ([`PoolDb::watch_replicas`]): it tells all ranks where the replicas are, and hears which of them exist. A replica
 //! whose store is lost or damaged is removed from the voters, because without its log it could vote against what it has acknowledged. Its rank
 //! may then get a new one.
 
+use super::extras::Retired;
 use super::records::{Change, Meta};
 use crate::membership::cluster::Cluster;
 use crate::node::conditions::{Kind, Severity};
 use crate::pool_db::db::PoolDb;
 use crate::rsvc::health::Alarm;
-use daos_common::pool_map::{ComponentState, DomainKind, PoolMap};
+use daos_common::pool_map::{ComponentState, PoolMap, Target, Wanted};
 use daos_common::props::{Prop, po};
 use daos_common::{Der, Rank, Result, props};
 use daos_wire::Opcode;
 use daos_wire::pool::ReplicasRequest;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -99,7 +100,13 @@ impl PoolDb {
         let mut next = replacements(&map, &replicas, &heard.bare, fit, wanted);
         if next == replicas && !heard.unfit.is_empty() {
             heard.unfit.clear();
-            next = replacements(&map, &replicas, &heard.bare, ready, wanted);
+            next = replacements(&map, &replicas, &heard.bare, ready.clone(), wanted);
+        }
+        if next == replicas {
+            next = without_leavers(&map, &replicas, &self.retired(), &heard.knows);
+        }
+        if next == replicas && replicas.iter().all(|rank| ready.contains(rank)) {
+            next = rearranged(&map, &replicas, cluster.node.rank(), &ready, wanted);
         }
         if next == replicas {
             return Ok(());
@@ -157,13 +164,50 @@ fn replacements(map: &PoolMap, replicas: &[Rank], bare: &BTreeSet<Rank>, ready: 
     chosen
 }
 
-/// `chosen` and so many of the `others` that there are `wanted`: those that share the fewest hosts with the ones before them.
+/// The voters without those on retired or drained ranks, if a majority of the rest is `up`. One drained rank that is up stays where
+/// it makes the number odd.
+fn without_leavers(map: &PoolMap, replicas: &[Rank], retired: &Retired, up: &BTreeSet<Rank>) -> Vec<Rank> {
+    let has_left =
+        |it: &Target| retired.has(it) || (it.state == ComponentState::DownOut && it.wanted == Wanted::Drained);
+    let (left, mut kept): (Vec<Rank>, Vec<Rank>) =
+        replicas.iter().partition(|rank| map.targets_of(**rank).iter().all(has_left));
+    if kept.len().is_multiple_of(2) {
+        kept.extend(left.into_iter().find(|rank| up.contains(rank) && !retired.0.contains(rank)));
+    }
+    kept.sort_unstable();
+    if 2 * kept.iter().filter(|rank| up.contains(rank)).count() > kept.len() { kept } else { replicas.to_vec() }
+}
+
+/// For voters that all work: no more than are `wanted`, or else one of them in a less crowded place. The leader stays.
+fn rearranged(map: &PoolMap, replicas: &[Rank], leader: Rank, ready: &[Rank], wanted: usize) -> Vec<Rank> {
+    let paths = map.fault_paths();
+    let without = |rank: Rank| replicas.iter().copied().filter(|other| *other != rank).collect::<Vec<_>>();
+    let moved = |old: Rank| {
+        let rest = without(old);
+        let new =
+            ready.iter().filter(|rank| !replicas.contains(rank)).min_by_key(|rank| crowding(&paths, &rest, **rank))?;
+        (crowding(&paths, &rest, *new) < crowding(&paths, &rest, old)).then(|| [rest, vec![*new]].concat())
+    };
+    let mut next = match replicas.len() > wanted {
+        true => spread(map, vec![leader], without(leader), wanted),
+        false => without(leader).into_iter().find_map(moved).unwrap_or_else(|| replicas.to_vec()),
+    };
+    next.sort_unstable();
+    next
+}
+
+/// For each level of a rank's fault path, from the top: how many of the `chosen` are there too.
+fn crowding(paths: &HashMap<Rank, Vec<u32>>, chosen: &[Rank], rank: Rank) -> Vec<usize> {
+    let count =
+        |domain| chosen.iter().filter(|other| paths.get(other).is_some_and(|path| path.contains(domain))).count();
+    paths.get(&rank).into_iter().flatten().map(count).collect()
+}
+
+/// `chosen` and so many of the `others` that there are `wanted`: those that share the fewest racks and hosts with the ones before them.
 pub fn spread(map: &PoolMap, mut chosen: Vec<Rank>, mut others: Vec<Rank>, wanted: usize) -> Vec<Rank> {
-    let place = |rank: Rank| map.domains.iter().find(|domain| domain.kind == DomainKind::Rank && domain.id == rank.0);
-    let host = |rank: Rank| place(rank).map(|domain| domain.parent);
+    let paths = map.fault_paths();
     while chosen.len() < wanted && !others.is_empty() {
-        let shared = |rank: &Rank| chosen.iter().filter(|other| host(**other) == host(*rank)).count();
-        let best = (0..others.len()).min_by_key(|index| shared(&others[*index])).unwrap_or(0);
+        let best = (0..others.len()).min_by_key(|index| crowding(&paths, &chosen, others[*index])).unwrap_or(0);
         chosen.push(others.remove(best));
     }
     chosen
@@ -202,5 +246,23 @@ mod tests {
         assert_eq!(next(&[0], &[], &[], &[0, 1], 5), ranks([0]));
         assert_eq!(next(&[0], &[], &[], &[0, 1, 2, 3], 5), ranks(0..3));
         assert_eq!(next(&[0, 1, 2], &[], &[], &[], 1), ranks(0..3));
+    }
+
+    /// Aim: voters move to new racks one at a time, and go with their ranks unless that would cost the quorum.
+    #[test]
+    fn voters_follow_the_hosts() {
+        let place = |rank| RankPlace { rank: Rank(rank), targets: 1, fault_domain: format!("/{}/{rank}", rank / 3) };
+        let mut map = PoolMap::from_ranks(1, &(0..9).map(place).collect::<Vec<_>>()).unwrap();
+        let step = |voters: Vec<Rank>, wanted| rearranged(&map, &voters, Rank(0), &ranks(0..9), wanted);
+        assert_eq!(step(ranks(0..3), 3), ranks([0, 2, 3]));
+        assert_eq!(step(step(ranks([0, 2, 3]), 3), 3), ranks([0, 3, 6]));
+        assert_eq!(step(ranks([0, 1, 3, 4, 6]), 3), ranks([0, 3, 6]));
+
+        map.targets[3..5].iter_mut().for_each(|it| it.state = ComponentState::DownOut);
+        let retired = Retired([Rank(3), Rank(4)].into());
+        let left = |retired, up| without_leavers(&map, &ranks(0..5), retired, &ranks(0..up).into_iter().collect());
+        assert_eq!(left(&retired, 3), ranks(0..3));
+        assert_eq!(left(&retired, 1), ranks(0..5));
+        assert_eq!(left(&Retired::default(), 3), ranks(0..5));
     }
 }

@@ -53,7 +53,8 @@ impl MapService {
     }
 
     fn of_excluded(&self, cluster: &Cluster, map: &PoolMap) -> Option<Condition> {
-        let (pool, out) = (self.db.pool, || map.targets.iter().filter(|it| it.state.failed()));
+        let (pool, retired) = (self.db.pool, self.db.retired());
+        let out = || map.targets.iter().filter(|it| it.state.failed() && !retired.has(it));
         let ranks = ranks_of(out())?;
         // Ranks that are down have conditions of their own.
         let could_serve = out().any(|it| it.wanted == Wanted::In && cluster.check_up(it.rank).is_ok());

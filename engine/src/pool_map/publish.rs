@@ -4,6 +4,7 @@
 //! knowing which groups it must refuse.
 
 use crate::membership::cluster::Cluster;
+use crate::pool_db::extras::Extra;
 use crate::pool_db::records::{Change, FORMAT_WITHOUT_LOST_DATA};
 use crate::pool_map::state::MapService;
 use daos_common::health::{Health, Losses};
@@ -78,6 +79,7 @@ impl MapService {
             changes.splice(..0, self.db.state.borrow().raise_format(FORMAT_WITHOUT_LOST_DATA));
             changes.push(Change::Losses(losses.clone()));
         }
+        changes.extend(self.end_retirements(&old_map, &map)?);
         map.make_at(cluster.node.clock.now());
         changes.push(Change::Map(map.clone()));
         self.save_watermarks();
@@ -94,6 +96,15 @@ impl MapService {
         }
         self.report_rebuild(cluster, (&old_map, &old_losses), (&map, &losses));
         Ok(())
+    }
+
+    /// A rank that returns is no longer retired, whether or not daos_server has said so.
+    fn end_retirements(&self, old: &PoolMap, new: &PoolMap) -> Result<Option<Change>> {
+        let mut retired = self.db.retired();
+        let returning =
+            old.targets.iter().zip(&new.targets).filter(|(old, new)| old.state.failed() && !new.state.failed());
+        let ended = returning.filter(|(target, _)| retired.0.remove(&target.rank)).count();
+        (ended > 0).then(|| retired.change()).transpose()
     }
 
     /// The map with what targets have to know beside it.

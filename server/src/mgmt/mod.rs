@@ -24,6 +24,7 @@ mod pool_ops;
 pub mod pool_size;
 mod relocate;
 pub(crate) mod replace;
+mod retire;
 pub(crate) mod secret;
 mod selection;
 pub(crate) mod service;
