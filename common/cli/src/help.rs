@@ -237,7 +237,7 @@ mod tests {
             ["\nOptions:", "--force", "\nGlobal options:", "--json", "\nProperties:", "\nSizes:", "\nExamples:"];
         assert!(parts.map(|part| text.find(part).expect(part)).is_sorted(), "{text}");
         assert!(text.contains("\n  scrub:off|lazy|timed ") && text.contains("\n  tool change scrub:off\n"), "{text}");
-        assert!(text.contains("without effect: checkpoint,") && !text.contains("rd_fac"), "{text}");
+        assert!(text.contains("without effect: checkpoint,") && !text.contains("global_version"), "{text}");
     }
 
     /// Aim: each word and each limit that the help offers for a property is one that the parser takes.
@@ -281,7 +281,7 @@ mod tests {
         let wrong = [
             change(&["scrub:off --gently"]),
             change(&["scrub:often"]),
-            change(&["rd_fac:1"]),
+            change(&["global_version:5"]),
             change(&[]),
             Help::new("", &["other"]),
         ];

@@ -6,8 +6,9 @@ use crate::pool_db::props::{check_changes, warn_of_idle};
 use crate::pool_db::records::Change;
 use daos_common::acl::{Acl, Ownership};
 use daos_common::label::check_label;
+use daos_common::pool_map::DomainKind;
 use daos_common::props::{POOL, Prop, PropValue, po};
-use daos_common::{Result, props};
+use daos_common::{Der, Result, props};
 use std::rc::Rc;
 
 impl PoolService {
@@ -17,6 +18,15 @@ impl PoolService {
     /// `INVAL`, `NO_PERM`: names the property; `NOSPACE`.
     pub async fn set_props(&self, cluster: &Rc<Cluster>, changes: &[Prop]) -> Result<()> {
         check_changes(changes, POOL, &[])?;
+        let map = self.db.map();
+        let hosts = map.count_domains(DomainKind::Node, |target| map.keeps_shards(target));
+        let factor = props::get(changes, po::REDUN_FAC).map(|_| props::number(changes, po::REDUN_FAC));
+        if let Some(factor) = factor.filter(|factor| *factor >= u64::from(hosts)) {
+            return Err(Der::INVAL.err(format!(
+                "rd_fac:{factor} needs {} hosts, and the pool has {hosts}; `dmg pool extend` adds some",
+                factor + 1
+            )));
+        }
         warn_of_idle(changes);
         if let Some(PropValue::Text(label)) = props::get(changes, po::LABEL) {
             check_label(label)?;
