@@ -55,7 +55,7 @@ pub use info::{PoolEntry, PoolInfo, Rebuild, SystemInfo, TargetInfo, TierSpace, 
 pub use kv::KeyValue;
 pub use layout::{ObjectLayout, ShardPlace};
 pub use lost::Losses;
-pub use object::{Anchor, Object, ObjectMode, Presumed, generate_oid};
+pub use object::{Anchor, Object, ObjectMode, Presumed, generate_oid, generate_stored_oid};
 pub use object_table::ObjectTable;
 pub use pool::{Pool, PoolRef};
 pub use prop::PropList;

@@ -67,9 +67,22 @@ impl Anchor {
 /// # Errors
 /// `INVAL`: the class does not exist or does not fit the container.
 pub fn generate_oid(cont: ContRef, user: ObjectId, kind: u8, class: u32, hints: u16) -> Result<ObjectId> {
+    generate(cont, user, kind, class, hints, 0)
+}
+
+/// As [`generate_oid`], for an ID that is stored and never made again. Its class goes by the pool as it is now, and not as it was when
+/// the container was created.
+///
+/// # Errors
+/// As [`generate_oid`].
+pub fn generate_stored_oid(cont: ContRef, user: ObjectId, kind: u8, class: u32, hints: u16) -> Result<ObjectId> {
+    generate(cont, user, kind, class, hints, daos_common::oclass::ARGS_STORED_ID)
+}
+
+fn generate(cont: ContRef, user: ObjectId, kind: u8, class: u32, hints: u16, args: u32) -> Result<ObjectId> {
     let mut oid = sys::daos_obj_id_t { lo: user.lo, hi: user.hi };
     // SAFETY: `oid` is valid for the call.
-    let rc = unsafe { sys::daos_obj_generate_oid2(cont.raw(), &mut oid, kind.into(), class as _, hints as _, 0) };
+    let rc = unsafe { sys::daos_obj_generate_oid2(cont.raw(), &mut oid, kind.into(), class as _, hints as _, args) };
     check(rc, "daos_obj_generate_oid")?;
     Ok(ObjectId { lo: oid.lo, hi: oid.hi })
 }

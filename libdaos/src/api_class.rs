@@ -183,7 +183,7 @@ daos_export::export! { Der;
         type_: daos_otype_t,
         cid: daos_oclass_id_t,
         hints: daos_oclass_hints_t,
-        _args: u32,
+        args: u32,
     ) -> c_int {
         // SAFETY: the contract of `c`.
         let place = unsafe { Out::required(oid, "oid") };
@@ -192,7 +192,10 @@ daos_export::export! { Der;
             let user = place.get();
             let kind = u8::try_from(type_).map_err(|_| Der::INVAL.err(format!("unknown object type {type_}")))?;
             let user = ObjectId { lo: user.lo, hi: user.hi };
-            let made = container.generate_oid(user, kind, cid, u32::from(hints))?;
+            let made = match args {
+                oclass::ARGS_STORED_ID => container.generate_stored_oid(user, kind, cid, u32::from(hints))?,
+                _ => container.generate_oid(user, kind, cid, u32::from(hints))?,
+            };
             place.set(daos_obj_id_t { lo: made.lo, hi: made.hi });
             Ok(())
         })())

@@ -21,9 +21,32 @@ impl Container {
     /// that this process has not seen yet is asked for: as [`Container::query`].
     pub fn generate_oid(&self, user: ObjectId, otype: u8, class: u32, hints: u32) -> Result<ObjectId> {
         let class = self.resolve_class(class)?;
-        let generate = |around: &Surroundings| oclass::generate_oid(user, otype, class, hints, around);
-        generate(&self.surroundings()?)
-            .map_err(|error| self.with_alternative(error, &|around| generate(around).is_ok()))
+        let widest = self.number_prop(co::GROUP_WIDTH).map(|width| width as u32).filter(|width| *width > 0);
+        let generate = |around: &Surroundings| generate_within(user, otype, class, hints, around, widest);
+        let has_fixed_size =
+            ObjectClass::from_id(class).is_ok_and(|it| class != 0 && it.groups() != oclass::GROUPS_MAX);
+        match generate(&self.surroundings()?) {
+            // Such an ID doesn't depend on the pool's size, so it may use what the pool has gained.
+            Err(_) if has_fixed_size && let Ok(oid) = generate(&self.present_surroundings()?) => Ok(oid),
+            outcome => outcome.map_err(|error| self.with_alternative(error, &|around| generate(around).is_ok())),
+        }
+    }
+
+    /// As [`Container::generate_oid`], for a caller that stores the ID and never makes it again: by the pool as it is now. A class that
+    /// doesn't fit while ranks are out is taken by the pool as it was.
+    ///
+    /// # Errors
+    /// As [`Container::generate_oid`].
+    pub fn generate_stored_oid(&self, user: ObjectId, otype: u8, class: u32, hints: u32) -> Result<ObjectId> {
+        let around = self.present_surroundings()?;
+        let widest = self.placer()?.widest_group(around.redundancy_factor);
+        generate_within(user, otype, self.resolve_class(class)?, hints, &around, widest)
+            .or_else(|_| self.generate_oid(user, otype, class, hints))
+    }
+
+    fn present_surroundings(&self) -> Result<Surroundings> {
+        let factor = u32::try_from(self.number_prop(co::REDUN_FAC).unwrap_or(0)).unwrap_or(0);
+        Ok(self.placer()?.present_surroundings(factor, self.reserved_targets))
     }
 
     /// Adds to the refusal of a class which other container of this pool would take it.
@@ -132,4 +155,18 @@ impl Pool {
 /// What the environment says of targets that "as many as fit" leaves free.
 pub(crate) fn reserved_targets() -> u32 {
     std::env::var("D_GX_RESERVED").ok().and_then(|text| text.trim().parse().ok()).unwrap_or(0)
+}
+
+/// As [`oclass::generate_oid`], where a default class has at most `widest` shards in a group.
+fn generate_within(
+    user: ObjectId,
+    otype: u8,
+    class: u32,
+    hints: u32,
+    around: &Surroundings,
+    widest: Option<u32>,
+) -> Result<ObjectId> {
+    let is_limited = class == oclass::UNKNOWN && widest.is_some();
+    let class = if is_limited { oclass::choose_within(otype, hints, around, widest)?.id() } else { class };
+    oclass::generate_oid(user, otype, class, hints, around)
 }

@@ -465,6 +465,9 @@ pub fn fit(class: u32, around: &Surroundings) -> Result<ObjectClass> {
     if class.id < FIRST_ORDINAL_ID { Ok(class) } else { ObjectClass::new(class.redundancy, groups) }
 }
 
+/// The `args` of `daos_obj_generate_oid2` for an ID that the caller stores and never makes again: its class goes by the pool as it is now.
+pub const ARGS_STORED_ID: u32 = u32::from_be_bytes(*b"kept");
+
 /// The object id for `user` (its 96 user bits), as `daos_obj_generate_oid` makes it: class `class`, or one chosen
 /// by [`choose`] when it is [`UNKNOWN`].
 ///

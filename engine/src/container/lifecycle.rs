@@ -9,7 +9,8 @@ use crate::pool_db::records::{Change, ContHandle, Container};
 use crate::pool_map::unclean::Status;
 use daos_common::acl::perm;
 use daos_common::label::{ContName, check_label};
-use daos_common::placement::ObjectLayout;
+use daos_common::placement::{ObjectLayout, Placer};
+use daos_common::pool_map::{Target, Wanted};
 use daos_common::props::{CONTAINER, Prop, PropValue, co};
 use daos_common::props::{POOL_VERSION, po};
 
@@ -51,7 +52,7 @@ impl ContService {
         let label = props::label(&props, co::LABEL);
         self.check_label_free(label, None)?;
         let (now, next_oid) = (cluster.node.clock.now(), daos_common::props::number(&props, co::ALLOCED_OID));
-        let cont = Container {
+        let mut cont = Container {
             props,
             snapshots: Vec::new(),
             next_oid,
@@ -61,7 +62,31 @@ impl ContService {
             founders: self.db.map().founders(),
             rolling_back: None,
         };
+        self.fit_to_pool(&mut cont)?;
         self.db.change(vec![Change::Cont(request.cont, Some(cont))])
+    }
+
+    /// Records in a new container what decides its classes: the pool without the targets that have left for good, and its racks.
+    fn fit_to_pool(&self, cont: &mut Container) -> Result<()> {
+        let (map, retired, level) = (self.db.map(), self.db.retired(), cont.spread().level);
+        let has_left = |it: &Target| retired.has(it) || (it.wanted == Wanted::Drained && !map.keeps_shards(it));
+        if map.targets.iter().any(has_left) {
+            let domains = map.count_domains(level, |it| it.is_placed() && !has_left(it));
+            if domains > cont.factor() {
+                cont.founders = map.founders_without(level, has_left);
+            } else if map.count_domains(level, |it| it.is_placed() && !retired.has(it)) <= cont.factor() {
+                return Err(Der::INVAL.err(format!(
+"rd_fac:{} needs more than the {domains} fault domains that the pool has left; lower rd_fac, or extend the pool",
+cont.factor()
+)));
+            }
+        }
+        if map.balancing.in_first_layout()
+            && let Some(width) = Placer::new(&map, level)?.widest_group(cont.factor())
+        {
+            cont.props.push(Prop { number: co::GROUP_WIDTH, value: PropValue::Number(width.into()) });
+        }
+        Ok(())
     }
 
     /// Whether the pool has the newest format.

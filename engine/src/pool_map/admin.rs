@@ -5,7 +5,7 @@ use crate::pool_map::state::MapService;
 use daos_common::oclass::{ObjectClass, Redundancy};
 use daos_common::placement::Placer;
 use daos_common::pool_map::{PoolMap, Target, Wanted};
-use daos_common::props::{co, number};
+use daos_common::props::{CONT_LAYOUT_POSIX, co, number};
 use daos_common::{Der, Rank, Result, oclass};
 use std::rc::Rc;
 use std::time::Duration;
@@ -73,9 +73,15 @@ impl MapService {
     /// Whether there are as many domains as it takes to read files of the class that containers have by default.
     fn can_read_files(&self, map: &PoolMap) -> Result<bool> {
         let state = self.db.state.borrow();
-        for cont in state.conts.values().filter(|cont| !cont.destroying) {
+        // Files get their classes by the pool as it is then.
+        for cont in state
+            .conts
+            .values()
+            .filter(|cont| !cont.destroying && number(&cont.props, co::LAYOUT_TYPE) != CONT_LAYOUT_POSIX)
+        {
             let (spread, factor) = (cont.spread(), number(&cont.props, co::REDUN_FAC) as u32);
-            let class = oclass::choose(OTYPE_FILE, 0, &Placer::of(map, spread)?.surroundings(factor, 0));
+            let widest = Some(number(&cont.props, co::GROUP_WIDTH) as u32).filter(|width| *width > 0);
+            let class = oclass::choose_within(OTYPE_FILE, 0, &Placer::of(map, spread)?.surroundings(factor, 0), widest);
             if let Ok(Redundancy::Erasure { data, .. }) = class.map(ObjectClass::redundancy)
                 && map.domains_in_service(spread.level) < u32::from(data)
             {

@@ -6,7 +6,7 @@ use super::hints;
 use super::ids::{TYPE_DIRECTORY, TYPE_FILE, prop};
 use super::superblock::Attributes;
 use crate::errno::Result;
-use daos_api::{ContRef, PropList, generate_oid};
+use daos_api::{ContRef, PropList, generate_stored_oid};
 use daos_common::oclass::ObjectClass;
 use daos_common::{Der, ObjectId};
 
@@ -41,7 +41,7 @@ pub fn check(cont: ContRef, class: u32, redundancy: u64) -> daos_common::Result<
     }
     check_redundancy(class, redundancy)?;
     // The ID tells what a registered class stands for.
-    check_redundancy(generate_oid(cont, ObjectId::default(), TYPE_FILE, class, 0)?.class(), redundancy)
+    check_redundancy(generate_stored_oid(cont, ObjectId::default(), TYPE_FILE, class, 0)?.class(), redundancy)
 }
 
 /// Checks the classes and hints of a new superblock; the hint bits for directories.
@@ -65,7 +65,7 @@ pub(crate) fn check_defaults(cont: ContRef, attributes: &Attributes) -> Result<u
     }
     let (dir_hint, file_hint) = hints::parse(&attributes.hints, redundancy)?;
     for (kind, hint) in [(TYPE_DIRECTORY, dir_hint), (TYPE_FILE, file_hint)] {
-        generate_oid(cont, ObjectId::default(), kind, 0, hint).map_err(|error| error.at("hints"))?;
+        generate_stored_oid(cont, ObjectId::default(), kind, 0, hint).map_err(|error| error.at("hints"))?;
     }
     Ok(dir_hint)
 }

@@ -13,7 +13,8 @@ use crate::layout::location::Location;
 use crate::layout::superblock::{Attributes, MODE_BALANCED};
 use crate::layout::{classes, entry, hints, superblock};
 use daos_api::{
-    AtSnapshot, ContInfo, ContRef, Container, NO_TX, Object, ObjectMode, Pool, PoolRef, PropList, TxRef, generate_oid,
+    AtSnapshot, ContInfo, ContRef, Container, NO_TX, Object, ObjectMode, Pool, PoolRef, PropList, TxRef,
+    generate_stored_oid,
 };
 use daos_common::head;
 use daos_common::ids::EPOCH_MAX;
@@ -258,7 +259,7 @@ impl Dfs {
     /// # Errors
     /// What allocating numbers gives; EINVAL: a class that doesn't fit.
     pub fn new_directory_oid(&self, class: u32) -> Result<ObjectId> {
-        Ok(generate_oid(self.cont, self.next_number()?, TYPE_DIRECTORY, class, self.dir_hint)?)
+        Ok(generate_stored_oid(self.cont, self.next_number()?, TYPE_DIRECTORY, class, self.dir_hint)?)
     }
 
     /// A new object id for a file.
@@ -266,7 +267,7 @@ impl Dfs {
     /// # Errors
     /// As [`Dfs::new_directory_oid`].
     pub fn new_file_oid(&self, class: u32) -> Result<ObjectId> {
-        Ok(generate_oid(self.cont, self.next_number()?, TYPE_FILE, class, self.file_hint)?)
+        Ok(generate_stored_oid(self.cont, self.next_number()?, TYPE_FILE, class, self.file_hint)?)
     }
 
     /// A new object id for a session of locks ([`crate::ops::locks`]).
@@ -275,7 +276,7 @@ impl Dfs {
     /// As [`Dfs::new_directory_oid`].
     pub fn new_lock_session_oid(&self) -> Result<ObjectId> {
         let class = self.new_class(0, [self.attributes.dir_class, 0])?;
-        Ok(generate_oid(self.cont, self.next_number()?, TYPE_LOCKS, class, self.dir_hint)?)
+        Ok(generate_stored_oid(self.cont, self.next_number()?, TYPE_LOCKS, class, self.dir_hint)?)
     }
 
     /// The id of the object with the shared inode of a file that has several names ([`crate::inode::links`]): the file's number,

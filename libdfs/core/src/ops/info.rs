@@ -7,7 +7,7 @@ use crate::layout::ids::{TYPE_DIRECTORY, TYPE_FILE};
 use crate::layout::superblock::HINT_MAX_BYTES;
 use crate::mount::dfs::Dfs;
 use crate::mount::node::{Node, NodeKind};
-use daos_api::{PropList, generate_oid};
+use daos_api::{PropList, generate_stored_oid};
 use daos_common::ObjectId;
 
 /// Object class and chunk size of a node, and what a directory hands down. 0 where it has no meaning.
@@ -59,7 +59,7 @@ pub fn class_or_default(dfs: &Dfs, class: u32, file: bool) -> Result<u32> {
         return Ok(class);
     }
     let (kind, hint) = if file { (13, dfs.file_hint) } else { (0, dfs.dir_hint) };
-    Ok(daos_api::generate_oid(dfs.cont, ObjectId { lo: 0, hi: 2 }, kind, 0, hint)?.class())
+    Ok(daos_api::generate_stored_oid(dfs.cont, ObjectId { lo: 0, hi: 2 }, kind, 0, hint)?.class())
 }
 
 /// The class that a single hint, `file:max` or the like, stands for in a container.
@@ -74,5 +74,5 @@ pub fn suggest_class(dfs: &Dfs, hint: &str) -> Result<u32> {
     }
     let (dir, file) = parse(hint, props.number(prop::REDUN_FAC).unwrap_or(0))?;
     let (kind, bits) = if file == 0 { (TYPE_DIRECTORY, dir) } else { (TYPE_FILE, file) };
-    Ok(generate_oid(dfs.cont, ObjectId { lo: 0, hi: 2 }, kind, 0, bits)?.class())
+    Ok(generate_stored_oid(dfs.cont, ObjectId { lo: 0, hi: 2 }, kind, 0, bits)?.class())
 }
