@@ -31,6 +31,7 @@ const RIGHTS: &[(&str, &[Component], Weight)] = &[
     ("/ctl.CtlSvc/CheckEngineRepair", &[Server], Change),
     ("/ctl.CtlSvc/Ping", &[Admin], Routine),
     ("/ctl.CtlSvc/HostHealth", &[Server], Routine),
+    ("/ctl.CtlSvc/EngineCall", &[Server], Routine),
     ("/ctl.CtlSvc/SystemHealth", &[Admin], Routine),
     ("/mgmt.MgmtSvc/Join", &[Server], Change),
     ("/mgmt.MgmtSvc/ClusterEvent", &[Server], Routine),

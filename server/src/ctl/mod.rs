@@ -479,6 +479,10 @@ impl CtlSvc for Ctl {
         Ok(Response::new(health::host::report(&self.server).await))
     }
 
+    async fn engine_call(&self, request: Request<EngineCallReq>) -> Result<Response<EngineCallResp>, Status> {
+        answer(self.server.take_relayed(request.into_inner()).await)
+    }
+
     async fn system_health(&self, request: Request<HealthReq>) -> Result<Response<SystemHealthResp>, Status> {
         answer(self.server.check_name(&request.get_ref().sys))?;
         Ok(Response::new(SystemHealthResp { conditions: health::examine(&self.server).await }))

@@ -212,15 +212,21 @@ impl Instance {
         request: &impl Message,
         limit: Duration,
     ) -> Result<R> {
+        let answer = self.call_encoded(method, request.encode_to_vec(), limit).await?;
+        reason::note(&answer);
+        R::decode(answer.as_slice())
+            .map_err(|error| Der::PROTO.err(format!("engine {}: its answer to {method}: {error}", self.index)))
+    }
+
+    /// As [`Instance::call`], with encoded bodies.
+    ///
+    /// # Errors
+    /// As [`Instance::call`].
+    pub(crate) async fn call_encoded(&self, method: Method, body: Vec<u8>, limit: Duration) -> Result<Vec<u8>> {
         let Some(socket) = self.status.borrow().socket.clone() else {
             return Err(Der::NO_SERVICE.err(format!("engine {} of this host isn't running", self.index)));
         };
-        let call = async {
-            let answer = AsyncClient::connect(socket)?.call(method, request.encode_to_vec()).await?;
-            reason::note(&answer);
-            let unread = |error| Der::PROTO.err(format!("engine {}: its answer to {method}: {error}", self.index));
-            R::decode(answer.as_slice()).map_err(unread)
-        };
+        let call = async { AsyncClient::connect(socket)?.call(method, body).await };
         match tokio::time::timeout(limit, call).await {
             Ok(result) => result,
             Err(_) => Err(Der::TIMEDOUT.err(format!(

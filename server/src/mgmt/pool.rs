@@ -111,7 +111,13 @@ impl PoolLifecycle {
     }
 
     async fn create_on_engines(&self, request: &PoolCreateReq) -> Result<PoolCreateResp> {
-        self.server.any_engine(&request.ranks)?.call(Method::PoolCreate, request, CREATE_LIMIT).await
+        // The engine that is asked gets the first replica of the pool's service.
+        match self.server.any_engine(&request.ranks) {
+            Ok(engine) if engine.status().rank.is_some_and(|rank| request.ranks.contains(&rank)) => {
+                engine.call(Method::PoolCreate, request, CREATE_LIMIT).await
+            }
+            _ => self.server.relay(&request.ranks, Method::PoolCreate, request, CREATE_LIMIT).await,
+        }
     }
 
     async fn finish_create(&self, mut pool: PoolService, mut response: PoolCreateResp) -> Result<PoolCreateResp> {

@@ -104,7 +104,7 @@ impl Pools {
     }
 
     /// Has an engine of this host carry out a call about a pool, best one of `ranks`; another one when that turns out to stand
-    /// still.
+    /// still, and one of another host if none is up here.
     ///
     /// # Errors
     /// `NO_SERVICE`: none is up; those of the call.
@@ -115,7 +115,11 @@ impl Pools {
         request: &impl Message,
     ) -> Result<R> {
         loop {
-            let engine = self.server.any_engine(ranks)?;
+            let Ok(engine) = self.server.any_engine(ranks) else {
+                let mut all: Vec<u32> = self.server.system()?.state().members.keys().copied().collect();
+                all.sort_by_key(|rank| !ranks.contains(rank));
+                return self.server.relay(&all, method, request, POOL_LIMIT).await;
+            };
             let excluded = async {
                 while self.server.serves(engine) {
                     tokio::time::sleep(LOOK).await;

@@ -2,4 +2,5 @@
 
 pub mod address;
 pub(crate) mod health;
+mod relay;
 pub mod server;
