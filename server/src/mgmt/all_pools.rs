@@ -25,7 +25,7 @@ impl Pools {
         if request.ranks.is_empty() && request.hosts.is_empty() {
             return Err(Der::INVAL.err("neither ranks nor hosts are named"));
         }
-        let selection = select(&state, &request.ranks, &request.hosts)?;
+        let selection = select(&state, &request.ranks, &request.hosts).await?;
         let absent = [selection.absent_ranks, selection.absent_hosts].join("");
         if !absent.is_empty() {
             return Err(Der::NONEXIST.err(format!("{absent}: not in the system")));

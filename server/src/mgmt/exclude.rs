@@ -23,7 +23,7 @@ impl Members {
         if request.ranks.is_empty() && request.hosts.is_empty() {
             return Err(Der::INVAL.err("name the ranks or hosts to exclude"));
         }
-        let Selection { members, absent_ranks, absent_hosts } = select(&state, &request.ranks, &request.hosts)?;
+        let Selection { members, absent_ranks, absent_hosts } = select(&state, &request.ranks, &request.hosts).await?;
         if !absent_ranks.is_empty() || !absent_hosts.is_empty() {
             let absent = [absent_ranks, absent_hosts].join(" ");
             return Err(Der::NONEXIST.err(format!("not in the system: {}", absent.trim())));

@@ -155,7 +155,7 @@ impl MgmtSvc for Mgmt {
     }
 
     async fn system_query(&self, request: Request<SystemQueryReq>) -> Result<Response<SystemQueryResp>, Status> {
-        self.answer(self.members.system_query(request.get_ref()))
+        self.answer(self.members.system_query(request.get_ref()).await)
     }
 
     async fn system_stop(&self, request: Request<SystemStopReq>) -> Result<Response<SystemStopResp>, Status> {

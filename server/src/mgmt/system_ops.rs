@@ -69,9 +69,9 @@ impl Members {
     ///
     /// # Errors
     /// `INVAL` for a rank set that isn't one; those of the database.
-    pub fn system_query(&self, request: &SystemQueryReq) -> Result<SystemQueryResp> {
+    pub async fn system_query(&self, request: &SystemQueryReq) -> Result<SystemQueryResp> {
         let state = self.server.checked(&request.sys)?;
-        let selection = select(&state, &request.ranks, &request.hosts)?;
+        let selection = select(&state, &request.ranks, &request.hosts).await?;
         let wanted = |member: &&Member| request.state_mask == 0 || request.state_mask & member.state as u32 != 0;
         let members = selection.members.iter().filter(wanted).map(system_member).collect();
         let providers = state.members.values().filter_map(|member| member.uri.split("://").next());
@@ -93,7 +93,7 @@ impl Members {
     /// Failures of hosts are in the results.
     pub async fn system_stop(&self, request: &SystemStopReq) -> Result<SystemStopResp> {
         let state = self.server.checked(&request.sys)?;
-        let selection = select_operable(&state, &request.ranks, &request.hosts, request.ignore_admin_excluded)?;
+        let selection = select_operable(&state, &request.ranks, &request.hosts, request.ignore_admin_excluded).await?;
         let members = selection.members;
         let mut results = Vec::new();
         // Upstream's admin tool sets neither flag when it wants both steps.
@@ -118,7 +118,7 @@ impl Members {
         if request.check_mode && !state.checker.enabled {
             return Err(Der::NOTAPPLICABLE.err("checks are not enabled; run `dmg check enable`"));
         }
-        let selection = select_operable(&state, &request.ranks, &request.hosts, request.ignore_admin_excluded)?;
+        let selection = select_operable(&state, &request.ranks, &request.hosts, request.ignore_admin_excluded).await?;
         let results = self.on_hosts(&selection.members, HostAction::Start, false).await;
         Ok(SystemStartResp { results, absentranks: selection.absent_ranks, absenthosts: selection.absent_hosts })
     }

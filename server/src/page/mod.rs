@@ -75,7 +75,7 @@ fn reason(server: &Server, error: &Error) -> String {
 
 async fn status(server: &Arc<Server>) -> Result<Value> {
     let mgmt = Pools::new(Arc::clone(server));
-    let members = Members::new(Arc::clone(server)).system_query(&SystemQueryReq::default())?.members;
+    let members = Members::new(Arc::clone(server)).system_query(&SystemQueryReq::default()).await?.members;
     let host = |address: &str| address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
     let hosts: BTreeSet<String> = members.iter().map(|member| host(&member.addr)).collect();
     let pools = mgmt.list_pools(&ListPoolsReq::default())?.pools;
