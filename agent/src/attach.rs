@@ -13,11 +13,15 @@ use tokio::sync::Mutex;
 /// How long one management host has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The least time between renewals, and how long a client waits for one.
+const RENEW_EVERY: Duration = Duration::from_secs(2);
+const RENEW_WAIT: Duration = Duration::from_millis(300);
+
 /// The kept answer of the management service.
 #[derive(Debug, Default)]
 pub struct AttachCache {
     /// Held while asking, so that a crowd of clients makes one question.
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug, Default)]
@@ -25,6 +29,8 @@ struct State {
     kept: Option<(Instant, Arc<GetAttachInfoResp>)>,
     /// When the last question failed, and how: callers that waited for it don't ask again.
     failed: Option<(Instant, Error)>,
+    /// No renewal begins before this.
+    next_renewal: Option<Instant>,
 }
 
 impl AttachCache {
@@ -49,6 +55,9 @@ impl AttachCache {
                 request.sys, config.name
             )));
         }
+        if request.misses_rank && !config.disable_caching {
+            self.renew(config).await;
+        }
         let kept = self.get(config).await?;
         let mut answer = complete((*kept).clone(), request, pid, fabric)?;
         if let Some(hint) = answer.client_net_hint.as_mut().filter(|_| config.telemetry.wants(pid)) {
@@ -60,6 +69,36 @@ impl AttachCache {
     /// Forgets the kept answer.
     pub async fn clear(&self) {
         *self.state.lock().await = State::default();
+    }
+
+    /// Asks again in the background. The kept answer stays in use meanwhile, and if the management service is down.
+    async fn renew(&self, config: &AgentConfig) {
+        let mut state = self.state.lock().await;
+        if state.kept.is_none() || state.next_renewal.is_some_and(|next| Instant::now() < next) {
+            return;
+        }
+        state.next_renewal = Some(Instant::now() + ANSWER_TIMEOUT);
+        drop(state);
+        let (state, config) = (Arc::clone(&self.state), config.clone());
+        let renewal = tokio::spawn(async move {
+            let answer = fetch(&config).await;
+            let mut state = state.lock().await;
+            state.next_renewal = Some(Instant::now() + RENEW_EVERY);
+            if let (Ok(mut answer), Some((_, old))) = (answer, &state.kept) {
+                // Ranks that are down are missing, and clients of older releases never ask for a renewal.
+                let mut down = old.rank_uris.clone();
+                down.retain(|old| answer.rank_uris.iter().all(|new| new.rank != old.rank && new.uri != old.uri));
+                answer.rank_uris.extend(down);
+                answer.rank_uris.sort_by_key(|it| it.rank);
+                if answer.ms_ranks.len() < old.ms_ranks.len() {
+                    answer
+                        .ms_ranks
+                        .extend(old.ms_ranks.iter().filter(|rank| !answer.ms_ranks.contains(rank)).collect::<Vec<_>>());
+                }
+                state.kept = Some((Instant::now(), Arc::new(answer)));
+            }
+        });
+        let _ = tokio::time::timeout(RENEW_WAIT, renewal).await;
     }
 
     /// The answer of the management service, kept or new.
@@ -83,7 +122,7 @@ impl AttachCache {
         match fetch(config).await {
             Ok(answer) => {
                 let answer = Arc::new(answer);
-                *state = State { kept: Some((Instant::now(), Arc::clone(&answer))), failed: None };
+                *state = State { kept: Some((Instant::now(), Arc::clone(&answer))), ..State::default() };
                 Ok(answer)
             }
             Err(error) => {

@@ -96,10 +96,23 @@ impl Agent {
     /// `AGENT_COMM`: nobody listens; `NO_PERM`: the socket's permissions; what the agent answers: `INVAL` or
     /// `CONTROL_INCOMPAT` for a system it does not serve, `UNREACH` when it finds no management service, `BAD_CERT`.
     pub fn attach(&self, system: &str) -> Result<AttachInfo> {
+        self.ask_for_system(system, false)
+    }
+
+    /// As [`Agent::attach`], when a rank is unknown or doesn't answer: the agent renews its cache.
+    ///
+    /// # Errors
+    /// As [`Agent::attach`].
+    pub(crate) fn attach_anew(&self, system: &str) -> Result<AttachInfo> {
+        self.ask_for_system(system, true)
+    }
+
+    fn ask_for_system(&self, system: &str, misses_rank: bool) -> Result<AttachInfo> {
         let environment = |name| std::env::var(name).unwrap_or_default();
         let request = mgmt::GetAttachInfoReq {
             sys: system.to_owned(),
             all_ranks: true,
+            misses_rank,
             interface: environment("D_INTERFACE"),
             domain: environment("D_DOMAIN"),
         };

@@ -204,7 +204,7 @@ impl System {
 
     /// Asks the agent for the ranks' addresses again.
     pub(crate) fn refresh_uris(&self) -> Result<()> {
-        self.learn_uris(self.agent.attach(&self.name)?.uris);
+        self.learn_uris(self.agent.attach_anew(&self.name)?.uris);
         Ok(())
     }
 
@@ -219,7 +219,7 @@ impl System {
             }
             *known_until = Some(began + MOVES_TIMEOUT);
         }
-        match self.agent.with_timeout(MOVES_TIMEOUT).attach(&self.name) {
+        match self.agent.with_timeout(MOVES_TIMEOUT).attach_anew(&self.name) {
             Ok(info) => self.learn_uris(info.uris),
             Err(error) => tracing::debug!("asking for the addresses of ranks: {error}"),
         }

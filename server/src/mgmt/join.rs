@@ -6,13 +6,17 @@ use crate::node::server::Server;
 use crate::system::membership::{CHANGING_EVENTS, on_event, on_join};
 use crate::system::state::State;
 use daos_common::{Der, Result};
+use daos_proto::ctl::HealthReq;
 use daos_proto::mgmt::{JoinReq, JoinResp, join_resp};
 use daos_proto::shared::{ClusterEventReq, ClusterEventResp};
 use std::net::IpAddr;
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Longest address, URI and fault path of a member, bytes.
 const TEXT_MAX: usize = 4096;
+/// How long a member's old address has to answer.
+const OLD_HOST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Makes an engine a member. A known UUID keeps its rank; a new one gets the next, or rank 0 when it is engine 0
 /// of the first replica. `peer` is where the request came from; `None` for this host itself.
@@ -42,6 +46,7 @@ pub async fn join(server: &Server, request: JoinReq, peer: Option<IpAddr>) -> Re
     if moves {
         relocate_members(server).await?;
     }
+    let moves = moves || has_moved(server, uuid, &address).await?;
     let enter = |state: &State| on_join(state, &request, (uuid, &address), founds, moves);
     let state = server.replica()?.commit(enter).await?;
     let member = state.member_by_uuid(uuid).ok_or_else(|| Der::MISC.err("join: the member got lost"))?;
@@ -55,6 +60,33 @@ pub async fn join(server: &Server, request: JoinReq, peer: Option<IpAddr>) -> Re
         map_version: state.map_version,
         daos_version: version::packed(),
     })
+}
+
+/// Whether a member joins from a new address, and doesn't run at its old one. If it does, this is a copy of its storage.
+async fn has_moved(server: &Server, uuid: Uuid, address: &str) -> Result<bool> {
+    let state = server.replica()?.state();
+    let Some(known) = state.member_by_uuid(uuid).filter(|known| known.address != address) else { return Ok(false) };
+    let ask = async {
+        server
+            .caller
+            .ctl(&known.address)
+            .await
+            .ok()?
+            .host_health(HealthReq { sys: server.config.name.clone() })
+            .await
+            .ok()
+    };
+    let report = tokio::time::timeout(OLD_HOST_TIMEOUT, ask)
+        .await
+        .ok()
+        .flatten()
+        .map(tonic::Response::into_inner)
+        .unwrap_or_default();
+    let runs_there = report.engines.iter().any(|it| it.rank == known.rank && it.status != Der::NO_SERVICE.rc());
+    if !runs_there {
+        tracing::warn!("rank {} has moved from {} to {address}", known.rank, known.address);
+    }
+    Ok(!runs_there)
 }
 
 /// Takes an event from an engine or another server into the database.

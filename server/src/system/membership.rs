@@ -124,7 +124,7 @@ fn rejoin(known: &Member, mut member: Member, request: &JoinReq, moves: bool) ->
     }
     if known.address != member.address && !moves {
         return Err(Der::INVAL.err(format!(
-            "engine {} (rank {}) belongs to the server at {}, but joins from {}: was its storage copied or moved?",
+            "engine {} (rank {}) runs on the server at {}, and joins from {} too: was its storage copied? Stop one of them",
             known.uuid, known.rank, known.address, member.address
         )));
     }
