@@ -32,6 +32,7 @@ impl Service {
             tracing::warn!("pools are not started (DAOS_START_POOLS)");
             return Ok(());
         }
+        self.check_targets()?;
         for (pool, record) in self.node.storage.pools()? {
             match record {
                 Ok(record) => self.open_pool(pool, record).await,
@@ -39,6 +40,19 @@ impl Service {
             }
         }
         Ok(())
+    }
+
+    /// Checks that the number of targets is that of the pools. Should those differ, the largest counts.
+    fn check_targets(&self) -> Result<()> {
+        let pools =
+            self.node.storage.pools()?.into_iter().filter_map(|(pool, record)| Some((record.ok()?.targets, pool)));
+        match (pools.max(), self.node.targets.borrow().len() as u32) {
+            (Some((stored, pool)), configured) if stored != configured => Err(Der::INVAL.err(format!(
+                "the engine is configured with {configured} targets, but pool {pool} has {stored} here; \
+                 set `targets: {stored}` again"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// Opens a pool if it is an orphan that can be adopted.

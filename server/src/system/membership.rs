@@ -44,6 +44,11 @@ pub fn on_join(
         updated_s: now_s(),
     };
     check_provider(state, &member)?;
+    if let Some(old) =
+        state.member_by_uuid(uuid).or_else(|| predecessor(state, address, &request.uri).filter(|_| request.replace))
+    {
+        check_racks(state, old, &member)?;
+    }
     match state.member_by_uuid(uuid) {
         Some(known) => rejoin(known, member, request, moves).map(|member| Some(Change::UpdateMember(member))),
         None => match predecessor(state, address, &request.uri).filter(|_| request.replace) {
@@ -107,6 +112,21 @@ fn check_provider(state: &State, new: &Member) -> Result<()> {
         ))),
         _ => Ok(()),
     }
+}
+
+/// Pools have placed their data by a rank's racks. Only the last part of its fault path, the host's name, may change.
+fn check_racks(state: &State, old: &Member, new: &Member) -> Result<()> {
+    let racks = |member: &Member| {
+        member.fault_domain.trim_end_matches('/').rsplit_once('/').unwrap_or_default().0.to_lowercase()
+    };
+    match state.pools.values().find(|pool| pool.ranks.contains(&old.rank)) {
+Some(pool) if racks(old) != racks(new) => Err(Der::INVAL.err(format!(
+"rank {} has fault_path {:?}, but pool {} has placed its data by {:?}; set that again. To move a host to another rack, \
+             retire it and add it as a new rank",
+old.rank, new.fault_domain, pool.label, old.fault_domain
+))),
+_ => Ok(()),
+}
 }
 
 fn rejoin(known: &Member, mut member: Member, request: &JoinReq, moves: bool) -> Result<Member> {
