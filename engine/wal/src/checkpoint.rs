@@ -6,6 +6,7 @@
 //! 3..515       its blocks
 //! 515..        sums: 511 pages in a block
 //! ...          pages
+//! ...          if the arena has grown: a block of sums and its 511 pages, again and again
 //! ```
 //!
 //! | offset | size | head of a step |
@@ -36,7 +37,7 @@
 //! pages' sums, and the later of the two has to fit when the checkpoint is opened.
 
 use crate::media::Media;
-use crate::superblock::{Superblock, VERSION};
+use crate::superblock::{GROWN_VERSION, Superblock, VERSION};
 use crate::{BLOCK, damaged, fits, set_word, word};
 use daos_common::Result;
 use daos_vos::{Recovery, VosPool};
@@ -80,6 +81,8 @@ pub(crate) struct Checkpoint<M: Media> {
     media: M,
     generation: u64,
     arena_bytes: u64,
+    /// Of the arena when the checkpoint was made.
+    first_bytes: u64,
     /// Number of the last superblock.
     number: Cell<u64>,
     sums: RefCell<Vec<u64>>,
@@ -177,7 +180,15 @@ impl<M: Media> Checkpoint<M> {
             return Err(daos_common::Der::NOSPACE.err(format!("an image of {has} bytes for {arena_bytes} bytes")));
         }
         let sums = RefCell::new(vec![0; page_count(arena_bytes) as usize]);
-        let image = Checkpoint { media, generation, arena_bytes, number: Cell::new(0), sums, digest: Cell::new(0) };
+        let image = Checkpoint {
+            media,
+            generation,
+            arena_bytes,
+            first_bytes: arena_bytes,
+            number: Cell::new(0),
+            sums,
+            digest: Cell::new(0),
+        };
         // No superblock, no step.
         image.put(0, &[0; 3 * BLOCK_LEN], true).await?;
         let blocks = sums_blocks(arena_bytes);
@@ -223,6 +234,7 @@ impl<M: Media> Checkpoint<M> {
             generation,
             arena_bytes,
             number: Cell::new(number),
+            first_bytes: superblock.first_bytes,
             sums: RefCell::default(),
             digest: Cell::new(0),
         };
@@ -268,13 +280,37 @@ impl<M: Media> Checkpoint<M> {
         numbers.iter().all(|number| (SUMS..checkpoint_bytes(self.arena_bytes) / BLOCK).contains(&u64::from(*number)))
     }
 
+    /// Makes room for a larger arena, whose new pages are zeros. Replay still begins where `superblock` says.
+    ///
+    /// # Errors
+    /// `NOSPACE`: smaller than [`checkpoint_bytes`]; `IO`.
+    pub(crate) async fn grow(&mut self, arena_bytes: u64, superblock: &Superblock) -> Result<()> {
+        if self.media.bytes() < checkpoint_bytes(arena_bytes) {
+            let has = self.media.bytes();
+            return Err(daos_common::Der::NOSPACE.err(format!("an image of {has} bytes for {arena_bytes} bytes")));
+        }
+        let added: Vec<u64> = (sums_blocks(self.arena_bytes)..sums_blocks(arena_bytes)).collect();
+        self.arena_bytes = arena_bytes;
+        self.sums.borrow_mut().resize(page_count(arena_bytes) as usize, 0);
+        let write = async |number: &u64| {
+            let mut block = [0; BLOCK_LEN];
+            self.encode_sums(*number, &mut block);
+            self.put(self.sums_place(*number) * BLOCK, &block, false).await
+        };
+        for numbers in added.chunks(STEP_PAGES) {
+            try_join_all(numbers.iter().map(write)).await?;
+        }
+        self.media.flush().await?;
+        self.commit(superblock.log_bytes, superblock.tail, superblock.previous).await
+    }
+
     async fn load_sums(&self) -> Result<()> {
         let mut sums = Vec::with_capacity(page_count(self.arena_bytes) as usize);
         let blocks = sums_blocks(self.arena_bytes);
         let mut first = 0;
         while first < blocks {
-            let count = (blocks - first).min(STEP_PAGES as u64);
-            let bytes = self.media.read((SUMS + first) * BLOCK, count as usize * BLOCK_LEN).await?;
+            let count = sums_blocks(self.first_bytes).saturating_sub(first).clamp(1, STEP_PAGES as u64);
+            let bytes = self.media.read(self.sums_place(first) * BLOCK, count as usize * BLOCK_LEN).await?;
             for (index, block) in bytes.as_chunks::<BLOCK_LEN>().0.iter().enumerate() {
                 let number = first + index as u64;
                 if !fits(word(block, BLOCK_LEN - 8), xxh3_64_with_seed(&block[..BLOCK_LEN - 8], number)) {
@@ -320,7 +356,12 @@ impl<M: Media> Checkpoint<M> {
         let mut runs: Vec<(u64, usize)> = Vec::new();
         for (page, _) in self.sums.borrow().iter().enumerate().filter(|(_, sum)| **sum != 0) {
             match runs.last_mut() {
-                Some((first, count)) if *first + *count as u64 == page as u64 && *count < STEP_PAGES => *count += 1,
+                Some((first, count))
+                    if self.page_offset(*first) + *count as u64 * BLOCK == self.page_offset(page as u64)
+                        && *count < STEP_PAGES =>
+                {
+                    *count += 1
+                }
                 _ => runs.push((page as u64, 1)),
             }
         }
@@ -328,7 +369,12 @@ impl<M: Media> Checkpoint<M> {
     }
 
     fn page_offset(&self, page: u64) -> u64 {
-        (SUMS + sums_blocks(self.arena_bytes) + page) * BLOCK
+        (SUMS + sums_blocks(self.first_bytes).max(page / SUMS_IN_BLOCK + 1) + page) * BLOCK
+    }
+
+    /// The block of the checkpoint that has a block of sums.
+    fn sums_place(&self, number: u64) -> u64 {
+        SUMS + number + if number < sums_blocks(self.first_bytes) { 0 } else { number * SUMS_IN_BLOCK }
     }
 
     /// Takes changed pages from `from` on, which moves behind them; `None` when there are no more.
@@ -358,7 +404,7 @@ impl<M: Media> Checkpoint<M> {
         step.lineage = Lineage { superblock: self.number.get(), digest_before, digest_after: self.digest.get() };
         for neighbours in pages.chunk_by(|one, next| one / SUMS_IN_BLOCK == next / SUMS_IN_BLOCK) {
             let number = neighbours[0] / SUMS_IN_BLOCK;
-            self.encode_sums(number, step.add(SUMS + number));
+            self.encode_sums(number, step.add(self.sums_place(number)));
         }
         Ok(step)
     }
@@ -377,7 +423,7 @@ impl<M: Media> Checkpoint<M> {
                 sum_of(page) != page_sum(page, &pages[(page - first) as usize * BLOCK_LEN..][..BLOCK_LEN])
             });
         }
-        let stored = self.media.read((SUMS + number) * BLOCK, BLOCK_LEN).await;
+        let stored = self.media.read(self.sums_place(number) * BLOCK, BLOCK_LEN).await;
         if damaged.is_empty() && !stored.is_ok_and(|stored| *stored == expected) {
             damaged.push(first);
         }
@@ -429,7 +475,8 @@ impl<M: Media> Checkpoint<M> {
         let Checkpoint { generation, arena_bytes, .. } = *self;
         let number = self.number.get();
         self.put_superblock(&Superblock {
-            version: VERSION,
+            version: if self.first_bytes == arena_bytes { VERSION } else { GROWN_VERSION },
+            first_bytes: self.first_bytes,
             generation,
             number,
             arena_bytes,

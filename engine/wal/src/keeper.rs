@@ -7,7 +7,7 @@ use crate::replay;
 use crate::superblock::VERSION;
 use daos_common::{Der, Result};
 use daos_vos::Format;
-use daos_vos::{Memory, PoolConfig, Recovery, VosPool, Wal};
+use daos_vos::{Memory, PoolConfig, Recovery, TierBytes, VosPool, Wal};
 use futures_util::future::select;
 use std::future::Future;
 use std::pin::pin;
@@ -67,30 +67,37 @@ impl<M: Media> Keeper<M> {
     /// # Errors
     /// `DF_INVAL`: not a store, or damaged; `DF_INCOMPT`; `NOSPACE`: not enough `memory`; `IO`.
     pub async fn open(memory: &Memory, devices: Devices<M>) -> Result<Keeper<M>> {
-        Keeper::open_with(async |bytes| memory.allocate(bytes), devices).await
+        Keeper::open_with(async |bytes| memory.allocate(bytes), devices, TierBytes::default()).await
     }
 
-    /// As [`Keeper::open`], with memory that the caller provides once the arena's size is known.
+    /// As [`Keeper::open`], with memory that the caller provides once the arena's size is known. A store that is smaller than
+    /// `sizes`, which are from [`VosPool::grown_sizes`], grows.
     ///
     /// # Errors
     /// As [`Keeper::open`]; those of `allocate`.
     pub async fn open_with(
         allocate: impl AsyncFnOnce(u64) -> Result<Memory>,
         devices: Devices<M>,
+        sizes: TierBytes,
     ) -> Result<Keeper<M>> {
-        let (image, superblock, needs) = Checkpoint::open(devices.image.clone()).await?;
+        let (mut image, superblock, needs) = Checkpoint::open(devices.image.clone()).await?;
         if superblock.log_bytes != devices.log.bytes() {
             let (has, wanted) = (devices.log.bytes(), superblock.log_bytes);
             return Err(Der::DF_INVAL.err(format!("the metadata log has {has} bytes, not {wanted}")));
         }
-        let mut rebuild = Recovery::begin(&allocate(superblock.arena_bytes).await?, superblock.arena_bytes)?;
+        let arena_bytes = superblock.arena_bytes.max(sizes.arena);
+        let mut rebuild = Recovery::begin(&allocate(arena_bytes).await?, arena_bytes)?;
         image.load(&mut rebuild).await?;
         let log = Rc::new(replay::replay(&devices, &superblock, needs, |record| rebuild.replay(record)).await?);
-        if superblock.version != VERSION {
+        if superblock.version < VERSION {
             // Engines of older versions would not verify the data that groups list from now on.
             image.commit(superblock.log_bytes, superblock.tail, superblock.previous).await?;
         }
         let vos = rebuild.finish(Rc::<Log>::clone(&log))?;
+        if arena_bytes > superblock.arena_bytes {
+            image.grow(arena_bytes, &superblock).await?;
+        }
+        let vos = vos.grow_recovered(sizes, async |vos| write_checkpoint(&image, &log, vos).await).await?;
         Ok(Keeper { vos, log, devices, image })
     }
 
@@ -130,15 +137,10 @@ impl<M: Media> Keeper<M> {
     /// `IO`: it can't be written.
     pub(crate) async fn scrub(&self, round: u64) -> Result<()> {
         for pages in self.image.find_damage(round).await.chunks(STEP_PAGES) {
-            self.write_step(&self.image.step_of(&self.vos, pages)?).await?;
+            write_step(&self.image, &self.log, &self.image.step_of(&self.vos, pages)?).await?;
             tracing::error!("pool {}: {} damaged pages of a checkpoint are repaired", self.vos.pool(), pages.len());
         }
         Ok(())
-    }
-
-    async fn write_step(&self, step: &Step) -> Result<()> {
-        self.log.wait(self.log.appended()).await?;
-        self.image.write(step, self.log.durable_end()).await
     }
 
     /// Brings the checkpoint up to date with this moment and moves the log's tail here.
@@ -146,16 +148,7 @@ impl<M: Media> Keeper<M> {
     /// # Errors
     /// `IO`.
     pub(crate) async fn checkpoint(&self) -> Result<()> {
-        let mark = self.log.mark();
-        let mut from = 0;
-        while let Some(step) = self.image.collect(&self.vos, &mut from)? {
-            self.write_step(&step).await?;
-        }
-        self.log.wait(mark.records).await?;
-        assert!(self.log.durable() >= mark.records, "the log has all that a checkpoint shows");
-        self.image.commit(self.log.bytes(), mark.position, mark.previous).await?;
-        self.log.release(mark.position);
-        Ok(())
+        write_checkpoint(&self.image, &self.log, &self.vos).await
     }
 
     /// Waits for room for a change with `bytes` of data in the arena, and keeps it while the answer lives.
@@ -198,4 +191,22 @@ impl<M: Media> Keeper<M> {
     pub async fn settled(&self) -> Result<()> {
         self.log.wait(self.log.appended()).await
     }
+}
+
+async fn write_step<M: Media>(image: &Checkpoint<M>, log: &Log, step: &Step) -> Result<()> {
+    log.wait(log.appended()).await?;
+    image.write(step, log.durable_end()).await
+}
+
+async fn write_checkpoint<M: Media>(image: &Checkpoint<M>, log: &Log, vos: &VosPool) -> Result<()> {
+    let mark = log.mark();
+    let mut from = 0;
+    while let Some(step) = image.collect(vos, &mut from)? {
+        write_step(image, log, &step).await?;
+    }
+    log.wait(mark.records).await?;
+    assert!(log.durable() >= mark.records, "the log has all that a checkpoint shows");
+    image.commit(log.bytes(), mark.position, mark.previous).await?;
+    log.release(mark.position);
+    Ok(())
 }

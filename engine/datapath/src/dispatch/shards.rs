@@ -10,7 +10,7 @@ use crate::shard::pool_shard::PoolShard;
 use crate::telemetry::pools::Traffic;
 use crate::xstream::state::{STOP_TIMEOUT, Target};
 use daos_common::{Der, Epoch, Error, Result};
-use daos_vos::PoolConfig;
+use daos_vos::{PoolConfig, TierBytes};
 use daos_wire::shards::Watermark;
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
@@ -69,7 +69,7 @@ async fn open_in_place_of(target: &Rc<Target>, closed: &Rc<PoolShard>, path: &Pa
     let (pool, state) = (closed.pool, &closed.availability);
     await_release(target, pool, &closed.predecessor).await?;
     let is_new = target.media.take_created(pool);
-    let error = match LogScope::task("open", pool).over(open_store(target, pool, path, blob_bytes)).await {
+    let error = match LogScope::task("open", pool).over(open_store(target, pool, path, blob_bytes, None)).await {
         Ok(_) if !target.shards.holds(closed) => return Ok(()),
         Ok(shard) => {
             if !is_new {
@@ -92,8 +92,14 @@ async fn open_in_place_of(target: &Rc<Target>, closed: &Rc<PoolShard>, path: &Pa
     Err(error)
 }
 
-async fn open_store(target: &Target, pool: Uuid, path: &Path, blob_bytes: u64) -> Result<PoolShard> {
-    let store = target.media.open_store(pool, path, blob_bytes).await?;
+async fn open_store(
+    target: &Target,
+    pool: Uuid,
+    path: &Path,
+    blob_bytes: u64,
+    growth: Option<TierBytes>,
+) -> Result<PoolShard> {
+    let store = target.media.open_store(pool, path, blob_bytes, growth).await?;
     let stamp = store.vos.newest_epoch()?;
     admit_epoch(target, stamp)?;
     let shard = PoolShard::open(pool, traffic(target, pool), store);

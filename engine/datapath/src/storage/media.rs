@@ -11,7 +11,7 @@ use daos_blob::{Blob, BlobId, Kind, Ring};
 use daos_common::{Der, Result};
 use daos_fabric::Runtime;
 use daos_vos::Format;
-use daos_vos::{Durability, Mapping, Memory, OpenedPool, PoolConfig, Provisioning, VosPool};
+use daos_vos::{Durability, Mapping, Memory, OpenedPool, PoolConfig, Provisioning, TierBytes, VosPool};
 use daos_wal::{Devices, Keeper};
 use futures_util::future::LocalBoxFuture;
 use futures_util::lock::Mutex;
@@ -156,7 +156,14 @@ impl Media {
         offload(&self.runtime, create).await
     }
 
-    pub(crate) async fn open_store(&self, pool: Uuid, path: &Path, blob_bytes: u64) -> Result<Store> {
+    /// Opens a store, and has it grow to the sizes in `growth`. Its blobs have those already.
+    pub(crate) async fn open_store(
+        &self,
+        pool: Uuid,
+        path: &Path,
+        blob_bytes: u64,
+        growth: Option<TierBytes>,
+    ) -> Result<Store> {
         let id = BlobId { pool, target: self.target, kind: Kind::Data };
         let blob = match (self.tier.borrow().as_ref(), &self.ring) {
             (Some(tier), Some(ring)) if blob_bytes > 0 => Some(tier.blob(id, ring)?),
@@ -171,7 +178,12 @@ impl Media {
             (Some(stores), _) => Some(stores.open(pool, self.arena_memory(pool)?, self.runtime.clone()).await?),
             (None, Some(devices)) => {
                 blobs.extend([devices.log.clone(), devices.image.clone()]);
-                let keeper = Keeper::open_with(async |bytes| self.allocate(pool, bytes).await, devices).await?;
+                let keeper = Keeper::open_with(
+                    async |bytes| self.allocate(pool, bytes).await,
+                    devices,
+                    growth.unwrap_or_default(),
+                )
+                .await?;
                 Some(Kept::start(keeper, &self.runtime))
             }
             (None, None) => None,
@@ -180,7 +192,13 @@ impl Media {
             Some(kept) => kept.vos.clone(),
             None => {
                 let (path, durability) = (path.to_owned(), self.durability);
-                offload(&self.runtime, move || OpenedPool::open(&path, durability)).await?.into_pool()
+                let open = move || {
+                    growth.map_or(Ok(()), |sizes| {
+                        VosPool::grow_file(&path, durability, variables::provisioning()?, sizes)
+                    })?;
+                    OpenedPool::open(&path, durability)
+                };
+                offload(&self.runtime, open).await?.into_pool()
             }
         };
         self.mappings.borrow_mut().push(vos.mapping());

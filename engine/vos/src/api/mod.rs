@@ -4,6 +4,7 @@ pub(crate) mod aggregation;
 pub(crate) mod container;
 pub(crate) mod diff;
 pub(crate) mod files;
+mod growth;
 pub(crate) mod handover;
 pub(crate) mod lost;
 pub(crate) mod md_on_ssd;

@@ -31,7 +31,7 @@ impl Tail {
         let end = space.units();
         let last_span = space.spans().last().filter(|(start, units)| start + units == end);
         map.back(last_span.map_or(end, |(start, _)| start) * UNIT)?;
-        let start = map.backed_bytes() / UNIT;
+        let start = end.min(map.backed_bytes() / UNIT);
         assert!(start == end || space.claim(start, end - start), "what has no blocks is free");
         Ok(Tail { map, start, end, is_stuck: false })
     }
@@ -65,7 +65,7 @@ impl Tail {
     /// Moves the units that have got blocks to the free lists, and notes whether all that were wanted have.
     fn take_backed(&mut self, space: &mut Space, backed: Result<()>) -> Result<()> {
         self.is_stuck = backed.is_err();
-        self.release(space, self.map.backed_bytes() / UNIT);
+        self.release(space, self.end.min(self.map.backed_bytes() / UNIT));
         space.can_grow = self.obtainable_units() > 0;
         backed
     }

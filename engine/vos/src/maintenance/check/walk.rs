@@ -81,6 +81,9 @@ impl<'a> Walk<'a> {
     /// Walks all there is.
     pub(super) fn store(&mut self) {
         self.note(Run { tier: Tier::Arena, unit: 0, units: self.mem.layout().data_off / UNIT });
+        if let Some(maps) = Some(self.mem.layout().maps()).filter(|maps| maps.start >= self.mem.layout().data_off) {
+            self.note(Run { tier: Tier::Arena, unit: maps.start / UNIT, units: (maps.end - maps.start) / UNIT });
+        }
         if self.mem.layout().format >= Format::V9 {
             self.attempt(Walk::root_extension);
         }

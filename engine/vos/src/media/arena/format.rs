@@ -22,15 +22,16 @@
 //! | 88 | 16 | map of the data tier: offset, units |
 //! | 104 | 8 | offset of the first unit for nodes, records and values |
 //! | 112 | 8 | XXH3-64 of the 112 bytes before |
+//! | 120 | 72 | zero, unless the store has grown (`growth`) |
 //!
-//! All numbers are little-endian. Only an upgrade changes the header: first the checksum, then the version. Each is one word, which
+//! All numbers are little-endian. Only an upgrade changes the first 120 bytes: first the checksum, then the version. Each is one word, which
 //! is never torn. So the checksum tells the format, and the version may lag behind it after a crash.
 
 use crate::media::address::Addr;
 use crate::media::bitmap::map_bytes;
 use crate::media::bytes::{set_word, word};
 pub(crate) use crate::media::run::{BLOB_UNIT, UNIT};
-use crate::types::{Format, PoolConfig};
+use crate::types::{Format, PoolConfig, TierBytes};
 use daos_common::{Der, Result};
 use uuid::Uuid;
 use xxhash_rust::xxh3::xxh3_64;
@@ -38,6 +39,8 @@ use xxhash_rust::xxh3::xxh3_64;
 const MAGIC: u64 = u64::from_le_bytes(*b"DAOSVOS\x01");
 const VERSION_AT: usize = 8;
 const CHECKED_BYTES: usize = 112;
+/// The part of the header that `growth` describes.
+pub(super) const GROWTH: std::ops::Range<usize> = 120..192;
 /// Bytes of the header.
 pub(super) const HEADER_BYTES: usize = 4096;
 /// The root record.
@@ -68,6 +71,8 @@ pub(crate) struct Layout {
     pub(crate) blob_map_off: u64,
     pub(crate) blob_units: u64,
     pub(crate) data_off: u64,
+    /// The sizes with which the store was made.
+    pub(super) created: TierBytes,
 }
 
 fn up(value: u64, to: u64) -> Option<u64> {
@@ -106,6 +111,7 @@ impl Layout {
         }
         Some(Layout {
             format: Format::NEWEST,
+            created: TierBytes { arena: arena_bytes, blob: blob_units * BLOB_UNIT },
             pool,
             arena_bytes,
             blob_bytes: blob_units * BLOB_UNIT,
@@ -127,7 +133,8 @@ impl Layout {
 
     /// The words that turn the header into one of the newest format, in the order in which they have to become durable.
     pub(crate) fn upgraded_words(&self) -> [(Addr, [u8; 8]); 2] {
-        let header = Layout { format: Format::NEWEST, ..self.clone() }.encode();
+        let first = Layout::from_sizes(self.pool, self.created.arena, self.created.blob, self.blob_threshold_bytes);
+        let header = first.expect("the store was made with these sizes").encode();
         [CHECKED_BYTES, VERSION_AT]
             .map(|at| (Addr::new(at as u64).expect("the magic is first"), word(&header, at).to_le_bytes()))
     }
@@ -162,8 +169,8 @@ impl Layout {
         header
     }
 
-    /// Reads a header; `file_bytes` is the length of the file that it stands in.
-    pub(super) fn decode(header: &[u8], file_bytes: u64) -> Result<Layout> {
+    /// Reads the layout with which a store was made.
+    pub(super) fn decode_first(header: &[u8]) -> Result<Layout> {
         if header.len() < HEADER_BYTES || word(header, 0) != MAGIC {
             return Err(Der::DF_INVAL.err("not a store (no magic at its start); is the path right?"));
         }
@@ -183,11 +190,9 @@ impl Layout {
         };
         let pool = Uuid::from_slice(&header[16..32]).unwrap_or_default();
         let arena_bytes = word(header, 32);
-        if file_bytes != arena_bytes {
-            return Err(Der::DF_INVAL.err(format!(
-                "the file is {file_bytes} bytes but its header says {arena_bytes}; it was truncated or extended"
-            )));
-        }
+        let mut header = header[..HEADER_BYTES].to_vec();
+        header[GROWTH].fill(0);
+        let header = &header;
         let layout = Layout::from_sizes(pool, arena_bytes, word(header, 40), word(header, 48));
         match layout.map(|layout| Layout { format, ..layout }) {
             Some(layout) if layout.encode()[..HEADER_BYTES] == header[..HEADER_BYTES] => Ok(layout),
@@ -204,7 +209,7 @@ mod tests {
     #[test]
     fn first_format_is_refused_by_name() {
         let made_on_2026_11_24 = include_bytes!("testdata/format-1");
-        let error = Layout::decode(made_on_2026_11_24, 16 << 20).map(|_| ()).unwrap_err();
+        let error = Layout::decode(made_on_2026_11_24).map(|_| ()).unwrap_err();
         assert!(error.code() == Der::DF_INCOMPT && error.message().contains("format 1,"), "{error}");
     }
 

@@ -106,6 +106,25 @@ impl Map {
         self.backed.get()
     }
 
+    /// Gives the file another length, durably. The mapping keeps its own, and must not be used beyond `used`.
+    ///
+    /// # Errors
+    /// `NOSPACE`, `IO`: the file has `used` bytes then.
+    pub(super) fn set_file_bytes(&self, used: u64, len: u64, provisioning: Provisioning) -> Result<()> {
+        assert!(used <= len, "an arena doesn't shrink");
+        self.file.set_len(len)?;
+        // A file system that can't reserve blocks has them written.
+        // SAFETY: a valid descriptor.
+        let allocate = || unsafe {
+            libc::posix_fallocate(self.file.as_raw_fd(), used as libc::off_t, (len - used) as libc::off_t)
+        };
+        if let status @ 1.. = if provisioning == Provisioning::Thick && used < len { allocate() } else { 0 } {
+            self.file.set_len(used)?;
+            return Err(Error::from(std::io::Error::from_raw_os_error(status)).at("growing the arena"));
+        }
+        Ok(self.file.sync_all()?)
+    }
+
     /// Checks that blocks up to `end` would leave the file system its headroom. One that tells no size passes.
     ///
     /// # Errors
@@ -272,7 +291,8 @@ pub(super) fn lock_and_read_header(path: &Path) -> Result<(File, Layout)> {
     }
     let mut header = Vec::with_capacity(HEADER_BYTES);
     (&mut file).take(HEADER_BYTES as u64).read_to_end(&mut header).map_err(|error| Error::from(error).at(place()))?;
-    let layout = Layout::decode(&header, metadata.len()).map_err(|error| error.at(place()))?;
+    let layout = Layout::decode(&header).map_err(|error| error.at(place()))?;
+    layout.check_file(&header, metadata.len()).map_err(|error| error.at(place()))?;
     Ok((file, layout))
 }
 

@@ -6,6 +6,7 @@
 
 mod blocks;
 pub(crate) mod format;
+mod growth;
 pub(crate) mod lease;
 pub(crate) mod log;
 pub(crate) mod map;
@@ -90,8 +91,9 @@ impl Arena {
     /// `NONEXIST`; `DF_INVAL`; `DF_INCOMPT`; `BUSY`; `IO`.
     pub(crate) fn open(path: &Path, durability: Durability) -> Result<(Arena, u64)> {
         let (file, layout) = map::lock_and_read_header(path)?;
-        let map = map::map_file(path, file, layout.arena_bytes, durability)?;
-        map.back(layout.data_off)?;
+        let file_bytes = file.metadata()?.len();
+        let map = map::map_file(path, file, file_bytes, durability)?;
+        map.back(layout.maps().end)?;
         let mut arena = Arena::over(map, layout, None);
         let last_seq = arena.recover().map_err(|error| error.at(path.display()))?;
         Ok((arena, last_seq))
@@ -241,6 +243,43 @@ impl Arena {
         self.store(0, &layout.encode())?;
         self.flush(0, HEADER_BYTES as u64)?;
         self.drain();
+        Ok(())
+    }
+
+    /// Makes the file as long as a grown layout needs. The arena has to be opened again.
+    pub(crate) fn extend_file(mut self, grown: &Layout, provisioning: Provisioning) -> Result<()> {
+        // The spare slot may be what explains the length that an interrupted growth has left.
+        let used = self.layout.arena_bytes;
+        self.map.set_file_bytes(used, used, provisioning)?;
+        self.store_slot(grown)?;
+        self.map.set_file_bytes(used, grown.arena_bytes, provisioning)
+    }
+
+    /// Writes the slot and the maps of a grown layout, which don't count yet. The mapping has room for them.
+    pub(crate) fn stage_growth(&mut self, grown: &Layout) -> Result<()> {
+        self.map.check(0, grown.arena_bytes)?;
+        self.map.back(grown.maps().end)?;
+        self.store_slot(grown)?;
+        self.store_durably(grown.map_off, &grown.maps_from(&self.layout, self)?)
+    }
+
+    /// Makes what was staged count. Nothing has been allocated or freed since.
+    pub(crate) fn commit_growth(&mut self, grown: Layout) -> Result<()> {
+        self.store_durably(growth::SELECTOR as u64, &grown.slot()[growth::SUM..])?;
+        assert_eq!(Layout::decode(self.view(0, HEADER_BYTES as u64)?)?, grown, "a header reads as it was written");
+        self.layout = grown;
+        Ok(())
+    }
+
+    fn store_slot(&mut self, grown: &Layout) -> Result<()> {
+        self.store_durably(growth::spare_slot(self.view(0, HEADER_BYTES as u64)?), &grown.slot())
+    }
+
+    fn store_durably(&mut self, off: u64, bytes: &[u8]) -> Result<()> {
+        self.store(off, bytes)?;
+        self.flush(off, bytes.len() as u64)?;
+        self.drain();
+        self.order();
         Ok(())
     }
 }

@@ -186,7 +186,6 @@ impl Arena {
 /// An arena that is being put together again.
 pub(crate) struct Recovering {
     map: Map,
-    bytes: u64,
     pages: Pages,
 }
 
@@ -196,7 +195,7 @@ impl Recovering {
     /// # Errors
     /// `NOSPACE`; `IO`.
     pub(crate) fn begin(memory: &Memory, bytes: u64) -> Result<Recovering> {
-        Ok(Recovering { map: blank(memory, bytes)?, bytes, pages: Pages::new(bytes) })
+        Ok(Recovering { map: blank(memory, bytes)?, pages: Pages::new(bytes) })
     }
 
     /// Puts bytes where their checkpoint has them.
@@ -245,8 +244,10 @@ impl Recovering {
         self.map.back(HEADER_BYTES as u64)?;
         // SAFETY: inside the mapping, as just checked; `header` is not part of it.
         unsafe { std::ptr::copy_nonoverlapping(self.map.at(0), header.as_mut_ptr(), header.len()) };
-        let layout = Layout::decode(&header, self.bytes)?;
-        self.map.back(layout.data_off)?;
+        let layout = Layout::decode(&header)?;
+        // The checkpoint grows before the arena does.
+        self.map.check(0, layout.arena_bytes)?;
+        self.map.back(layout.maps().end)?;
         let arena = Arena::over(self.map, layout, Some(Logged { wal, pages: self.pages }));
         let seq = opened(arena.view(arena.layout().log_off, LOG_HEADER)?, APPLIED)?;
         Ok((arena, seq))
