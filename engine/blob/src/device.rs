@@ -77,7 +77,7 @@ impl Device {
     /// # Errors
     /// `IO`; `DF_INVAL`: it was overwritten or truncated; `TIMEDOUT`: a stalled emulated disk.
     pub fn probe(&self) -> Result<()> {
-        match self.shared.watched(Class::Background, read_superblock)? == self.shared.superblock {
+        match self.shared.watched(Class::Background, read_superblock)?.uuid == self.uuid() {
             true => Ok(()),
             false => Err(Der::DF_INVAL.err("it has the superblock of another device")),
         }
@@ -97,8 +97,8 @@ impl Device {
     /// # Errors
     /// `IO`.
     pub fn activate(&self, label: Option<&Label>) -> Result<()> {
-        let Shared { medium, superblock, .. } = &*self.shared;
         let _changing = self.shared.changing();
+        let (medium, superblock) = (&self.shared.medium, &self.shared.current());
         let mut block = aligned(BLOCK as usize);
         block[..16].copy_from_slice(Uuid::new_v4().as_bytes());
         self.ensure(&block, header::PROBE)?;
@@ -117,6 +117,39 @@ impl Device {
         let all = 0..superblock.clusters;
         discard::free_clusters(&self.shared, vec![all]);
         Ok(())
+    }
+
+    /// Takes into use what the device has gained since it was formatted, durably; whether there was anything. It blocks.
+    ///
+    /// # Errors
+    /// `IO`.
+    pub fn grow(&self) -> Result<bool> {
+        let bytes = self.shared.medium.bytes()?;
+        if self.shared.current().grown(bytes).is_none() || self.is_faulty() {
+            return Ok(false);
+        }
+        let _changing = self.shared.changing();
+        let Some(grown) = self.shared.current().grown(bytes) else { return Ok(false) };
+        let mut block = aligned(BLOCK as usize);
+        grown.encode(&mut block);
+        // No table names a new cluster before both copies do.
+        header::SUPERBLOCKS.into_iter().rev().try_for_each(|offset| self.ensure(&block, offset))?;
+        self.shared.set_current(grown);
+        Ok(true)
+    }
+
+    /// As [`Device::grow`], of a file that is first extended to `bytes`.
+    ///
+    /// # Errors
+    /// `NOSPACE`: the file system is full; `IO`.
+    pub fn grow_file(&self, bytes: u64) -> Result<bool> {
+        let (medium, current) = (&self.shared.medium, self.shared.current());
+        let Some(grown) = current.grown(bytes).filter(|_| !self.is_faulty()) else { return Ok(false) };
+        medium
+            .allocate(current.device_bytes..grown.device_bytes)
+            .inspect_err(|_| _ = medium.allocate(current.device_bytes..current.device_bytes))?;
+        medium.file().map_or(Ok(()), File::sync_all)?;
+        self.grow()
     }
 
     /// The SMART values of its controller. It blocks.
@@ -193,21 +226,43 @@ impl Device {
     /// # Errors
     /// `NOSPACE`; `EXIST`: with another size; `NVME_IO`: the device is marked faulty; `IO`.
     pub fn create_blob(&self, id: BlobId, bytes: u64) -> Result<()> {
+        let wanted = bytes.max(1).div_ceil(self.cluster_bytes()).saturating_mul(self.cluster_bytes());
+        match self.blob_bytes(id).filter(|has| *has != wanted) {
+            Some(has) => Err(self.error(Der::EXIST, format!("{id} exists with {has} bytes, not {bytes}"))),
+            None => self.grow_blob(id, bytes),
+        }
+    }
+
+    /// The size of a blob, if it exists.
+    pub fn blob_bytes(&self, id: BlobId) -> Option<u64> {
+        self.shared.state().table.blobs.get(&id).map(|runs| clusters_of(runs) * self.cluster_bytes())
+    }
+
+    /// Whether a blob of a pool shard is open, or has requests in flight.
+    pub fn is_in_use(&self, pool: Uuid, target: u32) -> bool {
+        self.shared
+            .state()
+            .open
+            .iter()
+            .any(|(id, extents)| id.pool == pool && id.target == target && extents.strong_count() > 0)
+    }
+
+    /// Makes a blob have at least `bytes`, durably. It keeps its content, and open handles keep their size. It blocks.
+    ///
+    /// # Errors
+    /// `NOSPACE`; `NVME_IO`: the device is marked faulty; `IO`.
+    pub fn grow_blob(&self, id: BlobId, bytes: u64) -> Result<()> {
         if self.is_faulty() {
             return Err(self.error(Der::NVME_IO, FAULTY.to_owned()));
         }
-        let superblock = &self.shared.superblock;
-        let wanted = bytes.div_ceil(superblock.cluster_bytes).max(1);
         self.check_online()?;
         let _changing = self.shared.changing();
+        let superblock = &self.shared.current();
         let mut state = self.shared.state();
-        if let Some(runs) = state.table.blobs.get(&id) {
-            let has = clusters_of(runs);
-            if has == wanted {
-                return Ok(());
-            }
-            let text = format!("{id} exists with {} bytes, not {bytes}", has * superblock.cluster_bytes);
-            return Err(self.error(Der::EXIST, text));
+        let has = state.table.blobs.get(&id).map_or(0, |runs| clusters_of(runs));
+        let wanted = bytes.div_ceil(superblock.cluster_bytes).max(1).saturating_sub(has);
+        if wanted == 0 {
+            return Ok(());
         }
         let used = state.used(superblock.clusters);
         let runs = allocate(&used, wanted).filter(|_| (state.table.blobs.len() as u64) < BLOBS_MAX);
@@ -216,7 +271,7 @@ impl Device {
             return Err(self.error(Der::NOSPACE, format!("{id} of {bytes} bytes does not fit: {free} bytes are free")));
         };
         let mut table = state.table.clone();
-        table.blobs.insert(id, runs);
+        table.blobs.entry(id).or_default().extend(runs);
         drop(state);
         let table = self.store(table)?;
         self.shared.state().table = table;
@@ -260,7 +315,7 @@ impl Device {
 
     /// All and free bytes.
     pub fn space(&self) -> (u64, u64) {
-        let Superblock { cluster_bytes, clusters, .. } = self.shared.superblock;
+        let Superblock { cluster_bytes, clusters, .. } = self.shared.current();
         let free = self.shared.state().used(clusters).iter().filter(|used| !**used).count() as u64;
         (clusters * cluster_bytes, free * cluster_bytes)
     }
@@ -295,7 +350,8 @@ impl Device {
         self.check_online()?;
         let mut state = self.shared.state();
         state.open.retain(|(_, extents)| extents.strong_count() > 0);
-        let known = state.open.iter().find(|(other, _)| *other == id).and_then(|(_, extents)| extents.upgrade());
+        let known = state.open.iter().rfind(|(other, _)| *other == id).and_then(|(_, extents)| extents.upgrade());
+        let known = known.filter(|extents| state.table.blobs.get(&id) == Some(&extents.runs));
         let extents = match known {
             Some(extents) => extents,
             None => {
@@ -312,7 +368,7 @@ impl Device {
 
     /// Writes a changed table to both copies, the older first; gives it with its new sequence number.
     fn store(&self, mut table: Table) -> Result<Table> {
-        let superblock = &self.shared.superblock;
+        let superblock = &self.shared.current();
         for _ in 0..2 {
             table.sequence = table.sequence.wrapping_add(1);
             let blocks = header::encode_table(superblock, &table)?;

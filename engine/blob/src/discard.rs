@@ -91,7 +91,7 @@ fn discard_step(device: &Weak<Shared>, clusters: Range<u64>) -> bool {
     std::thread::sleep(PAUSE);
     let Some(shared) = device.upgrade() else { return false };
     let _changing = shared.changing();
-    let used = shared.state().table.used(shared.superblock.clusters);
+    let used = shared.state().table.used(shared.current().clusters);
     let mut first = clusters.start;
     for run in used[clusters.start as usize..clusters.end as usize].chunk_by(|a, b| a == b) {
         if !run[0] {

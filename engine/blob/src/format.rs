@@ -5,7 +5,7 @@
 //! | super | super' | label | label' | probe | ... | table A | table B | ...     | clusters ... |
 //! ```
 //!
-//! Superblock (it never changes after formatting; integers little-endian):
+//! Superblock (only its bytes and clusters change, when the device grows; integers little-endian):
 //!
 //! | offset | size | field |
 //! |---|---|---|
@@ -79,6 +79,16 @@ impl Superblock {
         let clusters = (device_bytes - data_offset) / cluster_bytes;
         let uuid = Uuid::new_v4();
         Ok(Superblock { uuid, device_bytes, cluster_bytes, clusters, table_bytes, data_offset })
+    }
+
+    /// With the clusters that fit into a larger device; `None` if those are no more. The tables keep their size.
+    pub(crate) fn grown(&self, device_bytes: u64) -> Option<Superblock> {
+        let clusters = (device_bytes.saturating_sub(self.data_offset) / self.cluster_bytes).min(CLUSTERS_MAX);
+        (clusters > self.clusters).then_some(Superblock {
+            device_bytes: device_bytes / BLOCK * BLOCK,
+            clusters,
+            ..*self
+        })
     }
 
     /// Offset of table copy 0 or 1.

@@ -201,6 +201,12 @@ impl Medium {
     /// # Errors
     /// `NOSPACE`; `IO`.
     pub(crate) fn set_bytes(&self, bytes: u64) -> Result<()> {
+        self.allocate(0..bytes)
+    }
+
+    /// As [`Medium::set_bytes`] to the end of a range. What is before the range stays.
+    pub(crate) fn allocate(&self, range: std::ops::Range<u64>) -> Result<()> {
+        let bytes = range.end;
         let existing = self.bytes()?;
         let file = match self.file() {
             Some(file) if !self.is_block_device() => file,
@@ -210,12 +216,15 @@ impl Medium {
             _ => return Ok(()),
         };
         file.set_len(bytes)?;
-        match fallocate(file, FallocateFlags::empty(), 0, bytes) {
+        if range.is_empty() {
+            return Ok(());
+        }
+        match fallocate(file, FallocateFlags::empty(), range.start, bytes - range.start) {
             Ok(()) => Ok(()),
             // A file system that cannot reserve: what is written is allocated.
             Err(rustix::io::Errno::OPNOTSUPP) => {
                 let zeros = crate::memory::aligned(1 << 20);
-                let mut at = 0;
+                let mut at = range.start;
                 while at < bytes {
                     let part = (bytes - at).min(zeros.len() as u64);
                     self.write(&zeros[..part as usize], at)?;

@@ -16,7 +16,9 @@ pub(crate) const FAULTY: &str = "it is marked faulty and takes no more writes; `
 pub(crate) struct Shared {
     pub(crate) medium: Medium,
     pub(crate) path: PathBuf,
+    /// When it was opened. [`Shared::current`] has its size now.
     pub(crate) superblock: Superblock,
+    current: Mutex<Superblock>,
     pub(crate) health: Health,
     /// Parts of it are memory: a flush of the whole would write that too.
     pub(crate) is_mapped: AtomicBool,
@@ -56,6 +58,7 @@ impl Shared {
         Shared {
             path: path.to_owned(),
             superblock,
+            current: Mutex::new(superblock),
             health: Health::default(),
             is_mapped: AtomicBool::new(false),
             written_behind: AtomicU64::new(0),
@@ -66,6 +69,15 @@ impl Shared {
             changing: Mutex::default(),
             medium,
         }
+    }
+
+    /// The superblock as it is stored. It changes under [`Shared::changing`].
+    pub(crate) fn current(&self) -> Superblock {
+        *self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_current(&self, superblock: Superblock) {
+        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = superblock;
     }
 
     pub(crate) fn changing(&self) -> MutexGuard<'_, ()> {

@@ -191,6 +191,13 @@ impl Tiers {
             let label = self.label(binding.slot.roles, *generation);
             let is_by_name = planted::is(Bug::DevicesTakenByName) && found.label().is_some();
             device.activate((!is_by_name).then_some(&label))?;
+            let listed = self.state().candidate(path).and_then(|it| it.listed.clone());
+            report_growth(
+                &device,
+                listed.map_or(Ok(false), |it| {
+                    if it.class == Class::File { device.grow_file(it.bytes) } else { device.grow() }
+                }),
+            );
         }
         Ok(device)
     }
@@ -214,5 +221,14 @@ impl Binding {
     /// Whether it creates or fills a file, which takes long where space can't be reserved.
     pub(super) fn makes_file(&self) -> bool {
         self.class == Some(Class::File) && matches!(self.found, Found::Blank { .. })
+    }
+}
+
+/// A device that can't grow goes on with what it has.
+pub(super) fn report_growth(device: &Device, outcome: Result<bool>) {
+    match outcome {
+        Ok(true) => tracing::warn!("device {} has grown to {} bytes", device.uuid(), device.space().0),
+        Ok(false) => {}
+        Err(error) => tracing::error!("device {} can't grow: {error}", device.uuid()),
     }
 }

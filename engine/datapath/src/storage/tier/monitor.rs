@@ -2,7 +2,8 @@
 //!
 //! Cost while all is well: one read of a superblock for each device every three seconds.
 
-use super::binding::Binding;
+use super::binding::{Binding, report_growth};
+use super::config::Class;
 use super::devices::{DeviceFault, FaultKind};
 use super::state::{Slot, Tiers};
 use daos_blob::Device;
@@ -102,7 +103,13 @@ impl Tiers {
         let slot = state.slot_mut(device.uuid())?;
         let Err(error) = probed else {
             slot.failed_probes = 0;
+            let path = slot.probation.is_none().then(|| slot.record.path.clone());
+            let may_grow =
+                path.and_then(|path| state.candidate(&path)?.listed.as_ref()).is_some_and(|it| it.class != Class::File);
             drop(state);
+            if may_grow {
+                report_growth(device, device.grow());
+            }
             return self.end_probation(device).and_then(|()| self.purge(device.uuid()));
         };
         // A stalled emulated disk says so at once, where a real one would keep the probe waiting.
