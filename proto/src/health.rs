@@ -48,6 +48,7 @@ kinds! {
     Link = "link",
     ReadLease = "read_lease",
     Stall = "stall",
+    Operation = "operation_failed",
     Version = "version",
     Certificate = "certificate",
     Log = "log",

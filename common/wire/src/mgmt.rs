@@ -223,3 +223,16 @@ pub struct DebugReply {
     /// State of the device (`bio_bs_state`); `None`: unknown here, or not asked for.
     pub device_state: Option<u32>,
 }
+
+/// Has one rank's stores of a pool grow. Repeating it is harmless.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TargetGrowRequest {
+    /// The pool.
+    pub pool: Uuid,
+    /// Bytes of SCM on each target.
+    pub scm_bytes: u64,
+    /// Bytes of the data tier on each target.
+    pub data_bytes: u64,
+    /// Only checks that there is room.
+    pub is_dry_run: bool,
+}

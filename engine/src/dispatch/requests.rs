@@ -101,6 +101,10 @@ pub fn execute(service: Rc<Service>, opcode: Opcode, body: Vec<u8>) -> LocalBoxF
                 let _changing = service.changing.lock().await;
                 encode(service.shards.renew_targets(wire::decode(&body)?).await)
             }
+            Opcode::TargetGrow => {
+                let _changing = service.changing.lock().await;
+                encode(service.shards.grow_stores(wire::decode(&body)?).await)
+            }
             Opcode::MgmtForward => encode(calls::forwarded(&service, wire::decode(&body)?).await),
             Opcode::PoolTargetQuery => encode(service.shards.target_space(wire::decode(&body)?).await),
             Opcode::PoolHandleRevoke => encode(service.shards.handle_revoke(wire::decode(&body)?).await),

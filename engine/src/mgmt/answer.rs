@@ -40,6 +40,7 @@ answers!(
     mgmt::PoolDrainResp,
     mgmt::PoolExtendResp,
     mgmt::PoolReintResp,
+    mgmt::PoolResizeResp,
     ctl::SetLogMasksResp,
     ctl::BioHealthResp,
     ctl::EngineHealthResp,

@@ -1,9 +1,10 @@
 //! Extension of a pool: pool shards of it are made on further ranks, which then come into its map and get their part of the data. A
-//! rank whose storage was replaced gets a pool shard anew.
+//! rank whose storage was replaced gets a pool shard anew. A resize has the existing shards grow.
 
-use super::pool_create::{create_on, known, until_known};
+use super::pool_create::{create_on, known, most_targets, until_known};
 use crate::pool::service::PoolService;
 use crate::pool::upgrade::BALANCES_SINCE;
+use crate::pool_db::extras::TargetSize;
 use crate::pool_map::reintegration::LastCopy;
 use crate::service::state::Service;
 use daos_common::pool_map::{Balancing, PoolMap};
@@ -102,4 +103,39 @@ pub async fn reintegrate(
     let last_copy = if request.keep_last_copy { LastCopy::Keep } else { LastCopy::GiveUp };
     pool.pool_map.reintegrate(&service.cluster, rank, &request.target_idx, last_copy, sizes).await?;
     Ok(mgmt::PoolReintResp::default())
+}
+
+/// Carries out POOL_RESIZE.
+///
+/// # Errors
+/// `INVAL`: a tier would shrink; as [`PoolService::resize`].
+pub async fn resize(
+    service: Rc<Service>,
+    pool: Rc<PoolService>,
+    request: mgmt::PoolResizeReq,
+) -> Result<mgmt::PoolResizeResp> {
+    let (map, old) = (pool.db.map(), pool.db.target_size(&request.known_bytes)?);
+    let (most, all) = (most_targets(&map), map.targets.iter().filter(|it| map.keeps_shards(it)).count() as u32);
+    let new = |tier: usize| match (request.total_bytes, request.tier_bytes.get(tier)) {
+        (0, None | Some(0)) => old.times(1)[tier],
+        (0, Some(bytes)) => bytes / u64::from(most),
+        (total, _) => {
+            (u128::from(total) * u128::from(old.times(1)[tier])
+                / old.times(all).map(u128::from).iter().sum::<u128>().max(1)) as u64
+        }
+    };
+    if new(0) < old.scm_bytes || new(1) < old.data_bytes {
+        let [scm, data] = old.times(most).map(|bytes| bytes >> 20);
+        return Err(Der::INVAL.err(format!(
+"a pool can't shrink: it has {scm} MiB of SCM and {data} MiB of NVMe on a rank; `dmg pool drain` gives up whole ranks"
+)));
+    }
+    let size = TargetSize { scm_bytes: new(0), data_bytes: new(1), has_grown: true, ..old };
+    let pending_ranks = pool.resize(&service.cluster, size).await?.into_iter().map(|rank| rank.0).collect();
+    Ok(mgmt::PoolResizeResp {
+        status: 0,
+        tier_bytes: size.times(most).into(),
+        tier_totals: size.times(all).into(),
+        pending_ranks,
+    })
 }

@@ -58,6 +58,7 @@ pool_calls!(
     ContSetOwnerReq: pool_id,
     PoolSelfHealEvalReq: id,
     PoolUpgradeReq: id,
+    PoolResizeReq: id,
     PoolRetireReq: id,
 );
 
@@ -76,6 +77,7 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Option<
         Method::PoolRebuildStop => route::<mgmt::PoolRebuildStopReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolSelfHealEval => route::<mgmt::PoolSelfHealEvalReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolUpgrade => route::<mgmt::PoolUpgradeReq, mgmt::DaosResp>(service, method, body).await,
+        Method::PoolResize => route::<mgmt::PoolResizeReq, mgmt::PoolResizeResp>(service, method, body).await,
         Method::PoolRetire => route::<mgmt::PoolRetireReq, mgmt::DaosResp>(service, method, body).await,
         Method::PoolReint => route::<mgmt::PoolReintReq, mgmt::PoolReintResp>(service, method, body).await,
         Method::PoolQuery => route::<mgmt::PoolQueryReq, mgmt::PoolQueryResp>(service, method, body).await,
@@ -158,6 +160,7 @@ fn may_repeat(method: Method) -> bool {
         method,
         Method::PoolEvict
             | Method::PoolUpgrade
+            | Method::PoolResize
             | Method::PoolRetire
             | Method::PoolQuery
             | Method::PoolQueryTargets
@@ -205,6 +208,7 @@ pub async fn call_here(service: &Rc<Service>, method: Method, body: &[u8]) -> Re
         Method::PoolReint => here!(mgmt::PoolReintReq, pool_extend::reintegrate),
         Method::PoolSelfHealEval => here!(mgmt::PoolSelfHealEvalReq, evaluate_self_heal),
         Method::PoolUpgrade => here!(mgmt::PoolUpgradeReq, upgrade),
+        Method::PoolResize => here!(mgmt::PoolResizeReq, pool_extend::resize),
         Method::PoolRetire => here!(mgmt::PoolRetireReq, retire),
         Method::PoolQuery => here!(mgmt::PoolQueryReq, pool_view::query),
         Method::PoolQueryTargets => here!(mgmt::PoolQueryTargetReq, pool_view::query_targets),

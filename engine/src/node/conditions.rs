@@ -19,6 +19,8 @@ pub enum Kind {
     ServiceReplica,
     /// A pool service's store is full, or nearly.
     ServiceSpace,
+    /// What an administrator has ordered has failed.
+    Operation,
 }
 
 /// How bad a condition is.

@@ -159,12 +159,22 @@ impl Node {
         sizes.extend(meta_in_part.then_some((Kind::Memory, config.arena_bytes)));
         for &target in targets {
             for &(kind, bytes) in &sizes {
-                let id = BlobId { pool: config.pool, target, kind };
-                let job = tiers.spawn(move |tiers| tiers.create(id, bytes));
-                job.wait_while(&self.runtime, || check_devices(&tiers, &[target])).await?;
+                self.make_blob(BlobId { pool: config.pool, target, kind }, bytes).await?;
             }
         }
         Ok(())
+    }
+
+    /// Creates a blob, or has it grow.
+    ///
+    /// # Errors
+    /// As [`Node::make_blobs`].
+    pub async fn make_blob(&self, id: BlobId, bytes: u64) -> Result<()> {
+        let tiers = self.tiers()?;
+        tiers
+            .spawn(move |tiers| tiers.create(id, bytes))
+            .wait_while(&self.runtime, || check_devices(&tiers, &[id.target]))
+            .await
     }
 
     /// Deletes the blobs of a pool that is destroyed; from a device with a fault, when it works again.

@@ -3,6 +3,7 @@
 pub(crate) mod handles;
 mod metrics;
 pub(crate) mod query;
+mod resize;
 pub mod service;
 pub mod settings;
 mod unnamed_groups;

@@ -110,6 +110,7 @@ impl PoolService {
                     changes.extend(watermarks);
                     self.db.change(changes)?;
                     cluster.node.runtime.spawn(self.pool_map.clone().watch_ranks(cluster.clone())).detach();
+                    cluster.node.runtime.spawn(self.clone().watch_size(cluster.clone())).detach();
                     Ok(())
                 }
             }
@@ -154,6 +155,7 @@ impl PoolService {
             self.pool_map.push_map(cluster);
             self.resume(cluster);
             cluster.node.runtime.spawn(self.pool_map.clone().watch_ranks(cluster.clone())).detach();
+            cluster.node.runtime.spawn(self.clone().watch_size(cluster.clone())).detach();
         }
         Ok(())
     }

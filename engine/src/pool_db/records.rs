@@ -17,7 +17,7 @@
 //! UUIDs in keys are their 16 bytes. The state in memory is exactly what the records say: a [`Change`] is written, then
 //! applied.
 //!
-//! Format 12 may have a map with balanced placement.
+//! Format 12 may have a map with balanced placement, or stores that have grown.
 //! Format 10 is format 11 without `s/`, format 9 lacks `lost` too, and format 8 also `losses`. A pool has the older number until it first
 //! stores such a record, so that replicas of older releases can lead it for as long as possible.
 

@@ -1,5 +1,6 @@
 //! This rank's shards of pools, and its questions to their services.
 
+mod growth;
 mod monitor;
 pub mod pool_client;
 mod pool_leases;

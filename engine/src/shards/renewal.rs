@@ -9,7 +9,7 @@ use daos_wire::shards::{Condition, TargetInspectReply, TargetInspectRequest, Tar
 use uuid::Uuid;
 
 impl RankPools {
-    fn blob_bytes(&self, pool: Uuid) -> Result<u64> {
+    pub(super) fn blob_bytes(&self, pool: Uuid) -> Result<u64> {
         let missing = || Der::NONEXIST.err(format!("pool {pool} is not on rank {}", self.node.rank()));
         self.records.borrow().get(&pool).map(|record| record.blob_bytes).ok_or_else(missing)
     }

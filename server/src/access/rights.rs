@@ -75,6 +75,7 @@ const RIGHTS: &[(&str, &[Component], Weight)] = &[
     ("/mgmt.MgmtSvc/PoolReintegrate", &[Admin, Server], Change),
     ("/mgmt.MgmtSvc/PoolEvict", &[Admin, Agent], Change),
     ("/mgmt.MgmtSvc/PoolExtend", &[Admin], Change),
+    ("/mgmt.MgmtSvc/PoolResize", &[Admin], Change),
     ("/mgmt.MgmtSvc/PoolUpgrade", &[Admin], Change),
     ("/mgmt.MgmtSvc/PoolRebuildStart", &[Admin, Server], Change),
     ("/mgmt.MgmtSvc/PoolRebuildStop", &[Admin, Server], Change),

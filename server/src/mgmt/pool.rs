@@ -17,7 +17,7 @@ use daos_common::{Der, Error, Result};
 use daos_proto::drpc::Method;
 use daos_proto::mgmt::{
     ListContReq, ListContResp, PoolCreateReq, PoolCreateResp, PoolDestroyReq, PoolDestroyResp, PoolEvictReq,
-    PoolEvictResp, PoolExtendReq, PoolExtendResp, PoolProperty, pool_property,
+    PoolEvictResp, PoolExtendReq, PoolExtendResp, PoolProperty, PoolResizeReq, PoolResizeResp, pool_property,
 };
 use rand::seq::SliceRandom;
 use std::collections::BTreeSet;
@@ -325,6 +325,30 @@ impl PoolLifecycle {
             let system = self.server.replica()?;
             let extended = |known: &PoolService| PoolService { ranks: all.clone(), ..known.clone() };
             system.commit(|state| Ok(state.pools.get(&pool.uuid).map(extended).map(Change::UpdatePool))).await?;
+        }
+        Ok(response)
+    }
+
+    /// Has the targets of a pool grow.
+    ///
+    /// # Errors
+    /// `INVAL`: no size, or two; as [`PoolLifecycle::pool_extend`].
+    pub async fn pool_resize(&self, mut request: PoolResizeReq) -> Result<PoolResizeResp> {
+        let _one_at_a_time = self.serial.lock().await;
+        let pool = self.server.checked(&request.sys)?.ready_pool(&request.id)?.clone();
+        if (request.total_bytes > 0) == request.tier_bytes.iter().any(|bytes| *bytes > 0)
+            || request.tier_bytes.len() > 2
+        {
+            return Err(Der::INVAL.err("pool resize: give either a total size or the bytes of one or both tiers"));
+        }
+        request.known_bytes = pool.tier_bytes;
+        let response: PoolResizeResp = self.pools.pass_on(Method::PoolResize, request).await?;
+        if response.status == 0 {
+            let grown = |known: &PoolService| PoolService { tier_bytes: response.tier_bytes.clone(), ..known.clone() };
+            self.server
+                .replica()?
+                .commit(|state| Ok(state.pools.get(&pool.uuid).map(grown).map(Change::UpdatePool)))
+                .await?;
         }
         Ok(response)
     }

@@ -13,8 +13,8 @@ use daos_proto::mgmt::{
     ListPoolsResp, ModifyAclReq, PoolDrainReq, PoolDrainResp, PoolEvictReq, PoolEvictResp, PoolExcludeReq,
     PoolExcludeResp, PoolExtendReq, PoolGetPropReq, PoolGetPropResp, PoolProperty, PoolQueryReq, PoolQueryResp,
     PoolQueryTargetReq, PoolQueryTargetResp, PoolRebuildStartReq, PoolRebuildStopReq, PoolReintReq, PoolReintResp,
-    PoolRetireReq, PoolSelfHealEvalReq, PoolServiceState, PoolSetPropReq, PoolSetPropResp, PoolUpgradeReq,
-    SystemCleanupReq, SystemCleanupResp, list_pools_resp, pool_property,
+    PoolResizeReq, PoolRetireReq, PoolSelfHealEvalReq, PoolServiceState, PoolSetPropReq, PoolSetPropResp,
+    PoolUpgradeReq, SystemCleanupReq, SystemCleanupResp, list_pools_resp, pool_property,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +61,7 @@ pool_requests! {
     ContSetOwnerReq: pool_id;
     PoolSelfHealEvalReq: id;
     PoolUpgradeReq: id;
+    PoolResizeReq: id;
     PoolRetireReq: id;
 }
 

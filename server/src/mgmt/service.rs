@@ -83,6 +83,12 @@ impl MgmtSvc for Mgmt {
         )
     }
 
+    async fn pool_resize(&self, request: Request<PoolResizeReq>) -> Result<Response<PoolResizeResp>, Status> {
+        self.answer(
+            self.detached(request, |this, request| async move { this.lifecycle.pool_resize(request).await }).await,
+        )
+    }
+
     async fn pool_reintegrate(&self, request: Request<PoolReintReq>) -> Result<Response<PoolReintResp>, Status> {
         self.answer(self.pools.pool_reintegrate(request.into_inner()).await)
     }

@@ -1,8 +1,8 @@
 //! The command tree.
 
 use crate::cmd::{
-    acl, check, cont, devices, generate, health, maintain, network, pool, pool_ranks, props, rebuild, server, storage,
-    support, system, system_drain, telemetry,
+    acl, check, cont, devices, generate, health, maintain, network, pool, pool_ranks, pool_resize, props, rebuild,
+    server, storage, support, system, system_drain, telemetry,
 };
 use crate::context::Context;
 use crate::{config, help, log};
@@ -197,6 +197,8 @@ enum Pool {
     GetProp(props::Get),
     /// Add ranks to a pool; they get their share of the data
     Extend(pool_ranks::Extend),
+    /// Make a pool larger on the ranks that it has
+    Resize(pool_resize::Resize),
     /// Exclude targets from a pool; others get their data
     Exclude(pool_ranks::Exclude),
     /// Empty targets of a pool, then exclude them
@@ -339,6 +341,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<Outcome> {
         Command::Pool(Pool::Rebuild(command)) => command.run(context).await,
         Command::System(System::Rebuild(command)) => command.run(context).await,
         Command::Pool(Pool::Extend(command)) => command.run(context).await,
+        Command::Pool(Pool::Resize(command)) => command.run(context).await,
         Command::Pool(Pool::Exclude(command)) => command.run(context).await,
         Command::Pool(Pool::Reintegrate(command)) => command.run(context).await,
         Command::Pool(Pool::Query(command)) => command.run(context).await,

@@ -89,7 +89,11 @@ fn per_rank(sizes: [Option<&str>; 2], names: [&str; 2]) -> Result<PoolSize> {
     Ok(PoolSize::PerRank([option_size(names[0], first)?, second]))
 }
 
-fn option_size(option: &str, text: &str) -> Result<u64> {
+/// The bytes that an option names.
+///
+/// # Errors
+/// INVAL: not a size, or 0.
+pub fn option_size(option: &str, text: &str) -> Result<u64> {
     let bytes = parse_size(text).map_err(|error| error.at(option))?;
     match bytes {
         0 => Err(Der::INVAL.err(format!("{option}: 0 bytes"))),

@@ -47,7 +47,7 @@ pub async fn renew_shard(target: &Rc<Target>, config: PoolConfig) -> Result<()> 
     if closed.open_store().is_some() || !target.shards.holds(&closed) {
         return Ok(());
     }
-    await_release(target, config.pool, &closed.predecessor).await?;
+    await_closing(target, &closed).await?;
     let path = config.path.clone();
     let remove = move || match std::fs::remove_file(&path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(Error::from(error).at(path.display())),
@@ -61,13 +61,80 @@ pub async fn renew_shard(target: &Rc<Target>, config: PoolConfig) -> Result<()> 
     open_in_place_of(target, &closed, &config.path, config.blob_bytes).await
 }
 
+/// Closes the store of a serving pool shard without a change of the pool map, as a quick restart would. [`resume_shard`] has to follow,
+/// also after an error.
+///
+/// # Errors
+/// It doesn't serve; `BUSY`: requests on it don't end.
+pub async fn pause_shard(target: &Rc<Target>, pool: Uuid) -> Result<()> {
+    let shard = target.shards.get(pool)?;
+    shard.store()?;
+    shard.fail(&Der::IO.err("its store is closed for a moment"));
+    let closed =
+        replace(target, &shard, PoolShard::closed(pool, traffic(target, pool), Stage::Paused, Rc::downgrade(&shard)));
+    drop(shard);
+    await_closing(target, &closed).await
+}
+
+/// Opens a pool shard if it is paused, and has its store grow to the sizes in `growth`.
+///
+/// # Errors
+/// It could not grow, and is opened as it is; as [`open_shard`].
+pub async fn resume_shard(
+    target: &Rc<Target>,
+    pool: Uuid,
+    path: PathBuf,
+    blob_bytes: u64,
+    growth: Option<TierBytes>,
+) -> Result<()> {
+    let closed = target.shards.get(pool)?;
+    let _alone = closed.availability.reopening.lock().await;
+    let is_paused = || matches!(closed.availability.stage(), Stage::Paused);
+    if !is_paused() {
+        return Ok(());
+    }
+    let grow = async {
+        await_closing(target, &closed).await?;
+        open_store(target, pool, &path, blob_bytes, growth).await
+    };
+    match grow.await {
+        Ok(_) if !target.shards.holds(&closed) => Ok(()),
+        Ok(shard) => {
+            shard.leases.note_restart(target.runtime.now());
+            replace(target, &closed, shard);
+            Ok(())
+        }
+        Err(error) => {
+            if let Err(error) = open_in_place_of(target, &closed, &path, blob_bytes).await
+                && is_paused()
+            {
+                closed.availability.enter(Stage::Failed(error));
+            }
+            Err(error)
+        }
+    }
+}
+
+/// Waits until the store that a closed shard had is let go. A late write of it would damage the next one.
+async fn await_closing(target: &Target, closed: &PoolShard) -> Result<()> {
+    await_release(target, closed.pool, &closed.predecessor).await?;
+    let deadline = target.runtime.now() + STOP_TIMEOUT;
+    while target.media.is_in_use(closed.pool) {
+        if target.runtime.now() > deadline {
+            return Err(Der::BUSY.err(format!("target {}: requests to its devices do not end", target.index)));
+        }
+        target.runtime.sleep(Duration::from_millis(1)).await;
+    }
+    Ok(())
+}
+
 fn traffic(target: &Target, pool: Uuid) -> Traffic {
     Traffic::new(&target.pool_metrics, pool, target.index)
 }
 
 async fn open_in_place_of(target: &Rc<Target>, closed: &Rc<PoolShard>, path: &Path, blob_bytes: u64) -> Result<()> {
     let (pool, state) = (closed.pool, &closed.availability);
-    await_release(target, pool, &closed.predecessor).await?;
+    await_closing(target, closed).await?;
     let is_new = target.media.take_created(pool);
     let error = match LogScope::task("open", pool).over(open_store(target, pool, path, blob_bytes, None)).await {
         Ok(_) if !target.shards.holds(closed) => return Ok(()),

@@ -66,7 +66,7 @@ pub fn report(target: &Target, shard: &PoolShard) -> ShardReport {
             (Condition::Failed, Some(target.media.fault().map_or(error, |fault| fault.error).to_string()))
         }
         (Stage::Lost(error), _) => (Condition::Failed, lost(error)),
-        (Stage::Opened | Stage::RolledBack | Stage::Stamped, _) => (Condition::Unverified, None),
+        (Stage::Opened | Stage::RolledBack | Stage::Stamped | Stage::Paused, _) => (Condition::Unverified, None),
         (Stage::Serving, Some(Fault::ReadOnly(error))) => (Condition::Impaired, Some(error.to_string())),
         (Stage::Serving, Some(Fault::Damaged(error))) => (Condition::Impaired, lost(error)),
         (Stage::Serving, None) => {

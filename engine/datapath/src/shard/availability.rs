@@ -22,6 +22,8 @@ pub(crate) enum Stage {
     /// will be recognised.
     Stamped,
     Serving,
+    /// Its store is closed for a moment, to grow or to change its device. Clients wait, and the pool map stays as it is.
+    Paused,
     /// Its store is closed, and is opened again when its devices work.
     Failed(Error),
     /// Its store is missing or damaged.
@@ -92,7 +94,8 @@ impl Availability {
 
     /// Whether it doesn't serve, and the pool service has yet to say what becomes of it.
     pub(crate) fn awaits_verdict(&self) -> bool {
-        self.is_starting() || (self.verdict.get() == Verdict::Wait && self.check().is_err())
+        let is_paused = || matches!(*self.stage.borrow(), Stage::Paused);
+        self.is_starting() || (self.verdict.get() == Verdict::Wait && !is_paused() && self.check().is_err())
     }
 
     /// # Errors
@@ -110,6 +113,7 @@ impl Availability {
                 // A client would take others, such as NONEXIST, for an answer about its data.
                 _ => Der::IO.err(error.message()),
             },
+            Stage::Paused => Der::INPROGRESS.err("the target's store is growing, or moving to another device"),
             Stage::RolledBack => Der::IO.err("the target's store went back in time; `dmg pool query` says what to do"),
             _ => Der::INPROGRESS.err("the pool service has not confirmed yet that the target's store is up to date"),
         }

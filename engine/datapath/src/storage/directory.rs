@@ -168,6 +168,16 @@ impl Storage {
         Ok(record)
     }
 
+    /// Takes note that a pool's blobs have grown, and gives the new record.
+    ///
+    /// # Errors
+    /// As [`Storage::record`]; `NOSPACE`.
+    pub fn set_blob_bytes(&self, pool: Uuid, blob_bytes: u64) -> Result<PoolRecord> {
+        let record = PoolRecord { blob_bytes, ..self.record(pool)? };
+        write_durably(&self.directory(pool).join(RECORD), &record)?;
+        Ok(record)
+    }
+
     /// A pool's directory.
     pub fn directory(&self, pool: Uuid) -> PathBuf {
         self.root.join(pool.to_string())

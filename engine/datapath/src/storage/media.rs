@@ -87,6 +87,11 @@ impl Media {
         self.tier.borrow().as_ref()?.fault_of(self.target)
     }
 
+    /// Whether requests of a pool's store are still on their way to a device.
+    pub(crate) fn is_in_use(&self, pool: Uuid) -> bool {
+        self.tier.borrow().as_ref().is_some_and(|tiers| tiers.is_in_use(pool, self.target))
+    }
+
     /// Whether a pool's store has just been created; true only once.
     pub(crate) fn take_created(&self, pool: Uuid) -> bool {
         self.created.borrow_mut().remove(&pool)

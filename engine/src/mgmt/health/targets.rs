@@ -67,7 +67,9 @@ fn of_space(pool: Uuid, tier: &str, space: TierSpace, place: &str) -> Option<Con
         NEARLY_FULL_PERCENT..FULL_PERCENT => Warning,
         _ => Error,
     };
-    let remedy = format!("remove data or snapshots, or `dmg pool extend {pool} --ranks RANKS`");
+    let remedy = format!(
+        "remove data or snapshots, `dmg pool resize {pool} --size SIZE`, or `dmg pool extend {pool} --ranks RANKS`"
+    );
     Some(Kind::PoolSpace.found(
         severity,
         &format!("pool {pool} tier {tier}"),

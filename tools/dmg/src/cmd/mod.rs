@@ -11,6 +11,7 @@ pub mod maintain;
 pub mod network;
 pub mod pool;
 pub mod pool_ranks;
+pub mod pool_resize;
 pub mod props;
 pub mod rebuild;
 mod releases;

@@ -27,14 +27,39 @@ impl Tiers {
         Ok(self.device_of(id)?.places(id)?.map(|(file, places)| Memory::Device(file, places)))
     }
 
-    /// Makes a blob, unless it is there. It blocks.
+    /// Makes a blob of at least so many bytes, or has it grow. A WAL that is there keeps its size. It blocks.
     ///
     /// # Errors
-    /// As [`Device::create_blob`] and [`Tiers::blob`].
+    /// As [`Device::grow_blob`] and [`Tiers::blob`].
     pub fn create(&self, id: BlobId, bytes: u64) -> Result<()> {
         let device = self.device_of(id)?;
         self.purge(device.uuid())?;
-        device.create_blob(id, bytes)
+        device.grow_blob(id, device.blob_bytes(id).filter(|_| id.kind == Kind::Log).unwrap_or(bytes))
+    }
+
+    /// Checks that blobs can grow to these sizes.
+    ///
+    /// # Errors
+    /// `NOSPACE`; as [`Tiers::blob`].
+    pub fn check_room(&self, sizes: &[(BlobId, u64)]) -> Result<()> {
+        let mut needs = BTreeMap::<Uuid, (Device, u64)>::new();
+        for (id, bytes) in sizes {
+            let device = self.device_of(*id)?;
+            let more =
+                bytes.next_multiple_of(device.cluster_bytes()).saturating_sub(device.blob_bytes(*id).unwrap_or(0));
+            needs.entry(device.uuid()).or_insert((device, 0)).1 += more;
+        }
+        needs.into_iter().try_for_each(|(uuid, (device, more))| match device.space() {
+(_, free) if free < more => Err(Der::NOSPACE.err(format!(
+"device {uuid} has {} MiB free, and {} MiB are needed; choose a smaller size, or add or enlarge a device", free >> 20, more >> 20
+))),
+_ => Ok(()),
+})
+    }
+
+    /// As [`Device::is_in_use`], of the devices that are online.
+    pub(crate) fn is_in_use(&self, pool: Uuid, target: u32) -> bool {
+        self.state().slots.iter().filter_map(|slot| slot.online()).any(|device| device.is_in_use(pool, target))
     }
 
     /// The blobs on the open devices, with their bytes; not those of destroyed pools.
