@@ -46,7 +46,7 @@ LAYERS = {
     ),
     "engine/blob/src": (
         "command emulated health ioctl smart table format label spdk memory medium header shared discard ring "
-        "blob device"
+        "blob device copy"
     ),
     "libdaos/src": (
         "c log failure anchor akeys props event queue beside handles call attrs api_library api_event "

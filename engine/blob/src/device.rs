@@ -25,7 +25,7 @@ use uuid::Uuid;
 /// Methods that say so block on the device; no other waits for them.
 #[derive(Clone)]
 pub struct Device {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 /// A device's file, and places (offset, bytes) in it.

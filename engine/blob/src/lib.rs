@@ -27,6 +27,7 @@
 mod blob;
 #[allow(unsafe_code)]
 mod command;
+mod copy;
 mod device;
 mod discard;
 pub mod emulated;
@@ -49,6 +50,7 @@ mod spdk;
 mod table;
 
 pub use blob::Blob;
+pub use copy::BlobCopy;
 pub use device::{Device, Places};
 pub use discard::Discarding;
 pub use header::{Content, Formatted, inspect};

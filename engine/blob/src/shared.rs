@@ -5,8 +5,9 @@ use crate::health::{Class, Health};
 use crate::medium::Medium;
 use crate::table::{BlobId, Run, Table, mark};
 use daos_common::{Der, Result};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
 
 /// Why a write is refused.
@@ -19,6 +20,7 @@ pub(crate) struct Shared {
     /// When it was opened. [`Shared::current`] has its size now.
     pub(crate) superblock: Superblock,
     current: Mutex<Superblock>,
+    pub(crate) written: Written,
     pub(crate) health: Health,
     /// Parts of it are memory: a flush of the whole would write that too.
     pub(crate) is_mapped: AtomicBool,
@@ -59,6 +61,7 @@ impl Shared {
             path: path.to_owned(),
             superblock,
             current: Mutex::new(superblock),
+            written: Written::default(),
             health: Health::default(),
             is_mapped: AtomicBool::new(false),
             written_behind: AtomicU64::new(0),
@@ -115,5 +118,30 @@ impl State {
             extents.runs.iter().for_each(|run| mark(&mut used, run));
         }
         used
+    }
+}
+
+/// The parts of a device that were written while blobs are copied from it.
+#[derive(Default)]
+pub(crate) struct Written {
+    /// 0 while nothing is copied.
+    pub(crate) chunk_bytes: AtomicU64,
+    /// Counted from the first cluster.
+    chunks: Mutex<BTreeSet<u64>>,
+}
+
+impl Written {
+    /// Notes a write when it has completed, so that a copy made after [`Written::take`] has it.
+    pub(crate) fn note(&self, offset: u64, len: u32) {
+        if let chunk @ 1.. = self.chunk_bytes.load(Ordering::SeqCst) {
+            self.chunks
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .extend(offset / chunk..(offset + u64::from(len)).div_ceil(chunk));
+        }
+    }
+
+    pub(crate) fn take(&self) -> BTreeSet<u64> {
+        std::mem::take(&mut self.chunks.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

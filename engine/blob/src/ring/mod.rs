@@ -520,6 +520,10 @@ impl Inner {
         assert!(matches!(stage, Stage::Submitted | Stage::Abandoned), "a request completes that is {stage:?}");
         slots.submitted -= usize::from(stage == Stage::Submitted);
         let transfer = slots.transfer(index);
+        if let Part { action: Action::Write | Action::WriteBehind, file, device_offset, len, .. } = &transfer.part {
+            let shared = &file.registration.shared;
+            shared.written.note(device_offset.saturating_sub(shared.superblock.data_offset), *len);
+        }
         transfer.health().end(transfer.class());
         let writes = transfer.part.action != Action::Read;
         let result = INTERCEPT.get().map_or(result, |turn| turn(writes, result));

@@ -82,9 +82,11 @@ impl Config {
         for (number, tier) in self.tiers.iter().enumerate() {
             for (position, path) in (0..).zip(&tier.devices) {
                 let [data, wal, meta] = [Role::Data, Role::Wal, Role::Meta].map(|role| match tier.has(role) {
-                    true => {
-                        Targets { first: count(&self.tiers[..number], role) + position, step: count(&self.tiers, role) }
-                    }
+                    true => Targets {
+                        first: count(&self.tiers[..number], role) + position,
+                        step: count(&self.tiers, role),
+                        moved: 0,
+                    },
                     false => Targets::default(),
                 });
                 listed.push(Listed {
