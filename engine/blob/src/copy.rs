@@ -29,10 +29,15 @@ pub struct BlobCopy {
 
 impl BlobCopy {
     /// Begins to note the writes to `from`.
-    pub fn begin(from: Device, to: Device, target: u32) -> BlobCopy {
+    ///
+    /// # Errors
+    /// `BUSY`: it is the source of another copy.
+    pub fn begin(from: Device, to: Device, target: u32) -> Result<BlobCopy> {
         let chunk_bytes = CHUNK_BYTES_MAX.min(from.cluster_bytes()).min(to.cluster_bytes());
-        assert_eq!(from.shared.written.chunk_bytes.swap(chunk_bytes, Ordering::SeqCst), 0, "one copy at a time");
-        BlobCopy { from, to, target, chunk_bytes, known: BTreeMap::new(), pending: BTreeSet::new() }
+        let taken =
+            from.shared.written.chunk_bytes.compare_exchange(0, chunk_bytes, Ordering::SeqCst, Ordering::SeqCst);
+        taken.map_err(|_| Der::BUSY.err("an earlier copy still waits for a device"))?;
+        Ok(BlobCopy { from, to, target, chunk_bytes, known: BTreeMap::new(), pending: BTreeSet::new() })
     }
 
     /// Begins a round with the blobs that are new or have grown, and with what was written.
@@ -93,9 +98,9 @@ impl BlobCopy {
         self.to.shared.watched(Class::Durable, Medium::sync)
     }
 
-    /// Whether both devices have been online all the time. One that was opened anew has not noted its writes.
-    pub fn is_intact(&self) -> bool {
-        self.from.offline().is_none() && self.to.offline().is_none()
+    /// Destination and source. The copy is void once one of them is offline: opened anew, it has not noted its writes.
+    pub fn devices(&self) -> [Device; 2] {
+        [self.to.clone(), self.from.clone()]
     }
 
     /// The chunks of a device that a blob has, in its order.

@@ -154,6 +154,7 @@ fn open(setup: ServiceSetup, endpoint: Endpoint) -> Result<Parts> {
         rank_gauge: setup.rank,
         pool_metrics: setup.pool_metrics,
         conditions: Conditions::default(),
+        move_failure: RefCell::default(),
         storage: Arc::new(setup.storage),
         service_disk: setup.service_disk,
         tier: RefCell::new(setup.tier),

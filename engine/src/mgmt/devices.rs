@@ -29,6 +29,7 @@ pub async fn call(service: &Rc<Service>, method: Method, body: &[u8]) -> Option<
         Method::BioHealthQuery => run(method, body, |request| async move { health(&own, &request).await }).await,
         Method::DevSetFaulty => run(method, body, |request| async move { set_faulty(&own, &request).await }).await,
         Method::DevReplace => run(method, body, |request| async move { replace(&own, &request).await }).await,
+        Method::DevAdd => run(method, body, |request| async move { add(&own, &request).await }).await,
         Method::LedManage => run(method, body, |request| async move { light(&own, &request) }).await,
         _ => return None,
     })
@@ -167,6 +168,20 @@ async fn replace(service: &Rc<Service>, request: &ctl::DevReplaceReq) -> Result<
     service.node.scan_devices().await;
     service.node.replace_device(replacement).await?;
     managed(service, &request.new_dev_uuid)
+}
+
+async fn add(service: &Rc<Service>, request: &ctl::DevAddReq) -> Result<ctl::DevManageResp> {
+    let (node, uuid) = (&service.node, parse(&request.uuid)?);
+    let tiers = node.tiers()?;
+    node.scan_devices().await;
+    tiers.spawn(move |tiers| tiers.add(uuid)).wait_until(&node.runtime, node.runtime.now() + tiers.timeout()).await?;
+    let is_filling = tiers.filling().contains(&uuid);
+    if let Some(error) = node.move_failure.borrow().clone().filter(|_| is_filling) {
+        return Err(error.at("no target can move now, and the engine keeps trying"));
+    }
+    let mut answer = managed(service, &request.uuid)?;
+    answer.device.iter_mut().for_each(|device| device.is_filling = is_filling);
+    Ok(answer)
 }
 
 fn light(service: &Rc<Service>, request: &ctl::LedManageReq) -> Result<ctl::DevManageResp> {

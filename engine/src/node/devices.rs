@@ -37,6 +37,8 @@ pub async fn watch(node: Weak<Node>, runtime: Runtime, mut metrics: Vec<DeviceMe
     };
     let publishing = async {
         while let Some((tiers, node)) = alive().filter(|_| !metrics.is_empty()) {
+            let added = tiers.devices(0).into_iter().skip(metrics.len());
+            metrics.extend(added.map(|device| DeviceMetrics::new(&node.pool_metrics, device.uuid)));
             for (DeviceInfo { uuid, errors, .. }, metrics) in tiers.devices(0).into_iter().zip(&mut metrics) {
                 if metrics.uuid != uuid {
                     *metrics = DeviceMetrics::new(&node.pool_metrics, uuid);

@@ -47,6 +47,8 @@ pub struct Node {
     pub pool_metrics: Metrics,
     /// What is wrong at present.
     pub conditions: Conditions,
+    /// Why the last attempt to move a target to an added device has failed.
+    pub(crate) move_failure: RefCell<Option<daos_common::Error>>,
     pub(crate) rank_gauge: Gauge,
     pub(crate) storage: Arc<Storage>,
     pub(crate) service_disk: Arc<dyn ServiceDisk>,

@@ -54,6 +54,9 @@ impl Service {
         if !self.up.replace(true) {
             self.start_shards();
             self.node.runtime.spawn(self.clone().recover_replicas()).detach();
+            if !self.node.keeps_clients_out() {
+                self.node.runtime.spawn(self.clone().fill_added_devices()).detach();
+            }
         }
         self.cluster.watch_engines();
     }

@@ -131,6 +131,7 @@ impl Ctl {
             Op::Led(led) => led.ids.as_str(),
             Op::Replace(replace) => &replace.old_dev_uuid,
             Op::Faulty(faulty) => &faulty.uuid,
+            Op::Add(add) => &add.uuid,
         };
         if ids.is_empty() && !matches!(op, Op::Led(_)) {
             return Err(Der::INVAL.err("the operation needs the UUID of a device"));
@@ -144,6 +145,7 @@ impl Ctl {
                 }
                 Op::Replace(replace) => self.replace(&place, replace).await?,
                 Op::Faulty(faulty) => manage(&place, Method::DevSetFaulty, faulty).await?,
+                Op::Add(add) => manage(&place, Method::DevAdd, add).await?,
             };
             match ranks.iter_mut().find(|known| known.rank == place.rank) {
                 Some(known) => known.results.push(outcome),

@@ -117,6 +117,9 @@ enum Storage {
     /// Replace devices
     #[command(subcommand)]
     Replace(devices::Replace),
+    /// Add devices
+    #[command(subcommand)]
+    Add(devices::Add),
     /// Lights of devices
     #[command(subcommand)]
     Led(devices::Led),
@@ -317,6 +320,7 @@ async fn dispatch(context: &Context, command: Command) -> Result<Outcome> {
         Command::Storage(Storage::Query(command)) => command.run(context).await,
         Command::Storage(Storage::Set(command)) => command.run(context).await,
         Command::Storage(Storage::Replace(command)) => command.run(context).await,
+        Command::Storage(Storage::Add(command)) => command.run(context).await,
         Command::Storage(Storage::Led(command)) => command.run(context).await,
         Command::System(System::Health(command)) => command.run(context).await,
         Command::System(System::LeaderQuery(command)) => command.run(context).await,

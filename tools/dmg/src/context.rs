@@ -107,3 +107,25 @@ where
         Err(_) => Err(Der::TIMEDOUT.err(format!("no answer within {timeout:?}"))),
     }
 }
+
+/// Lines of progress on standard error, for `--wait`.
+pub struct Progress {
+    quiet: bool,
+    last: String,
+}
+
+impl Progress {
+    /// Nothing has been shown yet.
+    pub fn new(context: &Context) -> Progress {
+        Progress { quiet: context.quiet, last: String::new() }
+    }
+
+    /// Shows a line unless it was the last one, and waits until the next look is due.
+    pub async fn show(&mut self, line: String) {
+        if !self.quiet && line != self.last {
+            eprintln!("{}", line.replace(char::is_control, " "));
+        }
+        self.last = line;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}

@@ -2,14 +2,15 @@
 
 use super::pool::mem_ratio;
 use super::storage::{by_host_json, error_lines, scan, scan_json};
+use crate::context::Progress;
 use crate::context::{ByHost, CALL_TIMEOUT, Context};
 use clap::{Args, Subcommand};
 use daos_cli::{Outcome, Table, confirm};
 use daos_common::size::print_size_decimal;
 use daos_common::{Der, Error, Result};
 use daos_proto::ctl::{
-    BioHealthResp, DevReplaceReq, LedAction, LedManageReq, LedState, NvmeController, ScanNvmeReq, SetFaultyReq,
-    SmdDevice, SmdManageReq, SmdManageResp, SmdQueryReq, SmdQueryResp, smd_manage_req::Op,
+    BioHealthResp, DevAddReq, DevReplaceReq, LedAction, LedManageReq, LedState, NvmeController, ScanNvmeReq,
+    SetFaultyReq, SmdDevice, SmdManageReq, SmdManageResp, SmdQueryReq, SmdQueryResp, smd_manage_req::Op,
 };
 use serde_json::{Map, Value, json};
 
@@ -377,6 +378,38 @@ impl Replace {
     }
 }
 
+/// `storage add`.
+#[derive(Subcommand)]
+pub enum Add {
+    /// Have a blank device of bdev_list take over some targets of its engine's other devices
+    Nvme {
+        /// The device, which `storage query list-devices` shows as NEW
+        #[arg(short = 'u', long)]
+        uuid: String,
+        /// Wait until it has its targets
+        #[arg(short = 'w', long)]
+        wait: bool,
+    },
+}
+
+impl Add {
+    /// Runs it.
+    pub async fn run(self, context: &Context) -> Result<Outcome> {
+        let Add::Nvme { uuid, wait } = self;
+        let mut progress = Progress::new(context);
+        loop {
+            let hosts = ask_to_manage(context, Op::Add(DevAddReq { uuid: uuid.clone() })).await;
+            let results = hosts.answers.values().flat_map(|answer| &answer.ranks).flat_map(|rank| &rank.results);
+            match results.flat_map(|result| &result.device).find(|device| wait && device.is_filling) {
+                Some(device) => {
+                    progress.show(format!("Device {uuid}: copying; it has {} targets", device.tgt_ids.len())).await
+                }
+                None => return Ok(managed(&hosts)),
+            }
+        }
+    }
+}
+
 impl Led {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
@@ -399,6 +432,10 @@ impl Led {
 
 /// Has every host do something with the devices that it has of those wanted.
 async fn manage(context: &Context, op: Op) -> Result<Outcome> {
+    Ok(managed(&ask_to_manage(context, op).await))
+}
+
+async fn ask_to_manage(context: &Context, op: Op) -> ByHost<SmdManageResp> {
     let request = SmdManageReq { op: Some(op) };
     let ask = move |mut client: daos_proto::control::Ctl| {
         let request = request.clone();
@@ -409,6 +446,10 @@ async fn manage(context: &Context, op: Op) -> Result<Outcome> {
     if !hosts.answers.is_empty() {
         hosts.errors.retain(|_, error| error.code() != Der::NONEXIST);
     }
+    hosts
+}
+
+fn managed(hosts: &ByHost<SmdManageResp>) -> Outcome {
     let mut table = Table::new(&["Host", "Rank", "UUID", "Device", "State", "LED", "Result"]);
     let (mut refused, mut warnings) = (Vec::new(), String::new());
     for (host, answer) in &hosts.answers {
@@ -430,9 +471,9 @@ async fn manage(context: &Context, op: Op) -> Result<Outcome> {
             warnings.extend(result.warnings.iter().map(|warning| format!("WARNING: {warning}\n")));
         }
     }
-    let text = error_lines(&hosts) + &if table.is_empty() { "No block devices\n".to_owned() } else { table.render() };
+    let text = error_lines(hosts) + &if table.is_empty() { "No block devices\n".to_owned() } else { table.render() };
     let failure = refused.into_iter().next().or_else(|| hosts.failure());
-    Ok(Outcome::new(by_host_json(&hosts, DEVICES, manage_json), text + &warnings).with_failure(failure))
+    Outcome::new(by_host_json(hosts, DEVICES, manage_json), text + &warnings).with_failure(failure)
 }
 
 fn manage_json(answer: &SmdManageResp) -> Value {

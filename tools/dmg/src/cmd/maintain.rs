@@ -113,7 +113,7 @@ impl AddDevice {
             if self.tier_index < 0 { "its tier of class nvme".into() } else { format!("tier {}", self.tier_index) };
         Der::NOTSUPPORTED.err(format!(
             "engines take no devices while they run: add {} to bdev_list of {tier} of engine {} in daos_server.yml, and start \
-             daos_server anew",
+             daos_server anew; then `dmg storage add nvme` gives it targets",
             self.device.pci_address, self.engine_index
         ))
     }

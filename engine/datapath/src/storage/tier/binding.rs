@@ -21,7 +21,7 @@ pub(super) struct Binding {
     found: Found,
     class: Option<Class>,
     /// Of its label; 0: it gets none, and is on probation.
-    generation: u64,
+    pub(super) generation: u64,
 }
 
 impl Tiers {
@@ -71,8 +71,9 @@ impl Tiers {
         {
             return Some(self.binding(state, slot, named));
         }
-        let generation =
-            |it: &Candidate| it.found.label().filter(|it| it.roles == record.roles).map_or(0, |it| it.generation);
+        let generation = |it: &Candidate| {
+            it.found.label().filter(|it| it.roles.slot() == record.roles.slot()).map_or(0, |it| it.generation)
+        };
         let own = state.candidates.iter().filter(|it| it.found.formatted().is_some() && !it.found.is_foreign(owner));
         let known = own.filter(|it| it.found.uuid() == Some(record.uuid) || generation(it) > record.generation);
         if let Some(known) = known.max_by_key(|it| (generation(it), it.path == record.path)) {
@@ -137,7 +138,7 @@ impl Tiers {
         let (uuid, mut state) = (device.uuid(), self.state_mut());
         device.set_faulty(state.faulty.contains(&uuid));
         let opened = state.uptime;
-        let slot = state.slots.iter_mut().find(|it| it.record.roles == binding.slot.roles);
+        let slot = state.slots.iter_mut().find(|it| it.record.roles.slot() == binding.slot.roles.slot());
         let slot = slot.filter(|it| it.record.uuid == binding.slot.uuid);
         let slot =
             slot.ok_or_else(|| Der::ALREADY.err(format!("device {} was replaced meanwhile", binding.slot.uuid)))?;
@@ -160,7 +161,7 @@ impl Tiers {
         Ok(())
     }
 
-    fn open_device(&self, binding: &Binding) -> Result<Device> {
+    pub(super) fn open_device(&self, binding: &Binding) -> Result<Device> {
         let Binding { path, found, generation, .. } = binding;
         let changed = || Der::AGAIN.err(format!("{} has changed since it was inspected", path.display()));
         if let Found::Blank { uuid, bytes } = *found {

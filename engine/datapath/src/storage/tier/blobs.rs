@@ -1,6 +1,7 @@
-//! The blobs of pool shards. They are deleted only for a pool whose destruction is recorded in their device's slot.
+//! The blobs of pool shards. They are deleted only where their device's slot records that their pool is destroyed, or their target has moved.
 
 use super::job::Job;
+use super::record::SlotRecord;
 use super::state::Tiers;
 use daos_blob::{Blob, BlobId, Device, Kind, Ring};
 use daos_common::{Der, Result};
@@ -50,11 +51,14 @@ impl Tiers {
             needs.entry(device.uuid()).or_insert((device, 0)).1 += more;
         }
         needs.into_iter().try_for_each(|(uuid, (device, more))| match device.space() {
-(_, free) if free < more => Err(Der::NOSPACE.err(format!(
-"device {uuid} has {} MiB free, and {} MiB are needed; choose a smaller size, or add or enlarge a device", free >> 20, more >> 20
-))),
-_ => Ok(()),
-})
+            (_, free) if free < more => Err(Der::NOSPACE.err(format!(
+                "device {uuid} has {} MiB free, and {} MiB are needed; \
+                 choose a smaller size, or add or enlarge a device",
+                free >> 20,
+                more >> 20
+            ))),
+            _ => Ok(()),
+        })
     }
 
     /// As [`Device::is_in_use`], of the devices that are online.
@@ -104,12 +108,14 @@ _ => Ok(()),
         let purging = slot.purging.clone();
         drop(state);
         let _purging = purging.lock().unwrap_or_else(PoisonError::into_inner);
-        let destroyed = self.state().slot(uuid)?.record.destroyed.clone();
-        for (id, _) in device.blobs().into_iter().filter(|(id, _)| destroyed.contains(&id.pool)) {
+        let SlotRecord { destroyed, vacated, roles, .. } = self.state().slot(uuid)?.record.clone();
+        let has_left = |id: &BlobId| vacated.contains(&id.target) && !roles.serves(id.target);
+        for (id, _) in device.blobs().into_iter().filter(|(id, _)| destroyed.contains(&id.pool) || has_left(id)) {
             device.delete_blob(id)?;
             tracing::info!("device {uuid}: deleted the {id}");
         }
         self.state_mut().slot_mut(uuid)?.record.destroyed.retain(|pool| !destroyed.contains(pool));
+        self.state_mut().slot_mut(uuid)?.record.vacated.retain(|target| !vacated.contains(target));
         // Before the pool can get blobs here again.
         self.save()
     }

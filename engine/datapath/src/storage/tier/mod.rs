@@ -11,6 +11,7 @@
 //!
 //! Whatever blocks on a device runs as a [`Job`], and no lock that serving threads take is held over it.
 
+mod add;
 mod binding;
 mod blobs;
 mod config;
@@ -25,6 +26,7 @@ mod replace;
 mod start;
 mod state;
 
+pub use add::Move;
 pub use job::Job;
 pub use replace::Replacement;
 pub use state::{Owner, Tiers};

@@ -15,6 +15,8 @@ use uuid::Uuid;
 pub(super) const SLOTS: &str = "daos_slots.json";
 pub(super) const MARKS: &str = "daos_devices.json";
 const VERSION: u32 = 1;
+/// Once a device has been added.
+const MOVED_VERSION: u32 = 2;
 
 #[derive(Serialize, Deserialize)]
 struct Slots {
@@ -34,6 +36,20 @@ pub(super) struct SlotRecord {
     pub(super) path: PathBuf,
     /// Destroyed pools whose blobs may still be on it.
     pub(super) destroyed: BTreeSet<Uuid>,
+    /// The device was added, and has not got all its targets yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_filling: bool,
+    /// Targets that have moved to another device, and whose blobs may still be on this one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) vacated: BTreeSet<u32>,
+}
+
+impl SlotRecord {
+    /// Of a slot that has had no device.
+    pub(super) fn new(roles: Roles, path: &Path) -> SlotRecord {
+        let (destroyed, is_filling, vacated) = Default::default();
+        SlotRecord { roles, uuid: Uuid::new_v4(), generation: 0, path: path.to_owned(), destroyed, is_filling, vacated }
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -51,7 +67,9 @@ pub(super) struct Record {
 impl Record {
     pub(super) fn read(home: &Path, engine: Uuid) -> Result<Record> {
         let slots = read::<Slots>(&home.join(SLOTS))?.filter(|slots| slots.engine == engine);
-        if let Some(Slots { version, .. }) = slots.as_ref().filter(|slots| slots.version != VERSION) {
+        if let Some(Slots { version, .. }) =
+            slots.as_ref().filter(|slots| !(VERSION..=MOVED_VERSION).contains(&slots.version))
+        {
             return Err(Der::DF_INCOMPT.err(format!("{}: version {version}", home.join(SLOTS).display())));
         }
         let Marks { faulty } = read(&home.join(MARKS))?.unwrap_or_default();
@@ -61,7 +79,8 @@ impl Record {
     /// Writes what differs in `new`, and becomes that.
     pub(super) fn update(&mut self, new: Record, home: &Path, engine: Uuid) -> Result<()> {
         if new.slots != self.slots {
-            write_durably(&home.join(SLOTS), &Slots { version: VERSION, engine, slots: new.slots.clone() })?;
+            let version = if new.slots.iter().any(|it| it.roles.has_moves()) { MOVED_VERSION } else { VERSION };
+            write_durably(&home.join(SLOTS), &Slots { version, engine, slots: new.slots.clone() })?;
             self.slots = new.slots;
         }
         if new.faulty != self.faulty {

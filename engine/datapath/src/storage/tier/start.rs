@@ -2,7 +2,7 @@
 
 use super::config::{Config, Listed};
 use super::inventory::Inventory;
-use super::record::{Record, SlotRecord};
+use super::record::{Record, SLOTS, SlotRecord};
 use super::state::{Busy, Candidate, Found, Owner, Shared, Slot, State, Tiers};
 use crate::runtime::variables;
 use daos_blob::{Device, emulated};
@@ -59,12 +59,41 @@ impl Tiers {
         let deadline = Instant::now() + tiers.timeout() / 2;
         // What doesn't answer stays unusable.
         tiers.scan().into_iter().for_each(|job| _ = job.block_until(deadline));
+        tiers.recall_slots(&listed)?;
         tiers.lay_out(&listed);
         tiers.open_slots()?;
         for unused in tiers.state().unused() {
             tracing::warn!("{} is not used: {}", unused.path.display(), unused.found.describe(owner));
         }
         Ok(Some(tiers))
+    }
+
+    /// Without a record of the slots: takes them from the labels, where the configuration would deal the targets otherwise.
+    fn recall_slots(&self, listed: &[Listed]) -> Result<()> {
+        let mut state = self.state_mut();
+        let own = state.candidates.iter().filter(|it| !it.found.is_foreign(&self.shared.owner));
+        let record = |it: &Candidate| {
+            let label = it.found.label()?;
+            Some(SlotRecord {
+                uuid: it.found.uuid()?,
+                generation: label.generation,
+                ..SlotRecord::new(label.roles, &it.path)
+            })
+        };
+        let mut records: Vec<SlotRecord> = own.filter_map(record).collect();
+        if !state.slots.is_empty() || records.iter().all(|record| listed.iter().any(|it| it.roles == record.roles)) {
+            return Ok(());
+        }
+        records.sort_by_key(|it| (it.roles.slot(), std::cmp::Reverse(it.generation)));
+        records.dedup_by_key(|it| it.roles.slot());
+        let has_one = |kind, target| records.iter().filter(|it| it.roles.of(kind).contains(target)).count() == 1;
+        let mut kinds = listed.iter().flat_map(|it| it.roles.kinds());
+        if kinds.all(|kind| (0..self.shared.owner.targets).all(|target| has_one(kind, target))) {
+            state.slots = records.into_iter().map(Slot::new).collect();
+        } else if records.iter().any(|it| it.roles.has_moves()) {
+            return Err(Der::DF_INVAL.err(format!("{SLOTS} is missing, and the devices' labels don't tell where each target is; put that file or the missing devices back")));
+        }
+        Ok(())
     }
 
     /// Makes the slots from the configuration: at the first start, and when it has changed while the engine has no pools.
@@ -77,18 +106,10 @@ impl Tiers {
         let is_same = BTreeSet::from_iter(state.slots.iter().map(|it| it.record.roles))
             == listed.iter().map(|it| it.roles).collect();
         if state.slots.is_empty() || !(is_same || has_pools) {
-            let record = |it: &Listed| SlotRecord {
-                roles: it.roles,
-                uuid: Uuid::new_v4(),
-                generation: 0,
-                path: it.path.clone(),
-                destroyed: BTreeSet::new(),
-            };
+            let record = |it: &Listed| SlotRecord::new(it.roles, &it.path);
             state.slots = listed.iter().map(record).map(Slot::new).collect();
-        } else if !is_same {
-            tracing::warn!(
-                "the number or the roles of devices have changed; targets stay on theirs while the engine has pools"
-            );
+        } else if !is_same && !state.slots.iter().any(|it| it.record.roles.has_moves()) {
+            tracing::warn!("the devices have changed; targets stay on theirs until `dmg storage add nvme` moves some");
         }
         for slot in state.slots.iter_mut().filter(|slot| slot.record.generation == 0) {
             slot.record.uuid = Uuid::new_v4();

@@ -44,7 +44,7 @@ pub(super) struct Shared {
 }
 
 pub(super) struct State {
-    /// Their number and roles are fixed once the engine runs.
+    /// None is removed while the engine runs.
     pub(super) slots: Vec<Slot>,
     pub(super) candidates: Vec<Candidate>,
     pub(super) faulty: BTreeSet<Uuid>,
