@@ -241,6 +241,9 @@ pub fn query_text(answer: &PoolQueryResp, health_only: bool) -> String {
         });
         text.push_str(&format!("- Data redundancy: {}\n", if rebuild.degraded { "degraded" } else { "normal" }));
     }
+    for reason in answer.failed_drains.values() {
+        text.push_str(&format!("- Drain failed: {}\n", reason.replace(char::is_control, " ")));
+    }
     for problem in &answer.problems {
         let what = problem.text.replace(char::is_control, " ");
         text.push_str(&format!("- Rank {}, target {}: {what}\n", problem.rank, problem.target));
@@ -330,6 +333,7 @@ json!({"rank": problem.rank, "target": problem.target, "text": problem.text, "fa
         "total_engines": answer.total_engines,
         "disabled_targets": answer.disabled_targets,
         "retired_targets": answer.retired_targets,
+        "failed_drains": answer.failed_drains,
         "version": answer.version,
         "svc_ldr": answer.svc_ldr,
         "svc_reps": answer.svc_reps,

@@ -47,10 +47,18 @@ pub async fn query(
         false => TargetSpaces::default(),
     };
     let space = asks(ASK_SPACE).then(|| spaces.sum());
-    let (rebuild, dead) =
+    let (mut rebuild, dead) =
         (rebuild_status(spaces.add_progress(pool.pool_map.rebuild_status(&service.cluster))), spaces.dead);
     let version = props::number(&list, po::GLOBAL_VERSION) as u32;
     let retired = pool.db.retired();
+    let failed = pool.db.failed_drains().0;
+    let last_end = map.targets.iter().map(|it| it.in_version).fold(map.moved_in, u32::max);
+    if matches!(rebuild.derived_state(), State::Idle | State::Done)
+        && failed.values().any(|it| it.map_version >= last_end)
+    {
+        (rebuild.state, rebuild.derived_state, rebuild.status) =
+            (State::Failed as i32, State::Failed as i32, Der::RF.rc());
+    }
     Ok(mgmt::PoolQueryResp {
         retired_targets: map.targets.iter().filter(|target| retired.has(target)).count() as u32,
         uuid: pool.db.pool().to_string(),
@@ -74,6 +82,7 @@ pub async fn query(
         svc_ldr: service.node.rank().0,
         svc_reps: pool.db.service_ranks().into_iter().map(|rank| rank.0).collect(),
         query_mask: mask,
+        failed_drains: failed.into_iter().map(|(rank, drain)| (rank.0, drain.reason)).collect(),
         problems: pool.pool_map.problems(&service.cluster).into_iter().map(problem).collect(),
         self_heal_policy: if asks(ASK_SELF_HEAL) { self_heal(&list) } else { String::new() },
         ..Default::default()
@@ -86,8 +95,8 @@ fn in_memory(pool: &PoolService, bytes: u64) -> Result<u64> {
     Ok(ratio.map_or(bytes, |ratio| (bytes as f64 * f64::from(ratio)) as u64))
 }
 
-fn problem(TargetProblem { rank, index, text, fails_io }: TargetProblem) -> mgmt::PoolTargetProblem {
-    mgmt::PoolTargetProblem { rank: rank.0, target: index, text, fails_io }
+fn problem(TargetProblem { rank, index, text, fails_io, stalls_rebuild }: TargetProblem) -> mgmt::PoolTargetProblem {
+    mgmt::PoolTargetProblem { rank: rank.0, target: index, text, fails_io, stalls_rebuild }
 }
 
 fn rebuild_status(status: RebuildStatus) -> mgmt::PoolRebuildStatus {

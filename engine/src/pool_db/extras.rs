@@ -7,8 +7,8 @@
 //! | `failed_drains` | [`FailedDrains`] |
 
 use super::db::PoolDb;
-use super::records::Change;
-use daos_common::pool_map::{ComponentState, Target};
+use super::records::{Change, Container};
+use daos_common::pool_map::{ComponentState, Target, Wanted};
 use daos_common::{Der, Rank, Result, stored};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -119,9 +119,22 @@ impl PoolDb {
         self.extra().ok().flatten().unwrap_or_default()
     }
 
-    /// The failed drains.
+    /// The drains that were taken back, or whose ranks have died; not those of retired ranks.
     pub(crate) fn failed_drains(&self) -> FailedDrains {
-        self.extra().ok().flatten().unwrap_or_default()
+        let mut failed: FailedDrains = self.extra().ok().flatten().unwrap_or_default();
+        if let Some(map) = &self.state.borrow().map {
+            let is_unprotected = |cont: &Container| cont.factor() == 0;
+            let cut_off = map.targets.iter().filter(|it| it.wanted == Wanted::Drained && it.keeps_unprotected());
+            for target in cut_off.filter(|_| self.state.borrow().cont_kinds().any(|(_, cont)| is_unprotected(cont))) {
+                let reason = format!(
+                    "rank {} isn't drained: it is down, and has the only copy of data without redundancy; start it",
+                    target.rank
+                );
+                failed.0.insert(target.rank, FailedDrain { map_version: map.version, reason });
+            }
+        }
+        failed.0.retain(|rank, _| !self.retired().0.contains(rank));
+        failed
     }
 }
 

@@ -1,6 +1,7 @@
 //! Exclusion, drain and extension on an administrator's command.
 
 use crate::membership::cluster::Cluster;
+use crate::pool_db::extras::{Extra, FailedDrains};
 use crate::pool_map::state::MapService;
 use daos_common::oclass::{ObjectClass, Redundancy};
 use daos_common::placement::Placer;
@@ -64,10 +65,17 @@ impl MapService {
                  pool query says when), bring them back, or force it"
             )));
         }
+        self.forget_failed_drain(rank)?;
         if map.want(&ids, wanted)? {
             self.change_map(cluster, map).await?;
         }
         Ok(ids)
+    }
+
+    /// The administrator has given another order for a rank.
+    pub(super) fn forget_failed_drain(&self, rank: Rank) -> Result<()> {
+        let mut failed: FailedDrains = self.db.extra()?.unwrap_or_default();
+        failed.0.remove(&rank).map_or(Ok(()), |_| self.db.change(vec![failed.change()?]))
     }
 
     /// Whether there are as many domains as it takes to read files of the class that containers have by default.

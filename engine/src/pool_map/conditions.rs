@@ -9,7 +9,7 @@ use daos_common::props::co;
 use daos_proto::health::Severity::{Error, Notice, Warning};
 use daos_proto::health::{Condition, Kind};
 use daos_wire::pool::RebuildState;
-use daos_wire::shards;
+
 use std::collections::BTreeSet;
 
 /// Most conditions of containers that are told for one pool.
@@ -19,21 +19,17 @@ impl MapService {
     /// Failed and excluded targets, redundancy, the rebuild, and containers that are unclean or have lost data.
     pub(crate) fn conditions(&self, cluster: &Cluster) -> Vec<Condition> {
         let map = self.db.map();
-        let mut found: Vec<Condition> =
-            self.problems(cluster).into_iter().map(|it| self.of_problem(&map, it)).collect();
+        let mut found: Vec<Condition> = self.problems(cluster).into_iter().map(|it| self.of_problem(it)).collect();
         found.extend(self.of_excluded(cluster, &map));
         found.extend(self.of_rebuild(cluster, &map));
         found.extend(self.of_containers());
+        found.extend(self.of_failed_drains());
         found
     }
 
-    fn of_problem(&self, map: &PoolMap, TargetProblem { rank, index, text, fails_io }: TargetProblem) -> Condition {
+    fn of_problem(&self, TargetProblem { rank, index, text, fails_io, stalls_rebuild }: TargetProblem) -> Condition {
         let pool = self.db.pool;
-        // All that a serving shard can report is the obstacle of its rebuild.
-        let serves = |it: &Target| {
-            self.shards().problems.get(&it.id).is_some_and(|it| it.condition == shards::Condition::Serving)
-        };
-        if map.find_target(rank, index).is_ok_and(serves) {
+        if stalls_rebuild {
             let remedy = format!("`dmg pool query {pool}` has the cause and remedy of each target");
             return Kind::RebuildStuck.found(
                 Warning,
@@ -101,6 +97,14 @@ impl MapService {
             ));
         }
         found
+    }
+
+    fn of_failed_drains(&self) -> impl Iterator<Item = Condition> {
+        let pool = self.db.pool;
+        self.db.failed_drains().0.into_iter().map(move |(rank, drain)| {
+            let remedy = format!("do that, or keep the rank: `dmg pool reintegrate {pool} --ranks {rank}`");
+            Kind::Operation.found(Warning, &format!("drain of pool {pool} rank {rank}"), drain.reason, remedy)
+        })
     }
 
     fn of_containers(&self) -> Vec<Condition> {

@@ -33,6 +33,8 @@ pub struct TargetProblem {
     pub text: String,
     /// The pool map counts on the target, so clients get its errors.
     pub fails_io: bool,
+    /// The target serves, and this is the obstacle of its rebuild.
+    pub stalls_rebuild: bool,
 }
 
 /// What containers survive.
@@ -229,6 +231,7 @@ impl MapService {
                 index: target.index,
                 text: format!("{}{advice}", problem.text),
                 fails_io,
+                stalls_rebuild: problem.condition == Condition::Serving,
             })
         };
         let mut all: Vec<_> = self.shards().problems.iter().filter_map(describe).collect();

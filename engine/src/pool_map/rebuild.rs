@@ -7,6 +7,7 @@
 use super::state::Report;
 use super::unclean::Status;
 use crate::membership::cluster::Cluster;
+use crate::pool_db::extras::{Extra, FailedDrain, FailedDrains};
 use crate::pool_map::state::MapService;
 use daos_common::checksum::Scheme;
 use daos_common::health::{Losses, Scope};
@@ -120,9 +121,12 @@ impl MapService {
         }
         map.want(&drained, Wanted::In)?;
         map.change(&drained.iter().map(|id| (*id, ComponentState::UpIn)).collect::<Vec<_>>())?;
-        self.change_map(cluster, map).await?;
-        let why =
-            format!("rank {rank} isn't drained: {stranded} shards have no other fault domain to go to, or are frozen");
+        let why = format!(
+            "rank {rank} isn't drained: {stranded} shards have no other fault domain to go to, or are frozen; add a host with `dmg pool extend`, and drain again"
+        );
+        let mut failed: FailedDrains = self.db.extra()?.unwrap_or_default();
+        failed.0.insert(rank, FailedDrain { map_version: map.version, reason: why.clone() });
+        self.publish(cluster, map, self.losses(), vec![failed.change()?]).await?;
         cluster.node.report_rebuild_failed(self.db.pool, why);
         Ok(())
     }

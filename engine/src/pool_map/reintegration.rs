@@ -70,6 +70,7 @@ impl MapService {
                 self.accept_store_loss(cluster, &old, StoreLoss::RolledBack, last_copy).await?;
             }
         }
+        self.forget_failed_drain(rank)?;
         let mut map = self.db.map();
         match map.want(&ids, Wanted::In)? {
             true => self.change_map(cluster, map).await,

@@ -76,6 +76,6 @@ impl Pools {
             true => self.pool_reintegrate(PoolReintReq { id, rank, ..Default::default() }).await?.status,
             false => self.pool_drain(PoolDrainReq { id, rank, ..Default::default() }).await?.status,
         };
-        Error::from_status(status, format!("rank {rank}"))
+        crate::base::reason::of_status(status, format!("rank {rank}"))
     }
 }

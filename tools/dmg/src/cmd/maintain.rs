@@ -2,6 +2,7 @@
 //! that is bound to SPDK could do.
 
 use super::system::rank_results;
+use super::wait::{self, Wait};
 use crate::context::{CALL_TIMEOUT, Context, LONG_TIMEOUT};
 use clap::{Args, Subcommand};
 use daos_cli::Outcome;
@@ -51,6 +52,8 @@ pub struct Upgrade {
     /// Change the placement although the pool is open: no client is of release 0.3 or older
     #[arg(short = 'f', long)]
     force: bool,
+    #[command(flatten)]
+    wait: Wait,
 }
 
 impl Upgrade {
@@ -65,6 +68,13 @@ impl Upgrade {
             })
             .await?;
         Error::from_status(answer.status, format!("pool {}: upgrade", self.pool))?;
+        if self.wait.wait {
+            let version = wait::for_upgrade(context, &self.pool).await?;
+            return Ok(Outcome::new(
+                Value::Null,
+                format!("Pool-upgrade command succeeded: its global_version is {version}"),
+            ));
+        }
         Ok(Outcome::new(
             Value::Null,
             format!(

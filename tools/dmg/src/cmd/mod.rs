@@ -21,6 +21,7 @@ pub mod support;
 pub mod system;
 pub mod system_drain;
 pub mod telemetry;
+mod wait;
 
 pub use daos_cli::ranks_text;
 use daos_common::{Der, Error, Result};

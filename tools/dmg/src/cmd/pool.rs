@@ -22,7 +22,7 @@ use uuid::Uuid;
 
 /// Bits of a query: space, rebuild, engines enabled, disabled, dead, self-healing policy.
 const QUERY_SPACE: u64 = 1;
-const QUERY_REBUILD: u64 = 2;
+pub(super) const QUERY_REBUILD: u64 = 2;
 const QUERY_ENABLED: u64 = 4;
 const QUERY_DISABLED: u64 = 8;
 const QUERY_DEAD: u64 = 0x10;
@@ -326,7 +326,7 @@ impl Query {
     }
 }
 
-async fn query(context: &Context, pool: &str, query_mask: u64) -> Result<PoolQueryResp> {
+pub(super) async fn query(context: &Context, pool: &str, query_mask: u64) -> Result<PoolQueryResp> {
     let request = PoolQueryReq { sys: context.sys(), id: pool.to_string(), svc_ranks: vec![], query_mask };
     let answer = context
         .mgmt("asking the pool", CALL_TIMEOUT, |mut client| {

@@ -1,6 +1,7 @@
 //! `dmg pool exclude`, `drain` and `reintegrate`: rank after rank; `extend`.
 
 use super::ranks_text;
+use super::wait::{self, Goal, Wait};
 use crate::context::{CALL_TIMEOUT, Context};
 use clap::Args;
 use daos_cli::{Outcome, Table};
@@ -27,6 +28,8 @@ struct Targets {
     /// Targets of each of them, e.g. 0,2-5; none for all
     #[arg(long, value_name = "TARGETS")]
     target_idx: Option<String>,
+    #[command(flatten)]
+    wait: Wait,
 }
 
 impl Targets {
@@ -54,14 +57,14 @@ pub struct Exclude {
 impl Exclude {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
-        let (ranks, target_idx) = self.targets.numbers()?;
-        let (sys, id, svc_ranks, force) = (context.sys(), self.targets.pool, vec![], self.force);
-        let request = PoolExcludeReq { sys, id: id.clone(), rank: 0, target_idx, svc_ranks, force };
+        let (_, target_idx) = self.targets.numbers()?;
+        let (sys, id, svc_ranks, force) = (context.sys(), self.targets.pool.clone(), vec![], self.force);
+        let request = PoolExcludeReq { sys, id, rank: 0, target_idx, svc_ranks, force };
         let ask = |mut client: Mgmt, rank| {
             let request = PoolExcludeReq { rank, ..request.clone() };
             async move { client.pool_exclude(request).await }
         };
-        each_rank(context, &id, &ranks, "excluding targets", ask, |answer| answer.status).await
+        each_rank(context, &self.targets, Goal::Excluded, "excluding targets", ask, |answer| answer.status).await
     }
 }
 
@@ -75,14 +78,14 @@ pub struct Drain {
 impl Drain {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
-        let (ranks, target_idx) = self.targets.numbers()?;
-        let (sys, id) = (context.sys(), self.targets.pool);
-        let request = PoolDrainReq { sys, id: id.clone(), target_idx, ..Default::default() };
+        let (_, target_idx) = self.targets.numbers()?;
+        let (sys, id) = (context.sys(), self.targets.pool.clone());
+        let request = PoolDrainReq { sys, id, target_idx, ..Default::default() };
         let ask = |mut client: Mgmt, rank| {
             let request = PoolDrainReq { rank, ..request.clone() };
             async move { client.pool_drain(request).await }
         };
-        each_rank(context, &id, &ranks, "draining targets", ask, |answer| answer.status).await
+        each_rank(context, &self.targets, Goal::Drained, "draining targets", ask, |answer| answer.status).await
     }
 }
 
@@ -96,14 +99,14 @@ pub struct Reintegrate {
 impl Reintegrate {
     /// Runs it.
     pub async fn run(self, context: &Context) -> Result<Outcome> {
-        let (ranks, target_idx) = self.targets.numbers()?;
-        let (sys, id) = (context.sys(), self.targets.pool);
-        let request = PoolReintReq { sys, id: id.clone(), target_idx, ..Default::default() };
+        let (_, target_idx) = self.targets.numbers()?;
+        let (sys, id) = (context.sys(), self.targets.pool.clone());
+        let request = PoolReintReq { sys, id, target_idx, ..Default::default() };
         let ask = |mut client: Mgmt, rank| {
             let request = PoolReintReq { rank, ..request.clone() };
             async move { client.pool_reintegrate(request).await }
         };
-        each_rank(context, &id, &ranks, "taking targets in", ask, |answer| answer.status).await
+        each_rank(context, &self.targets, Goal::InService, "taking targets in", ask, |answer| answer.status).await
     }
 }
 
@@ -115,6 +118,8 @@ pub struct Extend {
     /// The new ranks, e.g. 0,2-5
     #[arg(long)]
     ranks: String,
+    #[command(flatten)]
+    wait: Wait,
 }
 
 impl Extend {
@@ -128,10 +133,15 @@ impl Extend {
         };
         let answer = context.mgmt("adding ranks", EXTEND_TIMEOUT, ask).await?;
         Error::from_status(answer.status, format!("extending pool {}", self.pool))?;
-        let text = format!(
-            "Extension command succeeded: ranks {} get their share of the data (dmg pool query shows how far it is)\n",
-            ranks_text(&request.ranks)
-        );
+        for rank in request.ranks.iter().filter(|_| self.wait.wait) {
+            wait::for_targets(context, &self.pool, *rank, &[], Goal::InService).await?;
+        }
+        let share = if self.wait.wait {
+            "have their share of the data"
+        } else {
+            "get their share of the data (dmg pool query shows how far it is)"
+        };
+        let text = format!("Extension command succeeded: ranks {} {share}\n", ranks_text(&request.ranks));
         Ok(Outcome::new(json!({ "id": self.pool, "ranks": request.ranks, "tier_bytes": answer.tier_bytes }), text))
     }
 }
@@ -139,8 +149,8 @@ impl Extend {
 /// Asks for one rank after another, and shows what became of each.
 async fn each_rank<T, Fut>(
     context: &Context,
-    pool: &str,
-    ranks: &[u32],
+    targets: &Targets,
+    goal: Goal,
     what: &str,
     ask: impl Fn(Mgmt, u32) -> Fut,
     status: impl Fn(&T) -> i32,
@@ -149,7 +159,8 @@ where
     Fut: Future<Output = Result<Response<T>, Status>>,
 {
     let (mut results, mut failure) = (Vec::new(), None);
-    for &rank in ranks {
+    let (ranks, indices) = targets.numbers()?;
+    for rank in ranks {
         let answer = context.mgmt(what, CALL_TIMEOUT, |client| ask(client, rank)).await;
         let done = answer.and_then(|answer| Error::from_status(status(&answer), format!("rank {rank}")));
         let done = done.map_err(|error| match error.code() {
@@ -162,7 +173,10 @@ where
         results.push((rank, done.as_ref().err().map(ToString::to_string)));
         failure = failure.or(done.err());
     }
-    let results = PoolResults { pool: pool.to_string(), ranks: results };
+    let mut results = PoolResults { pool: targets.pool.clone(), ranks: results };
+    if targets.wait.wait {
+        failure = failure.or(results.follow(context, &indices, goal).await);
+    }
     Ok(Outcome::new(results.json(), results_text(std::slice::from_ref(&results))).with_failure(failure))
 }
 
@@ -173,6 +187,21 @@ pub(super) struct PoolResults {
 }
 
 impl PoolResults {
+    /// Waits for the ranks whose orders were accepted, and notes what has become of them; the first failure.
+    pub(super) async fn follow(&mut self, context: &Context, targets: &[u32], goal: Goal) -> Option<Error> {
+        let mut failure: Option<Error> = None;
+        for (rank, wrong) in self.ranks.iter_mut().filter(|(_, wrong)| wrong.is_none()) {
+            // A rebuild that is stuck is so for all of them.
+            let error = match failure.clone().filter(|error| error.code() == Der::BUSY) {
+                None => wait::for_targets(context, &self.pool, *rank, targets, goal).await.err(),
+                stuck => stuck,
+            };
+            *wrong = error.as_ref().map(ToString::to_string);
+            failure = failure.or(error);
+        }
+        failure
+    }
+
     /// For programs.
     pub(super) fn json(&self) -> Value {
         let result = |(rank, wrong): &(u32, Option<String>)| json!({ "rank": rank, "errored": wrong.is_some(), "msg": wrong.as_deref().unwrap_or_default() });

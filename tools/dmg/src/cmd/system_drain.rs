@@ -2,6 +2,7 @@
 
 use super::pool_ranks::{PoolResults, results_text};
 use super::system::Ranks;
+use super::wait::{Goal, Wait};
 use crate::context::{CALL_TIMEOUT, Context};
 use clap::Args;
 use daos_cli::Outcome;
@@ -14,6 +15,8 @@ use serde_json::{Value, json};
 pub struct Drain {
     #[command(flatten)]
     ranks: Ranks,
+    #[command(flatten)]
+    wait: Wait,
 }
 
 impl Drain {
@@ -32,11 +35,14 @@ impl Drain {
         let answer = context.mgmt(what, CALL_TIMEOUT, ask).await?;
         let result =
             |result: &daos_proto::shared::RankResult| (result.rank, result.errored.then(|| result.msg.clone()));
-        let pools: Vec<PoolResults> = answer
+        let mut pools: Vec<PoolResults> = answer
             .responses
             .iter()
             .map(|pool| PoolResults { pool: pool.id.clone(), ranks: pool.results.iter().map(result).collect() })
             .collect();
+        for pool in pools.iter_mut().filter(|_| self.wait.wait) {
+            pool.follow(context, &[], if reint { Goal::InService } else { Goal::Drained }).await;
+        }
         let failed = pools.iter().find_map(|pool| {
             let wrong = pool.ranks.iter().find_map(|(rank, wrong)| Some((rank, wrong.as_ref()?)));
             wrong.map(|(rank, wrong)| Der::MISC.err(format!("pool {}, rank {rank}: {wrong}", pool.pool)))
